@@ -42,7 +42,7 @@ impl Copies {
     }
 
     /// Runs a copy once, in the mode that `spec` names. A mode that cannot be shown gives
-    /// `Unsupported`, and a failure that the mode does not explain gives `ProberError`.
+    /// `Unsupported`, and a failure that the mode does not explain gives another missed run.
     pub fn run<'a>(
         &'a self,
         spec: &'a CheckSpec,
@@ -120,7 +120,11 @@ impl Copies {
         let frame = attempts.first.scene.frame(spec);
         let result = Box::pin(kinds::run_with(&self.context, &frame, info, Some(&attempts))).await;
         let scene = &attempts.stand_in(result.attempts > 1).scene;
-        if result.reason.class() == Class::Bad && !scene.explains(result.reason) {
+        if result.reason.class() == Class::Bad && !scene.explains(result.reason, &frame) {
+            if scene::is_late(result.reason) {
+                let message = format!("the drill's stand-in was late: {}", result.message);
+                return Err(Failure::new(Reason::Overloaded, message));
+            }
             return Err(own_failure(format!("{}: {}", result.reason.label(), result.message)));
         }
         if result.reason.class() == Class::Missed {

@@ -87,11 +87,18 @@ impl Scene {
             || matches!(&self.kind, Kind::Tcp(check) if !drill_mode::reads_answer(check))
     }
 
+    /// Whether the delays alone exceed a time limit. If they do not, a late run is due to a busy
+    /// host, and must not count as proof that the probe sees slow answers.
+    fn exceeds_limit(&self, frame: &CheckSpec) -> bool {
+        let answers = if let Kind::Http(check) = &self.kind { check.steps.len().max(1) } else { 1 };
+        let limits = frame.limits.iter().map(|limit| limit.max_us);
+        let mut limits = limits.chain([frame.timeout_us, frame.attempt_timeout_us]);
+        limits.any(|us| (1..=answers as u64 * drill_mode::SLOW_US).contains(&us))
+    }
+
     /// Whether the fault can cause a bad run with this reason.
-    pub(super) fn explains(&self, reason: Reason) -> bool {
+    pub(super) fn explains(&self, reason: Reason, frame: &CheckSpec) -> bool {
         use Reason::*;
-        let is_late =
-            matches!(reason, TlsTimeout | RequestTimeout | ResponseTimeout | TransferTimeout);
         let is_distrusted = matches!(reason, TlsNameMismatch | TlsUntrusted | TlsPinMismatch);
         let is_wrong =
             matches!(reason, StatusMismatch | HeaderMismatch | BodyMismatch | BodyTooLarge)
@@ -102,8 +109,8 @@ impl Scene {
         match self.mode {
             DrillMode::None | DrillMode::Baseline => false,
             DrillMode::Refused => reason == ConnectRefused,
-            DrillMode::Hangs => is_late || matches!(reason, IcmpNoReply | IcmpLoss),
-            DrillMode::Slow => is_late || reason == TooSlow,
+            DrillMode::Hangs => is_late(reason),
+            DrillMode::Slow => is_late(reason) && self.exceeds_limit(frame),
             DrillMode::PartialErrors | DrillMode::LoginRedirect => is_wrong,
             DrillMode::WrongBody | DrillMode::EmptyBody => is_wrong,
             DrillMode::CertificateExpired => matches!(reason, TlsExpired | TlsExpiresSoon),
@@ -112,6 +119,13 @@ impl Scene {
             DrillMode::WrongAddress => is_distrusted || is_wrong,
         }
     }
+}
+
+/// Whether a run failed because an answer came late or never.
+pub(super) fn is_late(reason: Reason) -> bool {
+    use Reason::*;
+    matches!(reason, DnsTimeout | ConnectTimeout | TlsTimeout | RequestTimeout | ResponseTimeout)
+        || matches!(reason, TransferTimeout | TooSlow | IcmpNoReply | IcmpLoss)
 }
 
 /// What one of the partial errors is for a kind of check.
