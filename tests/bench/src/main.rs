@@ -11,6 +11,7 @@ mod blackbox;
 mod cluster;
 mod connections;
 mod control;
+mod drill;
 mod etcd;
 mod failover;
 mod notify;
@@ -80,6 +81,15 @@ enum Benchmark {
         /// Measure only how long unrelated pages take when all alerts fire within one second
         #[arg(long)]
         only_storm: bool,
+    },
+    /// How late real runs start during a drill of all probes, and without one; needs nginx and knot
+    Drill {
+        /// Number of HTTPS probes
+        #[arg(long, default_value_t = 100)]
+        probes: usize,
+        /// Number of drills
+        #[arg(long, default_value_t = 1)]
+        rounds: usize,
     },
     /// First paint and size of the web pages, and the cost of their updates
     Pages {
@@ -188,6 +198,7 @@ impl Benchmark {
             Benchmark::Control { .. }
             | Benchmark::Failover { .. }
             | Benchmark::Notify { .. }
+            | Benchmark::Drill { .. }
             | Benchmark::Pages { .. }
             | Benchmark::Connections { .. }
             | Benchmark::Rows { .. }
@@ -230,11 +241,9 @@ async fn notify(
 }
 
 async fn bench(cli: Cli) -> ExitCode {
-    let probity = cli.probity.unwrap_or_else(|| {
-        let mut path = std::env::current_exe().unwrap_or_default();
-        path.set_file_name("probity");
-        path
-    });
+    let probity = cli
+        .probity
+        .unwrap_or_else(|| std::env::current_exe().unwrap_or_default().with_file_name("probity"));
     if cli.benchmark.needs_probity() && !probity.exists() {
         eprintln!(
             "{} does not exist: build it with `cargo build --release`, or set --probity",
@@ -250,6 +259,7 @@ async fn bench(cli: Cli) -> ExitCode {
         }
         Benchmark::Failover { kills } => failover::run(&probity, kills).await,
         Benchmark::Notify { alerts, only_storm } => notify(&probity, alerts, only_storm).await,
+        Benchmark::Drill { probes, rounds } => drill::run(&probity, probes.max(1), rounds).await,
         Benchmark::Pages { probes, viewers } => pages::run(&probity, probes, viewers).await,
         Benchmark::Connections { connections, rounds, compare } => {
             let programs: Vec<&Path> =

@@ -34,9 +34,24 @@ fn spawn_quiet(command: &mut Command) -> std::io::Result<Process> {
 
 /// Starts nginx. Fails if it is not installed.
 pub(crate) fn nginx(dir: &Path, addresses: &[String], port: u16) -> std::io::Result<Process> {
-    let at = dir.display();
     let listen: String =
         addresses.iter().map(|a| format!("listen {a}:{port} backlog=4096; ")).collect();
+    start_nginx(dir, &listen)
+}
+
+/// Starts nginx with TLS on loopback. Also returns its self-signed certificate for `name`.
+pub(crate) fn secure_nginx(dir: &Path, name: &str, port: u16) -> Result<(Process, String), Error> {
+    let made = rcgen::generate_simple_self_signed([name.to_owned()])?;
+    std::fs::write(dir.join("web.pem"), made.cert.pem() + &made.signing_key.serialize_pem())?;
+    let listen = format!(
+        "listen 127.0.0.1:{port} ssl; ssl_certificate web.pem; ssl_certificate_key web.pem;"
+    );
+    let nginx = start_nginx(dir, &listen).map_err(|e| format!("cannot start nginx: {e}"))?;
+    Ok((nginx, made.cert.pem()))
+}
+
+fn start_nginx(dir: &Path, listen: &str) -> std::io::Result<Process> {
+    let at = dir.display();
     let config = format!(
         "master_process off; worker_rlimit_nofile 32768; daemon off; pid {at}/pid; error_log \
          {at}/error.log;\nevents {{ worker_connections 16384; }}\nhttp {{ access_log off; \

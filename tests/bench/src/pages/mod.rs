@@ -5,7 +5,7 @@
 //! A page needs no script, so the browser can paint it as soon as it arrives. No request here gets
 //! a cached page: the coordinator shares a rendered page only among simultaneous requests.
 
-mod system;
+pub(crate) mod system;
 
 use std::io::Write;
 use std::path::Path;

@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 use crate::cluster::{Cluster, Process};
 use crate::ports::free_ports;
 
-pub(super) type Error = Box<dyn std::error::Error>;
+pub(crate) type Error = Box<dyn std::error::Error>;
 
 const ZONES: [&str; 3] = ["fra", "iad", "sin"];
 const NAMESPACES: usize = 20;
@@ -43,7 +43,8 @@ impl System {
         let ports = (target.local_addr()?.port(), free_ports(1)[0]);
         tokio::spawn(async move { while target.accept().await.is_ok() {} });
         let (cluster, dir) = (Cluster::start(probity).await?, tempfile::tempdir()?);
-        let probers = ZONES.iter().map(|zone| start_prober(probity, dir.path(), &cluster, zone));
+        let probers =
+            ZONES.iter().map(|zone| start_prober(probity, dir.path(), &cluster, zone, ""));
         let probers = probers.collect::<Result<Vec<_>, _>>()?;
         wait_for(&cluster, "the probers", |status| status["probers"]["alive"] == ZONES.len())
             .await?;
@@ -76,7 +77,7 @@ fn probe(i: usize, (open, closed): (u16, u16)) -> String {
     )
 }
 
-async fn apply(cluster: &Cluster, text: String) -> Result<(), Error> {
+pub(crate) async fn apply(cluster: &Cluster, text: String) -> Result<(), Error> {
     let request = ApplyRequest {
         request_id: request_id(),
         files: vec![SourceFile { name: "bench.yaml".to_owned(), text }],
@@ -88,7 +89,7 @@ async fn apply(cluster: &Cluster, text: String) -> Result<(), Error> {
 }
 
 /// Reads the status until it meets a condition.
-async fn wait_for(
+pub(crate) async fn wait_for(
     cluster: &Cluster,
     what: &str,
     is_met: impl Fn(&Value) -> bool,
@@ -108,16 +109,18 @@ async fn wait_for(
     }
 }
 
-fn start_prober(
+/// `more` has further lines of the configuration.
+pub(crate) fn start_prober(
     probity: &Path,
     dir: &Path,
     cluster: &Cluster,
     zone: &str,
+    more: &str,
 ) -> Result<Process, Error> {
     let config = dir.join(format!("{zone}.yaml"));
     let text = format!(
         "name: {zone}-1\nlabels: {{zone: {zone}}}\ncoordinators: {:?}\ndataDir: {}\n\
-         allowLoopback: true\nselfCheck: {{route: false, resolver: false}}\n",
+         allowLoopback: true\nselfCheck: {{route: false, resolver: false}}\n{more}",
         cluster.servers,
         dir.join(zone).display()
     );
