@@ -356,6 +356,8 @@ impl System {
             lines.push(format!("  {command} get probes -w{server}"));
         }
         if self.args.demo {
+            lines
+                .push(format!("  {command} drill shop-http{server}            # what would page?"));
             lines.push(format!("  {command} gameday run shop-outage{server}    # 1 minute"));
         }
         lines.push("Ctrl-C stops everything.".to_owned());

@@ -137,7 +137,8 @@ async fn serve_http(
 fn page(mode: DrillMode, request: &Request<Bytes>) -> Answer {
     let html = |title: &str, text: &str| {
         format!(
-            "<!DOCTYPE html>\n<html><head><title>{title}</title></head>\n<body>{text}</body></html>\n"
+            "<!DOCTYPE html>\n<html><head><title>{title}</title></head>\n\
+             <body>{text}</body></html>\n"
         )
     };
     let error = || html("Error", "<h1>Internal Server Error</h1>An error occurred.");

@@ -58,19 +58,19 @@ impl Authority {
         &self,
         wanted: &Certificate,
     ) -> Result<Arc<ServerConfig>, Box<dyn std::error::Error + Send + Sync>> {
-        let (Certificate::Valid(name) | Certificate::Expired(name) | Certificate::SelfSigned(name)) =
-            wanted;
+        use Certificate::{Expired, SelfSigned, Valid};
+        let (Valid(name) | Expired(name) | SelfSigned(name)) = wanted;
         let mut params = CertificateParams::new([name.clone()])?;
         params.distinguished_name.push(DnType::CommonName, "Probity drill");
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
         let key = KeyPair::generate()?;
         let certificate = match wanted {
-            Certificate::Valid(_) => params.signed_by(&key, &self.issuer)?,
-            Certificate::Expired(_) => {
+            Valid(_) => params.signed_by(&key, &self.issuer)?,
+            Expired(_) => {
                 params.not_after = (SystemTime::now() - EXPIRED_FOR).into();
                 params.signed_by(&key, &self.issuer)?
             }
-            Certificate::SelfSigned(_) => params.self_signed(&key)?,
+            SelfSigned(_) => params.self_signed(&key)?,
         };
         let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
         let provider = Arc::new(rustls::crypto::ring::default_provider());
