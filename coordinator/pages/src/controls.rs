@@ -44,6 +44,8 @@ pub struct Permissions {
     /// The namespaces in which the viewer may abort a game day. If there is at least one, the
     /// viewer may also halt all faults of the cluster.
     pub end_faults: Namespaces,
+    /// Where the viewer may start drills.
+    pub drill: Namespaces,
 }
 
 /// Two buttons for a running game day. One aborts the game day, and the other halts all faults.

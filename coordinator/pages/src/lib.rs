@@ -53,7 +53,7 @@ pub use healthy::{Group, TRENDS_MAX};
 pub use incident::{Incident, Link, incident};
 pub use lists::table::contains_words;
 pub use lists::{
-    PROBES_PER_PAGE, ProbeList, ProbeRow, ProbeState, gamedays, incidents, probes, slos,
+    PROBES_PER_PAGE, ProbeList, ProbeRow, ProbeState, drills, gamedays, incidents, probes, slos,
 };
 pub use login::{Login, login};
 pub use overview::overview;
@@ -65,8 +65,12 @@ pub use times::Zone;
 pub use trends::{FEW_PROBES, Trend};
 
 /// The style sheet of all pages.
-pub const STYLE: &str =
-    concat!(include_str!("style.css"), include_str!("charts.css"), include_str!("site.css"));
+pub const STYLE: &str = concat!(
+    include_str!("style.css"),
+    include_str!("charts.css"),
+    include_str!("site.css"),
+    include_str!("drills.css")
+);
 /// The script of all pages. It adds live updates, keyboard shortcuts, and the sending of forms.
 pub const SCRIPT: &str = concat!(include_str!("live.js"), include_str!("charts.js"));
 /// The `Content-Security-Policy` header. It allows only [`STYLE`] and [`SCRIPT`], from the server

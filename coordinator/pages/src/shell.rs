@@ -79,15 +79,17 @@ pub(crate) enum Section {
     Slos,
     Incidents,
     GameDays,
+    Drills,
     Fleet,
 }
 
-const SECTIONS: [(Section, &str, &str); 6] = [
+const SECTIONS: [(Section, &str, &str); 7] = [
     (Section::Overview, "/", "Overview"),
     (Section::Probes, "/probes", "Probes"),
     (Section::Slos, "/slos", "SLOs"),
     (Section::Incidents, "/incidents", "Incidents"),
     (Section::GameDays, "/gamedays", "Game days"),
+    (Section::Drills, "/drills", "Drills"),
     (Section::Fleet, "/fleet", "Fleet"),
 ];
 

@@ -2,6 +2,7 @@
 //! harmless.
 
 mod charts;
+mod drill_map;
 mod samples;
 mod site;
 mod truth;

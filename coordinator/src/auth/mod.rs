@@ -39,12 +39,13 @@ pub(crate) use services::AuthorizedServices;
 /// Normally, an OpenID Connect user has only two rights: to read data, and to add annotations. If
 /// browser login is configured, these methods are an exception. For them, the user has every role
 /// that `coordinator.yaml` grants to that user.
-const PAGE_METHODS: [&str; 5] = [
+const PAGE_METHODS: [&str; 6] = [
     "Operator/AcknowledgeAlert",
     "Operator/SilenceAlerts",
     "Operator/AbortGameDay",
     "Operator/Halt",
     "Operator/PublishNews",
+    "Operator/StartDrill",
 ];
 
 /// Leaves an OpenID Connect user with at most two rights: to read data, and to add annotations such

@@ -12,7 +12,8 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, post};
 use axum::{Json, Router};
 use probity_api::{
-    Changed, ErrorCode, NewAbort, NewAcknowledgement, NewAnnotation, NewHalt, NewNews, NewSilence,
+    Changed, ErrorCode, NewAbort, NewAcknowledgement, NewAnnotation, NewDrill, NewHalt, NewNews,
+    NewSilence,
 };
 use probity_proto::units::parse_duration;
 use probity_rpc::client::request_id;
@@ -33,6 +34,7 @@ use crate::auth::forward::Sender;
 
 pub(super) const ANNOTATIONS: &str = "/api/v1/annotations";
 pub(super) const SILENCES: &str = "/api/v1/silences";
+pub(super) const DRILLS: &str = "/api/v1/drills";
 /// Size limit for a request body. It is enough for an annotation with the longest texts.
 const BODY_BYTES_MAX: usize = 16 * 1_024;
 
@@ -46,7 +48,7 @@ pub(super) struct Post {
 }
 
 /// The routes, for the router and for the OpenAPI document.
-pub(super) fn all() -> [Post; 6] {
+pub(super) fn all() -> [Post; 7] {
     fn route<C: Change>(path: &'static str, summary: &'static str) -> Post {
         Post {
             path,
@@ -61,6 +63,7 @@ pub(super) fn all() -> [Post; 6] {
         route::<NewSilence>(SILENCES, "Silence alerts"),
         route::<NewAbort>("/api/v1/aborts", "Abort a game day"),
         route::<NewHalt>("/api/v1/halts", "Halt all faults"),
+        route::<NewDrill>(DRILLS, "Start a quick drill of all probes of a namespace"),
         route::<NewNews>("/api/v1/news", "Publish news on the status page"),
     ]
 }
@@ -219,6 +222,29 @@ impl Change for NewHalt {
         let warning =
             "This coordinator has accepted the halt, and commits it when it has a quorum.";
         Ok(Changed { warning: Some(warning.to_owned()), ..Changed::default() })
+    }
+}
+
+impl Change for NewDrill {
+    const METHOD: &str = "StartDrill";
+    const EXAMPLE: (&str, &str) = ("drill", r#"{"namespace": "shop", "every": "7d"}"#);
+
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        let (NewDrill { namespace, every }, request_id) = (self, request_id());
+        let every_us = match every.as_deref().map(parse_duration) {
+            None => 0,
+            // The core refuses a period that is too short, but takes 0 for no period.
+            Some(Ok(us)) => us.max(1),
+            Some(Err(e)) => return Err(Status::invalid_argument(format!("every: {e}"))),
+        };
+        let asked = StartDrillRequest {
+            request_id,
+            namespace,
+            quick: true,
+            every_us,
+            ..Default::default()
+        };
+        on_leader!(on.start_drill(asked, by)).await.map(|_| Changed::default())
     }
 }
 

@@ -1,5 +1,5 @@
-//! Serves the list pages (probes, SLOs, incidents and game days), the fleet page, and the editor
-//! for an incident's news.
+//! Serves the list pages (probes, SLOs, incidents, game days and drills), the fleet page, and the
+//! editor for an incident's news.
 
 use axum::Router;
 use axum::extract::{Path, Query};
@@ -19,6 +19,7 @@ pub(super) fn router() -> Router<Shared> {
         .route("/incidents", get(incidents))
         .route("/incidents/{namespace}/{number}/news", get(news))
         .route("/gamedays", get(game_days))
+        .route("/drills", get(drills))
         .route("/fleet", get(fleet))
 }
 
@@ -48,6 +49,10 @@ page!(incidents(reader, Query(filter) => Query<Filter>) {
 
 page!(game_days(reader, Query(filter) => Query<Filter>) {
     Ok(probity_pages::gamedays(&reader.site, &reader.all().await?, &filter.q))
+});
+
+page!(drills(reader, Query(filter) => Query<Filter>) {
+    Ok(probity_pages::drills(&reader.site, &reader.all().await?, &filter.q))
 });
 
 page!(fleet(reader, Query(filter) => Query<Filter>) {

@@ -95,6 +95,7 @@ pub(crate) fn router(
         .route(openapi::PATH, get(openapi::serve))
         .route(changes::ANNOTATIONS, get(api))
         .route(changes::SILENCES, get(api))
+        .route(changes::DRILLS, get(api))
         .layer(middleware::from_fn_with_state(shared.clone(), admit))
         // `/healthz` and `/readyz` need no credential. They reveal only that a coordinator is here,
         // and whether it is ready.

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use axum::http::{HeaderMap, StatusCode};
 use probity_api::{Answer, Page, Status};
 use probity_pages::{Namespaces, Permissions, Zone};
-use probity_rpc::access::{ANNOTATE, CHANGE, Caller, END_FAULTS};
+use probity_rpc::access::{ANNOTATE, CHANGE, Caller, END_FAULTS, START_FAULTS};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -57,6 +57,7 @@ impl Viewer {
             publish: Namespaces(actor.namespaces(CHANGE)),
             annotate: Namespaces(reader.namespaces(ANNOTATE)),
             end_faults: Namespaces(actor.namespaces(END_FAULTS)),
+            drill: Namespaces(actor.namespaces(START_FAULTS)),
         };
         Viewer {
             scope: Scope::of(reader).nameless(),

@@ -65,6 +65,16 @@ pub struct NewAbort {
     pub name: String,
 }
 
+/// Starts a quick drill of all probes of a namespace. It sends no notification.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewDrill {
+    /// The namespace of the probes.
+    pub namespace: String,
+    /// Also repeats the drill after this time, such as `7d`.
+    pub every: Option<String>,
+}
+
 /// Ends all faults of the cluster, and forbids new ones.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -1,14 +1,16 @@
-//! The lists of probes, SLOs, incidents and game days.
+//! The lists of probes, SLOs, incidents, game days and drills.
 //!
 //! Like the overview, each list begins with a one-sentence summary, and shows the items with
 //! problems first. Its filter is part of the URL.
 
+mod drills;
 mod game_days;
 mod incidents;
 mod probes;
 mod slos;
 pub(crate) mod table;
 
+pub use drills::drills;
 pub use game_days::gamedays;
 pub use incidents::incidents;
 pub use probes::{PROBES_PER_PAGE, ProbeList, ProbeRow, ProbeState, probes};

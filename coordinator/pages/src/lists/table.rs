@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use crate::words::{text, thousands};
 
 /// How many rows a table shows. The viewer can find the others with the filter.
-const ROWS_MAX: usize = 100;
+pub(super) const ROWS_MAX: usize = 100;
 
 /// Whether each of the words is in one of the texts, ignoring case.
 pub fn contains_words(texts: &[&str], words: &str) -> bool {

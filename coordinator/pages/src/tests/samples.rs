@@ -98,6 +98,7 @@ pub(super) fn site() -> Site {
             publish: Namespaces(None),
             annotate: Namespaces(None),
             end_faults: Namespaces(None),
+            drill: Namespaces(None),
         },
         ..Site::default()
     }
