@@ -9,6 +9,8 @@ use probity_scenario::FleetHost;
 use tonic::Status;
 
 use crate::api;
+use crate::leader::alert_sources;
+use crate::leader::endpoints::Endpoints;
 use crate::node::{Live, Node};
 use crate::tasks::run_blocking;
 
@@ -16,6 +18,7 @@ use crate::tasks::run_blocking;
 /// has the code `FailedPrecondition`.
 pub(crate) async fn plan(
     node: &Node,
+    endpoints: &Endpoints,
     namespace: &str,
     scenario: &str,
     parameters: BTreeMap<String, String>,
@@ -49,6 +52,7 @@ pub(crate) async fn plan(
     .await
     .map_err(|e| Status::internal(e.to_string()))?;
     let planned = planned.map_err(Status::failed_precondition)?;
+    alert_sources::refresh(node, endpoints, &planned.plan).await;
     let preview = move |state: &State, _: &Live<'_>| {
         let json = api::plan_json(state, &planned.plan, &planned.candidates);
         (planned.plan, json)

@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
 
 use crate::cron::{self, SEARCHED_YEARS};
+use crate::leader::endpoints::Endpoints;
 use crate::node::{Live, Node};
 use crate::{api, planning};
 
@@ -65,7 +66,7 @@ fn next_at_us(
 }
 
 /// Advances the schedules while this member leads.
-pub(crate) async fn run(node: Node, stop: CancellationToken) {
+pub(crate) async fn run(node: Node, endpoints: Endpoints, stop: CancellationToken) {
     let rounds = async {
         let mut followed_at = Instant::now();
         loop {
@@ -81,7 +82,7 @@ pub(crate) async fn run(node: Node, stop: CancellationToken) {
             for due in all.unwrap_or_default() {
                 if due.op.due_at_us == 0 || followed_at.elapsed() >= SETTLE {
                     // The next look finds what was not committed.
-                    let _ = due.propose(&node).await;
+                    let _ = due.propose(&node, &endpoints).await;
                 }
             }
         }
@@ -124,7 +125,7 @@ impl Due {
         Some(Due { op, schedule, after_us, is_stuck })
     }
 
-    async fn propose(self, node: &Node) -> Result<(), Status> {
+    async fn propose(self, node: &Node, endpoints: &Endpoints) -> Result<(), Status> {
         let mut op = self.op;
         match next_at_us(&self.schedule, self.after_us) {
             Ok(at_us) => op.next_at_us = at_us,
@@ -135,7 +136,8 @@ impl Due {
         if op.due_at_us != 0 && op.problem.is_empty() {
             // Each time has its own seed, so that the targets take turns.
             let seed = op.due_at_us.unsigned_abs() / 1_000_000;
-            match planning::plan(node, &op.namespace, &op.scenario, BTreeMap::new(), seed).await {
+            let (namespace, defaults) = (&op.namespace, BTreeMap::new());
+            match planning::plan(node, endpoints, namespace, &op.scenario, defaults, seed).await {
                 Ok((plan, _)) if plan.encoded_len() > PLAN_BYTES_MAX => {
                     op.problem = format!("the plan has more than {PLAN_BYTES_MAX} bytes");
                 }

@@ -313,7 +313,8 @@ impl Member {
         let sources = Sources::new(secrets.clone(), targets_dir, egress.clone(), parsing.clone());
         self.spawn(discovery::run(node.clone(), sources, stop.clone()));
         self.spawn(maintenance::run(node.clone(), stop.clone()));
-        self.spawn(crate::schedules::run(node.clone(), stop.clone()));
+        self.spawn(crate::schedules::run(node.clone(), endpoints.clone(), stop.clone()));
+        self.spawn(leader::alert_sources::run(node.clone(), endpoints.clone(), stop.clone()));
         self.spawn(push::plan::run(node.clone(), tokens.clone(), stop.clone()));
         self.spawn(alertmanager_silences::run(node.clone(), endpoints.clone(), stop.clone()));
         for switch in config.heartbeats.clone() {

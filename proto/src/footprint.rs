@@ -3,6 +3,8 @@
 //! A scenario also names probes and alerts that must stay healthy. Their failures are real, so
 //! `notifications` and `budget: exclude` apply only to the footprint.
 
+use std::collections::BTreeSet;
+
 use crate::v1::expectation::Expect;
 use crate::v1::*;
 
@@ -55,4 +57,18 @@ pub fn external<'a>(
 ) -> Option<(&'a ExternalSource, &'a str)> {
     let (source, name) = alert.split_once('/')?;
     Some((sources.iter().find(|known| known.name == source)?, name))
+}
+
+/// Returns the names of the alerts in `source` that a scenario refers to.
+pub fn alerts_in<'a>(
+    source: &str,
+    expect: &'a [Expectation],
+    conditions: [&'a [Condition]; 2],
+) -> BTreeSet<&'a str> {
+    let expected = expect.iter().filter_map(|expectation| match expectation.expect.as_ref()? {
+        Expect::Alert(e) => Some(&e.alert),
+        Expect::Verdict(_) | Expect::Budget(_) => None,
+    });
+    let all = expected.chain(conditions.into_iter().flatten().map(|condition| &condition.alert));
+    all.filter_map(|alert| alert.strip_prefix(source)?.strip_prefix('/')).collect()
 }

@@ -288,6 +288,11 @@ impl FieldChecks {
             .labels("the silence", &op.r#match);
     }
 
+    fn external_alerts(&mut self, op: &ExternalAlertsRecord) {
+        self.resource(&op.namespace, &op.scenario).name("the source", &op.source);
+        self.at_most("the answer", op.encoded_len(), PLAN_BYTES_MAX, "bytes");
+    }
+
     fn advance_schedule(&mut self, op: &AdvanceSchedule) {
         let start = StartGameDay { plan: op.plan.clone(), trace_id: op.trace_id.clone() };
         self.resource(&op.namespace, &op.scenario).start_game_day(&start);
@@ -397,6 +402,7 @@ impl FieldChecks {
                 self.resource(&op.namespace, &op.name);
             }
             Op::AdvanceSchedule(op) => self.advance_schedule(op),
+            Op::ExternalAlerts(op) => self.external_alerts(op),
             Op::DecideGameDay(op) => _ = self.resource(&op.namespace, &op.scenario),
             Op::PlanMaintenance(op) => self.plan_maintenance(op),
             Op::EndMaintenance(op) => {

@@ -159,3 +159,15 @@ fn request_that_is_out_of_date_starts_nothing() {
         assert!(shop.world.state.game_days.is_empty(), "{said}");
     }
 }
+
+#[test]
+fn observed_command_needs_no_approval() {
+    let (mut shop, _) = scheduled(true);
+    let mut plan = plan();
+    let kind = probity_proto::commands::OBSERVED_KIND.to_owned();
+    plan.steps[0].faults[0].spec = Some(FaultSpec { kind, ..FaultSpec::default() });
+
+    let start = Op::StartGameDay(StartGameDay { plan: Some(plan), ..StartGameDay::default() });
+
+    assert_eq!(by(&mut shop, "ops", start), Ok("outage-1".to_owned()));
+}

@@ -3,6 +3,7 @@
 mod access;
 mod acknowledgements;
 mod admission;
+mod alert_sources;
 mod alert_texts;
 mod alert_truth;
 mod blindness;

@@ -13,7 +13,6 @@ const MODES: [NotificationMode; 3] =
     [NotificationMode::Mark, NotificationMode::Divert, NotificationMode::Suppress];
 const NOTHING: [&str; 0] = [];
 
-#[allow(clippy::needless_update)]
 pub(crate) fn expectation(expect: Expect) -> Expectation {
     Expectation { expect: Some(expect), ..Expectation::default() }
 }
@@ -132,8 +131,7 @@ fn outage_that_began_before_the_fault_is_real() {
     let mut shop = OnCall::new(to(&["pager"]), vec![watched("web", "shop", 20, &[])]);
     shop.break_(&["web"]);
     shop.run(5);
-    let alert = AlertExpectation { alert: "web/down".to_owned(), ..AlertExpectation::default() };
-    let expect = vec![expectation(Expect::Alert(alert))];
+    let expect = vec![verdict("web", Verdict::Down, 0)];
 
     let plan = GameDayPlan { expect, ..with(NotificationMode::Suppress) };
 
@@ -246,4 +244,23 @@ fn guard_counts_the_excluded_runs() {
     let day = shop.world.state.game_days.get("default/outage-1").expect("a game day");
     assert_eq!(day.result(), GameDayResult::Aborted, "{}", day.result_reason);
     assert_eq!(slo::budget_spent_ppm(&shop.world.state, "default", "shop"), Some(0));
+}
+
+#[test]
+fn suppressed_alert_is_measured_by_its_firing_if_it_has_a_receiver() {
+    for (team, result) in [("shop", GameDayResult::Passed), ("other", GameDayResult::Failed)] {
+        let route = RouteSpec { r#match: labels(&[("team", team)]), ..to(&["pager"]) };
+        let mut shop = shop(route, vec![]);
+        let (alert, fires_within_us) = ("web/down".to_owned(), 20 * S as u64);
+        let alert = AlertExpectation { alert, fires_within_us, ..AlertExpectation::default() };
+        let expect = vec![expectation(Expect::Alert(alert))];
+
+        disturb(&mut shop, GameDayPlan { expect, ..with(NotificationMode::Suppress) });
+        shop.break_(&[]);
+        shop.run(40);
+
+        let day = shop.world.state.game_days.get("default/outage-1").expect("a game day");
+        assert_eq!(day.result(), result, "{:?}", day.measured);
+        assert!(!day.measured.iter().any(|line| line.ok && line.kind() == MeasuredKind::Paged));
+    }
 }

@@ -144,6 +144,10 @@ fn paging(day: &GameDay) -> String {
         Some(GameDayPage { told_after_seconds: None, .. }) => {
             "An alert from before the fault was sent.".to_owned()
         }
+        // Only the alerts of other systems have no severity.
+        Some(GameDayPage { alert: Some(alert), severity: None, .. }) => {
+            format!("Alertmanager routed {} to its receivers.", text(alert))
+        }
         Some(_) => "An alert that is not urgent was sent.".to_owned(),
         None if !pages.is_empty()
             && day.plan.notifications == Some(GameDayNotifications::Suppress) =>

@@ -2,6 +2,7 @@
 //! days. It also records in the Raft log which probers are sick, and which have stopped sending
 //! heartbeats.
 
+pub(crate) mod alert_sources;
 pub(crate) mod alertmanager_silences;
 mod deliveries;
 pub(crate) mod discovery;

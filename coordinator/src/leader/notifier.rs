@@ -43,7 +43,7 @@ struct Queue {
 /// Delivers the notifications that are due.
 #[derive(Debug, Clone)]
 pub(crate) struct Notifier {
-    endpoints: Endpoints,
+    pub(crate) endpoints: Endpoints,
     pub(super) links: Arc<LinkConfig>,
     pub(super) in_progress: DeliveriesInProgress,
     reached: Reached,

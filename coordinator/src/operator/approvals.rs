@@ -7,6 +7,7 @@ use tonic::{Request, Status};
 
 use super::service::OperatorService;
 use crate::auth::Admitted;
+use crate::leader::alert_sources;
 
 impl OperatorService {
     /// Approves or rejects a request for a game day.
@@ -19,6 +20,11 @@ impl OperatorService {
         let DecideGameDayRequest { request_id, namespace, scenario, request, reject } =
             request.into_inner();
         admitted.in_namespace(&namespace)?;
+        let key = probity_core::path_key([&namespace, &scenario]);
+        let waiting = self.node.query(move |state, _| state.scenarios.get(&key)?.request.clone());
+        if let Some(plan) = waiting.await?.and_then(|waiting| waiting.plan).filter(|_| !reject) {
+            alert_sources::refresh(&self.node, &self.notifier.endpoints, &plan).await;
+        }
         let op = Op::DecideGameDay(DecideGameDay { namespace, scenario, request, reject });
         let applied = self.node.propose(admitted.command(&request_id, op)).await?;
         Ok(DecideGameDayReply { name: applied.name })

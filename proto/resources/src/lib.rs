@@ -8,6 +8,7 @@
 //! Architecture invariant: this crate is pure, and the crates that apply log commands do not depend
 //! on it. So the compiler ensures that applying a command never parses these texts.
 
+mod alert_sources;
 mod alerting;
 pub mod blackbox;
 pub mod chaostoolkit;

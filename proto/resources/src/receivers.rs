@@ -76,6 +76,32 @@ fn message_template(example: &'static str) -> Type<String> {
 }
 
 fields! {
+    struct AlertmanagerSourceFields {
+        // The leader asks each of them once a second.
+        /// The URLs of its replicas, without /api/v2/alerts.
+        urls: Vec<String> =
+            list_of(1..=5, "URLs", service_url(url_without_api, "http://alertmanager:9093"))
+                .required(),
+        /// Authentication.
+        auth: Option<ReceiverAuth> = auth(),
+        /// TLS options.
+        tls: Option<ReceiverTls> = object(tls),
+        /// An HTTP proxy for this source, instead of the one in coordinator.yaml.
+        proxy: Option<HttpProxy> = proxy(),
+    }
+}
+
+/// An Alertmanager whose alerts a scenario reads.
+pub(super) fn alertmanager_source() -> Type<AlertmanagerReceiver> {
+    object(|AlertmanagerSourceFields { urls, auth, tls, proxy, .. }, _| AlertmanagerReceiver {
+        urls,
+        auth,
+        tls,
+        proxy,
+    })
+}
+
+fields! {
     struct AlertmanagerFields {
         /// The URLs of all its replicas, without /api/v2/alerts.
         urls: Vec<String> =

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
+use crate::alert_sources;
 use crate::define::*;
 use crate::scenario_options as options;
 use crate::scenario_steps;
@@ -29,6 +30,8 @@ fields! {
         notifications: Option<ScenarioNotifications> = options::notifications().or("deliver"),
         /// Runs the scenario at regular times. Its author needs the role chaos or admin.
         schedule: Option<ScenarioSchedule> = options::schedule(),
+        /// Other systems, whose alerts the conditions and expectations name as SOURCE/ALERTNAME.
+        alert_sources: Vec<ExternalSource> = alert_sources::sources(),
         /// Hosts or pods that get faults, by name.
         targets: BTreeMap<String, TargetFields> = map_of(LIST_MAX, None, object(as_written)),
         /// Conditions that must hold before the first step. All but those about a budget must hold
@@ -56,13 +59,14 @@ fn scenario(f: ScenarioFields, mistakes: &mut Mistakes) -> ScenarioSpec {
         exclude_budget: f.budget,
         notifications: f.notifications,
         schedule: f.schedule,
-        alert_sources: Vec::new(),
+        alert_sources: f.alert_sources,
         targets: f.targets.into_iter().map(target).collect(),
         steady_state: f.steady_state,
         steps: f.steps,
         abort_if: f.abort_if,
         expect: f.expect,
     };
+    alert_sources::check(&spec, &f.here, mistakes);
     options::check(&spec, &f.here, mistakes);
     spec
 }
@@ -139,6 +143,8 @@ fields! {
         budget_spent: Option<u32> = percent(),
         /// This alert fires, as SLO/RULE or PROBE/RULE.
         alert: String = text_like("web/fast"),
+        /// With false, the condition is that the alert does not fire.
+        firing: bool = flag().or("true"),
     }
     rules [
         Rule::any_of(&["probe", "slo", "alert"], "is not a condition").hint(CONDITION_FORMS),
@@ -158,7 +164,7 @@ fn condition(f: ConditionFields, mistakes: &mut Mistakes) -> Condition {
             !f.slo.is_empty() && has("budgetLeft") != has("budgetSpent"),
             &["slo", "budgetLeft", "budgetSpent"],
         ),
-        (f.alert.contains('/'), &["alert"]),
+        (f.alert.contains('/'), &["alert", "firing"]),
     ];
     if forms.iter().filter(|(is_complete, _)| *is_complete).count() == 1 {
         let others = forms.iter().filter(|(is_complete, _)| !is_complete);
@@ -176,6 +182,7 @@ fn condition(f: ConditionFields, mistakes: &mut Mistakes) -> Condition {
         budget_left_ppm: f.budget_left,
         budget_spent_ppm: f.budget_spent,
         alert: f.alert,
+        not_firing: !f.firing,
     }
 }
 

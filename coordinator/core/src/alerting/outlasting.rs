@@ -59,9 +59,7 @@ fn reopen(state: &mut State, old: EpisodeRecord) {
     let message = format!("its faults no longer explain the alert {}/{}", old.slo, old.rule);
     events::record(state, "gameday", &old.namespace, &subject, message);
 
-    // The alert of an SLO can span several outages.
-    let ledger = state.ledgers.get(&path_key([&old.namespace, &old.slo]));
-    let outage = ledger.and_then(|ledger| ledger.outages.last().copied()).or(old.outage);
+    let outage = old.outage;
     let context = outage.map(|runs| context::around(state, &alert, runs.first_us));
     let evidence = AlertEvidence { context, ..old.evidence.unwrap_or_default() };
     let mut labels = old.labels;

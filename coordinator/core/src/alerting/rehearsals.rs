@@ -68,17 +68,18 @@ fn is_forbidden(plan: &GameDayPlan, episode: &EpisodeRecord) -> bool {
         let mut expected = plan.expect.iter().filter_map(|e| e.expect.as_ref());
         expected.any(|e| matches!(e, Expect::Alert(e) if e.never == never && *e.alert == *name))
     };
-    plan.abort_if.iter().any(|guard| *guard.alert == *name) || is_named(true) && !is_named(false)
+    plan.abort_if.iter().any(|guard| !guard.not_firing && *guard.alert == *name)
+        || is_named(true) && !is_named(false)
 }
 
 /// The only receiver that may hear of a diverted episode.
-pub(super) fn diverted_to(episode: &EpisodeRecord) -> Option<&String> {
+pub(crate) fn diverted_to(episode: &EpisodeRecord) -> Option<&String> {
     let rehearsal = episode.rehearsal.as_ref()?;
     (rehearsal.mode() == NotificationMode::Divert).then_some(&rehearsal.receiver)
 }
 
 /// The game day that suppresses the notifications of an episode.
-pub(crate) fn suppressed_by(episode: &EpisodeRecord) -> Option<&String> {
+pub(super) fn suppressed_by(episode: &EpisodeRecord) -> Option<&String> {
     let rehearsal = episode.rehearsal.as_ref()?;
     (rehearsal.mode() == NotificationMode::Suppress).then_some(&rehearsal.game_day)
 }

@@ -58,6 +58,7 @@ pub(crate) fn slos(plan: &GameDayPlan) -> BTreeSet<String> {
             Some(Expect::Verdict(_)) | None => false,
         };
     }
+    names.retain(|name| plan.alert_sources.iter().all(|source| source.name != *name));
     names.remove("");
     names
 }

@@ -83,6 +83,7 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::PushReport(op) => push::report(state, op)?,
         Op::PlanPushChecks(op) => push::plan(state, &op.plans),
         Op::AdvanceSchedule(op) => launch::advance_schedule(state, index, op)?,
+        Op::ExternalAlerts(op) => gameday::on_external_alerts(state, op),
         Op::DecideGameDay(op) => applied.name = launch::decide(state, command, op)?,
         Op::StartGameDay(op) => applied = launch::start_or_request(state, index, command, op)?,
         Op::NoteGameDay(op) => gameday::note(state, command, op)?,

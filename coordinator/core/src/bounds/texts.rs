@@ -28,6 +28,7 @@ pub(super) fn texts(op: &mut Op) -> Vec<&mut String> {
         }
         Op::InitCluster(op) => op.members.iter_mut().flat_map(member_texts).collect(),
         Op::AdvanceSchedule(op) => vec![&mut op.problem],
+        Op::ExternalAlerts(op) => vec![&mut op.error],
         Op::RecordIssue(op) => vec![&mut op.before, &mut op.after],
         Op::DiscoverTargets(op) => vec![&mut op.error, &mut op.note],
         Op::LeaderStarted(_)
@@ -76,6 +77,7 @@ pub(super) fn has_text(op: &Op) -> bool {
         | Op::PutMember(_)
         | Op::AddMember(_)
         | Op::AdvanceSchedule(_)
+        | Op::ExternalAlerts(_)
         | Op::RecordIssue(_)
         | Op::InitCluster(_)
         | Op::DiscoverTargets(_)

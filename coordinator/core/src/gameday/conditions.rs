@@ -2,7 +2,7 @@
 
 use probity_proto::v1::*;
 
-use super::{readings, step_runs};
+use super::{external, readings, step_runs};
 use crate::checks::verdict::verdict_label;
 use crate::slo;
 use crate::state::State;
@@ -49,10 +49,10 @@ pub(super) fn read(
     }
     if !alert.is_empty() {
         return match readings::alert(state, day, alert) {
-            Reading::Bad => (Some(true), format!("alert {alert} is firing")),
-            Reading::Unknown if is_strict => (None, format!("alert {alert} has no data")),
+            Reading::Bad => (Some(!condition.not_firing), format!("alert {alert} is firing")),
+            Reading::Unknown if is_strict => (None, external::no_data(state, day, alert)),
             Reading::Good | Reading::Unknown => {
-                (Some(false), format!("alert {alert} is not firing"))
+                (Some(condition.not_firing), format!("alert {alert} is not firing"))
             }
         };
     }

@@ -16,6 +16,8 @@ mod clocks;
 mod commands;
 mod conditions;
 mod engine;
+mod external;
+mod external_answers;
 mod faults;
 mod judge;
 pub mod lanes;
@@ -42,6 +44,7 @@ pub use commands::OBSERVER_LEASE_US;
 pub(crate) use engine::{
     abort, abort_for_upgrade, advance, mark_cut_by_upgrade, next_deadline, on_halt,
 };
+pub(crate) use external_answers::on_external_alerts;
 pub(crate) use faults::on_reports;
 pub use names::{probe_of_alert, unknown_alerts};
 pub(crate) use people::note;

@@ -79,5 +79,14 @@ pub fn unknown_alerts(
             },
         })
     };
-    named.into_iter().filter_map(problem).collect()
+    let ambiguous = spec.alert_sources.iter().enumerate().filter_map(|(i, source)| {
+        rules_of(&source.name, |kind, name| after.get(kind.name(), &scenario.namespace, name))?;
+        Some(AdmissionProblem {
+            key: resource_key_of(scenario),
+            path: format!("spec.alertSources[{i}].name"),
+            message: format!("{:?} is also the name of a probe or an SLO", source.name),
+            hint: "give the source another name".to_owned(),
+        })
+    });
+    ambiguous.chain(named.into_iter().filter_map(problem)).collect()
 }

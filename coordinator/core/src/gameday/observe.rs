@@ -24,26 +24,35 @@ const TIMELINE_MAX: usize = 2_000;
 /// alerts.
 pub(super) fn observe(state: &mut State) {
     let facts = std::mem::take(&mut state.current.facts);
-    for fact in &facts {
-        pages::record(state, fact);
+    observe_in(state, &facts, &|_| true);
+}
+
+/// Shows facts to the game days whose plans `is_meant` selects.
+pub(super) fn observe_in(
+    state: &mut State,
+    facts: &[Fact],
+    is_meant: &dyn Fn(&GameDayPlan) -> bool,
+) {
+    for fact in facts {
+        pages::record(state, fact, is_meant);
         if let Fact::LateSlots(slots) = fact {
             late::correct(state, slots);
         }
     }
     for key in running(state) {
         let Some(old) = state.game_days.get(&key) else { continue };
-        let Some(plan) = &old.plan else { continue };
+        let Some(plan) = old.plan.as_ref().filter(|plan| is_meant(plan)) else { continue };
         let mut observer = Observer {
             now: state.now(),
             plan,
             probes: watched::probes(state, plan),
             day: old.clone(),
         };
-        for fact in &facts {
+        for fact in facts {
             observer.observe(fact);
         }
         let mut day = observer.day;
-        sightings::record(state, &mut day, plan, &facts);
+        sightings::record(state, &mut day, plan, facts);
         if *old != day {
             state.game_days.put(day);
         }

@@ -16,7 +16,7 @@ const RECEIVERS_MAX: usize = 10;
 
 /// Adds a firing or a notification to the game days that ran when the alert fired. A notification
 /// can arrive after the end of a game day.
-pub(super) fn record(state: &mut State, fact: &Fact) {
+pub(super) fn record(state: &mut State, fact: &Fact, is_meant: &dyn Fn(&GameDayPlan) -> bool) {
     let (namespace, alert, fired_at_us, told) = match fact {
         Fact::AlertFired { namespace, alert } => (namespace, alert, state.now(), None),
         Fact::Notified {
@@ -30,6 +30,7 @@ pub(super) fn record(state: &mut State, fact: &Fact) {
     };
     let ran = |day: &&GameDayRecord| {
         day.evidence.is_some()
+            && day.plan.as_ref().is_some_and(is_meant)
             && day.started_at_us <= fired_at_us
             && (day.ended_at_us == 0 || fired_at_us <= day.ended_at_us)
     };

@@ -80,6 +80,7 @@ pub fn warnings(state: &State, plan: &GameDayPlan) -> Vec<String> {
         if let Some(Expect::Alert(e)) = &expectation.expect
             && !e.never
             && e.fires_within_us > 0
+            && probity_proto::footprint::external(&plan.alert_sources, &e.alert).is_none()
             && let Some(obstacle) = reach::obstacle_of(state, &plan.namespace, &e.alert)
         {
             found.push(format!("alert {} may reach no receiver: {obstacle}", e.alert));

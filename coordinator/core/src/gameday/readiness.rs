@@ -5,7 +5,7 @@ use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
 use super::timeline::{self, Event};
-use super::{clocks, conditions, judge, readings, sightings, undo};
+use super::{clocks, conditions, external, judge, readings, sightings, undo};
 use crate::alerting;
 use crate::state::State;
 use crate::state::facts::Moment;
@@ -91,7 +91,7 @@ fn of_expectation(
     let (what, patience_us) =
         match (expectation.expect.as_ref()?, readings::subject(state, day, name)) {
             (Expect::Verdict(e), _) if e.verdict() == Verdict::Unknown => return None,
-            (Expect::Alert(_), Reading::Unknown) => (format!("alert {name} has no data"), short_us),
+            (Expect::Alert(_), Reading::Unknown) => (external::no_data(state, day, name), short_us),
             (_, Reading::Unknown) => (format!("probe {name} has no verdict"), short_us),
             (Expect::Verdict(e), Reading::Bad) if expects_outage || e.verdict() == Verdict::Up => {
                 (format!("probe {name} is down already"), if is_first { 0 } else { short_us })

@@ -7,7 +7,7 @@ use probity_proto::bugs::{self, Bug};
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
-use super::names;
+use super::{external, names};
 use crate::checks::{self, assign, verdict};
 use crate::state::State;
 use crate::{alerting, pair_key};
@@ -33,6 +33,9 @@ pub(super) fn subject(state: &State, day: &GameDayRecord, name: &str) -> Reading
 
 /// Reads an alert. A silent alert is good only if it exists, and if its probe delivers data.
 pub(super) fn alert(state: &State, day: &GameDayRecord, name: &str) -> Reading {
+    if let Some(reading) = external::reading(state, day, name) {
+        return reading;
+    }
     let namespace = namespace_of(day);
     if alerting::named(state, namespace, name).iter().any(|a| a.state() == AlertState::Firing) {
         return Reading::Bad;

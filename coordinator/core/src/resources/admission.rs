@@ -239,7 +239,8 @@ fn listed_references(resource: &Resource) -> Vec<(String, ResourceKind, &str)> {
 fn scenario_references(scenario: &ScenarioSpec) -> Vec<(String, &'static str, String)> {
     let mut found = Vec::new();
     let mut add = |path: String, kind, name: &str| {
-        if !name.is_empty() {
+        let is_external = kind == "alert" && scenario.alert_sources.iter().any(|s| s.name == name);
+        if !name.is_empty() && !is_external {
             found.push((path, kind, name.to_owned()));
         }
     };

@@ -233,6 +233,9 @@ state! {
         key |r| r.plan.as_ref().map(|p| path_key([&p.namespace, &p.name])).unwrap_or_default();
     /// The schedules of scenarios, and their requests for an approval.
     scenarios: ScenarioRecord = 110, key |r| path_key([&r.namespace, &r.scenario]);
+    /// The newest answer of each alert source that a game day watches.
+    external_alerts: ExternalAlertsRecord = 111,
+        key |r| path_key([&r.namespace, &r.scenario, &number_key(r.generation), &r.source]);
     /// Faults that are requested, active or ended.
     faults: FaultRecord = 13, key |r| Key::from(&r.id);
     /// Events. Only the newest are kept.

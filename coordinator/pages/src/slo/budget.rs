@@ -80,7 +80,7 @@ pub(super) fn budget(
                 (table(slo, spending, &spenders, now))
             }
             @if slo.window.excluded > 0 {
-                p.note { "Maintenance and game days exclude " (count(slo.window.excluded, "run")) "." }
+                p.note { "Planned work excludes " (count(slo.window.excluded, "run")) "." }
             }
         }
     }

@@ -4,13 +4,14 @@
 //! is also *open*: the next step and the end of the game day wait for it, up to a deadline.
 
 mod case;
+mod rehearsed;
 mod steady;
 mod timed;
 
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
-use super::{clocks, names, readings, sightings};
+use super::{clocks, external, names, readings, sightings};
 use crate::state::State;
 use case::{Case, Line, MARGIN_US};
 pub(super) use timed::{predicted_note, predicted_us};
@@ -63,6 +64,7 @@ pub(super) fn is_settled(state: &State, day: &GameDayRecord, plan: &GameDayPlan)
     };
     state.now() > last.undone.at_us.saturating_add(longest_us).saturating_add(MARGIN_US)
         || day.accounts.iter().all(is_reported)
+            && external::is_read_after(state, plan, last.undone.at_us + MARGIN_US)
             && !lines(state, day, plan).iter().any(|l| l.is_open)
 }
 

@@ -7,9 +7,9 @@ use probity_proto::v1::sighting::What;
 use probity_proto::v1::*;
 
 use super::case::{Case, Line, MARGIN_US};
-use super::steady;
+use super::{rehearsed, steady};
 use crate::alerting::{HasSource, holds, probe_alerts, reach};
-use crate::gameday::readings;
+use crate::gameday::{external, readings};
 use crate::slo;
 use crate::state::State;
 use crate::state::facts::Moment;
@@ -121,13 +121,23 @@ fn reaches(case: &Case<'_>, e: &VerdictExpectation) -> Line {
 
 /// Measures how soon a receiver accepted the alert. Before that, no person has been paged.
 fn paged(case: &Case<'_>, within_us: u64) -> Line {
+    if let Some(note) = rehearsed::suppressed(case) {
+        let line = case.line(MeasuredKind::Detection, "fired after injection");
+        let mut line = onset(case, line, case.first(Reading::Bad), within_us);
+        if !line.measured.unknown {
+            line.measured.note = note;
+        }
+        return line;
+    }
     let is_page = |s: &&Sighting| matches!(s.what, Some(What::ToldOfUs(at)) if case.covers(at));
     let page = case.sightings().find(is_page);
     let line = case.line(MeasuredKind::Paged, "paged after injection");
     let mut line = onset(case, line, page, within_us);
     if !line.measured.unknown {
         line.measured.note = match page {
-            Some(_) => predicted_note(case.state, &case.plan.namespace, case.subject),
+            Some(_) => rehearsed::diverted(case)
+                .or_else(|| external::told_note(case.plan, case.subject))
+                .unwrap_or_else(|| predicted_note(case.state, &case.plan.namespace, case.subject)),
             None => why_not_paged(case),
         };
     }
@@ -165,6 +175,9 @@ fn why_not_paged(case: &Case<'_>) -> String {
     let (state, namespace, alert) = (case.state, &case.plan.namespace, case.subject);
     if !case.was(Reading::Bad) {
         return format!("{alert} did not fire");
+    }
+    if let Some(why) = external::why_untold(case.plan, alert) {
+        return why;
     }
     let episode = state.episodes.iter().find(|e| {
         case.covers(e.fired_at_us)

@@ -5,7 +5,7 @@
 
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
-use probity_proto::{ResourceKind, key};
+use probity_proto::{ResourceKind, commands, key};
 
 use super::obstacles;
 use super::records::{self, attempt};
@@ -27,6 +27,12 @@ fn approve_within_us(state: &State, namespace: &str) -> Option<u64> {
     limits.min()
 }
 
+/// Whether a plan only measures a command that the caller runs, and could run without Probity.
+fn only_observes(plan: &GameDayPlan) -> bool {
+    let mut faults = plan.steps.iter().flat_map(|step| &step.faults).flat_map(|fault| &fault.spec);
+    faults.all(|fault| fault.kind == commands::OBSERVED_KIND)
+}
+
 /// Starts the game day that a person asks for, or stores a request for its approval.
 pub(crate) fn start_or_request(
     state: &mut State,
@@ -45,7 +51,8 @@ pub(super) fn submit(
     scheduled: bool,
 ) -> Result<Applied, Refused> {
     refuse_if_halted(state)?;
-    let within_us = op.plan.as_ref().and_then(|plan| approve_within_us(state, &plan.namespace));
+    let disturbing = op.plan.as_ref().filter(|plan| !only_observes(plan));
+    let within_us = disturbing.and_then(|plan| approve_within_us(state, &plan.namespace));
     let (Some(plan), Some(within_us)) = (&op.plan, within_us) else {
         let name = start(state, op, &command.actor, scheduled, "")?;
         audit_start(state, command, "start", op, &name);

@@ -1,0 +1,186 @@
+//! Asks the Alertmanagers in a scenario's `alertSources` for their alerts, and commits the answers.
+//!
+//! The leader asks before a game day starts, and each second while it runs. It commits unchanged
+//! answers too, because the core takes an old answer as unknown. Requests take the way of
+//! notifications, with the same address policy, secrets, proxy and TLS.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use probity_core::State;
+use probity_core::bounds::NAME_BYTES_MAX;
+use probity_proto::footprint;
+use probity_proto::text::{printable, shorten};
+use probity_proto::v1::command::Op;
+use probity_proto::v1::receiver_spec::Receiver;
+use probity_proto::v1::*;
+use probity_rpc::redact::Redactor;
+use serde::Deserialize;
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+use super::endpoints::{Endpoint, Endpoints};
+use super::http_endpoint::HttpEndpoint;
+use crate::egress::{encode, host_of};
+use crate::node::{Live, Node};
+
+const ASK_EVERY: Duration = Duration::from_secs(1);
+/// The time for one replica, including the lookup of its name.
+const TIMEOUT: Duration = Duration::from_secs(4);
+
+/// Follows the sources of the running game days while this member leads.
+pub(crate) async fn run(node: Node, endpoints: Endpoints, stop: CancellationToken) {
+    let running = |state: &State, _: &Live<'_>| {
+        let days = state.game_days.iter().filter(|day| day.phase() != GameDayPhase::Ended);
+        days.flat_map(|day| &day.plan).flat_map(Question::all_of).collect::<Vec<_>>()
+    };
+    let rounds = async {
+        // A slow source must not delay the measurement of another.
+        let (mut tasks, mut busy) = (JoinSet::new(), BTreeMap::new());
+        loop {
+            tokio::time::sleep(ASK_EVERY).await;
+            while tasks.try_join_next().is_some() {}
+            busy.retain(|_, task: &mut tokio::task::AbortHandle| !task.is_finished());
+            if !node.leadership.borrow().leading {
+                continue;
+            }
+            for question in node.query(running).await.unwrap_or_default() {
+                busy.entry(probity_core::Record::key(&question.answer)).or_insert_with(|| {
+                    tasks.spawn(question.commit(node.clone(), endpoints.clone()))
+                });
+            }
+        }
+    };
+    stop.run_until_cancelled(rounds).await;
+}
+
+/// Asks the sources of a plan once, so that its steady state can be checked.
+pub(crate) async fn refresh(node: &Node, endpoints: &Endpoints, plan: &GameDayPlan) {
+    let asked = Question::all_of(plan).map(|q| q.commit(node.clone(), endpoints.clone()));
+    asked.collect::<JoinSet<_>>().join_all().await;
+}
+
+/// What a plan wants to know from one source.
+struct Question {
+    source: ExternalSource,
+    names: BTreeSet<String>,
+    /// The answer, with only its key so far.
+    answer: ExternalAlertsRecord,
+}
+
+impl Question {
+    fn all_of(plan: &GameDayPlan) -> impl Iterator<Item = Question> {
+        let question = |source: &ExternalSource| {
+            let names = footprint::alerts_in(
+                &source.name,
+                &plan.expect,
+                [&plan.steady_state, &plan.abort_if],
+            );
+            Question {
+                source: source.clone(),
+                names: names.into_iter().map(str::to_owned).collect(),
+                answer: ExternalAlertsRecord {
+                    namespace: plan.namespace.clone(),
+                    scenario: plan.scenario.clone(),
+                    generation: plan.scenario_generation,
+                    source: source.name.clone(),
+                    ..ExternalAlertsRecord::default()
+                },
+            }
+        };
+        plan.alert_sources.iter().map(question).filter(|question| !question.names.is_empty())
+    }
+
+    async fn commit(mut self, node: Node, endpoints: Endpoints) {
+        let hidden = Redactor::default();
+        match self.ask(&endpoints, &hidden).await {
+            Ok(listed) => self.answer.firing = self.summarize(&listed, &hidden),
+            Err(error) => self.answer.error = printable(&hidden.text(error)).into_owned(),
+        }
+        // An answer that is not committed leaves the last one to grow old.
+        let _ = node.propose(Node::command(Op::ExternalAlerts(self.answer))).await;
+    }
+
+    /// Returns the alerts of all replicas that answer. One is enough, because each gets all alerts.
+    async fn ask(&self, endpoints: &Endpoints, hidden: &Redactor) -> Result<Vec<Listed>, String> {
+        let receiver = Receiver::Alertmanager(self.source.alertmanager.clone().unwrap_or_default());
+        let mut asked = JoinSet::new();
+        for replica in endpoints.resolve(&self.answer.namespace, &receiver, hidden).await? {
+            if let Endpoint::Http(replica) = replica {
+                asked.spawn(list(replica, query(&self.names)));
+            }
+        }
+        let answers = asked.join_all().await;
+        if answers.iter().any(Result::is_ok) {
+            return Ok(answers.into_iter().flatten().flatten().collect());
+        }
+        let errors: BTreeSet<String> = answers.into_iter().filter_map(Result::err).collect();
+        Err(Vec::from_iter(errors).join("; "))
+    }
+
+    /// Of the alerts that share a name, the one that gets furthest stands for all.
+    fn summarize(&self, listed: &[Listed], hidden: &Redactor) -> Vec<ExternalAlert> {
+        let summary = |name: &String| {
+            let own = listed.iter().filter(|alert| {
+                alert.label("alertname") == name
+                    && self.source.match_labels.iter().all(|(key, value)| alert.label(key) == value)
+            });
+            let best = own.max_by_key(|alert| alert.is_routed())?;
+            let receivers: Vec<&str> = best.receivers.iter().map(|r| r.name.as_str()).collect();
+            Some(ExternalAlert {
+                name: name.clone(),
+                routed: best.is_routed(),
+                receiver: shorten(&printable(&hidden.text(receivers.join(", "))), NAME_BYTES_MAX),
+                since_us: 0,
+            })
+        };
+        self.names.iter().filter_map(summary).collect()
+    }
+}
+
+/// The path that lists the alerts with these names. Versions of Alertmanager differ in how they
+/// parse escapes, so an unusual character matches any character here.
+fn query(names: &BTreeSet<String>) -> String {
+    let is_unusual = |c: char| !c.is_ascii_alphanumeric() && c != '_';
+    let patterns: Vec<String> = names.iter().map(|name| name.replace(is_unusual, ".")).collect();
+    format!("alerts?filter={}", encode(&format!("alertname=~\"{}\"", patterns.join("|"))))
+}
+
+async fn list(replica: HttpEndpoint, path: String) -> Result<Vec<Listed>, String> {
+    let listed = match tokio::time::timeout(TIMEOUT, replica.get(&path)).await {
+        Ok(Ok(json)) => serde_json::from_value(json)
+            .map_err(|_| "the answer is not a list of Alertmanager's alerts".to_owned()),
+        Ok(Err(failure)) => Err(failure.text),
+        Err(_) => Err(format!("no answer within {TIMEOUT:?}")),
+    };
+    listed.map_err(|error| format!("{}: {error}", host_of(&replica.url)))
+}
+
+/// An alert in Alertmanager's answer. Alertmanager lists only those that have not ended.
+#[derive(Deserialize)]
+struct Listed {
+    labels: BTreeMap<String, String>,
+    receivers: Vec<ListedReceiver>,
+    status: ListedStatus,
+}
+
+#[derive(Deserialize)]
+struct ListedReceiver {
+    name: String,
+}
+
+#[derive(Deserialize)]
+struct ListedStatus {
+    state: String,
+}
+
+impl Listed {
+    fn label(&self, name: &str) -> &str {
+        self.labels.get(name).map_or("", String::as_str)
+    }
+
+    /// A silenced or inhibited alert has the state `suppressed`.
+    fn is_routed(&self) -> bool {
+        self.status.state == "active"
+    }
+}
