@@ -131,14 +131,18 @@ pub(crate) struct Parameters {
     /// Disturb traffic with these peers, separated by commas: HOST, HOST:PORT, CIDR or CIDR:PORT
     #[arg(long, value_name = "PEERS")]
     to: Option<String>,
+    /// Disturb a server on this host: its ports, separated by commas. A network.* fault then
+    /// affects all its clients, or those in --to
+    #[arg(long, value_name = "PORTS")]
+    port: Option<String>,
     /// Delay to add to packets, DNS answers or HTTP requests
     #[arg(long, value_name = "DURATION")]
     delay: Option<String>,
     /// The delay varies by at most this much in either direction
     #[arg(long, value_name = "DURATION")]
     jitter: Option<String>,
-    /// Percentage of packets to disturb, such as 10%. For cpu.* faults, the percentage of processor
-    /// time
+    /// Percentage of packets or HTTP requests to disturb, such as 10%. For cpu.* faults, the
+    /// percentage of processor time
     #[arg(long)]
     percent: Option<String>,
     /// Bandwidth limit per second, such as 10Mbit (bits) or 1MiB (bytes). A network limit applies
@@ -209,6 +213,7 @@ impl Parameters {
     pub(crate) fn given(&self) -> BTreeMap<String, String> {
         let all = [
             ("to", &self.to),
+            ("port", &self.port),
             ("delay", &self.delay),
             ("jitter", &self.jitter),
             ("percent", &self.percent),

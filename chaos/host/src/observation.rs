@@ -24,6 +24,9 @@ pub enum Observation {
         matched: u64,
         /// The number of requests that the fault disturbed. A TLS fault counts connections instead.
         disturbed: u64,
+        /// The connections whose requests the fault cannot see.
+        #[serde(default)]
+        skipped: Skipped,
     },
     /// The number of processes that the fault has paused or killed.
     Processes {
@@ -69,6 +72,30 @@ pub enum Observation {
         /// The measured load, in percent of all processors.
         measured: f64,
     },
+}
+
+/// The connections to the peers of an HTTP or TLS fault that do not go through its proxy.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Skipped {
+    /// The connections that were open before the fault began.
+    pub open: u64,
+    /// The later attempts to connect that did not reach the proxy, such as forwarded ones.
+    pub attempts: u64,
+}
+
+impl fmt::Display for Skipped {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.open {
+            0 => {}
+            1 => write!(f, "; skipped 1 connection that was already open")?,
+            open => write!(f, "; skipped {open} connections that were already open")?,
+        }
+        match self.attempts {
+            0 => Ok(()),
+            1 => write!(f, "; 1 attempt to connect did not reach the proxy"),
+            attempts => write!(f, "; {attempts} attempts to connect did not reach the proxy"),
+        }
+    }
 }
 
 /// The action that a fault takes on a packet or a process, such as delaying the packet.
@@ -137,19 +164,27 @@ impl Observation {
     /// new pod when its pod is replaced, and the totals must include the old pod.
     pub(crate) fn add(&mut self, earlier: Observation) {
         use Observation::{Packets, Requests};
-        let (Packets { matched, disturbed, .. } | Requests { matched, disturbed }) = earlier else {
+        let (Packets { matched, disturbed, .. } | Requests { matched, disturbed, .. }) = earlier
+        else {
             return;
         };
         let (matched_before, disturbed_before) = (matched, disturbed);
-        if let Packets { matched, disturbed, .. } | Requests { matched, disturbed } = self {
+        if let Packets { matched, disturbed, .. } | Requests { matched, disturbed, .. } = self {
             *matched += matched_before;
             *disturbed += disturbed_before;
+        }
+        if let (Requests { skipped, .. }, Requests { skipped: before, .. }) = (self, earlier) {
+            skipped.open += before.open;
+            skipped.attempts += before.attempts;
         }
     }
 
     /// Whether the fault had an effect.
     pub fn effect(&self) -> EffectSeen {
         match self {
+            Observation::Requests { matched: 0, skipped, .. } if *skipped != Skipped::default() => {
+                EffectSeen::WithoutEffect
+            }
             Observation::Packets { matched: 0, .. } | Observation::Requests { matched: 0, .. } => {
                 EffectSeen::NothingMatched
             }
@@ -181,9 +216,11 @@ impl fmt::Display for Observation {
             Observation::Packets { matched, disturbed, deed } => {
                 write!(f, "{disturbed} of {matched} packets {}", deed.word())
             }
-            Observation::Requests { matched: 0, .. } => write!(f, "0 requests matched"),
-            Observation::Requests { matched, disturbed } => {
-                write!(f, "{disturbed} of {matched} requests disturbed")
+            Observation::Requests { matched: 0, skipped, .. } => {
+                write!(f, "0 requests matched{skipped}")
+            }
+            Observation::Requests { matched, disturbed, skipped } => {
+                write!(f, "{disturbed} of {matched} requests disturbed{skipped}")
             }
             Observation::Processes { number: 1, deed } => write!(f, "1 process {}", deed.word()),
             Observation::Processes { number, deed } => {

@@ -17,13 +17,15 @@ use crate::lookup::HostFiles;
 use crate::lookup::container::in_network_of;
 use crate::lookup::host::Host;
 use crate::lookup::resolve::addresses_of;
+use crate::netfilter::firewall::Firewall;
 use crate::netfilter::nft::QueueForm;
-use crate::netfilter::rules::{DHCP_PORTS, Surroundings};
+use crate::netfilter::rules::{DHCP_PORTS, DNS_PORT, Surroundings};
 use crate::netfilter::treatment::Treatment;
 
 /// The maximum duration of a fault. A person who needs more time can start another fault.
 pub(crate) const LENGTH_MAX_US: u64 = 3_600_000_000;
-const DNS_PORT: u16 = 53;
+/// Limit for a fault's ports times the host's addresses. Each pair needs rules of its own.
+const OWN_ENDS_MAX: usize = 256;
 
 /// A request for a fault, from a person or a scenario. It has not been checked yet.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -97,13 +99,7 @@ impl Plan {
         }
         let coordinators = resolve_exempt(&wish.coordinators, &mut problems);
         let protected = resolve_exempt(&wish.protected_peers, &mut problems);
-        let mut surroundings = Surroundings {
-            interfaces: host.used_interfaces(),
-            name_servers: Vec::new(),
-            ssh_ports: host.ssh_ports.clone(),
-            coordinators,
-            protected,
-        };
+        let mut surroundings = Surroundings { coordinators, protected, ..Surroundings::default() };
         let Some(kind) = kind(&wish.kind) else {
             problems.push(Problem::new("", explain_unknown_kind(&wish.kind)));
             return Err(problems);
@@ -121,9 +117,8 @@ impl Plan {
             if container.is_some() {
                 network = in_network_of(container.as_ref(), Host::look)
                     .map_err(|e| vec![Problem::new("container", e.to_string())])?;
-                surroundings.interfaces = network.used_interfaces();
-                surroundings.ssh_ports.clone_from(&network.ssh_ports);
             }
+            adopt_network(&mut surroundings, traffic, &network);
             if let Effect::Dns { names, .. } = effect {
                 let peers = wish.coordinators.iter().chain(&wish.protected_peers);
                 names.exempt = peers.map(|name| host_of(name)).collect();
@@ -134,6 +129,7 @@ impl Plan {
             }
             problems.extend(interface_problem(traffic, &network));
             problems.extend(control_path_problems(traffic, &surroundings));
+            problems.extend(own_port_problems(traffic, &surroundings));
         }
         if !problems.is_empty() {
             return Err(problems);
@@ -187,7 +183,9 @@ impl Plan {
     /// Whether the fault's packets must pass through a queue to user space.
     pub(crate) fn needs_queue(&self) -> bool {
         match &self.fault {
-            Fault::Network { effect, .. } => Treatment::of(effect).is_some(),
+            Fault::Network { effect, .. } => {
+                Treatment::of(effect).is_some() && !effect.drops_packets()
+            }
             Fault::Pause { .. }
             | Fault::Kill { .. }
             | Fault::Throttle { .. }
@@ -196,6 +194,18 @@ impl Plan {
             | Fault::Fill { .. }
             | Fault::Load { .. } => false,
         }
+    }
+}
+
+/// Copies what the rules must know about the network in which the fault is injected.
+pub(crate) fn adopt_network(surroundings: &mut Surroundings, traffic: &Traffic, network: &Host) {
+    surroundings.interfaces = network.used_interfaces();
+    surroundings.ssh_ports.extend(&network.ssh_ports);
+    surroundings.ssh_ports.sort_unstable();
+    surroundings.ssh_ports.dedup();
+    surroundings.has_nat = network.firewall == Firewall::Translates;
+    if !traffic.ports.is_empty() {
+        surroundings.addresses = network.addresses.iter().copied().collect();
     }
 }
 
@@ -211,11 +221,7 @@ fn host_of(address: &str) -> String {
 }
 
 fn name_server(address: &IpAddr) -> Peer {
-    Peer {
-        address: *address,
-        prefix: if address.is_ipv4() { 32 } else { 128 },
-        port: Some(DNS_PORT),
-    }
+    Peer::host(*address, Some(DNS_PORT))
 }
 
 fn explain_unknown_kind(name: &str) -> String {
@@ -295,6 +301,39 @@ fn control_path_problems(traffic: &Traffic, surroundings: &Surroundings) -> Vec<
     problems
 }
 
+/// Returns a problem for each port of the host itself that a fault must not name.
+fn own_port_problems(traffic: &Traffic, surroundings: &Surroundings) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for port in &traffic.ports {
+        let own = surroundings.own_ends(&[*port]);
+        let is_among = |servers: &[Peer]| {
+            servers.iter().any(|s| own.iter().any(|end| end.covers(s) || s.covers(end)))
+        };
+        let reasons = [
+            (surroundings.ssh_ports.contains(port), "ssh, which people need to reach the host"),
+            (
+                DHCP_PORTS.contains(port) && traffic.protocol != Protocol::Tcp,
+                "DHCP, which the host needs to keep its address",
+            ),
+            (is_among(&surroundings.name_servers), "a name server, which the prober needs"),
+            (is_among(&surroundings.coordinators), "a coordinator or collector of the prober"),
+            (is_among(&surroundings.protected), "protected by the owner of this host"),
+        ];
+        for (_, reason) in reasons.iter().filter(|(applies, _)| *applies) {
+            problems.push(Problem::new("port", format!("{port} is {reason}: choose another port")));
+        }
+    }
+    let pairs = surroundings.own_ends(&traffic.ports).len();
+    if pairs > OWN_ENDS_MAX {
+        let message = format!(
+            "the ports and the host's addresses make {pairs} pairs: at most {OWN_ENDS_MAX}; choose \
+             fewer ports, or a pod or container"
+        );
+        problems.push(Problem::new("port", message));
+    }
+    problems
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -321,6 +360,7 @@ mod tests {
             interfaces: interfaces.iter().map(|(n, used)| ((*n).to_owned(), *used)).collect(),
             ssh_ports: vec![22, 2022],
             name_servers: vec![[10, 0, 0, 53].into()],
+            ..Host::default()
         }
     }
 
@@ -357,6 +397,26 @@ mod tests {
             panic!("{:?} is not a fault on names", plan.fault)
         };
         assert!(names.exempt.contains(&"localhost".to_owned()), "{names:?}");
+    }
+
+    #[test]
+    fn own_ports_of_the_control_path_are_refused() {
+        for (address, port, expected) in [
+            ([10, 0, 0, 2], "2022", Some("2022 is ssh")),
+            ([10, 0, 0, 2], "68", Some("68 is DHCP")),
+            ([10, 0, 0, 1], "7601", Some("7601 is a coordinator")),
+            ([10, 0, 0, 53], "53", Some("53 is a name server")),
+            ([10, 0, 1, 7], "6379", Some("6379 is protected")),
+            ([10, 0, 0, 2], "53,6379,7601", None),
+        ] {
+            let host = Host { addresses: [IpAddr::from(address)].into(), ..host() };
+            let plan = Plan::make(&wish("network.partition", &[("port", port)], 1_000), &host);
+            match (plan, expected) {
+                (Ok(_), None) => {}
+                (Err(problems), Some(start)) if problems[0].message.starts_with(start) => {}
+                (plan, _) => panic!("port {port}: expected {expected:?}, found {plan:?}"),
+            }
+        }
     }
 
     #[test]

@@ -19,7 +19,7 @@ use super::item::named;
 /// that were not chosen, up to this many.
 const UNCHOSEN_MAX: usize = 100;
 /// The parameters that name what a fault disturbs.
-const OBJECTS: [&str; 6] = ["proxy", "to", "name", "process", "unit", "path"];
+const OBJECTS: [&str; 7] = ["proxy", "to", "port", "name", "process", "unit", "path"];
 
 fn target(candidate: &Candidate) -> wire::PlannedTarget {
     wire::PlannedTarget {

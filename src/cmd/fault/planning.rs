@@ -5,11 +5,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use probity_host_faults::{
-    Host, Plan, Record, RemoteFault, Running, SOCKET, Supervisor, Wish, join_problems,
+    Host, Plan, Record, RemoteFault, Running, SOCKET, Supervisor, Wish, in_network_of,
+    join_problems,
 };
 use probity_proto::units::parse_duration;
 use probity_proto::v1::UndoClass;
-use probity_scenario::host::{Problem, kind};
+use probity_scenario::host::{Fault, Problem, kind};
 use probity_scenario::undo_word;
 use serde_json::{Value, json};
 
@@ -133,11 +134,26 @@ fn promise(undo: UndoClass) -> &'static str {
 
 pub(super) fn plan_lines(plan: &Plan) -> Vec<Line> {
     let length = seconds(plan.length_us as f64 / 1e6);
-    vec![
+    let mut lines = vec![
         format!("plan      {}", plan.text()).into(),
         format!("length    {length}, by {}", plan.mechanism()).into(),
         format!("undo      {}: {}", undo_word(plan.undo()), promise(plan.undo())).into(),
-    ]
+    ];
+    lines.extend(own_port_note(plan).map(Line::from));
+    lines
+}
+
+/// A note for a person who names a server of this host in `--to`, which spares remote clients.
+fn own_port_note(plan: &Plan) -> Option<String> {
+    let Fault::Network { traffic, .. } = &plan.fault else { return None };
+    let own = in_network_of(plan.container.as_ref(), Host::look).ok()?.addresses;
+    let mut peers = traffic.peers.iter().filter(|peer| !peer.address.is_loopback());
+    let peer = peers.find(|peer| own.contains(&peer.address))?;
+    Some(format!(
+        "note      {peer} is this host, so other hosts' connections to it are not disturbed: a \
+         network.* fault with --port {} disturbs them",
+        peer.port?
+    ))
 }
 
 pub(super) fn plan_json(plan: &Plan) -> Value {

@@ -81,7 +81,8 @@ async fn answer(
     counts: &Counts,
     server: &Mutex<SendRequest<Incoming>>,
 ) -> hyper::Result<Response<Body>> {
-    let is_chosen = fault.matches(request.method().as_str(), request.uri().path());
+    let is_chosen = fault.matches(request.method().as_str(), request.uri().path())
+        && fault.ppm.is_none_or(|ppm| rand::random_range(0..1_000_000) < ppm);
     counts.count(is_chosen);
     if !is_chosen {
         return forward(request, server).await;

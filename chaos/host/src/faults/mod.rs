@@ -8,6 +8,7 @@ mod http_proxy;
 mod load;
 mod network;
 mod pause;
+mod proxy_path;
 mod redirect;
 mod slow_disk;
 pub(crate) mod support;

@@ -1,20 +1,30 @@
 //! Injects and undoes network faults. A fault applies to the caller's network namespace. While a
 //! fault is active, this module renews the fault's lease and counts the affected packets.
 
+use std::collections::BTreeSet;
 use std::io;
+use std::time::Duration;
 
-use probity_scenario::host::{Effect, Traffic, Way};
+use probity_scenario::host::{Effect, Peer, Traffic, Way};
 
+use super::proxy_path::REMEDY;
 use super::redirect::Redirect;
 use crate::crash_point::crash_point;
+use crate::lookup::host::{sockets_of, tcp_sockets};
+use crate::lookup::select::processes_in;
 use crate::netfilter::marked::connection_mark;
 use crate::netfilter::netlink::{Netfilter, Request};
 use crate::netfilter::nft::{Table, forget_connections, own_tables};
 use crate::netfilter::queue::Queue;
-use crate::netfilter::rules::{EFFECT_CHAINS, Handler, PEER_CHAINS, Queues, tables};
+use crate::netfilter::rules::{
+    ARRIVED, BYPASSED, EFFECT_CHAINS, Handler, PEER_CHAINS, Queues, Rules,
+};
 use crate::netfilter::treatment::Treatment;
-use crate::observation::{Deed, Observation};
+use crate::observation::{Deed, Observation, Skipped};
 use crate::plan::Plan;
+
+/// How long a packet may take from one hook to another on a busy host.
+const IN_FLIGHT: Duration = Duration::from_millis(50);
 
 /// An active network fault.
 #[derive(Debug)]
@@ -29,6 +39,23 @@ pub(crate) struct NetworkFault {
     /// this mark to find those connections in the kernel.
     mark: u32,
     deed: Deed,
+    /// How many connections to the peers were open before the redirect began.
+    open_connections: u64,
+    /// How many redirected connection attempts had not reached the proxy at the last check. `None`
+    /// if another fault was active then.
+    dropped_attempts: Option<u64>,
+}
+
+/// Counts the open TCP connections from programs on this host to the peers.
+fn count_open_connections(traffic: &Traffic) -> u64 {
+    let mut sockets = tcp_sockets();
+    if let Some(cgroup) = &traffic.cgroup {
+        let held: BTreeSet<String> =
+            processes_in(&cgroup.path).into_iter().flat_map(sockets_of).collect();
+        sockets.retain(|socket| held.contains(&socket.id));
+    }
+    let is_chosen = |remote: &Peer| traffic.peers.iter().any(|peer| peer.covers(remote));
+    sockets.iter().filter_map(|socket| socket.connected_to).filter(is_chosen).count() as u64
 }
 
 fn deed(effect: &Effect) -> Deed {
@@ -65,11 +92,22 @@ impl NetworkFault {
         let mark = connection_mark(&plan.id);
         let handler = redirect.as_ref().map(|r| Handler::Proxy { port: r.port, mark });
         let handler = handler.or(numbers.map(Handler::Queues));
-        let tables = tables(&plan.id, effect, traffic, &plan.surroundings, handler);
+        let surroundings = &plan.surroundings;
+        let tables = Rules { id: &plan.id, effect, traffic, surroundings, handler }.tables();
+        let open_connections = if redirect.is_some() { count_open_connections(traffic) } else { 0 };
         let mut netfilter = Netfilter::open()?;
         let requests: Vec<Request> = tables.iter().flat_map(|t| t.create(lease_ms)).collect();
         netfilter.change(&requests)?;
-        Ok(NetworkFault { netfilter, tables, queues, redirect, mark, deed: deed(effect) })
+        Ok(NetworkFault {
+            netfilter,
+            tables,
+            queues,
+            redirect,
+            mark,
+            deed: deed(effect),
+            open_connections,
+            dropped_attempts: Some(0),
+        })
     }
 
     fn change(&mut self, requests: fn(&Table) -> Vec<Request>) -> io::Result<()> {
@@ -83,28 +121,59 @@ impl NetworkFault {
         self.netfilter.change(&requests)
     }
 
+    /// The sum of the packet counters in these chains.
+    fn count(&mut self, chains: &[&str]) -> io::Result<u64> {
+        let mut packets = 0;
+        for table in &self.tables {
+            for chain in chains.iter().filter(|name| table.has_chain(name)) {
+                packets += table.count(&mut self.netfilter, chain)?;
+            }
+        }
+        Ok(packets)
+    }
+
+    /// How many connection attempts were redirected, but have not reached the proxy.
+    fn count_dropped_attempts(&mut self) -> io::Result<u64> {
+        let redirected = self.count(EFFECT_CHAINS)?;
+        if self.count(&[ARRIVED])? < redirected {
+            std::thread::sleep(IN_FLIGHT);
+        }
+        Ok(redirected.saturating_sub(self.count(&[ARRIVED])?))
+    }
+
+    /// Returns a reason to end the fault if a firewall keeps connections from its proxy. The trial
+    /// before the fault cannot find rules for other users, or rules that are loaded later.
+    pub(crate) fn find_obstacle(&mut self) -> io::Result<Option<String>> {
+        if self.redirect.is_none() {
+            return Ok(None);
+        }
+        let dropped = self.count_dropped_attempts()?;
+        // Another fault may drop the attempts on purpose.
+        if own_tables(&mut self.netfilter)?.len() > self.tables.len() {
+            self.dropped_attempts = None;
+            return Ok(None);
+        }
+        if dropped <= *self.dropped_attempts.get_or_insert(dropped) {
+            return Ok(None);
+        }
+        Ok(Some(format!("the firewall blocks connections to the fault's proxy: {REMEDY}")))
+    }
+
     /// The effect of the fault so far.
     pub(crate) fn observe(&mut self) -> io::Result<Observation> {
         if let Some(redirect) = &self.redirect {
             let (matched, disturbed) = redirect.counts.read();
-            return Ok(Observation::Requests { matched, disturbed });
+            let attempts = self.count(&[BYPASSED])? + self.count_dropped_attempts()?;
+            let skipped = Skipped { open: self.open_connections, attempts };
+            return Ok(Observation::Requests { matched, disturbed, skipped });
         }
-        let mut sum = |chains: [&str; 2]| {
-            let mut packets = 0;
-            for table in &self.tables {
-                for chain in chains.iter().filter(|name| table.has_chain(name)) {
-                    packets += table.count(&mut self.netfilter, chain)?;
-                }
-            }
-            io::Result::Ok(packets)
-        };
-        let mut disturbed = sum(EFFECT_CHAINS)?;
+        let mut disturbed = self.count(EFFECT_CHAINS)?;
         // The chains count every queued packet, but some pass unchanged. So use the queues' counts.
-        if !self.queues.is_empty() {
+        if !self.queues.is_empty() && self.deed != Deed::Lost {
             disturbed = self.queues.iter().map(Queue::disturbed).sum();
         }
         // Packets keep arriving, so `matched` is read last. Then it includes all disturbed ones.
-        let matched = sum(PEER_CHAINS)?;
+        let matched = self.count(PEER_CHAINS)?;
         Ok(Observation::Packets { matched, disturbed, deed: self.deed })
     }
 

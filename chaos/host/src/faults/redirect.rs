@@ -44,7 +44,7 @@ struct Shared {
 
 /// Listens on the same port of the IPv4 and IPv6 loopback addresses. On a host without IPv6,
 /// listens only on IPv4.
-fn listen() -> io::Result<Vec<TcpListener>> {
+pub(crate) fn listen() -> io::Result<Vec<TcpListener>> {
     for _ in 0..ATTEMPTS {
         let v4 = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         match TcpListener::bind((Ipv6Addr::LOCALHOST, v4.local_addr()?.port())) {

@@ -9,7 +9,9 @@ use nix::sched::{CloneFlags, unshare};
 use probity_scenario::host::{Effect, Fault, KINDS, Kind, Problem, Space, Target};
 
 use super::held::Held;
+use super::proxy_path::{REMEDY, find_blocked_peer};
 use super::unit::find_systemd;
+use crate::lookup::container::in_network_of;
 use crate::lookup::host::find_process;
 use crate::lookup::{HostFiles, cri};
 use crate::netfilter::nft::QueueForm;
@@ -58,12 +60,11 @@ fn remedy(fault: &Fault, error: &Error) -> &'static str {
             | Effect::Reorder { .. }
             | Effect::Corrupt { .. }
             | Effect::Duplicate { .. }
-            | Effect::Dns { .. } => "try `modprobe -a nfnetlink_queue nft_queue`",
+            | Effect::Dns { .. } => "try `modprobe -a nfnetlink_queue nft_queue nft_ct`",
             Effect::Loss { .. } | Effect::Partition => {
-                "packets to a peer need Linux 5.16; try --direction in, or `modprobe -a nf_tables \
-                 nft_numgen`"
+                "it needs Linux 5.13; try `modprobe -a nf_tables nft_numgen nft_ct nft_queue`"
             }
-            Effect::Reject => "try `modprobe nft_reject_inet`",
+            Effect::Reject => "try `modprobe -a nft_reject_inet nft_ct`",
             Effect::Proxy(_) => {
                 "try `modprobe -a nft_chain_nat nft_redir nft_ct nf_conntrack_netlink`"
             }
@@ -136,9 +137,29 @@ fn attempt(plan: &Plan) -> io::Result<()> {
 impl Plan {
     /// Checks with a harmless trial that this host can inject the fault. Returns the plan with the
     /// mechanism that worked.
-    pub fn check_support(mut self) -> Result<Plan, Problem> {
+    pub fn check_support(self) -> Result<Plan, Problem> {
+        let plan = self.choose_mechanism()?;
+        let Fault::Network { effect: Effect::Proxy(_), traffic } = &plan.fault else {
+            return Ok(plan);
+        };
+        let trial = || find_blocked_peer(&plan.id, &traffic.peers);
+        let message = match in_network_of(plan.container.as_ref(), trial) {
+            Ok(None) => return Ok(plan),
+            Ok(Some(peer)) => format!(
+                "the firewall would block every new connection to {peer}, because the fault \
+                 redirects them to a proxy on loopback: {REMEDY}"
+            ),
+            Err(error) => format!("cannot test the path to the fault's proxy: {error}"),
+        };
+        Err(Problem::new("", message))
+    }
+
+    fn choose_mechanism(mut self) -> Result<Plan, Problem> {
         let forms: &[Option<QueueForm>] = if self.needs_queue() {
             &[Some(QueueForm::Native), Some(QueueForm::Iptables)]
+        } else if matches!(&self.fault, Fault::Network { effect, .. } if effect.drops_packets()) {
+            // Before Linux 5.16, only a queue can drop a datagram without an error for its sender.
+            &[None, Some(QueueForm::Native), Some(QueueForm::Iptables)]
         } else {
             &[None]
         };
@@ -179,7 +200,7 @@ pub(crate) fn try_kind(kind: &'static Kind, files: &HostFiles) -> Support {
     let needed = kind.parameters().into_iter().filter(|parameter| parameter.default.is_none());
     let examples = needed.map(|p| (p.name.to_owned(), p.example.to_owned())).collect();
     let plan = Plan::for_attempt(kind.name, kind.parse(&examples, None).fault);
-    let plan = Plan { files: files.clone(), ..plan }.check_support();
+    let plan = Plan { files: files.clone(), ..plan }.choose_mechanism();
     Support {
         kind,
         mechanism: plan.map(|plan| plan.mechanism()).map_err(|problem| problem.message),
@@ -197,4 +218,49 @@ pub fn supported(files: &HostFiles) -> Vec<Support> {
 pub fn try_pods(files: &HostFiles) -> Result<String, String> {
     let socket = cri::find_socket(files.runtime_socket.as_deref())?;
     Ok(format!("{} pods at {}", cri::list_pods(&socket)?.len(), socket.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{TcpListener, TcpStream, UdpSocket};
+    use std::time::Duration;
+
+    use probity_scenario::host::kind;
+
+    use super::*;
+    use crate::netfilter::netlink::Netfilter;
+    use crate::netfilter::nft::{Family, own_tables};
+    use crate::observation::{Deed, Observation};
+
+    const SHORT: Duration = Duration::from_millis(200);
+
+    #[test]
+    fn packets_are_lost_silently_without_the_egress_hook() {
+        probity_test_support::in_own_network(|| {
+            let given = [("to", "127.0.0.1:9"), ("direction", "out")];
+            let given = given.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+            let fault = kind("network.partition").expect("a kind").parse(&given, None).fault;
+            let plan = Plan::for_attempt("network.partition", fault);
+            let inject =
+                |form| Held::inject(&Plan { queue_form: Some(form), ..plan.clone() }, 60_000);
+            let held = inject(QueueForm::Native).or_else(|_| inject(QueueForm::Iptables));
+            let mut held = held.expect("it is injected");
+            let socket = UdpSocket::bind("127.0.0.1:9").expect("a free port");
+            socket.set_read_timeout(Some(SHORT)).expect("a valid time");
+            let server = socket.local_addr().expect("its address");
+            let _listener = TcpListener::bind(server).expect("a free port");
+
+            socket.send_to(b"x", server).expect("the sender sees no error");
+
+            socket.recv(&mut [0]).expect_err("the datagram is lost");
+            let lost = Observation::Packets { matched: 1, disturbed: 1, deed: Deed::Lost };
+            assert_eq!(held.observe().expect("the counters"), lost);
+            let error = TcpStream::connect_timeout(&server, SHORT).expect_err("it is cut off");
+            assert_eq!(error.kind(), io::ErrorKind::TimedOut);
+            let tables = own_tables(&mut Netfilter::open().expect("a socket")).expect("a list");
+            assert!(tables.iter().all(|(family, _)| *family == Family::Inet as u8), "{tables:?}");
+            held.undo().expect("it is undone");
+            TcpStream::connect(server).expect("the server is back");
+        });
+    }
 }

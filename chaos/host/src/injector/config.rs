@@ -15,6 +15,8 @@ use probity_scenario::{allows, check_allowed};
 
 use crate::faults::unit::names_of;
 use crate::lookup::HostFiles;
+use crate::lookup::container::in_network_of;
+use crate::lookup::host::listeners_on;
 use crate::lookup::select::{names_with_units, processes_in, short_names};
 use crate::plan::{Plan, Wish};
 
@@ -139,6 +141,14 @@ impl InjectorConfig {
         }
         if let Fault::Network { traffic: Traffic { cgroup: Some(cgroup), .. }, .. } = &plan.fault {
             pids.extend(processes_in(&cgroup.path));
+        }
+        if let Fault::Network { traffic, .. } = &plan.fault
+            && !traffic.ports.is_empty()
+        {
+            match in_network_of(plan.container.as_ref(), || Ok(listeners_on(&traffic.ports))) {
+                Ok(listeners) => pids.extend(listeners),
+                Err(error) => return vec![Problem::new("port", error.to_string())],
+            }
         }
         names.extend(pids.into_iter().flat_map(names_with_units));
         let protected = self.protected_processes.iter().filter(|name| names.contains(*name));

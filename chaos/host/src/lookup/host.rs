@@ -11,8 +11,10 @@ use nix::net::if_::InterfaceFlags;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use probity_scenario::Process;
+use probity_scenario::host::Peer;
 
 use super::resolve::name_servers;
+use crate::netfilter::firewall::Firewall;
 
 const SSH_PORT: u16 = 22;
 
@@ -28,6 +30,10 @@ pub struct Host {
     pub ssh_ports: Vec<u16>,
     /// The name servers that programs on this host ask.
     pub name_servers: Vec<IpAddr>,
+    /// The addresses of all interfaces, except link-local ones.
+    pub addresses: BTreeSet<IpAddr>,
+    /// What other programs do with the host's packets.
+    pub firewall: Firewall,
 }
 
 impl Host {
@@ -41,6 +47,7 @@ impl Host {
     /// this process runs as root.
     pub fn look() -> io::Result<Host> {
         let mut interfaces = BTreeMap::new();
+        let mut addresses = BTreeSet::new();
         for found in getifaddrs()? {
             let address = found.address.as_ref().and_then(|address| {
                 let v4 = address.as_sockaddr_in().map(|a| IpAddr::V4(a.ip()));
@@ -49,6 +56,7 @@ impl Host {
             // Link-local addresses do not count: each port of a bridge has one, and the bridge
             // itself already sees the port's packets.
             let is_routed = address.is_some_and(|ip| !is_link_local(ip));
+            addresses.extend(address.filter(|_| is_routed));
             let is_used = is_routed && found.flags.contains(InterfaceFlags::IFF_UP);
             *interfaces.entry(found.interface_name).or_insert(false) |= is_used;
         }
@@ -57,6 +65,8 @@ impl Host {
             interfaces,
             ssh_ports: ssh_ports(),
             name_servers: name_servers(),
+            addresses,
+            firewall: Firewall::look(),
         })
     }
 }
@@ -89,9 +99,27 @@ pub(crate) struct TcpSocket {
     /// The local port.
     pub(crate) port: u16,
     pub(crate) is_listening: bool,
+    /// The other end, if the connection is established.
+    pub(crate) connected_to: Option<Peer>,
 }
 
 const LISTENING: &str = "0A";
+const ESTABLISHED: &str = "01";
+
+/// Parses an address such as `0100007F:0050`. The kernel prints it as 32-bit words in the byte
+/// order of the processor.
+fn parse_end(text: &str) -> Option<Peer> {
+    let (words, port) = text.split_once(':')?;
+    let mut bytes = Vec::new();
+    for at in (0..words.len()).step_by(8) {
+        bytes.extend(u32::from_str_radix(words.get(at..at + 8)?, 16).ok()?.to_ne_bytes());
+    }
+    let address = match bytes.first_chunk::<16>() {
+        Some(v6) => IpAddr::from(*v6).to_canonical(),
+        None => IpAddr::from(*bytes.first_chunk::<4>()?),
+    };
+    Some(Peer::host(address, Some(u16::from_str_radix(port, 16).ok()?)))
+}
 
 /// The TCP sockets in the network namespace of this thread.
 pub(crate) fn tcp_sockets() -> Vec<TcpSocket> {
@@ -102,7 +130,8 @@ pub(crate) fn tcp_sockets() -> Vec<TcpSocket> {
             let fields: Vec<&str> = line.split_whitespace().collect();
             let port = u16::from_str_radix(fields.get(1)?.rsplit(':').next()?, 16).ok()?;
             let is_listening = *fields.get(3)? == LISTENING;
-            Some(TcpSocket { id: (*fields.get(9)?).to_owned(), port, is_listening })
+            let connected_to = parse_end(fields[2]).filter(|_| fields[3] == ESTABLISHED);
+            Some(TcpSocket { id: (*fields.get(9)?).to_owned(), port, is_listening, connected_to })
         }));
     }
     sockets
@@ -117,6 +146,13 @@ pub(crate) fn sockets_of(pid: i32) -> Vec<String> {
         Some(name.strip_prefix("socket:[")?.strip_suffix(']')?.to_owned())
     };
     links.filter_map(id).collect()
+}
+
+/// The processes that listen on one of these TCP ports, in the network namespace of this thread.
+pub(crate) fn listeners_on(ports: &[u16]) -> Vec<i32> {
+    let listening = tcp_sockets().into_iter().filter(|s| s.is_listening && ports.contains(&s.port));
+    let ids: BTreeSet<String> = listening.map(|socket| socket.id).collect();
+    process_ids().filter(|pid| sockets_of(*pid).iter().any(|id| ids.contains(id))).collect()
 }
 
 /// The ids of all processes.

@@ -5,12 +5,14 @@ use std::net::IpAddr;
 
 use probity_scenario::host::{DnsEffect, Names};
 
+use super::local_queries::Exchange;
 use super::packet::{Layout, UDP, layout};
 
 const HEADER: usize = 12;
 const IPV4: u16 = 1;
 const IPV6: u16 = 28;
 const ANY: u16 = 255;
+const IS_ANSWER: u8 = 0x80;
 const NO_ERROR: u8 = 0;
 const SERVER_FAILURE: u8 = 2;
 const NO_SUCH_NAME: u8 = 3;
@@ -24,7 +26,9 @@ pub(crate) enum Change {
     /// Let the packet pass unchanged.
     Keep,
     Drop,
-    Delay(u64),
+    /// The packet is a query, whose time is needed to delay its answer.
+    Remember(Exchange),
+    Delay(Exchange, u64),
     Replace(Vec<u8>),
 }
 
@@ -113,7 +117,7 @@ fn replace(packet: &[u8], layout: &Layout, message: &[u8]) -> Vec<u8> {
     new
 }
 
-/// Decides what to do with a packet from a name server.
+/// Decides what to do with a packet from a name server, or with a query to a local one.
 pub(crate) fn change(packet: &[u8], names: &Names, effect: &DnsEffect) -> Change {
     let Some(layout) = layout(packet).filter(|layout| layout.protocol == UDP) else {
         return Change::Keep;
@@ -127,7 +131,17 @@ pub(crate) fn change(packet: &[u8], names: &Names, effect: &DnsEffect) -> Change
     }
     let message = match effect {
         DnsEffect::NoAnswer => return Change::Drop,
-        DnsEffect::Delay { delay_us } => return Change::Delay(*delay_us),
+        DnsEffect::Delay { delay_us } => {
+            let exchange = |port_at: usize| Exchange {
+                client_port: number(packet, layout.transport + port_at).unwrap_or_default(),
+                id: number(dns, 0).unwrap_or_default(),
+                name,
+            };
+            if dns[2] & IS_ANSWER == 0 {
+                return Change::Remember(exchange(0));
+            }
+            return Change::Delay(exchange(2), *delay_us);
+        }
         DnsEffect::NoSuchName => answer(dns, end, NO_SUCH_NAME, None),
         DnsEffect::ServerFailure => answer(dns, end, SERVER_FAILURE, None),
         DnsEffect::Address(address) => {

@@ -13,6 +13,8 @@ use super::packet::destination;
 
 /// The mark of the worker's own packets: "prob" in ASCII.
 pub(crate) const MARK: u32 = 0x7072_6f62;
+/// The mark of the connections that test the path to a proxy. No fault disturbs them.
+pub(crate) const TRIAL_MARK: u32 = 0x6000_10b7;
 
 /// The mark of the connections that are redirected to this fault's proxy. Its lower 24 bits are the
 /// id of the fault.

@@ -200,6 +200,10 @@ impl Netfilter {
         let last = first + requests.len() as u32;
         encode(BATCH_END, 0, last + 1, &edge, &mut bytes);
         self.sequence = last + 1;
+        if bytes.len() > MESSAGE_BYTES_MAX {
+            // The whole batch must fit into the buffer. If it stays too small, sending fails.
+            let _ = setsockopt(&self.socket, sockopt::SndBufForce, &bytes.len());
+        }
         self.send(&bytes)?;
         self.wait_for(first..=last)
     }

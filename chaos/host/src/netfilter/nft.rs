@@ -76,7 +76,6 @@ pub(crate) struct Table {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Comparison {
     Equal = 0,
-    Less = 2,
     AtMost = 3,
     AtLeast = 5,
 }
@@ -86,6 +85,16 @@ pub(crate) enum Comparison {
 pub(crate) enum Header {
     Network = 1,
     Transport = 2,
+}
+
+/// One of the two addresses of a server behind destination NAT. The value is the direction of the
+/// tracked connection that has this address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Server {
+    /// The address that the client connects to.
+    Dialed = 0,
+    /// The address that the server listens on.
+    Actual = 1,
 }
 
 /// One step of an nftables rule. All steps share one register: a "load" step writes a value into
@@ -114,10 +123,21 @@ pub(crate) enum Expression {
     LoadPort(u16),
     /// Writes this number into the nftables register. A following [`Expression::MarkConnection`]
     /// then tags the packet's connection with the number.
-    LoadConnectionMark(u32),
+    LoadNumber(u32),
     /// Tags the packet's connection with a conntrack mark, so that [`forget_connections`] can find
-    /// the connection later. A preceding `LoadConnectionMark` step supplies the mark.
+    /// the connection later. A preceding `LoadNumber` step supplies the mark.
     MarkConnection,
+    /// Tags the packet with the loaded number.
+    MarkPacket,
+    /// Loads the status bits of the packet's tracked connection.
+    LoadConnectionStatus,
+    /// Loads 1 for a packet from the server of a tracked connection, and 0 for one to it.
+    LoadIsReply,
+    LoadServerAddress {
+        server: Server,
+        is_ipv4: bool,
+    },
+    LoadServerPort(Server),
     /// Redirects the packet's connection to a port on this host. A preceding `LoadPort` step
     /// supplies the port number.
     Redirect,
@@ -187,6 +207,17 @@ fn verdict(code: u32, chain: Option<&str>) -> (&'static str, Attributes) {
     ("immediate", empty().number(1, VERDICT_REGISTER).nested(2, data))
 }
 
+fn load_constant(bytes: &[u8]) -> (&'static str, Attributes) {
+    ("immediate", empty().number(1, REGISTER).nested(2, empty().bytes(1, bytes)))
+}
+
+/// Loads an address or port of a tracked connection's server. `source_key` is the kernel's key for
+/// this value of a source, and the next key is that of a destination.
+fn load_server(server: Server, source_key: u32) -> (&'static str, Attributes) {
+    let key = source_key + u32::from(server == Server::Dialed);
+    ("ct", empty().number(1, REGISTER).number(2, key).bytes(3, &[server as u8]))
+}
+
 impl Expression {
     /// Returns the name and the attributes of this expression, as the kernel expects them.
     fn encode(&self) -> (&'static str, Attributes) {
@@ -199,14 +230,14 @@ impl Expression {
             Expression::LoadCgroup(depth) => {
                 ("socket", empty().number(1, 3).number(2, REGISTER).number(3, *depth))
             }
-            Expression::LoadPort(port) => {
-                let data = empty().bytes(1, &port.to_be_bytes());
-                ("immediate", empty().number(1, REGISTER).nested(2, data))
-            }
-            Expression::LoadConnectionMark(mark) => {
-                let data = empty().bytes(1, &mark.to_ne_bytes());
-                ("immediate", empty().number(1, REGISTER).nested(2, data))
-            }
+            Expression::LoadPort(port) => load_constant(&port.to_be_bytes()),
+            Expression::LoadNumber(number) => load_constant(&number.to_ne_bytes()),
+            Expression::LoadIsReply => ("ct", empty().number(1, REGISTER).number(2, 1)),
+            Expression::LoadConnectionStatus => ("ct", empty().number(1, REGISTER).number(2, 2)),
+            Expression::LoadServerAddress { server, is_ipv4: true } => load_server(*server, 19),
+            Expression::LoadServerAddress { server, is_ipv4: false } => load_server(*server, 21),
+            Expression::LoadServerPort(server) => load_server(*server, 11),
+            Expression::MarkPacket => ("meta", empty().number(2, 3).number(3, REGISTER)),
             Expression::MarkConnection => ("ct", empty().number(2, 3).number(4, REGISTER)),
             Expression::Redirect => ("redir", empty().number(1, REGISTER).number(2, REGISTER)),
             Expression::LoadInputInterface => meta(6),
@@ -385,7 +416,7 @@ fn is_in(rule: &[u8], table: &str, chain: &str) -> bool {
     text_of(rule, 1).as_deref() == Some(table) && text_of(rule, 2).as_deref() == Some(chain)
 }
 
-fn text_of(bytes: &[u8], kind: u16) -> Option<String> {
+pub(crate) fn text_of(bytes: &[u8], kind: u16) -> Option<String> {
     let text = attribute(bytes, kind)?;
     Some(String::from_utf8_lossy(text.strip_suffix(&[0]).unwrap_or(text)).into_owned())
 }

@@ -78,11 +78,12 @@ fn bind(netfilter: &mut Netfilter, number: u16, treatment: &Treatment) -> io::Re
     netfilter.request(&request(CONFIGURE, number, command))?;
     let copy = [&treatment.needed_bytes().to_be_bytes()[..], &[COPY_PACKET]].concat();
     let keep_large = if treatment.replaces_packets() { 0 } else { KEEP_LARGE };
+    let when_full = if matches!(treatment, Treatment::Drop) { 0 } else { PASS_WHEN_FULL };
     let settings = Attributes::default()
         .bytes(2, &copy)
         .number(3, PACKETS_MAX)
         .number(4, PASS_WHEN_FULL | KEEP_LARGE)
-        .number(5, PASS_WHEN_FULL | keep_large);
+        .number(5, when_full | keep_large);
     netfilter.request(&request(CONFIGURE, number, settings))
 }
 
@@ -129,6 +130,7 @@ impl Queue {
     /// other lets packets pass on time.
     fn start(&self, treatment: Treatment) {
         let start = Instant::now();
+        let keeps_order = treatment.keeps_order();
         let (waiting, inbox) = channel();
         let receiver = PacketReceiver {
             netfilter: Arc::clone(&self.netfilter),
@@ -142,7 +144,9 @@ impl Queue {
         };
         std::thread::spawn(move || receiver.run());
         let (netfilter, number) = (Arc::clone(&self.netfilter), self.number);
-        std::thread::spawn(move || let_packets_pass(&netfilter, number, start, &inbox));
+        std::thread::spawn(move || {
+            let_packets_pass(&netfilter, number, start, keeps_order, &inbox)
+        });
     }
 
     /// The number of packets that were delayed, dropped, replaced or duplicated.
@@ -250,7 +254,13 @@ impl PacketReceiver {
     }
 }
 
-fn let_packets_pass(netfilter: &Netfilter, number: u16, start: Instant, inbox: &Receiver<Waiting>) {
+fn let_packets_pass(
+    netfilter: &Netfilter,
+    number: u16,
+    start: Instant,
+    keeps_order: bool,
+    inbox: &Receiver<Waiting>,
+) {
     run_first();
     // The kernel may wake this thread up to 50 us late by default.
     let _ = nix::sys::prctl::set_timerslack(1);
@@ -258,7 +268,11 @@ fn let_packets_pass(netfilter: &Netfilter, number: u16, start: Instant, inbox: &
     loop {
         let now_us = us_since(start);
         let due = queue.iter().take_while(|packet| packet.pass_at_us <= now_us).count();
-        if let Some(last) = queue.drain(..due).next_back() {
+        if !keeps_order {
+            for packet in queue.drain(..due) {
+                let _ = netfilter.notify(&verdict(VERDICT, number, packet.id, ACCEPT));
+            }
+        } else if let Some(last) = queue.drain(..due).next_back() {
             let _ = netfilter.notify(&verdict(VERDICTS, number, last.id, ACCEPT));
         }
         let next = match queue.front() {
@@ -269,7 +283,11 @@ fn let_packets_pass(netfilter: &Netfilter, number: u16, start: Instant, inbox: &
             None => inbox.recv().map_err(|_| RecvTimeoutError::Disconnected),
         };
         match next {
-            Ok(packet) => queue.push_back(packet),
+            Ok(packet) if keeps_order => queue.push_back(packet),
+            Ok(packet) => {
+                let place = queue.partition_point(|other| other.pass_at_us <= packet.pass_at_us);
+                queue.insert(place, packet);
+            }
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
         }

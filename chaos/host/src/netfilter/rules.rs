@@ -3,7 +3,8 @@
 //! In each direction, a packet passes three chains of rules:
 //!
 //! 1. The first chain checks that the fault's lease is still valid.
-//! 2. `peers_in` or `peers_out` selects packets by address and port.
+//! 2. `peers_in` or `peers_out` selects packets by address and port. For a fault on the host's own
+//!    ports, `ports_in` or `ports_out` narrows this selection.
 //! 3. `effect_in` or `effect_out` disturbs the selected packets.
 //!
 //! The last two chains count packets, so the fault can tell "no traffic matched" from "matched
@@ -13,37 +14,30 @@
 //! probers can also still reach their coordinators and OTLP collectors. Their name servers are
 //! exempt too, except in DNS faults and in faults in a container.
 
-use probity_scenario::host::{Effect, LOOPBACK, Peer, Protocol, Traffic, Way};
+use std::net::IpAddr;
+
+use probity_scenario::host::{DnsEffect, Effect, LOOPBACK, Peer, Protocol, Traffic, Way};
 use serde::{Deserialize, Serialize};
 
-use super::marked::MARK;
+use super::hooks::{
+    BEFORE_TRACKING, Dropping, Entrance, INPUT, LAST, OUTPUT, POSTROUTING, egress_hook, entrances,
+    hook,
+};
+use super::marked::{MARK, TRIAL_MARK, connection_mark};
+use super::matching::{
+    End, ICMP, ICMP_V6, Matcher, Rule, TCP, UDP, each_with, echo_requests, interface_is, is,
+    lease_is_valid, mark_is, opens_connection, port_is, protocol_is, resets_connection,
+    translated_packets,
+};
 use super::nft::{
-    Chain, Comparison, Expression, Family, Header, Hook, PREFIX, QueueForm, QueueTarget, Table,
+    Chain, Comparison, Expression, Family, Header, PREFIX, QueueForm, QueueTarget, Table,
 };
 
-const ICMP: u8 = 1;
-const TCP: u8 = 6;
-const UDP: u8 = 17;
-const ICMP_V6: u8 = 58;
 /// The range of ICMPv6 message types that IPv6 uses to discover routers and neighbours. Both ends
 /// are included.
 const DISCOVERY: [u8; 2] = [133, 137];
-const TCP_FLAGS_AT: u32 = 13;
-const TCP_RESET: u8 = 4;
 pub(crate) const DHCP_PORTS: [u16; 4] = [67, 68, 546, 547];
-
-const PREROUTING: u32 = 0;
-const INPUT: u32 = 1;
-const FORWARD: u32 = 2;
-const OUTPUT: u32 = 3;
-const POSTROUTING: u32 = 4;
-/// The hook for outgoing packets in the family `netdev`.
-const EGRESS: u32 = 1;
-/// A hook priority: after fragments are reassembled, and before connection tracking.
-const BEFORE_TRACKING: i32 = -350;
-const FILTER: i32 = 0;
-const LAST: i32 = 300;
-const DESTINATION_NAT: i32 = -100;
+pub(crate) const DNS_PORT: u16 = 53;
 
 /// The facts about this host that are needed to build a fault's nftables rules: the network
 /// interfaces, and the traffic that must not be disturbed.
@@ -60,6 +54,22 @@ pub(crate) struct Surroundings {
     /// The peers that the host's owner has protected in the injector's configuration. No fault may
     /// disturb them.
     pub(crate) protected: Vec<Peer>,
+    /// The host's own addresses. Empty unless the fault names ports of the host.
+    #[serde(default)]
+    pub(crate) addresses: Vec<IpAddr>,
+    /// Whether the host translates addresses.
+    #[serde(default)]
+    pub(crate) has_nat: bool,
+}
+
+impl Surroundings {
+    /// These ports at each address of the host.
+    pub(crate) fn own_ends(&self, ports: &[u16]) -> Vec<Peer> {
+        let others = self.addresses.iter().filter(|address| !address.is_loopback());
+        let addresses = others.map(|address| Peer::host(*address, None)).chain(LOOPBACK);
+        let with_ports = |own| ports.iter().map(move |port| Peer { port: Some(*port), ..own });
+        addresses.flat_map(with_ports).collect()
+    }
 }
 
 /// Identifies a fault's two netfilter queues, one for each direction. The kernel uses these queues
@@ -93,282 +103,283 @@ pub(crate) enum Handler {
     },
 }
 
-/// The names of the chains that disturb packets. The chains in `PEER_CHAINS` run first, and select
-/// the packets.
-pub(crate) const EFFECT_CHAINS: [&str; 2] = ["effect_in", "effect_out"];
-pub(crate) const PEER_CHAINS: [&str; 2] = ["peers_in", "peers_out"];
+const PEERS: [&str; 2] = ["peers_in", "peers_out"];
+const PORTS: [&str; 2] = ["ports_in", "ports_out"];
+const EFFECTS: [&str; 2] = ["effect_in", "effect_out"];
+const MARKED: &str = "marked";
+/// The chains that count the selected packets.
+pub(crate) const PEER_CHAINS: &[&str] = &[PEERS[0], PEERS[1], PORTS[0], PORTS[1]];
+/// The chains that count the disturbed packets.
+pub(crate) const EFFECT_CHAINS: &[&str] = &[EFFECTS[0], EFFECTS[1], MARKED];
+/// The chain that counts the connection attempts that have passed the firewall to the proxy.
+pub(crate) const ARRIVED: &str = "arrived";
+/// The chain that counts the connection attempts that go to a peer without being redirected.
+pub(crate) const BYPASSED: &str = "bypassed";
 
-fn peers_chain(way: Way) -> &'static str {
-    PEER_CHAINS[way as usize]
+/// The actions that tag a connection with `mark`, and redirect it to a local port.
+pub(crate) fn redirect_to(port: u16, mark: u32) -> Rule {
+    let (mark, port) = (Expression::LoadNumber(mark), Expression::LoadPort(port));
+    vec![mark, Expression::MarkConnection, port, Expression::Redirect]
 }
 
-fn effect_chain(way: Way) -> &'static str {
-    EFFECT_CHAINS[way as usize]
+fn reject_rules() -> Vec<Rule> {
+    let with_icmp = [Expression::Count, Expression::RejectWithIcmp];
+    // The kernel's answers to rejected packets pass the same hooks, and must not be rejected too.
+    let answers = vec![resets_connection(), protocol_is(ICMP), protocol_is(ICMP_V6)];
+    [
+        each_with(echo_requests(), &with_icmp),
+        each_with(answers, &[Expression::Return]),
+        each_with(vec![protocol_is(TCP)], &[Expression::Count, Expression::RejectWithReset]),
+        vec![with_icmp.to_vec()],
+    ]
+    .concat()
 }
 
-fn is(value: &[u8]) -> Expression {
-    Expression::Compare(Comparison::Equal, value.to_vec())
+/// All that the rules of one fault depend on.
+#[derive(Debug)]
+pub(crate) struct Rules<'f> {
+    pub(crate) id: &'f str,
+    pub(crate) effect: &'f Effect,
+    pub(crate) traffic: &'f Traffic,
+    pub(crate) surroundings: &'f Surroundings,
+    pub(crate) handler: Option<Handler>,
 }
 
-fn protocol_is(protocol: u8) -> [Expression; 2] {
-    [Expression::LoadProtocol, is(&[protocol])]
-}
-
-/// Returns nftables expressions that test whether a packet's address is in the network of `peer`.
-/// They test the source address for `Way::In`, and the destination address for `Way::Out`.
-fn address_matches(peer: &Peer, way: Way, family: Family) -> Vec<Expression> {
-    let (version, source, destination, length) = match (peer.address.is_ipv4(), family) {
-        (true, Family::Inet) => (vec![2], 12, 16, 4),
-        (true, Family::Netdev) => (vec![0x08, 0x00], 12, 16, 4),
-        (false, Family::Inet) => (vec![10], 8, 24, 16),
-        (false, Family::Netdev) => (vec![0x86, 0xdd], 8, 24, 16),
-    };
-    // `nft` prints addresses readably only after the family's usual check of the IP version.
-    let load_version = match family {
-        Family::Inet => Expression::LoadFamily,
-        Family::Netdev => Expression::LoadEtherType,
-    };
-    let offset = if way == Way::In { source } else { destination };
-    let mut rule = vec![load_version, is(&version)];
-    if peer.prefix > 0 {
-        rule.push(Expression::Load(Header::Network, offset, length));
-        if usize::from(peer.prefix) < length as usize * 8 {
-            rule.push(Expression::Mask(peer.mask()));
+impl Rules<'_> {
+    /// Builds the nftables tables that implement the fault.
+    pub(crate) fn tables(&self) -> Vec<Table> {
+        let table =
+            |family| Table { family, name: format!("{PREFIX}{}", self.id), chains: Vec::new() };
+        let (mut inet, mut netdev) = (table(Family::Inet), table(Family::Netdev));
+        let has_nat = self.surroundings.has_nat;
+        for entrance in entrances(self.effect, self.traffic, has_nat, self.dropping()) {
+            let table = if entrance.family == Family::Inet { &mut inet } else { &mut netdev };
+            if !table.has_chain(PEERS[entrance.way as usize]) {
+                table.chains.extend(self.chains_of(entrance.way, entrance.family));
+            }
+            table.chains.push(self.entrance_chain(entrance));
         }
-        rule.push(is(&peer.network()));
+        if let Some(Dropping::ByMark(devices)) = self.dropping() {
+            let marked = [lease_is_valid(), mark_is(connection_mark(self.id))].concat();
+            let rules = each_with(vec![marked], &[Expression::Count, Expression::Drop]);
+            netdev.chains.push(Chain { name: MARKED, hook: Some(egress_hook(devices)), rules });
+        }
+        if let Some(Handler::Proxy { port, .. }) = self.handler {
+            inet.chains.extend(self.connection_counters(port));
+        }
+        if matches!(self.effect, Effect::Dns { effect: DnsEffect::Delay { .. }, .. }) {
+            inet.chains.push(self.local_queries_chain());
+        }
+        [inet, netdev].into_iter().filter(|table| !table.chains.is_empty()).collect()
     }
-    rule
-}
 
-/// Builds the rules that match the packets of a peer. If the peer has a port, each selected
-/// protocol (TCP, UDP) needs its own rule.
-fn peer_matches(peer: &Peer, protocol: Protocol, way: Way, family: Family) -> Vec<Vec<Expression>> {
-    let protocols: &[u8] = match (protocol, peer.port) {
-        (Protocol::Tcp, _) => &[TCP],
-        (Protocol::Udp, _) => &[UDP],
-        (Protocol::Any, Some(_)) => &[TCP, UDP],
-        (Protocol::Any, None) => return vec![address_matches(peer, way, family)],
-    };
-    let with_protocol = |number: &u8| {
-        let mut rule = address_matches(peer, way, family);
-        rule.extend(protocol_is(*number));
-        if let Some(port) = peer.port {
-            let offset = if way == Way::In { 0 } else { 2 };
-            rule.push(Expression::Load(Header::Transport, offset, 2));
-            rule.push(is(&port.to_be_bytes()));
+    fn matcher(&self, family: Family) -> Matcher {
+        Matcher { family, has_nat: self.surroundings.has_nat }
+    }
+
+    /// How outgoing packets are dropped. `None` if the fault drops none, or uses a plain drop.
+    fn dropping(&self) -> Option<Dropping<'_>> {
+        let goes_out = self.traffic.direction.parts().contains(&Way::Out);
+        if !self.effect.drops_packets() || !goes_out || self.traffic.cgroup.is_some() {
+            return None;
+        }
+        if self.handler.is_some() {
+            return Some(Dropping::InQueue);
+        }
+        let routed = &self.surroundings.interfaces;
+        let devices = self.traffic.interface.as_ref().map_or(&routed[..], std::slice::from_ref);
+        // Only the egress hook sees the packets of a bridge's port.
+        if self.surroundings.has_nat && devices.iter().all(|device| routed.contains(device)) {
+            return Some(Dropping::ByMark(devices));
+        }
+        Some(Dropping::AtEgress(devices))
+    }
+
+    /// Tests that the lease is valid, and that the packet has the fault's interface and cgroup.
+    /// The `netdev` family needs no interface test: its chains see only the named interface.
+    fn is_in_scope(&self, way: Way, family: Family) -> Rule {
+        let mut rule = lease_is_valid();
+        if let (Family::Inet, Some(interface)) = (family, &self.traffic.interface) {
+            rule.extend(interface_is(way, interface));
+        }
+        if let Some(cgroup) = &self.traffic.cgroup {
+            rule.push(Expression::LoadCgroup(cgroup.path.matches('/').count() as u32));
+            rule.push(is(&cgroup.id.to_ne_bytes()));
         }
         rule
-    };
-    protocols.iter().map(with_protocol).collect()
-}
+    }
 
-/// Builds the rules that match the packets that this fault must not disturb.
-fn exempt(
-    effect: &Effect,
-    traffic: &Traffic,
-    surroundings: &Surroundings,
-    way: Way,
-    family: Family,
-) -> Vec<Vec<Expression>> {
-    let mut rules: Vec<Vec<Expression>> = Vec::new();
-    let coordinators = surroundings.coordinators.iter().map(|peer| (peer, Protocol::Tcp));
-    let name_servers = surroundings.name_servers.iter().map(|peer| (peer, Protocol::Any));
-    for (server, protocol) in coordinators.chain(name_servers) {
-        // The server can run on this host, so it can be either end of a packet.
-        for end in [Way::In, Way::Out] {
-            rules.extend(peer_matches(server, protocol, end, family));
-        }
+    fn entrance_chain(&self, entrance: Entrance) -> Chain {
+        let Entrance { name, family, way, hook, only, except } = entrance;
+        let mut enter = self.is_in_scope(way, family);
+        enter.push(Expression::Jump(PEERS[way as usize]));
+        let rules = [each_with(except, &[Expression::Return]), each_with(only, &enter)].concat();
+        Chain { name, hook: Some(hook), rules }
     }
-    for protected in &surroundings.protected {
-        rules.extend(peer_matches(protected, Protocol::Any, way, family));
-    }
-    // DNS faults need no further exemptions: they match only answers of name servers. Loopback must
-    // not be exempt, because a name server can run there.
-    if matches!(effect, Effect::Dns { .. }) {
-        return rules;
-    }
-    let names_loopback =
-        traffic.peers.iter().any(|p| LOOPBACK.iter().any(|net| net.contains(p.address)));
-    if !names_loopback {
-        rules.extend(LOOPBACK.iter().map(|net| address_matches(net, way, family)));
-    }
-    let mut ports: Vec<(u8, u16)> =
-        surroundings.ssh_ports.iter().map(|port| (TCP, *port)).collect();
-    ports.extend(DHCP_PORTS.map(|port| (UDP, port)));
-    for (protocol, port) in ports {
-        for offset in [0, 2] {
-            let mut rule = protocol_is(protocol).to_vec();
-            rule.push(Expression::Load(Header::Transport, offset, 2));
-            rule.push(is(&port.to_be_bytes()));
-            rules.push(rule);
-        }
-    }
-    let mut discovery = protocol_is(ICMP_V6).to_vec();
-    discovery.push(Expression::Load(Header::Transport, 0, 1));
-    discovery.push(Expression::Compare(Comparison::AtLeast, vec![DISCOVERY[0]]));
-    discovery.push(Expression::Compare(Comparison::AtMost, vec![DISCOVERY[1]]));
-    rules.push(discovery);
-    rules
-}
 
-/// Rules that exempt TCP resets and ICMP. The kernel sends these in answer to rejected packets. The
-/// answers pass through the same hooks, and must not be rejected too.
-fn own_answers() -> Vec<Vec<Expression>> {
-    let mut reset = protocol_is(TCP).to_vec();
-    reset.push(Expression::Load(Header::Transport, TCP_FLAGS_AT, 1));
-    reset.push(Expression::Mask(vec![TCP_RESET]));
-    reset.push(is(&[TCP_RESET]));
-    let mut rules = vec![reset, protocol_is(ICMP).to_vec(), protocol_is(ICMP_V6).to_vec()];
-    rules.iter_mut().for_each(|rule| rule.push(Expression::Return));
-    rules
-}
-
-/// Builds the nftables rules that apply `effect` to a packet, for example by dropping it. Earlier
-/// rules have already selected which packets to disturb.
-fn effect_rules(effect: &Effect, handler: Option<Handler>, way: Way) -> Vec<Vec<Expression>> {
-    match effect {
-        Effect::Latency { .. }
-        | Effect::Bandwidth { .. }
-        | Effect::Reorder { .. }
-        | Effect::Corrupt { .. }
-        | Effect::Duplicate { .. }
-        | Effect::Dns { .. } => {
-            let mut rule = vec![Expression::Count];
-            if let Some(Handler::Queues(queues)) = handler {
-                let target = QueueTarget { number: queues.number(way), form: queues.form };
-                rule.push(Expression::Queue(target));
-            }
-            vec![rule]
-        }
-        Effect::Proxy(_) => {
-            let mut rule = vec![Expression::Count];
-            if let Some(Handler::Proxy { port, mark }) = handler {
-                let mark = Expression::LoadConnectionMark(mark);
-                rule.extend([mark, Expression::MarkConnection]);
-                rule.extend([Expression::LoadPort(port), Expression::Redirect]);
-            }
-            vec![rule]
-        }
-        Effect::Loss { ppm } => vec![vec![
-            Expression::LoadRandom(1_000_000),
-            Expression::ToBigEndian,
-            Expression::Compare(Comparison::Less, ppm.to_be_bytes().to_vec()),
-            Expression::Count,
-            Expression::Drop,
-        ]],
-        Effect::Partition => vec![vec![Expression::Count, Expression::Drop]],
-        Effect::Reject => {
-            let mut reset = protocol_is(TCP).to_vec();
-            reset.extend([Expression::Count, Expression::RejectWithReset]);
-            let mut rules = own_answers();
-            rules.extend([reset, vec![Expression::Count, Expression::RejectWithIcmp]]);
-            rules
-        }
-    }
-}
-
-/// Chooses the netfilter hooks for a fault. A hook is a point where the kernel lets rules see
-/// packets. Each entry is (family, chain name, hook number, priority).
-fn hooks(
-    effect: &Effect,
-    traffic: &Traffic,
-    way: Way,
-) -> &'static [(Family, &'static str, u32, i32)] {
-    match (effect, way) {
-        (Effect::Proxy(_), _) => &[(Family::Inet, "output", OUTPUT, DESTINATION_NAT)],
-        // Only these hooks know the socket of a packet.
-        (_, Way::In) if traffic.cgroup.is_some() => &[(Family::Inet, "input", INPUT, FILTER)],
-        (_, Way::Out) if traffic.cgroup.is_some() => {
-            &[(Family::Inet, "output", OUTPUT, BEFORE_TRACKING)]
-        }
-        // These hooks come after routing, because the kernel needs the route to send a reset.
-        (Effect::Reject, Way::In) => {
-            &[(Family::Inet, "input", INPUT, FILTER), (Family::Inet, "forward_in", FORWARD, FILTER)]
-        }
-        (Effect::Reject, Way::Out) => &[
-            (Family::Inet, "output", OUTPUT, FILTER),
-            (Family::Inet, "forward_out", FORWARD, FILTER),
-        ],
-        (_, Way::In) => &[(Family::Inet, "prerouting", PREROUTING, BEFORE_TRACKING)],
-        // A drop in an earlier hook would give a UDP sender the error "operation not permitted".
-        (Effect::Loss { .. } | Effect::Partition, Way::Out) => {
-            &[(Family::Netdev, "egress", EGRESS, FILTER)]
-        }
-        // The remaining effects need a queue, which the egress hook does not support.
-        (_, Way::Out) => &[(Family::Inet, "postrouting", POSTROUTING, LAST)],
-    }
-}
-
-/// Builds the first nftables rule that a packet meets. While the fault's lease is valid, this rule
-/// sends packets on to the chain that matches the fault's peers.
-///
-/// If the fault names an interface or a cgroup, the packet must match that too. The `netdev` family
-/// needs no interface test, because its chains see only the named interface.
-fn entrance(traffic: &Traffic, family: Family, way: Way) -> Vec<Expression> {
-    let mut rule = vec![Expression::LoadEtherType, Expression::Alive];
-    if let (Family::Inet, Some(interface)) = (family, &traffic.interface) {
-        let mut name = interface.as_bytes().to_vec();
-        name.resize(16, 0);
-        rule.push(match way {
-            Way::In => Expression::LoadInputInterface,
-            Way::Out => Expression::LoadOutputInterface,
-        });
-        rule.push(is(&name));
-    }
-    if let Some(cgroup) = &traffic.cgroup {
-        rule.push(Expression::LoadCgroup(cgroup.path.matches('/').count() as u32));
-        rule.push(is(&cgroup.id.to_ne_bytes()));
-    }
-    rule.push(Expression::Jump(peers_chain(way)));
-    rule
-}
-
-/// Builds the nftables tables that implement a network fault.
-pub(crate) fn tables(
-    id: &str,
-    effect: &Effect,
-    traffic: &Traffic,
-    surroundings: &Surroundings,
-    handler: Option<Handler>,
-) -> Vec<Table> {
-    let mut tables: Vec<Table> = Vec::new();
-    for way in traffic.direction.parts() {
-        let way = *way;
-        let hooks = hooks(effect, traffic, way);
-        let family = hooks[0].0;
-        if tables.iter().all(|table| table.family != family) {
-            tables.push(Table { family, name: format!("{PREFIX}{id}"), chains: Vec::new() });
-        }
-        let table = tables.iter_mut().find(|table| table.family == family).expect("just added");
-        let mut found: Vec<Vec<Expression>> = exempt(effect, traffic, surroundings, way, family);
-        if matches!(effect, Effect::Proxy(_) | Effect::Duplicate { .. }) {
-            // Without this exemption, the worker's own packets would come back to it.
-            found.push(vec![Expression::LoadMark, is(&MARK.to_ne_bytes())]);
-        }
-        found.iter_mut().for_each(|rule| rule.push(Expression::Return));
-        for peer in &traffic.peers {
-            for mut rule in peer_matches(peer, traffic.protocol, way, family) {
-                // A packet that matches several peers is disturbed once.
-                rule.extend([Expression::Count, Expression::Goto(effect_chain(way))]);
-                found.push(rule);
-            }
-        }
-        table.chains.push(Chain {
-            name: effect_chain(way),
+    /// Builds the chains that select and disturb the packets of one direction.
+    fn chains_of(&self, way: Way, family: Family) -> Vec<Chain> {
+        let Traffic { peers, ports, protocol, .. } = self.traffic;
+        let matcher = self.matcher(family);
+        let chain = |names: [&'static str; 2], rules| Chain {
+            name: names[way as usize],
             hook: None,
-            rules: effect_rules(effect, handler, way),
-        });
-        table.chains.push(Chain { name: peers_chain(way), hook: None, rules: found });
-        for (_, name, number, priority) in hooks {
-            let devices = match (family, &traffic.interface) {
-                (Family::Inet, _) => Vec::new(),
-                (Family::Netdev, Some(interface)) => vec![interface.clone()],
-                (Family::Netdev, None) => surroundings.interfaces.clone(),
-            };
-            let is_nat = matches!(effect, Effect::Proxy(_));
-            let hook = Some(Hook { number: *number, priority: *priority, devices, is_nat });
-            table.chains.push(Chain { name, hook, rules: vec![entrance(traffic, family, way)] });
+            rules,
+        };
+        let mut chains = vec![chain(EFFECTS, self.effect_rules(way))];
+        // With `Goto`, a packet that matches several rules is disturbed once.
+        let mut next = vec![Expression::Count, Expression::Goto(EFFECTS[way as usize])];
+        let mut of_peers = matcher.peers(peers, *protocol, End::of_peer(way));
+        if !ports.is_empty() {
+            let own = self.surroundings.own_ends(ports);
+            let of_ports = matcher.peers(&own, *protocol, End::of_host(way));
+            chains.push(chain(PORTS, each_with(of_ports, &next)));
+            next = vec![Expression::Goto(PORTS[way as usize])];
+            if peers.is_empty() {
+                of_peers = vec![Rule::new()];
+            }
+        }
+        chains.push(chain(PEERS, [self.exempt(way, family), each_with(of_peers, &next)].concat()));
+        chains
+    }
+
+    /// Builds the rules that let those packets pass that this fault must not disturb.
+    fn exempt(&self, way: Way, family: Family) -> Vec<Rule> {
+        let (surroundings, matcher) = (self.surroundings, self.matcher(family));
+        let mut rules = vec![mark_is(TRIAL_MARK)];
+        // A server can run on this host, so it can be either end of a packet.
+        for end in End::BOTH {
+            rules.extend(matcher.peers(&surroundings.coordinators, Protocol::Tcp, end));
+            rules.extend(matcher.peers(&surroundings.name_servers, Protocol::Any, end));
+        }
+        rules.extend(matcher.peers(&surroundings.protected, Protocol::Any, End::of_peer(way)));
+        if !self.traffic.ports.is_empty() {
+            // A port of the host can be translated to a protected peer.
+            rules.extend(matcher.peers(&surroundings.protected, Protocol::Any, End::of_host(way)));
+        }
+        // DNS faults need no further exemptions: they match only answers of name servers. Loopback
+        // must not be exempt, because a name server can run there.
+        if matches!(self.effect, Effect::Dns { .. }) {
+            return each_with(rules, &[Expression::Return]);
+        }
+        if matches!(self.effect, Effect::Proxy(_) | Effect::Duplicate { .. }) {
+            // Without this exemption, the worker's own packets would come back to it.
+            rules.push(mark_is(MARK));
+        }
+        let peers = &self.traffic.peers;
+        let has_loopback = |peer: &Peer| LOOPBACK.iter().any(|net| peer.contains(net.address));
+        if peers.iter().any(has_loopback) && !peers.iter().any(|peer| peer.address.is_loopback()) {
+            rules.extend(matcher.peers(&LOOPBACK, Protocol::Any, End::of_peer(way)));
+        }
+        for end in End::BOTH {
+            let ssh_ports = surroundings.ssh_ports.iter();
+            rules.extend(ssh_ports.flat_map(|port| matcher.port(TCP, end, *port)));
+            rules.extend(DHCP_PORTS.map(|port| port_is(UDP, end, port)));
+        }
+        let mut discovery = protocol_is(ICMP_V6);
+        discovery.push(Expression::Load(Header::Transport, 0, 1));
+        discovery.push(Expression::Compare(Comparison::AtLeast, vec![DISCOVERY[0]]));
+        discovery.push(Expression::Compare(Comparison::AtMost, vec![DISCOVERY[1]]));
+        rules.push(discovery);
+        each_with(rules, &[Expression::Return])
+    }
+
+    /// The actions that hand a packet to the worker.
+    fn hand_over(&self, way: Way) -> Rule {
+        match self.handler {
+            Some(Handler::Queues(queues)) => {
+                let target = QueueTarget { number: queues.number(way), form: queues.form };
+                vec![Expression::Queue(target)]
+            }
+            Some(Handler::Proxy { port, mark }) => redirect_to(port, mark),
+            None => Rule::new(),
         }
     }
-    tables
+
+    /// Builds the rules that apply the effect to a packet, for example by dropping it. Earlier
+    /// rules have already selected which packets to disturb.
+    fn effect_rules(&self, way: Way) -> Vec<Rule> {
+        let hand_over = vec![[vec![Expression::Count], self.hand_over(way)].concat()];
+        match self.effect {
+            // The copy of a translated packet would be tracked as a second connection, which takes
+            // the place of the real one.
+            Effect::Duplicate { .. } if way == Way::Out && self.surroundings.has_nat => {
+                [each_with(translated_packets(), &[Expression::Return]), hand_over].concat()
+            }
+            Effect::Latency { .. }
+            | Effect::Bandwidth { .. }
+            | Effect::Reorder { .. }
+            | Effect::Corrupt { .. }
+            | Effect::Duplicate { .. }
+            | Effect::Dns { .. }
+            | Effect::Proxy(_) => hand_over,
+            Effect::Loss { ppm } => {
+                let spare = vec![
+                    Expression::LoadRandom(1_000_000),
+                    Expression::ToBigEndian,
+                    Expression::Compare(Comparison::AtLeast, ppm.to_be_bytes().to_vec()),
+                    Expression::Return,
+                ];
+                [vec![spare], self.drop_rules(way)].concat()
+            }
+            Effect::Partition => self.drop_rules(way),
+            Effect::Reject => reject_rules(),
+        }
+    }
+
+    fn drop_rules(&self, way: Way) -> Vec<Rule> {
+        let plain = vec![Expression::Count, Expression::Drop];
+        match self.dropping().filter(|_| way == Way::Out) {
+            None | Some(Dropping::AtEgress(_)) => vec![plain],
+            Some(Dropping::ByMark(devices)) => {
+                let mark = Expression::LoadNumber(connection_mark(self.id));
+                let hooked = devices.iter().map(|device| interface_is(way, device)).collect();
+                let marked = each_with(hooked, &[mark, Expression::MarkPacket, Expression::Return]);
+                [marked, vec![plain]].concat()
+            }
+            // TCP hides a plain drop from the program.
+            Some(Dropping::InQueue) => vec![
+                [protocol_is(TCP), plain].concat(),
+                [vec![Expression::Count], self.hand_over(way)].concat(),
+            ],
+        }
+    }
+
+    /// Builds the chains that count which connection attempts reach the proxy, and which do not.
+    fn connection_counters(&self, proxy_port: u16) -> [Chain; 3] {
+        let to_proxy = port_is(TCP, End::Destination, proxy_port);
+        let arrived =
+            vec![[opens_connection(), to_proxy.clone(), vec![Expression::Count]].concat()];
+        let matcher = self.matcher(Family::Inet);
+        let to_peers = matcher.peers(&self.traffic.peers, Protocol::Tcp, End::Destination);
+        let bypassed = [
+            each_with(vec![to_proxy], &[Expression::Return]),
+            self.exempt(Way::Out, Family::Inet),
+            each_with(to_peers, &[Expression::Count, Expression::Return]),
+        ];
+        let attempts = [opens_connection(), self.is_in_scope(Way::Out, Family::Inet)].concat();
+        let attempts = each_with(vec![attempts], &[Expression::Jump(BYPASSED)]);
+        let leaving = match self.traffic.cgroup {
+            Some(_) => hook(OUTPUT, LAST),
+            None => hook(POSTROUTING, BEFORE_TRACKING),
+        };
+        [
+            Chain { name: ARRIVED, hook: Some(hook(INPUT, LAST)), rules: arrived },
+            Chain { name: BYPASSED, hook: None, rules: bypassed.concat() },
+            Chain { name: "leaving", hook: Some(leaving), rules: attempts },
+        ]
+    }
+
+    /// Builds the chain that shows the worker the queries to resolvers on this host.
+    fn local_queries_chain(&self) -> Chain {
+        let show = [
+            interface_is(Way::Out, "lo"),
+            port_is(UDP, End::Destination, DNS_PORT),
+            self.is_in_scope(Way::Out, Family::Inet),
+            // The queue of the answers must know their queries.
+            self.hand_over(Way::In),
+        ];
+        let rules = [self.exempt(Way::Out, Family::Inet), vec![show.concat()]].concat();
+        Chain { name: "local_queries", hook: Some(hook(OUTPUT, BEFORE_TRACKING)), rules }
+    }
 }

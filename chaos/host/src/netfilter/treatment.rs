@@ -5,6 +5,7 @@
 use probity_scenario::host::{DnsEffect, Effect, Names};
 
 use super::dns::{Change, change};
+use super::local_queries::LocalQueries;
 use super::pace::{Delay, Pace, Rate};
 use super::packet::corrupt;
 
@@ -26,7 +27,9 @@ pub(crate) enum Decision {
 #[derive(Debug, Clone)]
 pub(crate) enum Treatment {
     Pace(Pace),
-    Dns(Names, DnsEffect),
+    Dns(Names, DnsEffect, LocalQueries),
+    /// Drops all packets. Only a kernel without the egress hook needs a queue for that.
+    Drop,
     /// Delays some packets: (delayed packets per million, delay in microseconds).
     Reorder(u32, u64),
     /// Corrupts the payload of random packets. The value is the probability, in parts per million.
@@ -41,7 +44,7 @@ fn is_chosen(ppm: u32, random: f64) -> bool {
 
 impl Treatment {
     /// Returns the treatment for an effect. A treatment works on packets that wait in a kernel
-    /// queue. Returns `None` for effects that need no queue, such as packet loss.
+    /// queue. Returns `None` for effects that never use a queue.
     pub(crate) fn of(effect: &Effect) -> Option<Treatment> {
         match effect {
             Effect::Latency { delay_us, jitter_us } => {
@@ -50,11 +53,14 @@ impl Treatment {
             Effect::Bandwidth { bytes_per_s } => {
                 Some(Treatment::Pace(Pace::Rate(Rate::new(*bytes_per_s))))
             }
-            Effect::Dns { names, effect } => Some(Treatment::Dns(names.clone(), effect.clone())),
+            Effect::Dns { names, effect } => {
+                Some(Treatment::Dns(names.clone(), effect.clone(), LocalQueries::default()))
+            }
             Effect::Reorder { ppm, delay_us } => Some(Treatment::Reorder(*ppm, *delay_us)),
             Effect::Corrupt { ppm } => Some(Treatment::Corrupt(*ppm)),
             Effect::Duplicate { ppm } => Some(Treatment::Duplicate(*ppm)),
-            Effect::Loss { .. } | Effect::Partition | Effect::Reject | Effect::Proxy(_) => None,
+            Effect::Loss { .. } | Effect::Partition => Some(Treatment::Drop),
+            Effect::Reject | Effect::Proxy(_) => None,
         }
     }
 
@@ -62,7 +68,7 @@ impl Treatment {
     /// `network.latency` needs only the first 20 bytes, but corruption needs the whole packet.
     pub(crate) fn needed_bytes(&self) -> u32 {
         match self {
-            Treatment::Pace(_) | Treatment::Reorder(..) => 20,
+            Treatment::Pace(_) | Treatment::Reorder(..) | Treatment::Drop => 20,
             Treatment::Dns(..) | Treatment::Corrupt(_) | Treatment::Duplicate(_) => 0xffff,
         }
     }
@@ -72,9 +78,14 @@ impl Treatment {
     /// checksums before it queues them.
     pub(crate) fn replaces_packets(&self) -> bool {
         match self {
-            Treatment::Pace(_) | Treatment::Reorder(..) => false,
+            Treatment::Pace(_) | Treatment::Reorder(..) | Treatment::Drop => false,
             Treatment::Dns(..) | Treatment::Corrupt(_) | Treatment::Duplicate(_) => true,
         }
+    }
+
+    /// Whether the waiting packets pass in the order of their arrival.
+    pub(crate) fn keeps_order(&self) -> bool {
+        !matches!(self, Treatment::Dns(..))
     }
 
     /// Decides what to do with a new packet of `length` bytes. `random` is between 0 and 1.
@@ -105,12 +116,56 @@ impl Treatment {
             Treatment::Reorder(..) | Treatment::Corrupt(_) | Treatment::Duplicate(_) => {
                 Decision::Pass
             }
-            Treatment::Dns(names, effect) => match change(packet, names, effect) {
+            Treatment::Drop => Decision::Drop,
+            Treatment::Dns(names, effect, queries) => match change(packet, names, effect) {
                 Change::Keep => Decision::Pass,
                 Change::Drop => Decision::Drop,
-                Change::Delay(delay_us) => Decision::PassAt(now_us + delay_us),
+                Change::Remember(exchange) => {
+                    queries.record(exchange, now_us);
+                    Decision::Pass
+                }
+                Change::Delay(exchange, delay_us) => {
+                    let pass_at_us = queries.take(&exchange).unwrap_or(now_us) + delay_us;
+                    if pass_at_us > now_us { Decision::PassAt(pass_at_us) } else { Decision::Pass }
+                }
                 Change::Replace(packet) => Decision::Replace(packet),
             },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A DNS message about the name `a`, between these ports.
+    fn message(from: u8, to: u8) -> Vec<u8> {
+        let mut packet = vec![0; 40];
+        let flags = if from == 53 { 0x80 } else { 0 };
+        for (at, byte) in [(0, 0x45), (9, 17), (21, from), (23, to), (30, flags), (33, 1)] {
+            packet[at] = byte;
+        }
+        packet.extend([1, b'a', 0, 0, 1, 0, 1]);
+        packet
+    }
+
+    #[test]
+    fn lookup_through_a_local_resolver_waits_once() {
+        let names = Names { patterns: vec!["a".to_owned()], exempt: Vec::new() };
+        let effect = Effect::Dns { names, effect: DnsEffect::Delay { delay_us: 300 } };
+        let mut treatment = Treatment::of(&effect).expect("it needs a queue");
+        for (event, now_us, packet, expected) in [
+            ("a program asks", 0, message(1, 53), Decision::Pass),
+            ("the resolver gets an answer", 10, message(53, 9), Decision::PassAt(310)),
+            ("the program asks again", 100, message(1, 53), Decision::Pass),
+            ("a second program asks", 200, message(2, 53), Decision::Pass),
+            ("the first gets its answer", 311, message(53, 1), Decision::Pass),
+            ("the second gets its answer", 312, message(53, 2), Decision::PassAt(500)),
+            ("the first asks later", 600, message(1, 53), Decision::Pass),
+            ("the cache answers", 601, message(53, 1), Decision::PassAt(900)),
+        ] {
+            let decision = treatment.decide(now_us, &packet, packet.len() as u64, 0.5);
+            assert_eq!(decision, expected, "{event}");
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::faults::held::Held;
 use crate::lookup::container::{in_network_of, running_pods};
 use crate::lookup::host::{Host, is_alive};
 use crate::observation::Observation;
-use crate::plan::Plan;
+use crate::plan::{Plan, adopt_network};
 
 /// A fault, and the host, container or pod in which it is currently in force.
 #[derive(Debug)]
@@ -34,10 +34,16 @@ impl Placed {
         Ok(Placed { plan, held, earlier: None, reservation: None })
     }
 
-    /// Renews the lease. Returns a reason if the fault must end because its container is gone.
+    /// Renews the lease. Returns a reason if the fault must end because its container is gone, or
+    /// because a firewall is in its way.
     pub(crate) fn renew(&mut self, lease_ms: u64) -> io::Result<Option<String>> {
         if let Some(held) = &mut self.held {
             held.renew(lease_ms)?;
+            if let Held::Network(fault) = held
+                && let Some(reason) = fault.find_obstacle()?
+            {
+                return Ok(Some(reason));
+            }
         }
         let ended = self.plan.container.clone().filter(|container| !is_alive(container.sandbox));
         // A kill is meant to end the container, so this is not an early end of the fault.
@@ -68,7 +74,9 @@ impl Placed {
                 continue;
             };
             self.reservation = Some(reservation);
-            self.plan.surroundings.interfaces = inside.used_interfaces();
+            if let Fault::Network { traffic, .. } = &self.plan.fault {
+                adopt_network(&mut self.plan.surroundings, traffic, &inside);
+            }
             self.plan.container =
                 Some(Container { successors: Some(successors.clone()), ..found.container });
             self.held = Some(Held::inject(&self.plan, lease_ms)?);

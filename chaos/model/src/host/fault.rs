@@ -59,8 +59,11 @@ pub enum Protocol {
 /// The packets that a fault disturbs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Traffic {
-    /// The hosts or networks at the other end of the traffic.
+    /// The hosts or networks at the other end of the traffic. With `ports`, empty means all.
     pub peers: Vec<Peer>,
+    /// Only packets of these ports of the host itself. Empty means all.
+    #[serde(default)]
+    pub ports: Vec<u16>,
     /// The direction of the packets.
     pub direction: Direction,
     /// The protocol of the packets.
@@ -162,6 +165,13 @@ pub enum Effect {
     },
 }
 
+impl Effect {
+    /// Whether the effect is a loss of packets, in part or in full.
+    pub fn drops_packets(&self) -> bool {
+        matches!(self, Effect::Loss { .. } | Effect::Partition)
+    }
+}
+
 /// A fault on this host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Fault {
@@ -239,7 +249,12 @@ impl fmt::Display for Traffic {
             Direction::Both => "to and from",
         };
         let peers: Vec<String> = self.peers.iter().map(Peer::to_string).collect();
-        write!(f, "{protocol}packets {direction} {}", peers.join(", "))?;
+        let peers = if peers.is_empty() { "all clients".to_owned() } else { peers.join(", ") };
+        write!(f, "{protocol}packets {direction} {peers}")?;
+        if !self.ports.is_empty() {
+            let ports: Vec<String> = self.ports.iter().map(u16::to_string).collect();
+            write!(f, " at local port {}", ports.join(", "))?;
+        }
         match &self.interface {
             Some(interface) => write!(f, " through {interface}"),
             None => Ok(()),

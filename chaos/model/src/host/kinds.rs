@@ -52,6 +52,8 @@ pub struct Parsed {
 }
 
 const TO: Parameter = required("to", "10.0.0.7:5432");
+/// With this parameter, `to` can be left out.
+const PORT: Parameter = optional("port", "");
 const DIRECTION: Parameter = optional("direction", "both");
 const PROTOCOL: Parameter = optional("protocol", "any");
 const INTERFACE: Parameter = optional("interface", "");
@@ -66,13 +68,14 @@ const PERCENT: Parameter = required("percent", "10%");
 const SIZE: Parameter = required("size", "1MiB");
 const MAX: Parameter = optional("max", "1");
 const METHOD: Parameter = optional("method", "any");
+const SHARE: Parameter = optional("percent", "100%");
 const URL_PATH: Parameter = optional("path", "*");
 
 /// All kinds of faults on hosts that this version supports.
 pub const KINDS: &[Kind] = &[
     Kind {
         name: "network.latency",
-        parameters: &[TO, DELAY, optional("jitter", "0s"), PROTOCOL, INTERFACE],
+        parameters: &[TO, DELAY, optional("jitter", "0s"), PROTOCOL, INTERFACE, PORT],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "delays the packets that arrive from a peer, so each round trip takes longer",
@@ -87,7 +90,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "network.loss",
-        parameters: &[TO, PERCENT, DIRECTION, PROTOCOL, INTERFACE],
+        parameters: &[TO, PERCENT, DIRECTION, PROTOCOL, INTERFACE, PORT],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "drops a random part of the packets to and from a peer",
@@ -99,7 +102,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "network.partition",
-        parameters: &[TO, DIRECTION, PROTOCOL, INTERFACE],
+        parameters: &[TO, DIRECTION, PROTOCOL, INTERFACE, PORT],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "drops all packets to and from a peer",
@@ -110,7 +113,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "network.reject",
-        parameters: &[TO, PROTOCOL, INTERFACE],
+        parameters: &[TO, PROTOCOL, INTERFACE, PORT],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "resets connections with a peer (TCP RST), and answers other packets with ICMP \
@@ -119,7 +122,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "network.bandwidth",
-        parameters: &[TO, required("rate", "10Mbit"), DIRECTION, PROTOCOL, INTERFACE],
+        parameters: &[TO, required("rate", "10Mbit"), DIRECTION, PROTOCOL, INTERFACE, PORT],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "limits the bytes per second with a peer, in each direction",
@@ -131,7 +134,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "network.reorder",
-        parameters: &[TO, PERCENT, DELAY, PROTOCOL, INTERFACE],
+        parameters: &[TO, PERCENT, DELAY, PROTOCOL, INTERFACE, PORT],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "delays a random part of the packets from a peer, so others overtake them",
@@ -142,7 +145,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "network.corrupt",
-        parameters: &[TO, PERCENT, DIRECTION, PROTOCOL, INTERFACE],
+        parameters: &[TO, PERCENT, DIRECTION, PROTOCOL, INTERFACE, PORT],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "changes data in a random part of the packets to and from a peer, unnoticed by \
@@ -155,7 +158,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "network.duplicate",
-        parameters: &[TO, PERCENT, DIRECTION, PROTOCOL, INTERFACE],
+        parameters: &[TO, PERCENT, DIRECTION, PROTOCOL, INTERFACE, PORT],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "delivers a random part of the packets to and from a peer twice",
@@ -213,7 +216,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "http.abort",
-        parameters: &[TO, optional("status", "503"), METHOD, URL_PATH],
+        parameters: &[TO, optional("status", "503"), METHOD, URL_PATH, SHARE],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "answers requests with an error, without forwarding them",
@@ -224,7 +227,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "http.latency",
-        parameters: &[TO, DELAY, METHOD, URL_PATH],
+        parameters: &[TO, DELAY, METHOD, URL_PATH, SHARE],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "delays requests",
@@ -235,7 +238,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "http.body",
-        parameters: &[TO, required("body", "{}"), METHOD, URL_PATH],
+        parameters: &[TO, required("body", "{}"), METHOD, URL_PATH, SHARE],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "replaces the bodies of answers",
@@ -246,7 +249,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "http.headers",
-        parameters: &[TO, required("header", "Retry-After: 60"), METHOD, URL_PATH],
+        parameters: &[TO, required("header", "Retry-After: 60"), METHOD, URL_PATH, SHARE],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "adds a header to answers, or replaces it",
@@ -410,7 +413,7 @@ mod tests {
             ),
             [
                 "--delay: network.loss has no such parameter; it has to, percent, direction, \
-                 protocol, interface, container, pod, follow, process",
+                 protocol, interface, port, container, pod, follow, process",
                 "--percent: invalid percentage \"ten%\": expected for example 50%",
                 "--direction: unknown direction \"up\": expected in, out or both",
                 "--to: invalid port \"0\" in \"10.0.0.7:0\": expected a number from 1 to 65535",
@@ -423,6 +426,21 @@ mod tests {
         let to = ("to", "10.0.0.7");
         for (name, given, expected) in [
             ("network.loss", vec![to], "--percent: network.loss needs this parameter"),
+            (
+                "network.reject",
+                vec![("port", "80,0")],
+                "--port: invalid port \"0\": expected a number from 1 to 65535",
+            ),
+            (
+                "network.reject",
+                vec![("port", "")],
+                "--port: invalid port \"\": expected a number from 1 to 65535",
+            ),
+            (
+                "http.abort",
+                vec![("to", "10.0.0.7:80"), ("percent", "0")],
+                "--percent: 0% has no effect: expected for example 10%",
+            ),
             (
                 "network.latency",
                 vec![to, ("delay", "10ms"), ("jitter", "11ms")],

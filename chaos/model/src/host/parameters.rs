@@ -16,6 +16,8 @@ use super::pod::PodSelector;
 /// Limit for the peers of a fault. Each peer needs a rule, and the kernel checks each packet
 /// against all rules.
 const PEERS_MAX: usize = 64;
+/// Limit for the host's own ports in a fault. Each needs rules for each address of the host.
+const PORTS_MAX: usize = 16;
 const DNS_PORT: u16 = 53;
 /// The minimum length of a container id. `docker ps` shows this many digits, and `crictl ps` one
 /// more.
@@ -82,6 +84,18 @@ fn parse_name(text: &str) -> Result<String, String> {
         return Ok(name);
     }
     Err(format!("invalid name {text:?}: expected for example db.example.com, *.example.com or *"))
+}
+
+fn parse_ports(text: &str) -> Result<Vec<u16>, String> {
+    let parse = |port: &str| match port.trim().parse() {
+        Ok(port @ 1..) => Ok(port),
+        _ => Err(format!("invalid port {port:?}: expected a number from 1 to 65535")),
+    };
+    let ports: Vec<u16> = text.split(',').map(parse).collect::<Result<_, _>>()?;
+    if ports.len() > PORTS_MAX {
+        return Err(format!("{} ports are too many: at most {PORTS_MAX}", ports.len()));
+    }
+    Ok(ports)
 }
 
 fn parse_flag(text: &str) -> Result<bool, String> {
@@ -316,6 +330,7 @@ impl<'g> Reader<'g> {
                 any_server(Ipv4Addr::UNSPECIFIED.into()),
                 any_server(Ipv6Addr::UNSPECIFIED.into()),
             ],
+            ports: Vec::new(),
             direction: Direction::In,
             protocol: Protocol::Udp,
             interface: None,
@@ -370,8 +385,11 @@ impl<'g> Reader<'g> {
     }
 
     pub(crate) fn network(&mut self, effect: Effect, direction: Direction) -> Fault {
+        let has_ports = self.given.contains_key("port");
+        let is_for_all = has_ports && !self.given.contains_key("to");
         let traffic = Traffic {
-            peers: self.peers(),
+            peers: if is_for_all { Vec::new() } else { self.peers() },
+            ports: if has_ports { self.parsed("port", parse_ports) } else { Vec::new() },
             direction,
             protocol: self.protocol(),
             interface: self.text("interface").filter(|name| !name.is_empty()),

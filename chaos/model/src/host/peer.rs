@@ -33,6 +33,11 @@ fn bytes(address: IpAddr) -> Vec<u8> {
 }
 
 impl Peer {
+    /// A single address.
+    pub fn host(address: IpAddr, port: Option<u16>) -> Peer {
+        Peer { address, prefix: if address.is_ipv4() { 32 } else { 128 }, port }
+    }
+
     /// The mask of the network, as bytes.
     pub fn mask(&self) -> Vec<u8> {
         let bits = |byte: usize| usize::from(self.prefix).saturating_sub(byte * 8).min(8);
@@ -118,8 +123,7 @@ pub fn parse_peer(
         Err(_) if host.is_empty() => return Err(format!("invalid peer {text:?}: {EXPECTED}")),
         Err(_) => resolve(host).map_err(|error| format!("cannot resolve {host:?}: {error}"))?,
     };
-    let prefix = |address: &IpAddr| if address.is_ipv4() { 32 } else { 128 };
-    Ok(addresses.iter().map(|a| Peer { address: *a, prefix: prefix(a), port }).collect())
+    Ok(addresses.iter().map(|address| Peer::host(*address, port)).collect())
 }
 
 #[cfg(test)]

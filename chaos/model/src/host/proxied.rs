@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use probity_proto::units::format_duration;
+use probity_proto::units::{decimal, format_duration};
 use serde::{Deserialize, Serialize};
 
 /// A fault that works by redirecting connections to a proxy: an HTTP fault or a TLS fault.
@@ -22,6 +22,8 @@ pub struct HttpFault {
     pub method: Option<String>,
     /// Only requests for this path. A star at its end stands for any text.
     pub path: String,
+    /// Only this many per million of these requests, chosen at random. `None` means all.
+    pub ppm: Option<u32>,
     /// What happens to the matching requests.
     pub effect: HttpEffect,
 }
@@ -57,7 +59,7 @@ pub enum TlsFault {
 }
 
 impl HttpFault {
-    /// Whether a request is disturbed.
+    /// Whether a request has the method and the path of the fault.
     pub fn matches(&self, method: &str, path: &str) -> bool {
         let has_path = match self.path.strip_suffix('*') {
             Some(beginning) => path.starts_with(beginning),
@@ -87,6 +89,10 @@ impl fmt::Display for Proxied {
             HttpEffect::Latency { delay_us } => write!(f, "wait {}", format_duration(*delay_us)),
             HttpEffect::Body(body) => write!(f, "get a body of {} bytes", body.len()),
             HttpEffect::Header(name, value) => write!(f, "get the header {name}: {value}"),
+        }?;
+        match http.ppm {
+            Some(ppm) => write!(f, " with a chance of {} %", decimal(u64::from(ppm), 10_000)),
+            None => Ok(()),
         }
     }
 }
@@ -100,6 +106,7 @@ mod tests {
         let fault = |method: Option<&str>, path: &str| HttpFault {
             method: method.map(str::to_owned),
             path: path.to_owned(),
+            ppm: None,
             effect: HttpEffect::Abort(503),
         };
         for (fault, expected) in [

@@ -35,7 +35,8 @@ impl Reader<'_> {
         let method = self.text("method").filter(|method| method != "any");
         let method = method.map(|method| method.to_ascii_uppercase());
         let path = self.text("path").unwrap_or_default();
-        self.proxied(Proxied::Http(HttpFault { method, path, effect }))
+        let ppm = Some(self.percent_ppm("percent")).filter(|ppm| *ppm < 1_000_000);
+        self.proxied(Proxied::Http(HttpFault { method, path, ppm, effect }))
     }
 
     pub(crate) fn proxied(&mut self, proxied: Proxied) -> Fault {
@@ -45,6 +46,7 @@ impl Reader<'_> {
         }
         let traffic = Traffic {
             peers,
+            ports: Vec::new(),
             direction: Direction::Out,
             protocol: Protocol::Tcp,
             interface: None,

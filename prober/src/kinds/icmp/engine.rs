@@ -44,6 +44,8 @@ const CATCH_UP_PAUSE: Duration = Duration::from_millis(1);
 /// How far the wall clock and the monotonic clock may differ over one round trip. A larger
 /// difference means that the wall clock was set.
 const STAMP_SLACK_NS: i64 = 50_000;
+/// A shorter wait before a packet leaves, as for an ARP answer, is not part of its round trip.
+const QUEUED_NS_MIN: i64 = 500_000;
 
 /// An answer or error for one packet of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -79,6 +81,8 @@ struct Pending {
     sequence: u16,
     sent_at: Instant,
     sent_wall_ns: i64,
+    /// When the system call that sent the packet had returned.
+    handed_over_ns: Option<i64>,
     transmit_ns: Option<i64>,
     run: mpsc::Sender<Event>,
 }
@@ -204,7 +208,11 @@ impl Session {
                     }
                 }
             })
-            .await
+            .await?;
+        if let Some(pending) = self.shared.table().pending.get_mut(&echo.token) {
+            pending.handed_over_ns = Some(wall_clock_ns());
+        }
+        Ok(())
     }
 
     /// Whether the prober may be to blame for missing replies, because it reads the socket too
@@ -264,6 +272,7 @@ impl Shared {
             sequence: echo.sequence,
             sent_at,
             sent_wall_ns,
+            handed_over_ns: None,
             transmit_ns: None,
             run: run.clone(),
         };
@@ -324,7 +333,10 @@ fn deliver(shared: &Shared, results: &mut ReadResults, now: Instant, wall_now_ns
     let mut table = shared.table();
     for (token, stamp) in results.transmitted.drain(..) {
         if let Some(pending) = table.pending.get_mut(&token) {
-            pending.transmit_ns = Some(stamp);
+            // A packet that left after the system call has waited in a queue of this host, such as
+            // that of a fault. Other traffic waits there too, so this time counts.
+            let has_waited = pending.handed_over_ns.is_some_and(|ns| stamp - ns > QUEUED_NS_MIN);
+            pending.transmit_ns = Some(stamp).filter(|_| !has_waited);
         }
     }
     let id = shared.fd.get_ref().id;

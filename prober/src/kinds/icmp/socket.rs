@@ -29,6 +29,8 @@ pub(crate) const PERMISSION_HINT: &str =
 /// A packet takes 768 bytes, including overhead. So 16 MiB last about 140 ms at 150,000 packets/s.
 /// The real buffer can last twice as long, because Linux doubles the size that it grants.
 const RECEIVE_BUFFER_BYTES: usize = 16 << 20;
+/// A request that waits in a queue of this host occupies the send buffer, which all targets share.
+const SEND_BUFFER_BYTES: usize = 4 << 20;
 
 sockopt_impl!(
     /// The socket option for path MTU discovery over IPv4. The value `IP_PMTUDISC_PROBE` sets the
@@ -131,6 +133,9 @@ impl IcmpSocket {
     fn prepare(&self, dont_fragment: bool) -> io::Result<()> {
         if self.set(sockopt::RcvBufForce, &RECEIVE_BUFFER_BYTES).is_err() {
             self.set(sockopt::RcvBuf, &RECEIVE_BUFFER_BYTES)?;
+        }
+        if self.set(sockopt::SndBufForce, &SEND_BUFFER_BYTES).is_err() {
+            self.set(sockopt::SndBuf, &SEND_BUFFER_BYTES)?;
         }
         self.set(sockopt::ReceiveTimestampns, &true)?;
         // Ask for send timestamps. They arrive in the error queue together with the sent packet,
