@@ -6,16 +6,16 @@ use probity_proto::v1::GameDayResult::{Inconclusive, Passed};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 
+use crate::common::S;
 use crate::common::game_day::*;
 
 /// Starts a game day whose first step has started a command, and lasts for 10 s.
-fn started(kind: &str, prober: &str, later_steps: &[PlannedStep]) -> Stage {
+fn started(mut stage: Stage, kind: &str, prober: &str, later_steps: &[PlannedStep]) -> Stage {
     let mut first = step("a", "other", 10);
     first.faults[0].prober = prober.to_owned();
     let spec = first.faults[0].spec.get_or_insert_default();
     spec.kind = kind.to_owned();
     spec.params.insert("undoBy[0]".to_owned(), "mend".to_owned());
-    let mut stage = Stage::new();
     stage.start(plan([&[first], later_steps].concat(), vec![stays_up("shop")]));
     report(&mut stage, Active);
     stage
@@ -43,7 +43,7 @@ fn play_with_renewals(stage: &mut Stage, seconds: u32) {
 #[test]
 fn slow_commands_have_time_and_the_step_lasts_from_the_exit() {
     for (kind, prober) in [(KIND, "p0"), (OBSERVED_KIND, "laptop (observe)")] {
-        let mut stage = started(kind, prober, &[]);
+        let mut stage = started(Stage::new(), kind, prober, &[]);
         play_with_renewals(&mut stage, 50);
         report(&mut stage, Seen);
 
@@ -61,7 +61,7 @@ fn slow_commands_have_time_and_the_step_lasts_from_the_exit() {
 #[test]
 fn no_step_follows_a_failed_command_or_undo() {
     for (states, unsaid) in [(&[Refused][..], "injected"), (&[Seen, Unknown], "undone")] {
-        let mut stage = started(KIND, "p0", &[step("b", "cart", 5)]);
+        let mut stage = started(Stage::new(), KIND, "p0", &[step("b", "cart", 5)]);
         states.iter().for_each(|state| report(&mut stage, *state));
 
         let day = stage.finish();
@@ -75,7 +75,7 @@ fn no_step_follows_a_failed_command_or_undo() {
 #[test]
 fn observer_that_vanishes_leaves_its_undo_in_the_report() {
     for last in [Active, Seen] {
-        let mut stage = started(OBSERVED_KIND, "laptop (observe)", &[]);
+        let mut stage = started(Stage::new(), OBSERVED_KIND, "laptop (observe)", &[]);
         report(&mut stage, last);
 
         stage.play(22);
@@ -84,4 +84,19 @@ fn observer_that_vanishes_leaves_its_undo_in_the_report() {
             still be in force: run `mend`";
         assert_result(&stage.day(), Inconclusive, reason);
     }
+}
+
+#[test]
+fn runs_before_the_exit_of_a_command_prove_nothing() {
+    let mut stage = Stage::new();
+    stage.world.put(vec![alerting_probe("shop", 20 * S, 2)]);
+    stage.play(60);
+    let mut stage = started(stage, KIND, "p0", &[]);
+    stage.play(60);
+    report(&mut stage, Seen);
+    stage.play(10);
+    report(&mut stage, Undone);
+
+    let reason = "step a was in force for less than an interval of shop";
+    assert_result(&stage.finish(), Inconclusive, reason);
 }

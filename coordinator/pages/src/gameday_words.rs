@@ -154,6 +154,10 @@ fn paging(day: &GameDay) -> String {
         {
             "Nobody was paged: the scenario suppresses notifications.".to_owned()
         }
+        // A game day that is cut short does not wait for alerts that are about to fire.
+        None if day.result.is_some() && !is_judged(day) => {
+            "Nobody was paged before the game day ended.".to_owned()
+        }
         None if day.phase == GameDayPhase::Ended => "Nobody was paged for the fault.".to_owned(),
         None => "Nobody was paged yet.".to_owned(),
     }

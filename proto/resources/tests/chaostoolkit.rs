@@ -80,3 +80,15 @@ fn options_replace_values_and_leave_out_activities() {
     assert_eq!(documents[1]["spec"]["steps"][0]["undo"], "permanent");
     assert!(misspelt.contains("--skip \"start cache\": no activity"), "{misspelt}");
 }
+
+#[test]
+fn titles_that_differ_give_names_that_differ() {
+    let title = "Shop survives without its cache";
+    let name = |new| {
+        let documents = convert(title, new, &Options::default()).expect(new);
+        documents[1]["metadata"]["name"].clone()
+    };
+    assert_eq!(name("No cache!"), "no-cache");
+    assert_ne!(name(title), name("Shop survives without its queue"));
+    assert_ne!(name("Кэш"), name("Очередь"));
+}

@@ -26,6 +26,8 @@ const POLL: Duration = Duration::from_millis(200);
 const CALL_TIMEOUT: Duration = Duration::from_secs(6);
 /// Without an answer for this long, the observer undoes its fault, as a prober does.
 const LEASE: Duration = Duration::from_micros(probity_core::gameday::LEASE_US as u64);
+/// How much longer the observer tries to report that undo.
+const REPORT_PATIENCE: Duration = Duration::from_secs(30);
 
 /// A new state of the fault, since when, and in words. One fault has at most three.
 type Change = (FaultState, Instant, String);
@@ -190,6 +192,10 @@ impl<'a> Observer<'a> {
                     }
                 }
                 Err(_) if answered.elapsed() < LEASE => sleep(POLL).await,
+                Err(_) if answered.elapsed() < LEASE + REPORT_PATIENCE => {
+                    self.end.cancel();
+                    sleep(POLL).await;
+                }
                 Err(fail) => {
                     self.end.cancel();
                     let mut last = unsent.map(|report| report.detail).unwrap_or_default();

@@ -88,3 +88,9 @@ pub(super) fn failure(fault: &FaultRecord) -> Option<String> {
     }
     Some(format!("on {}: {}", fault.prober, fault.detail))
 }
+
+/// Whether a step ended so soon after its command that a probe with this interval may have had no
+/// run in between. Earlier runs prove nothing, because a command can do its work at its very end.
+pub(super) fn is_too_short(fault: &FaultRecord, interval_us: u64) -> bool {
+    is_command(fault) && fault.ended_at_us != 0 && fault.in_force_us < interval_us
+}

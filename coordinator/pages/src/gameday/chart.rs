@@ -38,7 +38,9 @@ pub(super) fn chart(day: &GameDay, now: Now<'_>) -> Markup {
     let zero = beginning(day).map_or(day.started_at, |event| event.at);
     axis.zero = Some(seconds(zero));
     axis.add_mark(seconds(zero), "fault");
-    for (what, word) in [(Delivered, "paged"), (Undone, "undone"), (Resolved, "resolved")] {
+    // With several steps, these times would count from the wrong injection.
+    let marks = [(Delivered, "paged"), (Undone, "undone"), (Resolved, "resolved")];
+    for (what, word) in marks.into_iter().filter(|_| day.plan.steps.len() <= 1) {
         let is_delivery = what == Delivered;
         let Some(at) = day.first(what).map(|event| seconds(event.at)) else { continue };
         if is_delivery {
@@ -49,8 +51,10 @@ pub(super) fn chart(day: &GameDay, now: Now<'_>) -> Markup {
     }
     let (alerts, probes): (Vec<&Lane>, Vec<&Lane>) =
         day.lanes.iter().flatten().partition(|l| l.limit > 0.0);
+    let mut faults: Vec<&Fault> = day.faults.iter().collect();
+    faults.sort_by_key(|fault| fault.active_at.unwrap_or(end));
     let lanes = html! {
-        @for one in day.faults.iter().take(ROWS_MAX) { (fault(&axis, one)) }
+        @for one in faults.iter().take(ROWS_MAX) { (fault(&axis, one)) }
         @for probe in probes { (runs(&axis, probe)) (verdict(&axis, day, &probe.subject)) }
         @for alert in alerts { (burn_rate(&axis, alert)) }
         (firing(&axis, day))

@@ -77,8 +77,10 @@ impl Method {
         reader: &mut Reader<'_>,
     ) -> Result<Vec<String>, Refusal> {
         let Activity { name, node } = activity;
-        if text(required(node, "type")?)? != "action" {
-            return Err(Refusal::at(node, "cannot keep a probe outside the hypothesis"));
+        match text(required(node, "type")?)? {
+            "action" => {}
+            "probe" => return Err(Refusal::at(node, "cannot keep a probe outside the hypothesis")),
+            other => return Err(Refusal::at(node, format!("type is {other:?}: expected action"))),
         }
         let provider = provider(node, "process")?;
         reader.check_keys(node, &["type", "name", "description", "provider", "pauses"]);

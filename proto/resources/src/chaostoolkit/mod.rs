@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use crate::problem::Problem;
 pub use reader::Options;
-use reader::{Reader, Refusal, given, required, resource_name};
+use reader::{Reader, Refusal, given, required, scenario_name};
 
 const KEYS: &[&str] = &[
     "title",
@@ -77,7 +77,7 @@ fn convert<'e>(root: &'e Node, reader: &mut Reader<'e>) -> Result<Vec<Value>, Re
     let title = reader::text(required(root, "title")?)?;
     required(root, "method")?;
     reader.check_keys(root, KEYS);
-    let name = resource_name(title, "experiment");
+    let name = scenario_name(title);
     let is_continuous = is_continuous(root, reader)?;
     let probes = hypothesis::probes(root, &name, reader)?;
     let mut method = method::read(root, reader)?;

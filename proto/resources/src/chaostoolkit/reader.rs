@@ -13,8 +13,8 @@ const ACTIVITIES_MAX: usize = 100;
 const TEXT_BYTES_MAX: usize = 256 << 10;
 /// A mapping reports this many keys or controls that cannot be kept.
 const NAMED_MAX: usize = 10;
-/// Leaves room for two such names and a number in the name of a resource.
-const NAME_CHARS_MAX: usize = 29;
+/// Leaves room for two such names, a checksum and a number in the name of a resource.
+const NAME_CHARS_MAX: usize = 26;
 /// Limit for a pause or a time-out: one day.
 const SECONDS_MAX: f64 = 86_400.0;
 
@@ -287,13 +287,24 @@ fn list<'e>(of: &'e Node, key: &str) -> Result<&'e [Node], Refusal> {
 }
 
 /// Makes a name of the first words of a title.
-pub(super) fn resource_name(title: &str, fallback: &str) -> String {
+fn resource_name(title: &str, fallback: &str) -> String {
     let words = title.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     let mut name = words.take(NAME_CHARS_MAX).collect::<Vec<_>>().join("-").to_lowercase();
     if name.len() > NAME_CHARS_MAX {
         name.truncate(name[..=NAME_CHARS_MAX].rfind('-').unwrap_or(NAME_CHARS_MAX));
     }
     if name.is_empty() { fallback.to_owned() } else { name }
+}
+
+/// The name of a scenario. If it loses a part of the title, it ends with a checksum, so that
+/// applying one experiment does not replace another.
+pub(super) fn scenario_name(title: &str) -> String {
+    let name = resource_name(title, "experiment");
+    if title.is_ascii() && title.len() <= NAME_CHARS_MAX {
+        return name;
+    }
+    let sum = title.bytes().fold(0u16, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()));
+    format!("{name}-{sum:04x}")
 }
 
 /// Refuses the part `origin` of the experiment if `apply` would refuse its `document`.

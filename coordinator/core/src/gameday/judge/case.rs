@@ -6,7 +6,7 @@ use probity_proto::v1::*;
 use crate::checks;
 use crate::gameday::clocks::Clock;
 use crate::gameday::sightings::reading_of;
-use crate::gameday::{readings, step_runs};
+use crate::gameday::{clocks, commands, readings, step_runs};
 use crate::state::State;
 
 /// How long a game day keeps waiting after a time limit. An event may have happened in time, while
@@ -61,9 +61,14 @@ impl Case<'_> {
         let mut line = Line::new(kind, self.subject, what.into());
         line.measured.step = self.clock.name.to_owned();
         line.position = self.clock.entries.start;
-        let check = |name| checks::records_of_probe(self.state, &self.plan.namespace, name).next();
-        line.measured.interval_us = self.probe.and_then(check).map_or(0, |c| c.interval_us);
+        line.measured.interval_us = self.interval_us();
         line
+    }
+
+    /// The interval of the probe, or 0 without one.
+    fn interval_us(&self) -> u64 {
+        let check = |name| checks::records_of_probe(self.state, &self.plan.namespace, name).next();
+        self.probe.and_then(check).map_or(0, |check| check.interval_us)
     }
 
     /// Whether the next step has not begun yet.
@@ -121,8 +126,15 @@ impl Case<'_> {
     pub(super) fn doubt(&self) -> Option<String> {
         let gap = |probe| step_runs::gap(self.state, self.day, probe, self.clock.entries.clone());
         let name = self.probe.unwrap_or(self.subject);
+        let mut faults =
+            clocks::faults_of(self.state, &self.plan.steps[self.clock.entries.clone()]);
         if let Some(gap) = self.probe.and_then(gap) {
             Some(gap)
+        } else if faults.any(|fault| commands::is_too_short(fault, self.interval_us())) {
+            Some(format!(
+                "step {} was in force for less than an interval of {name}",
+                self.clock.name
+            ))
         } else if self.was(Reading::Unknown) {
             Some(format!("{name} had no data for a part of step {}", self.clock.name))
         } else if !self.is_reported(self.clock.undone.at_us) {
