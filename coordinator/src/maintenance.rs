@@ -394,9 +394,9 @@ mod tests {
         assert_eq!(resolve(&mut past, now), Ok(()));
         for (spec, text) in [
             (weekly, "next: Sun 2026-12-27 02:00 to 04:00 Europe/Berlin, in 4 d"),
-            (long, "next: Sat 2026-12-26 22:00 to Sun 2026-12-27 06:00 Europe/Berlin, in 4 d"),
+            (long, "next: Sat 2026-12-26 22:00 to Sun 2026-12-27 06:00 Europe/Berlin, in 3 d 20 h"),
             (started, "now, for 20 min: Wed 2026-12-23 01:00 to 01:20 UTC"),
-            (past, "its window ended 3 d ago: Sun 2026-12-20 02:00 to 04:00 Europe/Berlin"),
+            (past, "its window ended 2 d 22 h ago: Sun 2026-12-20 02:00 to 04:00 Europe/Berlin"),
         ] {
             assert_eq!(describe(&spec, now), text);
         }

@@ -48,7 +48,11 @@ pub fn selects(spec: &MaintenanceSpec, object: &Resource) -> bool {
 }
 
 /// Whether a maintenance selects an SLO, either directly or through the SLO's probe.
-fn selects_slo(spec: &MaintenanceSpec, slo: &Resource, probe: Option<&Resource>) -> bool {
+pub(crate) fn selects_slo(
+    spec: &MaintenanceSpec,
+    slo: &Resource,
+    probe: Option<&Resource>,
+) -> bool {
     selects(spec, slo) || probe.is_some_and(|probe| selects(spec, probe))
 }
 

@@ -311,4 +311,6 @@ fn probe_can_change_between_a_push_check_and_one_of_probers() {
     assert_eq!(world.runners(JOB), ["(job)"]);
     world.delete("Probe", "job");
     assert!(world.state.push_checks.is_empty() && world.state.voters.is_empty());
+    let verdicts: Vec<_> = world.state.events.iter().filter(|e| e.kind == "verdict").collect();
+    assert!(verdicts.first().is_some_and(|e| !e.message.contains("prober")), "{verdicts:?}");
 }

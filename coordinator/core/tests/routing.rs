@@ -78,6 +78,22 @@ fn chat_learns_of_the_end_of_each_outage_while_one_burn_alert_spans_both() {
     assert!(on_call.world.state.outbox.iter().all(|row| row.delivered_revision == row.revision));
 }
 
+#[test]
+fn chat_learns_of_a_relapse_that_fires_no_new_alert() {
+    let mut on_call = teams(grouped("team", &["chat"]));
+    on_call.break_(&["web"]);
+    on_call.run(20);
+    on_call.break_(&[]);
+    assert_eq!(on_call.run(15), ["chat resolved web"]);
+    let mut messages = Vec::new();
+    for second in 0..150 {
+        on_call.break_(if second % 2 == 0 { &["web"] } else { &[] });
+        messages.extend(on_call.run(1));
+    }
+    assert_eq!(messages, ["chat firing shop"]);
+    assert_eq!(on_call.run(120), ["chat resolved shop"]);
+}
+
 /// An outage is repaired, its burn alert still fires, and a reminder and an escalation are overdue.
 fn repaired() -> OnCall {
     let route = RouteSpec { repeat_every_us: 15 * S as u64, ..escalating(to(&["chat"]), 15) };

@@ -127,6 +127,17 @@ impl<'a> Handling<'a> {
         self.is_over && *self.state == AlertState::Firing
     }
 
+    /// Takes the holds of another alert of the incident, unless this one has its own.
+    pub(crate) fn or_held_by(self, other: &'a [Hold]) -> Handling<'a> {
+        if self.held_by.is_empty() { Handling { held_by: other, ..self } } else { self }
+    }
+
+    /// Whether the alerts have resolved without any message.
+    fn has_ended_untold(&self) -> bool {
+        (*self.state == AlertState::Resolved || !self.receivers.is_empty())
+            && self.receivers.iter().all(|delivery| delivery.resolved && delivery.suppressed)
+    }
+
     fn is_accepted(&self) -> bool {
         self.receivers.iter().any(|delivery| knows(delivery))
     }
@@ -155,6 +166,7 @@ impl<'a> Handling<'a> {
         match self.held_by.first() {
             _ if self.is_accepted() => html! { "Nobody has acknowledged it." },
             Some(hold) => html! { "Notifications are held back by " (text(&hold.what)) "." },
+            None if self.has_ended_untold() => html! { "No receiver was notified." },
             None if self.receivers.is_empty() => html! { "No receiver gets it." },
             None => html! { "No receiver has accepted it yet." },
         }
@@ -268,6 +280,8 @@ pub(crate) fn place(probe: &Probe) -> String {
     match (down.len(), others.is_empty()) {
         (0, _) | (1, true) => String::new(),
         (count, true) => format!("in all {count}\u{a0}zones"),
+        // Naming some zones would say that the others work.
+        (_, false) if voters.iter().all(|voter| voter.voice != Verdict::Up) => String::new(),
         (_, false) => format!("in {}", names(down)),
     }
 }
@@ -323,6 +337,7 @@ mod tests {
                 &[("fra", "down"), ("ams", "down")],
                 "Checkout has been down for 8 min in all 2 zones.",
             ),
+            (&[("fra", "down"), ("ams", "unknown")], "Checkout has been down for 8 min."),
             (&[("fra", "down"), ("ams", "up")], "Checkout has been down for 8 min in fra."),
         ] {
             assert_eq!(outage(&probe(voters), now).replace('\u{a0}', " "), sentence);

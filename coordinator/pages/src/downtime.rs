@@ -73,12 +73,15 @@ pub struct Timing {
     pub lifetime: Option<Range<Timestamp>>,
     /// The outages that alerts have recorded. They may overlap.
     pub outages: Vec<Range<Timestamp>>,
+    /// Those of them in which a target was down, and did not only fail in part.
+    pub down: Vec<Range<Timestamp>>,
 }
 
 impl Timing {
     /// Returns the downtime for each step of `hours`, or `None` for an hour without runs.
     pub fn downtimes(&self, hours: &History) -> Vec<Option<Downtime>> {
-        let (runs, outages) = (&hours.total, self.merged_outages());
+        let (runs, outages) = (&hours.total, Timing::merged(&self.outages));
+        let down = Timing::merged(&self.down);
         let targets = self.targets.saturating_sub(hours.targets_left_out);
         let planned = (targets * self.probers) as f64 / self.interval_seconds.max(1e-3);
         let of_hour = |hour: usize| {
@@ -98,6 +101,10 @@ impl Timing {
             let overlap = |o: &Range<f64>| o.end.min(from_s + HOUR_S) - o.start.max(from_s);
             let exact: f64 = outages.iter().map(|outage| overlap(outage).max(0.0)).sum();
             let tolerance = TOLERANCE * exact + 2.0 * self.interval_seconds;
+            // An outage has fewer bad runs while a prober is away.
+            let is_whole = self.targets == 1 && count(&runs.excused, hour) == 0.0;
+            let down = down.iter().filter(|_| is_whole).map(|outage| overlap(outage).max(0.0));
+            let most = most.max(down.sum());
             let agrees = (estimate - tolerance..=most + tolerance).contains(&exact);
             let is_exact = !is_rare && exact > 0.0 && agrees;
             let seconds = if is_exact { exact } else { estimate };
@@ -116,9 +123,9 @@ impl Timing {
     }
 
     /// The outages in seconds since 1970, without overlaps.
-    fn merged_outages(&self) -> Vec<Range<f64>> {
+    fn merged(outages: &[Range<Timestamp>]) -> Vec<Range<f64>> {
         let seconds = |at: Timestamp| at.as_microsecond() as f64 / 1e6;
-        let mut sorted = self.outages.clone();
+        let mut sorted = outages.to_vec();
         sorted.sort_by_key(|outage| outage.start);
         let mut merged: Vec<Range<f64>> = Vec::new();
         for outage in sorted.iter().map(|outage| seconds(outage.start)..seconds(outage.end)) {
@@ -208,6 +215,17 @@ mod tests {
             let hours = timing.downtimes(&History { total, ..History::default() });
             assert_eq!(hours[0].map(|hour| (hour.uptime() * 1e3).round()), Some(880.0), "{bad}");
         }
+    }
+
+    #[test]
+    fn outage_keeps_its_length_while_one_of_two_probers_is_away() {
+        let at = |second| Timestamp::from_second(second).expect("a time");
+        let (down, outages) = (vec![at(600)..at(720)], vec![at(600)..at(720)]);
+        let usual = Timing { interval_seconds: 5.0, targets: 1, probers: 2, ..Timing::default() };
+        let total = Series { good: vec![200], bad: vec![24], ..Series::default() };
+        let history = History { total, ..History::default() };
+        let hours = Timing { down, outages, ..usual }.downtimes(&history);
+        assert_eq!(hours[0].map(Downtime::whole_seconds), Some(120));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use probity_api::{
 use probity_core::alerting::AlertSource;
 use probity_proto::severity::is_urgent;
 
-use crate::attention::{Handling, outage, source, subject, summary};
+use crate::attention::{Handling, knows, outage, source, subject, summary};
 use crate::healthy::Group;
 use crate::outages::{aftermath, age, began};
 use crate::search::Search;
@@ -88,6 +88,7 @@ pub(crate) struct Firing<'a> {
     pub(crate) slo: Option<&'a Object<Slo>>,
     pub(crate) probe: Option<&'a Object<Probe>>,
     probe_name: Option<&'a str>,
+    incident: Option<&'a Incident>,
     /// The outage of the alert's probe in its incident, or else of the alert.
     outage: Option<&'a Outage>,
     /// When the problem of the incident began, or else when the alert fired.
@@ -120,7 +121,7 @@ impl<'a> Firing<'a> {
         let outage = incident.and_then(|i| i.outage_of(namespace, probe_name.unwrap_or_default()));
         let outage = outage.or(alert.status.outage.as_ref());
         let since = incident.map(began).or(alert.status.since);
-        Firing { alert, slo, probe, probe_name, outage, since, others: Vec::new() }
+        Firing { alert, slo, probe, probe_name, incident, outage, since, others: Vec::new() }
     }
 
     /// This alert, and the others of its incident.
@@ -153,7 +154,17 @@ impl<'a> Firing<'a> {
 
     pub(crate) fn handling(&self) -> Handling<'a> {
         let others = self.others.iter().flat_map(|other| &other.alert.status.receivers);
-        Handling::of(&self.alert.status).with(others)
+        // The alert that notified the receivers may have resolved.
+        let episodes = self.incident.into_iter().flat_map(|incident| &incident.alerts);
+        let resolved = episodes.filter(|episode| episode.status.state == AlertState::Resolved);
+        let resolved = resolved.flat_map(|episode| &episode.status.receivers);
+        let mut handling = Handling::of(&self.alert.status).with(others.chain(resolved));
+        // An alert whose receivers know of it from an earlier outage shows no holds.
+        if self.alert.status.receivers.iter().any(knows) {
+            let holds = self.others.iter().map(|other| other.alert.status.held_by.as_slice());
+            handling = holds.fold(handling, Handling::or_held_by);
+        }
+        handling
     }
 
     pub(crate) fn condition(&self) -> Condition {

@@ -137,6 +137,11 @@ fn head(view: &ProbePage, now: Now<'_>) -> Head {
             @let (step, what) = failure(&probe.kind, run);
             (step) " " (what) ". "
         }
+        @if let (Some((_, run)), Verdict::Up) = (newest_bad(probe.checks()), &probe.verdict)
+            && Some(run.at) > probe.since
+        {
+            "A run failed at " (moment(run.at, now)) ". "
+        }
         @if let Some(alert) = alert.filter(|alert| alert.tone() > Tone::Fine) {
             @if alert.has_recovered() { "An alert about its last failure still fires. " }
             @else { (alert.sentence(now)) " " }

@@ -53,8 +53,11 @@ fn find(state: &State, namespace: &str, number: u64, scope: &Scope) -> Option<In
     let asked = incident.own().find(|episode| episode.number == number)?.clone();
     let is_failing =
         |e: &&EpisodeRecord| outage::of(state, e).is_some_and(|o| o.status == Status::Failing);
-    let open = incident.open().find(is_failing).or_else(|| incident.open().next());
-    let main = open.unwrap_or(incident.lead());
+    // The stored evidence of an alert that was taken over is about another outage.
+    let own = || incident.current().filter(|episode| episode.continued_in == 0);
+    let main = incident.open().find(is_failing);
+    let main = main.or_else(|| own().min_by_key(|episode| episode.resolved_at_us != 0));
+    let main = main.unwrap_or(incident.lead());
     let probe = news::probe_of(state, main);
     let others = incident.current().filter(|e| {
         e.id != main.id && e.namespace == main.namespace && news::probe_of(state, e) == probe

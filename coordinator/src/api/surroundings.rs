@@ -105,7 +105,8 @@ fn add_incidents(state: &State, probe: &Resource, events: &mut Vec<Event>) {
 /// Returns the event of an incident, or `None` if no alert about `probe` began in it.
 fn incident(state: &State, incident: &Incident<'_>, probe: &str) -> Option<Event> {
     let own: Vec<_> = incident.own().filter(|e| news::probe_of(state, e) == Some(probe)).collect();
-    let name = words::of(state, own.first()?).label;
+    // An alert that was taken over speaks of the later outage.
+    let name = words::of(state, own.iter().min_by_key(|e| e.continued_in != 0)?).label;
     let (lead, opened_at_us) = (incident.lead(), incident.opened_at_us());
     let outage = incident.probe_outages(state).remove(&(own[0].namespace.as_str(), probe));
     let outage = outage.or_else(|| incident.outage(state));
@@ -121,7 +122,7 @@ fn incident(state: &State, incident: &Incident<'_>, probe: &str) -> Option<Event
         outage: outage.map(evidence::outage),
         name,
         path: format!("/incidents/{}/{}", lead.namespace, lead.number),
-        fired_at: time(opened_at_us),
+        fired_at: own.iter().map(|episode| episode.fired_at_us).min().and_then(time),
         acknowledged_at: incident.acknowledgement().map(|taken| timestamp(taken.at_us)),
         ..Event::default()
     })

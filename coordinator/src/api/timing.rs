@@ -5,6 +5,7 @@ use probity_core::alerting::outage::{self, Outage};
 use probity_core::{State, checks};
 use probity_pages::Timing;
 use probity_proto::key;
+use probity_proto::v1::alert_evidence::Problem;
 
 use super::convert::timestamp;
 
@@ -12,12 +13,18 @@ pub(crate) fn of_probe(state: &State, namespace: &str, probe: &str) -> Timing {
     let mut all = checks::records_of_probe(state, namespace, probe);
     let Some(first) = all.next() else { return Timing::default() };
     let period = |outage: Outage| timestamp(outage.start_us)..timestamp(outage.end_us);
+    let prefix = key::prefix(&[namespace]);
+    let down = state.episodes.prefix(&prefix).filter(|episode| {
+        let problem = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
+        matches!(problem, Some(Problem::Down(_))) && news::probe_of(state, episode) == Some(probe)
+    });
     Timing {
         interval_seconds: first.interval_us as f64 / 1e6,
         targets: 1 + all.count(),
         probers: checks::usual_probers(state, first),
         is_job: checks::push_spec(first).is_some(),
         lifetime: Some(timestamp(first.created_at_us)..timestamp(state.now())),
+        down: down.flat_map(|episode| outage::periods(state, episode)).map(period).collect(),
         outages: outages(state, namespace, probe).into_iter().map(period).collect(),
     }
 }

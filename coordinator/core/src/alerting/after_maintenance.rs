@@ -25,13 +25,35 @@ pub(super) fn update_mark(state: &mut State, id: &str) {
     let is_marked = match maintenance::hold(state, episode) {
         Some(_) => outbox::is_held(state, id),
         None if bugs::is_active(Bug::HeldPageAlwaysSent) => false,
-        None => episode.held_by_maintenance && !still_matters(state, episode),
+        None => {
+            let is_new = episode.fired_at_us == state.now() && episode.routed_at_us == 0;
+            (episode.held_by_maintenance || is_new && ended_in_maintenance(state, episode))
+                && !still_matters(state, episode)
+        }
     };
     if is_marked != episode.held_by_maintenance
         && let Some(episode) = state.episodes.get_mut(id)
     {
         episode.held_by_maintenance = is_marked;
     }
+}
+
+/// Whether the last bad run behind a burn alert lies in a past maintenance that held notifications
+/// back. Such an alert can begin to fire minutes after the window.
+fn ended_in_maintenance(state: &State, episode: &EpisodeRecord) -> bool {
+    let (AlertSource::Slo(name), Some(runs)) = (episode.source(), episode.outage) else {
+        return false;
+    };
+    let namespace = &episode.namespace;
+    let Some((slo, objective)) = slo::find(state, namespace, name) else { return false };
+    let probe = maintenance::find(state, ResourceKind::Probe.name(), namespace, &objective.probe);
+    let past = state.past_maintenance.iter().filter(|window| window.namespace == *namespace);
+    past.filter(|window| (window.start_us..window.end_us).contains(&runs.last_us)).any(|window| {
+        let kind = ResourceKind::Maintenance.name();
+        let resource = maintenance::find(state, kind, namespace, &window.maintenance);
+        matches!(resource.and_then(|r| r.spec.as_ref()), Some(Spec::Maintenance(spec))
+            if spec.suppress_notifications && maintenance::selects_slo(spec, slo, probe))
+    })
 }
 
 /// Asks for a new decision about the marked episodes whose probe failed during this command.

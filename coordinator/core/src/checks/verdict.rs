@@ -59,19 +59,23 @@ pub(crate) fn update(state: &mut State, check: &str, seen_at_us: i64, clock_erro
     let failing_since_us = starts.get(rule.quorum as usize - 1).or(starts.last()).copied();
     let (namespace, probe) = (record.namespace.clone(), record.probe.clone());
     let now = state.now();
+    // A recovery dates from the first good run, like the end of its outage.
+    let up = open().filter(|a| effective_vote(state, check, &a.prober) == Verdict::Up);
+    let ends = up.filter_map(|a| state.voters.get(&pair_key(check, &a.prober))?.failures.last());
+    let good_us = ends.map(|streak| streak.first_good_us.min(now)).max();
+    let has_recovered = (old, new) == (Verdict::Down, Verdict::Up);
+    let good_us = good_us.filter(|at| has_recovered && *at > record.failing_since_us);
     if let Some(record) = state.checks.get_mut(check) {
         record.verdict = new as i32;
-        record.verdict_since_us = now;
+        record.verdict_since_us = good_us.unwrap_or(now);
         record.failing_since_us = failing_since_us.filter(|_| new == Verdict::Down).unwrap_or(0);
         record.verdict_seen_at_us = seen_at_us;
         record.verdict_clock_error_us = clock_error_us;
     }
-    let message = format!(
-        "{check}: {} -> {} ({down} of {} probers say down)",
-        verdict_label(old),
-        verdict_label(new),
-        voices.len()
-    );
+    let mut message = format!("{check}: {} -> {}", verdict_label(old), verdict_label(new));
+    if state.checks.get(check).and_then(super::push_spec).is_none() {
+        message += &format!(" ({down} of {} probers say down)", voices.len());
+    }
     events::record(state, "verdict", &namespace, &format!("Probe/{probe}"), message);
     let fact = Fact::VerdictChanged {
         check: check.to_owned(),
@@ -144,7 +148,13 @@ pub fn findings(state: &State, check: &str) -> Vec<Finding> {
         assign::of_check(state, check).filter(|a| a.until_us == 0).map(|a| &a.prober).collect();
     for prober in assigned.into_iter().filter_map(|name| state.probers.get(name)) {
         let zone = prober.labels.get(spread_by).cloned().unwrap_or_default();
+        // The votes turn one after the other when an outage begins or ends. That is not a broken
+        // path, so a vote counts here only if the prober's newest run agrees with it.
+        let voter = state.voters.get(&pair_key(check, &prober.name));
+        let fails = voter.is_some_and(|voter| voter.bad_streak > 0);
         match effective_vote(state, check, &prober.name) {
+            Verdict::Up if fails => {}
+            Verdict::Down if !fails && record.verdict() != Verdict::Down => {}
             Verdict::Up => drop(up_zones.insert(zone)),
             Verdict::Down => {
                 down.push(prober.name.clone());

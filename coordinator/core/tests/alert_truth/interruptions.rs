@@ -40,6 +40,8 @@ fn alert_that_is_taken_over_tells_only_of_the_new_outage() {
     run(&mut world, 12 * MINUTE, Reason::Good);
     assert_eq!(said(&world, "page-1h").summary, "resolved after 40 s: shop was failing");
     assert_eq!(lengths(&world), ["5 min 5 s in 2 outages", "40 s"]);
+    let first = incidents::find(&world.state, "default", 1).expect("an incident");
+    assert!(first.resolved_at_us() >= first.outage(&world.state).map(|outage| outage.end_us));
 }
 
 #[test]
@@ -143,4 +145,63 @@ fn late_runs_make_no_incident_without_a_quorum_for_long_enough() {
         report_late(&mut world, 26, failures);
         assert!(world.state.episodes.is_empty(), "{failures:?}");
     }
+}
+
+#[test]
+fn end_of_an_outage_and_a_second_one_count_fully_when_reported_late() {
+    let outcomes = [(2, BAD), (6, Reason::Good), (1, BAD), (6, BAD), (4, Reason::Good)];
+    for rows_per_command in 1..=5 {
+        let mut world = world();
+        world.delete("SLO", "web-slo");
+        world.leave(&["p2"]);
+        run_assigned(&mut world, 8, BAD);
+        world.time_us += 19 * INTERVAL;
+        for prober in ["p0", "p1"] {
+            let mut a = world.open(CHECK, prober).expect("an assignment");
+            let rows = outcomes.map(|outcome| {
+                let first_n = a.next_n;
+                a.next_n += u64::from(outcome.0);
+                world.next_row(prober, a.id, first_n, &[outcome])
+            });
+            rows.chunks(rows_per_command).for_each(|rows| world.rows(rows.to_vec()));
+        }
+
+        let all = incidents::all(&world.state);
+        let sum: u64 = all.values().filter_map(|i| Some(i.outage(&world.state)?.length_us())).sum();
+        let off_us = sum.abs_diff(85 * S as u64);
+        assert!(off_us <= INTERVAL as u64, "{rows_per_command}: {:?}", lengths(&world));
+    }
+}
+
+#[test]
+fn votes_that_turn_one_by_one_show_no_broken_path_and_date_the_recovery() {
+    use probity_core::verdict::{Finding, findings};
+    let mut world = world();
+    for reason in [BAD, BAD, BAD, Reason::Good, Reason::Good] {
+        world.pass(INTERVAL);
+        for prober in PROBERS {
+            world.report(CHECK, prober, reason);
+            let found = findings(&world.state, CHECK);
+            assert!(!matches!(found[..], [Finding::PathBroken { .. }]), "{prober}, {reason:?}");
+        }
+    }
+    let since_us = world.state.checks.get(CHECK).expect("the check").verdict_since_us;
+    assert!((INTERVAL..=2 * INTERVAL).contains(&(world.time_us - since_us)), "{since_us}");
+}
+
+#[test]
+fn burn_alert_that_fires_after_a_good_maintenance_waits_for_a_failure() {
+    let mut world = world();
+    let spec = MaintenanceSpec {
+        names: vec!["web".to_owned()],
+        duration_us: 90 * S as u64,
+        suppress_notifications: true,
+        ..MaintenanceSpec::default()
+    };
+    world.put(vec![resource("Maintenance", "work", Spec::Maintenance(spec))]);
+    report_late(&mut world, 24, [(2, 12); 3]);
+
+    assert!(episode(&world, "page-1h").held);
+    run(&mut world, INTERVAL, BAD);
+    assert!(!episode(&world, "page-1h").held);
 }

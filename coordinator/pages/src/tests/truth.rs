@@ -179,7 +179,7 @@ fn probe_counts_each_prober_once() {
 
     assert_eq!(
         head(&crate::probe(&site(), &shown))[3],
-        "http 3 targets, every 30 s from 2 probers."
+        "A run failed at 03:11. http 3 targets, every 30 s from 2 probers."
     );
 }
 
@@ -295,4 +295,28 @@ fn cause_is_named_with_its_own_outage() {
     assert_eq!(one[2], "Checkout recovered at 03:06, after failing for 1 min 5 s in 2 outages.");
     assert!(one[3].contains("Together they failed for 5 min."), "{}", one[3]);
     assert_eq!(head(&overview(&site(), &first))[2], one[2]);
+}
+
+#[test]
+fn overview_shows_how_the_new_outage_of_an_old_alert_is_handled() {
+    let accepted = |at| json!([{"receiver": "oncall", "delivered": true, "firstDeliveredAt": at}]);
+    let (mut old, mut new) = (alert("shop/page-1h", "page"), alert("probe:checkout/down", "page"));
+    old["status"]["receivers"] = accepted("2026-12-23T02:40:00Z");
+    new["status"]["receivers"] = json!([{"receiver": "oncall", "suppressed": true}]);
+    new["status"]["heldBy"] = json!([{"what": "maintenance db"}]);
+    let held = words(&overview(&site(), &view(&[UP, (1, "down")], &[&old, &new])));
+    assert!(held.contains("Notifications are held back by maintenance db."), "{held}");
+
+    let unsent = json!([{"receiver": "oncall", "suppressed": true, "resolved": true}]);
+    for (receivers, expected) in [
+        (accepted("2026-12-23T03:05:00Z"), "oncall accepted it at 03:05."),
+        (unsent, "No receiver was notified."),
+    ] {
+        let mut whole = samples::whole();
+        whole["status"]["alerts"][0]["status"]["state"] = json!("resolved");
+        whole["status"]["alerts"][0]["status"]["receivers"] = receivers;
+        let shown = Overview { incidents: list(&whole), ..view(&[UP], &[&old]) };
+        let text = words(&overview(&site(), &shown));
+        assert!(text.contains(expected), "{text}");
+    }
 }

@@ -112,7 +112,9 @@ impl<'a> Incident<'a> {
 
     /// When the last alert resolved. `None` while the incident is open.
     pub fn resolved_at_us(&self) -> Option<i64> {
-        let last = self.current().map(|episode| episode.resolved_at_us).max();
+        // An alert that was taken over kept the incident open at least during its outages.
+        let left = self.current().flat_map(|e| &e.left_outages).map(|runs| runs.first_good_us);
+        let last = self.current().map(|episode| episode.resolved_at_us).chain(left).max();
         self.open().next().is_none().then(|| last.unwrap_or(self.opened_at_us()))
     }
 

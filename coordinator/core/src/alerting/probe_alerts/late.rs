@@ -56,7 +56,14 @@ fn record(state: &mut State, check: &str, rule: &ProbeAlert, failure: &Failure) 
             && e.outage.map_or(e.resolved_at_us, |runs| runs.last_us) >= failure.runs.first_us
     };
     let known = state.episodes.prefix(&format!("{}#", &*key)).find(covers);
-    if known.is_some_and(|episode| !episode.reported_late) {
+    if let Some(id) = known.filter(|episode| !episode.reported_late).map(|e| e.id.clone()) {
+        // The alert may have resolved when only a part of these runs was reported.
+        if let Some(runs) = state.episodes.get_mut(&id).and_then(|e| e.outage.as_mut())
+            && failure.runs.last_us - runs.last_us >= runs.interval_us as i64
+        {
+            let (first_us, bad) = (runs.first_us, runs.bad.max(failure.runs.bad));
+            *runs = BadRuns { first_us, bad, ..failure.runs };
+        }
         return;
     }
     let found = evidence::of_past_outage(state, &alert, failure.runs);

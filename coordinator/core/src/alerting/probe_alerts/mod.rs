@@ -108,8 +108,9 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     let check = &span.assignment.check;
     let Some(record) = state.check_alerts.get(check) else { return };
     let counts_slow = !record.slow_runs.is_empty();
-    // No alert about failures fires while a check is up.
-    if counts_slow || state.checks.get(check).is_some_and(|c| c.verdict() != Verdict::Up) {
+    // No alert about failures fires while a check is up, unless this command has made it so.
+    let is_up = state.checks.get(check).is_none_or(|c| c.verdict() == Verdict::Up);
+    if counts_slow || !is_up || state.current.turned.contains(check) {
         rules::follow_outages(state, span);
     }
     if counts_slow && span.reason.class() == Class::Good {

@@ -7,7 +7,8 @@
 //! - A later alert of an incident that the receiver knows is *covered*, and needs no message,
 //!   unless it is the first urgent one.
 //! - A resolved alert waits until the rest of its incident has recovered. That message also covers
-//!   the resolves of the covered alerts, which can come hours later.
+//!   the resolves of the covered alerts, which can come hours later. If such an alert then
+//!   fails again for a minute, it gets a message of its own.
 //! - At a pager, a resolved alert waits for the whole group, which has only one key there.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +22,9 @@ use crate::alerting::routes::{self, Audience, BY_INCIDENT, TimedRoute};
 use crate::alerting::{incidents, outbox, rehearsals};
 use crate::state::State;
 use crate::table::{Key, Record};
+
+/// How long a relapse must last to be announced. Most fire a new alert before then.
+const RELAPSE_US: i64 = 60 * 1_000_000;
 
 /// A grouped notification, and its alert.
 #[derive(Clone, Copy)]
@@ -75,6 +79,8 @@ enum Step {
     SendAlone,
     /// The message of this other row stands for the alert too.
     Cover(Box<OutboxRecord>),
+    /// The readers were told of the end, but the runs of this alert fail again.
+    SendAgain,
     DelayResolve,
     SendResolve,
 }
@@ -125,6 +131,7 @@ fn plan_reader_resolves(
     for member in members {
         by_incident.entry(incidents::current_number(member.episode)).or_default().push(*member);
     }
+    steps.extend(by_incident.values().filter_map(|members| plan_relapse(state, members, timers)));
     for members in by_incident.values().filter(|all| all.iter().any(|m| m.owes_resolve())) {
         let live = || members.iter().filter(|member| member.is_live());
         let goes_on = live().any(|member| !has_recovered(state, member.episode));
@@ -144,6 +151,25 @@ fn plan_reader_resolves(
             }
         }
     }
+}
+
+/// Announces that an incident fails again, if the newest message about it was a resolve.
+fn plan_relapse(state: &State, members: &[Member<'_>], timers: &mut Timers) -> Option<(Key, Step)> {
+    let newest = members.iter().max_by_key(|member| member.row.delivered_at_us)?.row;
+    let is_due = |m: &Member<'_>| m.is_live() && m.row.delivered_revision != m.row.revision;
+    let is_resolve = newest.resolved && newest.delivered_revision == newest.revision;
+    if !is_resolve || members.iter().any(is_due) {
+        return None;
+    }
+    let mut live = members.iter().filter(|m| m.is_live() && !m.episode.held).peekable();
+    live.peek()?;
+    timers.look_again();
+    let untold_us = |runs: BadRuns| runs.last_us - runs.first_us.max(newest.delivered_at_us);
+    let failing = live.filter(|member| {
+        member.episode.outage.map_or(0, untold_us) >= RELAPSE_US
+            && !has_recovered(state, member.episode)
+    });
+    Some((failing.min_by_key(|member| !member.is_urgent())?.row.key(), Step::SendAgain))
 }
 
 fn plan_messages(
@@ -233,6 +259,10 @@ fn take(state: &mut State, key: &str, step: Step) {
             outbox::release(state, key);
         }
         Step::Cover(by) => outbox::cover(state, key, *by),
+        Step::SendAgain => {
+            row.covered = false;
+            outbox::send_notice(state, key, Notice::State);
+        }
         Step::DelayResolve => row.suppressed = true,
         Step::SendResolve => {
             row.suppressed = false;
