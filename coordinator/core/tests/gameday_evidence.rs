@@ -58,9 +58,11 @@ fn guard_without_data_aborts() {
 #[test]
 fn nothing_is_proved_by_dead_probers() {
     for expect in [never("shop/down"), stays_up("shop"), cheap(), pages("shop/down")] {
-        for (alive_s, reason) in
-            [(0, "shop had no run during step a"), (15, "shop had no data for a part of step a")]
-        {
+        for (alive_s, reason) in [
+            (0, "shop had no run during step a"),
+            (2, "shop lacks 36 of 40 runs during step a"),
+            (15, "shop had no data for a part of step a"),
+        ] {
             let mut stage = stage_with_slo();
             stage.start(plan(vec![step("a", "other", 20)], vec![expect.clone()]));
             stage.play(alive_s);

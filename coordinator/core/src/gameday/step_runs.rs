@@ -120,9 +120,24 @@ pub(super) fn gap(
             }
             _ => {}
         }
-        let StepRuns { good, bad, missed, .. } = counts.find(|r| r.missed > r.good + r.bad)?;
-        Some(format!("{probe} missed {missed} of {} runs during {fault}", good + bad + missed))
+        let time = in_force(state, &plan.steps[index], Class::Good).unwrap_or_default();
+        counts.find_map(|runs| {
+            let ran = runs.good + runs.bad;
+            let lost = runs.missed + unreported(state, &runs.check, &time);
+            (lost > ran)
+                .then(|| format!("{probe} lacks {lost} of {} runs during {fault}", ran + lost))
+        })
     })
+}
+
+/// How many runs of a check were due in this time, and have no outcome. A dead prober leaves these.
+fn unreported(state: &State, check: &str, time: &Range<i64>) -> u64 {
+    let count = |a: &AssignmentRecord| {
+        let schedule = assign::schedule(a);
+        let end = schedule.first_at_or_after(time.end).min(assign::last_end_n(a));
+        end.saturating_sub(schedule.first_at_or_after(time.start).max(a.next_n))
+    };
+    assign::of_check(state, check).map(count).sum()
 }
 
 /// Whether these runs show an outage that was too short for the verdict "down": all runs were bad,
