@@ -150,3 +150,23 @@ fn target_that_can_never_work_is_refused_unless_its_probe_is_stored_unchanged() 
     let warning = "warning: a.yaml:6:3: spec.target: \"https://${HOST}/\" can never be reached";
     assert!(proposed && reply.notes.iter().any(|note| note.starts_with(warning)), "{reply:?}");
 }
+
+#[test]
+fn unknown_alert_is_refused_unless_its_scenario_is_stored_unchanged() {
+    let text = scenario("automatic", "5m")
+        + "  abortIf: [{alert: web/dwn}]\n---\napiVersion: probity/v1\nkind: Probe\nmetadata: \
+           {name: web, namespace: shop}\nspec: {target: 'http://a/', alerts: [{downFor: 1m}]}";
+    let mut stored = State::new();
+    stored.resources.put(parsed(&text).resources.remove(0).resource);
+    let apply = |state: &State| {
+        let begun = Review::of_apply(parsed(&text), ApplyRequest::default(), &Admitted::local());
+        review(state, begun.expect("it has its bounds")).2
+    };
+
+    let (new, same) = (apply(&State::new()), apply(&stored));
+
+    let problems: Vec<_> = new.problems.iter().map(|p| (p.line, p.hint.as_str())).collect();
+    assert_eq!(problems, [(8, "known: web/down")]);
+    let is_warned = same.notes.iter().any(|note| note.contains("no alert \"web/dwn\""));
+    assert!(same.problems.is_empty() && is_warned, "{same:?}");
+}
