@@ -134,10 +134,13 @@ fn misspelt_alert_is_named_with_the_known_ones() {
 
 #[test]
 fn recovery_counts_from_the_undo_of_its_own_step() {
-    let steps = vec![step("a", "shop", 6), step("b", "other", 6)];
-    let day = Stage::new().run(plan(steps, vec![goes_down("shop", S / 5)]));
-    assert_result(&day, Failed, "recovered after undo");
-    assert!((S..3 * S).contains(&day.measured[1].measured_us), "{:?}", day.measured);
+    for group in ["", "both"] {
+        let steps = [step("a", "shop", 6), step("b", "other", 12)];
+        let steps = steps.map(|step| PlannedStep { group: group.to_owned(), ..step }).into();
+        let day = Stage::new().run(plan(steps, vec![goes_down("shop", S / 5)]));
+        assert_result(&day, Failed, "recovered after undo");
+        assert!((S..3 * S).contains(&day.measured[1].measured_us), "{:?}", day.measured);
+    }
 }
 
 #[test]

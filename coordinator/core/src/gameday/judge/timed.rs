@@ -9,6 +9,7 @@ use probity_proto::v1::*;
 use super::case::{Case, Line, MARGIN_US};
 use super::{rehearsed, steady};
 use crate::alerting::{HasSource, holds, probe_alerts, reach};
+use crate::gameday::clocks::{self, Clock};
 use crate::gameday::{external, readings};
 use crate::slo;
 use crate::state::State;
@@ -32,7 +33,12 @@ pub(super) fn lines(case: &Case<'_>, expect: &Expect) -> Vec<Line> {
         Expect::Budget(_) => return lines,
     };
     if recovery_us > 0 {
-        let line = recovered(case, case.line(kind, what), case.clock.undone, recovery_us);
+        let member = relieving_member(case);
+        let undone = member.as_ref().unwrap_or(&case.clock).undone;
+        let mut line = recovered(case, case.line(kind, what), undone, recovery_us);
+        if let Some(member) = member.filter(|_| !line.measured.unknown) {
+            line.measured.note = format!("from the undo of {}", member.name);
+        }
         // An outage that did not begin in time has no end to wait for.
         let is_awaited = case.was(Reading::Bad) || lines.iter().all(|onset| onset.is_open);
         lines.push(match is_awaited || case.doubt().is_some() {
@@ -41,6 +47,16 @@ pub(super) fn lines(case: &Case<'_>, expect: &Expect) -> Vec<Line> {
         });
     }
     lines
+}
+
+/// The member of a parallel step that was undone last during the outage. The recovery counts from
+/// there, because a harmless member that lasts longer would hide a slow recovery.
+fn relieving_member<'a>(case: &Case<'a>) -> Option<Clock<'a>> {
+    let outage = case.first(Reading::Bad)?.at_us..=case.recovery()?.at_us;
+    let members = case.plan.steps[case.clock.entries.clone()].iter();
+    let members = members.filter(|step| !step.group.is_empty() && step.group == case.clock.name);
+    let all = members.flat_map(|member| clocks::of_step(case.state, case.plan, &member.name));
+    all.filter(|clock| outage.contains(&clock.undone.at_us)).max_by_key(|clock| clock.undone.at_us)
 }
 
 fn missed(mut line: Line, note: String) -> Line {
