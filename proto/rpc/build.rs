@@ -3,13 +3,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo:rerun-if-changed=schema");
     println!("cargo:rerun-if-changed=../schema");
     let descriptors = protox::compile(["schema/api.proto"], ["schema", "../schema"])?;
-    let api = descriptors
-        .file
-        .iter()
-        .find(|file| file.name() == "api.proto")
-        .expect("api.proto is in its own descriptor set");
+    let own =
+        descriptors.file.iter().filter(|f| matches!(f.name(), "api.proto" | "experiments.proto"));
     let declared_here: std::collections::BTreeSet<_> =
-        api.message_type.iter().map(|m| m.name().to_owned()).collect();
+        own.flat_map(|file| &file.message_type).map(|m| m.name().to_owned()).collect();
     let mut build =
         tonic_prost_build::configure().btree_map(".").codec_path("crate::codec::LimitedCodec");
     // All other messages come from the crate probity-proto.

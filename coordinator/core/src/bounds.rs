@@ -373,9 +373,7 @@ impl FieldChecks {
             }),
             Op::StartGameDay(op) => self.start_game_day(op),
             Op::NoteGameDay(op) => self.note_game_day(op),
-            Op::AbortGameDay(op) => {
-                self.resource(&op.namespace, &op.name);
-            }
+            Op::AbortGameDay(op) => _ = self.resource(&op.namespace, &op.name),
             Op::FaultReports(op) => self.fault_reports(op),
             Op::EffectsDone(op) => op.done.iter().for_each(|done| {
                 self.episode(&done.episode).name("the receiver", &done.receiver);
@@ -395,22 +393,14 @@ impl FieldChecks {
             Op::DiscoverTargets(op) => {
                 self.resource(&op.namespace, &op.probe).targets(&op.targets);
             }
-            Op::AcceptTargets(op) => {
-                self.resource(&op.namespace, &op.probe);
-            }
-            Op::TestReceiver(op) => {
-                self.resource(&op.namespace, &op.name);
-            }
+            Op::AcceptTargets(op) => _ = self.resource(&op.namespace, &op.probe),
+            Op::TestReceiver(op) => _ = self.resource(&op.namespace, &op.name),
             Op::AdvanceSchedule(op) => self.advance_schedule(op),
             Op::ExternalAlerts(op) => self.external_alerts(op),
             Op::DecideGameDay(op) => _ = self.resource(&op.namespace, &op.scenario),
             Op::PlanMaintenance(op) => self.plan_maintenance(op),
-            Op::EndMaintenance(op) => {
-                self.resource(&op.namespace, &op.name);
-            }
-            Op::RetryNotifications(op) => {
-                self.resource(&op.namespace, &op.receiver);
-            }
+            Op::EndMaintenance(op) => _ = self.resource(&op.namespace, &op.name),
+            Op::RetryNotifications(op) => _ = self.resource(&op.namespace, &op.receiver),
             Op::AddSilence(op) => self.silence(op),
             Op::EndSilence(op) => {
                 self.name("the namespace", &op.namespace).id("the id of the silence", &op.id);

@@ -62,6 +62,7 @@ fn collect_paths(
         }
         if let Kind::Message(inner) = field.kind()
             && !field.is_map()
+            && inner != *of
         {
             collect_paths(&inner, &path, found);
         }

@@ -37,6 +37,8 @@ fn stored() -> BTreeMap<&'static str, Reencode> {
         RaftEntries StateRows SnapshotManifest BackupPart Formation OpenHistoryRecord
         HistorySegmentRecord HistorySweepRecord PastMaintenanceRecord GameDayLaneRecord
         LogFilesRecord BlindCheckRecord BlindnessRecord PushRecord
+        DrillNoticeRecord DrillRecord DrillRunRecord DrillScheduleRecord ExternalAlertsRecord
+        ScenarioRecord
     }
 }
 
@@ -89,6 +91,10 @@ fn single(field: &FieldDescriptor, variant: usize, seed: &mut u64) -> Value {
     *seed += 1;
     let n = *seed;
     match field.kind() {
+        // A message that contains its own type, such as a parallel step, would never end.
+        Kind::Message(message) if message == *field.parent_message() => {
+            Value::Message(DynamicMessage::new(message))
+        }
         Kind::Message(message) => Value::Message(filled(&message, variant, seed)),
         Kind::Enum(kind) => {
             Value::EnumNumber(kind.values().last().expect("an enum has values").number())

@@ -118,7 +118,7 @@ fields! {
     struct StepFields {
         step: ScenarioStep = inline(fault),
         /// A question. The game day waits until a person runs `probity gameday continue`.
-        gate: String = string(question, "Is the queue draining?"),
+        gate: String = parsed(question, "Is the queue draining?"),
         /// Steps that run side by side. The next step follows the last of them.
         parallel: Vec<ScenarioStep> =
             list_of(1..=PARTS_MAX, "steps", object(|f: MemberFields, _| f.step)),

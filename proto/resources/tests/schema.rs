@@ -24,6 +24,7 @@ const BEYOND_SCHEMA: &[&str] = &[
     "this maintenance changes nothing",
     "the short window must be",
     "is below minVersion",
+    "is also set in with",
     "so failOn has no effect",
 ];
 
@@ -249,8 +250,16 @@ fn schema_and_parser_accept_the_same_documents() {
         for part in ["metadata", "spec"] {
             comparison.visit(&document, &format!("/{part}"), &fields[part]);
         }
-        // One key more or less does not turn one form of an expectation into another.
+        // One key more or less does not turn one form of a step or an expectation into another.
         if let Some(expect) = fields["spec"]["properties"].get("expect") {
+            let fault = &document["spec"]["steps"][0];
+            for form in
+                [json!({"name": "b", "gate": "Ready?"}), json!({"name": "b", "parallel": [fault]})]
+            {
+                let document = with(&document, "/spec", "steps", &json!([form]));
+                let step = &fields["spec"]["properties"]["steps"]["items"];
+                comparison.visit(&document, "/spec/steps/0", step);
+            }
             let verdict = json!({"probe": "web", "verdict": "up"});
             for form in [verdict, json!({"slo": "web", "budgetSpent": "1%"})] {
                 let document = with(&document, "/spec", "expect", &json!([form]));

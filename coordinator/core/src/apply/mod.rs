@@ -59,20 +59,26 @@ pub fn apply(state: &mut State, index: u64, command: &Command) -> CommandResult 
     result
 }
 
-fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refused> {
+/// Returns the operation of a command, if this build knows it and the cluster can take it.
+fn admit<'c>(state: &State, command: &'c Command) -> Result<&'c Op, Refused> {
     let Some(op) = &command.op else {
         return Err(refused(
             RefusalCode::Version,
             "this build does not know the command: upgrade Probity",
         ));
     };
-    let mut applied = Applied { index, ..Applied::default() };
     let initialized = !state.meta().cluster_id.is_empty();
     let always =
         matches!(op, Op::InitCluster(_) | Op::LeaderStarted(_) | Op::PutMember(_) | Op::Tick(_));
     if !initialized && !always {
         return Err(refused(RefusalCode::NotInitialized, "the cluster is not initialised"));
     }
+    Ok(op)
+}
+
+fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refused> {
+    let op = admit(state, command)?;
+    let mut applied = Applied { index, ..Applied::default() };
     match op {
         Op::InitCluster(op) => init(state, command, op)?,
         Op::LeaderStarted(op) => leader_started(state, index, op),

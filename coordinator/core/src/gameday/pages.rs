@@ -78,7 +78,10 @@ fn page(
         return page;
     }
     let records = alerting::named(state, namespace, alert);
-    let expects = |e: &Expectation| matches!(&e.expect, Some(Expect::Alert(e)) if e.alert == alert && !e.never);
+    let expects = |e: &Expectation| match &e.expect {
+        Some(Expect::Alert(e)) => e.alert == alert && !e.never,
+        Some(Expect::Verdict(_) | Expect::Budget(_)) | None => false,
+    };
     GameDayPage {
         alert: alert.to_owned(),
         severity: records.first().map_or("", |record| record.severity_text()).to_owned(),

@@ -63,8 +63,8 @@ impl Stage {
     }
 }
 
-/// Does the work that is due in a game day's current round, such as injecting or withdrawing faults.
-/// When that round is done, goes on to the next one.
+/// Does the work that is due in a game day's current round, such as injecting or withdrawing
+/// faults. When that round is done, goes on to the next one.
 pub(super) fn advance(state: &mut State, day: &mut GameDayRecord, plan: &GameDayPlan) {
     let now = state.now();
     let Some(first) = plan.steps.get(day.step as usize) else {
