@@ -1,6 +1,6 @@
 //! Reminders: a route repeats a notification until a person acknowledges its alert.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::key;
 use probity_proto::v1::*;
@@ -19,10 +19,17 @@ pub(super) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], tim
     if repeating.is_empty() {
         return;
     }
-    let rows = state.outbox.prefix(&key::prefix(&[namespace]));
-    let rows = rows.filter_map(|row| {
+    let all_rows = || state.outbox.prefix(&key::prefix(&[namespace]));
+    // An alert that missed the last reminder of its group waits for the next one.
+    let mut reminded_at_us = BTreeMap::new();
+    for row in all_rows().filter(|row| row.group != 0 && row.reminders > 0 && !row.resolved) {
+        let newest = reminded_at_us.entry((&row.receiver, row.group)).or_insert(0);
+        *newest = row.delivered_at_us.max(*newest);
+    }
+    let rows = all_rows().filter_map(|row| {
         let every_us = interval_us(state, &repeating, row)?;
-        let is_due = timers.has_passed(row.delivered_at_us, every_us);
+        let of_group = reminded_at_us.get(&(&row.receiver, row.group)).copied().unwrap_or(0);
+        let is_due = timers.has_passed(row.delivered_at_us.max(of_group), every_us);
         let is_wanted = !is_due || timers.needs_person(state, state.episodes.get(&row.episode)?);
         is_wanted.then_some((row, is_due))
     });
