@@ -81,7 +81,8 @@ impl System {
 
     /// Does once what people do during an incident.
     fn act(&self) {
-        let actions: [&[&str]; 6] = [
+        let actions: [&[&str]; 7] = [
+            &["drill", "web", "--quick", "--detach"],
             &["alert", "ack", "broken/down", "--reason", "on it"],
             &["alert", "silence", "broken/down", "--reason", "known"],
             &["annotate", "v2", "--for=probe/web", "--url=https://example.com", "--rollback=undo"],
