@@ -22,7 +22,7 @@ const MANY: usize = 20_000;
 ///
 /// The test builds commands with one huge field each. [`bounds::fit`] must refuse each command or
 /// shorten it to this size. For the fields of a game day's plan, the test uses `PLAN_BYTES_MAX`
-/// instead.
+/// instead, and so it does for the alerts of another system.
 const SMALL: usize = TEXT_BYTES_MAX + 100;
 
 /// Fields whose size is limited elsewhere. Each entry has the field and a note on what limits it.
@@ -133,7 +133,8 @@ fn every_field_of_every_command_has_a_size_limit() {
         }
         let bytes = command(&path, &descriptor).encode_to_vec();
         let command = Command::decode(&bytes[..]).expect("a command");
-        let most = if name.starts_with("start_game_day.plan") { PLAN_BYTES_MAX } else { SMALL };
+        let is_large = name.starts_with("start_game_day.plan") || name == "external_alerts.firing";
+        let most = if is_large { PLAN_BYTES_MAX } else { SMALL };
         if bounds::fit(command).is_ok_and(|command| command.encoded_len() > most) {
             unbounded.push(name);
         }

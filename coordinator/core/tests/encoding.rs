@@ -181,10 +181,12 @@ fn stored_bytes_are_read_and_written_unchanged() {
     for name in types.keys() {
         let descriptor = message(&pool, name);
         for variant in 0..variants(&descriptor) {
-            now.push(format!(
-                "{name}#{variant} {}",
-                hex(&filled(&descriptor, variant, &mut 0).encode_to_vec())
-            ));
+            // The store writes a oneof at the place of its lowest number, so the order can differ.
+            let full = filled(&descriptor, variant, &mut 0);
+            let written = types[name](&full.encode_to_vec()).expect(name);
+            let read = DynamicMessage::decode(descriptor.clone(), &written[..]).expect(name);
+            assert!(read.encode_to_vec() == full.encode_to_vec(), "{name}#{variant} loses a field");
+            now.push(format!("{name}#{variant} {}", hex(&written)));
         }
     }
     for line in committed("encoding.txt", &now) {
