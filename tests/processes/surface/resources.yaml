@@ -80,3 +80,8 @@ apiVersion: probity/v1
 kind: StatusPage
 metadata: {name: public}
 spec: {title: Shop, services: [{name: Web, probes: [web]}]}
+---
+apiVersion: probity/v1
+kind: GameDayPolicy
+metadata: {name: careful, namespace: other}
+spec: {approval: required, approveWithin: 1h}
