@@ -62,13 +62,40 @@ pub(crate) fn differences(commit: &str, place: &str, old: &Value, new: &Value) -
     }
 }
 
+/// Removes a false finding from recorded answers. Both releases called a path broken when the votes
+/// turned one after the other, although the newest runs of all probers had the same result.
+fn drop_false_broken_paths(answers: &mut Value) {
+    let mut sentences = Vec::new();
+    for answer in answers.as_object_mut().into_iter().flat_map(|all| all.values_mut()) {
+        for probe in list_at(answer, "/items").into_iter().flatten() {
+            for check in list_at(probe, "/status/checks").into_iter().flatten() {
+                let probers = check["probers"].as_array().expect("probers");
+                if probers.iter().all(|prober| prober["lastReason"] == probers[0]["lastReason"]) {
+                    let name = check["check"].as_str().expect("a name");
+                    sentences.push(format!("{name} cannot be reached from "));
+                    let findings = list_at(check, "/findings").expect("findings");
+                    findings.retain(|finding| finding["what"] != "path_broken");
+                }
+            }
+        }
+    }
+    let is_false = |line: &str| sentences.iter().any(|start| line.starts_with(start));
+    let degraded = list_at(&mut answers["status?stale=true"], "/degraded").expect("a list");
+    degraded.retain(|line| !line.as_str().is_some_and(is_false));
+}
+
+fn list_at<'a>(value: &'a mut Value, pointer: &str) -> Option<&'a mut Vec<Value>> {
+    value.pointer_mut(pointer)?.as_array_mut()
+}
+
 fn read(fixture: &Fixture, path: &str) -> Option<Value> {
     let response = answers_text(fixture.http_port, &format!("/api/v1/{path}"))?;
     serde_json::from_str(response.split_once("\r\n\r\n")?.1).ok()
 }
 
 pub(crate) fn compare(commit: &str, capture: &str) {
-    let fixture = Fixture::open(commit, capture);
+    let mut fixture = Fixture::open(commit, capture);
+    drop_false_broken_paths(&mut fixture.answers);
     let answers = fixture.answers.as_object().expect("answers by their paths");
     let index = answers["status?stale=true"]["asOf"]["index"].as_u64().expect("an index");
     // The first start migrates the directory, and the second one reads the result.
