@@ -16,6 +16,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes([".probity.v1.RaftEntry", ".probity.v1.AssignmentRecord", ".probity.v1.VoterRecord"])
         // Box this field: it is rarely set, but as large as all other fields of `Applied` together.
         .boxed(".probity.v1.Applied.token")
+        // Most SLOs are plain, and a cluster can have 10,000.
+        .boxed(".probity.v1.SloSpec.indicator")
+        .boxed(".probity.v1.SloSpec.rules")
+        .boxed(".probity.v1.MetricQuery.connection")
         .compile_fds(descriptors)?;
     Ok(())
 }

@@ -73,6 +73,20 @@ resource_kinds! {
     StatusPage: API_VERSION, "StatusPage", "statuspage", "statuspages", [];
     /// Rules for the game days of a namespace.
     GameDayPolicy: API_VERSION, "GameDayPolicy", "gamedaypolicy", "gamedaypolicies", [];
+    /// A group of SLOs.
+    Service: OPENSLO_VERSION, "Service", "service", "services", [];
+    /// An indicator that several SLOs can share.
+    Sli: OPENSLO_VERSION, "SLI", "sli", "slis", [];
+    /// A server from which SLOs read metrics.
+    DataSource: OPENSLO_VERSION, "DataSource", "datasource", "datasources", [];
+    /// An alert rule for SLOs, in the format of OpenSLO.
+    AlertPolicy: OPENSLO_VERSION, "AlertPolicy", "alertpolicy", "alertpolicies", [];
+    /// When an alert policy fires.
+    AlertCondition: OPENSLO_VERSION, "AlertCondition", "alertcondition", "alertconditions", [];
+    /// For whom the alerts of an alert policy are meant.
+    AlertNotificationTarget:
+        OPENSLO_VERSION, "AlertNotificationTarget", "alertnotificationtarget",
+        "alertnotificationtargets", [];
 }
 
 impl ResourceKind {

@@ -96,6 +96,14 @@ pub(super) fn layout(kind: Kind) -> &'static dyn AnyLayout {
         Kind::Resource(BurnRatePolicy | Receiver | Route | GameDayPolicy | StatusPage) => {
             &DOCUMENTS
         }
+        Kind::Resource(
+            ResourceKind::Service
+            | ResourceKind::Sli
+            | ResourceKind::DataSource
+            | ResourceKind::AlertPolicy
+            | ResourceKind::AlertCondition
+            | ResourceKind::AlertNotificationTarget,
+        ) => &DOCUMENTS,
         Kind::Prober => &PROBERS,
         Kind::Member => &MEMBERS,
         Kind::Alert => &ALERTS,

@@ -63,6 +63,10 @@ pub const NAMESPACE_MAINTENANCES_MAX: usize = 500;
 pub const PLANNED_MAX: usize = 16;
 /// Maximum number of push checks that one command plans.
 pub const PUSH_PLANS_MAX: usize = 200;
+/// Maximum number of objectives for which one command brings counts or periods.
+pub const OBJECTIVES_MAX: usize = 200;
+/// Maximum number of points in one command with counts.
+pub const POINTS_MAX: usize = 10_000;
 /// Limit for the message of a job's report, as for the message of a prober's run.
 pub const PUSH_MESSAGE_BYTES_MAX: usize = 256;
 /// Maximum size of each text of an annotation, so that the texts fit into a notification.
@@ -320,6 +324,21 @@ impl FieldChecks {
         }
     }
 
+    fn put_counts(&mut self, op: &PutCounts) {
+        let points = op.objectives.iter().map(|counts| counts.points.len()).sum();
+        self.at_most("the command", op.objectives.len(), OBJECTIVES_MAX, "objectives");
+        self.at_most("the command", points, POINTS_MAX, "points");
+        op.objectives.iter().for_each(|counts| _ = self.resource(&counts.namespace, &counts.slo));
+    }
+
+    fn plan_periods(&mut self, op: &PlanPeriods) {
+        self.at_most("the plan", op.plans.len(), OBJECTIVES_MAX, "objectives");
+        for plan in &op.plans {
+            self.resource(&plan.namespace, &plan.slo);
+            self.at_most("the plan of an SLO", plan.edges_us.len(), PLANNED_MAX, "edges");
+        }
+    }
+
     fn drill(&mut self, namespace: &str, probes: &[String], options: Option<&DrillOptions>) {
         self.valid(Name::check(namespace))
             .at_most("the drill", probes.len(), DRILLED_NAMES_MAX, "probes")
@@ -366,6 +385,8 @@ impl FieldChecks {
             Op::UnscheduleDrill(op) => self.drill(&op.namespace, &op.probes, None),
             Op::PushReport(op) => self.push_report(op),
             Op::PlanPushChecks(op) => self.plan_push_checks(op),
+            Op::PutCounts(op) => self.put_counts(op),
+            Op::PlanPeriods(op) => self.plan_periods(op),
             Op::ApplyResources(op) => self.apply_resources(op),
             Op::FleetChange(op) => self.fleet_change(op),
             Op::AcceptRows(op) => op.rows.iter().for_each(|row| {

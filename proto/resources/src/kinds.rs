@@ -63,6 +63,53 @@ fn define(kind: ResourceKind) -> Definition {
             "Rules for all game days of its namespace. Only an admin can change or delete it.",
             scenario_options::policy_spec().map(Spec::GameDayPolicy),
         ),
+        ResourceKind::Service => (
+            "OpenSLO's Service.",
+            slo::described()
+                .map(|description| Spec::Service(probity_proto::v1::ServiceSpec { description })),
+        ),
+        ResourceKind::Sli => (
+            "OpenSLO's Sli.",
+            slo::described().map(|description| {
+                Spec::Sli(probity_proto::v1::IndicatorSpec { description, ..Default::default() })
+            }),
+        ),
+        ResourceKind::DataSource => (
+            "OpenSLO's DataSource.",
+            slo::described().map(|description| {
+                Spec::DataSource(probity_proto::v1::DataSourceSpec {
+                    description,
+                    ..Default::default()
+                })
+            }),
+        ),
+        ResourceKind::AlertPolicy => (
+            "OpenSLO's AlertPolicy.",
+            slo::described().map(|description| {
+                Spec::AlertPolicy(probity_proto::v1::AlertPolicySpec {
+                    description,
+                    ..Default::default()
+                })
+            }),
+        ),
+        ResourceKind::AlertCondition => (
+            "OpenSLO's AlertCondition.",
+            slo::described().map(|description| {
+                Spec::AlertCondition(probity_proto::v1::AlertConditionSpec {
+                    description,
+                    ..Default::default()
+                })
+            }),
+        ),
+        ResourceKind::AlertNotificationTarget => (
+            "OpenSLO's AlertNotificationTarget.",
+            slo::described().map(|description| {
+                Spec::AlertNotificationTarget(probity_proto::v1::NotificationTargetSpec {
+                    description,
+                    ..Default::default()
+                })
+            }),
+        ),
         ResourceKind::StatusPage => (
             "What the public status page shows. A coordinator serves it if statusPage.resource in \
              coordinator.yaml names it.",

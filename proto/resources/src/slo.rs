@@ -255,3 +255,14 @@ fields! {
         alert_policy_ref: String = text().required(),
     }
 }
+
+fields! {
+    struct DescribedFields {
+        /// What this is, for people.
+        description: String = text(),
+    }
+}
+
+pub(super) fn described() -> Type<String> {
+    object(|f: DescribedFields, _| f.description)
+}

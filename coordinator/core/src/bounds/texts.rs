@@ -29,6 +29,7 @@ pub(super) fn texts(op: &mut Op) -> Vec<&mut String> {
         Op::InitCluster(op) => op.members.iter_mut().flat_map(member_texts).collect(),
         Op::AdvanceSchedule(op) => vec![&mut op.problem],
         Op::ExternalAlerts(op) => vec![&mut op.error],
+        Op::PutCounts(op) => op.objectives.iter_mut().map(|counts| &mut counts.error).collect(),
         Op::RecordIssue(op) => vec![&mut op.before, &mut op.after],
         Op::DiscoverTargets(op) => vec![&mut op.error, &mut op.note],
         Op::LeaderStarted(_)
@@ -43,6 +44,7 @@ pub(super) fn texts(op: &mut Op) -> Vec<&mut String> {
         | Op::MembersSilent(_)
         | Op::PushReport(_)
         | Op::PlanPushChecks(_)
+        | Op::PlanPeriods(_)
         | Op::PromoteMember(_)
         | Op::RemoveMember(_)
         | Op::RemoveProber(_)
@@ -69,6 +71,7 @@ pub(super) fn has_text(op: &Op) -> bool {
     match op {
         Op::FleetChange(op) => !op.sickness.is_empty(),
         Op::TestReceiver(op) => op.answer.is_some(),
+        Op::PutCounts(op) => op.objectives.iter().any(|counts| !counts.error.is_empty()),
         Op::SetHalt(_)
         | Op::AbortGameDay(_)
         | Op::Revoke(_)
@@ -95,6 +98,7 @@ pub(super) fn has_text(op: &Op) -> bool {
         | Op::MembersSilent(_)
         | Op::PushReport(_)
         | Op::PlanPushChecks(_)
+        | Op::PlanPeriods(_)
         | Op::PromoteMember(_)
         | Op::RemoveMember(_)
         | Op::RemoveProber(_)

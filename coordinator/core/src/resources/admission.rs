@@ -202,7 +202,18 @@ fn check(after: &After<'_>, resource: &Resource, found: &mut Vec<Found>) {
             }
         }
         // These refer to no other resource.
-        Some(Spec::BurnRatePolicy(_) | Spec::Receiver(_) | Spec::GameDayPolicy(_)) | None => {}
+        Some(
+            Spec::BurnRatePolicy(_)
+            | Spec::Receiver(_)
+            | Spec::GameDayPolicy(_)
+            | Spec::Service(_)
+            | Spec::Sli(_)
+            | Spec::DataSource(_)
+            | Spec::AlertPolicy(_)
+            | Spec::AlertCondition(_)
+            | Spec::AlertNotificationTarget(_),
+        )
+        | None => {}
     }
 }
 

@@ -149,6 +149,12 @@ fn note_probe(resource: &Resource, probes: &mut BTreeSet<(String, String)>) {
             | Spec::Maintenance(_)
             | Spec::Scenario(_)
             | Spec::GameDayPolicy(_)
+            | Spec::Service(_)
+            | Spec::Sli(_)
+            | Spec::DataSource(_)
+            | Spec::AlertPolicy(_)
+            | Spec::AlertCondition(_)
+            | Spec::AlertNotificationTarget(_)
             | Spec::StatusPage(_),
         )
         | None => false,

@@ -301,6 +301,9 @@ state! {
     blindness: BlindnessRecord = 141, key |r| Key::from(&r.namespace);
     /// What each push check waits for.
     push_checks: PushRecord = 142, key |r| Key::from(&r.check);
+    /// The objectives of the SLOs that are not plain, with their references resolved.
+    objectives: ObjectiveRecord = 150,
+        key |r| r.slo.as_ref().map(|slo| path_key([&slo.namespace, &slo.name])).unwrap_or_default();
 }
 
 /// The key of a resource.

@@ -73,6 +73,12 @@ pub(crate) fn bytes(resource: &Resource) -> usize {
             | Spec::Maintenance(_)
             | Spec::Scenario(_)
             | Spec::GameDayPolicy(_)
+            | Spec::Service(_)
+            | Spec::Sli(_)
+            | Spec::DataSource(_)
+            | Spec::AlertPolicy(_)
+            | Spec::AlertCondition(_)
+            | Spec::AlertNotificationTarget(_)
             | Spec::StatusPage(_),
         )
         | None => 0,

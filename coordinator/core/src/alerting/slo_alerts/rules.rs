@@ -171,7 +171,7 @@ fn evaluate_no_data(state: &mut State, slo: &SloRules, missing_ppm: u32) {
         let probe = slo.spec.probe.clone();
         let first = checks::records_of_probe(state, &slo.namespace, &probe).next();
         let of_job = first.and_then(checks::push_spec).is_some();
-        Found::from(Problem::NoData(NoData { probe, missing_ppm, of_job }))
+        Found::from(Problem::NoData(NoData { probe, missing_ppm, of_job, ..NoData::default() }))
     });
 }
 
