@@ -183,6 +183,7 @@ fn condition(f: ConditionFields, mistakes: &mut Mistakes) -> Condition {
         budget_spent_ppm: f.budget_spent,
         alert: f.alert,
         not_firing: !f.firing,
+        promql: None,
     }
 }
 
