@@ -32,6 +32,7 @@ fn answer(shop: &mut OnCall, scenario: &str, source: Source) {
         generation: 1,
         source: "am".to_owned(),
         read_at_us: 0,
+        promql: None,
         firing,
         error: error.to_owned(),
     }));
