@@ -25,6 +25,7 @@ pub mod oddity;
 mod patterns;
 mod probe;
 mod problem;
+pub mod promql;
 mod read;
 mod receivers;
 mod route;

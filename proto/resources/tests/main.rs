@@ -5,6 +5,7 @@ mod bounds;
 mod chaostoolkit;
 mod maintenance_mistakes;
 mod probe_mistakes;
+mod promql;
 mod receiver_mistakes;
 mod reference;
 mod schema;

@@ -1,0 +1,263 @@
+//! Reads the PromQL queries of SLOs, and finds out how to count the events that they describe.
+//!
+//! Most queries are sums and differences of counters, with or without `rate` around each. The
+//! leader reads the samples of those counters, and so counts exactly. It evaluates other queries.
+//!
+//! The crate promql-parser is not used. Its syntax errors have no position, it rejects the
+//! functions that it does not know, and it adds a parser generator to the build.
+
+mod selector;
+mod syntax;
+mod tokens;
+
+use std::ops::Range;
+
+pub use selector::Selector;
+use syntax::{Expr, Form, Length};
+use tokens::{Kind, Mistake, Token};
+
+/// Limit for the length of a query.
+pub const QUERY_BYTES_MAX: usize = 16 * 1024;
+/// A sum of more counters is evaluated, because each counter costs a request.
+const TERMS_MAX: usize = 8;
+/// The functions that turn a counter into its growth.
+const GROWTHS: [&str; 3] = ["rate", "irate", "increase"];
+/// The functions whose result grows with the length of their range.
+const TOTALS: [&str; 6] =
+    ["increase", "delta", "changes", "resets", "sum_over_time", "count_over_time"];
+
+/// A query with valid syntax. It can contain `{{.window}}`.
+#[derive(Debug, Clone)]
+pub struct Query {
+    text: String,
+    tokens: Vec<Token>,
+    expr: Expr,
+}
+
+/// One part of a sum of counters.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Term {
+    /// The growth of all its series is added up.
+    pub counter: Counter,
+    /// Whether the sum subtracts this part.
+    pub is_subtracted: bool,
+}
+
+/// Series that only grow, except when they start again at 0.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Counter {
+    /// Stored series.
+    Stored(Selector),
+    /// The results of an expression.
+    Computed(String),
+}
+
+impl std::fmt::Display for Counter {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Counter::Stored(selector) => selector.fmt(f),
+            Counter::Computed(expression) => f.write_str(expression),
+        }
+    }
+}
+
+/// Returns an expression for the events per second of a query, summed over its series and averaged
+/// over `window`, such as `5m`. The result has no labels, and is empty if no series exists.
+pub fn over_window(query: &str, is_counter: bool, window: &str) -> Result<String, String> {
+    let query = Query::parse(query)?;
+    if tokens::seconds(window).is_none_or(|seconds| seconds <= 0.0) {
+        return Err(format!("invalid window {window:?}: expected a duration such as 5m"));
+    }
+    if let Some(terms) = query.terms(is_counter) {
+        return Ok(summed_rate(&terms, window));
+    }
+    let rate = query.rate(is_counter, window);
+    Ok(if query.has_window() { rate } else { format!("avg_over_time(({rate})[{window}:])") })
+}
+
+impl Query {
+    /// Parses a query. The error says at which character the mistake is.
+    pub fn parse(text: &str) -> Result<Query, String> {
+        if text.len() > QUERY_BYTES_MAX {
+            return Err(format!("the query has {} bytes, above {QUERY_BYTES_MAX}", text.len()));
+        }
+        let describe = |Mistake { at, message }| {
+            let before = &text[..at];
+            let column = before.chars().rev().take_while(|&c| c != '\n').count() + 1;
+            if !text.trim_end().contains('\n') {
+                return format!("invalid PromQL at character {column}: {message}");
+            }
+            let line = before.matches('\n').count() + 1;
+            format!("invalid PromQL in line {line} of the query, at character {column}: {message}")
+        };
+        let tokens = tokens::split(text).map_err(describe)?;
+        let expr = syntax::parse(text, &tokens).map_err(describe)?;
+        Ok(Query { text: text.to_owned(), tokens, expr })
+    }
+
+    /// Whether the query contains `{{.window}}`.
+    pub fn has_window(&self) -> bool {
+        self.tokens.iter().any(|token| token.kind == Kind::Window)
+    }
+
+    /// The query on one line and without comments, with a duration in place of `{{.window}}`.
+    pub fn with_window(&self, window: &str) -> String {
+        self.write(&self.expr.span, window)
+    }
+
+    /// All selectors of the query.
+    pub fn selectors(&self) -> Vec<Selector> {
+        let selector = |part: &Expr| match &part.form {
+            Form::Selector(matchers) => Some(Selector(matchers.clone())),
+            _ => None,
+        };
+        self.expr.parts().into_iter().filter_map(selector).collect()
+    }
+
+    /// The counters whose growth the query describes, or `None` if it must be evaluated.
+    /// `is_counter` says that the values of the query are counters, which a rate never is.
+    pub fn terms(&self, is_counter: bool) -> Option<Vec<Term>> {
+        let gives_counters = self.gives_counters(is_counter);
+        let mut terms = Vec::new();
+        if self.add_terms(&self.expr, gives_counters, &mut terms) && terms.len() <= TERMS_MAX {
+            return Some(terms);
+        }
+        let counter = Counter::Computed(self.with_window(""));
+        gives_counters.then(|| vec![Term { counter, is_subtracted: false }])
+    }
+
+    /// An expression for the summed events per second. Ranges with a fixed length stay as they are.
+    pub fn rate(&self, is_counter: bool, window: &str) -> String {
+        if let Some(terms) = self.terms(is_counter).filter(|_| self.gives_counters(is_counter)) {
+            return summed_rate(&terms, window);
+        }
+        let sum = format!("sum({})", self.with_window(window));
+        let seconds = match self.counted_range() {
+            Some(Length::Window) => tokens::seconds(window),
+            Some(Length::Seconds(seconds)) => Some(seconds),
+            Some(Length::Computed) | None => None,
+        };
+        seconds.map_or_else(|| sum.clone(), |seconds| format!("({sum} / {seconds})"))
+    }
+
+    fn gives_counters(&self, is_counter: bool) -> bool {
+        let is_rate = |part: &&Expr| match &part.form {
+            Form::Call { name, .. } => GROWTHS.iter().chain(&TOTALS).any(|known| known == name),
+            _ => false,
+        };
+        is_counter && !self.has_window() && !self.expr.parts().iter().any(is_rate)
+    }
+
+    /// The range whose events the query counts. `None`: the query gives events per second, also if
+    /// it divides a count by a number.
+    fn counted_range(&self) -> Option<Length> {
+        let mut counted = None;
+        for part in self.expr.parts() {
+            match &part.form {
+                Form::Binary { operator: "/", sides, .. }
+                    if matches!(sides[1].form, Form::Number(_)) =>
+                {
+                    return None;
+                }
+                Form::Call { name, arguments } if TOTALS.contains(&name.as_str()) => {
+                    counted = counted.or(arguments.iter().find_map(Expr::range));
+                }
+                _ => {}
+            }
+        }
+        counted
+    }
+
+    /// Adds the terms of `expr`, and returns whether it is a sum of counters.
+    fn add_terms(&self, expr: &Expr, gives_counters: bool, terms: &mut Vec<Term>) -> bool {
+        let first = terms.len();
+        let counter = match &expr.form {
+            Form::Parentheses(inner) => return self.add_terms(inner, gives_counters, terms),
+            Form::Call { name, arguments } if name == "sum" && arguments.len() == 1 => {
+                return self.add_terms(&arguments[0], gives_counters, terms);
+            }
+            Form::Binary { operator: operator @ ("+" | "-"), sides, is_plain: true } => {
+                let is_sum = self.add_terms(&sides[0], gives_counters, terms);
+                let second = terms.len();
+                let is_sum = is_sum && self.add_terms(&sides[1], gives_counters, terms);
+                terms[second..].iter_mut().for_each(|t| t.is_subtracted ^= *operator == "-");
+                return is_sum;
+            }
+            // Neither `or vector(0)` nor `> 0` changes a count.
+            Form::Binary { operator: operator @ ("or" | ">"), sides, is_plain: true }
+                if is_zero(&sides[1]) =>
+            {
+                return self.add_terms(&sides[0], gives_counters, terms)
+                    && (*operator == "or" || terms[first..].iter().all(|t| !t.is_subtracted));
+            }
+            Form::Number(_) => return false,
+            Form::Selector(matchers) if gives_counters => {
+                Counter::Stored(Selector(matchers.clone()))
+            }
+            _ if gives_counters => Counter::Computed(self.write(&expr.span, "")),
+            _ => match grown_selector(expr) {
+                Some(selector) => Counter::Stored(selector),
+                None => return false,
+            },
+        };
+        terms.push(Term { counter, is_subtracted: false });
+        true
+    }
+
+    fn write(&self, span: &Range<usize>, window: &str) -> String {
+        let (mut text, mut end) = (String::new(), span.start);
+        for token in self.tokens.iter().filter(|token| span.contains(&token.span.start)) {
+            if token.span.start > end {
+                text.push(' ');
+            }
+            let is_window = token.kind == Kind::Window;
+            text.push_str(if is_window { window } else { &self.text[token.span.clone()] });
+            end = token.span.end;
+        }
+        text
+    }
+}
+
+/// The selector in `rate(SELECTOR[RANGE])` and its like.
+fn grown_selector(expr: &Expr) -> Option<Selector> {
+    if let Form::Call { name, arguments } = &expr.form
+        && GROWTHS.contains(&name.as_str())
+        && let [Expr { form: Form::Range { of, is_subquery: false, .. }, .. }] = &arguments[..]
+        && let Form::Selector(matchers) = &of.form
+    {
+        return Some(Selector(matchers.clone()));
+    }
+    None
+}
+
+/// Recognises `0`, `vector(0)` and `0 * ANYTHING`.
+fn is_zero(expr: &Expr) -> bool {
+    match &expr.form {
+        Form::Number(value) => *value == 0.0,
+        Form::Parentheses(inner) => is_zero(inner),
+        Form::Call { name, arguments } => name == "vector" && arguments.iter().all(is_zero),
+        Form::Binary { operator, sides, .. } => *operator == "*" && sides.iter().any(is_zero),
+        Form::Text | Form::Selector(_) | Form::Range { .. } | Form::Modified(_) => false,
+    }
+}
+
+/// Writes the rate of a sum of counters. An added counter without series counts as 0, if another
+/// one has series. A subtracted counter must have series.
+fn summed_rate(terms: &[Term], window: &str) -> String {
+    let rate = |term: &Term| match &term.counter {
+        Counter::Stored(selector) => format!("sum(rate({selector}[{window}]))"),
+        Counter::Computed(expression) => format!("sum(rate(({expression})[{window}:]))"),
+    };
+    let added: Vec<String> = terms.iter().filter(|t| !t.is_subtracted).map(rate).collect();
+    let mut sum = added.concat();
+    if added.len() > 1 {
+        // Without a label of its own, `or` would keep only the first of the sums.
+        let labelled = |(i, rate): (usize, &String)| {
+            format!(r#"label_replace({rate}, "term", "{i}", "", "")"#)
+        };
+        let parts: Vec<String> = added.iter().enumerate().map(labelled).collect();
+        sum = format!("sum({})", parts.join(" or "));
+    }
+    let subtracted = terms.iter().filter(|term| term.is_subtracted);
+    subtracted.fold(sum, |sum, term| format!("({sum} - {})", rate(term)))
+}

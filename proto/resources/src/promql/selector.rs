@@ -1,0 +1,67 @@
+//! A selector of series, such as `http_requests_total{code="500"}`. It can be written again with a
+//! condition more or less.
+
+use std::fmt;
+
+use super::syntax::Matcher;
+
+/// The conditions that choose series.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Selector(pub(super) Vec<Matcher>);
+
+impl Selector {
+    /// The name of the metric, unless the selector can match several metrics.
+    pub fn metric(&self) -> Option<&str> {
+        self.equal_to("__name__")
+    }
+
+    /// The value of the condition `label="value"`, without its quotes. Escapes stay as written.
+    pub fn equal_to(&self, label: &str) -> Option<&str> {
+        let matcher = self.0.iter().find(|m| m.operator == "=" && unquote(&m.label) == label)?;
+        Some(unquote(&matcher.value))
+    }
+
+    /// Whether the selector has any condition on a label.
+    pub fn mentions(&self, label: &str) -> bool {
+        self.0.iter().any(|matcher| unquote(&matcher.label) == label)
+    }
+
+    /// This selector without its conditions on a label.
+    pub fn without(&self, label: &str) -> Selector {
+        Selector(self.0.iter().filter(|m| unquote(&m.label) != label).cloned().collect())
+    }
+
+    /// This selector for only those series in which a label has one of these values.
+    pub fn with_any<'a>(&self, label: &str, values: impl Iterator<Item = &'a str>) -> Selector {
+        let pattern = values.map(regex::escape).collect::<Vec<_>>().join("|");
+        // PromQL understands all escapes of a JSON string that this serializer writes.
+        let value = serde_json::Value::from(pattern).to_string();
+        let mut matchers = self.0.clone();
+        matchers.push(Matcher { label: label.to_owned(), operator: "=~", value });
+        Selector(matchers)
+    }
+}
+
+impl fmt::Display for Selector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let is_plain = |name: &&str| {
+            name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_' || c == ':')
+                && name.starts_with(|c: char| !c.is_ascii_digit())
+                // Keywords have no such character, or begin with `group_`.
+                && name.contains(['_', ':'])
+                && !name.starts_with("group_")
+                && self.0.iter().filter(|m| unquote(&m.label) == "__name__").count() == 1
+        };
+        let name = self.metric().filter(is_plain);
+        let rest = self.0.iter().filter(|m| name.is_none() || unquote(&m.label) != "__name__");
+        let rest: Vec<_> = rest.map(|m| format!("{}{}{}", m.label, m.operator, m.value)).collect();
+        match name {
+            Some(name) if rest.is_empty() => f.write_str(name),
+            name => write!(f, "{}{{{}}}", name.unwrap_or_default(), rest.join(",")),
+        }
+    }
+}
+
+fn unquote(text: &str) -> &str {
+    if text.starts_with(['"', '\'', '`']) { &text[1..text.len() - 1] } else { text }
+}

@@ -1,0 +1,97 @@
+//! Which PromQL queries are valid, and how each is counted.
+
+use probity_resources::promql::{Counter, Query, Term, over_window};
+
+/// The terms of a query with their signs. Computed counters are in angle brackets.
+fn plan(query: &str, is_counter: bool) -> String {
+    let write = |term: &Term| {
+        let sign = if term.is_subtracted { '-' } else { '+' };
+        match &term.counter {
+            Counter::Stored(selector) => format!("{sign}{selector}"),
+            Counter::Computed(expression) => format!("{sign}<{expression}>"),
+        }
+    };
+    match Query::parse(query).expect(query).terms(is_counter) {
+        Some(terms) => terms.iter().map(write).collect::<Vec<_>>().join(" "),
+        None => "evaluated".to_owned(),
+    }
+}
+
+#[test]
+fn sums_and_differences_of_counters_are_recognised() {
+    for (query, is_counter, expected) in [
+        (r#"a_total{code=~"5..", }"#, true, r#"+a_total{code=~"5.."}"#),
+        ("SUM by (job) (a_total) - (sum(b_total) - c_total)", true, "+a_total -b_total +c_total"),
+        ("sum(rate(a_total[{{.window}}]))", false, "+a_total"),
+        ("sum(increase(a_total[{{ .window }}])) without (x) # why\n", false, "+a_total"),
+        ("sum(rate(a_total[5m])) or on() vector(0)", true, "+a_total"),
+        ("sum(rate(a_total[5m])) or 0 * sum(rate(b_total[5m]))", false, "+a_total"),
+        ("(sum(rate(a_total[5m])) > 0)", false, "+a_total"),
+        ("rate(a_count[5m]) - ignoring(le) rate(a_b{le='1'}[5m])", false, "+a_count -a_b{le='1'}"),
+        (r#"{"a.b", "c.d"="e"}"#, true, r#"+{__name__="a.b","c.d"="e"}"#),
+        ("sum(max by (pod) (a_total))", true, "+<max by (pod) (a_total)>"),
+        ("sum(a * on(pod) group_left b)", true, "+<a * on(pod) group_left b>"),
+        ("a_total + 1", true, "+<a_total + 1>"),
+        ("job:a:rate5m", false, "evaluated"),
+        ("max(rate(a_total[5m]))", true, "evaluated"),
+        ("sum(rate(a_total[5m] offset 1m))", false, "evaluated"),
+        ("sum(rate(a_total[5m])) or vector(1)", false, "evaluated"),
+        ("sum(rate(a_total[5m])) > bool 0", false, "evaluated"),
+        ("rate(a_total[5m]) - rate(b_total[5m]) * 2", false, "evaluated"),
+    ] {
+        assert_eq!(plan(query, is_counter), expected, "{query}");
+    }
+}
+
+#[test]
+fn rate_over_a_window_is_per_second_for_each_form() {
+    for (query, is_counter, expected) in [
+        ("sum(a_total)", true, "sum(rate(a_total[1h]))"),
+        ("sum(increase(a_total[{{.window}}]))", false, "sum(rate(a_total[1h]))"),
+        ("a_count - a_bucket", true, "(sum(rate(a_count[1h])) - sum(rate(a_bucket[1h])))"),
+        ("max(a)", true, "sum(rate((max(a))[1h:]))"),
+        ("max(rate(a[{{.window}}]))", false, "sum(max(rate(a[1h])))"),
+        ("count_over_time(up[{{.window}}])", false, "(sum(count_over_time(up[1h])) / 3600)"),
+        ("a:rate5m # note", false, "avg_over_time((sum(a:rate5m))[1h:])"),
+    ] {
+        assert_eq!(over_window(query, is_counter, "1h").as_deref(), Ok(expected), "{query}");
+    }
+}
+
+#[test]
+fn rare_syntax_is_accepted() {
+    for query in [
+        "-a ^ -2 ^ 3 atan2 1e-3 % 0x1F + .5 * Inf",
+        "max_over_time(rate(a[1h30m])[1d:30s] @ end() offset -5m)",
+        "min_over_time((a > bool 1)[{{.window}}:]) unless b @ 1609746000",
+        r#"label_replace(a, "b", "$1", "c", `(\d+)`) / on(b) group_right(c, d) e"#,
+        r#"topk by (a) (3, count_values("v", b{c="\\.\"é"}))"#,
+        "function_of_tomorrow(a[5m * 2], time())",
+    ] {
+        assert_eq!(Query::parse(query).err(), None, "{query}");
+    }
+}
+
+#[test]
+fn mistakes_have_their_place() {
+    for (query, expected) in [
+        ("", "character 1: expected a metric, a function or a number, but the query ends"),
+        ("sum(rate(a[5m])", r#"character 16: expected "," or ")", but the query ends"#),
+        ("a{code=500}", r#"character 8: expected a value in quotes, found "500""#),
+        ("a{b='é'} c", "character 10: expected an operator or the end of the query"),
+        ("sum(\n  rate(a[5min]))", r#"line 2 of the query, at character 10: "5min" is not a"#),
+        ("sum(rate(a))", "character 5: rate needs a range"),
+        ("rate(sum(a)[5m])", "only a selector can have a range"),
+        ("a[5m]", "must give numbers"),
+        ("rate(a[$__interval])", "character 8: variables such as Grafana's"),
+        ("rate(a[{{.Window}}])", "the only placeholder is {{.window}}"),
+        (r#"a{b=~"1\.0"}"#, r"unknown escape \.; write \\."),
+        ("a{b=\"c}", "character 5: this string has no closing \""),
+        (&"(".repeat(5_000), "nested more than 48 levels deep"),
+        (&format!("a{}", "+a".repeat(5_000)), "more than 200 operators"),
+        (&"a".repeat(20_000), "the query has 20000 bytes"),
+    ] {
+        let error = Query::parse(query).expect_err(query);
+        assert!(error.contains(expected), "{query}: {error}");
+    }
+}
