@@ -19,6 +19,8 @@ const END_HEADERS: u8 = 4;
 const OK: &[u8] = b"\x88";
 /// `:status: 103` in HPACK.
 const EARLY_HINTS: &[u8] = b"\x08\x03103";
+/// `content-type: application/grpc` in HPACK.
+const GRPC: &[u8] = b"\x0f\x10\x10application/grpc";
 /// `x-more: yes` in HPACK, without indexing.
 const HEADER: &[u8] = b"\x00\x06x-more\x03yes";
 
@@ -279,10 +281,14 @@ async fn connection_that_closes_without_an_answer_has_its_own_reason() {
 #[tokio::test]
 async fn invalid_grpc_answers_end_with_a_reason() {
     let bench = Bench::new().await;
-    let head = frame(HEADERS, END_HEADERS, 1, &[OK, b"\x0f\x10\x10application/grpc"].concat());
+    let head = frame(HEADERS, END_HEADERS, 1, &[OK, GRPC].concat());
     let headers = HEADER.repeat(100);
     let flood = |kind, payload: &[u8]| frame(kind, 0, 1, payload).repeat(20);
     let data = |payload: &[u8]| frame(DATA, END_STREAM, 1, payload);
+    let bad_status = |content_type: &[u8]| {
+        let headers = [OK, content_type, b"\x00\x0bgrpc-status\x03yes"].concat();
+        vec![frame(HEADERS, END_HEADERS | END_STREAM, 1, &headers)]
+    };
     for (name, said, drop, reason, message) in [
         (
             "a large message",
@@ -314,18 +320,8 @@ async fn invalid_grpc_answers_end_with_a_reason() {
             "no grpc-status",
         ),
         ("silence after the head", vec![head.clone()], vec![], Reason::TransferTimeout, "transfer"),
-        (
-            "an invalid status",
-            vec![frame(
-                HEADERS,
-                END_HEADERS | END_STREAM,
-                1,
-                &[OK, b"\x00\x0bgrpc-status\x03yes"].concat(),
-            )],
-            vec![],
-            Reason::ProtocolError,
-            "no grpc-status",
-        ),
+        ("an invalid status", bad_status(GRPC), vec![], Reason::ProtocolError, "no grpc-status"),
+        ("no content type", bad_status(b""), vec![], Reason::ProtocolError, "application/grpc"),
     ] {
         let server = serve_endless(after_settings(&said), drop, NO_PAUSE).await;
         bench
@@ -342,7 +338,7 @@ async fn invalid_grpc_answers_end_with_a_reason() {
 #[tokio::test]
 async fn invalid_grpc_messages_end_with_a_reason() {
     let bench = Bench::new().await;
-    let head = frame(HEADERS, END_HEADERS, 1, &[OK, b"\x0f\x10\x10application/grpc"].concat());
+    let head = frame(HEADERS, END_HEADERS, 1, &[OK, GRPC].concat());
     // The frames and the gRPC status are valid, but the message is not.
     let trailers = frame(HEADERS, END_HEADERS | END_STREAM, 1, b"\x00\x0bgrpc-status\x010");
     for garbage in [
