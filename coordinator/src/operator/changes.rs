@@ -112,6 +112,7 @@ fn parse_request(mut asked: ApplyRequest, admitted: &Admitted) -> Result<Box<Rev
     crate::push::resolve_all(&mut parsed, Timestamp::now());
     crate::schedules::check_all(&mut parsed, Timestamp::now());
     crate::status_page::check_time_zones(&mut parsed);
+    crate::calendars::check_time_zones(&mut parsed);
     let mut namespaces: BTreeSet<&str> =
         parsed.resources.iter().map(|p| p.resource.namespace.as_str()).collect();
     if asked.prune {

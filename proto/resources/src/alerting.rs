@@ -57,18 +57,29 @@ fn policy(f: PolicyFields, mistakes: &mut Mistakes) -> BurnRatePolicySpec {
         }
         rules.extend(rule(written, mistakes));
     }
-    for own in ["alertname", "severity", "namespace", "service", "slo", "rule"] {
-        if f.labels.contains_key(own) {
-            let message = format!("label {own:?} is set by Probity");
-            f.here.mistake(mistakes, "labels", message, "choose another name");
-        }
-    }
+    check_labels(&f.labels, &f.here, mistakes);
     BurnRatePolicySpec {
         rules,
         evidence: f.evidence,
         no_data: f.no_data,
         labels: f.labels,
         annotations: f.annotations,
+    }
+}
+
+fn check_labels(labels: &BTreeMap<String, String>, here: &Here, mistakes: &mut Mistakes) {
+    for own in ["alertname", "severity", "namespace", "service", "slo", "rule"] {
+        if labels.contains_key(own) {
+            let message = format!("label {own:?} is set by Probity");
+            here.mistake(mistakes, "labels", message, "choose another name");
+        }
+    }
+}
+
+pub(super) fn check_rule_name(name: &str, here: &Here, mistakes: &mut Mistakes) {
+    if name == "no-data" {
+        let message = "the name no-data is reserved for the missing-data rule";
+        here.mistake(mistakes, "", message, "choose another name");
     }
 }
 
@@ -114,15 +125,19 @@ fields! {
         long: Option<u64> = duration().required(),
         /// The short window. A twelfth of the long one is usual.
         short: Option<u64> = duration().required(),
+        /// How long both windows must be over the limit before the alert fires.
+        r#for: u64 = duration_in("0s", "30d").or("0s"),
+        /// Labels of this rule's alerts. They win over those of the policy.
+        labels: BTreeMap<String, String> = text_map(),
+        /// Annotations of this rule's alerts. They win over those of the policy.
+        annotations: BTreeMap<String, String> = text_map(),
     }
 }
 
 fn rule(f: &RuleFields, mistakes: &mut Mistakes) -> Option<BurnRateRule> {
     let (burn_rate_milli, long_us, short_us) = (f.burn_rate?, f.long?, f.short?);
-    if f.name == "no-data" {
-        let message = "the name no-data is reserved for the missing-data rule";
-        f.here.mistake(mistakes, "", message, "choose another name");
-    }
+    check_rule_name(&f.name, &f.here, mistakes);
+    check_labels(&f.labels, &f.here, mistakes);
     if burn_rate_milli == 0 {
         f.here.mistake(mistakes, "", "a burn rate of 0 always fires", "expected for example 14.4");
     }
@@ -140,6 +155,9 @@ fn rule(f: &RuleFields, mistakes: &mut Mistakes) -> Option<BurnRateRule> {
         burn_rate_milli,
         long_us,
         short_us,
+        for_us: f.r#for,
+        labels: f.labels.clone(),
+        annotations: f.annotations.clone(),
         ..BurnRateRule::default()
     })
 }

@@ -7,9 +7,10 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::{ResourceKind, names};
 
 use crate::define::*;
+use crate::openslo::{alert_policy, data_source, indicator, labels, service, slo};
 use crate::stored_document::SERVER_METADATA;
 use crate::{
-    alerting, maintenance, probe, receivers, route, scenario, scenario_options, slo, status_page,
+    alerting, maintenance, probe, receivers, route, scenario, scenario_options, status_page,
 };
 
 /// The definition of the documents of one kind.
@@ -28,14 +29,25 @@ pub(crate) fn definition(kind: ResourceKind) -> &'static Definition {
 }
 
 fn define(kind: ResourceKind) -> Definition {
-    let (text, spec) = match kind {
+    let (text, spec) = spec(kind);
+    let metadata = if kind.api_version() == probity_proto::OPENSLO_VERSION {
+        object(|f: OpenSloMetadataFields, m| metadata(f.name, f.labels, f.annotations, m))
+    } else {
+        object(|f: MetadataFields, m| metadata(f.name, f.labels, f.annotations, m))
+    };
+    Definition { text, metadata, spec }
+}
+
+/// What a resource of this kind is, and the type of its `spec`.
+fn spec(kind: ResourceKind) -> (&'static str, Type<Spec>) {
+    match kind {
         ResourceKind::Probe => (
             "Checks targets: what to check, how often, from where, and what counts as good.",
             probe::spec().map(Spec::Probe),
         ),
         ResourceKind::Slo => (
-            "A service level objective in the format of OpenSLO v1, whose metric source is a \
-             probe.",
+            "A service level objective in the format of OpenSLO v1. It counts the runs of a probe, \
+             or events in Prometheus.",
             slo::spec().map(Spec::Slo),
         ),
         ResourceKind::BurnRatePolicy => (
@@ -64,103 +76,87 @@ fn define(kind: ResourceKind) -> Definition {
             scenario_options::policy_spec().map(Spec::GameDayPolicy),
         ),
         ResourceKind::Service => (
-            "OpenSLO's Service.",
-            slo::described()
-                .map(|description| Spec::Service(probity_proto::v1::ServiceSpec { description })),
+            "Describes a service, in the format of OpenSLO v1. An SLO does not need one.",
+            service::spec().map(Spec::Service),
         ),
         ResourceKind::Sli => (
-            "OpenSLO's Sli.",
-            slo::described().map(|description| {
-                Spec::Sli(probity_proto::v1::IndicatorSpec { description, ..Default::default() })
-            }),
+            "An indicator that SLOs name in indicatorRef, in the format of OpenSLO v1.",
+            indicator::spec().map(Spec::Sli),
         ),
         ResourceKind::DataSource => (
-            "OpenSLO's DataSource.",
-            slo::described().map(|description| {
-                Spec::DataSource(probity_proto::v1::DataSourceSpec {
-                    description,
-                    ..Default::default()
-                })
-            }),
+            "A server from which SLOs read metrics, in the format of OpenSLO v1.",
+            data_source::spec().map(Spec::DataSource),
         ),
         ResourceKind::AlertPolicy => (
-            "OpenSLO's AlertPolicy.",
-            slo::described().map(|description| {
-                Spec::AlertPolicy(probity_proto::v1::AlertPolicySpec {
-                    description,
-                    ..Default::default()
-                })
-            }),
+            "An alert rule that SLOs name in alertPolicyRef, in the format of OpenSLO v1.",
+            alert_policy::policy_spec().map(Spec::AlertPolicy),
         ),
         ResourceKind::AlertCondition => (
-            "OpenSLO's AlertCondition.",
-            slo::described().map(|description| {
-                Spec::AlertCondition(probity_proto::v1::AlertConditionSpec {
-                    description,
-                    ..Default::default()
-                })
-            }),
+            "When an AlertPolicy fires, in the format of OpenSLO v1.",
+            alert_policy::condition_spec().map(Spec::AlertCondition),
         ),
         ResourceKind::AlertNotificationTarget => (
-            "OpenSLO's AlertNotificationTarget.",
-            slo::described().map(|description| {
-                Spec::AlertNotificationTarget(probity_proto::v1::NotificationTargetSpec {
-                    description,
-                    ..Default::default()
-                })
-            }),
+            "For whom the alerts of an AlertPolicy are meant, in the format of OpenSLO v1.",
+            alert_policy::target_spec().map(Spec::AlertNotificationTarget),
         ),
         ResourceKind::StatusPage => (
             "What the public status page shows. A coordinator serves it if statusPage.resource in \
              coordinator.yaml names it.",
             status_page::spec().map(Spec::StatusPage),
         ),
-    };
-    let metadata = if kind.api_version() == probity_proto::OPENSLO_VERSION {
-        object(|f: OpenSloMetadataFields, _| f.metadata)
-    } else {
-        object(metadata)
-    };
-    Definition { text, metadata, spec }
+    }
 }
+
+type Texts = BTreeMap<String, String>;
 
 #[derive(Default)]
 pub(crate) struct Metadata {
     pub(crate) name: String,
     pub(crate) namespace: Option<String>,
-    pub(crate) labels: BTreeMap<String, String>,
-    pub(crate) annotations: BTreeMap<String, String>,
+    pub(crate) labels: Texts,
+    pub(crate) annotations: Texts,
 }
 
 fields! {
-    struct MetadataFields {
+    struct NameFields {
         /// The name, of a-z, 0-9 and -.
         name: String = name().required(),
         /// The namespace.
         namespace: Option<String> = name().by_default("the annotation probity/namespace, or -n"),
-        /// Labels, by which commands and maintenances select resources.
-        labels: BTreeMap<String, String> = text_map(),
-        /// Annotations, such as runbook_url.
-        annotations: BTreeMap<String, String> = text_map(),
         _server: () = ignored(SERVER_METADATA),
     }
 }
 
 fields! {
+    struct MetadataFields {
+        name: NameFields = inline(as_written::<NameFields>),
+        /// Labels, by which commands and maintenances select resources.
+        labels: Texts = text_map(),
+        /// Annotations, such as runbook_url.
+        annotations: Texts = text_map(),
+    }
+}
+
+fields! {
     struct OpenSloMetadataFields {
-        metadata: Metadata = inline(metadata),
+        name: NameFields = inline(as_written::<NameFields>),
+        /// Labels, by which commands and maintenances select resources. The items of a list are
+        /// joined with commas to one value.
+        labels: Texts = labels::labels(),
+        /// Annotations, such as probity/namespace.
+        annotations: Texts = text_map(),
         /// A name for people. It is only stored.
         _display_name: () = note(),
     }
 }
 
-fn metadata(f: MetadataFields, mistakes: &mut Mistakes) -> Metadata {
-    for (label, value) in &f.labels {
+fn metadata(f: NameFields, labels: Texts, annotations: Texts, mistakes: &mut Mistakes) -> Metadata {
+    for (label, value) in &labels {
         let (bytes, max) = (value.len(), names::LABEL_BYTES_MAX);
         if bytes > max {
             let message = format!("the value has {bytes} bytes: expected at most {max}");
             f.here.mistake(mistakes, &format!("labels.{label}"), message, "");
         }
     }
-    Metadata { name: f.name, namespace: f.namespace, labels: f.labels, annotations: f.annotations }
+    Metadata { name: f.name, namespace: f.namespace, labels, annotations }
 }

@@ -22,6 +22,7 @@ mod kinds;
 mod maintenance;
 mod mistakes;
 pub mod oddity;
+mod openslo;
 mod patterns;
 mod probe;
 mod problem;
@@ -32,7 +33,6 @@ mod route;
 mod scenario;
 mod scenario_options;
 mod scenario_steps;
-mod slo;
 mod status_page;
 mod stored_document;
 pub mod template;
@@ -165,10 +165,11 @@ pub fn parse(files: &[SourceFile], default_namespace: &str) -> Parsed {
 
 /// Whether a text has a document with the API version of a resource, valid or not.
 pub fn has_resources(text: &str) -> bool {
-    let is_resource = |document: &Node| {
+    fn is_resource(document: &Node) -> bool {
         let version = document.get("apiVersion").and_then(Node::text);
         matches!(version, Some(API_VERSION | OPENSLO_VERSION))
-    };
+            || listed(document).is_some_and(|items| items.iter().any(is_resource))
+    }
     match tree::parse(text, &mut tree::Remaining::default()) {
         Ok(documents) => documents.iter().any(is_resource),
         Err(_) => text.contains(API_VERSION) || text.contains(OPENSLO_VERSION),
@@ -244,6 +245,10 @@ fn read(tree: &Node, default_namespace: &str, mistakes: &mut Mistakes) -> Option
         let message = format!("kind {kind} does not belong to {api:?}");
         let hint = format!("expected {}", kind.api_version());
         mistakes.add("apiVersion", tree.place_of("apiVersion"), message, hint);
+        // Other versions of OpenSLO have other fields, each of which would be a further mistake.
+        if api.starts_with("openslo/") && api != OPENSLO_VERSION {
+            return None;
+        }
     }
     let definition = kinds::definition(kind);
     let metadata = top.required("metadata", mistakes).and_then(|at| {

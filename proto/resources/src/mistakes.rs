@@ -79,6 +79,14 @@ impl Mistakes {
         self.found.push(self.problem(path, place, message.into(), hint.into()));
     }
 
+    /// Adds a mistake, unless the current document already has one with this message.
+    pub(super) fn add_once(&mut self, path: &str, place: Place, message: &str, hint: &str) {
+        let mut own = self.found.iter().rev().take(self.in_document);
+        if self.is_full() || !own.any(|problem| problem.message == message) {
+            self.add(path, place, message, hint);
+        }
+    }
+
     /// Adds the mistake of a probe whose `$(target...)` references cannot be replaced.
     pub(super) fn unresolved(&mut self, path: &str, place: Place, error: LowerError) {
         let hint = match error {

@@ -85,7 +85,7 @@ fields! {
         /// Authentication.
         auth: Option<ReceiverAuth> = auth(),
         /// TLS options.
-        tls: Option<ReceiverTls> = object(tls),
+        tls: Option<ReceiverTls> = tls_options(),
         /// An HTTP proxy for this source, instead of the one in coordinator.yaml.
         proxy: Option<HttpProxy> = proxy(),
     }
@@ -109,7 +109,7 @@ fields! {
         /// Authentication.
         auth: Option<ReceiverAuth> = auth(),
         /// TLS options.
-        tls: Option<ReceiverTls> = object(tls),
+        tls: Option<ReceiverTls> = tls_options(),
         /// An HTTP proxy for this receiver, instead of the one in coordinator.yaml.
         proxy: Option<HttpProxy> = proxy(),
     }
@@ -304,7 +304,7 @@ fields! {
         /// A request body of your own, instead of the CloudEvent.
         body: Option<WebhookBody> = object(body),
         /// TLS options.
-        tls: Option<ReceiverTls> = object(tls),
+        tls: Option<ReceiverTls> = tls_options(),
         /// An HTTP proxy for this receiver, instead of the one in coordinator.yaml.
         proxy: Option<HttpProxy> = proxy(),
     }
@@ -359,7 +359,7 @@ fields! {
     rules [Rule::need(&["username"], "password"), Rule::need(&["password"], "username")]
 }
 
-fn proxy() -> Type<HttpProxy> {
+pub(super) fn proxy() -> Type<HttpProxy> {
     object(|f: ProxyFields, _| HttpProxy {
         url: f.url,
         username: f.username,
@@ -377,7 +377,7 @@ pub fn http_proxy_url(text: &str) -> Result<String, String> {
     })
 }
 
-fn auth() -> Type<ReceiverAuth> {
+pub(super) fn auth() -> Type<ReceiverAuth> {
     credentials::auth().map(|auth| ReceiverAuth { auth: Some(auth) })
 }
 
@@ -393,17 +393,17 @@ fields! {
     rules [Rule::need(&["clientKey"], "clientCertificate")]
 }
 
-fn tls(f: TlsFields, _: &mut Mistakes) -> ReceiverTls {
-    ReceiverTls {
+pub(super) fn tls_options() -> Type<ReceiverTls> {
+    object(|f: TlsFields, _| ReceiverTls {
         ca_secret_ref: f.ca,
         client_certificate_secret_ref: f.client_certificate,
         client_key_secret_ref: f.client_key,
-    }
+    })
 }
 
 /// Checks a base URL, to which Probity appends the path of the receiver's API. The URL may have a
 /// path prefix, such as the one set by Alertmanager's `--web.route-prefix`.
-fn url_without_api(text: &str) -> Result<String, String> {
+pub(super) fn url_without_api(text: &str) -> Result<String, String> {
     let url = http_url(text)?;
     if let Some(at) = url.find(['?', '#']) {
         return Err(format!("{url:?} must end before {:?}", &url[at..]));

@@ -8,6 +8,7 @@ use probity_proto::v1::*;
 
 use crate::alert_sources;
 use crate::define::*;
+use crate::openslo::metric::promql;
 use crate::scenario_options as options;
 use crate::scenario_steps;
 
@@ -126,8 +127,8 @@ fn target((name, f): (String, TargetFields)) -> TargetGroup {
     TargetGroup { name, selector: Some(f.selector), percent: f.percent, max: f.max, pods: f.pods }
 }
 
-const CONDITION_FORMS: &str =
-    "{probe, verdict}, {slo, budgetLeft}, {slo, budgetSpent} or {alert: SLO/RULE}";
+const CONDITION_FORMS: &str = "{probe, verdict}, {slo, budgetLeft}, {slo, budgetSpent}, \
+    {promql, above}, {promql, below} or {alert: SLO/RULE}";
 
 fields! {
     struct ConditionFields {
@@ -145,26 +146,43 @@ fields! {
         alert: String = text_like("web/fast"),
         /// With false, the condition is that the alert does not fire.
         firing: bool = flag().or("true"),
+        /// A query in PromQL, for above or below.
+        promql: String = promql(),
+        /// The result of the query is above this number.
+        above: String = decimal(),
+        /// The result of the query is below this number.
+        below: String = decimal(),
+        /// The name of the DataSource that answers the query.
+        source: String = name().or("prometheus"),
     }
     rules [
-        Rule::any_of(&["probe", "slo", "alert"], "is not a condition").hint(CONDITION_FORMS),
-        Rule::requires("probe", "verdict").without("slo").without("alert"),
+        Rule::any_of(&["probe", "slo", "alert", "promql"], "is not a condition")
+            .hint(CONDITION_FORMS),
+        Rule::requires("probe", "verdict").without("slo").without("alert").without("promql"),
         Rule::one_of("limit", &["budgetLeft", "budgetSpent"])
             .with("slo")
             .without("probe")
+            .without("alert")
+            .without("promql"),
+        Rule::one_of("limit", &["above", "below"])
+            .with("promql")
+            .without("probe")
+            .without("slo")
             .without("alert"),
     ]
 }
 
 fn condition(f: ConditionFields, mistakes: &mut Mistakes) -> Condition {
     let has = |key| f.here.has(key);
-    let forms: [(bool, &[&str]); 3] = [
+    let is_query = has("promql") && has("above") != has("below");
+    let forms: [(bool, &[&str]); 4] = [
         (!f.probe.is_empty() && has("verdict"), &["probe", "verdict"]),
         (
             !f.slo.is_empty() && has("budgetLeft") != has("budgetSpent"),
             &["slo", "budgetLeft", "budgetSpent"],
         ),
         (f.alert.contains('/'), &["alert", "firing"]),
+        (is_query, &["promql", "above", "below", "source"]),
     ];
     if forms.iter().filter(|(is_complete, _)| *is_complete).count() == 1 {
         let others = forms.iter().filter(|(is_complete, _)| !is_complete);
@@ -175,6 +193,8 @@ fn condition(f: ConditionFields, mistakes: &mut Mistakes) -> Condition {
     } else if f.here.keeps_rules {
         f.here.mistake(mistakes, "", "is not a condition", CONDITION_FORMS);
     }
+    let query =
+        PromqlCondition { query: f.promql, source: f.source, above: f.above, below: f.below };
     Condition {
         probe: f.probe,
         verdict: f.verdict.unwrap_or(Verdict::Unknown).into(),
@@ -183,7 +203,7 @@ fn condition(f: ConditionFields, mistakes: &mut Mistakes) -> Condition {
         budget_spent_ppm: f.budget_spent,
         alert: f.alert,
         not_firing: !f.firing,
-        promql: None,
+        promql: Some(query).filter(|_| is_query),
     }
 }
 

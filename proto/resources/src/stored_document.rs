@@ -42,7 +42,11 @@ pub(super) enum Reading {
     Boolean(bool),
     /// The value and all values inside it mean what they mean in JSON.
     Json,
+    /// A list of texts that is read as one text, with [`SEPARATOR`] between them.
+    Joined,
 }
+
+pub(super) const SEPARATOR: &str = ",";
 
 /// The readings of one document, by path.
 pub(super) type Readings = BTreeMap<String, Reading>;
@@ -81,13 +85,16 @@ impl Writer<'_> {
     fn node(&mut self, node: &Node) {
         match (self.readings.get(&self.path), &*node.value) {
             (Some(Reading::Json), _) => self.put(node),
+            (Some(Reading::Joined), Value::Sequence(items)) => {
+                self.put(&items.iter().filter_map(Node::text).collect::<Vec<_>>().join(SEPARATOR));
+            }
             (_, Value::Sequence(items)) => self.sequence(items),
             (_, Value::Mapping(_)) => self.mapping(node),
             (_, Value::Scalar(_, true)) | (Some(Reading::Text), Value::Scalar(..)) => {
                 self.put(&node.text());
             }
             (Some(Reading::Boolean(flag)), Value::Scalar(..)) => self.put(flag),
-            (None, Value::Scalar(text, false)) => self.unquoted(node, text),
+            (None | Some(Reading::Joined), Value::Scalar(text, false)) => self.unquoted(node, text),
         }
     }
 

@@ -4,6 +4,7 @@ mod alert_mistakes;
 mod bounds;
 mod chaostoolkit;
 mod maintenance_mistakes;
+mod openslo;
 mod probe_mistakes;
 mod promql;
 mod receiver_mistakes;

@@ -26,6 +26,12 @@ const BEYOND_SCHEMA: &[&str] = &[
     "is below minVersion",
     "is also set in with",
     "so failOn has no effect",
+    // What an objective needs depends on its SLO, and what a metric needs on its type.
+    "either to the SLO, or to each of its objectives",
+    "the budgeting method",
+    "thresholdMetric needs op and value",
+    "needs another type",
+    "a burn rate of 0 always fires",
 ];
 
 /// Values for required fields where the schema's examples do not fit together.
@@ -44,6 +50,7 @@ fn seed(kind: &str) -> Value {
                 "objectives": [{"target": 0.9}],
             })
         }
+        "SLI" => indicators().remove(0),
         "Maintenance" => json!({"selector": {"names": ["a"]}, "schedule": {"duration": "1h"}}),
         "StatusPage" => json!({"title": "Shop", "services": [{"name": "A", "probes": ["a"]}]}),
         "Scenario" => json!({
@@ -52,6 +59,37 @@ fn seed(kind: &str) -> Value {
         }),
         _ => json!({}),
     }
+}
+
+/// An indicator of each form. One key more or less does not turn one into another.
+fn indicators() -> Vec<Value> {
+    let runs = json!({"metricSource": {"type": "probity", "spec": {"probe": "web"}}});
+    let query = json!({"metricSource": {"type": "Prometheus", "spec": {"query": "up"}}});
+    vec![
+        json!({"ratioMetric": {"good": runs, "total": runs}}),
+        json!({"ratioMetric": {"good": query, "total": query}}),
+        json!({"ratioMetric": {"bad": query, "total": query}}),
+        json!({"ratioMetric": {"raw": query, "rawType": "success"}}),
+        json!({"thresholdMetric": query}),
+    ]
+}
+
+/// Further forms of an SLO's `spec`, each with the pointer to the part that is special.
+fn slo_forms() -> Vec<(Value, &'static str)> {
+    let objective = json!({"target": 0.9, "op": "lt", "value": 1});
+    let sliced = json!({"target": 0.9, "timeSliceTarget": 0.9, "timeSliceWindow": 1});
+    let mut forms = vec![
+        (json!({"service": "a", "indicatorRef": "a", "objectives": [sliced]}), ""),
+        (json!({"service": "a", "objectives": [{"target": 0.9, "indicatorRef": "a"}]}), ""),
+    ];
+    for spec in indicators() {
+        let indicator = json!({"spec": spec});
+        let composite = with(&objective, "", "indicator", &indicator);
+        let plain = json!({"service": "a", "indicator": indicator, "objectives": [objective]});
+        forms.push((plain, "/indicator"));
+        forms.push((json!({"service": "a", "objectives": [composite]}), "/objectives/0"));
+    }
+    forms
 }
 
 struct Comparison {
@@ -249,6 +287,18 @@ fn schema_and_parser_accept_the_same_documents() {
         document["spec"] = valid.next().unwrap_or_else(|| panic!("{name} needs a seed"));
         for part in ["metadata", "spec"] {
             comparison.visit(&document, &format!("/{part}"), &fields[part]);
+        }
+        let forms = match name {
+            "SLO" => slo_forms(),
+            "SLI" => indicators().into_iter().skip(1).map(|spec| (spec, "")).collect(),
+            _ => Vec::new(),
+        };
+        for (spec, pointer) in forms {
+            let part = pointer.split('/').skip(1).fold(&fields["spec"], |schema, key| match key {
+                "0" => &schema["items"],
+                key => &schema["properties"][key],
+            });
+            comparison.visit(&with(&document, "", "spec", &spec), &format!("/spec{pointer}"), part);
         }
         // One key more or less does not turn one form of a step or an expectation into another.
         if let Some(expect) = fields["spec"]["properties"].get("expect") {

@@ -53,8 +53,18 @@ pub(crate) fn positive_number<T: PartialEq + 'static>(
     below: Option<u32>,
 ) -> Type<T> {
     let range = below.map_or("above 0".to_owned(), |below| format!("above 0 and below {below}"));
-    let shape = TextShape { format: Format::Number, example, range, above: Some(0), below };
+    let (format, above) = (Format::Number, Some(0));
+    let shape = TextShape { format, example, range, above, below, at_most: None };
     scalar(Shape::Text(shape), parse)
+}
+
+/// A finite number, as a text in one spelling and without an exponent.
+pub(crate) fn decimal() -> Type<String> {
+    formatted(Format::SignedNumber, "0.5", |text| {
+        let number = text.trim().parse::<f64>().ok().filter(|number| number.is_finite());
+        let invalid = || format!("invalid number {text:?}: expected for example 500 or 0.25");
+        number.map(|number| number.to_string()).ok_or_else(invalid)
+    })
 }
 
 /// Any text.

@@ -46,6 +46,8 @@ pub(crate) struct TextShape {
     /// A number must lie strictly between these.
     pub(crate) above: Option<u32>,
     pub(crate) below: Option<u32>,
+    /// A number may reach this.
+    pub(crate) at_most: Option<u32>,
 }
 
 /// How a text is spelled.
@@ -58,6 +60,8 @@ pub(crate) enum Format {
     String,
     Name,
     Number,
+    /// A number that can be negative, or have an exponent.
+    SignedNumber,
     Duration,
     Size,
     Percent,

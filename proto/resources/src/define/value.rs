@@ -32,6 +32,10 @@ impl<T: 'static> Type<T> {
         &self.shape
     }
 
+    pub(crate) fn into_shape(self) -> Shape {
+        self.shape
+    }
+
     pub(crate) fn read(&self, at: &At<'_>, mistakes: &mut Mistakes) -> Option<T> {
         (self.read)(at, mistakes)
     }
@@ -55,6 +59,16 @@ impl<T: 'static> Type<T> {
         let (read, hint) = (self.read, hint.into());
         let read = move |at: &At<'_>, mistakes: &mut Mistakes| {
             mistakes.with_hint(&at.path, &hint, |mistakes| read(at, mistakes))
+        };
+        Type { read: Box::new(read), ..self }
+    }
+
+    /// Reads the value only if `check` returns true. Otherwise, `check` has reported why, and the
+    /// parts of the value cause no further messages.
+    pub(crate) fn guard(self, check: fn(&At<'_>, &mut Mistakes) -> bool) -> Type<T> {
+        let read = self.read;
+        let read = move |at: &At<'_>, mistakes: &mut Mistakes| {
+            if check(at, mistakes) { read(at, mistakes) } else { None }
         };
         Type { read: Box::new(read), ..self }
     }

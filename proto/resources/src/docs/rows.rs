@@ -113,7 +113,7 @@ fn type_name(shape: &Shape) -> &'static str {
         Shape::Words { .. } => "string",
         Shape::Text(text) => match text.format {
             Format::Any | Format::String | Format::Name => "string",
-            Format::Number => "number",
+            Format::Number | Format::SignedNumber => "number",
             Format::Duration => "duration",
             Format::Size => "size",
             Format::Percent => "percent",

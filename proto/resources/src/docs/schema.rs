@@ -97,7 +97,10 @@ fn schema(shape: &Shape, pointer: &str, or_null: bool) -> Value {
         Shape::Object(shape) => object(shape, pointer, "type", types(&["object"])),
         Shape::Either(short, long) => match **long {
             Shape::Object(long) => object(long, pointer, "else", schema(short, "", or_null)),
-            _ => json!({"anyOf": [schema(long, "", or_null), schema(short, "", false)]}),
+            _ => {
+                let long = schema(long, &format!("{pointer}/anyOf/0"), or_null);
+                json!({"anyOf": [long, schema(short, "", false)]})
+            }
         },
         Shape::Refused => json!({"type": "null", "doNotSuggest": true}),
     }
@@ -119,6 +122,9 @@ fn text(shape: &TextShape, types: &dyn Fn(&[&str]) -> Value) -> Value {
             (&["string", "integer", "boolean"], Some("^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$"))
         }
         Format::Number => (&["number", "string"], Some(r"^\s*\+?[0-9.]+\s*$")),
+        Format::SignedNumber => {
+            (&["number", "string"], Some(r"^\s*[-+]?[0-9.]+([eE][-+]?[0-9]+)?\s*$"))
+        }
         Format::Duration => (&["string"], Some(r"^\s*([0-9.]+(us|µs|ms|s|m|h|d|w))+\s*$")),
         Format::Size => (&["string", "integer"], Some(r"^\s*[0-9.]+\s*(B|[kKMG]B|[KMG]iB)?\s*$")),
         Format::Percent => (&["string"], Some(r"^\s*\+?[0-9.]+\s*%\s*$")),
@@ -130,7 +136,11 @@ fn text(shape: &TextShape, types: &dyn Fn(&[&str]) -> Value) -> Value {
     if matches!(shape.format, Format::Name | Format::Number | Format::Size) {
         schema["minimum"] = json!(0);
     }
-    for (keyword, limit) in [("exclusiveMinimum", shape.above), ("exclusiveMaximum", shape.below)] {
+    for (keyword, limit) in [
+        ("exclusiveMinimum", shape.above),
+        ("exclusiveMaximum", shape.below),
+        ("maximum", shape.at_most),
+    ] {
         if let Some(limit) = limit {
             schema[keyword] = json!(limit);
         }
