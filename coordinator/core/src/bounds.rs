@@ -294,6 +294,7 @@ impl FieldChecks {
 
     fn external_alerts(&mut self, op: &ExternalAlertsRecord) {
         self.resource(&op.namespace, &op.scenario).name("the source", &op.source);
+        self.name("the value", op.promql.as_ref().map_or("", |promql| &promql.value));
         self.at_most("the answer", op.encoded_len(), PLAN_BYTES_MAX, "bytes");
     }
 

@@ -19,7 +19,7 @@ use crate::bounds::NAMESPACE_MAINTENANCES_MAX;
 use crate::checks::assign::{self, SlotSpan};
 use crate::state::alert_source::{AlertSource, HasSource};
 use crate::state::resource_change::{After, Change};
-use crate::state::{State, resource_key};
+use crate::state::{State, resource_key, slos};
 
 /// The resource kind.
 pub(crate) const KIND: &str = ResourceKind::Maintenance.name();
@@ -42,7 +42,7 @@ pub(crate) fn spec_of(resource: &Resource) -> Option<&MaintenanceSpec> {
 /// only by its own name and labels, not by those of its probe.
 pub fn selects(spec: &MaintenanceSpec, object: &Resource) -> bool {
     let mut labels = spec.selector.iter().flat_map(|selector| &selector.match_labels);
-    let has_name = |name: &String| name == EVERYTHING || *name == object.name;
+    let has_name = |name: &String| name == EVERYTHING || *name == slos::slo_name(&object.name);
     (spec.names.is_empty() || spec.names.iter().any(has_name))
         && labels.all(|(label, value)| object.labels.get(label) == Some(value))
 }
@@ -66,7 +66,8 @@ pub(crate) fn find<'a>(
 }
 
 fn probe_of_slo<'a>(state: &'a State, slo: &Resource) -> Option<&'a Resource> {
-    let Some(Spec::Slo(spec)) = &slo.spec else { return None };
+    slos::spec_of(slo)?;
+    let (_, spec) = slos::find(state, &slo.namespace, &slo.name)?;
     find(state, ResourceKind::Probe.name(), &slo.namespace, &spec.probe)
 }
 
@@ -164,7 +165,7 @@ pub fn hold<'a>(state: &'a State, episode: &EpisodeRecord) -> Option<&'a Mainten
         running(state, namespace).filter(|(_, spec)| spec.suppress_notifications).peekable();
     holds.peek()?;
     let object = match episode.source() {
-        AlertSource::Slo(name) => find(state, ResourceKind::Slo.name(), namespace, name)?,
+        AlertSource::Slo(name) => slos::find(state, namespace, name)?.0,
         AlertSource::Targets(probe)
         | AlertSource::Drills(probe)
         | AlertSource::Probe { probe, .. } => {
@@ -201,6 +202,16 @@ pub(crate) fn excluded_slots(
     };
     let windows = keys.filter_map(|key| state.maintenance_windows.get(key));
     merged(windows.filter_map(of_window).collect())
+}
+
+/// Returns the windows that end after `from_us`, and that exclude their time from an SLO's budget.
+pub(crate) fn excluded_times(state: &State, slo: &Resource, from_us: i64) -> Vec<Range<i64>> {
+    let keys = state.index.windows.excluding_after(&slo.namespace, from_us);
+    let selects = |window: &&MaintenanceWindowRecord| {
+        window.spec.as_ref().is_some_and(|spec| selects_slo(spec, slo, probe_of_slo(state, slo)))
+    };
+    let windows = keys.filter_map(|key| state.maintenance_windows.get(key)).filter(selects);
+    windows.map(|window| window.start_us..window.end_us).collect()
 }
 
 /// Joins ranges that overlap or touch.

@@ -35,6 +35,7 @@ mod replicated;
 mod routing;
 mod rows;
 mod sickness;
+mod slo_sources;
 mod undelivered;
 mod upgrade;
 mod with_session;

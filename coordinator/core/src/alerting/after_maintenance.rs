@@ -16,6 +16,7 @@ use probity_proto::v1::*;
 
 use super::{AlertSource, HasSource, outbox};
 use crate::checks::{self, assign, verdict};
+use crate::slo::{bad_runs, fault_periods};
 use crate::state::State;
 use crate::{maintenance, pair_key, slo};
 
@@ -48,7 +49,12 @@ fn ended_in_maintenance(state: &State, episode: &EpisodeRecord) -> bool {
     let Some((slo, objective)) = slo::find(state, namespace, name) else { return false };
     let probe = maintenance::find(state, ResourceKind::Probe.name(), namespace, &objective.probe);
     let past = state.past_maintenance.iter().filter(|window| window.namespace == *namespace);
-    past.filter(|window| (window.start_us..window.end_us).contains(&runs.last_us)).any(|window| {
+    let has_last_run = |window: &&PastMaintenanceRecord| {
+        let mut times = [window.start_us..window.end_us];
+        fault_periods::widen(state, slo, &mut times);
+        times[0].contains(&runs.last_us)
+    };
+    past.filter(has_last_run).any(|window| {
         let kind = ResourceKind::Maintenance.name();
         let resource = maintenance::find(state, kind, namespace, &window.maintenance);
         matches!(resource.and_then(|r| r.spec.as_ref()), Some(Spec::Maintenance(spec))
@@ -79,6 +85,10 @@ fn still_matters(state: &State, episode: &EpisodeRecord) -> bool {
     match episode.source() {
         AlertSource::Slo(_) if episode.rule == slo::policy::NO_DATA => true,
         AlertSource::Slo(name) => slo::find(state, namespace, name).is_none_or(|(_, slo)| {
+            if !slo::counts_runs(slo) {
+                let is_over = episode.outage.is_some_and(|runs| bad_runs::is_over(&runs));
+                return !is_over && !ended_in_maintenance(state, episode);
+            }
             let mut checks = checks::records_of_probe(state, namespace, &slo.probe);
             checks.any(|check| fails_now(state, &check.check, slo.max_duration_us))
         }),

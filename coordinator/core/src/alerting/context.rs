@@ -12,7 +12,7 @@ use probity_proto::v1::*;
 
 use super::annotations::is_note;
 use super::{AlertSource, HasSource, watched};
-use crate::state::{State, resource_key};
+use crate::state::{State, resource_key, slos};
 use crate::table::path_key;
 use crate::{maintenance, slo};
 
@@ -49,7 +49,10 @@ pub(super) fn around(state: &State, alert: &AlertRecord, start_us: i64) -> Alert
     let probe_resource =
         state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, probe));
     let window = slo.or(probe_resource).and_then(|r| maintenance::running_for(state, r).next());
-    let subjects = probe_resource.map(|probe| subjects_of(state, probe)).unwrap_or_default();
+    let subjects = match probe_resource {
+        Some(probe) => subjects_of(state, probe),
+        None => slo.into_iter().flat_map(subjects_of_slo).collect(),
+    };
     let prefix = format!("{}#", path_key([namespace, &alert.slo, &alert.rule]));
     let earlier = state.episodes.prefix(&prefix).map(|e| e.resolved_at_us).max();
     AlertContext {
@@ -69,11 +72,15 @@ pub fn subjects_of(state: &State, probe: &Resource) -> Vec<String> {
     let services = ["service", "app"].into_iter().filter_map(|label| probe.labels.get(label));
     let mut subjects: Vec<String> = services.map(|name| format!("Service/{name}")).collect();
     subjects.push(format!("{}/{}", ResourceKind::Probe, probe.name));
-    for (slo, spec) in slo::of_probe(state, &probe.namespace, &probe.name) {
-        subjects
-            .extend([format!("{}/{}", slo.kind, slo.name), format!("Service/{}", spec.service)]);
-    }
+    let slos = slo::of_probe(state, &probe.namespace, &probe.name);
+    subjects.extend(slos.flat_map(|(slo, _)| subjects_of_slo(slo)));
     subjects
+}
+
+/// Returns the subjects of the announced changes that concern an SLO: itself, and its service.
+pub fn subjects_of_slo(slo: &Resource) -> [String; 2] {
+    let service = slos::spec_of(slo).map_or("", |spec| &spec.service);
+    [format!("{}/{}", slo.kind, slo::slo_name(&slo.name)), format!("Service/{service}")]
 }
 
 /// How closely an announced change, such as a deploy, is related to an alert. The variants are

@@ -16,7 +16,7 @@ use prost::Message;
 use super::probe_alerts::evidence::{certificate_expires_us, count_slow, runs_of};
 use super::{HasSource, context, outage};
 use crate::checks::{assign, verdict};
-use crate::slo::{self, bad_runs, burn, policy};
+use crate::slo::{self, bad_runs, buckets, burn, policy};
 use crate::state::State;
 use crate::table::{pair_key, path_key};
 
@@ -40,21 +40,20 @@ impl From<Problem> for Found {
     }
 }
 
-/// Gathers the evidence for a burn rate alert, whose short window has `bad` bad runs.
+/// Gathers the evidence for a burn rate alert, which `outage` has fired.
 pub(super) fn of_burn(
     state: &State,
     alert: &AlertRecord,
     slo: &SloSpec,
     short_us: u64,
-    bad: u64,
+    outage: Option<BadRuns>,
 ) -> Found {
-    let ledger = state.ledgers.get(&path_key([&alert.namespace, &alert.slo]));
-    let outage = ledger.and_then(|ledger| bad_runs::explaining(&ledger.outages, bad));
     let problem = Problem::Burn(Burn {
         service: if slo.service.is_empty() { &alert.slo } else { &slo.service }.clone(),
         probe: slo.probe.clone(),
         max_duration_us: slo.max_duration_us,
         short_us,
+        unit: slo::unit(slo) as i32,
         ..Burn::default()
     });
     gather(state, alert, problem, outage)
@@ -133,6 +132,17 @@ fn measure(
     if let Some(Problem::Blind(blind)) = &mut evidence.problem {
         blind.checks = of_blindness(state, namespace).checks;
     }
+    if let Some(Problem::Burn(burn)) = &mut evidence.problem {
+        measure_burn(state, namespace, alert.source().label().1, outage, burn);
+    }
+    if let Some(Problem::NoData(missing)) = &mut evidence.problem {
+        let name = alert.source().label().1;
+        let found =
+            state.ledgers.get(&path_key([namespace, name])).zip(slo::find(state, namespace, name));
+        if let Some(error) = found.and_then(|(l, (_, spec))| burn::source_error(state, l, spec)) {
+            missing.source_error = error;
+        }
+    }
     let checks = outage::checks_of(state, namespace, alert.source());
     let Some(check) = checks.first().map(|check| check.check.as_str()) else { return };
     let observed = match &mut evidence.problem {
@@ -146,7 +156,6 @@ fn measure(
             Observed { reasons: Vec::new(), run: None, ..observed }
         }
         Some(Problem::Burn(burn)) => {
-            measure_burn(state, namespace, alert.source().label().1, outage, burn);
             let since_us = state.now() - burn.period_us as i64;
             let failed = |voter: &VoterRecord| voter.last_bad_at_us >= since_us;
             let observed = observe(state, &checks, |_, voter| failed(voter));
@@ -180,7 +189,7 @@ fn measure_burn(
     b: &mut Burn,
 ) {
     let age_us = |outage: &BadRuns| (state.now() - outage.first_us).max(0) as u64;
-    if let Some(young) = outage.filter(|outage| age_us(outage) < b.short_us) {
+    if let Some(young) = outage.filter(|o| age_us(o) < b.short_us && b.unit() == CountUnit::Runs) {
         b.runs = young.bad + young.good_between + young.good_after;
         (b.bad, b.period_us) = (young.bad, age_us(young));
         return;
@@ -190,6 +199,13 @@ fn measure_burn(
     let rule = BurnRateRule { short_us: b.short_us, ..BurnRateRule::default() };
     let short = burn::over(state, ledger, spec, policy::bucket_width_us(&rule), b.short_us);
     (b.runs, b.bad, b.period_us) = (short.bad + short.good, short.bad, b.short_us);
+    b.composite_milli = if spec.parts.is_empty() { 0 } else { short.burn_milli };
+    let end_us = ledger.feed.as_ref().map_or(0, |feed| feed.read_until_us);
+    let is_young = |outage: &&BadRuns| (1..b.short_us as i64).contains(&(end_us - outage.first_us));
+    if let Some(young) = outage.filter(is_young) {
+        let Bucket { good, bad, .. } = buckets::between(ledger, young.first_us, end_us, end_us);
+        (b.runs, b.bad, b.period_us) = (good + bad, bad, end_us.abs_diff(young.first_us));
+    }
 }
 
 /// Whether one of a prober's newest runs took longer than `limit_us`.

@@ -45,7 +45,13 @@ pub(super) fn add_of_source(
     source: AlertSource<'_>,
 ) {
     let name = match source {
-        AlertSource::Slo(name) => slo::find(state, namespace, name).map(|(_, s)| s.probe.as_str()),
+        AlertSource::Slo(name) => match slo::find(state, namespace, name) {
+            // An SLO without a probe passes on its own labels.
+            Some((slo, spec)) if spec.probe.is_empty() => {
+                return add_of_probe(state, labels, Some(slo));
+            }
+            found => found.map(|(_, spec)| spec.probe.as_str()),
+        },
         AlertSource::Probe { probe, .. }
         | AlertSource::Targets(probe)
         | AlertSource::Drills(probe) => Some(probe),

@@ -10,8 +10,8 @@ use probity_proto::{ResourceKind, key};
 use super::labels::{self, Labels};
 use super::tickets::{self, Ticket};
 use super::{episodes, probe_alerts, slo_alerts};
-use crate::state::State;
 use crate::state::resource_change::{After, Change};
+use crate::state::{State, slos};
 use crate::{checks, slo};
 
 /// The labels that a probe's alerts get from Probity.
@@ -34,10 +34,13 @@ pub(super) fn rules_of(after: &After<'_>, resource: &Resource) -> Vec<(String, L
         };
         return spec.alerts.iter().filter_map(rule).collect();
     }
-    let Some(Spec::Slo(spec)) = &resource.spec else { return Vec::new() };
+    // The alerts of further objectives differ only in the label `slo`.
+    let first = slo::objectives::resolve(resource, &after.lookup(namespace)).into_iter().next();
+    let Some(spec) = first.as_ref().and_then(slos::spec_of) else { return Vec::new() };
     let named = after.get(ResourceKind::BurnRatePolicy.name(), namespace, &spec.policy);
     let Some(policy) = slo::policy::in_force(spec, named) else { return Vec::new() };
     let probe = after.get(ResourceKind::Probe.name(), namespace, &spec.probe);
+    let probe = probe.or(first.as_ref().filter(|_| spec.probe.is_empty()));
     let no_data = policy.no_data.iter().filter(|rule| rule.missing_ppm > 0);
     let rules = policy.rules.iter().map(|rule| (rule.name.as_str(), rule.severity_text()));
     let rules = rules.chain(no_data.map(|rule| (slo::policy::NO_DATA, rule.severity_text())));
@@ -88,13 +91,16 @@ pub fn unmatched(
 fn can_match(after: &After<'_>, namespace: &str, wanted: &Labels) -> bool {
     // The label `probe` or `slo` saves the search through a large namespace.
     let candidates = |kind: ResourceKind, label: &str| {
-        let named = wanted.get(label).map(|name| after.get(kind.name(), namespace, name));
+        let named =
+            wanted.get(label).map(|name| after.get(kind.name(), namespace, slo::slo_name(name)));
         let all =
             named.is_none().then(|| after.with_prefix(&key::prefix(&[kind.name(), namespace])));
         named.flatten().into_iter().chain(all.into_iter().flatten())
     };
     let of_slo = |slo: &Resource| {
-        rules_of(after, slo).iter().any(|(_, labels)| labels::has_all(labels, wanted))
+        let objectives = slo::objectives::resolve(slo, &after.lookup(namespace));
+        let mut rules = objectives.iter().flat_map(|objective| rules_of(after, objective));
+        rules.any(|(_, labels)| labels::has_all(&labels, wanted))
     };
     // A firing alert keeps the labels that its probe had when it fired.
     let mut episodes = after.state.episodes.prefix(&key::prefix(&[namespace]));

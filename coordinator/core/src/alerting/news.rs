@@ -28,7 +28,9 @@ pub fn of_namespace<'a>(state: &'a State, namespace: &str) -> Vec<&'a NewsRecord
 /// The name of the probe that an incident is about.
 pub fn probe_of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Option<&'a str> {
     match episode.source() {
-        AlertSource::Slo(name) => Some(&slo::find(state, &episode.namespace, name)?.1.probe),
+        AlertSource::Slo(name) => {
+            Some(&*slo::find(state, &episode.namespace, name)?.1.probe).filter(|p| !p.is_empty())
+        }
         AlertSource::Probe { probe, .. } => Some(probe),
         AlertSource::Prober(_)
         | AlertSource::Fleet

@@ -7,15 +7,16 @@
 use probity_proto::bugs::{self, Bug};
 use probity_proto::check::CheckName;
 use probity_proto::times::duration;
+use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
 use super::probe_alerts::evidence::{probers_down, rules_of};
 use super::{AlertSource, HasSource, labels};
 use crate::checks::{self, verdict};
-use crate::slo::{self, bad_runs};
+use crate::slo::{self, bad_runs, burn, policy};
 use crate::state::State;
-use crate::table::pair_prefix;
+use crate::table::{pair_prefix, path_key};
 
 /// What the newest runs say about an outage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -170,7 +171,7 @@ fn period(state: &State, episode: &EpisodeRecord, runs: BadRuns, status: Status)
         Status::Failing => false,
         // The probers may have gone after the recovery.
         Status::Unknown => {
-            bad_runs::is_over(&runs) && !bad_runs::ends_in_gap(&runs) && checks().len() == 1
+            bad_runs::is_over(&runs) && !bad_runs::ends_in_gap(&runs) && checks().len() <= 1
         }
         Status::Recovered { .. } | Status::Ended => !bad_runs::ends_in_gap(&runs) || is_job(),
     };
@@ -197,6 +198,9 @@ fn period(state: &State, episode: &EpisodeRecord, runs: BadRuns, status: Status)
 }
 
 fn status(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> Status {
+    if let Some(status) = status_of_points(state, episode, runs) {
+        return status;
+    }
     let checks = checks_of(state, &episode.namespace, episode.source());
     if let [job] = checks[..]
         && checks::push_spec(job).is_some()
@@ -220,6 +224,25 @@ fn status(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> Status {
         return Status::Failing;
     }
     Status::Recovered { since_us: runs.first_good_us }
+}
+
+/// The status of an outage of an objective that does not count single runs.
+fn status_of_points(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> Option<Status> {
+    let Some(Problem::Burn(fired)) = &episode.evidence.as_ref()?.problem else { return None };
+    if fired.unit() == CountUnit::Runs {
+        return None;
+    }
+    let (_, spec) = slo::find(state, &episode.namespace, &episode.slo)?;
+    let ledger = state.ledgers.get(&path_key([&episode.namespace, &episode.slo]))?;
+    let rule = BurnRateRule { short_us: fired.short_us, ..BurnRateRule::default() };
+    let short = burn::over(state, ledger, spec, policy::bucket_width_us(&rule), rule.short_us);
+    Some(match bad_runs::is_over(runs) {
+        false if short.bad > 0 => Status::Failing,
+        true if burn::source_error(state, ledger, spec).is_none() => {
+            Status::Recovered { since_us: runs.first_good_us }
+        }
+        true | false => Status::Unknown,
+    })
 }
 
 /// The newest run of a push check decides, however old it is: the next one may be due in a week,

@@ -434,8 +434,8 @@ pub fn unused_receiver(state: &State, change: &Change<'_>, resource: &Resource) 
 pub(crate) fn obstacle_of(state: &State, namespace: &str, alert: &str) -> Option<Obstacle> {
     let (name, rule) = alert.split_once('/')?;
     let answers = Answers::of(state);
-    let resources = [ResourceKind::Slo.name(), ResourceKind::Probe.name()]
-        .map(|kind| state.resources.get(&resource_key(kind, namespace, name)));
+    let probe = state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, name));
+    let resources = [crate::slo::find(state, namespace, name).map(|(slo, _)| slo), probe];
     let rules = resources.into_iter().flatten().flat_map(|resource| {
         of_resource(state, &Change::default(), resource, &answers).into_iter()
     });

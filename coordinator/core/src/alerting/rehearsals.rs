@@ -9,9 +9,9 @@ use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
 use super::outage::{self, Status};
-use super::{HasSource, news};
+use super::{AlertSource, HasSource, news};
 use crate::slo::fault_periods;
-use crate::state::State;
+use crate::state::{State, slos};
 
 /// The label with the name of the game day. It gives a rehearsal its own identity in Alertmanager,
 /// and its own group in a route.
@@ -43,12 +43,15 @@ pub(super) fn explains(state: &State, day: &GameDayRecord, episode: &EpisodeReco
     if plan.namespace != episode.namespace || is_forbidden(plan, episode) {
         return false;
     }
-    let probe = news::probe_of(state, episode);
+    let is_of_slo = matches!(episode.source(), AlertSource::Slo(_));
+    let slo = slos::find(state, &plan.namespace, &episode.slo).filter(|_| is_of_slo);
+    let probe = slo.map(|(slo, _)| fault_periods::subject(slo)).or(news::probe_of(state, episode));
     let Some(recovery_us) = probe.and_then(|probe| fault_periods::recovery_us(state, plan, probe))
     else {
         return false;
     };
-    let periods = fault_periods::of(state, day, recovery_us);
+    let mut periods = fault_periods::of(state, day, recovery_us);
+    slo.into_iter().for_each(|(slo, _)| fault_periods::widen(state, slo, &mut periods));
     [runs.first_us, runs.last_us].iter().all(|at| periods.iter().any(|period| period.contains(at)))
         && !lacks_recovery(state, day, episode)
 }

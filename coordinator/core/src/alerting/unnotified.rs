@@ -8,8 +8,8 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use crate::slo;
-use crate::state::State;
-use crate::state::resource_change::Change;
+use crate::state::resource_change::{After, Change};
+use crate::state::{State, slos};
 
 /// The fix for a probe whose outages notify nobody.
 pub const ADD_ALERT: &str = "add `alerts: [{downFor: 5m}]` to the probe";
@@ -52,15 +52,22 @@ impl Unnotified {
         let Resource { namespace, name, .. } = resource;
         match &resource.spec {
             Some(Spec::Probe(spec)) if spec.alerts.is_empty() => {
-                let stays = |slo: &Resource| !change.puts(slo) && !change.deletes(slo);
+                let stays = |slo: &Resource| {
+                    let written =
+                        slos::lookup(state, namespace)(ResourceKind::Slo, slo::slo_name(&slo.name));
+                    written.is_some_and(|slo| !change.puts(slo) && !change.deletes(slo))
+                };
                 let covered = slo::of_probe(state, namespace, name)
                     .any(|(resource, slo)| !slo.no_alerts && stays(resource));
                 if !covered {
                     self.probes.insert((namespace.clone(), name.clone()));
                 }
             }
-            Some(Spec::Slo(slo)) if !slo.no_alerts => {
-                self.covered.insert((namespace.clone(), slo.probe.clone()));
+            Some(Spec::Slo(_)) => {
+                let after = After { state, change };
+                let objectives = slo::objectives::resolve(resource, &after.lookup(namespace));
+                let alerting = objectives.iter().filter_map(slos::spec_of).filter(|s| !s.no_alerts);
+                self.covered.extend(alerting.map(|slo| (namespace.clone(), slo.probe.clone())));
             }
             _ => {}
         }

@@ -389,6 +389,7 @@ fn derived(state: &State, found: &mut Found) {
     state.ledgers.iter().for_each(|l| index.add_ledger(l));
     state.check_alerts.iter().for_each(|c| index.add_check_alerts(c));
     state.resources.iter().for_each(|r| index.add_resource(r));
+    state.objectives.iter().for_each(|o| index.add_objective(o));
     state.audit.iter().for_each(|a| index.audit.add(a));
     state.game_days.iter().for_each(|d| index.add_game_day(d));
     state.maintenance_windows.iter().for_each(|w| index.windows.add(w));

@@ -88,7 +88,8 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::AcceptRows(op) => rows::accept(state, &op.rows, drills::take_row),
         Op::PushReport(op) => push::report(state, op)?,
         Op::PlanPushChecks(op) => push::plan(state, &op.plans),
-        Op::PutCounts(_) | Op::PlanPeriods(_) => {}
+        Op::PutCounts(op) => slo_alerts::on_counts(state, op),
+        Op::PlanPeriods(op) => crate::slo::periods::plan(state, &op.plans),
         Op::AdvanceSchedule(op) => launch::advance_schedule(state, index, op)?,
         Op::ExternalAlerts(op) => gameday::on_external_alerts(state, op),
         Op::DecideGameDay(op) => applied.name = launch::decide(state, command, op)?,

@@ -11,6 +11,7 @@ use probity_proto::v1::*;
 
 use crate::checks;
 use crate::resources::windows;
+use crate::slo::references;
 use crate::state::State;
 use crate::table::path_key;
 
@@ -31,6 +32,7 @@ pub fn is_long(state: &State, command: &Command, rows_max: usize) -> bool {
                 }
                 Some(Spec::Slo(slo)) => 1 + checks_of(&new.namespace, &slo.probe),
                 Some(Spec::BurnRatePolicy(_)) => 1 + state.ledgers.len(),
+                _ if references::is_resolved_into_slos(&new.kind) => 1 + state.objectives.len(),
                 Some(Spec::Maintenance(new)) if new.pause_probing => 1 + state.checks.len(),
                 _ => 1,
             });

@@ -48,7 +48,12 @@ pub(super) fn rules<'a>(state: &'a State, drill: &DrillRecord) -> Vec<&'a Resour
     let get = |kind: ResourceKind, name: &str| {
         state.resources.get(&resource_key(kind.name(), &drill.namespace, name))
     };
+    let composite = |slo: &Resource| {
+        let whole = slos::find(state, &drill.namespace, slos::slo_name(&slo.name));
+        whole.filter(|(_, spec)| !spec.parts.is_empty())
+    };
     let of_slos = slos::of_probe(state, &drill.namespace, &drill.probe)
+        .flat_map(|(slo, spec)| [Some((slo, spec)), composite(slo)].into_iter().flatten())
         .flat_map(|(slo, spec)| [Some(slo), get(ResourceKind::BurnRatePolicy, &spec.policy)]);
     of_slos.chain([get(ResourceKind::Probe, &drill.probe)]).flatten().collect()
 }

@@ -12,7 +12,7 @@ use super::records;
 use crate::alerting::{probe_alerts, slo_alerts};
 use crate::checks::assign;
 use crate::fleet::rows;
-use crate::slo::{ledger, policy};
+use crate::slo::{layout, ledger, policy};
 use crate::state::{CurrentCommand, State};
 use crate::table::{Record, Table};
 
@@ -61,7 +61,7 @@ impl Sandbox {
         add_fast_past(&mut state, &drill.check);
         for resource in resources {
             if let Some(Spec::Slo(slo)) = &resource.spec {
-                ledger::ensure(&mut state, &resource.namespace, &resource.name, slo);
+                layout::ensure(&mut state, &resource.namespace, &resource.name, slo);
             }
         }
         Sandbox(state)

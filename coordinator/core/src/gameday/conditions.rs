@@ -2,6 +2,7 @@
 
 use probity_proto::v1::*;
 
+use super::metrics::Metric;
 use super::{external, readings, step_runs};
 use crate::checks::verdict::verdict_label;
 use crate::slo;
@@ -36,6 +37,9 @@ pub(super) fn read(
 ) -> (Option<bool>, String) {
     let (namespace, is_strict) = (readings::namespace_of(day), state.has_version_2());
     let Condition { probe, alert, slo: name, .. } = condition;
+    if let Some(promql) = &condition.promql {
+        return external::read_promql(state, day, promql);
+    }
     if !probe.is_empty() {
         if !is_strict {
             let now = verdict_of_probe(state, namespace, probe);
@@ -56,8 +60,7 @@ pub(super) fn read(
             }
         };
     }
-    let has_data = |(_, spec): (_, &SloSpec)| readings::is_known(state, namespace, &spec.probe);
-    if is_strict && !slo::find(state, namespace, name).is_some_and(has_data) {
+    if is_strict && !readings::is_slo_known(state, namespace, name) {
         return (None, format!("slo {name} has no data"));
     }
     if let Some(left) = condition.budget_left_ppm {
@@ -75,6 +78,10 @@ pub(super) fn read(
 /// the budget, because users notice them.
 pub(super) fn spent_ppm(state: &State, day: &GameDayRecord, name: &str) -> u64 {
     let namespace = readings::namespace_of(day);
+    // Before the steps, the game day has no budgets, and all that the SLO has spent counts.
+    if let Some(metric) = Metric::of(state, namespace, name).filter(|_| !day.budgets.is_empty()) {
+        return metric.spent_ppm(Some(day.started_at_us).filter(|at| *at != 0).unwrap_or(i64::MAX));
+    }
     let before = day.budgets.iter().find(|b| b.slo == name).map_or(0, |b| b.start_ppm);
     let growth = slo::budget_burnt_ppm(state, namespace, name).unwrap_or(0).saturating_sub(before);
     // An old outage that leaves the SLO's window hides this growth, but not the runs of a step.

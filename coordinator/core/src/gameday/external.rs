@@ -1,4 +1,5 @@
-//! Reads the alerts of other systems, which a scenario names as `SOURCE/NAME`.
+//! Reads the alerts of other systems, which a scenario names as `SOURCE/NAME`, and the values of its
+//! PromQL conditions.
 //!
 //! The leader asks each source, and commits its answer (`external_answers.rs`). Without a recent
 //! answer, an alert is unknown (rule R15).
@@ -6,11 +7,15 @@
 use probity_proto::footprint;
 use probity_proto::v1::*;
 
+use crate::shortening::shortened;
 use crate::state::State;
 use crate::table::{number_key, path_key};
 
 /// An answer counts for this long, which covers the election of a leader.
 pub(super) const FRESH_US: i64 = 10 * 1_000_000;
+
+/// How much of a query the timeline and the report quote.
+pub(super) const QUERY_SHOWN_BYTES: usize = 200;
 
 fn record<'a>(
     state: &'a State,
@@ -50,10 +55,35 @@ pub(super) fn no_data(state: &State, day: &GameDayRecord, alert: &str) -> String
     }
 }
 
+/// The PromQL conditions of a plan, each with the name under which its answer is stored.
+pub fn promql_conditions(plan: &GameDayPlan) -> impl Iterator<Item = (String, &PromqlCondition)> {
+    let all = plan.steady_state.iter().chain(&plan.abort_if).filter_map(|c| c.promql.as_ref());
+    all.enumerate().map(|(i, promql)| (format!("promql:{i}"), promql))
+}
+
+/// Returns whether a PromQL condition holds, and a text with its value or with why it is unknown.
+pub(super) fn read_promql(
+    state: &State,
+    day: &GameDayRecord,
+    promql: &PromqlCondition,
+) -> (Option<bool>, String) {
+    let answer = day.plan.as_ref().and_then(|plan| {
+        let (name, _) = promql_conditions(plan).find(|(_, known)| *known == promql)?;
+        record(state, plan, &name).filter(|answer| state.now() - answer.read_at_us <= FRESH_US)
+    });
+    let query = shortened(&promql.query, QUERY_SHOWN_BYTES);
+    match answer.map(|answer| (&answer.promql, answer.error.as_str())) {
+        Some((Some(found), "")) => (Some(found.holds), format!("{query} is {}", found.value)),
+        Some((_, error)) => (None, format!("{query} has no data ({error})")),
+        None => (None, format!("{query} has no data (no leader has asked its source recently)")),
+    }
+}
+
 /// Whether each source was asked after `at_us`.
 pub(super) fn is_read_after(state: &State, plan: &GameDayPlan, at_us: i64) -> bool {
-    let mut answers = plan.alert_sources.iter().filter_map(|s| record(state, plan, &s.name));
-    answers.all(|answer| answer.read_at_us > at_us)
+    let answers = plan.alert_sources.iter().filter_map(|s| record(state, plan, &s.name));
+    let values = promql_conditions(plan).filter_map(|(name, _)| record(state, plan, &name));
+    answers.chain(values).all(|answer| answer.read_at_us > at_us)
 }
 
 /// Says what "paged" means for an alert of another system.

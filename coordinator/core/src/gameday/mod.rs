@@ -23,6 +23,7 @@ mod judge;
 pub mod lanes;
 mod late;
 pub mod launch;
+mod metrics;
 mod names;
 mod observe;
 mod overlap;
@@ -44,6 +45,7 @@ pub use commands::OBSERVER_LEASE_US;
 pub(crate) use engine::{
     abort, abort_for_upgrade, advance, mark_cut_by_upgrade, next_deadline, on_halt,
 };
+pub use external::promql_conditions;
 pub(crate) use external_answers::on_external_alerts;
 pub(crate) use faults::on_reports;
 pub use names::{probe_of_alert, unknown_alerts};

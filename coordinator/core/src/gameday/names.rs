@@ -6,40 +6,37 @@ use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use crate::slo::policy;
-use crate::state::State;
+use crate::slo::{objectives, policy};
 use crate::state::resource_change::{AdmissionProblem, After, Change, resource_key_of};
+use crate::state::{State, slos};
 
-/// The rules of the SLO and of the probe with the name `source`, each with the probe that it reads.
-/// `get` finds a resource. `None` if there is no such source.
-fn rules_of<'a>(
-    source: &str,
-    get: impl Fn(ResourceKind, &str) -> Option<&'a Resource>,
-) -> Option<Vec<(String, &'a str)>> {
-    let (slo, probe) = (get(ResourceKind::Slo, source), get(ResourceKind::Probe, source));
-    let mut rules = Vec::new();
-    if let Some(Spec::Slo(spec)) = slo.and_then(|slo| slo.spec.as_ref())
-        && let Some(policy) =
-            policy::in_force(spec, get(ResourceKind::BurnRatePolicy, &spec.policy))
-    {
-        let no_data = policy.no_data.filter(|rule| rule.missing_ppm > 0);
-        let names = policy.rules.into_iter().map(|rule| rule.name);
-        let names = names.chain(no_data.map(|_| policy::NO_DATA.to_owned()));
-        rules.extend(names.map(|name| (name, spec.probe.as_str())));
+/// The rules of the SLO and of the probe with the name `source`. `get` finds a resource. `None` if
+/// there is no such source.
+fn rules_of<'a>(source: &str, get: impl objectives::Lookup<'a>) -> Option<Vec<String>> {
+    let (slo, probe) = (objectives::resolve_named(source, &get), get(ResourceKind::Probe, source));
+    let in_force =
+        |spec: &SloSpec| policy::in_force(spec, get(ResourceKind::BurnRatePolicy, &spec.policy));
+    let policy = slo.as_ref().and_then(in_force).unwrap_or_default();
+    let mut rules: Vec<String> = policy::rule_names(&policy).map(str::to_owned).collect();
+    if let Some(Resource { spec: Some(Spec::Probe(spec)), .. }) = probe {
+        rules.extend(spec.alerts.iter().map(|alert| alert.name.clone()));
     }
-    if let Some(Resource { name, spec: Some(Spec::Probe(spec)), .. }) = probe {
-        rules.extend(spec.alerts.iter().map(|alert| (alert.name.clone(), name.as_str())));
-    }
-    slo.or(probe).map(|_| rules)
+    (slo.is_some() || probe.is_some()).then_some(rules)
 }
 
-/// The probe whose runs make an alert fire. `None` if Probity has no such alert.
+/// The probe whose runs make an alert fire. `None` if Probity has no such alert, or if it belongs
+/// to an SLO without a probe.
 pub fn probe_of_alert<'a>(state: &'a State, namespace: &str, alert: &str) -> Option<&'a str> {
     let (source, rule) = alert.split_once('/')?;
-    let get = |kind: ResourceKind, name: &str| {
-        state.resources.get(&crate::resource_key(kind.name(), namespace, name))
-    };
-    rules_of(source, get)?.into_iter().find(|(name, _)| name == rule).map(|(_, probe)| probe)
+    if let Some((_, spec)) = slos::find(state, namespace, source)
+        && let Some(policy) = policy::of(state, namespace, spec)
+        && policy::rule_names(&policy).any(|name| name == rule)
+    {
+        return Some(spec.probe.as_str()).filter(|probe| !probe.is_empty());
+    }
+    let probe = slos::lookup(state, namespace)(ResourceKind::Probe, source)?;
+    let Some(Spec::Probe(spec)) = &probe.spec else { return None };
+    spec.alerts.iter().any(|alert| alert.name == rule).then_some(&probe.name)
 }
 
 /// The alerts that a scenario names although their SLO or probe has no such rule after `change`.
@@ -62,12 +59,11 @@ pub fn unknown_alerts(
     let after = After { state, change };
     let problem = |(list, i, alert): (&str, usize, &String)| {
         let (source, rule) = alert.split_once('/')?;
-        let rules =
-            rules_of(source, |kind, name| after.get(kind.name(), &scenario.namespace, name))?;
-        if rules.iter().any(|(name, _)| name == rule) {
+        let rules = rules_of(source, after.lookup(&scenario.namespace))?;
+        if rules.iter().any(|name| name == rule) {
             return None;
         }
-        let known: Vec<String> = rules.iter().map(|(name, _)| format!("{source}/{name}")).collect();
+        let known: Vec<String> = rules.iter().map(|name| format!("{source}/{name}")).collect();
         Some(AdmissionProblem {
             key: resource_key_of(scenario),
             path: format!("spec.{list}[{i}].alert"),
@@ -80,7 +76,7 @@ pub fn unknown_alerts(
         })
     };
     let ambiguous = spec.alert_sources.iter().enumerate().filter_map(|(i, source)| {
-        rules_of(&source.name, |kind, name| after.get(kind.name(), &scenario.namespace, name))?;
+        rules_of(&source.name, after.lookup(&scenario.namespace))?;
         Some(AdmissionProblem {
             key: resource_key_of(scenario),
             path: format!("spec.alertSources[{i}].name"),

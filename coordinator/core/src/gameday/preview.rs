@@ -5,7 +5,7 @@ use probity_proto::units::format_duration;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
-use super::{clocks, conditions, judge, overlap, readiness, report};
+use super::{clocks, conditions, judge, metrics, overlap, readiness, report};
 use crate::alerting::{reach, watched};
 use crate::checks::{self, verdict};
 use crate::slo;
@@ -25,22 +25,24 @@ pub struct Cost {
     pub left_ppm: u64,
 }
 
-/// The costs for the SLOs of the probes that a plan refers to.
+/// The costs for the SLOs that a plan refers to, also through their probes.
 pub fn costs(state: &State, plan: &GameDayPlan) -> Vec<Cost> {
     let faults_us: u64 = clocks::rounds(plan).map(|round| in_force_us(&plan.steps[round])).sum();
-    let mut costs = Vec::new();
-    for probe in watched::probes(state, plan) {
-        for (resource, spec) in slos::of_probe(state, &plan.namespace, &probe) {
-            let whole_us = u128::from(slo::budget::full_outage_us(spec).max(1));
-            let spent = slo::budget_spent_ppm(state, &plan.namespace, &resource.name).unwrap_or(0);
-            costs.push(Cost {
-                slo: resource.name.clone(),
-                full_outage_ppm: (u128::from(faults_us) * 1_000_000 / whole_us) as u64,
-                left_ppm: 1_000_000u64.saturating_sub(spent),
-            });
-        }
-    }
-    costs
+    let cost = |(name, spec): (&str, &SloSpec)| {
+        let whole_us = u128::from(slo::budget::full_outage_us(spec).max(1));
+        let spent = slo::budget_spent_ppm(state, &plan.namespace, name)?;
+        Some(Cost {
+            slo: name.to_owned(),
+            full_outage_ppm: (u128::from(faults_us) * 1_000_000 / whole_us) as u64,
+            left_ppm: 1_000_000u64.saturating_sub(spent),
+        })
+    };
+    let (probes, metrics) = (watched::probes(state, plan), metrics::all(state, plan));
+    let of_probes = probes.iter().flat_map(|probe| slos::of_probe(state, &plan.namespace, probe));
+    let of_metrics = metrics.iter().flat_map(|metric| metric.sources());
+    let of_metrics = of_metrics.map(|(ledger, spec)| (ledger.slo.as_str(), spec));
+    let all = of_probes.map(|(slo, spec)| (slo.name.as_str(), spec)).chain(of_metrics);
+    all.filter_map(cost).collect()
 }
 
 /// For how long at least one fault of these entries of a round is in force.

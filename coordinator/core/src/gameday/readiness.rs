@@ -83,7 +83,7 @@ fn of_expectation(
     plan: &GameDayPlan,
     expectation: &Expectation,
 ) -> Option<Obstacle> {
-    let name = sightings::subject_of(state, &plan.namespace, expectation)?;
+    let name = &*sightings::subject_of(state, &plan.namespace, expectation)?;
     let (short_us, long_us) = (judge::patience_us(state, day, plan), plan.max_duration_us as i64);
     let (is_first, expects_outage) = (day.injected_at_us == 0, judge::expects_outage(expectation));
     let is_down = |probe: &&str| readings::probe(state, &plan.namespace, probe) == Reading::Bad;
@@ -92,6 +92,9 @@ fn of_expectation(
         match (expectation.expect.as_ref()?, readings::subject(state, day, name)) {
             (Expect::Verdict(e), _) if e.verdict() == Verdict::Unknown => return None,
             (Expect::Alert(_), Reading::Unknown) => (external::no_data(state, day, name), short_us),
+            (Expect::Budget(e), Reading::Unknown) if readings::is_alert(name) => {
+                (format!("slo {} has no data", e.slo), short_us)
+            }
             (_, Reading::Unknown) => (format!("probe {name} has no verdict"), short_us),
             (Expect::Verdict(e), Reading::Bad) if expects_outage || e.verdict() == Verdict::Up => {
                 (format!("probe {name} is down already"), if is_first { 0 } else { short_us })

@@ -7,9 +7,10 @@ use probity_proto::bugs::{self, Bug};
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
+use super::metrics::Metric;
 use super::{external, names};
 use crate::checks::{self, assign, verdict};
-use crate::state::State;
+use crate::state::{State, slos};
 use crate::{alerting, pair_key};
 
 /// How long after its time-out a run may stay unreported. This covers the election of a leader, and
@@ -40,9 +41,23 @@ pub(super) fn alert(state: &State, day: &GameDayRecord, name: &str) -> Reading {
     if alerting::named(state, namespace, name).iter().any(|a| a.state() == AlertState::Firing) {
         return Reading::Bad;
     }
-    match names::probe_of_alert(state, namespace, name) {
-        Some(probe) if is_known(state, namespace, probe) => Reading::Good,
-        Some(_) | None => Reading::Unknown,
+    let has_data = match Metric::of_subject(state, namespace, name) {
+        Some(metric) => is_slo_known(state, namespace, metric.name()),
+        None => {
+            let probe = names::probe_of_alert(state, namespace, name);
+            probe.is_some_and(|probe| is_known(state, namespace, probe))
+        }
+    };
+    if has_data { Reading::Good } else { Reading::Unknown }
+}
+
+/// Whether an SLO exists, and its probes and its source deliver data.
+pub(super) fn is_slo_known(state: &State, namespace: &str, name: &str) -> bool {
+    let has_runs =
+        |spec: &SloSpec| spec.probe.is_empty() || is_known(state, namespace, &spec.probe);
+    match Metric::of(state, namespace, name) {
+        Some(metric) => metric.is_known() && metric.sources().iter().all(|(_, s)| has_runs(s)),
+        None => slos::find(state, namespace, name).is_some_and(|(_, spec)| has_runs(spec)),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Records each change of the probes and alerts that a game day has expectations about. The report
 //! is computed from these sightings (rule R14).
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use probity_proto::check::CheckName;
@@ -8,7 +9,7 @@ use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::sighting::What;
 use probity_proto::v1::*;
 
-use super::readings;
+use super::{metrics, readings};
 use crate::slo;
 use crate::state::State;
 use crate::state::facts::{Fact, Moment};
@@ -21,12 +22,15 @@ pub(super) fn subject_of<'a>(
     state: &'a State,
     namespace: &str,
     expectation: &'a Expectation,
-) -> Option<&'a str> {
-    match expectation.expect.as_ref()? {
-        Expect::Verdict(e) => Some(&e.probe),
-        Expect::Alert(e) => Some(&e.alert),
-        Expect::Budget(e) => slo::find(state, namespace, &e.slo).map(|(_, slo)| &*slo.probe),
-    }
+) -> Option<Cow<'a, str>> {
+    Some(match expectation.expect.as_ref()? {
+        Expect::Verdict(e) => e.probe.as_str().into(),
+        Expect::Alert(e) => e.alert.as_str().into(),
+        Expect::Budget(e) => match slo::find(state, namespace, &e.slo)?.1.probe.as_str() {
+            "" => metrics::subject(&e.slo).into(),
+            probe => probe.into(),
+        },
+    })
 }
 
 /// Adds what the current command has changed. The facts give the exact times, and show changes that
@@ -34,7 +38,7 @@ pub(super) fn subject_of<'a>(
 pub(super) fn record(state: &State, day: &mut GameDayRecord, plan: &GameDayPlan, facts: &[Fact]) {
     let now = Moment::exact(state.now());
     let subjects = plan.expect.iter().filter_map(|e| subject_of(state, &plan.namespace, e));
-    for subject in subjects.collect::<BTreeSet<&str>>() {
+    for subject in subjects.collect::<BTreeSet<_>>().iter().map(|subject| &**subject) {
         let present = readings::subject(state, day, subject);
         let Some(evidence) = &mut day.evidence else { return };
         let mut log = Log { evidence, subject, now_us: now.at_us };

@@ -5,17 +5,21 @@
 //! is. If other changes are committed in the meantime, the checks run again when the change is
 //! applied. So two concurrent changes conflict only if they really contradict each other.
 
+use std::cell::Cell;
+
 use probity_proto::ResourceKind;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use super::capacity;
 use crate::alerting::incidents::dependencies;
+use crate::slo::references::{self, Reference};
+use crate::slo::{objectives, slo_name};
 pub(crate) use crate::state::resource_change::After;
 use crate::state::resource_change::resource_key_of;
 pub use crate::state::resource_change::{AdmissionProblem, Change};
 use crate::state::{State, resource_key};
-use crate::table::Key;
+use crate::table::{Key, path_key};
 
 /// Returns all problems that prevent storing the resources in `puts` and deleting those in
 /// `deletes`. Checks both the capacity limits and the references between resources.
@@ -105,6 +109,7 @@ pub fn stay_problems(
         return Vec::new();
     }
     let mut problems = policy_problems(change, resource);
+    problems.extend(shared_problems(state, change, resource));
     if change.deletes.is_empty() {
         return problems;
     }
@@ -127,6 +132,30 @@ pub fn stay_problems(
     };
     problems.extend(broken.into_iter().filter_map(lost));
     problems
+}
+
+/// Returns the problems that an unchanged SLO gets from a changed SLI or OpenSLO alert policy.
+fn shared_problems(state: &State, change: &Change<'_>, slo: &Resource) -> Vec<AdmissionProblem> {
+    let namespace = &slo.namespace;
+    if slo.kind != ResourceKind::Slo || !state.objectives.holds(&path_key([namespace, &slo.name])) {
+        return Vec::new();
+    }
+    // The problem is reported at the changed resource that the SLO uses.
+    let (after, cause) = (After { state, change }, Cell::new(None));
+    let get = |kind: ResourceKind, name: &str| {
+        let shared = references::is_resolved_into_slos(kind.name());
+        cause.set(change.put(kind.name(), namespace, name).filter(|_| shared).or(cause.get()));
+        after.get(kind.name(), namespace, name)
+    };
+    let problems = references::problems(slo, &get);
+    let Some(cause) = cause.get() else { return Vec::new() };
+    let problem = |found: references::Problem| AdmissionProblem {
+        key: resource_key_of(cause),
+        path: "spec".to_owned(),
+        message: format!("SLO {:?}: {}", slo.name, found.message),
+        hint: found.hint,
+    };
+    problems.into_iter().map(problem).collect()
 }
 
 /// A problem found in a resource. If that resource refers to something that does not exist,
@@ -153,26 +182,13 @@ fn check(after: &After<'_>, resource: &Resource, found: &mut Vec<Found>) {
         known
     };
     match &resource.spec {
-        Some(Spec::Slo(slo)) => {
-            refer(
-                ResourceKind::Probe.name(),
-                &slo.probe,
-                "spec.indicator.spec.ratioMetric.good.metricSource.spec.probe",
-            );
-            let policy = if slo.policy.is_empty() {
-                None
-            } else {
-                refer(
-                    ResourceKind::BurnRatePolicy.name(),
-                    &slo.policy,
-                    "spec.alertPolicies[0].alertPolicyRef",
-                )
-            };
-            if slo.no_alerts {
-                return;
+        Some(Spec::Slo(_) | Spec::Sli(_) | Spec::AlertPolicy(_)) => {
+            let get = after.lookup(namespace);
+            for Reference { path, kind, name } in references::of(resource, &get) {
+                refer(kind.name(), name, &path);
             }
-            for (path, message, hint) in crate::slo::rule_problems(slo, policy) {
-                add(&path, message, hint, None);
+            for problem in references::problems(resource, &get) {
+                add(&problem.path, problem.message, problem.hint, None);
             }
         }
         Some(Spec::Route(_) | Spec::Probe(_)) => {
@@ -188,7 +204,10 @@ fn check(after: &After<'_>, resource: &Resource, found: &mut Vec<Found>) {
                     "alert" => ResourceKind::Slo.name(),
                     kind => kind,
                 };
-                refer(kind, &name, &path);
+                let is_slo = kind == ResourceKind::Slo.name();
+                let has_objective =
+                    || objectives::resolve_named(&name, &after.lookup(namespace)).is_some();
+                refer(kind, if is_slo && has_objective() { slo_name(&name) } else { &name }, &path);
             }
         }
         Some(Spec::StatusPage(page)) => {
@@ -207,9 +226,7 @@ fn check(after: &After<'_>, resource: &Resource, found: &mut Vec<Found>) {
             | Spec::Receiver(_)
             | Spec::GameDayPolicy(_)
             | Spec::Service(_)
-            | Spec::Sli(_)
             | Spec::DataSource(_)
-            | Spec::AlertPolicy(_)
             | Spec::AlertCondition(_)
             | Spec::AlertNotificationTarget(_),
         )
@@ -264,6 +281,8 @@ fn scenario_references(scenario: &ScenarioSpec) -> Vec<(String, &'static str, St
     {
         for (i, condition) in conditions.iter().enumerate() {
             add(format!("spec.{list}[{i}].probe"), ResourceKind::Probe.name(), &condition.probe);
+            let source = condition.promql.as_ref().map_or("", |promql| &promql.source);
+            add(format!("spec.{list}[{i}].source"), ResourceKind::DataSource.name(), source);
             add(format!("spec.{list}[{i}].slo"), ResourceKind::Slo.name(), &condition.slo);
             add(
                 format!("spec.{list}[{i}].alert"),

@@ -7,6 +7,7 @@ pub mod capacity;
 pub(crate) mod check_sync;
 mod difference;
 pub mod discovery;
+mod objective_sync;
 mod past_windows;
 pub(crate) mod windows;
 
@@ -68,15 +69,16 @@ pub(crate) fn apply(
     if changes.iter().any(|c| c.action != "unchanged") {
         state.meta_mut().resource_revision += 1;
     }
+    let changed: Vec<&ResourceKey> =
+        changes.iter().filter(|c| c.action != "unchanged").filter_map(|c| c.key.as_ref()).collect();
+    let objectives = objective_sync::sync(state, &changed, &mut probes);
     let fleet =
         if probes.is_empty() { placement::Fleet::default() } else { placement::Fleet::of(state) };
     for (namespace, probe) in &probes {
         discovery::follow_resource(state, namespace, probe);
         check_sync::sync(state, &fleet, namespace, probe);
     }
-    let changed: Vec<&ResourceKey> =
-        changes.iter().filter(|c| c.action != "unchanged").filter_map(|c| c.key.as_ref()).collect();
-    slo_alerts::on_resources_changed(state, &changed);
+    slo_alerts::on_changed(state, &objectives, op.purge);
     alerting::on_resources_changed(state, &changed);
     crate::gameday::launch::on_resources_changed(state, &changed, &command.actor);
     crate::drills::on_resources_changed(state, &changed);
@@ -139,26 +141,10 @@ fn put(
 /// probe, that probe is added. If it is an SLO, the SLO's probe is added, because an SLO can set a
 /// duration threshold for the checks.
 fn note_probe(resource: &Resource, probes: &mut BTreeSet<(String, String)>) {
-    match &resource.spec {
-        Some(Spec::Probe(_)) => probes.insert((resource.namespace.clone(), resource.name.clone())),
-        Some(Spec::Slo(slo)) => probes.insert((resource.namespace.clone(), slo.probe.clone())),
-        Some(
-            Spec::BurnRatePolicy(_)
-            | Spec::Receiver(_)
-            | Spec::Route(_)
-            | Spec::Maintenance(_)
-            | Spec::Scenario(_)
-            | Spec::GameDayPolicy(_)
-            | Spec::Service(_)
-            | Spec::Sli(_)
-            | Spec::DataSource(_)
-            | Spec::AlertPolicy(_)
-            | Spec::AlertCondition(_)
-            | Spec::AlertNotificationTarget(_)
-            | Spec::StatusPage(_),
-        )
-        | None => false,
-    };
+    if let Some(Spec::Probe(_)) = &resource.spec {
+        probes.insert((resource.namespace.clone(), resource.name.clone()));
+    }
+    objective_sync::note_probe_of(resource, probes);
 }
 
 fn record(

@@ -6,17 +6,19 @@
 //! Slots that are not reported yet count as good. If the window begins before the SLO was created,
 //! that part counts as good too. Without this, a new SLO or slow reports would leave very few runs
 //! to divide by. A few bad runs could then fire an alert (rule R10).
+//!
+//! For metrics, the ratio is that of all bad events to all events, and a window ends with the newest
+//! point. A composite sums the burn rates and the spent budgets of its parts, each times its weight.
 
 use std::collections::BTreeSet;
 
 use probity_proto::v1::*;
 
-use super::{budget, find, ledger};
+use super::buckets::{self, HOUR_US, scaled};
+use super::{budget, counts_runs, feed, find, ledger, unit};
 use crate::checks::{self, assign};
 use crate::state::State;
 use crate::table::path_key;
-
-const HOUR_US: u64 = 3_600 * 1_000_000;
 
 /// An SLO's slot counts and burn rate over a period, such as the last hour.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -81,9 +83,13 @@ pub(crate) fn over(
     width_us: u64,
     window_us: u64,
 ) -> Burn {
-    let Some(series) = record.series.iter().find(|s| s.width_us == width_us) else {
-        return Burn::default();
-    };
+    if !slo.parts.is_empty() {
+        return of_composite(state, record, slo, width_us, window_us);
+    }
+    if let Some(feed) = &record.feed {
+        return of_feed(state, record, feed, slo, window_us);
+    }
+    let Some(series) = buckets::with_width(record, width_us) else { return Burn::default() };
     let now = state.now().max(0) as u64;
     let newest = now / width_us;
     let oldest = (newest + 1).saturating_sub(window_us.div_ceil(width_us));
@@ -105,33 +111,124 @@ fn rate_milli(bad: u64, all: u64, slo: &SloSpec) -> u64 {
     u64::try_from(rate).unwrap_or(u64::MAX)
 }
 
+/// The burn rate of a fed ledger. Old data and a window that is only partly read prove nothing
+/// about the present, so they give an empty result.
+fn of_feed(
+    state: &State,
+    record: &LedgerRecord,
+    feed: &Feed,
+    slo: &SloSpec,
+    window_us: u64,
+) -> Burn {
+    let (from_us, end_us) = (feed.read_until_us - window_us as i64, feed.read_until_us);
+    let unread_us = (feed.read_from_us - from_us).max(0) as u64;
+    let is_reading = unread_us > 0 && feed::progress_ppm(state, record, slo) < 1_000_000;
+    if is_reading || feed::is_missing(record, slo, state.now()) {
+        return Burn::default();
+    }
+    let Bucket { good, bad, .. } = buckets::between(record, from_us, end_us, end_us);
+    // The time before the first slice of a probe counts as good, as it does for its runs.
+    let before = if slo.probe.is_empty() { 0 } else { unread_us };
+    let planned = good.saturating_add(bad).saturating_add(before);
+    Burn { planned, good, bad, missed: 0, burn_milli: rate_milli(bad, planned, slo) }
+}
+
+/// The ledgers of a composite's parts, each with its objective and its weight in thousandths.
+pub(crate) fn parts<'a>(
+    state: &'a State,
+    record: &'a LedgerRecord,
+    slo: &'a SloSpec,
+) -> impl Iterator<Item = (&'a LedgerRecord, &'a SloSpec, u64)> {
+    slo.parts.iter().filter_map(move |part| {
+        let (ledger, spec) = with_ledger(state, &record.namespace, &part.slo)?;
+        Some((ledger, spec, part.weight_milli))
+    })
+}
+
+/// A composite has no counts: `good` and `bad` are the numbers of parts that have such counts.
+fn of_composite(
+    state: &State,
+    record: &LedgerRecord,
+    slo: &SloSpec,
+    width_us: u64,
+    window_us: u64,
+) -> Burn {
+    let mut sum = Burn::default();
+    for (ledger, spec, weight_milli) in parts(state, record, slo) {
+        let own = over(state, ledger, spec, width_us, window_us);
+        sum.burn_milli = sum.burn_milli.saturating_add(scaled(own.burn_milli, weight_milli, 1_000));
+        sum.good += u64::from(own.good > 0);
+        sum.bad += u64::from(own.bad > 0);
+    }
+    sum
+}
+
+fn with_ledger<'a>(
+    state: &'a State,
+    namespace: &str,
+    name: &str,
+) -> Option<(&'a LedgerRecord, &'a SloSpec)> {
+    Some((state.ledgers.get(&path_key([namespace, name]))?, find(state, namespace, name)?.1))
+}
+
+/// Whether the budget of an objective is that of the last hourly buckets of its runs.
+fn is_rolling_runs(slo: &SloSpec) -> bool {
+    counts_runs(slo) && slo.calendar.is_none()
+}
+
+/// Returns the counts from `from_us` until before `until_us`, from the finest buckets that are still
+/// kept. A bucket at an edge counts in proportion.
+pub fn counts_between(
+    state: &State,
+    namespace: &str,
+    name: &str,
+    from_us: i64,
+    until_us: i64,
+) -> Option<Bucket> {
+    let (record, _) = with_ledger(state, namespace, name)?;
+    Some(buckets::between(record, from_us, until_us, buckets::end_us(record, state.now())))
+}
+
 /// Returns the counts over the objective's whole window, as of the last `ledger::materialize`. They
 /// include the runs that maintenance excludes from the budget.
 pub fn window_counts(state: &State, namespace: &str, name: &str) -> Option<Burn> {
-    let (_, slo) = find(state, namespace, name)?;
-    let record = state.ledgers.get(&path_key([namespace, name]))?;
-    Some(over(state, record, slo, HOUR_US, slo.window_us))
+    let (record, slo) = with_ledger(state, namespace, name)?;
+    if is_rolling_runs(slo) {
+        return Some(over(state, record, slo, HOUR_US, slo.window_us));
+    }
+    let time = buckets::window(record, state.now())?;
+    let Bucket { planned, good, bad, missed, .. } =
+        counts_between(state, namespace, name, time.start, time.end)?;
+    let all = good.saturating_add(bad);
+    let planned = if counts_runs(slo) { planned.max(all + missed) } else { all };
+    Some(Burn { planned, good, bad, missed, burn_milli: rate_milli(bad, all, slo) })
 }
 
 /// Returns the outcomes that maintenance excludes from the budget, over the objective's window.
 pub fn excluded_counts(state: &State, namespace: &str, name: &str) -> Option<Bucket> {
-    let (_, slo) = find(state, namespace, name)?;
-    let record = state.ledgers.get(&path_key([namespace, name]))?;
-    let newest = state.now().max(0) as u64 / HOUR_US;
-    let oldest = (newest + 1).saturating_sub(slo.window_us.div_ceil(HOUR_US));
-    Some(record.excluded.as_ref().map_or_else(Bucket::default, |e| ledger::sum(e, oldest, newest)))
+    let (record, slo) = with_ledger(state, namespace, name)?;
+    if is_rolling_runs(slo) {
+        let hours_us = slo.window_us.div_ceil(HOUR_US) * HOUR_US;
+        let end_us = buckets::floor(state.now(), HOUR_US) + HOUR_US as i64;
+        let time = (end_us - hours_us as i64).max(0)..end_us;
+        return Some(buckets::excluded_between(record, &time, end_us));
+    }
+    let time = buckets::window(record, state.now())?;
+    Some(buckets::excluded_between(record, &time, buckets::end_us(record, state.now())))
 }
 
 /// Returns how much of the error budget is spent, in parts per million. Returns `None` if the SLO
-/// does not exist.
+/// does not exist, or if its source has not told enough yet.
 ///
 /// The budget is the number of bad runs that the SLO allows in its whole period, such as 30 days.
 /// It is estimated from how often the probe has run on average. Maintenance can exclude bad runs,
 /// which then spend no budget.
 pub fn budget_spent_ppm(state: &State, namespace: &str, name: &str) -> Option<u64> {
-    let bad = window_counts(state, namespace, name)?.bad;
-    let excluded = excluded_counts(state, namespace, name)?.bad;
-    share_of_budget_ppm(state, namespace, name, bad.saturating_sub(excluded))
+    weighted(state, namespace, name, |name| {
+        let bad = window_counts(state, namespace, name)?.bad;
+        let excluded = excluded_counts(state, namespace, name)?.bad;
+        share_of_budget_ppm(state, namespace, name, bad.saturating_sub(excluded))
+    })
 }
 
 /// Returns how much of the error budget is spent, in parts per million. Bad runs during maintenance
@@ -140,17 +237,79 @@ pub fn budget_spent_ppm(state: &State, namespace: &str, name: &str) -> Option<u6
 /// A game day can limit how much budget it spends. That limit uses this number, because users
 /// notice failures during maintenance too.
 pub(crate) fn budget_burnt_ppm(state: &State, namespace: &str, name: &str) -> Option<u64> {
-    let bad = window_counts(state, namespace, name)?.bad;
-    share_of_budget_ppm(state, namespace, name, bad)
+    weighted(state, namespace, name, |name| {
+        share_of_budget_ppm(state, namespace, name, window_counts(state, namespace, name)?.bad)
+    })
 }
 
-/// Returns the share of the SLO's error budget that `bad` runs spend, in parts per million.
-pub fn share_of_budget_ppm(state: &State, namespace: &str, name: &str, bad: u64) -> Option<u64> {
+/// The share of a budget that was spent from `from_us` until before `until_us`, excluded or not.
+pub(crate) fn burnt_between_ppm(
+    state: &State,
+    namespace: &str,
+    name: &str,
+    (from_us, until_us): (i64, i64),
+) -> Option<u64> {
+    weighted(state, namespace, name, |name| {
+        let bad = counts_between(state, namespace, name, from_us, until_us)?.bad;
+        share_of_budget_ppm(state, namespace, name, bad)
+    })
+}
+
+/// Returns `share` of an objective. For a composite, returns the weighted sum over its parts.
+fn weighted(
+    state: &State,
+    namespace: &str,
+    name: &str,
+    share: impl Fn(&str) -> Option<u64>,
+) -> Option<u64> {
     let (_, slo) = find(state, namespace, name)?;
-    let record = state.ledgers.get(&path_key([namespace, name]))?;
-    let planned_milli = slots_milli(state, record, slo, slo.window_us);
+    if slo.parts.is_empty() {
+        return share(name);
+    }
+    slo.parts.iter().try_fold(0u64, |sum, part| {
+        Some(sum.saturating_add(scaled(share(&part.slo)?, part.weight_milli, 1_000)))
+    })
+}
+
+/// Returns the share of the SLO's error budget that `bad` spends, in parts per million. `bad` has
+/// the unit of the ledger.
+pub fn share_of_budget_ppm(state: &State, namespace: &str, name: &str, bad: u64) -> Option<u64> {
+    let (record, slo) = with_ledger(state, namespace, name)?;
+    if !counts_runs(slo) {
+        return Some(budget::share_ppm(bad, whole(state, record, slo)?, slo.target_ppm));
+    }
+    let time = buckets::window(record, state.now())?;
+    let planned_milli = slots_milli(state, record, slo, time.end.abs_diff(time.start));
     let allowed_milli = budget::allowed_of(planned_milli, slo.target_ppm).max(1);
     Some((u128::from(bad) * 1_000 * 1_000_000 / u128::from(allowed_milli)) as u64)
+}
+
+/// The counts of which the budget of a fed ledger is a share. `None` until the window is read, and
+/// if the source has no data for it.
+pub(super) fn whole(state: &State, record: &LedgerRecord, slo: &SloSpec) -> Option<u64> {
+    let (time, end_us) =
+        (buckets::window(record, state.now())?, record.feed.as_ref()?.read_until_us);
+    let counts = buckets::between(record, time.start, time.end, end_us);
+    let has_data = counts.planned > 0 || !feed::is_missing(record, slo, state.now());
+    let is_known = has_data && feed::progress_ppm(state, record, slo) == 1_000_000;
+    // A rolling window expects no further events.
+    let known_us = if slo.calendar.is_some() { end_us } else { time.end };
+    let whole = budget::expected(unit(slo), &counts, counts.planned, &time, known_us);
+    (is_known || !slo.probe.is_empty()).then_some(whole)
+}
+
+/// Why an objective on metrics, or a part of a composite, has no data now.
+pub(crate) fn source_error(state: &State, record: &LedgerRecord, slo: &SloSpec) -> Option<String> {
+    let of_part = |(ledger, spec, _)| source_error(state, ledger, spec);
+    if !slo.parts.is_empty() {
+        return parts(state, record, slo).find_map(of_part);
+    }
+    let feed = record.feed.as_ref().filter(|_| slo.probe.is_empty())?;
+    feed::is_missing(record, slo, state.now()).then(|| match (&*feed.error, feed.read_until_us) {
+        ("", 0) => "its source has not been read yet".to_owned(),
+        ("", _) => "the newest data of its source is too old".to_owned(),
+        (error, _) => error.to_owned(),
+    })
 }
 
 /// Which probers run a probe, and which of them recently had a bad run. A burn rate alert fires

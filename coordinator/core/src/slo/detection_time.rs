@@ -11,9 +11,10 @@ pub fn firing_ratio_ppm(target_ppm: u32, rule: &BurnRateRule) -> u64 {
 }
 
 /// The time from the start of a full outage until the rule fires, in microseconds: (1 - objective)
-/// x burn rate x long window.
+/// x burn rate x long window, and the rule's delay.
 pub fn full_outage_us(target_ppm: u32, rule: &BurnRateRule) -> u64 {
-    (u128::from(firing_ratio_ppm(target_ppm, rule)) * u128::from(rule.long_us) / 1_000_000) as u64
+    let over_us = u128::from(firing_ratio_ppm(target_ppm, rule)) * u128::from(rule.long_us);
+    (over_us / 1_000_000) as u64 + rule.for_us
 }
 
 /// How many bad runs make the rule fire, given the number of runs planned in its long window.

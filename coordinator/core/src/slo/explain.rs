@@ -3,7 +3,7 @@
 
 use probity_proto::v1::*;
 
-use super::{Burn, budget, burn, detection_time, find, forecast, policy};
+use super::{Burn, buckets, budget, burn, detection_time, feed, find, forecast, policy, unit};
 use crate::state::State;
 use crate::state::alert_source::shown_state;
 use crate::table::path_key;
@@ -31,6 +31,20 @@ pub struct Explain {
     pub no_data: bool,
     /// When the budget is used up if the present outage goes on.
     pub gone_at_us: Option<i64>,
+    /// What the counts mean.
+    pub unit: CountUnit,
+    /// The start of the window, or of the calendar period.
+    pub start_us: i64,
+    /// The end of the calendar period.
+    pub end_us: Option<i64>,
+    /// For how much of the window a source had data. For runs: how long the SLO has counted them.
+    pub covered_us: u64,
+    /// How much of the past is read, in parts per million.
+    pub progress_ppm: u64,
+    /// Why the source gives no data now.
+    pub source_error: Option<String>,
+    /// Whether `spent_ppm` is known. If not, it is 0.
+    pub is_known: bool,
 }
 
 /// One alert rule and its present state.
@@ -48,7 +62,7 @@ pub struct RuleExplain {
     pub short_burn_milli: u64,
     /// The time from the start of a full outage until the rule fires.
     pub full_outage_us: u64,
-    /// How many bad runs in the long window make the rule fire.
+    /// How many bad runs in the long window make the rule fire, in the unit of the ledger.
     pub failures_to_fire: u64,
 }
 
@@ -76,12 +90,7 @@ pub fn explain(state: &State, namespace: &str, name: &str) -> Option<Explain> {
                 long_burn_milli: long.burn_milli,
                 short_burn_milli: short.burn_milli,
                 full_outage_us: detection_time::full_outage_us(slo.target_ppm, rule),
-                failures_to_fire: detection_time::failures_to_fire(
-                    slo.target_ppm,
-                    rule,
-                    long.planned,
-                    evidence,
-                ),
+                failures_to_fire: failures_to_fire(slo, rule, long.planned, evidence),
                 rule: rule.clone(),
             }
         })
@@ -95,15 +104,52 @@ pub fn explain(state: &State, namespace: &str, name: &str) -> Option<Explain> {
     window.good = window.good.saturating_sub(excluded.good);
     window.bad = window.bad.saturating_sub(excluded.bad);
     window.missed = window.missed.saturating_sub(excluded.missed);
+    let time = buckets::window(record, state.now());
+    let spent_ppm = burn::budget_spent_ppm(state, namespace, name);
+    let (covered_us, progress_ppm) = coverage(state, record, slo);
+    let length_us = time.as_ref().map_or(slo.window_us, |time| time.end.abs_diff(time.start));
     Some(Explain {
         target_ppm: slo.target_ppm,
         window_us: slo.window_us,
-        budget_us: budget::full_outage_us(slo),
-        spent_ppm: burn::budget_spent_ppm(state, namespace, name).unwrap_or(0),
+        budget_us: budget::allowed_of(length_us, slo.target_ppm),
+        spent_ppm: spent_ppm.unwrap_or(0),
         window,
         excluded: excluded.good + excluded.bad + excluded.missed,
         rules,
         no_data,
         gone_at_us: forecast::budget_gone_at_us(state, namespace, name),
+        unit: unit(slo),
+        start_us: time.as_ref().map_or(state.now(), |time| time.start),
+        end_us: time.filter(|_| slo.calendar.is_some()).map(|time| time.end),
+        covered_us,
+        progress_ppm,
+        source_error: burn::source_error(state, record, slo),
+        is_known: spent_ppm.is_some(),
     })
+}
+
+fn failures_to_fire(slo: &SloSpec, rule: &BurnRateRule, planned: u64, evidence: u32) -> u64 {
+    let least = match unit(slo) {
+        CountUnit::Runs => evidence,
+        CountUnit::MilliEvents => evidence.saturating_mul(1_000),
+        CountUnit::Time => 0,
+    };
+    detection_time::failures_to_fire(slo.target_ppm, rule, planned, least)
+}
+
+/// The time of the window that has counts, and the progress of reading it. A composite has the
+/// least of its parts.
+fn coverage(state: &State, record: &LedgerRecord, slo: &SloSpec) -> (u64, u64) {
+    if !slo.parts.is_empty() {
+        let parts = burn::parts(state, record, slo).map(|(l, spec, _)| coverage(state, l, spec));
+        return parts.reduce(|a, b| (a.0.min(b.0), a.1.min(b.1))).unwrap_or_default();
+    }
+    let (now, Some(time)) = (state.now(), buckets::window(record, state.now())) else {
+        return (0, 0);
+    };
+    let covered_us = match &record.feed {
+        Some(feed) => buckets::between(record, time.start, time.end, feed.read_until_us).planned,
+        None => now.abs_diff(time.start.max(record.created_at_us)),
+    };
+    (covered_us, feed::progress_ppm(state, record, slo))
 }

@@ -10,8 +10,10 @@ use probity_proto::footprint::{self, Failing};
 use probity_proto::key;
 use probity_proto::v1::*;
 
+use super::buckets::{HOUR_US, ceil, floor, step_us};
 use crate::checks::assign::{self, SlotSpan};
 use crate::state::{State, slos};
+use crate::table::path_key;
 
 /// A run that was due this long before a fault can still be under way when the fault begins.
 const UNDER_WAY_US: i64 = 1_000_000;
@@ -27,9 +29,31 @@ pub(crate) fn recovery_us(state: &State, plan: &GameDayPlan, probe: &str) -> Opt
     footprint::failing(&plan.expect, &plan.alert_sources).filter_map(of_probe).max()
 }
 
-/// The probe of the SLO `name`. Any other name is that of a probe.
+/// The probe of the SLO `name`. Any other name is that of a probe, or of an SLO without one.
 fn probe_behind<'a>(state: &'a State, plan: &GameDayPlan, name: &'a str) -> &'a str {
-    slos::find(state, &plan.namespace, name).map_or(name, |(_, slo)| &slo.probe)
+    slos::find(state, &plan.namespace, name).map_or(name, |(slo, _)| subject(slo))
+}
+
+/// What the faults of a game day must disturb to fail an SLO: its probe, or the SLO itself.
+pub(crate) fn subject(slo: &Resource) -> &str {
+    let probe = slos::spec_of(slo).map(|spec| spec.probe.as_str());
+    probe.filter(|probe| !probe.is_empty()).unwrap_or(slos::slo_name(&slo.name))
+}
+
+/// Widens the periods for a fed ledger. Its points are as long as a step or a slice, and a source
+/// sees a failure only with its next scrape.
+pub(crate) fn widen(state: &State, slo: &Resource, periods: &mut [Range<i64>]) {
+    let ledger = state.ledgers.get(&path_key([&slo.namespace, &slo.name]));
+    let Some((ledger, spec)) = ledger.zip(slos::spec_of(slo)) else { return };
+    if slos::counts_runs(spec) {
+        return;
+    }
+    let width_us = super::slice_us(spec).unwrap_or(step_us(ledger));
+    let scrape_us = if spec.probe.is_empty() { 2 * step_us(ledger) } else { 0 };
+    for period in periods {
+        let end_us = ceil(period.end.saturating_add_unsigned(scrape_us), width_us);
+        *period = floor(period.start, width_us)..end_us.saturating_add(1);
+    }
 }
 
 /// Returns one period for each fault of a game day. The periods can overlap.
@@ -45,6 +69,29 @@ pub(crate) fn of(state: &State, day: &GameDayRecord, recovery_us: u64) -> Vec<Ra
     faults.filter(|fault| fault.active_at_us != 0 || fault.wanted).map(period).collect()
 }
 
+/// Returns the periods that game days exclude from the budgets of `probe`, if they have not ended
+/// before `from_us`. The periods can overlap.
+fn excluded(state: &State, namespace: &str, probe: &str, from_us: i64) -> Vec<Range<i64>> {
+    let mut periods = Vec::new();
+    for day in state.game_days.iter().filter(|d| d.ended_at_us == 0 || d.ended_at_us > from_us) {
+        let plan = day.plan.as_ref().filter(|p| p.exclude_budget && p.namespace == namespace);
+        let Some(plan) = plan.filter(|_| state.has_version_2()) else { continue };
+        let spends = footprint::spending(&plan.expect, &plan.abort_if)
+            .any(|slo| probe_behind(state, plan, slo) == probe);
+        if let Some(recovery_us) = recovery_us(state, plan, probe).or(spends.then_some(0)) {
+            periods.extend(of(state, day, recovery_us));
+        }
+    }
+    periods
+}
+
+/// Returns the times that game days exclude from the budget of a fed ledger.
+pub(super) fn excluded_times(state: &State, slo: &Resource, from_us: i64) -> Vec<Range<i64>> {
+    let mut periods = excluded(state, &slo.namespace, subject(slo), from_us - HOUR_US as i64);
+    widen(state, slo, &mut periods);
+    periods.into_iter().map(|period| period.start..period.end - 1).collect()
+}
+
 /// Returns the slots of `span` that game days exclude from the budgets of `probe`. The ranges can
 /// overlap.
 pub(super) fn excluded_slots(
@@ -55,21 +102,10 @@ pub(super) fn excluded_slots(
 ) -> Vec<Range<u64>> {
     let schedule = assign::schedule(span.assignment);
     let (first, end) = (span.first_n, span.first_n + span.count);
-    let first_us = schedule.due(first);
-    let mut slots = Vec::new();
-    for day in state.game_days.iter().filter(|d| d.ended_at_us == 0 || d.ended_at_us > first_us) {
-        let plan = day.plan.as_ref().filter(|p| p.exclude_budget && p.namespace == namespace);
-        let Some(plan) = plan.filter(|_| state.has_version_2()) else { continue };
-        let spends = footprint::spending(&plan.expect, &plan.abort_if)
-            .any(|slo| probe_behind(state, plan, slo) == probe);
-        let Some(recovery_us) = recovery_us(state, plan, probe).or(spends.then_some(0)) else {
-            continue;
-        };
-        for period in of(state, day, recovery_us) {
-            let from = schedule.first_at_or_after(period.start).max(first);
-            let to = schedule.first_at_or_after(period.end.min(schedule.due(end)));
-            slots.extend((from < to).then_some(from..to));
-        }
-    }
-    slots
+    let slots = |period: Range<i64>| {
+        let from = schedule.first_at_or_after(period.start).max(first);
+        let to = schedule.first_at_or_after(period.end.min(schedule.due(end)));
+        (from < to).then_some(from..to)
+    };
+    excluded(state, namespace, probe, schedule.due(first)).into_iter().filter_map(slots).collect()
 }

@@ -1,8 +1,10 @@
 //! Predicts when an error budget is used up. Alerts, pages and the API all show this one time.
 
 use probity_proto::bugs::{self, Bug};
+use probity_proto::v1::*;
 
-use super::{bad_runs, budget, burn, find};
+use super::buckets::{self, scaled};
+use super::{bad_runs, budget, burn, counts_runs, feed, find};
 use crate::checks;
 use crate::state::State;
 use crate::table::path_key;
@@ -18,6 +20,36 @@ const RECENT_BUCKETS: u64 = 12;
 pub fn budget_gone_at_us(state: &State, namespace: &str, name: &str) -> Option<i64> {
     let (_, slo) = find(state, namespace, name)?;
     let ledger = state.ledgers.get(&path_key([namespace, name]))?;
+    let gone_us = match counts_runs(slo) {
+        true => of_runs(state, ledger, slo)?,
+        false => of_points(state, ledger, slo)?,
+    };
+    // A calendar period brings a new budget.
+    let is_renewed = slo.calendar.is_some() && buckets::window(ledger, state.now())?.end <= gone_us;
+    (!is_renewed).then_some(gone_us)
+}
+
+/// Measures the rate over the newest points that spend more than their share of the budget.
+fn of_points(state: &State, ledger: &LedgerRecord, slo: &SloSpec) -> Option<i64> {
+    let end_us = ledger.feed.as_ref()?.data_until_us;
+    let spends = |b: &&Bucket| b.bad > budget::allowed_of(b.good + b.bad, slo.target_ppm);
+    let newest = ledger.series.first()?.buckets.iter().rev().take(RECENT_BUCKETS as usize);
+    let mut failing: Vec<&Bucket> = newest.take_while(spends).collect();
+    // The outage began somewhere within its first point.
+    failing.truncate(failing.len().saturating_sub(1).max(1));
+    let (bad, for_us) = failing.iter().fold((0, 0), |sum, b| (sum.0 + b.bad, sum.1 + b.planned));
+    let spent_ppm = burn::budget_spent_ppm(state, &ledger.namespace, &ledger.slo)?;
+    let left_ppm = 1_000_000u64.checked_sub(spent_ppm).filter(|left| *left > 0)?;
+    if bad == 0 || feed::is_missing(ledger, slo, state.now()) {
+        return None;
+    }
+    let allowed = budget::allowed_of(burn::whole(state, ledger, slo)?, slo.target_ppm);
+    let lasts_us = scaled(for_us, scaled(allowed, left_ppm, 1_000_000), bad);
+    Some(end_us.saturating_add_unsigned(lasts_us))
+}
+
+fn of_runs(state: &State, ledger: &LedgerRecord, slo: &SloSpec) -> Option<i64> {
+    let (namespace, name) = (ledger.namespace.as_str(), ledger.slo.as_str());
     let newest = ledger.outages.last()?;
     let width_us = ledger.series.first()?.width_us;
     let window_us = width_us * RECENT_BUCKETS;
@@ -42,7 +74,9 @@ pub fn budget_gone_at_us(state: &State, namespace: &str, name: &str) -> Option<i
     if bad <= budget::allowed_of(bad + good, slo.target_ppm) {
         return None;
     }
-    let left_us = u128::from(budget::full_outage_us(slo)) * u128::from(left_ppm) / 1_000_000;
+    let time = buckets::window(ledger, state.now())?;
+    let whole_us = budget::allowed_of(time.end.abs_diff(time.start), slo.target_ppm);
+    let left_us = u128::from(whole_us) * u128::from(left_ppm) / 1_000_000;
     let lasts_us = left_us * u128::from(bad + good) / u128::from(bad);
     Some(outage.last_us.saturating_add(i64::try_from(lasts_us).ok()?))
 }

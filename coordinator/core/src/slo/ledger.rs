@@ -21,7 +21,9 @@ use probity_proto::reason::Class;
 use probity_proto::slots::Schedule;
 use probity_proto::v1::*;
 
-use super::{bad_runs, fault_periods, of_probe, policy};
+use super::buckets::{self, HOUR_US};
+pub(crate) use super::buckets::{sum, trim};
+use super::{bad_runs, counts_runs, fault_periods, of_probe, slices};
 use crate::checks;
 use crate::checks::assign::{self, SlotSpan};
 use crate::state::State;
@@ -32,65 +34,6 @@ use crate::{maintenance, ranking};
 /// The shortest time between two evaluations of an SLO. An evaluation reads all checks of the SLO,
 /// which may be thousands.
 const EVALUATION_PAUSE_US: i64 = 100_000;
-const HOUR_US: u64 = 3_600 * 1_000_000;
-
-/// Creates the ledger of an SLO, or adapts the existing ledger to changed rules.
-///
-/// A ledger has one series of time buckets for each bucket width that the SLO needs, such as one
-/// hour. A series that is still needed keeps its counts.
-pub(crate) fn ensure(state: &mut State, namespace: &str, name: &str, spec: &SloSpec) {
-    let now = state.now();
-    let mut wanted: Vec<(u64, u32)> = Vec::new();
-    for rule in policy::of(state, namespace, spec).iter().flat_map(|p| &p.rules) {
-        let width = policy::bucket_width_us(rule);
-        let keep = u32::try_from(rule.long_us.div_ceil(width) + 2).unwrap_or(u32::MAX);
-        match wanted.iter_mut().find(|(w, _)| *w == width) {
-            Some((_, kept)) => *kept = (*kept).max(keep),
-            None => wanted.push((width, keep)),
-        }
-    }
-    let hourly = hours_kept(spec.window_us);
-    match wanted.iter_mut().find(|(w, _)| *w == HOUR_US) {
-        Some((_, kept)) => *kept = (*kept).max(hourly),
-        None => wanted.push((HOUR_US, hourly)),
-    }
-    wanted.sort_unstable();
-    let key = path_key([namespace, name]);
-    let old = state.ledgers.get(&key).cloned().unwrap_or_else(|| LedgerRecord {
-        namespace: namespace.to_owned(),
-        slo: name.to_owned(),
-        created_at_us: now,
-        planned_through_us: now,
-        ..LedgerRecord::default()
-    });
-    let series = wanted
-        .into_iter()
-        .map(|(width_us, keep)| {
-            let buckets = old
-                .series
-                .iter()
-                .find(|s| s.width_us == width_us)
-                .map(|s| s.buckets.clone())
-                .unwrap_or_default();
-            BucketSeries { width_us, keep, buckets }
-        })
-        .collect();
-    let excluded = old.excluded.clone().map(|excluded| BucketSeries { keep: hourly, ..excluded });
-    // Evaluate the SLO at once, because its rules may have changed.
-    let new = LedgerRecord {
-        series,
-        excluded,
-        window_us: spec.window_us,
-        deleted_at_us: 0,
-        judge_at_us: now,
-        ..old
-    };
-    if let Some(old) = state.ledgers.get(&key) {
-        state.index.remove_ledger(old);
-    }
-    state.index.add_ledger(&new);
-    state.ledgers.put(new);
-}
 
 /// Counts the outcomes in `span` for every SLO that measures the span's probe. Each SLO counts them
 /// in its own ledger.
@@ -100,6 +43,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
             *field(bucket, class) += slots
         });
     };
+    each_sliced(state, span, u64::saturating_add);
     each_series(state, span, count, |state, key, class| {
         let Some(ledger) = state.ledgers.get_mut(key) else { return };
         bad_runs::count_in_list(&mut ledger.outages, span, class);
@@ -128,11 +72,27 @@ pub(crate) fn recount_as_missed(state: &mut State, span: &SlotSpan<'_>) {
         });
         series.buckets.retain(|b| b.index >= kept_from);
     };
+    each_sliced(state, span, u64::saturating_sub);
     each_series(state, span, recount, |state, key, class| {
         if let Some(ledger) = state.ledgers.get_mut(key).filter(|_| class == Class::Bad) {
             bad_runs::take_back(&mut ledger.outages, span);
         }
     });
+}
+
+/// Changes the counts of the objectives that divide the runs of the span's probe into time slices.
+fn each_sliced(state: &mut State, span: &SlotSpan<'_>, change: fn(u64, u64) -> u64) {
+    if state.objectives.is_empty() {
+        return;
+    }
+    let Some((namespace, probe)) = checks::probe_of(state, &span.assignment.check) else { return };
+    let sliced: Vec<(Key, Class)> = of_probe(state, namespace, probe)
+        .filter(|(_, spec)| !counts_runs(spec))
+        .map(|(r, spec)| (path_key([&r.namespace, &r.name]), class_for(span, spec.max_duration_us)))
+        .collect();
+    for (key, class) in sliced {
+        slices::count(state, &key, span, class, change);
+    }
 }
 
 fn field(bucket: &mut Bucket, class: Class) -> &mut u64 {
@@ -171,6 +131,7 @@ fn each_series(
 ) {
     let Some((namespace, probe)) = checks::probe_of(state, &span.assignment.check) else { return };
     let slos: Vec<(Key, u64, Vec<Range<u64>>)> = of_probe(state, namespace, probe)
+        .filter(|(_, spec)| counts_runs(spec))
         .map(|(r, s)| {
             let mut excluded = maintenance::excluded_slots(state, r, span);
             excluded.extend(fault_periods::excluded_slots(state, namespace, probe, span));
@@ -185,7 +146,7 @@ fn each_series(
         let Some(ledger) = state.ledgers.get_mut(&key) else { continue };
         ledger.series.iter_mut().for_each(|series| change(series, class, schedule, all.clone()));
         for slots in excluded {
-            let keep = hours_kept(ledger.window_us);
+            let keep = buckets::with_width(ledger, HOUR_US).map_or(0, |hourly| hourly.keep);
             let series = ledger.excluded.get_or_insert_with(|| BucketSeries {
                 width_us: HOUR_US,
                 keep,
@@ -196,11 +157,6 @@ fn each_series(
         finish(state, &key, class);
         schedule_evaluation(state, &key, class);
     }
-}
-
-/// How many hourly buckets are kept for an objective with this window.
-fn hours_kept(window_us: u64) -> u32 {
-    u32::try_from(window_us.div_ceil(HOUR_US) + 2).unwrap_or(u32::MAX)
 }
 
 /// Brings the ledgers' `planned` counts up to date. This affects every SLO that measures the
@@ -276,7 +232,7 @@ fn lacks_probers(state: &State, namespace: &str, probe: &str) -> bool {
 /// last call.
 pub(crate) fn materialize(state: &mut State, key: &str, namespace: &str, probe: &str) {
     let now = state.now();
-    let Some(ledger) = state.ledgers.get(key) else { return };
+    let Some(ledger) = state.ledgers.get(key).filter(|l| l.feed.is_none()) else { return };
     let from = ledger.planned_through_us;
     if from >= now {
         return;
@@ -299,9 +255,8 @@ pub(crate) fn materialize(state: &mut State, key: &str, namespace: &str, probe: 
         for (schedule, first, end) in &ranges {
             spread(series, *schedule, *first, *end, |bucket, slots| bucket.planned += slots);
         }
-        trim(series, now);
     }
-    ledger.excluded.iter_mut().for_each(|excluded| trim(excluded, now));
+    buckets::trim_ledger(ledger, now);
 }
 
 /// Distributes the slots `first..end` over the buckets of `series`, by their planned times. Calls
@@ -319,41 +274,9 @@ pub(crate) fn spread(
         let index = schedule.due(n).max(0) as u64 / width;
         let bucket_end = i64::try_from((index + 1) * width).unwrap_or(i64::MAX);
         let next = schedule.first_at_or_after(bucket_end).clamp(n + 1, end);
-        add(bucket_at(series, index), next - n);
+        add(buckets::at(series, index), next - n);
         n = next;
     }
-}
-
-fn bucket_at(series: &mut BucketSeries, index: u64) -> &mut Bucket {
-    let position = match series.buckets.binary_search_by_key(&index, |b| b.index) {
-        Ok(position) => position,
-        Err(position) => {
-            series.buckets.insert(position, Bucket { index, ..Bucket::default() });
-            position
-        }
-    };
-    &mut series.buckets[position]
-}
-
-/// Removes the buckets that a series no longer keeps.
-pub(crate) fn trim(series: &mut BucketSeries, now: i64) {
-    let newest = now.max(0) as u64 / series.width_us.max(1);
-    let oldest = newest.saturating_sub(u64::from(series.keep));
-    let surplus = series.buckets.partition_point(|b| b.index < oldest);
-    series.buckets.drain(..surplus);
-}
-
-/// Sums the buckets with an index in [from, to].
-pub(crate) fn sum(series: &BucketSeries, from: u64, to: u64) -> Bucket {
-    let mut total = Bucket::default();
-    let start = series.buckets.partition_point(|b| b.index < from);
-    for bucket in series.buckets[start..].iter().take_while(|b| b.index <= to) {
-        total.planned += bucket.planned;
-        total.good += bucket.good;
-        total.bad += bucket.bad;
-        total.missed += bucket.missed;
-    }
-    total
 }
 
 /// Applies `change` to a ledger. The change may reschedule the next evaluation of the SLO's alert

@@ -6,7 +6,7 @@ use probity_proto::severity;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use crate::state::State;
+use crate::state::{State, slos};
 
 const MINUTE: u64 = 60 * 1_000_000;
 const HOUR: u64 = 60 * MINUTE;
@@ -65,8 +65,34 @@ pub fn in_force(slo: &SloSpec, named: Option<&Resource>) -> Option<BurnRatePolic
     if slo.no_alerts {
         return None;
     }
+    if let Some(rules) = &slo.rules {
+        return Some(*rules.clone());
+    }
     match named.and_then(|r| r.spec.as_ref()) {
         Some(Spec::BurnRatePolicy(spec)) => Some(spec.clone()),
         _ => Some(workbook()),
     }
+}
+
+/// The rules that read the ledger of an objective: its own, or those of its composite.
+pub(crate) fn readers(
+    state: &State,
+    namespace: &str,
+    name: &str,
+    slo: &SloSpec,
+) -> Vec<BurnRateRule> {
+    let whole = slos::find(state, namespace, slos::slo_name(name)).map(|(_, spec)| spec);
+    let composite = whole.filter(|spec| !spec.parts.is_empty());
+    of(state, namespace, composite.unwrap_or(slo)).unwrap_or_default().rules
+}
+
+/// The longest window of the rules that read the ledger of an objective.
+pub(crate) fn longest_us(state: &State, namespace: &str, name: &str, slo: &SloSpec) -> u64 {
+    readers(state, namespace, name, slo).iter().map(|rule| rule.long_us).max().unwrap_or(0)
+}
+
+/// The names of a policy's alerts.
+pub(crate) fn rule_names(policy: &BurnRatePolicySpec) -> impl Iterator<Item = &str> {
+    let no_data = policy.no_data.iter().filter(|rule| rule.missing_ppm > 0);
+    policy.rules.iter().map(|rule| rule.name.as_str()).chain(no_data.map(|_| NO_DATA))
 }

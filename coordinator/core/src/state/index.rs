@@ -37,7 +37,9 @@ pub(crate) struct Index {
     /// evaluated. If the SLO has been deleted, the ledger is removed instead.
     pub(crate) evaluations_due: BTreeSet<(i64, Key)>,
     /// Names of the SLOs of a probe. The key is the namespace and name of the probe.
-    pub(crate) slos_of_probe: BTreeMap<(String, String), BTreeSet<String>>,
+    pub(crate) slos_of_probe: NamesByProbe,
+    /// The same for resolved objectives.
+    pub(crate) objectives_of_probe: NamesByProbe,
     /// The schedule for evaluating the alerts of checks, as (due time, check) pairs, earliest
     /// first. Most checks have no entry.
     pub(crate) check_alerts_due: BTreeSet<(i64, Key)>,
@@ -103,6 +105,7 @@ impl Index {
             requests,
             evaluations_due: judge,
             slos_of_probe,
+            objectives_of_probe,
             check_alerts_due,
             sizes,
             audit,
@@ -111,6 +114,7 @@ impl Index {
         } = self;
         (turns, requests, judge, slos_of_probe)
             == (&other.turns, &other.requests, &other.evaluations_due, &other.slos_of_probe)
+            && *objectives_of_probe == other.objectives_of_probe
             && (check_alerts_due, sizes, audit, game_days_until_us, windows)
                 == (
                     &other.check_alerts_due,
@@ -172,31 +176,52 @@ impl Index {
     /// Adds a resource.
     pub(crate) fn add_resource(&mut self, resource: &Resource) {
         self.sizes.add(resource);
-        if let Some(Spec::Slo(slo)) = &resource.spec {
-            self.slos_of_probe
-                .entry((resource.namespace.clone(), slo.probe.clone()))
-                .or_default()
-                .insert(resource.name.clone());
-        }
+        add_name(&mut self.slos_of_probe, resource);
     }
 
     /// Removes a resource.
     pub(crate) fn remove_resource(&mut self, resource: &Resource) {
         self.sizes.remove(resource);
-        let Some(Spec::Slo(slo)) = &resource.spec else { return };
-        let key = (resource.namespace.clone(), slo.probe.clone());
-        if let Some(names) = self.slos_of_probe.get_mut(&key) {
-            names.remove(&resource.name);
-            if names.is_empty() {
-                self.slos_of_probe.remove(&key);
-            }
-        }
+        remove_name(&mut self.slos_of_probe, resource);
+    }
+
+    /// Adds a resolved objective.
+    pub(crate) fn add_objective(&mut self, objective: &ObjectiveRecord) {
+        objective.slo.iter().for_each(|slo| add_name(&mut self.objectives_of_probe, slo));
+    }
+
+    /// Removes a resolved objective.
+    pub(crate) fn remove_objective(&mut self, objective: &ObjectiveRecord) {
+        objective.slo.iter().for_each(|slo| remove_name(&mut self.objectives_of_probe, slo));
     }
 
     /// Indexes the stored result of a client request by its time, so that the oldest results can be
     /// removed first.
     pub(crate) fn add_request(&mut self, request: &RequestRecord) {
         self.requests.insert((request.at_us, request.key()));
+    }
+}
+
+type NamesByProbe = BTreeMap<(String, String), BTreeSet<String>>;
+
+fn probe_key(slo: &Resource) -> Option<(String, String)> {
+    let Some(Spec::Slo(spec)) = &slo.spec else { return None };
+    (!spec.probe.is_empty()).then(|| (slo.namespace.clone(), spec.probe.clone()))
+}
+
+fn add_name(all: &mut NamesByProbe, slo: &Resource) {
+    if let Some(key) = probe_key(slo) {
+        all.entry(key).or_default().insert(slo.name.clone());
+    }
+}
+
+fn remove_name(all: &mut NamesByProbe, slo: &Resource) {
+    let Some(key) = probe_key(slo) else { return };
+    if let Some(names) = all.get_mut(&key) {
+        names.remove(&slo.name);
+        if names.is_empty() {
+            all.remove(&key);
+        }
     }
 }
 

@@ -373,6 +373,9 @@ impl State {
             Resource::TABLE => {
                 self.resources.get(key).into_iter().for_each(|r| self.index.add_resource(r))
             }
+            ObjectiveRecord::TABLE => {
+                self.objectives.get(key).into_iter().for_each(|o| self.index.add_objective(o))
+            }
             AuditRecord::TABLE => {
                 self.audit.get(key).into_iter().for_each(|a| self.index.audit.add(a))
             }

@@ -66,10 +66,14 @@ impl<'a> Change<'a> {
     }
 
     /// Whether resources outside the change must be validated too. This is true if the change
-    /// deletes any resource, or writes a burn-rate policy. Resources that refer to the deleted
-    /// resource or to the policy might become invalid.
+    /// deletes any resource, or writes one that SLOs share, such as a policy. Resources that refer
+    /// to it might become invalid.
     pub fn concerns_others(&self) -> bool {
-        !self.deletes.is_empty() || self.puts.iter().any(|r| r.kind == ResourceKind::BurnRatePolicy)
+        use ResourceKind::{AlertCondition, AlertPolicy, BurnRatePolicy, Sli};
+        let is_shared = |r: &Resource| {
+            matches!(r.resource_kind(), Some(BurnRatePolicy | Sli | AlertPolicy | AlertCondition))
+        };
+        !self.deletes.is_empty() || self.puts.iter().any(is_shared)
     }
 
     /// Whether the change could leave existing alerts without a route to a receiver. This is true
@@ -131,6 +135,14 @@ impl<'a> After<'a> {
             None if self.change.deleted.contains_key(&key) => None,
             None => self.state.resources.get(&key),
         }
+    }
+
+    /// Finds the resources of one namespace by their kind and name.
+    pub(crate) fn lookup(
+        &self,
+        namespace: &str,
+    ) -> impl Fn(ResourceKind, &str) -> Option<&'a Resource> {
+        move |kind: ResourceKind, name: &str| self.get(kind.name(), namespace, name)
     }
 
     /// The resources whose key begins with `prefix`.

@@ -42,6 +42,7 @@ pub(super) fn of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Vec<Topic<
     let of_slos = probe.into_iter().flat_map(|probe| slo::of_probe(state, namespace, probe));
     let services = of_slos.map(|(_, slo)| &slo.service).chain(episode.labels.get("service"));
     let services = services.filter(|name| !name.is_empty());
-    let probe = probe.map(|name| Topic::Probe { namespace, name });
+    let of_slo = Topic::Other { namespace, name: slo::slo_name(&episode.slo), alert_name };
+    let probe = Some(probe.map_or(of_slo, |name| Topic::Probe { namespace, name }));
     probe.into_iter().chain(services.map(|name| Topic::Service { namespace, name })).collect()
 }

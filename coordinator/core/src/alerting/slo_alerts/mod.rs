@@ -1,6 +1,7 @@
 //! Alerts of SLOs. This file schedules the evaluation of the rules, and follows changes of SLOs and
 //! their policies. The rules are in `rules.rs`.
 
+mod outages;
 mod rules;
 
 use std::collections::BTreeSet;
@@ -8,7 +9,8 @@ use std::collections::BTreeSet;
 use probity_proto::ResourceKind;
 use probity_proto::v1::*;
 
-use crate::slo::{all, find, ledger};
+use crate::slo::buckets::{HOUR_US, floor};
+use crate::slo::{feed, find, layout, ledger, objectives_of, periods, slices, slo_name};
 use crate::state::State;
 use crate::table::path_key;
 pub(crate) use rules::labels_of;
@@ -17,41 +19,48 @@ pub(crate) use rules::labels_of;
 /// 10,000 SLOs, all of them are due at the same moment.
 const EVALUATED_PER_COMMAND: usize = 500;
 
-/// Updates the ledgers and alerts of each SLO that is in `changed`, or whose policy is in
-/// `changed`. Unless a policy changed, the cost does not depend on the number of other SLOs.
-pub(crate) fn on_resources_changed(state: &mut State, changed: &[&ResourceKey]) {
-    let of_kind = |kind: &str| -> BTreeSet<(String, String)> {
-        let keys = changed.iter().filter(|key| key.kind == kind);
-        keys.map(|key| (key.namespace.clone(), key.name.clone())).collect()
-    };
-    let (mut slos, policies) =
-        (of_kind(ResourceKind::Slo.name()), of_kind(ResourceKind::BurnRatePolicy.name()));
-    if !policies.is_empty() {
-        let of_policies = all(state)
-            .filter(|(r, slo)| policies.contains(&(r.namespace.clone(), slo.policy.clone())))
-            .map(|(r, _)| (r.namespace.clone(), r.name.clone()));
-        slos.extend(of_policies);
-    }
-    for (namespace, name) in &slos {
-        if let Some(spec) = find(state, namespace, name).map(|(_, spec)| spec.clone()) {
-            ledger::ensure(state, namespace, name, &spec);
+/// Updates the ledgers and alerts of changed objectives, given by namespace and name. With `purge`,
+/// the ledger of one that is gone is removed at once. Otherwise it stays for the length of its
+/// window, in case the objective is created again.
+pub(crate) fn on_changed(state: &mut State, changed: &BTreeSet<(String, String)>, purge: bool) {
+    let now = state.now();
+    for (namespace, name) in changed {
+        let key = path_key([namespace, name]);
+        match find(state, namespace, name).map(|(_, spec)| spec.clone()) {
+            Some(spec) => layout::ensure(state, namespace, name, &spec),
+            None if purge => ledger::forget(state, &key),
+            None => ledger::update(state, &key, |ledger| ledger.deleted_at_us = now),
         }
         rules::drop_orphans(state, namespace, name);
     }
 }
 
-/// Handles a deleted SLO. With `purge`, its ledger is removed at once. Otherwise the ledger stays
-/// for the length of the SLO's window, in case the SLO is created again.
+/// Handles a deleted SLO at once, because the same change may create it again.
 pub(crate) fn on_deleted(state: &mut State, old: &Resource, purge: bool) {
-    if old.kind != ResourceKind::Slo {
-        return;
+    if old.kind == ResourceKind::Slo && purge {
+        let objectives = objectives_of(state, &old.namespace, &old.name).map(|(slo, _)| &slo.name);
+        for name in objectives.chain([&old.name]).cloned().collect::<Vec<_>>() {
+            ledger::forget(state, &path_key([&old.namespace, &name]));
+        }
     }
+}
+
+/// Adapts all ledgers to command version 2, which gives them periods.
+pub(crate) fn migrate(state: &mut State) {
+    let live = state.ledgers.iter().filter(|ledger| ledger.deleted_at_us == 0);
+    let names = live.map(|ledger| (ledger.namespace.clone(), ledger.slo.clone())).collect();
+    on_changed(state, &names, false);
+}
+
+/// Takes the points that the leader has read, and has the rules evaluated on them.
+pub(crate) fn on_counts(state: &mut State, op: &PutCounts) {
     let now = state.now();
-    let key = path_key([&old.namespace, &old.name]);
-    if purge {
-        ledger::forget(state, &key);
-    } else {
-        ledger::update(state, &key, |ledger| ledger.deleted_at_us = now);
+    for counts in &op.objectives {
+        feed::put(state, counts);
+        for name in [&counts.slo, slo_name(&counts.slo)] {
+            let key = path_key([&counts.namespace, name]);
+            ledger::update(state, &key, |ledger| ledger.judge_at_us = ledger.judge_at_us.min(now));
+        }
     }
 }
 
@@ -65,9 +74,28 @@ pub(crate) fn evaluate(state: &mut State) {
             return;
         }
         match state.ledgers.get(&key) {
-            Some(ledger) if ledger.deleted_at_us == 0 => rules::evaluate_slo(state, &key),
+            Some(ledger) if ledger.deleted_at_us == 0 => {
+                keep_up(state, &key);
+                rules::evaluate_slo(state, &key);
+            }
             _ => ledger::forget(state, &key),
         }
+    }
+}
+
+/// Does the work that a ledger needs even without alerts: it judges finished time slices, and once
+/// an hour it drops old buckets and settles periods.
+fn keep_up(state: &mut State, key: &str) {
+    let Some(record) = state.ledgers.get(key).filter(|_| state.has_version_2()) else { return };
+    let is_new_hour = floor(state.now(), HOUR_US) > record.judged_at_us;
+    let probe = find(state, &record.namespace, &record.slo).map(|(_, spec)| &spec.probe);
+    let hourly = probe.filter(|_| is_new_hour).map(|p| (record.namespace.clone(), p.clone()));
+    if record.feed.is_some() {
+        slices::close(state, key);
+    }
+    if let Some((namespace, probe)) = hourly {
+        ledger::materialize(state, key, &namespace, &probe);
+        periods::advance(state, key);
     }
 }
 

@@ -21,10 +21,12 @@ use probity_proto::key;
 use probity_proto::v1::alert_evidence::{NoData, Problem};
 use probity_proto::v1::*;
 
+use super::outages;
 use crate::alerting::evidence::{self, Found};
 use crate::alerting::{AlertSource, episodes, labels};
 use crate::checks::{self, assign};
-use crate::slo::{burn, find, ledger, policy};
+use crate::slo::buckets::{self, HOUR_US};
+use crate::slo::{self, bad_runs, burn, counts_runs, find, ledger, policy};
 use crate::state::{State, events};
 use crate::table::{Key, path_key};
 use crate::{Record, maintenance};
@@ -38,6 +40,9 @@ const OVERDUE_US: i64 = 30 * 1_000_000;
 /// evaluations notice when probers stop reporting. All such SLOs are evaluated at the same moments,
 /// so one command in the Raft log serves them all.
 const QUIET_US: i64 = 10 * 1_000_000;
+
+/// An alert on points does not resolve while more than this share of its data is missing.
+const MISSING_PPM: u32 = 500_000;
 
 /// An SLO together with its alert rules, which are in `policy`.
 struct SloRules {
@@ -53,17 +58,21 @@ pub(crate) fn evaluate_slo(state: &mut State, key: &str) {
     let now = state.now();
     let Some(slo) = rules_of(state, key) else {
         // The SLO is gone, or has no policy for alerts.
+        let again = upkeep_at_us(state, key);
         ledger::update(state, key, |l| {
-            (l.judge_at_us, l.judged_at_us, l.restless) = (ledger::NEVER, now, false)
+            (l.judge_at_us, l.judged_at_us, l.restless) = (again, now, false)
         });
         return;
     };
+    if !counts_runs(&slo.spec) {
+        return evaluate_points(state, key, &slo);
+    }
     // A paused probe reports nothing, as planned. This neither raises an alert nor ends one.
     let paused = maintenance::pause_of(state, &slo.namespace, &slo.spec.probe).is_some();
-    let missing_ppm = if paused { 0 } else { missing_ppm(state, &slo) };
+    let missing_ppm = if paused { 0 } else { missing_ppm(state, &slo.namespace, &slo.spec.probe) };
     if !is_quiet(state, &slo, missing_ppm) {
         ledger::materialize(state, key, &slo.namespace, &slo.spec.probe);
-        evaluate_no_data(state, &slo, missing_ppm);
+        evaluate_no_data(state, &slo, missing_ppm, String::new());
         let no_data = slo.policy.no_data.as_ref();
         let data_missing =
             paused || no_data.is_some_and(|r| r.missing_ppm > 0 && missing_ppm > r.missing_ppm);
@@ -82,6 +91,48 @@ pub(crate) fn evaluate_slo(state: &mut State, key: &str) {
     ledger::update(state, key, |l| {
         (l.judge_at_us, l.judged_at_us, l.restless) = (again, now, restless)
     });
+}
+
+/// Evaluates an objective that does not count single runs.
+fn evaluate_points(state: &mut State, key: &str, slo: &SloRules) {
+    let (now, namespace) = (state.now(), &slo.namespace);
+    let Some(record) = state.ledgers.get(key) else { return };
+    let parts = burn::parts(state, record, &slo.spec).map(|(ledger, spec, _)| (ledger, spec));
+    let probes: Vec<(Key, String)> = parts
+        .chain([(record, &slo.spec)])
+        .filter(|(_, spec)| !spec.probe.is_empty())
+        .map(|(ledger, spec)| (ledger.key(), spec.probe.clone()))
+        .collect();
+    let is_paused = |probe: &str| maintenance::pause_of(state, namespace, probe).is_some();
+    let paused = probes.iter().any(|(_, probe)| is_paused(probe));
+    let running = probes.iter().filter(|(_, probe)| !is_paused(probe));
+    let worst = running.map(|(_, probe)| (missing_ppm(state, namespace, probe), probe)).max();
+    let (missing_ppm, error) = match (burn::source_error(state, record, &slo.spec), worst) {
+        (Some(error), _) => (1_000_000, error),
+        (None, Some((ppm, probe))) if slo.spec.probe.is_empty() => {
+            (ppm, format!("the runs of probe {probe} are missing"))
+        }
+        (None, worst) => (worst.map_or(0, |(ppm, _)| ppm), String::new()),
+    };
+    let step_us = (buckets::step_us(record) as i64).min(QUIET_US);
+    probes.iter().for_each(|(key, probe)| ledger::materialize(state, key, namespace, probe));
+    evaluate_no_data(state, slo, missing_ppm, error);
+    for rule in &slo.policy.rules {
+        evaluate_burn_rate(state, slo, rule, paused || missing_ppm > MISSING_PPM);
+    }
+    let again = next_multiple(now, step_us);
+    ledger::update(state, key, |l| {
+        (l.judge_at_us, l.judged_at_us, l.restless) = (again, now, false)
+    });
+}
+
+/// When a ledger without alert rules needs attention next.
+fn upkeep_at_us(state: &State, key: &str) -> i64 {
+    match state.ledgers.get(key).filter(|_| state.has_version_2()) {
+        Some(ledger) if ledger.feed.is_some() => next_multiple(state.now(), QUIET_US),
+        Some(_) => next_multiple(state.now(), HOUR_US as i64),
+        None => ledger::NEVER,
+    }
 }
 
 fn next_multiple(now: i64, width: i64) -> i64 {
@@ -132,10 +183,10 @@ fn bad_in_windows(state: &State, slo: &SloRules) -> bool {
 /// Returns the share of the probe's current assignments that deliver no data, in parts per million.
 /// An assignment delivers no data if its latest outcome is missed, or if its next report is too
 /// late (see `OVERDUE_US`).
-fn missing_ppm(state: &State, slo: &SloRules) -> u32 {
+fn missing_ppm(state: &State, namespace: &str, probe: &str) -> u32 {
     let now = state.now();
     let (mut pairs, mut missing) = (0u64, 0u64);
-    for check in checks::of_probe(state, &slo.namespace, &slo.spec.probe) {
+    for check in checks::of_probe(state, namespace, probe) {
         for a in assign::of_check(state, &check).filter(|a| a.until_us == 0) {
             pairs += 1;
             let timeout = a.timeout_us as i64;
@@ -151,7 +202,7 @@ fn missing_ppm(state: &State, slo: &SloRules) -> u32 {
 
 /// Evaluates the no-data rule. The rule fires if the share of missing data (`missing_ppm`) stays
 /// above the rule's limit for the duration `for_us`.
-fn evaluate_no_data(state: &mut State, slo: &SloRules, missing_ppm: u32) {
+fn evaluate_no_data(state: &mut State, slo: &SloRules, missing_ppm: u32, source_error: String) {
     let Some(rule) = slo.policy.no_data.as_ref().filter(|r| r.missing_ppm > 0) else { return };
     let now = state.now();
     let mut alert = alert_of(state, slo, policy::NO_DATA, rule.severity_text());
@@ -171,7 +222,7 @@ fn evaluate_no_data(state: &mut State, slo: &SloRules, missing_ppm: u32) {
         let probe = slo.spec.probe.clone();
         let first = checks::records_of_probe(state, &slo.namespace, &probe).next();
         let of_job = first.and_then(checks::push_spec).is_some();
-        Found::from(Problem::NoData(NoData { probe, missing_ppm, of_job, ..NoData::default() }))
+        Found::from(Problem::NoData(NoData { probe, missing_ppm, of_job, source_error }))
     });
 }
 
@@ -192,11 +243,15 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
     // fires.
     let is_known = !alert.episode.is_empty();
     // After a pause, the short window is empty until the first run.
-    let data_missing = data_missing || short.good + short.bad == 0;
+    // A source that works can have no traffic, which hides a recovery only while errors are recent.
+    let (is_runs, is_empty) = (counts_runs(&slo.spec), short.good + short.bad == 0);
+    let is_unread = slo::feed::progress_ppm(state, record, &slo.spec) < 1_000_000;
+    let data_missing = data_missing || is_empty && (is_runs || is_unread || long.bad > 0);
+    let has_waited = has_waited(&mut alert, rule, long_over && short_over, now);
     // Runs that are not reported yet count as good, so that they cannot fire an alert. They must
     // not end one either, for example when the first reports arrive after a restore.
     let still_fails =
-        state.has_version_2() && short.reported_milli(&slo.spec) >= rule.burn_rate_milli;
+        is_runs && state.has_version_2() && short.reported_milli(&slo.spec) >= rule.burn_rate_milli;
     let next = match alert.state() {
         AlertState::Firing if short_over || still_fails || data_missing => AlertState::Firing,
         AlertState::CoolingDown if is_known && data_missing => AlertState::CoolingDown,
@@ -205,7 +260,7 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
         AlertState::CoolingDown if is_known && short_over => AlertState::Firing,
         before @ (AlertState::Inactive | AlertState::Pending | AlertState::CoolingDown) => {
             let since = now - rule.long_us as i64;
-            if short_over && enough_evidence(state, slo, &long, since) {
+            if short_over && has_waited && enough_evidence(state, slo, &long, since) {
                 AlertState::Firing
             } else if before == AlertState::CoolingDown {
                 AlertState::CoolingDown
@@ -221,9 +276,30 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
     if is_known && has_cooled {
         end_episode(state, slo, &mut alert);
     }
+    if is_known && !is_runs {
+        outages::follow(state, &alert, &slo.spec, rule);
+    }
     set_state(state, slo, alert, next, |state, alert| {
-        evidence::of_burn(state, alert, &slo.spec, rule.short_us, short.bad)
+        let outage = state.ledgers.get(&path_key([&slo.namespace, &slo.name])).and_then(|ledger| {
+            match is_runs {
+                true => bad_runs::explaining(&ledger.outages, short.bad),
+                false => outages::newest(state, ledger, &slo.spec, rule),
+            }
+        });
+        evidence::of_burn(state, alert, &slo.spec, rule.short_us, outage)
     });
+}
+
+/// Whether both windows have been over the limit for as long as the rule's delay demands.
+fn has_waited(alert: &mut AlertRecord, rule: &BurnRateRule, is_over: bool, now: i64) -> bool {
+    if !is_over || rule.for_us == 0 {
+        alert.failing_since_us = 0;
+        return is_over;
+    }
+    if alert.failing_since_us == 0 {
+        alert.failing_since_us = now;
+    }
+    now - alert.failing_since_us >= rule.for_us as i64
 }
 
 /// Whether an alert has enough evidence to fire: enough bad runs in total, and enough probers that
@@ -233,7 +309,12 @@ fn enough_evidence(state: &State, slo: &SloRules, long: &burn::Burn, since: i64)
     let evidence = slo.policy.evidence.unwrap_or_default();
     let found = burn::witnesses(state, &slo.namespace, &slo.spec, since);
     let wanted = (evidence.probers as usize).min(found.assigned.len());
-    long.bad >= u64::from(evidence.bad_runs) && found.bad.len() >= wanted
+    let least = match slo::unit(&slo.spec) {
+        CountUnit::Runs => u64::from(evidence.bad_runs),
+        CountUnit::MilliEvents => u64::from(evidence.bad_runs) * 1_000,
+        CountUnit::Time => 0,
+    };
+    long.bad >= least && found.bad.len() >= wanted
 }
 
 fn alert_of(state: &State, slo: &SloRules, rule: &str, severity: &str) -> AlertRecord {
@@ -271,7 +352,9 @@ fn set_state(
             AlertState::Firing => {
                 let found = gather(state, &alert);
                 let labels = labels_of(&slo.policy, &slo.service, &slo.name, &alert.rule);
-                let annotations = slo.policy.annotations.clone();
+                let mut annotations = slo.policy.annotations.clone();
+                let rule = slo.policy.rules.iter().filter(|rule| rule.name == alert.rule);
+                annotations.extend(rule.flat_map(|rule| rule.annotations.clone()));
                 alert.episode = episodes::open(state, &alert, labels, annotations, found);
                 episodes::record_firing(state, &alert.episode);
             }
@@ -313,6 +396,7 @@ pub(crate) fn labels_of(
     rule: &str,
 ) -> BTreeMap<String, String> {
     let mut labels = policy.labels.clone();
+    labels.extend(policy.rules.iter().filter(|r| r.name == rule).flat_map(|r| r.labels.clone()));
     let alert_name = if rule == policy::NO_DATA { "ProbityNoData" } else { labels::BUDGET_BURN };
     let own = [("alertname", alert_name), ("service", service), ("slo", slo), ("rule", rule)];
     labels.extend(own.map(|(k, v)| (k.to_owned(), v.to_owned())));

@@ -13,6 +13,7 @@ mod problem;
 use std::collections::BTreeMap;
 
 use probity_proto::times::{duration, moment};
+use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
 use super::outage::{self, Outage, Status};
@@ -218,14 +219,24 @@ fn seen_from(observed: &Observed) -> String {
 /// Rewrites the words about an open episode whose runs are good again, or missing.
 fn say_status(words: &mut Words, episode: &EpisodeRecord, outage: &Outage, now: i64) {
     let (subject, length) = (problem::subject(episode), outage.length_text());
+    let fired = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
+    let has_runs = !matches!(fired, Some(Problem::Burn(burn)) if burn.probe.is_empty());
     let (headline, detail, consequence) = match outage.status {
         Status::Failing | Status::Ended => return,
         Status::Recovered { since_us } => {
             (words.rollback, words.next_step) = (None, String::new());
             let since = moment(since_us, now);
             let detail = format!("good since {since}, after a problem of {length}");
-            let consequence = "the alert resolves when the bad runs have left its window";
+            let consequence = match has_runs {
+                true => "the alert resolves when the bad runs have left its window",
+                false => "the alert resolves when the failures have left its window",
+            };
             (format!("{subject} has recovered"), detail, consequence)
+        }
+        Status::Unknown if !has_runs => {
+            let last = moment(outage.last_bad_us, now);
+            let detail = format!("no recent events are known, and failures went on until {last}");
+            (format!("the state of {subject} is unknown"), detail, "the alert stays for now")
         }
         Status::Unknown => {
             let last = moment(outage.last_bad_us, now);

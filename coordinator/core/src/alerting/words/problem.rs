@@ -10,6 +10,7 @@ use probity_proto::v1::*;
 use crate::alerting::{AlertSource, HasSource};
 use crate::checks::assign;
 use crate::slo;
+use crate::slo::buckets::scaled;
 use crate::state::State;
 
 /// The parts from which the words about a problem are put together. Empty parts are left out.
@@ -76,6 +77,9 @@ pub(super) fn describe(
         Some(Problem::Slow(counted)) => return slow(&subject, counted, show_runs),
         Some(Problem::Certificate(c)) => return certificate(&subject, c.expires_at_us, now),
         Some(Problem::Burn(b)) => return burn(episode, b, &observed, state),
+        Some(Problem::NoData(missing)) if !missing.source_error.is_empty() => {
+            format!("SLO {name} has no data: {}", missing.source_error)
+        }
         Some(Problem::NoData(missing)) if missing.of_job => format!(
             "the last result of job {} is unknown: Probity could not listen for its report",
             missing.probe
@@ -128,7 +132,7 @@ fn reasons(observed: &Observed) -> String {
 }
 
 fn percent(part: u64, whole: u64) -> u64 {
-    (part * 100 / whole.max(1)).clamp(1, 100)
+    scaled(100, part, whole.max(1)).clamp(1, 100)
 }
 
 fn down(episode: &EpisodeRecord, subject: &str, observed: &Observed, next_step: String) -> Parts {
@@ -178,23 +182,33 @@ fn burn(episode: &EpisodeRecord, b: &Burn, observed: &Observed, state: Option<&S
         false => ("failing", reasons(observed)),
     };
     let (probe, namespace) = (&b.probe, &episode.namespace);
-    Parts {
-        extent: format!(
-            "{} % of runs in the last {}",
-            percent(b.bad, b.runs),
-            duration(b.period_us)
-        ),
-        outlook: state.and_then(|state| budget(state, episode)).unwrap_or_default(),
-        why,
-        next_step: format!("`probity describe probe {probe} -n {namespace}` shows the failed runs"),
-        ..Parts::of_state(&b.service, problem)
-    }
+    let (share, period) = (percent(b.bad, b.runs), duration(b.period_us));
+    let exact = units::decimal(scaled(10_000, b.bad, b.runs), 100);
+    let extent = match b.unit() {
+        CountUnit::Runs => format!("{share} % of runs in the last {period}"),
+        CountUnit::MilliEvents => format!("{exact} % of events in the last {period}"),
+        CountUnit::Time if b.composite_milli == 0 => format!("{exact} % of the last {period}"),
+        CountUnit::Time => {
+            format!(
+                "burn rate {} in the last {period}",
+                units::decimal(b.composite_milli / 100, 10)
+            )
+        }
+    };
+    let next_step = match probe.is_empty() {
+        true => format!("`probity slo explain {} -n {namespace}` shows the numbers", episode.slo),
+        false => format!("`probity describe probe {probe} -n {namespace}` shows the failed runs"),
+    };
+    let outlook = state.and_then(|state| budget(state, episode)).unwrap_or_default();
+    Parts { extent, outlook, why, next_step, ..Parts::of_state(&b.service, problem) }
 }
 
 /// Says how long the error budget lasts at the present rate.
 fn budget(state: &State, episode: &EpisodeRecord) -> Option<String> {
     let (namespace, name) = (&episode.namespace, episode.source().label().1);
-    let window = duration(slo::find(state, namespace, name)?.1.window_us);
+    let (_, spec) = slo::find(state, namespace, name)?;
+    let window =
+        if spec.calendar.is_some() { "period's".to_owned() } else { duration(spec.window_us) };
     if slo::budget_spent_ppm(state, namespace, name)? >= 1_000_000 {
         return Some(format!("the {window} budget is spent"));
     }

@@ -88,6 +88,7 @@ pub(crate) fn migrate(state: &mut State, version: u32) {
     let meta = state.meta_mut();
     meta.version = version;
     meta.unaligned_members = members;
+    alerting::slo_alerts::migrate(state);
     // The placement finds the checks that were blind before the upgrade.
     if state.probers.iter().any(|prober| !prober.alive || prober.sick) {
         rebalance::place_all(state);

@@ -5,6 +5,7 @@ use probity_proto::v1::*;
 
 use crate::checks;
 use crate::gameday::clocks::Clock;
+use crate::gameday::metrics::Metric;
 use crate::gameday::sightings::reading_of;
 use crate::gameday::{clocks, commands, readings, step_runs};
 use crate::state::State;
@@ -120,12 +121,19 @@ impl Case<'_> {
     pub(super) fn is_reported(&self, until_us: i64) -> bool {
         let namespace = &self.plan.namespace;
         self.probe.is_none_or(|probe| readings::is_reported(self.state, namespace, probe, until_us))
+            && self.metric().is_none_or(|metric| metric.is_read(until_us))
+    }
+
+    /// The SLO of the subject, if it has no probe.
+    fn metric(&self) -> Option<Metric<'_>> {
+        Metric::of_subject(self.state, &self.plan.namespace, self.subject)
     }
 
     /// Says why the lack of an event proves nothing, or returns `None`.
     pub(super) fn doubt(&self) -> Option<String> {
         let gap = |probe| step_runs::gap(self.state, self.day, probe, self.clock.entries.clone());
-        let name = self.probe.unwrap_or(self.subject);
+        let name = self.probe.unwrap_or(self.subject).trim_end_matches('/');
+        let (from_us, until_us) = (self.clock.ordered_us, self.clock.undone.at_us);
         let mut faults =
             clocks::faults_of(self.state, &self.plan.steps[self.clock.entries.clone()]);
         if let Some(gap) = self.probe.and_then(gap) {
@@ -138,7 +146,10 @@ impl Case<'_> {
         } else if self.was(Reading::Unknown) {
             Some(format!("{name} had no data for a part of step {}", self.clock.name))
         } else if !self.is_reported(self.clock.undone.at_us) {
-            Some(format!("runs of {name} during step {} are not reported", self.clock.name))
+            let counts = if self.metric().is_some() { "events" } else { "runs" };
+            Some(format!("{counts} of {name} during step {} are not reported", self.clock.name))
+        } else if self.metric().is_some_and(|metric| !metric.has_counts(from_us, until_us)) {
+            Some(format!("{name} counted no event during step {}", self.clock.name))
         } else {
             None
         }

@@ -8,10 +8,12 @@ mod rehearsed;
 mod steady;
 mod timed;
 
+use std::borrow::Cow;
+
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
-use super::{clocks, external, names, readings, sightings};
+use super::{clocks, external, metrics, names, readings, sightings};
 use crate::state::State;
 use case::{Case, Line, MARGIN_US};
 pub(super) use timed::{predicted_note, predicted_us};
@@ -36,16 +38,16 @@ pub(super) fn probe_of<'a>(
     plan: &GameDayPlan,
     expectation: &'a Expectation,
 ) -> Option<&'a str> {
-    let subject = sightings::subject_of(state, &plan.namespace, expectation)?;
-    if readings::is_alert(subject) {
-        return names::probe_of_alert(state, &plan.namespace, subject);
+    match sightings::subject_of(state, &plan.namespace, expectation)? {
+        Cow::Borrowed(probe) if !readings::is_alert(probe) => Some(probe),
+        alert => names::probe_of_alert(state, &plan.namespace, &alert),
     }
-    Some(subject)
 }
 
 /// How long a game day waits for evidence that has no time limit in the scenario.
 pub(super) fn patience_us(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> i64 {
     let lags = day.accounts.iter().map(|a| readings::lag_us(state, &plan.namespace, &a.probe));
+    let lags = lags.chain(metrics::all(state, plan).into_iter().map(|metric| metric.lag_us()));
     lags.max().unwrap_or(0).min(plan.max_duration_us as i64).max(PATIENCE_MIN_US)
 }
 
@@ -64,6 +66,7 @@ pub(super) fn is_settled(state: &State, day: &GameDayRecord, plan: &GameDayPlan)
     };
     state.now() > last.undone.at_us.saturating_add(longest_us).saturating_add(MARGIN_US)
         || day.accounts.iter().all(is_reported)
+            && metrics::all(state, plan).iter().all(|metric| metric.is_read(last.undone.at_us))
             && external::is_read_after(state, plan, last.undone.at_us + MARGIN_US)
             && !lines(state, day, plan).iter().any(|l| l.is_open)
 }
@@ -80,7 +83,9 @@ fn lines(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Vec<Line> {
     let mut lines = Vec::new();
     let is_over = day.phase() != GameDayPhase::Steps;
     for expectation in &plan.expect {
-        let subject = sightings::subject_of(state, &plan.namespace, expectation).unwrap_or("");
+        let subject =
+            sightings::subject_of(state, &plan.namespace, expectation).unwrap_or_default();
+        let subject = &*subject;
         let probe = probe_of(state, plan, expectation);
         let case = |clock| Case { state, day, plan, clock, subject, probe };
         let cases: Vec<Case<'_>> =

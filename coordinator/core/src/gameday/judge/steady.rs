@@ -6,7 +6,9 @@ use probity_proto::v1::*;
 
 use super::case::{Case, Line};
 use crate::gameday::conditions::{self, percent};
+use crate::gameday::external::QUERY_SHOWN_BYTES;
 use crate::gameday::{readings, step_runs};
+use crate::shortening::shortened;
 use crate::state::State;
 use crate::{alerting, slo};
 
@@ -93,13 +95,20 @@ pub(super) fn budget(cases: &[Case<'_>], e: &BudgetExpectation) -> Option<Line> 
     let spent_us = (u128::from(whole_us) * u128::from(ppm) / 1_000_000) as u64;
     let spent = format_duration(spent_us / 100_000 * 100_000);
     let shown_ppm = if ok && ppm >= 1_000 { ppm / 1_000 * 1_000 } else { ppm };
-    Some(line.judged(ok, &percent(shown_ppm), format!("{spent} of {}", format_duration(whole_us))))
+    // Events and the parts of a composite are not evenly spread over time.
+    let note = match spec.probe.is_empty() {
+        true => String::new(),
+        false => format!("{spent} of {}", format_duration(whole_us)),
+    };
+    Some(line.judged(ok, &percent(shown_ppm), note))
 }
 
 /// Judges a condition of the steady state after the last step. A game day spends budget on purpose,
 /// so a condition about a budget holds only for the start.
 pub(super) fn restored(state: &State, day: &GameDayRecord, condition: &Condition) -> Option<Line> {
-    let subject = [&condition.probe, &condition.alert].into_iter().find(|name| !name.is_empty())?;
+    let query = condition.promql.as_ref().map(|c| shortened(&c.query, QUERY_SHOWN_BYTES));
+    let mut subjects = [&condition.probe, &condition.alert].into_iter().chain(&query);
+    let subject = subjects.find(|name| !name.is_empty())?;
     let line = Line::new(MeasuredKind::SteadyState, subject, "steady at the end".to_owned());
     let (mut holds, mut what) = conditions::read(state, day, condition);
     if holds == Some(true) && !condition.probe.is_empty() && condition.verdict() == Verdict::Up {

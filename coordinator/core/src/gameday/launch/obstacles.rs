@@ -33,6 +33,8 @@ fn low_budget(state: &State, plan: &GameDayPlan) -> Option<LaunchAttempt> {
     let needed_ppm = spec.schedule.as_ref()?.budget_left_ppm;
     let probes = watched::probes(state, plan);
     let slos = probes.iter().flat_map(|probe| slo::of_probe(state, &plan.namespace, probe));
+    let named = watched::slos(plan);
+    let slos = slos.chain(named.iter().filter_map(|name| slo::find(state, &plan.namespace, name)));
     let left = slos.filter_map(|(slo, _)| {
         let spent_ppm = slo::budget_spent_ppm(state, &plan.namespace, &slo.name)?;
         Some((1_000_000u64.saturating_sub(spent_ppm) as u32, &slo.name))

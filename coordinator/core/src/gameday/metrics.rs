@@ -1,0 +1,100 @@
+//! The evidence about SLOs that have no probe: those on metrics, and composites.
+//!
+//! Such an SLO is known only while its source delivers. Its points arrive a step or two after the
+//! events, so a game day waits for them before it judges a step.
+
+use probity_proto::v1::*;
+
+use crate::alerting::watched;
+use crate::slo::{self, buckets, burn};
+use crate::state::State;
+use crate::table::path_key;
+
+/// A source sees an event with its next scrape, which this many steps cover.
+const SCRAPE_STEPS: u64 = 2;
+
+/// An SLO without a probe.
+#[derive(Clone, Copy)]
+pub(super) struct Metric<'a> {
+    state: &'a State,
+    ledger: &'a LedgerRecord,
+    spec: &'a SloSpec,
+}
+
+/// The subject whose sightings say when such an SLO had data. No alert has an empty rule.
+pub(super) fn subject(slo: &str) -> String {
+    format!("{slo}/")
+}
+
+/// The SLOs without a probe that a plan refers to.
+pub(super) fn all<'a>(state: &'a State, plan: &GameDayPlan) -> Vec<Metric<'a>> {
+    watched::slos(plan).iter().filter_map(|name| Metric::of(state, &plan.namespace, name)).collect()
+}
+
+impl<'a> Metric<'a> {
+    /// Finds the SLO with this name.
+    pub(super) fn of(state: &'a State, namespace: &str, name: &str) -> Option<Metric<'a>> {
+        let (_, spec) = slo::find(state, namespace, name).filter(|(_, s)| s.probe.is_empty())?;
+        Some(Metric { state, ledger: state.ledgers.get(&path_key([namespace, name]))?, spec })
+    }
+
+    /// Finds the SLO of an alert, or of a [`subject`].
+    pub(super) fn of_subject(state: &'a State, namespace: &str, name: &str) -> Option<Metric<'a>> {
+        let (slo, rule) = name.split_once('/')?;
+        let metric = Metric::of(state, namespace, slo)?;
+        let policy = slo::policy::of(state, namespace, metric.spec).unwrap_or_default();
+        (rule.is_empty() || slo::policy::rule_names(&policy).any(|known| known == rule))
+            .then_some(metric)
+    }
+
+    pub(super) fn name(&self) -> &'a str {
+        &self.ledger.slo
+    }
+
+    /// The ledgers that hold the counts, each with its objective.
+    pub(super) fn sources(&self) -> Vec<(&'a LedgerRecord, &'a SloSpec)> {
+        if self.spec.parts.is_empty() {
+            return vec![(self.ledger, self.spec)];
+        }
+        burn::parts(self.state, self.ledger, self.spec).map(|(l, spec, _)| (l, spec)).collect()
+    }
+
+    /// Whether the source delivers, and the past is read.
+    pub(super) fn is_known(&self) -> bool {
+        burn::source_error(self.state, self.ledger, self.spec).is_none()
+            && slo::budget_spent_ppm(self.state, &self.ledger.namespace, self.name()).is_some()
+    }
+
+    /// Whether the points cover all events before `until_us`.
+    pub(super) fn is_read(&self, until_us: i64) -> bool {
+        self.sources().iter().all(|(ledger, _)| {
+            let scraped_us =
+                until_us.saturating_add_unsigned(SCRAPE_STEPS * buckets::step_us(ledger));
+            ledger.feed.as_ref().is_none_or(|feed| feed.read_until_us >= scraped_us)
+        })
+    }
+
+    /// The longest time that the points need to show an event.
+    pub(super) fn lag_us(&self) -> i64 {
+        let lag = |(ledger, spec): &(&LedgerRecord, &SloSpec)| {
+            let steps = if ledger.feed.is_some() { SCRAPE_STEPS + 3 } else { 0 };
+            steps * buckets::step_us(ledger) + slo::slice_us(spec).unwrap_or(0)
+        };
+        self.sources().iter().map(lag).max().unwrap_or(0) as i64
+    }
+
+    /// Whether each source has counted something in this time.
+    pub(super) fn has_counts(&self, from_us: i64, until_us: i64) -> bool {
+        self.sources().iter().all(|(ledger, _)| {
+            let end_us = buckets::end_us(ledger, self.state.now());
+            let counts = buckets::between(ledger, from_us, until_us, end_us);
+            counts.good > 0 || counts.bad > 0
+        })
+    }
+
+    /// The share of the budget that was spent since `from_us`.
+    pub(super) fn spent_ppm(&self, from_us: i64) -> u64 {
+        let time = (from_us, self.state.now());
+        burn::burnt_between_ppm(self.state, &self.ledger.namespace, self.name(), time).unwrap_or(0)
+    }
+}

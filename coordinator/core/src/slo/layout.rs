@@ -1,0 +1,126 @@
+//! Creates the ledger of an objective, and adapts it to a changed objective.
+//!
+//! A ledger keeps its counts if their meaning stays the same: after a new target, window or policy.
+//! After a new indicator or budgeting method, the counts start again, and past periods stay.
+
+use probity_proto::v1::*;
+
+use super::buckets::{self, HOUR_US, QUARTER_US};
+use super::{feed, periods, policy};
+use crate::state::{State, slos};
+use crate::table::path_key;
+
+/// The number of quarters that a ledger of runs with a calendar keeps besides those at its edges.
+const QUARTERS_KEPT: u32 = 8;
+
+/// Creates or adapts a ledger. It has one series of time buckets for each bucket width that the
+/// objective needs, such as one hour. A series that is still needed keeps its counts.
+pub(crate) fn ensure(state: &mut State, namespace: &str, name: &str, spec: &SloSpec) {
+    let (now, key) = (state.now(), path_key([namespace, name]));
+    let rules = policy::readers(state, namespace, name, spec);
+    let hourly = hours_kept(state, spec, &rules);
+    let wanted = widths(spec, &rules, hourly);
+    let old_feed = state.ledgers.get(&key).and_then(|ledger| ledger.feed.clone());
+    let (feed, keeps_counts) = if slos::counts_runs(spec) || !spec.parts.is_empty() {
+        (None, old_feed.is_none())
+    } else {
+        let fingerprint = feed::fingerprint(state, namespace, spec, wanted[0].0);
+        let (feed, is_same) = feed::renewed(old_feed, spec, fingerprint, now);
+        (Some(feed), is_same)
+    };
+    if !keeps_counts {
+        periods::close(state, &key, now);
+    }
+    let mut old = match state.ledgers.get(&key) {
+        Some(old) => old.clone(),
+        None => first_ledger(state, namespace, name, spec),
+    };
+    if !keeps_counts {
+        let LedgerRecord { periods, calendar, .. } = old;
+        old = LedgerRecord { periods, calendar, ..empty(namespace, name, now) };
+    }
+    let series = |(width_us, keep)| {
+        let known = buckets::with_width(&old, width_us).map(|series| series.buckets.clone());
+        BucketSeries { width_us, keep, buckets: known.unwrap_or_default() }
+    };
+    let series = wanted.into_iter().map(series).collect();
+    let needs_quarters = feed.is_some() || spec.calendar.is_some();
+    let excluded = excluded(old.excluded.take(), needs_quarters, hourly);
+    // Evaluate the SLO at once, because its rules may have changed.
+    let (window_us, judge_at_us) = (spec.window_us, now);
+    let mut new =
+        LedgerRecord { series, excluded, feed, window_us, deleted_at_us: 0, judge_at_us, ..old };
+    if state.has_version_2() {
+        periods::follow(&mut new, spec, now);
+    }
+    if let Some(old) = state.ledgers.get(&key) {
+        state.index.remove_ledger(old);
+    }
+    state.index.add_ledger(&new);
+    state.ledgers.put(new);
+}
+
+fn empty(namespace: &str, name: &str, now: i64) -> LedgerRecord {
+    LedgerRecord {
+        namespace: namespace.to_owned(),
+        slo: name.to_owned(),
+        created_at_us: now,
+        planned_through_us: now,
+        ..LedgerRecord::default()
+    }
+}
+
+/// A further objective on the same runs begins with the counts of the first one.
+fn first_ledger(state: &State, namespace: &str, name: &str, spec: &SloSpec) -> LedgerRecord {
+    let first = slos::slo_name(name);
+    let counts_the_same = |(_, other): (_, &SloSpec)| {
+        slos::counts_runs(other) && slos::counts_runs(spec) && other.probe == spec.probe
+    };
+    match state.ledgers.get(&path_key([namespace, first])) {
+        Some(ledger) if slos::find(state, namespace, first).is_some_and(counts_the_same) => {
+            LedgerRecord { slo: name.to_owned(), periods: Vec::new(), ..ledger.clone() }
+        }
+        Some(_) | None => empty(namespace, name, state.now()),
+    }
+}
+
+/// How many hourly buckets a ledger keeps. They must last until its longest period has settled.
+fn hours_kept(state: &State, spec: &SloSpec, rules: &[BurnRateRule]) -> u32 {
+    let mut kept_us = spec.window_us;
+    if state.has_version_2() {
+        // A month can be a thirtieth longer than its usual length.
+        kept_us = (kept_us + kept_us / 30).max(periods::MONTH_US) + periods::SETTLE_US as u64;
+    }
+    if !slos::counts_runs(spec) {
+        kept_us = rules.iter().map(|rule| rule.long_us).fold(kept_us, u64::max);
+    }
+    u32::try_from(kept_us.div_ceil(HOUR_US) + 2).unwrap_or(u32::MAX)
+}
+
+/// The widths of a ledger's series, each with the number of buckets to keep, narrowest first.
+fn widths(spec: &SloSpec, rules: &[BurnRateRule], hourly: u32) -> Vec<(u64, u32)> {
+    let mut wanted = vec![(HOUR_US, hourly)];
+    if slos::counts_runs(spec) {
+        wanted.extend(spec.calendar.as_ref().map(|_| (QUARTER_US, QUARTERS_KEPT)));
+        wanted.extend(rules.iter().map(|rule| {
+            let width = policy::bucket_width_us(rule);
+            (width, u32::try_from(rule.long_us.div_ceil(width) + 2).unwrap_or(u32::MAX))
+        }));
+    } else if spec.parts.is_empty() {
+        wanted.extend(feed::layout(spec, rules));
+    }
+    wanted.sort_unstable_by_key(|(width, keep)| (*width, std::cmp::Reverse(*keep)));
+    wanted.dedup_by_key(|(width, _)| *width);
+    wanted
+}
+
+/// Adapts the series of excluded counts. Hours can become quarters, but not the other way round.
+fn excluded(old: Option<BucketSeries>, needs_quarters: bool, hourly: u32) -> Option<BucketSeries> {
+    let mut series = old.or_else(|| needs_quarters.then(BucketSeries::default))?;
+    if needs_quarters && series.width_us != QUARTER_US {
+        series.buckets.iter_mut().for_each(|bucket| bucket.index *= HOUR_US / QUARTER_US);
+        series.width_us = QUARTER_US;
+    }
+    series.keep = hourly.saturating_mul((HOUR_US / series.width_us.max(1)) as u32);
+    Some(series)
+}

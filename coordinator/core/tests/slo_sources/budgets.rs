@@ -1,0 +1,211 @@
+//! Budgets and periods of SLOs on metrics, and of calendars.
+
+use probity_core::slo::periods;
+
+use super::*;
+
+fn spent_ppm(world: &World) -> Option<u64> {
+    slo::budget_spent_ppm(&world.state, "default", "web")
+}
+
+#[test]
+fn budget_is_bad_events_over_all_events() {
+    // The outage is at night, when there is a hundredth of the traffic.
+    let outage = floor(START, DAY) - 10 * DAY..floor(START, DAY) - 10 * DAY + 2 * HOUR;
+    let traffic = |at_us: i64| {
+        let requests = if at_us % DAY < 6 * HOUR { 1 } else { 100 };
+        if outage.contains(&at_us) { (0, requests) } else { (requests, 0) }
+    };
+    let mut world = world_with(spec());
+
+    read_past(&mut world, "web", &traffic);
+
+    let all = 30.0 * 3_600.0 * (6.0 + 18.0 * 100.0);
+    let (spent, truth) = (spent_ppm(&world).expect("a budget") as f64, 7_200.0 / all * 1e9);
+    assert!((spent / truth - 1.0).abs() < 0.001, "{spent} instead of {truth}");
+}
+
+#[test]
+fn budget_is_unknown_until_the_past_is_read() {
+    let mut world = world_with(spec());
+    assert_eq!(spent_ppm(&world), None);
+
+    read_new(&mut world, "web", &healthy);
+    assert_eq!(spent_ppm(&world), None);
+    assert_eq!(explain(&world, "web").progress_ppm / 10_000, 1, "7 h of 30 d");
+
+    read_past(&mut world, "web", &healthy);
+    assert_eq!(spent_ppm(&world), Some(0));
+}
+
+#[test]
+fn repeat_counts_nothing_twice_and_a_late_sample_repairs_its_point() {
+    let mut world = healthy_world(spec());
+    let from_us = world.time_us;
+    live(&mut world, 2 * MINUTE, &|_| (99, 1));
+    let bad = |world: &World| explain(world, "web").window.bad / 1_000;
+    let again =
+        |world: &World, traffic| counts(world, "web", from_us, from_us + MINUTE, 30 * S, traffic);
+
+    let repeat = again(&world, &|_| (99, 1));
+    commit(&mut world, repeat);
+    assert_eq!(bad(&world), 120);
+
+    let repaired = again(&world, &|_| (98, 2));
+    commit(&mut world, repaired);
+    assert_eq!(bad(&world), 180);
+
+    let mut forgotten = again(&world, &healthy);
+    forgotten.points.fill(CountPoint::default());
+    commit(&mut world, forgotten);
+    assert_eq!(bad(&world), 180, "a source without data erases nothing");
+}
+
+#[test]
+fn points_that_do_not_fit_are_dropped() {
+    let mut world = healthy_world(spec());
+    live(&mut world, 3 * HOUR, &healthy);
+    world.pass(10 * MINUTE);
+    let (now, old_us) = (world.time_us, floor(world.time_us, HOUR) - 5 * HOUR);
+    let at = |from_us: i64| counts(&world, "web", from_us, from_us + MINUTE, 30 * S, &broken);
+    let cases = [
+        ("after a gap", at(now - MINUTE)),
+        ("a part of an old hour", at(old_us)),
+        ("between two steps", at(now - 12 * MINUTE + S)),
+        ("in the future", counts(&world, "web", now - 10 * MINUTE, now + MINUTE, 30 * S, &broken)),
+        ("of another query", ObjectiveCounts { revision: 1, ..at(now - 12 * MINUTE) }),
+    ];
+    for (what, counts) in cases {
+        commit(&mut world, counts);
+        assert_eq!(spent_ppm(&world), Some(0), "{what}");
+    }
+}
+
+#[test]
+fn new_target_keeps_the_counts_and_a_new_query_reads_them_again() {
+    let mut world = healthy_world(spec());
+    live(&mut world, MINUTE, &broken);
+    let before = spent_ppm(&world).expect("a budget");
+
+    world.put(vec![named("web", SloSpec { target_ppm: 998_000, ..spec() })]);
+    assert_eq!(spent_ppm(&world), Some(before / 2));
+
+    let mut source = data_source();
+    source.spec =
+        Some(Spec::DataSource(DataSourceSpec { tenant: "b".into(), ..Default::default() }));
+    world.put(vec![source]);
+    assert_eq!((spent_ppm(&world), explain(&world, "web").window.bad), (None, 0));
+}
+
+#[test]
+fn maintenance_excludes_its_events_from_the_budget() {
+    let mut world = healthy_world(spec());
+    let (start_us, end_us) = (world.time_us + MINUTE, world.time_us + 6 * MINUTE);
+    let names = vec!["web".to_owned()];
+    let work =
+        MaintenanceSpec { names, start_us, end_us, exclude_budget: true, ..Default::default() };
+    world.put(vec![resource("Maintenance", "work", Spec::Maintenance(work))]);
+
+    live(&mut world, 8 * MINUTE, &broken);
+    live(&mut world, 3 * HOUR, &healthy);
+
+    let explain = explain(&world, "web");
+    assert_eq!((explain.window.bad, explain.excluded), (180 * 100_000, 300 * 100_000));
+}
+
+/// Days that begin at 18:30 UTC, as in India.
+fn plan_days(world: &mut World, name: &str) -> i64 {
+    let calendar =
+        periods::unplanned(&world.state, world.time_us).next().map(|u| u.calendar.clone());
+    let first_us = floor(world.time_us - 37 * HOUR / 2, DAY) + 37 * HOUR / 2;
+    let edges_us = (-1..4).map(|day| first_us + day * DAY).collect();
+    let plan = PeriodPlan { namespace: "default".into(), slo: name.into(), calendar, edges_us };
+    world.apply(Op::PlanPeriods(PlanPeriods { plans: vec![plan] }));
+    first_us + DAY
+}
+
+fn daily(spec: SloSpec) -> SloSpec {
+    let calendar = Calendar { time_zone: "Asia/Kolkata".into(), days: 1, ..Calendar::default() };
+    SloSpec { calendar: Some(calendar), window_us: DAY as u64, no_alerts: true, ..spec }
+}
+
+#[test]
+fn calendar_period_ends_at_the_half_hour_and_keeps_its_objective() {
+    let mut world = world_with(daily(spec()));
+    assert_eq!(feed::wanted(&world.state).count(), 0, "the periods come first");
+    let edge_us = plan_days(&mut world, "web");
+    assert_eq!(periods::unplanned(&world.state, world.time_us).count(), 0);
+    let traffic = |at_us| match at_us - edge_us {
+        around if (-10 * S..30 * S).contains(&around) => broken(at_us),
+        _ => healthy(at_us),
+    };
+    read_past(&mut world, "web", &traffic);
+    world.time_us = edge_us + 3 * HOUR;
+    read_new(&mut world, "web", &traffic);
+    assert_eq!(explain(&world, "web").window.bad, 30 * 100_000);
+    assert_eq!(spent_ppm(&world), Some(347_222), "30 s of the 86.4 s of a day");
+
+    world.put(vec![named("web", daily(SloSpec { target_ppm: 990_000, ..spec() }))]);
+    world.time_us += 27 * HOUR;
+    read_new(&mut world, "web", &traffic);
+
+    let all = periods::report(&world.state, "default", "web");
+    let shown: Vec<_> =
+        all.iter().map(|p| (p.target_ppm, p.totals.bad / 100_000, p.is_final)).collect();
+    assert_eq!(shown, [(999_000, 10, true), (990_000, 30, false), (990_000, 0, false)]);
+    assert_eq!(all[0].totals.spent_ppm, 115_740);
+}
+
+#[test]
+fn calendar_of_a_probe_gives_each_run_to_its_period() {
+    let mut world = World::new();
+    world.join("p0", "a");
+    let of_runs = SloSpec { probe: "web".into(), indicator: None, ..spec() };
+    world.put(vec![probe("web", MINUTE), named("web", daily(of_runs))]);
+    let edge_us = plan_days(&mut world, "web");
+    for (until_us, reason) in
+        [(-10, Reason::Good), (5, Reason::ConnectRefused), (300, Reason::Good)]
+    {
+        world.pass(edge_us + until_us * MINUTE - 1 - world.time_us);
+        world.report("default/web", "p0", reason);
+    }
+
+    let all = periods::report(&world.state, "default", "web");
+    assert_eq!(all.iter().map(|period| period.totals.bad).collect::<Vec<_>>(), [10, 5]);
+    assert_eq!(explain(&world, "web").window.bad, 5);
+}
+
+#[test]
+fn month_outlasts_the_window_of_a_plain_slo() {
+    let mut world = World::new();
+    world.join("p0", "a");
+    world.put(vec![probe("web", MINUTE), slo("web", "web", 0)]);
+    world.pass(10 * MINUTE);
+    world.report("default/web", "p0", Reason::ConnectRefused);
+    let bad = explain(&world, "web").window.bad;
+
+    for _ in 0..40 {
+        world.time_us += DAY;
+        world.pass(0);
+    }
+
+    // START is on 28 May 2026.
+    let all = periods::report(&world.state, "default", "web");
+    let days = |period: &periods::Report| (period.end_us - period.start_us) / DAY;
+    let shown: Vec<_> = all.iter().map(|p| (days(p), p.totals.bad, p.is_final)).collect();
+    assert_eq!(shown, [(31, bad, true), (30, 0, true), (31, 0, false)]);
+    assert_eq!((all[0].start_us, bad > 0), (1_777_593_600 * S, true));
+}
+
+#[test]
+fn quiet_ledger_drops_its_old_buckets() {
+    let mut world = World::new();
+    world.join("p0", "a");
+    world.put(vec![probe("web", 20 * S), slo("web", "web", 0)]);
+    for _ in 0..4 * 60 {
+        world.pass(MINUTE);
+        world.report("default/web", "p0", Reason::Good);
+    }
+    let finest = &world.state.ledgers.get("default/web").expect("a ledger").series[0];
+    assert!(finest.buckets.len() <= 2 * finest.keep as usize, "{}", finest.buckets.len());
+}
