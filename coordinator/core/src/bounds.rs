@@ -336,6 +336,9 @@ impl FieldChecks {
         self.at_most("the plan", op.plans.len(), OBJECTIVES_MAX, "objectives");
         for plan in &op.plans {
             self.resource(&plan.namespace, &plan.slo);
+            if let Some(calendar) = &plan.calendar {
+                self.name("the start", &calendar.start).name("the time zone", &calendar.time_zone);
+            }
             self.at_most("the plan of an SLO", plan.edges_us.len(), PLANNED_MAX, "edges");
         }
     }

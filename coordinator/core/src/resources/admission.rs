@@ -18,7 +18,7 @@ use crate::slo::{objectives, slo_name};
 pub(crate) use crate::state::resource_change::After;
 use crate::state::resource_change::resource_key_of;
 pub use crate::state::resource_change::{AdmissionProblem, Change};
-use crate::state::{State, resource_key};
+use crate::state::{State, resource_key, slos};
 use crate::table::{Key, path_key};
 
 /// Returns all problems that prevent storing the resources in `puts` and deleting those in
@@ -184,7 +184,10 @@ fn check(after: &After<'_>, resource: &Resource, found: &mut Vec<Found>) {
     match &resource.spec {
         Some(Spec::Slo(_) | Spec::Sli(_) | Spec::AlertPolicy(_)) => {
             let get = after.lookup(namespace);
-            for Reference { path, kind, name } in references::of(resource, &get) {
+            // A policy that the change deletes still tells which kind its name means.
+            let stored = slos::lookup(after.state, namespace);
+            let known = |kind: ResourceKind, name: &str| get(kind, name).or(stored(kind, name));
+            for Reference { path, kind, name } in references::of(resource, &known) {
                 refer(kind.name(), name, &path);
             }
             for problem in references::problems(resource, &get) {

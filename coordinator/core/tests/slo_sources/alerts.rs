@@ -85,7 +85,9 @@ fn second_outage_under_a_firing_alert_is_kept_apart() {
         live(&mut world, 10 * MINUTE, traffic);
     }
     let outage = outage::of(&world.state, episode(&world, "ticket-3d").expect("a ticket"));
-    assert_eq!(outage.expect("an outage").length_text(), "20 min in 2 outages");
+    let outage = outage.expect("an outage");
+    assert_eq!(outage.start_us, world.time_us - 20 * MINUTE);
+    assert_eq!((outage.length_text().as_str(), incidents::all(&world.state).len()), ("10 min", 2));
 }
 
 #[test]

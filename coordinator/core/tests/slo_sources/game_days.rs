@@ -103,7 +103,10 @@ fn promql_guard_aborts_when_it_holds_or_is_unknown() {
     let cases = [
         (Some((answer(true), "")), "abortIf: lag is 7"),
         (Some((None, "refused")), "abortIf cannot be checked: lag has no data (refused)"),
-        (None, "abortIf cannot be checked: lag has no data (no leader has asked"),
+        (
+            None,
+            "abortIf cannot be checked: lag has no data (no leader has asked its source recently)",
+        ),
     ];
     for (later, reason) in cases {
         let mut stage = Stage::new();
