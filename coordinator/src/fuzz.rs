@@ -11,6 +11,11 @@ pub fn kubernetes(bytes: &[u8]) {
     crate::leader::discovery::fuzz_kubernetes(bytes);
 }
 
+/// Parses the input as an answer of Prometheus, and counts its series as counters.
+pub fn prometheus(bytes: &[u8]) {
+    crate::leader::prometheus::fuzz(bytes);
+}
+
 /// Parses the input as a JWT, a JSON Web Key or a token's claims.
 pub fn jwt(bytes: &[u8]) {
     crate::auth::openid::fuzz(bytes);

@@ -315,6 +315,9 @@ impl Member {
         self.spawn(maintenance::run(node.clone(), stop.clone()));
         self.spawn(crate::schedules::run(node.clone(), endpoints.clone(), stop.clone()));
         self.spawn(leader::alert_sources::run(node.clone(), endpoints.clone(), stop.clone()));
+        self.spawn(leader::periods::run(node.clone(), stop.clone()));
+        let prometheus = endpoints.prometheus.clone();
+        self.spawn(leader::prometheus::feeder::run(node.clone(), prometheus, stop.clone()));
         self.spawn(push::plan::run(node.clone(), tokens.clone(), stop.clone()));
         self.spawn(alertmanager_silences::run(node.clone(), endpoints.clone(), stop.clone()));
         for switch in config.heartbeats.clone() {

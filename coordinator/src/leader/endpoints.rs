@@ -21,6 +21,7 @@ use tokio::sync::watch;
 use super::failure::Failure;
 use super::http_endpoint::{self, HttpEndpoint, parse_url};
 use super::mail_token::Tokens;
+use super::prometheus::client::Client;
 use super::reachability::{self, ReceiverName, Unreachable};
 use super::receiver_secrets::Reader;
 use super::receivers::{Accepted, Address, Body, HttpAddress, Kind, Message, kind};
@@ -59,6 +60,8 @@ pub(crate) struct Endpoints {
     pub(super) egress: Egress,
     /// The receivers that failed their last connection test.
     pub(crate) unreachable: watch::Sender<Unreachable>,
+    /// The way to the sources of metrics.
+    pub(crate) prometheus: Client,
     tokens: Tokens,
 }
 
@@ -75,7 +78,9 @@ pub(super) async fn receivers(node: &Node) -> Result<Vec<(ReceiverName, Receiver
 
 impl Endpoints {
     pub(crate) fn new(secrets: Secrets, egress: Egress) -> Endpoints {
-        Endpoints { secrets, egress, unreachable: Default::default(), tokens: Tokens::default() }
+        let prometheus = Client::new(secrets.clone(), egress.clone());
+        let (unreachable, tokens) = Default::default();
+        Endpoints { secrets, egress, unreachable, prometheus, tokens }
     }
 
     fn reader<'a>(&'a self, namespace: &'a str, hidden: &'a Redactor) -> Reader<'a> {

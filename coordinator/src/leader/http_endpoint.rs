@@ -56,15 +56,19 @@ impl HttpEndpoint {
     ) -> Result<reqwest::RequestBuilder, String> {
         self.egress.check(&url).await?;
         let client = self.egress.client(0, &self.tls)?.build().map_err(|e| cause(&e))?;
-        let request = client.request(method, url);
-        Ok(match &self.credential {
+        Ok(self.authorize(client.request(method, url)))
+    }
+
+    /// Adds the endpoint's credential to a request.
+    pub(super) fn authorize(&self, request: reqwest::RequestBuilder) -> reqwest::RequestBuilder {
+        match &self.credential {
             Credential::None | Credential::Field { .. } => request,
             Credential::Bearer(token) => request.bearer_auth(token),
             Credential::Basic { username, password } => {
                 request.basic_auth(username, Some(password))
             }
             Credential::Header(value) => request.header("authorization", value),
-        })
+        }
     }
 
     /// Reads a JSON document. `path` is relative to the endpoint's URL.

@@ -17,6 +17,8 @@ pub(crate) mod maintenance;
 mod notification_trace;
 mod notifications;
 pub(crate) mod notifier;
+pub(crate) mod periods;
+pub(crate) mod prometheus;
 mod queue;
 pub(crate) mod reachability;
 mod reached;

@@ -15,6 +15,7 @@ use super::review::Review;
 use super::service::{OperatorService, run_blocking};
 use crate::api::TimeSlice;
 use crate::auth::Admitted;
+use crate::leader::prometheus::review::{Findings, Questions};
 use crate::maintenance;
 use crate::node::ProposeError;
 
@@ -35,9 +36,9 @@ impl OperatorService {
         let parse = info_span!(target: WORK, "parse", probity.files = files, probity.bytes = bytes);
         let place = self.parsing.begin(&caller, bytes)?;
         let parsing = self.parsing.run(&caller, move || parse_request(asked, &admitted));
-        let review = parsing.instrument(parse).await.map_err(Status::internal)??;
+        let (review, questions) = parsing.instrument(parse).await.map_err(Status::internal)??;
         drop(place);
-        let reviewed = self.decide(review).await?;
+        let reviewed = self.ask_and_decide(review, questions).await?;
         let answer = info_span!(target: WORK, "answer");
         if reviewed.has_quick_reply() {
             return Ok(answer.in_scope(|| reviewed.reply()));
@@ -62,6 +63,28 @@ impl OperatorService {
             return Err(Status::not_found(unknown_keys(reviewed.missing())));
         }
         Ok(reviewed.reply())
+    }
+
+    /// Like `decide`, and also tries the change's queries against their sources.
+    async fn ask_and_decide(
+        &self,
+        mut review: Box<Review>,
+        questions: Questions,
+    ) -> Result<Box<Review>, Status> {
+        if questions.is_empty() {
+            return self.decide(review).await;
+        }
+        let client = &self.notifier.endpoints.prometheus;
+        let [before, after] = self.node.query(|state, _| questions.trials(state)).await?;
+        let Findings { errors, warnings } = before.run(client).await;
+        review.file_problems.extend(errors);
+        review.file_warnings.extend(warnings);
+        let mut reviewed = self.decide(review).await?;
+        if reviewed.applied {
+            let Findings { errors, warnings } = after.run(client).await;
+            reviewed.file_warnings.extend(errors.into_iter().chain(warnings));
+        }
+        Ok(reviewed)
     }
 
     /// Validates a change of resources, and proposes it to the cluster if it has no problems.
@@ -102,7 +125,10 @@ impl OperatorService {
 /// Parses the files of a `probity apply` request, and checks that the caller may change the
 /// affected namespaces. Returns a `Review`, which later validates the resources against the
 /// cluster's state. Parsing can take seconds.
-fn parse_request(mut asked: ApplyRequest, admitted: &Admitted) -> Result<Box<Review>, Status> {
+fn parse_request(
+    mut asked: ApplyRequest,
+    admitted: &Admitted,
+) -> Result<(Box<Review>, Questions), Status> {
     let files: Vec<_> = std::mem::take(&mut asked.files)
         .into_iter()
         .map(|f| probity_resources::SourceFile { name: f.name, text: f.text })
@@ -122,7 +148,8 @@ fn parse_request(mut asked: ApplyRequest, admitted: &Admitted) -> Result<Box<Rev
     if asked.prune {
         parsed.check_prune().map_err(Status::invalid_argument)?;
     }
-    Review::of_apply(parsed, asked, admitted).map_err(Status::from)
+    let questions = Questions::of(&parsed);
+    Ok((Review::of_apply(parsed, asked, admitted)?, questions))
 }
 
 /// Builds the error text for resources that do not exist. It stays short enough for a gRPC header.

@@ -81,8 +81,8 @@ pub(crate) struct Review {
     /// each entry is empty, because its value was moved to `change`.
     sources: Vec<ParsedResource>,
     /// Problems that were found by checking only the files, not the state.
-    file_problems: Vec<Problem>,
-    file_warnings: Vec<Problem>,
+    pub(super) file_problems: Vec<Problem>,
+    pub(super) file_warnings: Vec<Problem>,
     unusable: UnusableTargets,
     change: Change<'static>,
     /// The command to propose. So far it contains only the resources to create or update. The
@@ -119,7 +119,7 @@ pub(crate) struct Review {
     /// notifications. `None` until first needed. The answers are cached here, because collecting
     /// them scans the whole outbox.
     answers: Option<Answers>,
-    applied: bool,
+    pub(super) applied: bool,
 }
 
 impl Review {

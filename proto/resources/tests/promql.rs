@@ -88,7 +88,7 @@ fn mistakes_have_their_place() {
         (r#"a{b=~"1\.0"}"#, r"unknown escape \.; write \\."),
         ("a{b=\"c}", "character 5: this string has no closing \""),
         (&"(".repeat(5_000), "nested more than 48 levels deep"),
-        (&format!("a{}", "+a".repeat(5_000)), "more than 200 operators"),
+        (&format!("a{}", "+a".repeat(4_000)), "more than 200 operators"),
         (&"a".repeat(20_000), "the query has 20000 bytes"),
     ] {
         let error = Query::parse(query).expect_err(query);

@@ -133,6 +133,11 @@ entries! {
     values: "durations, sizes, JSONPath, pins, resolvers, record types...: proto/src/units.rs, \
         proto/resources/src/probe", entries::values, entries::value_seeds,
         budget = Budget::PATTERNS;
+    promql: "PromQL, and the queries that are made of it: proto/resources/src/promql",
+        entries::promql, entries::promql_seeds;
+    prometheus_answer: "answers of Prometheus, and the counts made of them: \
+        coordinator/src/leader/prometheus", probity_coordinator::fuzz::prometheus,
+        entries::prometheus_seeds;
     discovery_groups: "bodies of http_sd and file_sd, and the targets made of them: \
         proto/resources/src/discovery.rs", entries::discovery, entries::discovery_seeds;
     kubernetes_list: "lists of a Kubernetes API server: \

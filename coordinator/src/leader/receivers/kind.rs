@@ -115,7 +115,7 @@ pub(crate) enum Key<'a> {
 }
 
 impl<'a> Key<'a> {
-    pub(super) fn of(auth: Option<&'a ReceiverAuth>) -> Key<'a> {
+    pub(crate) fn of(auth: Option<&'a ReceiverAuth>) -> Key<'a> {
         auth.and_then(|auth| auth.auth.as_ref()).map_or(Key::None, Key::Auth)
     }
 }

@@ -8,10 +8,9 @@ use probity_proto::v1::*;
 
 use super::data_source::{self, SourceType, has_known_type};
 use crate::define::*;
+use crate::promql::Query;
 use crate::read::{self, At};
 
-/// Limit for the bytes of a query. The leader sends it several times a minute.
-const QUERY_BYTES_MAX: usize = 8_192;
 const QUERY_KEYS: &[&str] = &["query", "promql"];
 const QUERY_OR_PROBE: &[&str] = &["query", "promql", "probe"];
 const QUERY_OPTIONS: &[&str] = &["url", "tenant"];
@@ -166,10 +165,7 @@ fn only_in_data_source() -> Type<()> {
 pub(crate) fn promql() -> Type<String> {
     let parse = |text: &str| match text.trim() {
         "" => Err("the query is empty".to_owned()),
-        query if query.len() > QUERY_BYTES_MAX => {
-            Err(format!("the query has {} bytes: expected at most {QUERY_BYTES_MAX}", query.len()))
-        }
-        query => Ok(query.to_owned()),
+        query => Query::parse(query).map(|_| query.to_owned()),
     };
     parsed(parse, "sum(http_requests_total)")
 }

@@ -16,8 +16,8 @@ pub use selector::Selector;
 use syntax::{Expr, Form, Length};
 use tokens::{Kind, Mistake, Token};
 
-/// Limit for the length of a query.
-pub const QUERY_BYTES_MAX: usize = 16 * 1024;
+/// Limit for the bytes of a query. The leader sends it several times a minute.
+pub const QUERY_BYTES_MAX: usize = 8_192;
 /// A sum of more counters is evaluated, because each counter costs a request.
 const TERMS_MAX: usize = 8;
 /// The functions that turn a counter into its growth.
@@ -79,7 +79,8 @@ impl Query {
     /// Parses a query. The error says at which character the mistake is.
     pub fn parse(text: &str) -> Result<Query, String> {
         if text.len() > QUERY_BYTES_MAX {
-            return Err(format!("the query has {} bytes, above {QUERY_BYTES_MAX}", text.len()));
+            let bytes = text.len();
+            return Err(format!("the query has {bytes} bytes: expected at most {QUERY_BYTES_MAX}"));
         }
         let describe = |Mistake { at, message }| {
             let before = &text[..at];

@@ -19,8 +19,8 @@ pub(crate) use target::{
 };
 pub(crate) use text::{
     blackbox, blackbox_seeds, cel_seeds, chaostoolkit, chaostoolkit_seeds, discovery,
-    discovery_seeds, exporter_text_seeds, resource_seeds, resources, target, target_seeds,
-    value_seeds, values,
+    discovery_seeds, exporter_text_seeds, prometheus_seeds, promql, promql_seeds, resource_seeds,
+    resources, target, target_seeds, value_seeds, values,
 };
 
 pub(super) fn texts(all: &[&str]) -> Vec<Vec<u8>> {

@@ -176,6 +176,29 @@ pub(crate) fn values(bytes: &[u8]) {
     let _ = probity_proto::check::CheckName::parse(text);
 }
 
+/// Fuzzes the parser of PromQL, and the planning of a query.
+pub(crate) fn promql(bytes: &[u8]) {
+    for is_counter in [true, false] {
+        let _ = probity_resources::promql::over_window(&text(bytes), is_counter, "1h");
+    }
+}
+
+pub(crate) fn promql_seeds() -> Vec<Vec<u8>> {
+    texts(&[
+        r#"sum by (a) (rate(b{c=~"5..",'d'!=`e`}[{{.window}}])) - sum(irate(f[5m])) or vector(0)"#,
+        "max_over_time((a > bool 1e-3)[1h30m:1m] @ end() offset -5m) / on(b) group_left -0x1F # c",
+    ])
+}
+
+pub(crate) fn prometheus_seeds() -> Vec<Vec<u8>> {
+    texts(&[
+        r#"{"status":"success","data":{"result":[{"metric":{"job":"a"},"values":[[15,"9"],
+            [45.5,"2"],[600,"NaN"]]},{"metric":{"job":"a","code":"500"},"value":[45.5,"1e9"]}]}}"#,
+        r#"{"status":"success","data":{"result":[1,"+Inf"]},"warnings":["PromQL info"]}"#,
+        r#"{"status":"error","errorType":"bad_data","error":"1:1: parse error"}"#,
+    ])
+}
+
 pub(crate) fn value_seeds() -> Vec<Vec<u8>> {
     texts(&[
         "1h30m",

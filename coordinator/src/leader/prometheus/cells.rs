@@ -1,0 +1,136 @@
+//! Makes the good and bad amounts of each step from counts or values, judges time slices, and
+//! rounds the result to the points of a ledger.
+
+use probity_proto::v1::{Comparison, CountPoint};
+
+use super::grid::{Grid, MINUTE_US};
+
+/// For how long good events that are ahead of the total offset later bad events. A process often
+/// counts a request in one counter when it begins, and in another when it ends. Without the offset,
+/// each rise in the number of open requests would count as failures.
+pub(super) const OFFSET_US: i64 = 4 * MINUTE_US;
+/// A quotient of two rates can leave the range from 0 to 1 by this much. More is not a ratio.
+const RATIO_SLACK: f64 = 0.5;
+
+/// The events, or the microseconds, of one step.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub(super) struct Cell {
+    pub(super) good: f64,
+    pub(super) bad: f64,
+    pub(super) covered_us: i64,
+}
+
+/// The events of one step, as the queries give them. `bad` can be negative, or above `total`.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) struct Events {
+    pub(super) total: f64,
+    pub(super) bad: f64,
+}
+
+/// What a value of a query means.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Meaning {
+    Ratio { is_failure: bool },
+    Limit(Comparison, f64),
+}
+
+/// How a time slice is judged.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Slices {
+    pub(super) length_us: i64,
+    /// The ratio that makes a slice good. `None`: a slice is as good as its ratio.
+    pub(super) target_ppm: Option<u32>,
+}
+
+impl Cell {
+    fn sum(cells: &[Cell]) -> Cell {
+        cells.iter().fold(Cell::default(), |sum, cell| Cell {
+            good: sum.good + cell.good,
+            bad: sum.bad + cell.bad,
+            covered_us: sum.covered_us + cell.covered_us,
+        })
+    }
+
+    fn of_time(covered_us: i64, bad_share: f64) -> Cell {
+        let bad = (covered_us as f64 * bad_share).round();
+        Cell { good: covered_us as f64 - bad, bad, covered_us }
+    }
+
+    /// `scale` is the number of the ledger's units in one of this cell.
+    pub(super) fn point(self, scale: f64) -> CountPoint {
+        CountPoint {
+            good: (self.good * scale).round() as u64,
+            bad: (self.bad * scale).round() as u64,
+            covered_us: self.covered_us as u64,
+        }
+    }
+}
+
+/// Splits the events of each step into good and bad ones, neither of them negative.
+pub(super) fn of_events(steps: &[Option<Events>], grid: Grid) -> Vec<Cell> {
+    let offset_steps = (OFFSET_US / grid.step_us) as usize;
+    let cell = |(index, events): (usize, &Option<Events>)| {
+        let Some(Events { total, bad }) = *events else { return Cell::default() };
+        let (mut sum, mut ahead) = (0.0, 0.0_f64);
+        for before in steps[index.saturating_sub(offset_steps)..index].iter().rev().flatten() {
+            sum += before.bad;
+            ahead = ahead.max(-sum);
+        }
+        let total = total.max(0.0);
+        let bad = (bad - ahead).max(0.0).min(total);
+        Cell { good: total - bad, bad, covered_us: grid.step_us }
+    };
+    steps.iter().enumerate().map(cell).collect()
+}
+
+/// Judges the values that the series of a query have in one step. NaN is the quotient of a service
+/// without traffic, and is neither good nor bad. The error says why there is no data.
+pub(super) fn of_values(values: &[f64], meaning: Meaning, step_us: i64) -> Result<Cell, String> {
+    if values.is_empty() {
+        return Err("returned nothing".to_owned());
+    }
+    let numbers: Vec<f64> = values.iter().copied().filter(|value| !value.is_nan()).collect();
+    if numbers.is_empty() {
+        return Ok(Cell { covered_us: step_us, ..Cell::default() });
+    }
+    let bad_share = match meaning {
+        Meaning::Ratio { is_failure } => {
+            let range = -RATIO_SLACK..=1.0 + RATIO_SLACK;
+            if let Some(value) = numbers.iter().find(|value| !range.contains(*value)) {
+                return Err(format!("returned {value}, and not a ratio from 0 to 1"));
+            }
+            let sum: f64 = numbers.iter().map(|value| value.clamp(0.0, 1.0)).sum();
+            let mean = sum / numbers.len() as f64;
+            if is_failure { mean } else { 1.0 - mean }
+        }
+        Meaning::Limit(comparison, limit) => {
+            let meets = |&value: &f64| match comparison {
+                Comparison::Lte => value <= limit,
+                Comparison::Lt => value < limit,
+                Comparison::Gte => value >= limit,
+                Comparison::Gt => value > limit,
+            };
+            if numbers.iter().all(meets) { 0.0 } else { 1.0 }
+        }
+    };
+    Ok(Cell::of_time(step_us, bad_share))
+}
+
+/// Replaces the amounts of whole slices by good and bad time. Time without data stays so.
+pub(super) fn judge(cells: &mut [Cell], step_us: i64, slices: Slices) {
+    for slice in cells.chunks_mut((slices.length_us / step_us).max(1) as usize) {
+        let Cell { good, bad, .. } = Cell::sum(slice);
+        let bad_share = match slices.target_ppm {
+            _ if bad == 0.0 => 0.0,
+            Some(target_ppm) if good * 1e6 >= f64::from(target_ppm) * (good + bad) => 0.0,
+            Some(_) => 1.0,
+            None => bad / (good + bad),
+        };
+        slice.iter_mut().for_each(|cell| *cell = Cell::of_time(cell.covered_us, bad_share));
+    }
+}
+
+/// Adds up the cells of short steps to those of longer steps.
+pub(super) fn merge(cells: &[Cell], step_us: i64, longer_us: i64) -> Vec<Cell> {
+    cells.chunks((longer_us / step_us).max(1) as usize).map(Cell::sum).collect()
+}

@@ -1,0 +1,240 @@
+//! The leader's task that keeps the ledgers of SLOs on metrics filled.
+//!
+//! Each objective has at most one read of the present and one of its history running. The results
+//! of many objectives are committed together. A result that is not committed is read again.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use probity_core::State;
+use probity_core::bounds::{OBJECTIVES_MAX, POINTS_MAX};
+use probity_core::slo::feed;
+use probity_proto::v1::command::Op;
+use probity_proto::v1::{ObjectiveCounts, PutCounts};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::client::{Client, Purpose};
+use super::grid::{Grid, SECOND_US};
+use super::plan::Objective;
+use super::reading::{Reading, read};
+use super::schedule::{Pace, Progress};
+use crate::node::{Live, Node, ProposeError};
+
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// The longest pause after a read that failed, and the pause between checks for more history.
+const RETRY_US: i64 = 30 * SECOND_US;
+
+type Name = (String, String);
+
+/// Reads and commits counts while this member leads.
+pub(crate) async fn run(node: Node, client: Client, stop: CancellationToken) {
+    let rounds = async {
+        let mut feeder = Feeder::default();
+        loop {
+            tokio::time::sleep(LOOK_EVERY).await;
+            if !node.leadership.borrow().leading {
+                feeder = Feeder::default();
+                continue;
+            }
+            // The next round repeats what a failed round left undone.
+            let _ = feeder.commit_finished(&node).await;
+            let _ = feeder.start_due(&node, &client).await;
+        }
+    };
+    stop.run_until_cancelled(rounds).await;
+}
+
+#[derive(Default)]
+struct Feeder {
+    jobs: BTreeMap<Name, Job>,
+    /// The revision of the resources from which the jobs were made.
+    revision: Option<u64>,
+}
+
+struct Job {
+    objective: Arc<Objective>,
+    present: Lane,
+    history: Lane,
+    /// The last error while reading history, so that it is logged once.
+    history_error: String,
+}
+
+enum Lane {
+    Waiting { until_us: i64 },
+    Reading(Grid, AbortOnDropHandle<Result<Reading, String>>),
+}
+
+impl Lane {
+    const DUE: Lane = Lane::Waiting { until_us: 0 };
+
+    fn is_due(&self, now_us: i64) -> bool {
+        matches!(self, Lane::Waiting { until_us } if *until_us <= now_us)
+    }
+
+    /// Returns the result of a read that has ended. The lane is then due.
+    async fn take_finished(&mut self) -> Option<(Grid, Result<Reading, String>)> {
+        let Lane::Reading(range, task) = self else { return None };
+        if !task.is_finished() {
+            return None;
+        }
+        let finished = (*range, task.await.unwrap_or_else(|error| Err(error.to_string())));
+        *self = Lane::DUE;
+        Some(finished)
+    }
+}
+
+impl Feeder {
+    async fn commit_finished(&mut self, node: &Node) -> Result<(), ProposeError> {
+        let (now_us, mut present, mut history) = (node.now_us(), Vec::new(), Vec::new());
+        for job in self.jobs.values_mut() {
+            present.extend(job.finished_present(now_us).await);
+            history.extend(job.finished_history(now_us).await);
+        }
+        let mut rest = present.into_iter().chain(history).peekable();
+        while let Some(first) = rest.next() {
+            let (mut points, mut objectives) = (first.points.len(), vec![first]);
+            while objectives.len() < OBJECTIVES_MAX
+                && let Some(next) = rest.next_if(|next| points + next.points.len() <= POINTS_MAX)
+            {
+                points += next.points.len();
+                objectives.push(next);
+            }
+            let proposed = node.propose(Node::command(Op::PutCounts(PutCounts { objectives })));
+            if let Err(error) = proposed.await {
+                tracing::warn!(%error, "could not commit the counts of SLOs");
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+
+    async fn start_due(&mut self, node: &Node, client: &Client) -> Result<(), ProposeError> {
+        let (known, now_us) = (self.revision, node.now_us());
+        let is_due = |job: &Job| job.present.is_due(now_us) || job.history.is_due(now_us);
+        let is_due = self.jobs.values().any(is_due);
+        let look = move |state: &State, _: &Live<'_>| {
+            let revision = state.meta().resource_revision;
+            let is_changed = known != Some(revision);
+            let wanted = (is_due || is_changed).then(|| feed::wanted(state)).into_iter().flatten();
+            let (mut objectives, mut progress) = (Vec::new(), Vec::new());
+            for wanted in wanted {
+                let name = (wanted.namespace.to_owned(), wanted.name.to_owned());
+                progress.push((name, Progress::of(&wanted)));
+                if is_changed {
+                    objectives.push(Objective::of(state, &wanted));
+                }
+            }
+            (revision, objectives, progress)
+        };
+        let (revision, objectives, progress) = node.query(look).await?;
+        if self.revision.replace(revision) != Some(revision) {
+            self.follow(objectives);
+        }
+        for (name, progress) in progress {
+            match self.jobs.get_mut(&name) {
+                Some(job) if job.objective.revision == progress.revision => {
+                    job.start_due(client, progress, now_us);
+                }
+                Some(_) | None => self.revision = None,
+            }
+        }
+        Ok(())
+    }
+
+    /// Keeps the jobs of unchanged objectives. The reads of the others end.
+    fn follow(&mut self, objectives: Vec<Objective>) {
+        let mut old = std::mem::take(&mut self.jobs);
+        for objective in objectives {
+            let name = (objective.namespace.clone(), objective.name.clone());
+            let same = old.remove(&name).filter(|job| *job.objective == objective);
+            let job = same.unwrap_or_else(|| Job {
+                objective: Arc::new(objective),
+                present: Lane::DUE,
+                history: Lane::DUE,
+                history_error: String::new(),
+            });
+            self.jobs.insert(name, job);
+        }
+    }
+}
+
+impl Job {
+    fn pace(&self) -> Pace {
+        let step_us = self.objective.step_us;
+        Pace { step_us, unit_us: self.objective.slices().map_or(step_us, |s| s.length_us) }
+    }
+
+    fn start_due(&mut self, client: &Client, progress: Progress, now_us: i64) {
+        let (pace, next_us) = (self.pace(), self.pace().next_us(now_us));
+        if self.present.is_due(now_us) {
+            self.present = match pace.present(progress, now_us) {
+                Some(range) => self.spawn(client, range, Purpose::Present),
+                None => Lane::Waiting { until_us: next_us },
+            };
+        }
+        if self.history.is_due(now_us) {
+            self.history = match pace.history(progress) {
+                Some(range) => self.spawn(client, range, Purpose::History),
+                None => Lane::Waiting { until_us: now_us + RETRY_US },
+            };
+        }
+    }
+
+    fn spawn(&self, client: &Client, range: Grid, purpose: Purpose) -> Lane {
+        let (client, objective) = (client.clone(), self.objective.clone());
+        let task = tokio::spawn(async move { read(&client, &objective, range, purpose).await });
+        Lane::Reading(range, AbortOnDropHandle::new(task))
+    }
+
+    fn counts(&self, range: Grid, reading: Reading) -> ObjectiveCounts {
+        ObjectiveCounts {
+            namespace: self.objective.namespace.clone(),
+            slo: self.objective.name.clone(),
+            revision: self.objective.revision,
+            from_us: range.from_us,
+            step_us: range.step_us as u64,
+            points: reading.points,
+            error: reading.missing,
+        }
+    }
+
+    async fn finished_present(&mut self, now_us: i64) -> Option<ObjectiveCounts> {
+        let (range, result) = self.present.take_finished().await?;
+        let reading = match result {
+            Ok(reading) => {
+                // History begins where the first read of the present began.
+                if self.history_error.is_empty() && matches!(self.history, Lane::Waiting { .. }) {
+                    self.history = Lane::DUE;
+                }
+                reading
+            }
+            Err(missing) => {
+                let until_us = self.pace().next_us(now_us).min(now_us + RETRY_US);
+                self.present = Lane::Waiting { until_us };
+                Reading { points: Vec::new(), missing }
+            }
+        };
+        Some(self.counts(range, reading))
+    }
+
+    /// History without data is normal, and an error in it says nothing about the present.
+    async fn finished_history(&mut self, now_us: i64) -> Option<ObjectiveCounts> {
+        match self.history.take_finished().await? {
+            (range, Ok(Reading { points, .. })) => {
+                self.history_error.clear();
+                Some(self.counts(range, Reading { points, missing: String::new() }))
+            }
+            (_, Err(error)) => {
+                if error != self.history_error {
+                    let slo = format!("{}/{}", self.objective.namespace, self.objective.name);
+                    tracing::warn!(slo, error, "could not read the history of an SLO");
+                }
+                self.history_error = error;
+                self.history = Lane::Waiting { until_us: now_us + RETRY_US };
+                None
+            }
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! Reads the counts of SLOs from Prometheus, and commits them while this member leads.
+//!
+//! `plan` decides how an indicator is read, `schedule` which range comes next, and `reading` makes
+//! the points of a range. A point depends only on the samples around it, and replaces the stored
+//! one. So a range can be read again at any time: for late samples, or by a new leader.
+
+mod answer;
+mod cells;
+pub(crate) mod client;
+mod counters;
+pub(crate) mod feeder;
+mod grid;
+pub(crate) mod plan;
+pub(crate) mod reading;
+pub(crate) mod review;
+mod schedule;
+#[cfg(test)]
+mod tests;
+
+/// Parses any bytes as an answer, and counts the growth of its series.
+#[cfg(feature = "fuzz")]
+pub(crate) fn fuzz(bytes: &[u8]) {
+    let range = grid::Grid { from_us: 0, until_us: grid::HOUR_US, step_us: grid::MINUTE_US };
+    for status in [reqwest::StatusCode::OK, reqwest::StatusCode::BAD_REQUEST] {
+        if let Ok(found) = answer::parse(status, bytes, &|text| text) {
+            counters::growth(&[counters::clean(found)], range);
+        }
+    }
+}

@@ -1,0 +1,260 @@
+//! Tries the queries of a change against their sources, before the change is applied.
+//!
+//! A query that the source cannot parse, and a bucket bound that does not exist, refuse the change.
+//! A source that fails and a query without series only give warnings, because both may be
+//! temporary. Resources that are stored as they are cause no queries.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use probity_core::slo::feed;
+use probity_core::{Key, Record, State};
+use probity_proto::text::{printable, shorten};
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+use probity_resources::promql::{Query, Selector};
+use probity_resources::{Parsed, ParsedResource, Problem};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::answer::{Failure, FailureKind};
+use super::client::Client;
+use super::plan::WINDOW;
+
+/// The time for all queries of a change.
+const TIME_MAX: Duration = Duration::from_secs(4);
+/// How many queries of a change are tried at once. Reads for alerts wait in the same queue.
+const AT_ONCE_MAX: usize = 4;
+/// Limit for the errors of a change, and for its warnings.
+const REPORTED_MAX: usize = 100;
+/// Limit for the list of bucket bounds in a message.
+const BOUNDS_BYTES_MAX: usize = 600;
+/// Each server can answer this query.
+const ANY_QUERY: &str = "vector(1)";
+
+/// The resources of a change that have queries or are sources.
+#[derive(Default)]
+pub(crate) struct Questions(Vec<Asking>);
+
+struct Asking {
+    key: Key,
+    document_json: String,
+    questions: Vec<Question>,
+}
+
+struct Question {
+    namespace: String,
+    /// `connection` is also set if the same change brings the source.
+    query: MetricQuery,
+    /// Whether the indicator has no data if this query has no series.
+    needs_series: bool,
+    /// A problem with only the place of the query.
+    place: Problem,
+}
+
+/// The questions of a change that are worth asking, each with its source in `connection`.
+#[derive(Default)]
+pub(crate) struct Trials(Vec<Question>);
+
+/// What the sources say about a change.
+#[derive(Debug, Default)]
+pub(crate) struct Findings {
+    pub(crate) errors: Vec<Problem>,
+    pub(crate) warnings: Vec<Problem>,
+}
+
+impl Questions {
+    pub(crate) fn of(parsed: &Parsed) -> Questions {
+        if !parsed.problems.is_empty() {
+            return Questions::default();
+        }
+        let mut sources = BTreeMap::new();
+        for ParsedResource { resource, .. } in &parsed.resources {
+            if let Some(Spec::DataSource(source)) = &resource.spec {
+                sources.insert((resource.namespace.clone(), resource.name.clone()), source);
+            }
+        }
+        let asking = |parsed: &ParsedResource| {
+            let mut questions = questions(parsed);
+            for Question { namespace, query, .. } in &mut questions {
+                let name =
+                    feed::source_name(query).map(|name| (namespace.clone(), name.to_owned()));
+                if let Some(source) = name.and_then(|name| sources.get(&name)) {
+                    query.connection = Some(DataSourceSpec::clone(source).into());
+                }
+            }
+            (!questions.is_empty()).then(|| Asking {
+                key: parsed.resource.key(),
+                document_json: parsed.resource.document_json.clone(),
+                questions,
+            })
+        };
+        Questions(parsed.resources.iter().filter_map(asking).collect())
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the trials for before the change, and those for after it. A secret goes only to a
+    /// source that is stored, so that each use of it has an audit record.
+    pub(crate) fn trials(self, state: &State) -> [Trials; 2] {
+        let [mut before, mut after] = [Trials::default(), Trials::default()];
+        let is_changed = |asking: &Asking| {
+            let stored = state.resources.get(&asking.key);
+            stored.is_none_or(|stored| stored.document_json != asking.document_json)
+        };
+        for mut question in self.0.into_iter().filter(is_changed).flat_map(|a| a.questions) {
+            let by_name =
+                MetricQuery { source: question.query.source.clone(), ..Default::default() };
+            let stored = feed::source(state, &question.namespace, &by_name);
+            let own = feed::source(state, &question.namespace, &question.query);
+            // The review of the change names a source that does not exist.
+            let Some(source) = own.cloned() else { continue };
+            let has_secrets =
+                source.auth.is_some() || source.tls.is_some() || source.proxy.is_some();
+            let trials =
+                if has_secrets && stored != Some(&source) { &mut after } else { &mut before };
+            question.query.connection = Some(source.into());
+            trials.0.push(question);
+        }
+        [before, after]
+    }
+}
+
+fn questions(parsed: &ParsedResource) -> Vec<Question> {
+    let question = |path: &str, query: MetricQuery, needs_series| Question {
+        namespace: parsed.resource.namespace.clone(),
+        query,
+        needs_series,
+        place: parsed.problem(path, "", ""),
+    };
+    let mut indicators: Vec<(String, &IndicatorSpec)> = Vec::new();
+    if let Some(Spec::DataSource(_)) = &parsed.resource.spec {
+        let source = parsed.resource.name.clone();
+        let query = MetricQuery { query: ANY_QUERY.to_owned(), source, connection: None };
+        return vec![question("spec.connectionDetails.url", query, false)];
+    } else if let Some(Spec::Sli(sli)) = &parsed.resource.spec {
+        indicators.push(("spec".to_owned(), sli));
+    } else if let Some(Spec::Slo(slo)) = &parsed.resource.spec {
+        if let Some(own) = &slo.indicator {
+            indicators.push(("spec.indicator.spec".to_owned(), own));
+        }
+        for (i, objective) in slo.objectives.iter().enumerate() {
+            if let Some(own) = &objective.indicator {
+                indicators.push((format!("spec.objectives[{i}].indicator.spec"), own));
+            }
+        }
+    }
+    let mut found = Vec::new();
+    for (prefix, indicator) in indicators {
+        for (field, query) in feed::queries(indicator) {
+            let path = format!("{prefix}.{field}.metricSource.spec.query");
+            found.push(question(&path, query.clone(), field != "ratioMetric.bad"));
+        }
+    }
+    found
+}
+
+enum Finding {
+    Error {
+        message: String,
+        hint: String,
+    },
+    Warning(String),
+    /// All queries of a source share this warning.
+    SourceFails(String),
+}
+
+impl Trials {
+    pub(crate) async fn run(self, client: &Client) -> Findings {
+        let deadline = Instant::now() + TIME_MAX;
+        let places: Vec<Problem> = self.0.iter().map(|question| question.place.clone()).collect();
+        let (mut waiting, mut running) = (self.0.into_iter().enumerate(), JoinSet::new());
+        let mut results = BTreeMap::new();
+        loop {
+            while running.len() < AT_ONCE_MAX
+                && let Some((index, question)) = waiting.next()
+            {
+                let client = client.clone();
+                running.spawn(async move { (index, question.ask(&client).await) });
+            }
+            match tokio::time::timeout_at(deadline, running.join_next()).await {
+                Ok(Some(result)) => results.extend(result),
+                Ok(None) | Err(_) => break,
+            }
+        }
+        let late = Finding::SourceFails(format!(
+            "the sources did not answer within {TIME_MAX:?}; queries that were not tried: {}",
+            places.len() - results.len()
+        ));
+        let (mut findings, mut said) = (Findings::default(), BTreeSet::new());
+        for (index, place) in places.into_iter().enumerate() {
+            match results.get(&index).map_or(Some(&late), Option::as_ref) {
+                None => {}
+                Some(Finding::Error { message, hint }) => {
+                    let (message, hint) = (message.clone(), hint.clone());
+                    findings.errors.push(Problem { message, hint, ..place });
+                }
+                Some(Finding::SourceFails(message)) if !said.insert(message) => {}
+                Some(Finding::Warning(message) | Finding::SourceFails(message)) => {
+                    findings.warnings.push(Problem { message: message.clone(), ..place });
+                }
+            }
+        }
+        findings.errors.truncate(REPORTED_MAX);
+        findings.warnings.truncate(REPORTED_MAX);
+        findings
+    }
+}
+
+impl Question {
+    async fn ask(&self, client: &Client) -> Option<Finding> {
+        match self.find(client).await {
+            Ok(finding) => finding,
+            Err(Failure { kind: FailureKind::Invalid, text }) => {
+                Some(Finding::Error { message: text, hint: String::new() })
+            }
+            Err(Failure { kind: FailureKind::TooLarge | FailureKind::Unavailable, text }) => {
+                Some(Finding::SourceFails(format!("the source cannot be read now: {text}")))
+            }
+        }
+    }
+
+    async fn find(&self, client: &Client) -> Result<Option<Finding>, Failure> {
+        let (Some(source), Ok(query)) = (&self.query.connection, Query::parse(&self.query.query))
+        else {
+            return Ok(None);
+        };
+        let found = client.ask_now(&self.namespace, source, &query.with_window(WINDOW)).await?;
+        for selector in query.selectors() {
+            let Some(bound) = selector.equal_to("le") else { continue };
+            let all = format!("count by (le) ({})", selector.without("le"));
+            let buckets = client.ask_now(&self.namespace, source, &all).await?;
+            let bounds = buckets.iter().map(|bucket| bucket.label("le"));
+            let bounds: Vec<&str> = bounds.filter(|bound| !bound.is_empty()).collect();
+            if !bounds.contains(&bound) {
+                return Ok(Some(unknown_bound(&selector, bound, bounds)));
+            }
+        }
+        let warning = "the query returns no series now".to_owned();
+        Ok((found.is_empty() && self.needs_series).then_some(Finding::Warning(warning)))
+    }
+}
+
+fn unknown_bound(selector: &Selector, bound: &str, mut known: Vec<&str>) -> Finding {
+    let metric = selector.metric().unwrap_or("the histogram");
+    if known.is_empty() {
+        return Finding::Warning(format!("{metric} has no buckets with these labels now"));
+    }
+    let number = |text: &str| text.parse().unwrap_or(f64::NAN);
+    known.sort_by(|a, b| number(a).total_cmp(&number(b)));
+    let hint = match known.iter().find(|known| number(known) == number(bound)) {
+        Some(same) => format!("bounds are compared as text: write le=\"{same}\""),
+        None => format!("its bounds are {}", known.join(", ")),
+    };
+    Finding::Error {
+        message: format!("{metric} has no bucket with le=\"{}\"", printable(bound)),
+        hint: shorten(&printable(&hint), BOUNDS_BYTES_MAX),
+    }
+}
