@@ -9,6 +9,7 @@ mod drill;
 mod fault;
 mod gameday;
 mod history;
+mod import;
 mod incident;
 mod maintenance;
 mod output;
@@ -31,6 +32,7 @@ pub(crate) use gameday::{
     named_values,
 };
 pub(crate) use history::HistoryArgs;
+pub(crate) use import::{ImportCommand, PrometheusImportArgs, SloImportArgs};
 pub(crate) use incident::IncidentCommand;
 pub(crate) use maintenance::{MaintenanceCommand, MaintenanceStartArgs};
 pub(crate) use output::{Format, Output};
@@ -475,12 +477,4 @@ pub(crate) struct ContextAddArgs {
     /// File that contains a read-only access token; use - for standard input
     #[arg(long, value_name = "FILE")]
     pub(crate) token_file: Option<PathBuf>,
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum ImportCommand {
-    /// Create a Probe for each module of a blackbox.yml
-    Blackbox(BlackboxImportArgs),
-    /// Create a Scenario and its Probes from an experiment of Chaos Toolkit
-    Chaostoolkit(ChaosToolkitArgs),
 }

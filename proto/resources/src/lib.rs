@@ -16,6 +16,7 @@ mod credentials;
 mod define;
 pub mod discovery;
 mod docs;
+pub mod import;
 mod inventory;
 pub mod json;
 mod kinds;

@@ -3,6 +3,8 @@
 mod alert_mistakes;
 mod bounds;
 mod chaostoolkit;
+mod import_prometheus;
+mod import_slos;
 mod maintenance_mistakes;
 mod openslo;
 mod probe_mistakes;

@@ -3,9 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use probity_input::{Node, Place, Value};
+use probity_input::{Node, Value};
 
 use crate::SourceFile;
+use crate::import::nodes::is_empty;
+pub(super) use crate::import::nodes::{Refusal, given, required, text};
 
 /// Limit for the activities in one list. A scenario cannot have more steps or conditions.
 const ACTIVITIES_MAX: usize = 100;
@@ -25,19 +27,6 @@ pub struct Options {
     pub values: BTreeMap<String, String>,
     /// The names of activities and controls to leave out.
     pub skip: Vec<String>,
-}
-
-/// A part of the experiment that cannot be kept.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Refusal {
-    pub(super) place: Place,
-    pub(super) message: String,
-}
-
-impl Refusal {
-    pub(super) fn at(node: &Node, message: impl Into<String>) -> Refusal {
-        Refusal { place: node.place(), message: message.into() }
-    }
 }
 
 /// A probe or an action.
@@ -254,27 +243,6 @@ pub(super) fn provider<'e>(activity: &'e Node, wanted: &str) -> Result<&'e Node,
         other => format!("a provider of type {other:?}"),
     };
     Err(Refusal::at(provider, format!("cannot keep {found}: only the type {wanted} works here")))
-}
-
-fn is_empty(node: &Node) -> bool {
-    match &*node.value {
-        Value::Scalar(..) => node.is_null(),
-        Value::Sequence(items) => items.is_empty(),
-        Value::Mapping(entries) => entries.is_empty(),
-    }
-}
-
-/// The value under a key, unless it is null or empty.
-pub(super) fn given<'e>(node: &'e Node, key: &str) -> Option<&'e Node> {
-    node.get(key).filter(|value| !is_empty(value))
-}
-
-pub(super) fn required<'e>(node: &'e Node, key: &str) -> Result<&'e Node, Refusal> {
-    given(node, key).ok_or_else(|| Refusal::at(node, format!("{key} is missing or empty")))
-}
-
-pub(super) fn text(node: &Node) -> Result<&str, Refusal> {
-    node.text().ok_or_else(|| Refusal::at(node, format!("expected text, not {}", node.what())))
 }
 
 fn list<'e>(of: &'e Node, key: &str) -> Result<&'e [Node], Refusal> {

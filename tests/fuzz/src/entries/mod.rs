@@ -1,11 +1,13 @@
 //! The functions that feed fuzzed bytes to the public parsers of Probity's crates. This module also
 //! provides seeds: the valid inputs from which fuzzing starts.
 
+mod imports;
 mod message;
 mod request;
 mod target;
 mod text;
 
+pub(crate) use imports::{import_seeds, imports};
 pub(crate) use message::{
     peer_seeds, prober_message, prober_seeds, protobuf_seeds, protobufs, raft_step,
 };

@@ -6,12 +6,10 @@ use http::uri::Authority;
 use probity_resources::blackbox::{
     Authorization, Body, HeaderValue, Http, Proxy, ProxySource, Secret, Tls, proxy_url,
 };
+use probity_resources::import::is_secret_name;
 use serde_json::{Map, Value, json};
 
 use super::Import;
-
-/// Headers whose values are secret.
-const SECRET_HEADERS: [&str; 4] = ["authorization", "proxy-authorization", "cookie", "x-api-key"];
 
 impl Import {
     pub(super) fn http(&mut self, http: &Http) -> Value {
@@ -95,13 +93,12 @@ impl Import {
         further: &[(String, HeaderValue)],
         found: &mut Value,
     ) {
-        let secret = |name: &str| SECRET_HEADERS.iter().any(|s| s.eq_ignore_ascii_case(name));
         let headers: BTreeMap<&String, &String> =
-            plain.iter().filter(|(name, _)| !secret(name)).collect();
+            plain.iter().filter(|(name, _)| !is_secret_name(name)).collect();
         if !headers.is_empty() {
             found["headers"] = json!(headers);
         }
-        for name in plain.keys().filter(|name| secret(name)) {
+        for name in plain.keys().filter(|name| is_secret_name(name)) {
             self.note(format!(
                 "not converted: header {name:?}, which may be a secret (http.auth \
                 sends one by secretRef)"
@@ -109,7 +106,9 @@ impl Import {
         }
         for (name, value) in further {
             match value {
-                HeaderValue::Plain(value) if !secret(name) && found["headers"][name].is_null() => {
+                HeaderValue::Plain(value)
+                    if !is_secret_name(name) && found["headers"][name].is_null() =>
+                {
                     found["headers"][name] = value.as_str().into()
                 }
                 HeaderValue::Plain(_) | HeaderValue::Secret(_) => {
