@@ -16,6 +16,7 @@ mod output;
 mod probe;
 mod proxy;
 mod server;
+mod slo;
 
 use std::path::PathBuf;
 
@@ -39,6 +40,7 @@ pub(crate) use output::{Format, Output};
 pub(crate) use probe::ProbeArgs;
 pub(crate) use proxy::ProxyArgs;
 pub(crate) use server::{ProberArgs, ServerArgs};
+pub(crate) use slo::SloCommand;
 
 /// Check services from several places, alert when they fail too often, and test the alerts with
 /// injected faults.
@@ -419,16 +421,6 @@ pub(crate) enum TargetsCommand {
         /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
-    },
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum SloCommand {
-    /// Show the error budget of an SLO, how much of it is left, and when alerts fire
-    #[command(after_help = "Example:\n  probity slo explain shop-availability")]
-    Explain {
-        /// Name of the SLO
-        name: String,
     },
 }
 

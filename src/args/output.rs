@@ -1,4 +1,4 @@
-//! The values of `--output`. All commands know four formats, and reports come in two more.
+//! The values of `--output`. All commands know four formats, and reports come in three more.
 
 use clap::ValueEnum;
 
@@ -16,6 +16,8 @@ pub(crate) enum Output {
     Junit,
     /// Markdown; only for the report of a game day
     Markdown,
+    /// CSV; only for `slo report`
+    Csv,
 }
 
 /// The formats that all commands know.
@@ -31,7 +33,7 @@ impl Output {
     /// The format for anything but a report.
     pub(crate) fn format(self) -> Format {
         match self {
-            Output::Table | Output::Junit | Output::Markdown => Format::Table,
+            Output::Table | Output::Junit | Output::Markdown | Output::Csv => Format::Table,
             Output::Wide => Format::Wide,
             Output::Json => Format::Json,
             Output::Yaml => Format::Yaml,

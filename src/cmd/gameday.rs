@@ -193,7 +193,7 @@ fn print_report(
     match output {
         Output::Junit => print_text(&junit::report(&parse(day)?)),
         Output::Markdown => print_text(&markdown::report(&parse(day)?)),
-        Output::Table | Output::Wide | Output::Json | Output::Yaml => {
+        Output::Table | Output::Wide | Output::Json | Output::Yaml | Output::Csv => {
             print_answer(output.format(), day, lines)?;
         }
     }

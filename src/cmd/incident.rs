@@ -92,10 +92,10 @@ fn period(outage: &Outage) -> String {
         OutageState::Failing => format!("since {start}, {length} so far"),
         OutageState::Recovered | OutageState::Ended => format!("from {start}, {length}"),
         OutageState::Unknown if outage.recovered_at.is_some() => {
-            format!("from {start}, {length}; newer runs are missing")
+            format!("from {start}, {length}; newer data is missing")
         }
         OutageState::Unknown | OutageState::Other(_) => {
-            format!("since {start}, at least {length}; newer runs are missing")
+            format!("since {start}, at least {length}; newer data is missing")
         }
     }
 }

@@ -108,6 +108,9 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
 
 /// Refuses the formats of reports for a command that prints none.
 fn check_output(command: &Command, output: Output) -> Result<(), Fail> {
+    if output == Output::Csv && !matches!(command, Command::Slo(SloCommand::Report { .. })) {
+        return Err(Fail::misuse("-o csv is for slo report"));
+    }
     let prints_report = matches!(command, Command::GameDay(command) if command.prints_report());
     if prints_report || ![Output::Junit, Output::Markdown].contains(&output) {
         return Ok(());
@@ -152,7 +155,7 @@ async fn run_on_cluster(
         Command::Alert(AlertCommand::Silence(args)) => silence::add(api, args, format).await,
         Command::Alert(AlertCommand::Silences) => get::plain(api, Kind::Silence, format).await,
         Command::Alert(AlertCommand::Unsilence { ids }) => silence::end(api, ids).await,
-        Command::Slo(SloCommand::Explain { name }) => slo::explain(api, &name, format).await,
+        Command::Slo(command) => slo::run(api, command, output).await,
         Command::GameDay(command) => run_game_day(api, command, output).await,
         Command::Targets(TargetsCommand::Accept { probe, yes }) => {
             targets::accept(api, &probe, yes).await

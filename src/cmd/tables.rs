@@ -14,11 +14,11 @@ use serde_json::Value;
 
 use super::alert_cells::{acknowledged, deliveries, held_by, next_attempt, outage_length};
 use super::audit_change::change;
-use super::{approval_request, cluster, maintenance_cells};
+use super::{approval_request, cluster, maintenance_cells, slo};
 use crate::Fail;
 use crate::api::parse;
 use crate::cells::{
-    age, ago, cell, date_time, decimal, duration, optional, pairs, percent, remaining, yes_no,
+    age, ago, cell, date_time, decimal, duration, optional, pairs, remaining, yes_no,
 };
 use crate::kind::Kind;
 use crate::output::{Column, Line, Table};
@@ -90,7 +90,7 @@ pub(super) fn layout(kind: Kind) -> &'static dyn AnyLayout {
     use ResourceKind::{BurnRatePolicy, GameDayPolicy, Receiver, Route, StatusPage};
     match kind {
         Kind::Resource(ResourceKind::Probe) => &PROBES,
-        Kind::Resource(ResourceKind::Slo) => &SLOS,
+        Kind::Resource(ResourceKind::Slo) => &Objectives,
         Kind::Resource(ResourceKind::Maintenance) => &MAINTENANCES,
         Kind::Resource(ResourceKind::Scenario) => &SCENARIOS,
         Kind::Resource(BurnRatePolicy | Receiver | Route | GameDayPolicy | StatusPage) => {
@@ -182,15 +182,27 @@ const PROBES: Layout<Probe> = Layout {
 
 const SLOS: Layout<Slo> = Layout::of(&[
     ("SLO", name),
-    ("PROBE", |s| cell(&s.status.probe)),
-    ("OBJECTIVE", |s| percent(s.status.target_ppm)),
-    ("WINDOW", |s| duration(s.status.window_seconds)),
-    ("BUDGET LEFT", |s| {
-        let budget = &s.status.budget;
-        format!("{} ({})", duration(budget.left_seconds), percent(budget.left_ppm))
-    }),
+    ("MEASURES", |s| slo::words::measures(&s.status)),
+    ("OBJECTIVE", |s| slo::words::target(s.status.target_ppm)),
+    ("WINDOW", |s| slo::words::short_window(&s.status)),
+    ("BUDGET LEFT", |s| slo::words::left(&s.status)),
     ("ALERTS", |s| active_rules(&s.status)),
 ]);
+
+/// The table of SLOs has a row for each objective, and one note about missing data for each cause.
+struct Objectives;
+
+impl AnyLayout for Objectives {
+    fn table(&self, items: &[Value], extras: Extras) -> Result<Vec<Line>, Fail> {
+        let slos = items.iter().map(parse).collect::<Result<Vec<Object<Slo>>, _>>()?;
+        let all: Vec<_> = slos.iter().flat_map(Object::with_objectives).cloned().collect();
+        Ok([SLOS.lines(&all, extras), slo::words::data_notes(&all)].concat())
+    }
+
+    fn cells(&self, item: &Value) -> Result<Vec<String>, Fail> {
+        SLOS.cells(item)
+    }
+}
 
 pub(super) const MAINTENANCES: Layout<maintenance_cells::Status> = Layout::of(&[
     ("MAINTENANCE", name),
@@ -360,6 +372,7 @@ fn probe_hint(probe: &Object<Probe>) -> Option<String> {
 fn active_rules(slo: &Slo) -> String {
     let active = slo.rules.iter().filter(|rule| rule.state != AlertState::Inactive);
     let active: Vec<String> = active.map(|rule| format!("{} {}", rule.name, rule.state)).collect();
+    let active = [active, slo.no_data.then(|| "no data".to_owned()).into_iter().collect()].concat();
     if active.is_empty() { "inactive".to_owned() } else { active.join(", ") }
 }
 

@@ -326,7 +326,7 @@ impl System {
         let slos: List<Slo> = api.get("/api/v1/slos").await.unwrap_or_default();
         for item in &slos.items {
             let mut lines = vec![String::new(), slo::headline(item)];
-            if let Some(rule) = item.status.rules.first() {
+            if let Some(rule) = item.status.rules.first().filter(|_| item.status.target_ppm > 0) {
                 let word = if self.args.demo { ": demo rules" } else { "" };
                 lines.push(format!(
                     "  a full outage pages after {} ({}x, {}/{}{word})",

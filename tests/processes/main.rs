@@ -44,6 +44,7 @@ mod receivers;
 mod renewal;
 mod round_trip;
 mod secrets;
+mod slo_reports;
 mod state_differences;
 mod surface;
 mod tracing;

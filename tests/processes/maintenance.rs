@@ -12,7 +12,7 @@ use crate::common::{
     NO_SELF_CHECK, Pager, Server, assert_account, free_ports, quick_slo, wait_for,
 };
 
-fn start_prober(group: &Group, dir: &Path) -> Server {
+pub(crate) fn start_prober(group: &Group, dir: &Path) -> Server {
     let config = dir.join("e1.yaml");
     let text = format!(
         "{NO_SELF_CHECK}\

@@ -15,7 +15,8 @@ use crate::words::{between, capitalized, text};
 const SHOWN: usize = 20;
 
 pub(crate) fn link(event: &Event) -> Markup {
-    html! { a href=(event.path) data-row { (capitalized(&text(&event.name))) } }
+    let name = capitalized(&text(&event.name));
+    html! { @if event.path.is_empty() { (name) } @else { a href=(event.path) data-row { (name) } } }
 }
 
 /// Renders the column headers for a table of incidents and game days. [`cells`] renders the

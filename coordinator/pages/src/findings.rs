@@ -109,9 +109,9 @@ impl<'a> Firing<'a> {
             probe_name = Some(probe);
         }
         if let AlertSource::Slo(name) = source {
-            let mut slos = view.slos.items.iter();
+            let mut slos = view.slos.items.iter().flat_map(Object::with_objectives);
             slo = slos.find(|s| s.metadata.name == name && s.metadata.namespace == *namespace);
-            probe_name = slo.map(|slo| slo.status.probe.as_str());
+            probe_name = slo.map(|slo| slo.status.probe.as_str()).filter(|name| !name.is_empty());
         }
         let probe = view.troubled.iter().find(|Object { metadata, .. }| {
             metadata.namespace == *namespace && Some(metadata.name.as_str()) == probe_name
@@ -287,6 +287,7 @@ impl<'a> Findings<'a> {
             |probe| paged().any(|firing| firing.probe.is_some_and(|p| std::ptr::eq(p, probe)));
         let probes = view.troubled.iter().filter(|probe| !is_paged(*probe)).collect();
         let unread = paged().filter(|f| f.probe.is_none() && f.condition() != Condition::Other);
+        let unread = unread.filter(|firing| firing.slo.is_none() || firing.probe_name.is_some());
         let unread: BTreeSet<_> =
             unread.map(|firing| (&firing.alert.metadata.namespace, firing.probe_name)).collect();
         let probes_more = view.troubled_more.saturating_sub(unread.len());

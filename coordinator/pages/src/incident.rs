@@ -101,8 +101,8 @@ fn cost(view: &Incident, now: Now<'_>) -> Markup {
         section.o4 {
             h2 { "What it costs" }
             p {
-                @if let Some((event, runs)) = own {
-                    (percent(runs * spending.share_of_run)) " of the budget"
+                @if let Some((event, bad)) = own.filter(|_| !slo.status.budget.unknown) {
+                    (percent(bad * spending.share_of_count)) " of the budget"
                     @if event.to.is_none() { " so far" } ". "
                 }
                 a href=(slo_path(&slo.metadata)) { (text(&slo.metadata.name)) } ": "

@@ -60,7 +60,7 @@ pub use overview::overview;
 pub use probe::{ProbePage, RANGES, probe};
 pub use search::{Grouping, Search};
 pub use shell::{Site, Tone, message};
-pub use slo::{SloPage, slo};
+pub use slo::{SloPage, slo, slo_report};
 pub use times::Zone;
 pub use trends::{FEW_PROBES, Trend};
 

@@ -1,7 +1,7 @@
 //! The overview, which is the first page. It shows whether anything needs a person.
 
 use maud::{Markup, html};
-use probity_api::{Metadata, Problem, Status, Verdict};
+use probity_api::{Metadata, Object, Problem, Status, Verdict};
 
 use crate::attention::{is_job, outage, pause};
 use crate::findings::{Condition, Findings, Firing, Overview};
@@ -111,7 +111,7 @@ fn handling(now: Now<'_>, named: &[&Firing<'_>]) -> Markup {
             [] => {}
             [one] => {
                 @if one.condition() == Condition::Recovered {
-                    "Its alert fires until the bad runs have left the alert’s window. "
+                    "Its alert fires until the failures have left the alert’s window. "
                 } @else {
                     (one.handling().sentence(now)) " "
                 }
@@ -158,10 +158,8 @@ fn calm(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> (Tone, String, S
     let tickets: Vec<_> = found.other_tickets().collect();
     let say = |tone, title: &str, sentence: String| (tone, title.to_owned(), sentence);
     match (&down[..], &tickets[..], &unknown[..]) {
-        _ if view.total == 0 && words.is_empty() => {
-            say(Tone::Fine, "no probes", "There are no probes yet.".to_owned())
-        }
-        _ if view.total == 0 => {
+        (_, [], _) if view.total == 0 && words.is_empty() => without_probes(view),
+        (_, [], _) if view.total == 0 => {
             say(Tone::Fine, "nothing found", format!("No probe matches “{words}”."))
         }
         ([name], ..) if view.down == 1 => {
@@ -193,6 +191,21 @@ fn calm(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> (Tone, String, S
         }
         _ => say(Tone::Fine, "all up", all_up(view, &words)),
     }
+}
+
+/// The tone, title and headline without probes and alerts. An SLO on metrics needs no probe.
+fn without_probes(view: &Overview) -> (Tone, String, String) {
+    let all = || view.slos.items.iter().flat_map(Object::with_objectives);
+    let unknown = all().filter(|slo| slo.status.budget.unknown || slo.status.stale.is_some());
+    let unknown = names(unknown.map(|slo| slo.metadata.name.as_str()));
+    let (tone, title, sentence) = if all().next().is_none() {
+        (Tone::Fine, "no probes", "There are no probes yet.".to_owned())
+    } else if unknown.is_empty() {
+        (Tone::Fine, "no alerts", "No alert of an SLO fires.".to_owned())
+    } else {
+        (Tone::Finding, "no data", format!("No alert fires, but data is missing for {unknown}."))
+    };
+    (tone, title.to_owned(), sentence)
 }
 
 fn all_up(view: &Overview, words: &str) -> String {
@@ -234,7 +247,9 @@ fn more(site: &Site, view: &Overview, found: &Findings<'_>) -> Markup {
         @if found.elsewhere > 0 {
             a href="/" { (count(found.elsewhere as u64, "urgent alert")) } " outside this search."
         }
-        @if view.total == 0 && view.search.words.is_empty() {
+        @if view.total == 0 && !view.slos.items.is_empty() {
+            a href="/slos" { "See the budgets" } "."
+        } @else if view.total == 0 && view.search.words.is_empty() {
             "Apply some: " code { "probity apply -f probes.yaml" } ". "
             code { "probity explain probe" } " shows what they can contain."
         }

@@ -50,7 +50,8 @@ pub struct ProbePage {
 
 impl ProbePage {
     fn slos(&self) -> impl Iterator<Item = &Object<Slo>> {
-        self.slos.items.iter().filter(|slo| slo.status.probe == self.probe.metadata.name)
+        let objectives = self.slos.items.iter().flat_map(Object::with_objectives);
+        objectives.filter(|slo| slo.status.probe == self.probe.metadata.name)
     }
 
     /// Whether an alert is about the probe that this page shows. `source` names the object that the

@@ -1,15 +1,21 @@
 //! The pages of SLOs: how much failure can we still afford?
 
 mod budget;
+mod periods;
 mod sensitivity;
+pub(crate) mod words;
 
 use maud::{Markup, html};
-use probity_api::{Alert, AlertState, List, Metadata, Object, OutageState, Rule, Slo};
+use probity_api::{
+    Alert, AlertState, Compliance, List, Metadata, Object, OutageState, Rule, Slo, SloUnit,
+};
 use probity_core::alerting::AlertSource;
 
+pub use self::periods::slo_report;
+use self::words::{counted, exact_percent, goal, measures, window};
 use crate::attention::{Handling, source};
 use crate::marks::{Mark, mark};
-use crate::shell::{Head, Section, Site, Tone, document, probe_path};
+use crate::shell::{Head, Section, Site, Tone, document, probe_path, slo_path};
 use crate::surroundings::{EventKind, Spending, Surroundings};
 use crate::times::{Now, moment};
 use crate::words::{between, duration, names, percent, text};
@@ -40,7 +46,8 @@ pub(crate) fn outage_state<'a>(slo: &Metadata, alerts: &'a List<Alert>) -> Optio
 
 /// How much attention an SLO needs.
 pub(crate) fn tone(slo: &Object<Slo>, alerts: &List<Alert>) -> Tone {
-    let of_budget = if slo.status.left() > 0.0 { Tone::Fine } else { Tone::Finding };
+    let has_finding = slo.status.is_spent() || slo.status.source_error.is_some();
+    let of_budget = if has_finding { Tone::Finding } else { Tone::Fine };
     alert(&slo.metadata, alerts).map_or(of_budget, |alert| alert.tone().max(of_budget))
 }
 
@@ -52,17 +59,23 @@ pub struct SloPage {
     /// All active alerts in the SLO's namespace. The page picks out the alerts that are about this
     /// SLO.
     pub alerts: List<Alert>,
-    /// The history of its budget: the bad runs in each hour.
+    /// The history of its budget: the failures in each hour.
     pub spending: Spending,
     /// Background that helps to explain failures of the SLO's probe, such as incidents,
     /// maintenances and recent deployments.
     pub around: Surroundings,
+    /// The periods of the SLO and of its other objectives.
+    pub periods: List<Compliance>,
 }
 
 /// What is left of a budget, and for how long: `31 % left, gone at 03:26`.
 pub(crate) fn outlook(slo: &Slo, now: Now<'_>) -> Markup {
     html! {
-        @if slo.left() > 0.0 { (percent(slo.left())) " left" } @else { "nothing left" }
+        @match slo.left() {
+            None => "not known",
+            Some(left) if left > 0.0 => { (percent(left)) " left" }
+            Some(_) => "nothing left",
+        }
         @if let Some(at) = slo.gone_at(now.at) { ", gone at " (moment(at, now)) }
     }
 }
@@ -71,12 +84,16 @@ pub(crate) fn outlook(slo: &Slo, now: Now<'_>) -> Markup {
 pub fn slo(site: &Site, view: &SloPage) -> String {
     let (status, now) = (&view.slo.status, site.now());
     let main = html! {
-        (budget::budget(status, &view.spending, &view.around, now))
+        @if status.unit != SloUnit::Composite && !status.budget.unknown {
+            (budget::budget(status, &view.spending, &view.around, now))
+        }
+        @if !status.objectives.is_empty() { (objectives(status, now)) }
         @if !status.rules.is_empty() {
             (burn_rates(site, status))
-            (sensitivity::sensitivity(status))
+            @if status.unit != SloUnit::Composite { (sensitivity::sensitivity(status)) }
         }
-        @if !view.spending.limits_duration {
+        (periods::of_slo(&view.slo.metadata, &view.periods))
+        @if !status.probe.is_empty() && !view.spending.limits_duration {
             section {
                 h2 { "What it does not see" }
                 p.prose {
@@ -92,25 +109,26 @@ pub fn slo(site: &Site, view: &SloPage) -> String {
 fn head(view: &SloPage, now: Now<'_>) -> Head {
     let SloPage { slo, alerts, around, .. } = view;
     let (name, status) = (text(&slo.metadata.name), &slo.status);
-    let left = format!("{} of the budget is left.", percent(status.left()));
-    let sentence = match status.gone_at(now.at) {
+    let sentence = match (status.left(), status.gone_at(now.at)) {
         _ if status.no_data => format!("Too much data is missing to evaluate {name}."),
-        _ if status.left() <= 0.0 => format!("The budget of {name} is spent."),
-        Some(at) => format!("{left} At this rate it is gone at {}.", moment(at, now)),
-        None => left,
+        (None, _) => format!("The budget of {name} is not known."),
+        _ if status.is_spent() => format!("The budget of {name} is spent."),
+        (Some(left), None) => format!("{} of the budget is left.", percent(left)),
+        (Some(left), Some(at)) => format!(
+            "{} of the budget is left. At this rate it is gone at {}.",
+            percent(left),
+            moment(at, now)
+        ),
     };
     let firing: Vec<&str> =
         status.rules.iter().filter(|rule| is_firing(rule)).map(|rule| rule.name.as_str()).collect();
-    let judged = (status.window.good + status.window.bad) as f64;
     let mut head = Head::new(Section::Slos, tone(slo, alerts), &name, sentence);
     head.more = html! {
-        (name) " asks for " (percent(status.target_ppm as f64 / 1e6)) " good runs over "
-        (duration(status.window_seconds))
-        @if judged > 0.0 { ", and has " (percent(status.window.good as f64 / judged)) } ". "
+        (about(&name, status))
         @if !firing.is_empty() {
             "Firing: " (names(firing)) ". "
             @if outage_state(&slo.metadata, alerts) == Some(&OutageState::Recovered) {
-                "The runs are good again, and the bad ones have yet to leave the windows."
+                "The failures have ended, and have yet to leave the windows."
             } @else if let Some(alert) = alert(&slo.metadata, alerts) { (alert.sentence(now)) }
         }
     };
@@ -122,18 +140,82 @@ fn head(view: &SloPage, now: Now<'_>) -> Head {
                     @if open.kind == EventKind::GameDay { "game day" } @else { "incident" }
                 }
             }
-            a.btn href=(probe_path(&slo.metadata.namespace, &status.probe)) {
-                "Probe " (text(&status.probe))
+            @if !status.probe.is_empty() {
+                a.btn href=(probe_path(&slo.metadata.namespace, &status.probe)) {
+                    "Probe " (text(&status.probe))
+                }
             }
         }
     };
     head
 }
 
+/// Says what an SLO asks for, what it has, and what is wrong with its data.
+fn about(name: &str, slo: &Slo) -> Markup {
+    let has = slo.amounts.as_ref().and_then(|amounts| amounts.good_share());
+    html! {
+        @if slo.unit == SloUnit::Composite {
+            (name) " is the weighted sum of its objectives, " (window(slo))
+        } @else {
+            (name) " asks for " (exact_percent(slo.target_ppm)) " good " (counted(&slo.unit)) " "
+            (window(slo))
+            @if let Some(has) = has.filter(|_| !slo.budget.unknown) {
+                ", and has " (exact_percent((has * 1e6) as u32))
+            }
+        }
+        ". "
+        @if let Some(ppm) = slo.progress_ppm {
+            "The past is being read: " (percent(ppm as f64 / 1e6)) " is done. "
+        } @else if let Some(covered) = slo.covered_seconds {
+            "There is data for " (duration(covered)) ". "
+        }
+        @if let Some(error) = &slo.source_error {
+            "No data: " (text(error)) ". "
+        } @else if let Some(why) = slo.stale.as_ref().filter(|_| slo.progress_ppm.is_none()) {
+            "Recent failures may be missing: " (text(why)) ". "
+        }
+        @for description in [&slo.description, &slo.service_description].into_iter().flatten() {
+            (text(description.trim_end().trim_end_matches('.'))) ". "
+        }
+    }
+}
+
+/// Lists the further objectives of an SLO, or all those of a composite.
+fn objectives(slo: &Slo, now: Now<'_>) -> Markup {
+    let is_composite = slo.unit == SloUnit::Composite;
+    html! {
+        section.first[is_composite] {
+            h2 { @if is_composite { "Objectives" } @else { "Other objectives" } }
+            table.t {
+                thead { tr {
+                    th { "Name" } th { "Measures" } th { "Objective" }
+                    @if is_composite { th { "Weight" } }
+                    th { "Budget" }
+                } }
+                tbody {
+                    @for objective in &slo.objectives {
+                        @let Object { metadata, status, .. } = objective;
+                        tr {
+                            td { a href=(slo_path(metadata)) data-row { (text(&metadata.name)) } }
+                            td data-l="measures" { (measures(objective)) }
+                            td { (goal(status)) }
+                            @if let Some(weight) = status.weight {
+                                td data-l="weight" { (weight) }
+                            }
+                            td.top { (outlook(status, now)) }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
 /// Draws a table of the SLO's alert rules and their burn rates. A burn rate says how fast the error
 /// budget is being spent. Each rate appears as a bar, which is half full when the rate equals the
 /// rule's limit.
 fn burn_rates(site: &Site, slo: &Slo) -> Markup {
+    let quiet = if slo.stale.is_some() { Mark::Unknown } else { Mark::Up };
     html! {
         section {
             h2 {
@@ -150,11 +232,14 @@ fn burn_rates(site: &Site, slo: &Slo) -> Markup {
                         tr {
                             td { b { (text(&rule.name)) } " " small { (text(&rule.severity)) } }
                             td {
-                                (mark(if is_firing(rule) { Mark::Down } else { Mark::Up }))
+                                (mark(if is_firing(rule) { Mark::Down } else { quiet }))
                                 (text(rule.state.as_str()))
                                 @if let Some(at) = rule.since { " for " (between(at, site.now())) }
                             }
-                            td data-l="limit" { (format!("{:.1}x", rule.burn_rate)) }
+                            td data-l="limit" {
+                                (format!("{:.1}x", rule.burn_rate))
+                                @if rule.for_seconds > 0.0 { " for " (duration(rule.for_seconds)) }
+                            }
                             td { (burn(rule.long_burn, rule.burn_rate, rule.long_seconds)) }
                             td { (burn(rule.short_burn, rule.burn_rate, rule.short_seconds)) }
                         }

@@ -34,6 +34,13 @@ pub struct Event {
     pub incidents: Vec<u64>,
     /// For an incident: its outage, with the number of bad runs of this probe alone.
     pub outage: Option<Outage>,
+    /// Around an SLO: how much failed in this event and is not excluded, in the unit of the SLO's
+    /// ledger.
+    pub counted: Option<u64>,
+    /// Whether `counted` is a share of time buckets, and not the event's own count.
+    pub is_estimated: bool,
+    /// Around an SLO: how much failed in this event, and is excluded from the budget.
+    pub excluded: u64,
     /// What happened, in words.
     pub name: String,
     /// The URL path of the web page about this event. Empty if the event does not have a page.
@@ -53,6 +60,11 @@ pub struct Event {
 }
 
 impl Event {
+    /// How much failed in the event. `None` if that was not counted.
+    fn bad(&self) -> Option<u64> {
+        self.counted.or(self.outage.as_ref().map(|outage| outage.bad_runs).filter(|bad| *bad > 0))
+    }
+
     /// Whether the event lasts, or an alert about it has not resolved yet.
     pub(crate) fn is_open(&self) -> bool {
         self.outage.as_ref().map_or(self.to.is_none(), |outage| outage.state != OutageState::Ended)
@@ -79,6 +91,10 @@ pub enum EventKind {
 }
 
 impl EventKind {
+    /// The kinds that can spend budget. Where they overlap, the first one pays.
+    pub const SPENDING: [EventKind; 3] =
+        [EventKind::Incident, EventKind::GameDay, EventKind::Maintenance];
+
     /// Whether this is an incident or a game day. These events can explain the bad runs that spent
     /// a budget.
     pub fn is_failure(self) -> bool {
@@ -105,18 +121,22 @@ impl Surroundings {
     }
 }
 
-/// The history of an SLO's budget: the number of bad runs in each hour.
+/// The history of an SLO's budget: the bad count of each hour, in the unit of its ledger.
 #[derive(Debug, Clone, Default)]
 pub struct Spending {
-    /// When the SLO began to count runs.
+    /// When the SLO began to count.
     pub since: Timestamp,
-    /// The share of the budget that one bad run spends.
-    pub share_of_run: f64,
-    /// The hours that had bad runs. Each pair is an hour (counted since 1970) and its number of bad
-    /// runs. The list goes back up to twice the SLO's window, for example 60 days for a 30-day SLO.
+    /// The share of the budget that one bad count spends.
+    pub share_of_count: f64,
+    /// The runs, events or seconds that one count stands for.
+    pub amount_of_count: f64,
+    /// The hours that had failures. Each pair is an hour (counted since 1970) and its bad count.
+    /// The list goes back up to twice the SLO's window, for example 60 days for a 30-day SLO.
     pub hours: Vec<(i64, u64)>,
     /// The length of the window in hours.
     pub window_hours: i64,
+    /// For a calendar window: the start of its present period.
+    pub period_start: Option<Timestamp>,
     /// Whether a slow run counts as bad.
     pub limits_duration: bool,
 }
@@ -127,44 +147,48 @@ impl Spending {
     /// is an hour and its number of bad runs.
     fn window_at(&self, at_s: f64) -> impl Iterator<Item = &(i64, u64)> {
         let newest = at_s as i64 / 3_600;
-        self.hours.iter().filter(move |(hour, _)| (0..self.window_hours).contains(&(newest - hour)))
+        let oldest = match self.period_start {
+            Some(start) => start.as_second() / 3_600,
+            None => newest + 1 - self.window_hours,
+        };
+        self.hours.iter().filter(move |(hour, _)| (oldest..=newest).contains(hour))
     }
 
     /// Returns the fraction of the budget that remains. `at_s` is the time to compute it for, in
     /// seconds since 1970. For a time in the future, the result assumes that no more runs fail.
     pub(crate) fn left_at(&self, at_s: f64) -> f64 {
-        1.0 - self.window_at(at_s).map(|(_, bad)| *bad).sum::<u64>() as f64 * self.share_of_run
+        1.0 - self.window_at(at_s).map(|(_, bad)| *bad).sum::<u64>() as f64 * self.share_of_count
     }
 
-    /// Returns each incident and game day that spent budget, with the number of bad runs that it
-    /// caused. Only the current SLO window counts, such as the last 30 days.
+    /// Returns each event that spent budget, with the bad count that it caused. Only the current
+    /// SLO window counts, such as the last 30 days. An hour gives no more than it has, so the costs
+    /// never exceed the spent budget.
     ///
-    /// An incident has counted its own bad runs, so a later failure does not change its cost. Game
-    /// days, and incidents of an older release, have not. They share the other bad runs of each
-    /// hour in proportion to their durations.
-    pub(crate) fn costs<'a>(
-        &self,
-        around: &'a Surroundings,
-        now: Timestamp,
-    ) -> Vec<(&'a Event, f64)> {
+    /// An event that has its own count does not pay for a later failure. Incidents and game days
+    /// without one share the other failures of each hour in proportion to their durations.
+    pub fn costs<'a>(&self, around: &'a Surroundings, now: Timestamp) -> Vec<(&'a Event, f64)> {
         let overlap = |event: &Event, hour: i64| {
             let end = (event.to.unwrap_or(now).as_second() + 1).min((hour + 1) * 3_600);
             (end - event.from.as_second().max(hour * 3_600)).max(0) as f64
         };
-        let counted = |event: &Event| event.outage.as_ref().map_or(0, |outage| outage.bad_runs);
         let hours = self.window_at(now.as_second() as f64);
         let mut left: Vec<(i64, f64)> = hours.map(|(hour, bad)| (*hour, *bad as f64)).collect();
-        let mut costs: Vec<(&Event, f64)> = around.failures().map(|event| (event, 0.0)).collect();
-        for (event, cost) in costs.iter_mut().rev().filter(|(event, _)| counted(event) > 0) {
+        let spenders = around.events.iter().filter(|e| e.kind.is_failure() || e.counted.is_some());
+        let mut costs: Vec<(&Event, f64)> = spenders.map(|event| (event, 0.0)).collect();
+        let mut in_turn: Vec<_> = costs.iter_mut().rev().collect();
+        in_turn.sort_by_key(|(e, _)| EventKind::SPENDING.iter().position(|kind| *kind == e.kind));
+        for (event, cost) in in_turn {
+            let Some(counted) = event.bad() else { continue };
             let mut own: Vec<_> = left.iter_mut().filter(|h| overlap(event, h.0) > 0.0).collect();
             // A maintenance can have excused some of the runs, or they can have left the window.
             let available: f64 = own.iter().map(|hour| hour.1).sum();
-            *cost = available.min(counted(event) as f64);
+            *cost = available.min(counted as f64);
             own.iter_mut().for_each(|hour| hour.1 *= 1.0 - *cost / available.max(1e-9));
         }
+        left.retain(|_| costs.iter().any(|(event, _)| event.bad().is_none()));
         for (hour, bad) in left {
             let weight =
-                |event: &Event| if counted(event) > 0 { 0.0 } else { overlap(event, hour) };
+                |event: &Event| if event.bad().is_some() { 0.0 } else { overlap(event, hour) };
             let all: f64 = costs.iter().map(|(event, _)| weight(event)).sum();
             for (event, cost) in &mut costs {
                 *cost += bad * weight(event) / all.max(1.0);
@@ -189,7 +213,7 @@ mod tests {
 
     fn spending() -> Spending {
         let hours = vec![(1, 40), (5, 10)];
-        Spending { hours, window_hours: 24, share_of_run: 0.01, ..Spending::default() }
+        Spending { hours, window_hours: 24, share_of_count: 0.01, ..Spending::default() }
     }
 
     #[test]

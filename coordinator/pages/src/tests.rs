@@ -5,6 +5,7 @@ mod charts;
 mod drill_map;
 mod samples;
 mod site;
+mod slos;
 mod truth;
 
 use std::collections::BTreeSet;

@@ -16,6 +16,7 @@ use super::item::named;
 pub(super) fn alert(state: &State, a: &AlertRecord) -> Object<wire::Alert> {
     let episode = state.episodes.get(&a.episode);
     let words = episode.map(|e| words::of(state, e));
+    let outage = words.as_ref().and_then(|words| words.outage);
     named("Alert", &a.namespace, &format!("{}/{}", a.slo, a.rule)).with(wire::Alert {
         state: alert_state(shown_state(a)),
         severity: a.severity_text().to_owned(),
@@ -25,7 +26,7 @@ pub(super) fn alert(state: &State, a: &AlertRecord) -> Object<wire::Alert> {
         long_burn: milli(a.long_burn_milli),
         short_burn: milli(a.short_burn_milli),
         labels: episode.map(|e| e.labels.clone()),
-        outage: words.as_ref().and_then(|words| words.outage).map(evidence::outage),
+        outage: episode.zip(outage).map(|(episode, outage)| evidence::outage_of(episode, outage)),
         explanation: words.as_ref().map(evidence::explanation),
         annotations: words.map(|words| words.annotations),
         acknowledged: episode.and_then(acknowledged),
@@ -54,7 +55,7 @@ pub(super) fn episode(state: &State, e: &EpisodeRecord) -> Object<wire::Episode>
         cooling_since: time(e.cooling_since_us),
         resolved_at: time(e.resolved_at_us),
         labels: e.labels.clone(),
-        outage: words.outage.map(evidence::outage),
+        outage: words.outage.map(|outage| evidence::outage_of(e, outage)),
         explanation: Some(evidence::explanation(&words)),
         annotations: words.annotations,
         timeline: e.timeline.iter().map(evidence::event).collect(),

@@ -15,7 +15,7 @@ use super::page::{Content, Form, PageSize, to_json};
 use super::read_slots::{ReadSlots, Slot, WAITING_PER_CALLER_MAX};
 use super::request::{ReadRequest, parse_request};
 use super::scope::Scope;
-use super::{history, listing, lists, overview_answer, totals};
+use super::{history, listing, lists, overview_answer, slos, totals};
 use crate::node::ProposeError;
 
 /// Maximum number of long API reads, such as lists, that this coordinator runs at once. Further
@@ -108,6 +108,15 @@ async fn read<T: Send + 'static>(
             let found = history::answer(node, of, period).await?;
             found.map(|history| (Content::History(Box::new(history.body)), history.as_of))
         }
+        ReadRequest::Report(report, namespace, name) => {
+            slos::report(node, report, namespace, name).await?
+        }
+        ReadRequest::Compliance(asked) => match slos::compliance::list(node, scope, asked).await? {
+            Ok(wire::Answer { as_of, body }) => {
+                Ok((node.run_blocking(move || Content::Json(to_json(&body))).await?, as_of))
+            }
+            Err(refused) => Err(refused),
+        },
         ReadRequest::Overview(words) => {
             let overview = overview_answer::answer(node, scope, words).await?;
             Ok((Content::Overview(overview.body), overview.as_of))

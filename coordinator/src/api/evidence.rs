@@ -1,10 +1,14 @@
 //! Converts the source, outage, words and timeline of an episode to the objects of the read API.
 
 use probity_api as wire;
+use probity_core::State;
 use probity_core::alerting::HasSource;
-use probity_core::alerting::outage::{Outage, Status};
+use probity_core::alerting::outage::{self, Outage, Status};
 use probity_core::alerting::words::{Fact, FactKind, Words};
-use probity_proto::v1::{EpisodeEvent, EpisodeEventKind, EpisodeRecord, Origin, SourceKind};
+use probity_proto::v1::alert_evidence::Problem;
+use probity_proto::v1::{
+    CountUnit, EpisodeEvent, EpisodeEventKind, EpisodeRecord, Origin, SourceKind,
+};
 
 use super::convert::{seconds_u, text, timestamp};
 
@@ -27,6 +31,34 @@ pub(super) fn source(episode: &EpisodeRecord) -> wire::Source {
         target: text(&source.target),
         name: source.name,
     }
+}
+
+/// Whether the counts in the outages of an episode are runs, and not events or time.
+pub(super) fn counts_runs(episode: &EpisodeRecord) -> bool {
+    let problem = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
+    let Some(Problem::Burn(burn)) = problem else { return true };
+    burn.unit() == CountUnit::Runs && !burn.probe.is_empty()
+}
+
+/// Makes sure that `bad_runs` of an outage has only runs. The outage was made of `all` episodes,
+/// and is about those in `own`.
+pub(super) fn in_runs(
+    state: &State,
+    whole: Outage,
+    all: &[&EpisodeRecord],
+    own: &[&EpisodeRecord],
+) -> Outage {
+    if all.iter().all(|episode| counts_runs(episode)) {
+        return whole;
+    }
+    let of_runs = own.iter().filter(|episode| episode.continued_in == 0 && counts_runs(episode));
+    let periods = of_runs.flat_map(|episode| outage::periods(state, episode)).collect();
+    Outage { bad_runs: outage::total(periods).map_or(0, |runs| runs.bad_runs), ..whole }
+}
+
+/// The outage of one episode.
+pub(super) fn outage_of(episode: &EpisodeRecord, own: Outage) -> wire::Outage {
+    outage(Outage { bad_runs: if counts_runs(episode) { own.bad_runs } else { 0 }, ..own })
 }
 
 pub(super) fn outage(outage: Outage) -> wire::Outage {

@@ -60,7 +60,10 @@ fn find(state: &State, namespace: &str, number: u64, scope: &Scope) -> Option<In
     let main = main.unwrap_or(incident.lead());
     let probe = news::probe_of(state, main);
     let others = incident.current().filter(|e| {
-        e.id != main.id && e.namespace == main.namespace && news::probe_of(state, e) == probe
+        e.id != main.id
+            && e.namespace == main.namespace
+            && news::probe_of(state, e) == probe
+            && (probe.is_some() || e.slo == main.slo)
     });
     Some(Incident {
         whole: in_full(state, &incident),

@@ -12,6 +12,7 @@ use probity_proto::times::duration;
 use probity_proto::v1::{AnnotationRecord, EpisodeEvent, EpisodeEventKind, EpisodeRecord};
 
 use super::convert::{text, timestamp};
+use super::evidence::counts_runs;
 
 /// A long timeline keeps this many entries at each end.
 const END_MAX: usize = 100;
@@ -27,15 +28,19 @@ pub(super) fn notes<'a>(state: &'a State, incident: &Incident<'_>) -> Vec<&'a An
 /// The timeline, oldest first.
 pub(super) fn of(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
     let mut entries = Vec::new();
+    let [first, again, missing] = match incident.own().all(counts_runs) {
+        true => ["the first run failed", "runs failed again", "runs"],
+        false => ["the failures began", "the failures began again", "data"],
+    };
     for outage in incident.periods(state) {
-        let began = if entries.is_empty() { "the first run failed" } else { "runs failed again" };
+        let began = if entries.is_empty() { first } else { again };
         entries.push(entry(outage.start_us, Kind::Began, began.to_owned()));
         if outage.is_end_seen || matches!(outage.status, Status::Recovered { .. } | Status::Ended) {
             let length = duration(outage.length_us());
             let text = match outage.is_end_seen {
                 true => format!("the failures ended after {length}"),
                 false => {
-                    format!("runs went missing after {length} of failures, and came back good")
+                    format!("{missing} went missing after {length} of failures, and came back good")
                 }
             };
             entries.push(entry(outage.end_us, Kind::Recovered, text));

@@ -56,6 +56,15 @@ fn object(state: &State, incident: &Incident<'_>, alerts_max: usize) -> Object<w
     let resolved_at_us = incident.resolved_at_us();
     let probes = probes(state, incident);
     let outages = if probes.len() > 1 { incident.probe_outages(state) } else { BTreeMap::new() };
+    let all = incident.episodes();
+    let of_probe = |((namespace, name), outage): ((&str, &str), _)| {
+        let is_own =
+            |e: &&EpisodeRecord| e.namespace == namespace && news::probe_of(state, e) == Some(name);
+        let own: Vec<_> = all.iter().copied().filter(is_own).collect();
+        let outage = evidence::outage(evidence::in_runs(state, outage, all, &own));
+        (format!("{namespace}/{name}"), outage)
+    };
+    let outage = incident.outage(state).map(|outage| evidence::in_runs(state, outage, all, all));
     named("Incident", &lead.namespace, &lead.number.to_string()).with(wire::Incident {
         number: lead.number,
         state: match resolved_at_us {
@@ -68,11 +77,11 @@ fn object(state: &State, incident: &Incident<'_>, alerts_max: usize) -> Object<w
         service: incident.own().find_map(|e| e.labels.get("service")).cloned(),
         probe_outages: outages
             .into_iter()
-            .map(|((namespace, name), own)| (format!("{namespace}/{name}"), evidence::outage(own)))
-            .filter(|(probe, _)| probes.contains(probe))
+            .filter(|((namespace, name), _)| probes.contains(&format!("{namespace}/{name}")))
+            .map(of_probe)
             .collect(),
         probes,
-        outage: incident.outage(state).map(evidence::outage),
+        outage: outage.map(evidence::outage),
         opened_at: timestamp(incident.opened_at_us()),
         resolved_at: resolved_at_us.map(timestamp),
         acknowledged: incident.acknowledgement().map(alerts::acknowledgement),

@@ -8,10 +8,11 @@ use probity_proto::v1::*;
 use probity_proto::{API_VERSION, ResourceKind};
 use serde_json::Value;
 
-use super::convert::{alert_state, milli, seconds_u, text, time, timestamp, undo};
+use super::convert::{text, time, timestamp, undo};
 use super::item::{Item, named};
 use super::kind::Kind;
 use super::scope::Scope;
+use super::slos::status;
 use super::{alerts, game_days, incidents, maintenance, members, scenarios};
 use crate::node::Live;
 
@@ -100,16 +101,30 @@ pub(super) fn find_item(
             day.status.lanes = Some(game_days::lanes(state, found));
             Some(Picked::made(day))
         }
+        (Kind::Resources(ResourceKind::Slo), [namespace, name]) => find_slo(state, namespace, name),
         (Kind::Resources(kind), [namespace, name]) => {
             let found = state.resources.get(&resource_key(kind.name(), namespace, name))?;
-            let mut picked = pick_resource(state, found);
-            if let Picked::Resource(_, ResourceStatus::Slo(status)) = &mut picked {
-                (status.alerts, status.silent) = Some(alerts::reach(state, found)).unzip();
-            }
-            Some(picked)
+            Some(pick_resource(state, found))
         }
         _ => None,
     }
+}
+
+/// Finds an SLO, or one of its objectives. An objective has no document of its own.
+fn find_slo(state: &State, namespace: &str, name: &str) -> Option<Picked> {
+    let stored = state.resources.get(&resource_key(ResourceKind::Slo.name(), namespace, name));
+    let Some(mut found) = status::whole(state, namespace, name) else {
+        return stored.map(|stored| pick_resource(state, stored));
+    };
+    let (resolved, _) = slo::find(state, namespace, name)?;
+    status::describe(state, namespace, name, &mut found);
+    (found.alerts, found.silent) = Some(alerts::reach(state, stored.unwrap_or(resolved))).unzip();
+    Some(match stored {
+        Some(r) => {
+            Picked::Resource(Box::new(without_spec(r)), ResourceStatus::Slo(Box::new(found)))
+        }
+        None => Picked::made(status::object(namespace, name, found)),
+    })
 }
 
 pub(super) fn member(state: &State, live: &Live<'_>, m: &MemberRecord) -> Object<wire::Member> {
@@ -120,7 +135,7 @@ pub(super) fn member(state: &State, live: &Live<'_>, m: &MemberRecord) -> Object
 /// item. The copy omits the field `spec`, because the field `document_json` has the same content.
 pub(super) fn pick_resource(state: &State, r: &Resource) -> Picked {
     let status = match &r.spec {
-        Some(Spec::Slo(_)) => slo_status(state, &r.namespace, &r.name)
+        Some(Spec::Slo(_)) => status::whole(state, &r.namespace, &r.name)
             .map_or(ResourceStatus::None, |status| ResourceStatus::Slo(Box::new(status))),
         Some(Spec::Maintenance(_)) => ResourceStatus::Maintenance(maintenance::status(state, r)),
         Some(Spec::Scenario(_)) => ResourceStatus::Scenario(Box::new(scenarios::status(state, r))),
@@ -165,52 +180,6 @@ pub(super) fn document(r: Resource) -> Document {
         },
         spec: take("/spec"),
     }
-}
-
-/// The status of an SLO, without the receivers of its alerts.
-pub(crate) fn slo_status(state: &State, namespace: &str, name: &str) -> Option<wire::Slo> {
-    let explain = slo::explain(state, namespace, name)?;
-    let (resource, spec) = slo::find(state, namespace, name)?;
-    let left_ppm = 1_000_000i64 - explain.spent_ppm as i64;
-    let left_us = explain.budget_us as i128 * i128::from(left_ppm) / 1_000_000;
-    let rules = explain.rules.iter().map(|r| wire::Rule {
-        name: r.rule.name.clone(),
-        severity: r.rule.severity_text().to_owned(),
-        burn_rate: milli(r.rule.burn_rate_milli),
-        long_seconds: seconds_u(r.rule.long_us),
-        short_seconds: seconds_u(r.rule.short_us),
-        state: alert_state(r.state),
-        since: time(r.since_us),
-        long_burn: milli(r.long_burn_milli),
-        short_burn: milli(r.short_burn_milli),
-        full_outage_fires_after_seconds: seconds_u(r.full_outage_us),
-        failures_to_fire: r.failures_to_fire,
-        one_failure_fires: r.failures_to_fire <= 1,
-    });
-    Some(wire::Slo {
-        probe: spec.probe.clone(),
-        target_ppm: explain.target_ppm,
-        window_seconds: seconds_u(explain.window_us),
-        budget: wire::Budget {
-            total_seconds: seconds_u(explain.budget_us),
-            left_seconds: left_us as f64 / 1e6,
-            left_ppm,
-            spent_ppm: explain.spent_ppm,
-        },
-        window: wire::Window {
-            planned: explain.window.planned,
-            good: explain.window.good,
-            bad: explain.window.bad,
-            missed: explain.window.missed,
-            excluded: explain.excluded,
-        },
-        budget_gone_at: explain.gone_at_us.map(timestamp),
-        rules: rules.collect(),
-        no_data: explain.no_data,
-        maintenance: maintenance::running_for(state, resource),
-        alerts: None,
-        silent: None,
-    })
 }
 
 pub(super) fn annotation(a: &AnnotationRecord) -> Object<wire::Annotation> {

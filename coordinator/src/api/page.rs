@@ -123,6 +123,8 @@ pub(super) enum Content {
     Status(Box<wire::Status>),
     Overview(wire::Overview),
     History(Box<wire::History>),
+    /// A report, which is JSON already.
+    Json(String),
 }
 
 impl Content {
@@ -138,6 +140,7 @@ impl Content {
             Content::Status(status) => to_json(&status),
             Content::Overview(overview) => to_json(&overview),
             Content::History(history) => to_json(&history),
+            Content::Json(text) => text,
         }
     }
 
@@ -147,7 +150,9 @@ impl Content {
             Content::Page(page) => (page.objects, page.next),
             Content::Object(item) => (vec![item], None),
             Content::Probe(one) => (vec![Item::Probe(one.probe)], one.next),
-            Content::Status(_) | Content::Overview(_) | Content::History(_) => (Vec::new(), None),
+            Content::Status(_) | Content::Overview(_) | Content::History(_) | Content::Json(_) => {
+                (Vec::new(), None)
+            }
         };
         wire::Page { items, next }
     }

@@ -11,8 +11,9 @@ use super::error::{ViewError, bad_request, not_found};
 use super::history::{HistoryOf, Period};
 use super::kind::Kind;
 use super::page::{Form, PageSize};
-use super::routes::{HISTORY_EXPECTED, PREFIX, Route};
+use super::routes::{HISTORY_EXPECTED, PREFIX, Route, SloReport, slo_expected};
 use super::scope::Scope;
+use super::slos::compliance::{Asked, parse_month};
 
 /// Limit for a path with its parameters.
 const PATH_BYTES_MAX: usize = 16 * 1_024;
@@ -62,6 +63,9 @@ impl Query {
 pub(super) enum ReadRequest {
     Status,
     History(HistoryOf, Period),
+    /// A report, with the namespace and the name of its SLO.
+    Report(SloReport, String, String),
+    Compliance(Asked),
     /// The dashboard's overview of probes. The string holds search words, which filter the probes
     /// by name, namespace, labels and zone.
     Overview(String),
@@ -99,6 +103,20 @@ pub(super) fn parse_request(
             Ok(ReadRequest::Overview(words.map(|(_, words)| words).unwrap_or_default()))
         }
         Route::History => parse_history(names, query, scope),
+        Route::Report(report) => {
+            let [namespace, name] = names else { return Err(slo_expected(word)) };
+            scope.must_see(namespace)?;
+            apply(query, &[], ReadRequest::Report(report, namespace.clone(), name.clone()))
+        }
+        Route::Compliance => {
+            apply(query, &OF_COMPLIANCE, Asked::default()).map(ReadRequest::Compliance)
+        }
+        Route::ComplianceOfOne => {
+            let [namespace, name] = names else { return Err(slo_expected(word)) };
+            let (namespace, name) = (Some(namespace.clone()), Some(name.clone()));
+            let asked = Asked { namespace, name, ..Asked::default() };
+            apply(query, &[MONTH], asked).map(ReadRequest::Compliance)
+        }
         Route::List(kind) | Route::One(kind) => {
             of_kind(kind, names, parse_query(query, scope, whole, form)?)
         }
@@ -145,6 +163,10 @@ fn parse_history(names: &[String], query: &str, scope: &Scope) -> Result<ReadReq
 pub(crate) fn may_differ(path: &str, before: &Revisions, now: &Revisions) -> bool {
     let word = path.strip_prefix(PREFIX).unwrap_or_default();
     let word = word.split(['/', '?']).next().unwrap_or_default();
+    // A verification reads a whole window again, so a watch does not repeat it.
+    if word == Route::Report(SloReport::Verification).word() {
+        return false;
+    }
     match Kind::parse(word).ok().and_then(Kind::tables) {
         Some(tables) => {
             let changed = |(now, before): (&(u32, u64), &(u32, u64))| {
@@ -210,10 +232,21 @@ const PAGED: Parameter =
 const CONTINUE: Parameter =
     parameter("continue", "string", "The field `continue` of the previous page.");
 
+const NAMESPACE: Parameter = parameter("namespace", "string", "Only this namespace. Default: all.");
+
+const MONTH: Setter<Asked> = (
+    parameter("month", "string", "Only periods that overlap this month, such as `2026-11`."),
+    |asked, value| set(&mut asked.month, Some(parse_month(&value)?)),
+);
+
+const OF_COMPLIANCE: [Setter<Asked>; 3] = [
+    (NAMESPACE, |asked, value| set(&mut asked.namespace, Some(value))),
+    MONTH,
+    (CONTINUE, |asked, value| set(&mut asked.from, Some(value))),
+];
+
 const OF_LISTS: [Setter<Query>; 9] = [
-    (parameter("namespace", "string", "Only this namespace. Default: all."), |query, value| {
-        set(&mut query.namespace, Some(value))
-    }),
+    (NAMESPACE, |query, value| set(&mut query.namespace, Some(value))),
     (
         parameter("selector", "string", "Only resources or probers with these labels: `a=1,b=2`."),
         |query, value| {
@@ -286,9 +319,11 @@ pub(crate) fn parameters(route: Route) -> Vec<Parameter> {
     let own = match route {
         Route::List(_) => OF_LISTS.map(|(parameter, _)| parameter).into(),
         Route::History => OF_HISTORY.map(|(parameter, _)| parameter).into(),
+        Route::Compliance => OF_COMPLIANCE.map(|(parameter, _)| parameter).into(),
+        Route::ComplianceOfOne => vec![MONTH.0],
         Route::Overview => vec![WORDS],
         Route::One(Kind::PROBES) => vec![CHECKS, PAGED, CONTINUE],
-        Route::Status | Route::One(_) => Vec::new(),
+        Route::Status | Route::Report(_) | Route::One(_) => Vec::new(),
     };
     own.into_iter().chain([STALE]).collect()
 }

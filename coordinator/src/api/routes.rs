@@ -17,18 +17,33 @@ pub(crate) enum Route {
     Status,
     Overview,
     History,
+    Report(SloReport),
+    /// The periods of all SLOs.
+    Compliance,
+    /// The periods of one SLO.
+    ComplianceOfOne,
     List(Kind),
     One(Kind),
+}
+
+/// A report about one SLO.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SloReport {
+    Budget,
+    Sensitivity,
+    Verification,
 }
 
 impl Route {
     pub(crate) fn all() -> impl Iterator<Item = Route> {
         let of_kinds = Kind::all().flat_map(|kind| [Route::List(kind), Route::One(kind)]);
-        let of_kinds = of_kinds.filter(|route| match route {
-            Route::One(kind) => !kind.names().is_empty(),
-            Route::Status | Route::Overview | Route::History | Route::List(_) => true,
-        });
-        [Route::Status, Route::Overview, Route::History].into_iter().chain(of_kinds)
+        let of_kinds =
+            of_kinds.filter(|route| !matches!(route, Route::One(kind) if kind.names().is_empty()));
+        let reports = [SloReport::Budget, SloReport::Sensitivity, SloReport::Verification];
+        [Route::Status, Route::Overview, Route::History, Route::Compliance, Route::ComplianceOfOne]
+            .into_iter()
+            .chain(reports.map(Route::Report))
+            .chain(of_kinds)
     }
 
     /// Finds the route for the segments of a path: `word` is the first one after [`PREFIX`], and
@@ -41,6 +56,9 @@ impl Route {
         if word == Route::History.word() {
             return Err(not_found(HISTORY_EXPECTED));
         }
+        if Route::all().any(|route| matches!(route, Route::Report(_)) && route.word() == word) {
+            return Err(slo_expected(word));
+        }
         let kind = Kind::parse(word)?;
         Err(not_found(format!("{word} can only be read as a list: {PREFIX}{}", kind.word())))
     }
@@ -51,6 +69,10 @@ impl Route {
             Route::Status => "status",
             Route::Overview => "overview",
             Route::History => "history",
+            Route::Report(SloReport::Budget) => "budget",
+            Route::Report(SloReport::Sensitivity) => "sensitivity",
+            Route::Report(SloReport::Verification) => "verification",
+            Route::Compliance | Route::ComplianceOfOne => "compliance",
             Route::List(kind) | Route::One(kind) => kind.word(),
         }
     }
@@ -58,7 +80,8 @@ impl Route {
     /// The parameters that the further segments of the path stand for.
     pub(crate) fn names(self) -> &'static [&'static str] {
         match self {
-            Route::Status | Route::Overview | Route::List(_) => &[],
+            Route::Status | Route::Overview | Route::Compliance | Route::List(_) => &[],
+            Route::Report(_) | Route::ComplianceOfOne => &["namespace", "slo"],
             Route::History => &["namespace", "probe"],
             Route::One(kind) => kind.names(),
         }
@@ -69,6 +92,11 @@ impl Route {
             Route::Status => "Get the status of the cluster".to_owned(),
             Route::Overview => "Get a summary of the probes".to_owned(),
             Route::History => "Get the history of a probe".to_owned(),
+            Route::Report(SloReport::Budget) => "Get what spent the budget of an SLO".to_owned(),
+            Route::Report(SloReport::Sensitivity) => "Get the outages that would page".to_owned(),
+            Route::Report(SloReport::Verification) => "Recompute the counts of an SLO".to_owned(),
+            Route::Compliance => "List the periods of SLOs, and their results".to_owned(),
+            Route::ComplianceOfOne => "Get the periods of an SLO, and their results".to_owned(),
             Route::List(kind) => format!("List {}", kind.word()),
             Route::One(kind) => format!("Get one {}", kind.singular()),
         }
@@ -80,6 +108,10 @@ impl Route {
             Route::Status => return schemas.subschema_for::<Answer<Status>>(),
             Route::Overview => return schemas.subschema_for::<Answer<Overview>>(),
             Route::History => return schemas.subschema_for::<Answer<History>>(),
+            Route::Report(SloReport::Budget) => return list::<BudgetUse>(schemas),
+            Route::Report(SloReport::Sensitivity) => return list::<Sensitivity>(schemas),
+            Route::Report(SloReport::Verification) => return list::<Verification>(schemas),
+            Route::Compliance | Route::ComplianceOfOne => return list::<Compliance>(schemas),
             Route::List(kind) | Route::One(kind) => kind,
         };
         let schema = match kind {
@@ -109,6 +141,14 @@ impl Route {
 }
 
 pub(super) const HISTORY_EXPECTED: &str = "expected /api/v1/history/NAMESPACE/PROBE";
+
+pub(super) fn slo_expected(word: &str) -> ViewError {
+    not_found(format!("expected {PREFIX}{word}/NAMESPACE/SLO"))
+}
+
+fn list<S: JsonSchema>(schemas: &mut SchemaGenerator) -> Schema {
+    schemas.subschema_for::<Answer<List<S>>>()
+}
 
 fn objects<S: JsonSchema>(route: Route, schemas: &mut SchemaGenerator) -> Schema {
     list_or_one::<Object<S>, Object<S>>(route, schemas)

@@ -3,33 +3,52 @@
 //! The data for the current window comes from the SLO's ledger, so the chart ends at the same
 //! budget that is shown everywhere else. The chart also needs hours before the current window,
 //! because the budget on a past day depends on a whole window before that day. The ledger no longer
-//! has those hours, so they come from the history of the probe.
+//! has those hours, so they come from the history of the probe. An SLO on metrics has no such
+//! history.
+
+use std::collections::BTreeMap;
 
 use probity_api::History;
 use probity_core::{State, path_key, slo};
 use probity_pages::surroundings::Spending;
-use probity_proto::v1::Bucket;
 
 use super::convert::timestamp;
+use super::slos::status;
 
 const HOUR_US: u64 = 3_600_000_000;
 
-/// Returns how an SLO has spent its error budget: the bad runs per hour. The result covers the
-/// SLO's current time window, for example the last 30 days.
+/// Returns how an objective has spent its error budget: the bad counts per hour. The result covers
+/// its current time window, for example the last 30 days.
 pub(crate) fn of_slo(state: &State, namespace: &str, name: &str) -> Option<Spending> {
     let (_, spec) = slo::find(state, namespace, name)?;
     let ledger = state.ledgers.get(&path_key([namespace, name]))?;
+    let explain = slo::explain(state, namespace, name)?;
     let hourly = ledger.series.iter().find(|series| series.width_us == HOUR_US)?;
-    let excluded = ledger.excluded.as_ref().map_or(&[][..], |series| &series.buckets);
-    let counted = |hour: &Bucket| {
-        let place = excluded.binary_search_by_key(&hour.index, |bucket| bucket.index);
-        (hour.index as i64, hour.bad.saturating_sub(place.map_or(0, |place| excluded[place].bad)))
-    };
+    let mut hours: BTreeMap<i64, u64> =
+        hourly.buckets.iter().filter(|b| b.bad > 0).map(|b| (b.index as i64, b.bad)).collect();
+    if let Some(series) = &ledger.excluded {
+        for bucket in &series.buckets {
+            let hour = (bucket.index * series.width_us / HOUR_US) as i64;
+            hours.entry(hour).and_modify(|bad| *bad = bad.saturating_sub(bucket.bad));
+        }
+    }
+    let mut hours: Vec<_> = hours.into_iter().collect();
+    if explain.end_us.is_some() {
+        // A period can begin within an hour. That hour gets what the later ones leave.
+        let first = explain.start_us / HOUR_US as i64;
+        hours.retain(|(hour, _)| *hour > first);
+        let later: u64 = hours.iter().map(|(_, bad)| bad).sum();
+        hours.insert(0, (first, explain.window.bad.saturating_sub(later)));
+    }
+    hours.retain(|(_, bad)| *bad > 0);
+    let read_from_us = ledger.feed.as_ref().map(|feed| feed.read_from_us).filter(|us| *us != 0);
     Some(Spending {
-        since: timestamp(ledger.created_at_us),
-        share_of_run: slo::share_of_budget_ppm(state, namespace, name, 1_000_000)? as f64 / 1e12,
-        hours: hourly.buckets.iter().map(counted).filter(|(_, bad)| *bad > 0).collect(),
+        since: timestamp(read_from_us.unwrap_or(ledger.created_at_us)),
+        share_of_count: status::share_of_count(state, namespace, name).unwrap_or(0.0),
+        amount_of_count: status::amount(explain.unit, 1),
+        hours,
         window_hours: spec.window_us.div_ceil(HOUR_US) as i64,
+        period_start: explain.end_us.map(|_| timestamp(explain.start_us)),
         limits_duration: spec.max_duration_us > 0,
     })
 }

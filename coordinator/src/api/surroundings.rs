@@ -33,10 +33,12 @@ pub(crate) fn of_probe(state: &State, namespace: &str, name: &str) -> Surroundin
     else {
         return Surroundings::default();
     };
-    let mut events = game_days(state, probe);
-    add_incidents(state, probe, &mut events);
+    let days = state.game_days.prefix(&key::prefix(&[namespace]));
+    let days = days.filter(|day| day.accounts.iter().any(|account| account.probe == name));
+    let mut events: Vec<Event> = days.filter_map(game_day).collect();
+    add_incidents(state, namespace, &mut events, |of| incident(state, of, name));
     events.extend(windows(state, |of, spec| of == namespace && maintenance::selects(spec, probe)));
-    events.extend(changes(state, probe));
+    events.extend(changes(state, namespace, &context::subjects_of(state, probe)));
     let checks = || checks::records_of_probe(state, namespace, name).take(CHECKS_MAX);
     let down = checks().find(|check| check.verdict() == Verdict::Down);
     events.sort_by_key(|event| Reverse(event.from));
@@ -60,29 +62,28 @@ fn fine_neighbours(state: &State, down: &CheckRecord) -> Vec<String> {
     same.map(|check| check.probe.clone()).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-fn game_days(state: &State, probe: &Resource) -> Vec<Event> {
-    let of_day = |day: &GameDayRecord| {
-        day.accounts.iter().find(|account| account.probe == probe.name)?;
-        let GameDayPlan { namespace, name, .. } = day.plan.as_ref()?;
-        Some(Event {
-            kind: EventKind::GameDay,
-            from: time(day.injected_at_us)?,
-            to: time(day.ended_at_us).map(|end| time(day.undone_at_us).unwrap_or(end)),
-            name: format!("game day {name}"),
-            path: format!("/gamedays/{namespace}/{name}"),
-            ..Event::default()
-        })
-    };
-    state.game_days.prefix(&key::prefix(&[&probe.namespace])).filter_map(of_day).collect()
+pub(super) fn game_day(day: &GameDayRecord) -> Option<Event> {
+    let GameDayPlan { namespace, name, .. } = day.plan.as_ref()?;
+    Some(Event {
+        kind: EventKind::GameDay,
+        from: time(day.injected_at_us)?,
+        to: time(day.ended_at_us).map(|end| time(day.undone_at_us).unwrap_or(end)),
+        name: format!("game day {name}"),
+        path: format!("/gamedays/{namespace}/{name}"),
+        ..Event::default()
+    })
 }
 
-/// Adds a probe's incidents to `events`, which holds its game days. An incident that a game day
-/// caused becomes a part of that game day's event.
-fn add_incidents(state: &State, probe: &Resource, events: &mut Vec<Event>) {
+/// Adds the incidents for which `event_of` gives an event to `events`, which holds game days. An
+/// incident that a game day caused becomes a part of that game day's event.
+pub(super) fn add_incidents(
+    state: &State,
+    namespace: &str,
+    events: &mut Vec<Event>,
+    event_of: impl Fn(&Incident<'_>) -> Option<Event>,
+) {
     let all = incidents::all(state);
-    let own = all.values().rev().filter_map(|whole| {
-        incident(state, &whole.within(|namespace| namespace == probe.namespace)?, &probe.name)
-    });
+    let own = all.values().rev().filter_map(|whole| event_of(&whole.within(|of| of == namespace)?));
     let own: Vec<Event> = own.take(EVENTS_MAX).collect();
     for new in own.into_iter().rev() {
         let is_cause = |day: &&mut Event| {
@@ -94,6 +95,7 @@ fn add_incidents(state: &State, probe: &Resource, events: &mut Vec<Event>) {
         match days.filter(is_cause).max_by_key(|day| day.from) {
             Some(day) if new.kind == EventKind::Incident => {
                 day.incidents.extend(new.incidents);
+                day.counted = [day.counted, new.counted].into_iter().flatten().reduce(|a, b| a + b);
                 day.fired_at = day.fired_at.or(new.fired_at);
                 day.acknowledged_at = day.acknowledged_at.or(new.acknowledged_at);
             }
@@ -105,12 +107,23 @@ fn add_incidents(state: &State, probe: &Resource, events: &mut Vec<Event>) {
 /// Returns the event of an incident, or `None` if no alert about `probe` began in it.
 fn incident(state: &State, incident: &Incident<'_>, probe: &str) -> Option<Event> {
     let own: Vec<_> = incident.own().filter(|e| news::probe_of(state, e) == Some(probe)).collect();
+    let outage = incident.probe_outages(state).remove(&(own.first()?.namespace.as_str(), probe));
+    let outage = outage.or_else(|| incident.outage(state));
+    let outage = outage.map(|outage| evidence::in_runs(state, outage, incident.episodes(), &own));
+    let outage = outage.map(|o| Outage { bad_runs: o.bad_runs.max(bad_runs(state, &own)), ..o });
+    incident_event(state, incident, &own, outage)
+}
+
+/// Returns the event for the episodes `own` of an incident, or `None` if there are none.
+pub(super) fn incident_event(
+    state: &State,
+    incident: &Incident<'_>,
+    own: &[&EpisodeRecord],
+    outage: Option<Outage>,
+) -> Option<Event> {
     // An alert that was taken over speaks of the later outage.
     let name = words::of(state, own.iter().min_by_key(|e| e.continued_in != 0)?).label;
     let (lead, opened_at_us) = (incident.lead(), incident.opened_at_us());
-    let outage = incident.probe_outages(state).remove(&(own[0].namespace.as_str(), probe));
-    let outage = outage.or_else(|| incident.outage(state));
-    let outage = outage.map(|o| Outage { bad_runs: o.bad_runs.max(bad_runs(state, &own)), ..o });
     Some(Event {
         kind: if outage.is_some() { EventKind::Incident } else { EventKind::Warning },
         from: timestamp(outage.map_or(opened_at_us, |outage| outage.start_us)),
@@ -132,7 +145,7 @@ fn incident(state: &State, incident: &Incident<'_>, probe: &str) -> Option<Event
 /// runs, such as those of each target. Different rules count the same runs again.
 fn bad_runs(state: &State, episodes: &[&EpisodeRecord]) -> u64 {
     let mut by_rule: BTreeMap<(Option<&str>, &str), u64> = BTreeMap::new();
-    for episode in episodes.iter().filter(|episode| episode.continued_in == 0) {
+    for episode in episodes.iter().filter(|e| e.continued_in == 0 && evidence::counts_runs(e)) {
         let slo = if let AlertSource::Slo(name) = episode.source() { Some(name) } else { None };
         let counted = outage::of(state, episode).map_or(0, |outage| outage.bad_runs);
         *by_rule.entry((slo, &episode.rule)).or_default() += counted;
@@ -163,9 +176,8 @@ pub(crate) fn windows(
         .collect()
 }
 
-fn changes(state: &State, probe: &Resource) -> Vec<Event> {
-    let subjects = context::subjects_of(state, probe);
-    let of_namespace = state.annotations.iter().rev().filter(|a| a.namespace == probe.namespace);
+pub(super) fn changes(state: &State, namespace: &str, subjects: &[String]) -> Vec<Event> {
+    let of_namespace = state.annotations.iter().rev().filter(|a| a.namespace == namespace);
     of_namespace
         .filter(|a| a.subject.is_empty() || subjects.contains(&a.subject))
         .take(EVENTS_MAX)

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use probity_core::admission::{AdmissionProblem, Change};
 use probity_core::maintenance::{self, Selected};
+use probity_core::slo::{detection_time, objectives, policy};
 use probity_core::{Key, Record, State, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::key;
@@ -109,25 +110,52 @@ pub(super) fn would_change(state: &State, new: &Resource) -> (AppliedChange, Opt
     (change, (action != "unchanged").then(|| old.map(replaced).unwrap_or_default()))
 }
 
-/// The note that `apply` prints for an SLO: how long a full outage takes to fire an alert.
+/// The note that `apply` prints for an SLO: how long a full outage takes to fire an alert of each
+/// objective.
 pub(super) fn slo_note(state: &State, change: &Change<'_>, resource: &Resource) -> Option<String> {
-    let Some(Spec::Slo(slo)) = &resource.spec else { return None };
-    if slo.no_alerts {
-        return Some(format!("SLO {}: no alerts, as asked", resource.name));
-    }
-    let named = change.put(ResourceKind::BurnRatePolicy.name(), &resource.namespace, &slo.policy);
-    let policy = match named.and_then(|r| r.spec.as_ref()) {
-        Some(Spec::BurnRatePolicy(policy)) => policy.clone(),
-        _ => probity_core::slo::policy::of(state, &resource.namespace, slo)?,
+    let get = |kind: ResourceKind, name: &str| {
+        let stored = || state.resources.get(&resource_key(kind.name(), &resource.namespace, name));
+        change.put(kind.name(), &resource.namespace, name).or_else(stored)
     };
-    let first = policy.rules.first()?;
-    let outage = probity_core::slo::detection_time::full_outage_us(slo.target_ppm, first);
-    Some(format!(
-        "SLO {}: a full outage fires {} after {}",
-        resource.name,
-        first.name,
-        probity_proto::units::format_duration(outage / 100_000 * 100_000)
-    ))
+    let objectives = objectives::resolve(resource, &get);
+    let specs: Vec<_> = objectives
+        .iter()
+        .filter_map(|objective| match &objective.spec {
+            Some(Spec::Slo(spec)) => Some((&objective.name, spec)),
+            _ => None,
+        })
+        .collect();
+    let (_, whole) = specs.first()?;
+    let policy = policy::in_force(whole, get(ResourceKind::BurnRatePolicy, &whole.policy));
+    let mut facts = Vec::new();
+    match policy.as_ref().map(|policy| policy.rules.first()) {
+        None => facts.push("no alerts, as asked".to_owned()),
+        Some(None) => facts.push("only missing data fires an alert".to_owned()),
+        Some(Some(rule)) => {
+            for (name, spec) in specs.iter().filter(|(_, spec)| spec.parts.is_empty()) {
+                let weight = whole.parts.iter().find(|part| part.slo == **name);
+                let of = if specs.len() > 1 { format!(" of {name}") } else { String::new() };
+                let fires = detection(spec, rule, weight.map_or(1_000, |part| part.weight_milli));
+                facts.push(format!("a full outage{of} {fires}"));
+            }
+        }
+    }
+    if specs.iter().any(|(_, spec)| spec.indicator.is_some()) {
+        facts.push("the budget is known once the past is read from the source".to_owned());
+    }
+    Some(format!("SLO {}: {}", resource.name, facts.join("; ")))
+}
+
+/// Says when a full outage of an objective with this weight fires a rule.
+fn detection(spec: &SloSpec, rule: &BurnRateRule, weight_milli: u64) -> String {
+    let burn_rate_milli = rule.burn_rate_milli.saturating_mul(1_000) / weight_milli.max(1);
+    let rule = BurnRateRule { burn_rate_milli, ..rule.clone() };
+    if detection_time::never_fires(spec.target_ppm, &rule).is_some() {
+        return format!("does not fire {}", rule.name);
+    }
+    let outage_us = detection_time::full_outage_us(spec.target_ppm, &rule);
+    let after = probity_proto::units::format_duration(outage_us / 100_000 * 100_000);
+    format!("fires {} after {after}", rule.name)
 }
 
 /// The note that `apply` prints for a maintenance: its next window, and what it selects.

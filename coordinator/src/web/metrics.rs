@@ -3,6 +3,7 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use probity_api::{Slo, SloUnit};
 use probity_core::account::AccountView;
 use probity_core::alerting::{AlertSource, HasSource};
 use probity_core::{State, slo};
@@ -40,9 +41,14 @@ probity_server::metrics! {
 probity_server::metrics! {
     /// The metrics that only the leader exports.
     pub const LEADER_METRICS;
-    OBJECTIVE: Gauge "probity_slo_objective_ratio" [namespace, slo] "The objective.";
+    OBJECTIVE: Gauge "probity_slo_objective_ratio" [namespace, slo]
+        "The objective; a composite has none.";
     BUDGET_LEFT: Gauge "probity_slo_budget_left_ratio" [namespace, slo]
-        "The share of the error budget that is left.";
+        "The share of the error budget that is left; absent while it is unknown.";
+    STALE: Gauge "probity_slo_data_stale" [namespace, slo]
+        "Whether the budget and the burn rates may lack recent failures.";
+    PAST_READ: Gauge "probity_slo_past_read_ratio" [namespace, slo]
+        "For an SLO on metrics: the share of its window that was read from the source.";
     BURN_RATE: Gauge "probity_slo_burn_rate" [namespace, slo, rule, window]
         "The burn rate over a rule's windows.";
     FIRING: Gauge "probity_alert_firing" [namespace, slo, probe, target, rule]
@@ -159,29 +165,37 @@ async fn discoveries(node: &Node, out: &mut Scrape) -> Result<(), ProposeError> 
 async fn slos(node: &Node, out: &mut Scrape) -> Result<(), ProposeError> {
     let of_probes = alerts_of_probes(node).await?;
     let add = |all: &mut Vec<_>, state: &State, _: &Live<'_>, r: &Resource| {
-        if let Some(explain) = slo::explain(state, &r.namespace, &r.name) {
-            all.push((r.namespace.clone(), r.name.clone(), explain));
+        for (objective, _) in slo::objectives_of(state, &r.namespace, &r.name) {
+            let status = api::slo_status(state, &r.namespace, &objective.name);
+            all.extend(status.map(|status| (r.namespace.clone(), objective.name.clone(), status)));
         }
     };
-    let all = api::fold_kind(node, ResourceKind::Slo, Vec::new(), add).await?;
-    let slos = all.iter().map(|(namespace, name, e)| ([namespace.as_str(), name], e));
-    out.add(&OBJECTIVE, slos.clone().map(|(slo, e)| (slo, f64::from(e.target_ppm) / 1e6)));
-    out.add(&BUDGET_LEFT, slos.clone().map(|(slo, e)| (slo, 1.0 - e.spent_ppm as f64 / 1e6)));
-    let rules = slos.flat_map(|(slo, e)| e.rules.iter().map(move |rule| (slo, rule)));
+    let all: Vec<(String, String, Slo)> =
+        api::fold_kind(node, ResourceKind::Slo, Vec::new(), add).await?;
+    let slos = all.iter().map(|(namespace, name, s)| ([namespace.as_str(), name], s));
+    let simple = slos.clone().filter(|(_, s)| s.unit != SloUnit::Composite);
+    out.add(&OBJECTIVE, simple.clone().map(|(slo, s)| (slo, f64::from(s.target_ppm) / 1e6)));
+    out.add(&BUDGET_LEFT, slos.clone().filter_map(|(slo, s)| Some((slo, s.left()?))));
+    out.add(&STALE, slos.clone().map(|(slo, s)| (slo, f64::from(s.stale.is_some()))));
+    let of_metrics = simple.filter(|(_, s)| s.probe.is_empty());
+    let read = |s: &Slo| s.progress_ppm.map_or(1.0, |ppm| ppm as f64 / 1e6);
+    out.add(&PAST_READ, of_metrics.map(|(slo, s)| (slo, read(s))));
+    let rules = slos.flat_map(|(slo, s)| s.rules.iter().map(move |rule| (slo, rule)));
     let burns = rules.clone().flat_map(|([namespace, slo], r)| {
-        [("long", r.long_burn_milli), ("short", r.short_burn_milli)]
-            .map(|(window, milli)| ([namespace, slo, &r.rule.name, window], milli as f64 / 1e3))
+        [("long", r.long_burn), ("short", r.short_burn)]
+            .map(|(window, rate)| ([namespace, slo, &r.name, window], rate))
     });
     out.add(&BURN_RATE, burns);
     let of_slos = rules.map(|([namespace, slo], r)| {
-        ([Some(namespace), Some(slo), None, None, Some(r.rule.name.as_str())], r.state)
+        let is_firing = r.state == probity_api::AlertState::Firing;
+        ([Some(namespace), Some(slo), None, None, Some(r.name.as_str())], is_firing)
     });
     let of_probes = of_probes.iter().map(|(labels, state)| {
         let [namespace, probe, target, rule] = labels.each_ref().map(|l| Some(l.as_str()));
-        ([namespace, None, probe, target, rule], *state)
+        ([namespace, None, probe, target, rule], *state == AlertState::Firing)
     });
     let alerts = of_slos.chain(of_probes);
-    out.add(&FIRING, alerts.map(|(of, state)| (of, f64::from(state == AlertState::Firing))));
+    out.add(&FIRING, alerts.map(|(of, is_firing)| (of, f64::from(is_firing))));
     Ok(())
 }
 

@@ -69,7 +69,7 @@ fn get(route: Route, answers: &mut SchemaGenerator) -> Value {
             "schema": {"type": parameter.r#type},
         })
     });
-    let verb = if matches!(route, Route::List(_)) { "list" } else { "get" };
+    let verb = if matches!(route, Route::List(_) | Route::Compliance) { "list" } else { "get" };
     json!({
         "operationId": format!("{verb}_{}", route.word()),
         "summary": route.summary(),

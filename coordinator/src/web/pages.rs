@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use axum::Router;
 use axum::extract::{Path, Query};
 use axum::routing::get;
-use probity_api::{Object, Probe, Slo};
+use probity_api::{Object, Probe, Slo, SloUnit};
 use probity_pages::{FEW_PROBES, Grouping, Incident, Link, Overview, ProbePage, Search, SloPage};
 use serde::Deserialize;
 
@@ -16,12 +16,14 @@ use super::shared::Shared;
 use super::viewers::Problem;
 use crate::api;
 use crate::api::history::Period;
+use crate::api::slos::compliance::{self, Asked};
 use crate::leader::links::Links;
 
 pub(super) fn router() -> Router<Shared> {
     Router::new()
         .route("/", get(overview))
         .route("/probes/{namespace}/{name}", get(probe))
+        .route("/slos/report", get(slo_report))
         .route("/slos/{namespace}/{name}", get(slo))
         .route("/incidents/{namespace}/{number}", get(incident))
         .route("/gamedays/{*name}", get(game_day))
@@ -118,11 +120,36 @@ page!(probe(
 page!(slo(reader, Path((namespace, name)) => Path<(String, String)>) {
     let slo: Object<Slo> = reader.one(&namespace, &name, "").await?;
     let alerts = reader.list(&format!("namespace={namespace}")).await?;
-    let (mut spending, probe) = (reader.spending(&namespace, &name).await?, &slo.status.probe);
-    let period = Period::newest(2 * spending.window_hours * HOUR_S, HOUR_S);
-    api::spending::add_earlier(&mut spending, &reader.history(&namespace, probe, period).await?);
-    let around = reader.surroundings(&namespace, probe).await?;
-    Ok(probity_pages::slo(&reader.site, &SloPage { slo, alerts, spending, around }))
+    let mut spending = reader.spending(&namespace, &name).await?;
+    if slo.status.unit == SloUnit::Runs && slo.status.period.is_none() {
+        let period = Period::newest(2 * spending.window_hours * HOUR_S, HOUR_S);
+        let history = reader.history(&namespace, &slo.status.probe, period).await?;
+        api::spending::add_earlier(&mut spending, &history);
+    }
+    let around = reader.around_slo(&namespace, &name).await?;
+    let asked = Asked { namespace: Some(namespace), name: Some(name), ..Asked::default() };
+    let periods = compliance::list(&reader.shared.node, &reader.scope, asked).await??.body;
+    Ok(probity_pages::slo(&reader.site, &SloPage { slo, alerts, spending, around, periods }))
+});
+
+/// The query parameters of the report about SLOs. An empty one filters nothing.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct PeriodsQuery {
+    month: String,
+    namespace: String,
+}
+
+page!(slo_report(reader, Query(query) => Query<PeriodsQuery>) {
+    let PeriodsQuery { month, namespace } = query;
+    let asked = Asked {
+        namespace: Some(namespace.clone()).filter(|namespace| !namespace.is_empty()),
+        month: (!month.is_empty()).then(|| compliance::parse_month(&month)).transpose()?,
+        ..Asked::default()
+    };
+    let _slot = api::slot(&reader.scope).await?;
+    let periods = compliance::list(&reader.shared.node, &reader.scope, asked).await??.body;
+    Ok(probity_pages::slo_report(&reader.site, &periods, &month, &namespace))
 });
 
 page!(incident(reader, Path((namespace, number)) => Path<(String, String)>) {
@@ -168,16 +195,25 @@ async fn links(reader: &Reader, found: &api::Incident) -> Result<Vec<Link>, Prob
 /// that no longer exists.
 async fn about_probe(reader: &Reader, found: &api::Incident) -> Result<Incident, Problem> {
     let (mut view, namespace) = (Incident::default(), &found.main.metadata.namespace);
-    let Some(probe) = &found.probe else { return Ok(view) };
     let slos = reader.shared_list::<Slo>(&format!("namespace={namespace}")).await?.items;
-    let is_quiet = |slo: &Object<Slo>| found.related.iter().all(|e| e.slo != slo.metadata.name);
-    if let Some(slo) = slos.into_iter().filter(|s| s.status.probe == *probe).min_by_key(is_quiet) {
+    let is_quiet = |slo: &&Object<Slo>| found.related.iter().all(|e| e.slo != slo.metadata.name);
+    let is_related =
+        |slo: &&Object<Slo>| !is_quiet(slo) || Some(&slo.status.probe) == found.probe.as_ref();
+    let objectives = slos.iter().flat_map(Object::with_objectives);
+    let slo = objectives.filter(is_related).min_by_key(is_quiet).cloned();
+    let probe = found.probe.as_deref().unwrap_or_default();
+    if let Some(slo) = slo {
         let spending = reader.spending(namespace, &slo.metadata.name).await?;
+        view.around = reader.around_slo(namespace, &slo.metadata.name).await?;
         view.slo = Some((slo, spending));
+    } else {
+        view.around = reader.surroundings(namespace, probe).await?;
+    }
+    view.steps = reader.steps(&found.related, probe).await?;
+    if probe.is_empty() {
+        return Ok(view);
     }
     view.probe = reader.one(namespace, probe, "").await.ok();
-    view.around = reader.surroundings(namespace, probe).await?;
-    view.steps = reader.steps(&found.related, probe).await?;
     if let Some((from, to)) = Incident::past(&found.whole.status) {
         let period = period_between(from.as_second() - BUCKET_S, to.as_second() + BUCKET_S);
         view.history = reader.history(namespace, probe, period).await?;

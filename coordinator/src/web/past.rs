@@ -83,6 +83,19 @@ impl Reader {
         Ok(Surroundings { trace_url, ..found.await? })
     }
 
+    /// Like `surroundings`, for an objective. Its events know what they cost that objective.
+    pub(super) async fn around_slo(
+        &self,
+        namespace: &str,
+        slo: &str,
+    ) -> Result<Surroundings, Problem> {
+        let (namespace, slo, node) = (namespace.to_owned(), slo.to_owned(), &self.shared.node);
+        let found =
+            node.query(move |state, _| api::slos::events::of_objective(state, &namespace, &slo));
+        let trace_url = self.shared.operator.config.links.trace_url.clone();
+        Ok(Surroundings { trace_url, ..found.await? })
+    }
+
     pub(super) async fn spending(&self, namespace: &str, slo: &str) -> Result<Spending, Problem> {
         let (namespace, slo, node) = (namespace.to_owned(), slo.to_owned(), &self.shared.node);
         let found = node.query(move |state, _| spending::of_slo(state, &namespace, &slo));

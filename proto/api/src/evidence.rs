@@ -80,7 +80,8 @@ pub struct Outage {
     /// lasted longer.
     #[serde(default)]
     pub end_unseen: bool,
-    /// The number of bad runs. 0 if an older release did not count them.
+    /// The number of bad runs. 0 if an older release did not count them, and for an SLO that counts
+    /// events or time.
     pub bad_runs: u64,
 }
 

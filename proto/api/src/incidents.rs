@@ -96,7 +96,7 @@ pub struct IncidentEvent {
 words! {
     /// The kind of an entry in the timeline of an incident.
     IncidentEventKind {
-        /// The first run failed.
+        /// The failures began.
         Began = "began",
         /// An alert fired, or fired again while it was cooling down.
         Fired = "fired",

@@ -21,6 +21,8 @@ mod objects;
 mod probes;
 mod records;
 mod scenarios;
+mod slo_reports;
+mod slo_sensitivity;
 mod slos;
 mod time;
 mod words;
@@ -38,6 +40,8 @@ pub use objects::*;
 pub use probes::*;
 pub use records::*;
 pub use scenarios::*;
+pub use slo_reports::*;
+pub use slo_sensitivity::*;
 pub use slos::*;
 
 #[cfg(test)]

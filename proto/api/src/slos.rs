@@ -5,27 +5,73 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::alerts::{AlertReach, AlertState};
+use crate::objects::Object;
 use crate::time::{OptionalTime, Time};
 use crate::words::words;
 
-/// The status of an SLO. The notifications of a webhook receiver also have it, as `slo`.
+/// The status of an SLO, or of one of its objectives. The notifications of a webhook receiver also
+/// have it, as `slo`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Slo {
-    /// The probe that the SLO measures.
+    /// The probe that the SLO measures. Empty for an SLO on metrics, and for a composite.
     pub probe: String,
-    /// The required share of good runs.
+    /// What the SLO counts.
+    #[serde(default = "SloUnit::runs")]
+    pub unit: SloUnit,
+    /// The `displayName` of the objective.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub objective: Option<String>,
+    /// The description of the SLO. Present if you read one SLO.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+    /// The name of the SLO's service.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service: Option<String>,
+    /// The description in the `Service` of that name. Present if you read one SLO.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service_description: Option<String>,
+    /// The required good share. 0 for a composite: each of its objectives has its own.
     pub target_ppm: u32,
     /// The length of the SLO's window.
     pub window_seconds: f64,
+    /// The present period of a calendar window. Absent if the window is rolling.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub period: Option<CalendarPeriod>,
+    /// The length of a time slice. Absent if the SLO has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub slice_seconds: Option<f64>,
     /// The error budget.
     pub budget: Budget,
     /// When the budget is used up if the runs go on failing as they do now. Absent if they are good
     /// or missing, or if the budget is spent.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub budget_gone_at: Option<Timestamp>,
-    /// The counts of runs in the window.
+    /// The counts of runs in the window. All are 0 unless `unit` is `runs`.
     pub window: Window,
+    /// What was counted in the window, in `unit`. Absent for a composite.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub amounts: Option<Amounts>,
+    /// For how much of the window there is data. Absent if `unit` is `runs`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub covered_seconds: Option<f64>,
+    /// Present while the past is read from the source: the share that is done.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress_ppm: Option<u64>,
+    /// Why the source gives no data now.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source_error: Option<String>,
+    /// Present if the budget may lack recent failures: the reason.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stale: Option<String>,
+    /// For an objective of a composite: the factor by which its burn rates and its spent budget
+    /// count in those of the composite.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub weight: Option<f64>,
+    /// The objectives after the first, or all those of a composite. Each has the name
+    /// `SLO.objective`, under which you can also read it alone.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub objectives: Vec<Object<Slo>>,
     /// The burn-rate rules.
     pub rules: Vec<Rule>,
     /// Whether too much data is missing to evaluate the SLO.
@@ -41,10 +87,35 @@ pub struct Slo {
     pub silent: Option<Vec<String>>,
 }
 
+impl Object<Slo> {
+    /// The SLO itself, and then its other objectives.
+    pub fn with_objectives(&self) -> impl Iterator<Item = &Object<Slo>> {
+        std::iter::once(self).chain(&self.status.objectives)
+    }
+}
+
 impl Slo {
-    /// The remaining share of the budget. Negative if the budget is overspent.
-    pub fn left(&self) -> f64 {
-        self.budget.left_ppm as f64 / 1e6
+    /// The remaining share of the budget. Negative if the budget is overspent, and `None` if it is
+    /// not known.
+    pub fn left(&self) -> Option<f64> {
+        (!self.budget.unknown).then(|| self.budget.left_ppm as f64 / 1e6)
+    }
+
+    /// Whether the budget is known to be spent.
+    pub fn is_spent(&self) -> bool {
+        self.left().is_some_and(|left| left <= 0.0)
+    }
+
+    /// Why the budget is not known. `None` if it is.
+    pub fn why_unknown(&self) -> Option<String> {
+        if !self.budget.unknown {
+            return None;
+        }
+        Some(match (&self.source_error, self.progress_ppm) {
+            (Some(error), _) => format!("no data: {error}"),
+            (None, Some(ppm)) => progress_note(ppm),
+            (None, None) => "there is too little data".to_owned(),
+        })
     }
 
     /// The time at which the error budget is used up, or `now` if that is overdue.
@@ -53,12 +124,79 @@ impl Slo {
     }
 }
 
+/// Says how much of an SLO's past was read from its source.
+pub fn progress_note(ppm: u64) -> String {
+    format!("the past is being read, {} % is done", ppm / 10_000)
+}
+
+words! {
+    /// What an SLO counts.
+    SloUnit {
+        /// The runs of a probe.
+        Runs = "runs",
+        /// Events of a metric, such as requests. Rates give fractions of events.
+        Events = "events",
+        /// Good and bad time, in seconds.
+        Time = "time",
+        /// Nothing: the SLO is a weighted sum of its objectives.
+        Composite = "composite",
+    }
+}
+
+impl SloUnit {
+    /// The unit of all SLOs of an earlier release.
+    fn runs() -> SloUnit {
+        SloUnit::Runs
+    }
+}
+
+/// One period of a calendar.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct CalendarPeriod {
+    /// When the period begins.
+    #[serde(with = "Time")]
+    pub start: Timestamp,
+    /// When the next period begins.
+    #[serde(with = "Time")]
+    pub end: Timestamp,
+    /// The time zone of the calendar.
+    pub time_zone: String,
+    /// The period in that zone: `2026-11`, `2026-11-02` or `2026-11-02 to 2026-11-08`.
+    pub name: String,
+}
+
+/// What an SLO has counted: runs, events or seconds.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Amounts {
+    /// The good amount, without what is excluded.
+    pub good: f64,
+    /// The bad amount, without what is excluded.
+    pub bad: f64,
+    /// The good and bad amount that a maintenance or a game day excludes.
+    pub excluded: f64,
+}
+
+impl Amounts {
+    /// The good share. `None` if nothing was counted.
+    pub fn good_share(&self) -> Option<f64> {
+        (self.good + self.bad > 0.0).then(|| self.good / (self.good + self.bad))
+    }
+}
+
 /// An error budget.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Budget {
-    /// The whole budget, as the duration of a full outage.
+    /// True if there is too little data to tell what is left. The spent and the remaining budget
+    /// are then both 0.
+    #[serde(default)]
+    pub unknown: bool,
+    /// The whole budget, as the duration of a full outage. 0 for a composite.
     pub total_seconds: f64,
+    /// The whole budget, in the unit of the SLO. Absent if it is not known, and for a composite.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub total: Option<f64>,
     /// The remaining budget, as the duration of a full outage.
     pub left_seconds: f64,
     /// The remaining share of the budget. Negative if the budget is overspent.
@@ -98,6 +236,9 @@ pub struct Rule {
     pub long_seconds: f64,
     /// The length of the short window.
     pub short_seconds: f64,
+    /// For how long both windows must be over the limit before the alert fires.
+    #[serde(default)]
+    pub for_seconds: f64,
     /// The state of the rule's alert.
     pub state: AlertState,
     /// When the alert entered this state.
@@ -107,9 +248,9 @@ pub struct Rule {
     pub long_burn: f64,
     /// The burn rate in the short window.
     pub short_burn: f64,
-    /// The time from the start of a full outage until the rule fires.
+    /// The time from the start of a full outage until the rule fires. 0 for a composite.
     pub full_outage_fires_after_seconds: f64,
-    /// The number of bad runs that make the rule fire.
+    /// The number of bad runs that make the rule fire. 0 unless the SLO counts runs.
     pub failures_to_fire: u64,
     /// Whether a single bad run makes the rule fire.
     pub one_failure_fires: bool,

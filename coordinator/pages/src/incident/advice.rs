@@ -67,7 +67,7 @@ fn rollback(view: &Incident, words: &Explanation) -> Markup {
                 (capitalized(&text(&deploy.name))) ", "
                 @if deploy.from <= began { (between(deploy.from, began)) " before" }
                 @else { "announced " (between(began, deploy.from)) " after" }
-                " the first bad run. " small { "Sent by " (text(&deploy.sender)) }
+                " the first failure. " small { "Sent by " (text(&deploy.sender)) }
             }
             pre.command { code { (printable(command)) } button.link.copy { "Copy" } }
         }

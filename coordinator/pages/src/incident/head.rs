@@ -71,7 +71,7 @@ fn state(incident: &probity_api::Incident, handling: &Handling<'_>, now: Now<'_>
     match incident.resolved_at {
         Some(at) => html! { "It opened at " (fired) " and was resolved at " (moment(at, now)) "." },
         None if handling.has_recovered() => {
-            html! { "An alert fires until the bad runs have left its window." }
+            html! { "An alert fires until the failures have left its window." }
         }
         None if incident.state == AlertState::Firing => html! { "Firing since " (fired) "." },
         None => html! { "It opened at " (fired) ", and its alerts are cooling down." },

@@ -5,11 +5,12 @@ use probity_api::{Alert, AlertState, List, Object, OutageState, Slo};
 
 use super::table::{Columns, contains_words, filter};
 use crate::marks::{Mark, mark};
-use crate::shell::{Head, Section, Site, document, probe_path, slo_path};
+use crate::shell::{Head, Section, Site, document, slo_path};
+use crate::slo::words::{goal, measures};
 use crate::slo::{outage_state, tone};
-use crate::words::{capitalized, duration, names, percent, text};
+use crate::words::{capitalized, names, percent, text};
 
-const COLUMNS: Columns = Columns("of-slos", &["SLO", "Probe", "Objective", "Budget", "Left"]);
+const COLUMNS: Columns = Columns("of-slos", &["SLO", "Measures", "Objective", "Budget", "Left"]);
 
 /// The icon for an SLO. In order of priority: an alert fires and runs fail, data is missing, the
 /// budget is spent, an alert fires for a past failure, or all is fine.
@@ -20,9 +21,9 @@ fn state(slo: &Object<Slo>, alerts: &List<Alert>) -> Mark {
         (outage == Some(&OutageState::Unknown), outage == Some(&OutageState::Recovered));
     if is_firing && !is_unknown && !is_over {
         Mark::Down
-    } else if slo.status.no_data || is_unknown {
+    } else if slo.status.no_data || slo.status.budget.unknown || is_unknown {
         Mark::Unknown
-    } else if slo.status.left() <= 0.0 {
+    } else if slo.status.is_spent() {
         Mark::Soon
     } else if is_over {
         Mark::Past
@@ -33,15 +34,18 @@ fn state(slo: &Object<Slo>, alerts: &List<Alert>) -> Mark {
 
 /// Builds the list of the SLOs that contain `words`. Those with the least budget come first.
 pub fn slos(site: &Site, slos: &List<Slo>, alerts: &List<Alert>, words: &str) -> String {
-    let mut all: Vec<_> = slos.items.iter().map(|slo| (state(slo, alerts), slo)).collect();
-    all.sort_by(|(_, a), (_, b)| a.status.left().total_cmp(&b.status.left()));
+    let objectives = slos.items.iter().flat_map(Object::with_objectives);
+    let mut all: Vec<_> = objectives.map(|slo| (state(slo, alerts), slo)).collect();
+    all.sort_by_key(|(_, slo)| slo.status.budget.left_ppm);
     let tone = all.iter().map(|(_, slo)| tone(slo, alerts)).max().unwrap_or_default();
     let mut head = Head::new(Section::Slos, tone, "SLOs", sentence(&all));
     if all.is_empty() {
         head.more = html! {
-            "An SLO limits how many runs may fail, and alerts you before it is broken: "
+            "An SLO limits how much may fail, and alerts you before it is broken: "
             code { "probity explain slo" }
         };
+    } else {
+        head.actions = html! { p.act { a.btn href="/slos/report" { "Past periods" } } };
     }
     all.retain(|(_, Object { metadata, status, .. })| {
         contains_words(&[&metadata.namespace, &metadata.name, &status.probe], words)
@@ -82,7 +86,7 @@ fn sentence(all: &[(Mark, &Object<Slo>)]) -> String {
 
 fn row(slo: &Object<Slo>, state: Mark) -> Markup {
     let Object { metadata, status, .. } = slo;
-    let left = status.left().clamp(0.0, 1.0);
+    let left = status.left().unwrap_or(0.0).clamp(0.0, 1.0);
     html! {
         tr {
             td {
@@ -91,19 +95,21 @@ fn row(slo: &Object<Slo>, state: Mark) -> Markup {
                 }
                 " " small { (text(&metadata.namespace)) }
             }
-            td data-l="probe" {
-                a href=(probe_path(&metadata.namespace, &status.probe)) { (text(&status.probe)) }
-            }
+            td data-l="measures" { (measures(slo)) }
+            td { (goal(status)) }
             td {
-                (percent(status.target_ppm as f64 / 1e6)) " in " (duration(status.window_seconds))
-            }
-            td {
-                svg.left height="8" aria-hidden="true" {
-                    rect width="100%" height="8" {}
-                    rect width=(format!("{:.1}%", left * 100.0)) height="8" {}
+                @if let Some(why) = status.why_unknown() { span.dim { (text(&why)) } } @else {
+                    svg.left height="8" aria-hidden="true" {
+                        rect width="100%" height="8" {}
+                        rect width=(format!("{:.1}%", left * 100.0)) height="8" {}
+                    }
                 }
             }
-            td.top { @if left > 0.0 { (percent(left)) } @else { "spent" } }
+            td.top {
+                @if status.budget.unknown { "unknown" }
+                @else if left > 0.0 { (percent(left)) }
+                @else { "spent" }
+            }
         }
     }
 }

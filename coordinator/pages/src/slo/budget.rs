@@ -2,13 +2,14 @@
 
 use jiff::{SignedDuration, Timestamp};
 use maud::{Markup, html};
-use probity_api::Slo;
+use probity_api::{Slo, SloUnit};
 
+use super::words::{amount, bad_amount, counted, window};
 use crate::charts::{Axis, Label, Plot, labels, lane, pc, readout, seconds};
 use crate::failures::{cells, headers, link};
 use crate::surroundings::{Event, EventKind, Spending, Surroundings};
 use crate::times::{Now, moment};
-use crate::words::{count, duration, percent, thousands};
+use crate::words::{capitalized, duration, percent};
 
 /// The number of time steps that the budget chart uses for the past. The past covers one SLO
 /// window, such as the last 30 days. The forecast covers 1.1 windows, so it has 264 steps.
@@ -22,10 +23,11 @@ const SPENDERS_MAX: usize = 10;
 struct Spender<'a> {
     event: &'a Event,
     letter: char,
-    runs: f64,
+    /// The bad count, in the unit of the ledger.
+    bad: f64,
     share: f64,
-    /// When this part of the budget comes back, because the failure's last bad run leaves the SLO
-    /// window.
+    /// When this part of the budget comes back, because the failure's end leaves the SLO
+    /// window, or because a new period begins.
     comes_back: Timestamp,
 }
 
@@ -46,58 +48,75 @@ pub(super) fn budget(
     costs.truncate(SPENDERS_MAX);
     costs.sort_by_key(|(event, _)| event.from);
     let mut spenders = Vec::new();
-    for ((event, runs), letter) in costs.into_iter().zip('A'..) {
+    for ((event, bad), letter) in costs.into_iter().zip('A'..) {
         let hour = event.to.unwrap_or(now.at).as_second() / 3_600 + spending.window_hours;
         let comes_back =
             Timestamp::from_duration(SignedDuration::from_hours(hour)).unwrap_or(now.at);
-        let share = runs * spending.share_of_run;
-        spenders.push(Spender { event, letter, runs, share, comes_back });
+        let comes_back = slo.period.as_ref().map_or(comes_back, |period| period.end);
+        let share = bad * spending.share_of_count;
+        spenders.push(Spender { event, letter, bad, share, comes_back });
     }
-    let allowed = (1.0 / spending.share_of_run.max(1e-12)).round() as u64;
-    let window = duration(slo.window_seconds);
+    let amounts = slo.amounts.clone().unwrap_or_default();
+    let allowed = slo.budget.total.filter(|_| slo.unit != SloUnit::Time);
     html! {
         section.first {
             h2 {
                 "Budget left"
                 small {
-                    "of " (count(allowed, "bad run"))
-                    " in " (window) ", or " (duration(slo.budget.total_seconds))
-                    " of full outage. After " (window)
-                    " a failure no longer counts: + is what comes back"
+                    "of " @if let Some(bad) = allowed { (bad_amount(&slo.unit, bad)) ", or " }
+                    (duration(slo.budget.total_seconds)) " of full outage, " (window(slo)) ". "
+                    @if let Some(period) = &slo.period {
+                        "A new budget begins " (moment(period.end, now))
+                    } @else {
+                        "After " (duration(slo.window_seconds))
+                        " a failure no longer counts: + is what comes back"
+                    }
                 }
             }
-            (chart(spending, &spenders, now))
-            @if spending.limits_duration {
+            (chart(slo, spending, &spenders, now))
+            @if slo.period.is_none() && slo.unit != SloUnit::Runs {
+                p.note { "Past values omit the failures that have since left the window." }
+            } @else if slo.period.is_none() && spending.limits_duration {
                 p.note { "Past values omit slow runs that have since left the window." }
             }
         }
         section {
             h2 { "What spent it" }
-            @if slo.window.bad == 0 {
-                p.dim { "No bad run counts in this window." }
+            @if amounts.bad <= 0.0 {
+                p.dim { "No failure counts in this window." }
             } @else {
                 (shares(slo, &spenders))
                 (table(slo, spending, &spenders, now))
             }
-            @if slo.window.excluded > 0 {
-                p.note { "Planned work excludes " (count(slo.window.excluded, "run")) "." }
+            @if amounts.excluded > 0.0 {
+                p.note {
+                    "Planned work excludes " (amount(&slo.unit, amounts.excluded))
+                    @if slo.unit != SloUnit::Time { " of the " (counted(&slo.unit)) } "."
+                }
             }
         }
     }
 }
 
-fn chart(spending: &Spending, spenders: &[Spender<'_>], now: Now<'_>) -> Markup {
+fn chart(slo: &Slo, spending: &Spending, spenders: &[Spender<'_>], now: Now<'_>) -> Markup {
     let (now_s, window_s) = (seconds(now.at), spending.window_hours as f64 * 3_600.0);
     let plot = Plot { steps: 2 * STEPS + STEPS / 10, top: 1.0, height: 230 };
+    let (from_s, until_s) = match &slo.period {
+        Some(period) => (seconds(period.start), seconds(period.end)),
+        None => (now_s - window_s, now_s + 1.1 * window_s),
+    };
+    let step_s = (until_s - from_s) / plot.steps as f64;
+    let past_steps = (((now_s - from_s) / step_s).round() as usize).clamp(1, plot.steps);
     // Use the end of each step, so that the last step of the past shows the current budget.
-    let time = |step: usize| now_s + ((step + 1) as f64 / STEPS as f64 - 1.0) * window_s;
-    let mut axis = Axis::new(now_s - window_s, time(plot.steps - 1));
+    let time = |step: usize| now_s + (step as f64 + 1.0 - past_steps as f64) * step_s;
+    let mut axis = Axis::new(from_s, until_s);
     axis.add_band(now_s, axis.to, "ahead");
     axis.add_mark(now_s, "solid");
     axis.add_word(now_s, "if nothing else fails".to_owned());
     let left_at = |at: f64| (at >= seconds(spending.since)).then(|| spending.left_at(at));
     let left: Vec<Option<f64>> = (0..plot.steps).map(time).map(left_at).collect();
-    let (past, ahead) = (&left[..STEPS], [&[None; STEPS], &left[STEPS..]].concat());
+    let (past, ahead) =
+        (&left[..past_steps], [&vec![None; past_steps], &left[past_steps..]].concat());
     let paths = html! {
         (plot.area(past, "left")) (plot.line(past, "l1")) (plot.line(&ahead, "l1 dash"))
     };
@@ -108,11 +127,18 @@ fn chart(spending: &Spending, spenders: &[Spender<'_>], now: Now<'_>) -> Markup 
     };
     let over = html! {
         (keys(&axis, &plot, spending, spenders))
-        svg.back y="91%" { (labels(&spenders.iter().rev().map(back).collect::<Vec<_>>())) }
+        @if slo.period.is_none() {
+            svg.back y="91%" { (labels(&spenders.iter().rev().map(back).collect::<Vec<_>>())) }
+        }
     };
     let grid = [0.0, 0.25, 0.5, 0.75, 1.0].map(|share| (share, percent(share)));
-    let drawing = plot.draw("Budget left, one window back and one ahead", &grid, &paths, &over);
-    let value = html! { (readout(&percent(spending.left_at(now_s)), &left, percent)) " left" };
+    let title = match slo.period {
+        Some(_) => "Budget left in this period",
+        None => "Budget left, one window back and one ahead",
+    };
+    let drawing = plot.draw(title, &grid, &paths, &over);
+    let newest = percent(slo.left().unwrap_or_default());
+    let value = html! { (readout(&newest, &left, percent)) " left" };
     axis.draw(now, "wide", &lane(&html! {}, &drawing, &value))
 }
 
@@ -146,7 +172,8 @@ fn keys(axis: &Axis, plot: &Plot, spending: &Spending, spenders: &[Spender<'_>])
 /// its own part of the bar. One more part stands for all other bad runs, and the last part is the
 /// remaining budget.
 fn shares(slo: &Slo, spenders: &[Spender<'_>]) -> Markup {
-    let (spent, left) = (1.0 - slo.left(), slo.left().max(0.0));
+    let left = slo.left().unwrap_or_default();
+    let (spent, left) = (1.0 - left, left.max(0.0));
     let named = spenders.iter().map(|s| (s.share, s.class(), s.letter.to_string()));
     let other = (spent - spenders.iter().map(|s| s.share).sum::<f64>()).max(0.0);
     let rest = [(other, "al", String::new()), (left, "lf", format!("{} left", percent(left)))];
@@ -171,29 +198,36 @@ fn shares(slo: &Slo, spenders: &[Spender<'_>]) -> Markup {
 }
 
 fn table(slo: &Slo, spending: &Spending, spenders: &[Spender<'_>], now: Now<'_>) -> Markup {
-    let other = slo.window.bad as f64 - spenders.iter().map(|s| s.runs).sum::<f64>();
-    let cost = |runs: f64| {
+    let all = slo.amounts.as_ref().map_or(0.0, |amounts| amounts.bad) / spending.amount_of_count;
+    let other = all - spenders.iter().map(|s| s.bad).sum::<f64>();
+    let what = format!("bad {}", counted(&slo.unit));
+    let cost = |bad: f64, is_estimated: bool| {
         html! {
-            td.num.top { b { (percent(runs * spending.share_of_run)) } }
-            td.num data-l="Bad runs" { (thousands(runs.round() as u64)) }
+            td.num.top { b { (percent(bad * spending.share_of_count)) } }
+            td.num data-l=(capitalized(&what)) {
+                @if is_estimated { "about " }
+                (amount(&slo.unit, bad * spending.amount_of_count))
+            }
         }
     };
     html! {
         table.t {
             thead { tr {
-                th { "Event" } th.num { "Budget" } th.num { "Bad runs" } (headers())
+                th { "Event" } th.num { "Budget" } th.num { (capitalized(&what)) } (headers())
                 th { "Comes back" }
             } }
             tbody {
                 @for spender in spenders.iter().rev() {
                     tr {
                         td { i.kk.(spender.class()) { (spender.letter) } " " (link(spender.event)) }
-                        (cost(spender.runs))
+                        (cost(spender.bad, spender.event.is_estimated))
                         (cells(spender.event, now))
                         td.nw data-l="Comes back" { (moment(spender.comes_back, now)) }
                     }
                 }
-                @if other >= 0.5 { tr { td { "Other bad runs" } (cost(other)) td colspan="5" {} } }
+                @if other >= 0.5 {
+                    tr { td { "Other " (what) } (cost(other, false)) td colspan="5" {} }
+                }
             }
         }
     }

@@ -1,44 +1,71 @@
-//! A table of how soon each rule of an SLO would fire, for several shares of bad runs.
+//! A table of how soon each rule of an SLO would fire, for several bad shares.
 
 use maud::{Markup, html};
-use probity_api::{Rule, Slo};
-use probity_proto::severity::is_urgent;
+use probity_api::{Sensitivity, Slo, SmallestOutage, Trigger};
 
+use super::words::counted;
 use crate::charts::bar;
-use crate::words::{duration, text};
+use crate::words::{duration, percent, text};
 
-/// The shares of bad runs, in percent, that get a row in the table.
+/// The bad shares, in percent, that get a row in the table.
 const PERCENTAGES: [f64; 8] = [100.0, 20.0, 5.0, 2.0, 1.0, 0.5, 0.2, 0.05];
 
-/// Returns the seconds until a rule fires if `share` of the runs fail from now on. Returns `None`
-/// if that share never makes it fire.
-fn fires_after(rule: &Rule, share: f64) -> Option<f64> {
-    let seconds = rule.full_outage_fires_after_seconds / share;
-    (seconds <= rule.long_seconds * (1.0 + 1e-9)).then_some(seconds)
-}
-
 pub(super) fn sensitivity(slo: &Slo) -> Markup {
-    let fires = |share: f64| slo.rules.iter().any(|rule| fires_after(rule, share).is_some());
+    let triggers = Trigger::all(slo, slo);
+    let fires = |share: f64| triggers.iter().any(|trigger| trigger.fires_after(share).is_some());
     // One row in which no rule fires is enough.
     let rows = PERCENTAGES.iter().filter(|percentage| fires(*percentage / 100.0)).count() + 1;
     html! {
         section {
-            h2 { "When would it notify?" small { "if this share of the runs began to fail" } }
+            h2 { "When would it notify?" small { "if this share began to fail" } }
             table.t.sens {
                 thead { tr {
-                    th { "Bad runs" } th { "Time until somebody is notified" }
+                    th { "Bad " (counted(&slo.unit)) } th { "Time until somebody is notified" }
                     @for rule in &slo.rules { th { (text(&rule.name)) } }
                 } }
-                tbody { @for bad in PERCENTAGES.into_iter().take(rows) { (row(slo, bad)) } }
+                tbody { @for bad in PERCENTAGES.into_iter().take(rows) { (row(&triggers, bad)) } }
+            }
+        }
+        (smallest_outages(&Sensitivity::of(slo, slo)))
+    }
+}
+
+fn smallest_outages(sensitivity: &Sensitivity) -> Markup {
+    let cell = |label: &str, outage: &Option<SmallestOutage>| {
+        html! {
+            td data-l=(label) {
+                @if let Some(outage) = outage {
+                    b { (percent(f64::from(outage.bad_ppm) / 1e6)) } " "
+                    small {
+                        (text(&outage.rule)) ", costs " (percent(outage.spent_ppm as f64 / 1e6))
+                        " of the budget"
+                    }
+                } @else { span.dim { "never" } }
+            }
+        }
+    };
+    html! {
+        section {
+            h2 { "The smallest outage that it notices" small { "the share that must fail" } }
+            table.t {
+                thead { tr { th { "Length" } th { "Pages" } th { "Makes a ticket" } } }
+                tbody {
+                    @for outage in &sensitivity.outages {
+                        tr {
+                            td { b { (duration(outage.length_seconds)) } }
+                            (cell("page", &outage.page)) (cell("ticket", &outage.ticket))
+                        }
+                    }
+                }
             }
         }
     }
 }
 
-fn row(slo: &Slo, percentage: f64) -> Markup {
-    let times = || slo.rules.iter().map(|rule| (rule, fires_after(rule, percentage / 100.0)));
+fn row(triggers: &[Trigger<'_>], percentage: f64) -> Markup {
+    let times = || triggers.iter().map(|of| (of, of.fires_after(percentage / 100.0)));
     // Show the earliest rule that pages. If none does, show the earliest one that makes a ticket.
-    let firing = times().filter_map(|(rule, after)| Some((!is_urgent(&rule.severity), after?)));
+    let firing = times().filter_map(|(of, after)| Some((!of.is_urgent(), after?)));
     let first = firing.min_by_key(|(can_wait, after)| (*can_wait, *after as u64));
     html! {
         tr {
@@ -51,27 +78,13 @@ fn row(slo: &Slo, percentage: f64) -> Markup {
                     None => (bar(1.0, "never")),
                 }
             }
-            @for (rule, after) in times() {
+            @for (of, after) in times() {
                 @let time = after.map_or("never".to_owned(), duration);
-                td.nw data-l=(text(&rule.name)) {
+                td.nw data-l=(text(&of.rule.name)) {
                     @if after.is_some() && after == first.map(|(_, after)| after) { b { (time) } }
                     @else { span.dim { (time) } }
                 }
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn smaller_share_takes_longer_and_one_below_the_limit_never_fires() {
-        let full_outage_fires_after_seconds = 52.0;
-        let rule =
-            Rule { long_seconds: 3_600.0, full_outage_fires_after_seconds, ..Rule::default() };
-        let times = [1.0, 0.2, 0.01].map(|share| fires_after(&rule, share));
-        assert_eq!(times, [Some(52.0), Some(260.0), None]);
     }
 }

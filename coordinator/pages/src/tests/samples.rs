@@ -181,6 +181,7 @@ pub(super) fn slo(name: &str, probe: &str) -> Value {
         "probe": probe, "targetPpm": 999_000, "windowSeconds": 2_592_000.0,
         "budget": {"leftPpm": 310_000, "leftSeconds": 800.0, "totalSeconds": 2_592.0},
         "budgetGoneAt": "2026-12-23T06:55:00Z",
+        "amounts": {"good": 900.0, "bad": 3.0, "excluded": 4.0},
         "window": {"good": 900, "bad": 3, "excluded": 4, "planned": 907},
         "rules": [{
             "name": "page-1h", "severity": "page", "state": "firing", "since": BEGAN,
@@ -322,7 +323,13 @@ pub(super) fn trend(text: &str) -> Trend {
 
 pub(super) fn slo_page(text: &str) -> SloPage {
     let hours = vec![(time(NOW).as_second() / 3_600, 3)];
-    let spending = Spending { hours, window_hours: 720, share_of_run: 0.23, ..Spending::default() };
+    let spending = Spending {
+        hours,
+        window_hours: 720,
+        share_of_count: 0.23,
+        amount_of_count: 1.0,
+        ..Spending::default()
+    };
     SloPage {
         slo: of(slo("shop", "checkout")),
         spending,

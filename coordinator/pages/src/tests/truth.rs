@@ -11,7 +11,7 @@ use crate::*;
 const UP: (usize, &str) = (21, "up");
 
 /// The text of a page, without markup.
-fn words(page: &str) -> String {
+pub(super) fn words(page: &str) -> String {
     let texts = page.split('<').map(|part| part.split_once('>').map_or(part, |(_, text)| text));
     texts.collect::<String>().replace('\u{a0}', " ")
 }

@@ -1,0 +1,64 @@
+//! The words for what an SLO counts, and for its window. The list, the page and the report share
+//! them, so none of them speaks of runs where an SLO counts events or time.
+
+use maud::{Markup, html};
+use probity_api::{Object, Slo, SloUnit};
+use probity_proto::units::decimal;
+
+use crate::shell::probe_path;
+use crate::words::{count, duration, text, thousands};
+
+/// The noun for a unit: `runs`, `events` or `time`.
+pub(crate) fn counted(unit: &SloUnit) -> String {
+    text(unit.as_str())
+}
+
+/// A number of runs or events, or a duration.
+pub(crate) fn amount(unit: &SloUnit, amount: f64) -> String {
+    match unit {
+        SloUnit::Time => duration(amount),
+        SloUnit::Events if amount < 1.0 => format!("{amount:.2}"),
+        SloUnit::Runs | SloUnit::Events | SloUnit::Composite | SloUnit::Other(_) => {
+            thousands(amount.round() as u64)
+        }
+    }
+}
+
+/// A bad amount with its noun: `432 bad runs`.
+pub(crate) fn bad_amount(unit: &SloUnit, bad: f64) -> String {
+    count(bad.round() as u64, &format!("bad {}", counted(unit).trim_end_matches('s')))
+}
+
+/// A share with all its digits, because 99.995 % is another objective than 99.99 %.
+pub(crate) fn exact_percent(ppm: u32) -> String {
+    format!("{}\u{a0}%", decimal(ppm.into(), 10_000))
+}
+
+/// The window: `over 30 d`, or `in 2026-11 (Europe/London)`.
+pub(crate) fn window(slo: &Slo) -> String {
+    match &slo.period {
+        Some(period) => text(&format!("in {} ({})", period.name, period.time_zone)),
+        None => format!("over {}", duration(slo.window_seconds)),
+    }
+}
+
+/// The target and the window.
+pub(crate) fn goal(slo: &Slo) -> String {
+    match slo.unit == SloUnit::Composite {
+        true => window(slo),
+        false => format!("{} {}", exact_percent(slo.target_ppm), window(slo)),
+    }
+}
+
+/// A link to the SLO's probe, or else what it measures.
+pub(crate) fn measures(Object { metadata, status, .. }: &Object<Slo>) -> Markup {
+    html! {
+        @if status.unit == SloUnit::Composite {
+            (count(status.objectives.len() as u64, "objective"))
+        } @else if status.probe.is_empty() {
+            (counted(&status.unit)) " in metrics"
+        } @else {
+            a href=(probe_path(&metadata.namespace, &status.probe)) { (text(&status.probe)) }
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Decides whether the budget of an SLO may lack recent failures. A gate for deploys asks this, and
+//! cannot rely on the no-data alert: that alert waits for minutes, and an SLO can turn it off.
+
+use probity_core::{State, checks, path_key, slo};
+use probity_proto::times::duration;
+use probity_proto::v1::{SloSpec, Verdict};
+
+/// How old the newest data of a source may be, in addition to one time slice.
+const DATA_AGE_MAX_US: u64 = 5 * 60 * 1_000_000;
+/// How many checks of a probe are looked at. The limit keeps a list of SLOs fast.
+const CHECKS_MAX: usize = 200;
+
+/// Says why the data of an objective is stale at `now_us`. `None` if it is fresh.
+pub(super) fn why_stale(state: &State, namespace: &str, name: &str, now_us: i64) -> Option<String> {
+    let (_, spec) = slo::find(state, namespace, name)?;
+    if spec.parts.is_empty() {
+        return of_objective(state, namespace, name, spec, now_us);
+    }
+    spec.parts.iter().find_map(|part| {
+        let (_, spec) = slo::find(state, namespace, &part.slo)?;
+        let why = of_objective(state, namespace, &part.slo, spec, now_us)?;
+        Some(format!("{}: {why}", part.slo))
+    })
+}
+
+fn of_objective(
+    state: &State,
+    namespace: &str,
+    name: &str,
+    spec: &SloSpec,
+    now_us: i64,
+) -> Option<String> {
+    if !spec.probe.is_empty() {
+        return of_probe(state, namespace, &spec.probe);
+    }
+    let feed = state.ledgers.get(&path_key([namespace, name])).and_then(|l| l.feed.as_ref());
+    let Some(until_us) = feed.map(|feed| feed.data_until_us).filter(|us| *us != 0) else {
+        return Some("the source has given no data yet".to_owned());
+    };
+    let age_us = u64::try_from(now_us - until_us).unwrap_or(0);
+    let slice_us = slo::slice_us(spec).unwrap_or(0);
+    (age_us > DATA_AGE_MAX_US + slice_us)
+        .then(|| format!("the newest data is {} old", duration(age_us)))
+}
+
+/// A check's verdict is unknown when its runs are missing, whatever its interval is.
+fn of_probe(state: &State, namespace: &str, probe: &str) -> Option<String> {
+    let (mut all, mut unknown) = (0, 0);
+    for check in checks::records_of_probe(state, namespace, probe).take(CHECKS_MAX) {
+        all += 1;
+        unknown += usize::from(check.verdict() == Verdict::Unknown);
+    }
+    match all {
+        0 => Some(format!("probe {probe} has no target")),
+        _ if unknown == all => Some(format!("the state of probe {probe} is unknown")),
+        _ if 2 * unknown >= all => {
+            Some(format!("the state of {unknown} of {all} targets of probe {probe} is unknown"))
+        }
+        _ => None,
+    }
+}

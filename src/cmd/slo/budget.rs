@@ -1,0 +1,113 @@
+//! The command `slo budget`: what spent the budget, and the gate for deploys.
+
+use std::process::ExitCode;
+
+use probity_api::{Answer, BudgetPart, BudgetPartKind, BudgetUse, List, Object, Slo, SloUnit};
+use serde_json::Value;
+
+use super::words::{amount, data_note, exact_percent, window};
+use crate::api::parse;
+use crate::args::Format;
+use crate::cells::{date_time, duration, optional, percent};
+use crate::output::{Line, Table, print_error, print_result};
+use crate::{Outcome, exit};
+
+/// The gate does not trust a coordinator whose state is older than this, as `--stale` can give.
+const STATE_AGE_MAX_SECONDS: f64 = 60.0;
+
+pub(super) fn show(value: &Value, min_left_ppm: Option<u32>, format: Format) -> Outcome {
+    let answer: Answer<List<BudgetUse>> = parse(value)?;
+    let decision = min_left_ppm.map(|min| decide(&answer, min));
+    let sentence = decision.as_ref().map(|(Ok(text) | Err(text))| Line::from(text));
+    print_result(format, value, || {
+        let objectives = answer.body.items.iter().map(lines);
+        let all: Vec<_> =
+            sentence.iter().map(|line| vec![line.clone()]).chain(objectives).collect();
+        all.join(&Line::default())
+    });
+    if matches!(format, Format::Json | Format::Yaml) {
+        sentence.into_iter().for_each(print_error);
+    }
+    Ok(if matches!(decision, Some(Err(_))) { ExitCode::from(exit::NO) } else { ExitCode::SUCCESS })
+}
+
+/// Returns the sentence for yes, or as an error the one for no.
+fn decide(answer: &Answer<List<BudgetUse>>, min_left_ppm: u32) -> Result<String, String> {
+    let age_seconds = answer.as_of.age_seconds;
+    if age_seconds > STATE_AGE_MAX_SECONDS {
+        return Err(format!("No: the coordinator's state is {} old.", duration(age_seconds)));
+    }
+    let all = || answer.body.items.iter().map(|item| (&item.metadata.name, &item.status.slo));
+    if let Some((name, doubt)) = all().find_map(|(name, slo)| Some((name, doubt(slo)?))) {
+        return Err(format!("No: the budget of {name} is not known: {doubt}."));
+    }
+    // The objectives of a composite count only through its own budget.
+    let judged = all().enumerate().filter(|(place, (_, slo))| *place == 0 || slo.weight.is_none());
+    let (_, (name, least)) = judged
+        .min_by_key(|(_, (_, slo))| slo.budget.left_ppm)
+        .ok_or("No: the SLO has no budget yet.")?;
+    let (left, min) = (percent(least.budget.left_ppm), percent(min_left_ppm));
+    match least.budget.left_ppm >= i64::from(min_left_ppm) {
+        true => Ok(format!("Yes: {left} of the budget of {name} is left, and {min} is required.")),
+        false => Err(format!("No: {left} of the budget of {name} is left, but {min} is required.")),
+    }
+}
+
+/// Why the gate cannot rely on a budget.
+fn doubt(slo: &Slo) -> Option<String> {
+    let runs = &slo.window;
+    let is_empty = slo.unit == SloUnit::Runs && runs.good + runs.bad + runs.excluded == 0;
+    let stale = slo.stale.as_ref().map(|why| match &slo.source_error {
+        Some(error) => format!("{why} ({error})"),
+        None => why.clone(),
+    });
+    (slo.why_unknown().or(stale))
+        .or_else(|| slo.progress_ppm.map(probity_api::progress_note))
+        .or_else(|| slo.no_data.then(|| "too much data is missing".to_owned()))
+        .or_else(|| is_empty.then(|| "no run has been counted".to_owned()))
+}
+
+fn lines(Object { metadata, status, .. }: &Object<BudgetUse>) -> Vec<Line> {
+    let (name, slo) = (&metadata.name, &status.slo);
+    if let Some(why) = slo.why_unknown() {
+        return vec![format!("The budget of {name} is not known: {why}.").into()];
+    }
+    let mut lines = vec![Line::from(format!(
+        "{name} has spent {} of its budget {}, and {} is left.",
+        exact_percent(slo.budget.spent_ppm),
+        window(slo),
+        exact_percent(u64::try_from(slo.budget.left_ppm).unwrap_or(0)),
+    ))];
+    lines.extend(data_note(slo).map(|note| Line::from(note).indented()));
+    let is_shown = |part: &&BudgetPart| part.bad.is_none_or(|bad| bad > 0.0);
+    let parts: Vec<_> = status.parts.iter().filter(is_shown).collect();
+    if parts.is_empty() && status.excluded.is_empty() {
+        return lines;
+    }
+    let bad = if slo.unit == SloUnit::Composite { "" } else { slo.unit.as_str() };
+    let bad = format!("BAD {}", bad.to_uppercase());
+    let mut table = Table::new(&["SPENT ON", "BUDGET", &bad, "BEGAN (UTC)", "LASTED"]);
+    for part in parts {
+        table.row(row(part, exact_percent(part.spent_ppm), &slo.unit));
+    }
+    for part in &status.excluded {
+        table.row(row(part, "excluded".to_owned(), &slo.unit));
+    }
+    lines.push(Line::default());
+    lines.extend(table.lines());
+    lines
+}
+
+fn row(part: &BudgetPart, share: String, unit: &SloUnit) -> [String; 5] {
+    let name = match part.incidents.first().filter(|_| part.kind == BudgetPartKind::Incident) {
+        Some(number) => format!("incident {number}: {}", part.name),
+        None => part.name.clone(),
+    };
+    let about = if part.estimated { "about " } else { "" };
+    let bad = part.bad.map(|bad| format!("{about}{}", amount(unit, bad)));
+    let lasted = part.start.map(|start| match part.end {
+        Some(end) => duration(end.duration_since(start).as_secs_f64().round().max(1.0)),
+        None => "goes on".to_owned(),
+    });
+    [name, share, optional(&bad), date_time(part.start), optional(&lasted)]
+}

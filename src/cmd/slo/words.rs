@@ -1,0 +1,90 @@
+//! The words for what an SLO counts, for its window and for its budget. All commands share them,
+//! so none of them speaks of runs where an SLO counts events or time.
+
+use std::collections::BTreeMap;
+
+use probity_api::{Object, Slo, SloUnit};
+use probity_proto::units::decimal;
+
+use crate::cells::{duration, percent};
+use crate::output::Line;
+
+/// How many notes about missing data follow a table.
+const NOTES_MAX: usize = 5;
+
+/// What an SLO measures, for a table.
+pub(crate) fn measures(slo: &Slo) -> String {
+    match slo.unit == SloUnit::Composite {
+        true => format!("{} objectives", slo.objectives.len()),
+        false if slo.probe.is_empty() => format!("{} in metrics", slo.unit),
+        false => format!("probe {}", slo.probe),
+    }
+}
+
+/// A share with all its digits. A composite has the target 0, which becomes a dash.
+pub(crate) fn target(ppm: u32) -> String {
+    if ppm == 0 { "-".to_owned() } else { exact_percent(ppm.into()) }
+}
+
+pub(super) fn exact_percent(ppm: u64) -> String {
+    format!("{}%", decimal(ppm, 10_000))
+}
+
+/// A number of runs or events, or a duration.
+pub(super) fn amount(unit: &SloUnit, amount: f64) -> String {
+    match unit {
+        SloUnit::Time if amount <= 0.0 => "0 s".to_owned(),
+        SloUnit::Time => duration(amount),
+        SloUnit::Events if amount < 100.0 => decimal((amount * 100.0).round() as u64, 100),
+        SloUnit::Runs | SloUnit::Events | SloUnit::Composite | SloUnit::Other(_) => {
+            format!("{amount:.0}")
+        }
+    }
+}
+
+/// The window: `over 30d`, or `in 2026-11 (Europe/London)`.
+pub(super) fn window(slo: &Slo) -> String {
+    match &slo.period {
+        Some(period) => format!("in {} ({})", period.name, period.time_zone),
+        None => format!("over {}", duration(slo.window_seconds)),
+    }
+}
+
+/// The window for a table: `30d` or `2026-11`.
+pub(crate) fn short_window(slo: &Slo) -> String {
+    slo.period.as_ref().map_or_else(|| duration(slo.window_seconds), |period| period.name.clone())
+}
+
+/// The remaining budget: `13m23s (31%)`, or `unknown`.
+pub(crate) fn left(Slo { budget, unit, .. }: &Slo) -> String {
+    match budget.unknown {
+        true => "unknown".to_owned(),
+        false if *unit == SloUnit::Composite => percent(budget.left_ppm),
+        false => format!("{} ({})", duration(budget.left_seconds), percent(budget.left_ppm)),
+    }
+}
+
+/// What is wrong with the data of an SLO.
+pub(super) fn data_note(slo: &Slo) -> Option<String> {
+    let error = slo.source_error.as_ref().map(|error| format!("no data: {error}"));
+    let progress = slo.progress_ppm.map(probity_api::progress_note);
+    let stale = slo.stale.as_ref().map(|why| format!("recent failures may be missing: {why}"));
+    error.or(progress).or(stale).or_else(|| slo.why_unknown())
+}
+
+/// One line for each cause of missing data, with the SLOs that it concerns.
+pub(crate) fn data_notes(slos: &[Object<Slo>]) -> Vec<Line> {
+    let mut notes: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for slo in slos.iter().filter(|slo| slo.status.unit != SloUnit::Composite) {
+        if let Some(note) = data_note(&slo.status) {
+            notes.entry(note).or_default().push(&slo.metadata.name);
+        }
+    }
+    let line = |(note, names): (&String, &Vec<&str>)| match names.len() {
+        1 => format!("{}: {note}", names[0]),
+        count => format!("{} and {} more: {note}", names[0], count - 1),
+    };
+    let others: usize = notes.values().skip(NOTES_MAX).map(Vec::len).sum();
+    let more = (others > 0).then(|| format!("{others} more SLOs lack data for other reasons"));
+    notes.iter().take(NOTES_MAX).map(line).chain(more).map(Line::from).collect()
+}
