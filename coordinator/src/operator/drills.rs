@@ -3,6 +3,7 @@
 use probity_core::drills;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
+use probity_rpc::access::Credential;
 use probity_rpc::v1::*;
 use tonic::{Request, Status};
 
@@ -25,6 +26,14 @@ impl OperatorService {
             name => (DrillDelivery::Diverted, name.to_owned()),
         };
         let options = DrillOptions { quick: asked.quick, delivery: delivery as i32, receiver };
+        // A login's token can call this method directly, but may do only what the page offers.
+        let is_login = matches!(admitted.caller.credential, Credential::OpenId { .. });
+        if is_login && (delivery != DrillDelivery::None || asked.unschedule) {
+            return Err(Status::permission_denied(
+                "an OpenID login may neither send the pages of a drill nor remove its schedule: \
+                 use a certificate with the role chaos or admin",
+            ));
+        }
         let StartDrillRequest { namespace, probes, every_us, dry_run, .. } = asked;
         let op = if asked.unschedule {
             if dry_run || every_us != 0 || options != DrillOptions::default() {

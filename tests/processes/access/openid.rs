@@ -1,10 +1,11 @@
-//! Tests read access with a token from an OpenID identity provider.
+//! Tests what a token from an OpenID identity provider may do.
 
 use std::io::{Read, Write};
 
 use probity_test_support::skip_without;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, error_line};
+use crate::common::CommandOutput;
 
 /// A fake OpenID identity provider. It serves discovery, has one signing key, and issues tokens.
 struct Provider {
@@ -101,4 +102,35 @@ fn users_of_an_identity_provider_can_read() {
     assert_eq!(status(&provider.token("shop"), "/api/v1/probes?namespace=search"), 403);
     assert_eq!(status(&provider.token("cleaning"), "/api/v1/status"), 403);
     assert_eq!(status(&stranger.token("sre"), "/api/v1/status"), 401);
+}
+
+#[test]
+fn login_starts_drills_but_sends_no_pages() {
+    let provider = Provider::start();
+    let cluster = Cluster::start_with(&format!(
+        "openid: {{issuer: \"{}\", audience: probity, login: {{}}, \
+         roles: {{sre: [chaos], ops: [operator]}}}}\n",
+        provider.issuer
+    ));
+    let probe = "{apiVersion: probity/v1, kind: Probe, metadata: {name: web}, \
+        spec: {target: 'http://127.0.0.1:1/'}}";
+    cluster.admin.apply(cluster.dir.path(), probe);
+    let client = cluster.client_without_certificate();
+    let run = |group: &str, line: &str| -> CommandOutput {
+        let mut command = client.command(&line.split(' ').collect::<Vec<_>>());
+        command.env("PROBITY_TOKEN", provider.token(group)).output().expect("probity runs").into()
+    };
+
+    for (group, line, refusal) in [
+        ("sre", "drill web --deliver marked --yes", "an OpenID login may neither"),
+        ("sre", "drill web --deliver chat --yes", "an OpenID login may neither"),
+        ("sre", "drill web --every off", "an OpenID login may neither"),
+        ("sre", "gameday observe web -- true", "may not do this"),
+        ("ops", "drill web --quick --detach", "may not do this"),
+    ] {
+        let said = run(group, line);
+        assert!(error_line(&said).contains(refusal), "{line}: {said:?}");
+    }
+    let started = run("sre", "drill web --quick --every 1d --detach");
+    assert_eq!(started.code, 0, "{started:?}");
 }
