@@ -133,7 +133,8 @@ fn game_day_disturbs_a_percentage_of_the_pods() {
         }
         let day = fleet.wait_for_day("half", |day| day["phase"] == "ended");
         println!("{}{}", started.out, fleet.run("gameday report half-1").out);
-        assert_eq!(day["result"], "passed", "{day}");
+        let reason = "nothing was measured: name a probe in steadyState or expect";
+        assert_eq!(day["reason"], reason, "{day}");
         assert_eq!(day["faults"].as_array().map(Vec::len), Some(2), "{day}");
         assert!(pods.iter().all(answers), "a fault has not ended");
     });

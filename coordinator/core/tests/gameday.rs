@@ -82,8 +82,8 @@ fn game_day_is_inconclusive_when_nothing_met_its_fault() {
 #[test]
 fn game_day_is_inconclusive_when_its_fault_ended_early() {
     for (held_us, result, reason, ppm) in [
-        (HOLD, GameDayResult::Passed, "", 1_000_000),
-        (HOLD - S / 4, GameDayResult::Passed, "", 999_166),
+        (HOLD, GameDayResult::Inconclusive, game_day::NOTHING_MEASURED, 1_000_000),
+        (HOLD - S / 4, GameDayResult::Inconclusive, game_day::NOTHING_MEASURED, 999_166),
         (
             104 * S,
             GameDayResult::Inconclusive,

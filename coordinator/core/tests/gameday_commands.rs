@@ -100,3 +100,21 @@ fn runs_before_the_exit_of_a_command_prove_nothing() {
     let reason = "step a was in force for less than an interval of shop";
     assert_result(&stage.finish(), Inconclusive, reason);
 }
+
+#[test]
+fn runs_count_until_the_end_of_the_step_of_a_slow_command() {
+    for (kind, prober) in [(KIND, "p0"), (OBSERVED_KIND, "laptop (observe)")] {
+        let mut stage = started(Stage::new(), kind, prober, &[]);
+        play_with_renewals(&mut stage, 30);
+        report(&mut stage, Seen);
+        stage.broken = Some("shop");
+        play_with_renewals(&mut stage, 1);
+        stage.broken = None;
+        play_with_renewals(&mut stage, 9);
+        report(&mut stage, Undone);
+
+        let day = stage.finish();
+
+        assert_eq!(day.measured[0].note, "runs during the fault: 78 good, 2 bad", "{kind}");
+    }
+}

@@ -183,6 +183,106 @@ fn service_that_stays_dead_fails() {
 }
 
 #[test]
+fn each_probe_that_the_scenario_names_must_come_back() {
+    let outage = |expect| plan(vec![step("a", "shop", 6)], expect);
+    let quiet = Condition { alert: "sales/fast".into(), not_firing: true, ..Default::default() };
+    let mut first_step_only = outage(vec![goes_down("shop", 5 * S)]);
+    first_step_only.expect[0].step = "a".to_owned();
+    first_step_only.steps.push(step("b", "shop", 6));
+    for plan in [
+        outage(vec![pages("shop/down")]),
+        outage(vec![goes_down("shop", 0)]),
+        GameDayPlan { steady_state: vec![quiet], ..outage(vec![]) },
+        first_step_only,
+    ] {
+        assert_result(&stage_with_slo().run(plan.clone()), Passed, "");
+
+        let mut stage = stage_with_slo();
+        stage.start(plan.clone());
+        while stage.world.state.faults.len() < plan.steps.len() {
+            stage.play(1);
+        }
+        stage.broken = Some("shop");
+        let day = stage.finish();
+        assert_eq!(day.result(), Failed, "{:#?}", day.measured);
+        let reason = &day.result_reason;
+        assert!(reason.ends_with("not steady at the end: probe shop is down"), "{reason}");
+    }
+}
+
+#[test]
+fn probe_that_was_down_before_need_not_come_back() {
+    let mut stage = Stage { broken: Some("cart"), ..Stage::new() };
+    stage.play(5);
+    let abort_if = vec![has_verdict("cart", Verdict::Up)];
+    let harmless = plan(vec![step("a", "other", 5)], vec![stays_up("shop")]);
+    assert_result(&stage.run(GameDayPlan { abort_if, ..harmless }), Passed, "");
+}
+
+#[test]
+fn scenario_that_measures_nothing_does_not_pass() {
+    let (mut stage, blind) = (Stage::new(), plan(vec![step("a", "shop", 5)], vec![]));
+    let warnings = preview::warnings(&stage.world.state, &blind);
+    assert_eq!(warnings, ["the scenario measures nothing, so it cannot pass"]);
+    assert_result(&stage.run(blind), Inconclusive, NOTHING_MEASURED);
+}
+
+#[test]
+fn outage_that_begins_after_the_undo_proves_nothing() {
+    let mut stage = Stage::new();
+    stage.start(plan(vec![step("a", "other", 3)], vec![pages("shop/down")]));
+    stage.play(6);
+    stage.broken = Some("shop");
+    stage.play(6);
+    stage.broken = None;
+    assert_result(&stage.finish(), Inconclusive, "shop failed only after the undo of step a");
+}
+
+#[test]
+fn outage_that_returns_is_named() {
+    let mut stage = Stage::new();
+    let gate = PlannedStep { gate: "Done?".to_owned(), ..PlannedStep::default() };
+    stage.start(plan(vec![step("a", "shop", 6), gate], vec![goes_down("shop", 5 * S)]));
+    stage.play(12);
+    stage.broken = Some("shop");
+    let note = &stage.finish().measured[1].note;
+    assert!(note.ends_with("; it ended, but began again"), "{note}");
+}
+
+#[test]
+fn alert_after_an_abort_is_reported_if_its_outage_began_before() {
+    let mut stage = Stage::new();
+    let abort_if = vec![has_verdict("shop", Verdict::Down)];
+    stage.start(GameDayPlan { abort_if, ..plan(vec![step("a", "shop", 20)], vec![]) });
+    stage.broken = Some("shop");
+    let day = stage.finish();
+    assert_eq!((day.result(), day.pages.len()), (Aborted, 0));
+
+    stage.play(5);
+    stage.broken = Some("cart");
+    stage.play(10);
+
+    let day = stage.day();
+    let [page] = &day.pages[..] else { panic!("{:?}", day.pages) };
+    assert_eq!((&*page.alert, &*page.step), ("shop/down", "a"));
+    assert_eq!(page.receivers, ["pager"]);
+}
+
+#[test]
+fn replaced_alert_is_not_called_resolved() {
+    let mut stage = Stage::new();
+    let mark = ScenarioNotifications { mode: NotificationMode::Mark.into(), ..Default::default() };
+    let outage = plan(vec![step("a", "shop", 8)], vec![pages("shop/down")]);
+    stage.start(GameDayPlan { notifications: Some(mark), ..outage });
+    stage.broken = Some("shop");
+
+    let day = stage.finish();
+
+    let told = day.timeline.iter().map(|entry| &*entry.what).filter(|w| w.starts_with("told"));
+    assert_eq!(told.collect::<Vec<_>>(), ["told_replaced"]);
+}
+
+#[test]
 fn page_that_the_scenario_does_not_name_is_reported() {
     let day = Stage::new().run(plan(vec![step("a", "cart", 8)], vec![stays_up("shop")]));
     let [page] = &day.pages[..] else { panic!("{:?}", day.pages) };
@@ -239,7 +339,7 @@ fn members_run_side_by_side_and_levels_in_turn() {
 #[test]
 fn gate_waits_for_a_person() {
     let gate = PlannedStep { gate: "Drained?".to_owned(), ..PlannedStep::default() };
-    let gated = plan(vec![gate, step("a", "other", 2)], vec![]);
+    let gated = plan(vec![gate, step("a", "other", 2)], vec![stays_up("shop")]);
     assert_result(&Stage::new().run(gated.clone()), Aborted, "its maxDuration has passed");
 
     let mut stage = Stage::new();

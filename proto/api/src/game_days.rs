@@ -294,6 +294,8 @@ words! {
         Delivered = "delivered",
         /// A receiver knows that an alert is over.
         ToldResolved = "told_resolved",
+        /// A receiver knows that a real alert replaces the alert of the game day.
+        ToldReplaced = "told_replaced",
         /// The game day waits for probes or alerts before it injects a fault.
         Waiting = "waiting",
         /// The game day waits for a person's answer.

@@ -79,6 +79,34 @@ pub(super) fn read_promql(
     }
 }
 
+/// Says why the silence of another system's alert proves nothing, or returns `None`.
+///
+/// Alertmanager lists only the alerts that fire, so a misspelt name or label looks like a quiet
+/// alert. A name is known once a game day of the namespace has seen it fire in an equal source.
+pub(super) fn doubt_about_name(state: &State, day: &GameDayRecord, alert: &str) -> Option<String> {
+    let plan = day.plan.as_ref()?;
+    let (source, name) = footprint::external(&plan.alert_sources, alert)?;
+    let has_seen_it = |other: &GameDayRecord| {
+        let Some(its) = other.plan.as_ref().filter(|its| its.namespace == plan.namespace) else {
+            return false;
+        };
+        let mut fired =
+            other.pages.iter().filter_map(|p| footprint::external(&its.alert_sources, &p.alert));
+        fired.any(|(known, fired)| {
+            fired == name
+                && known.alertmanager == source.alertmanager
+                && known.match_labels == source.match_labels
+        })
+    };
+    if state.game_days.iter().any(has_seen_it) {
+        return None;
+    }
+    Some(format!(
+        "no game day has seen {alert} fire, so its name or labels may be wrong: test it once with \
+         firesWithin"
+    ))
+}
+
 /// Whether each source was asked after `at_us`.
 pub(super) fn is_read_after(state: &State, plan: &GameDayPlan, at_us: i64) -> bool {
     let answers = plan.alert_sources.iter().filter_map(|s| record(state, plan, &s.name));

@@ -12,7 +12,7 @@ use probity_proto::v1::*;
 
 use super::timeline::{self, Event, note};
 use super::{late, pages, running, sightings};
-use crate::alerting::watched;
+use crate::alerting::{HasSource, watched};
 use crate::state::State;
 use crate::state::facts::{Fact, Moment};
 
@@ -49,7 +49,7 @@ pub(super) fn observe_in(
             day: old.clone(),
         };
         for fact in facts {
-            observer.observe(fact);
+            observer.observe(state, fact);
         }
         let mut day = observer.day;
         sightings::record(state, &mut day, plan, facts);
@@ -71,7 +71,7 @@ struct Observer<'a> {
 }
 
 impl Observer<'_> {
-    fn observe(&mut self, fact: &Fact) {
+    fn observe(&mut self, state: &State, fact: &Fact) {
         match fact {
             // Already handled above, because late slots also concern ended game days (see `late`).
             Fact::LateSlots(_) => {}
@@ -95,11 +95,14 @@ impl Observer<'_> {
                     self.alert_resolved(alert);
                 }
             }
-            Fact::Notified { namespace, alert, receiver, status, resolved, at_us, .. } => {
+            Fact::Notified { namespace, alert, receiver, status, resolved, at_us, fired_at_us } => {
                 if self.expects_alert(namespace, alert) {
                     let detail = format!("{alert} to {receiver} ({status})");
                     let at = Moment::exact(*at_us);
-                    if *resolved {
+                    if *resolved && was_replaced(state, namespace, alert, *fired_at_us) {
+                        let detail = format!("{detail}: it still fires, now as a real alert");
+                        self.note(Event::ReplacedDelivered, at, detail);
+                    } else if *resolved {
                         self.note(Event::ResolvedDelivered, at, detail);
                     } else {
                         self.note(Event::FiringDelivered, at, detail);
@@ -203,6 +206,16 @@ impl Observer<'_> {
             Some(Expect::Alert(_) | Expect::Verdict(_) | Expect::Budget(_)) | None => None,
         })
     }
+}
+
+/// Whether the episode that fired at this time was a rehearsal whose outage went on.
+fn was_replaced(state: &State, namespace: &str, alert: &str, fired_at_us: i64) -> bool {
+    state.episodes.iter().any(|episode| {
+        episode.fired_at_us == fired_at_us
+            && episode.rehearsal.as_ref().is_some_and(|rehearsal| rehearsal.outlasted)
+            && episode.namespace == namespace
+            && episode.source().alert_name(&episode.rule) == alert
+    })
 }
 
 /// Stores the time at which an event first happened during a game day. The event depends on what

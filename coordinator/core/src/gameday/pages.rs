@@ -1,5 +1,6 @@
 //! Lists every alert that fires during a game day, and the receivers that accept it. A fault can
-//! wake a person through an alert that the scenario does not name.
+//! wake a person through an alert that the scenario does not name. It can also do so after the end
+//! of the game day, above all after an abort, which does not wait for alerts.
 
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
@@ -13,6 +14,8 @@ use crate::state::facts::Fact;
 const PAGES_MAX: usize = 100;
 /// How many receivers it lists for each.
 const RECEIVERS_MAX: usize = 10;
+/// For how long after its end a game day lists the alerts about an outage that began during it.
+const AFTERMATH_US: i64 = 15 * 60 * 1_000_000;
 
 /// Adds a firing or a notification to the game days that ran when the alert fired. A notification
 /// can arrive after the end of a game day.
@@ -32,7 +35,9 @@ pub(super) fn record(state: &mut State, fact: &Fact, is_meant: &dyn Fn(&GameDayP
         day.evidence.is_some()
             && day.plan.as_ref().is_some_and(is_meant)
             && day.started_at_us <= fired_at_us
-            && (day.ended_at_us == 0 || fired_at_us <= day.ended_at_us)
+            && (day.ended_at_us == 0
+                || fired_at_us <= day.ended_at_us
+                || is_aftermath(state, day, namespace, alert, fired_at_us))
     };
     let found: Vec<(String, GameDayPage)> = (state.game_days.iter().filter(ran))
         .filter_map(|day| {
@@ -59,6 +64,32 @@ pub(super) fn record(state: &mut State, fact: &Fact, is_meant: &dyn Fn(&GameDayP
             page.receivers.push(receiver.clone());
         }
     }
+}
+
+/// Whether an alert that fired after the end of a game day is about an outage that began between
+/// its first fault and its end.
+fn is_aftermath(
+    state: &State,
+    day: &GameDayRecord,
+    namespace: &str,
+    alert: &str,
+    fired_at_us: i64,
+) -> bool {
+    let Some(plan) = day.plan.as_ref().filter(|plan| plan.namespace == namespace) else {
+        return false;
+    };
+    if fired_at_us - day.ended_at_us > AFTERMATH_US {
+        return false;
+    }
+    // The alert may have resolved before its notification was accepted.
+    if day.pages.iter().any(|page| page.alert == alert && page.fired_at_us == fired_at_us) {
+        return true;
+    }
+    let Some(ordered_us) = clocks::ordered_at_us(state, &plan.steps) else { return false };
+    let records = alerting::named(state, namespace, alert);
+    let mut outages =
+        records.iter().filter_map(|record| state.episodes.get(&record.episode)?.outage);
+    outages.any(|runs| (ordered_us..=day.ended_at_us).contains(&runs.first_us))
 }
 
 fn page(

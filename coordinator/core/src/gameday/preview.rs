@@ -5,7 +5,7 @@ use probity_proto::units::format_duration;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
-use super::{clocks, conditions, judge, metrics, overlap, readiness, report};
+use super::{clocks, conditions, external, judge, metrics, overlap, readiness, report};
 use crate::alerting::{reach, watched};
 use crate::checks::{self, verdict};
 use crate::slo;
@@ -62,12 +62,15 @@ fn in_force_us(steps: &[PlannedStep]) -> u64 {
 /// The reasons why a plan may prove less than its author expects.
 pub fn warnings(state: &State, plan: &GameDayPlan) -> Vec<String> {
     let mut found = of_present(state, plan);
-    if plan.expect.is_empty() {
+    let has_probes = !watched::probes(state, plan).is_empty();
+    if plan.expect.is_empty() && plan.steady_state.is_empty() && !has_probes {
+        found.push("the scenario measures nothing, so it cannot pass".into());
+    } else if plan.expect.is_empty() {
         found.push("the scenario has no expect, so it measures neither probes nor alerts".into());
     }
     let mut faults = plan.steps.iter().flat_map(|step| &step.faults).flat_map(|f| &f.spec);
     if let Some(fault) = faults.find(|fault| fault.undo() == UndoClass::Permanent)
-        && plan.steady_state.iter().all(|condition| condition.probe.is_empty())
+        && !has_probes
     {
         let kind = &fault.kind;
         found.push(format!("{kind} is not undone, and no probe in steadyState checks the end"));
@@ -116,6 +119,12 @@ fn of_present(state: &State, plan: &GameDayPlan) -> Vec<String> {
             found.push(format!("abortIf holds now: {what}"));
         }
     }
+    let forbidden = plan.expect.iter().filter_map(|e| match e.expect.as_ref()? {
+        Expect::Alert(e) if e.never => Some(&e.alert),
+        Expect::Alert(_) | Expect::Verdict(_) | Expect::Budget(_) => None,
+    });
+    let alerts = plan.steady_state.iter().chain(&plan.abort_if).map(|c| &c.alert).chain(forbidden);
+    found.extend(alerts.filter_map(|alert| external::doubt_about_name(state, &day, alert)));
     let obstacle = readiness::obstacle(state, &day, plan);
     found.extend(obstacle.map(|o| format!("the first step cannot begin now: {}", o.what)));
     found

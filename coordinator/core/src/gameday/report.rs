@@ -19,6 +19,8 @@ const EARLY_TOLERANCE_US: u64 = SECOND_US / 2;
 /// When faults end early, the game day's report describes at most this many of them. It sums up the
 /// rest, as in "2 more faults ended early".
 const EARLY_NAMED_MAX: usize = 3;
+/// The reason of a game day whose report has no line.
+const NOTHING_MEASURED: &str = "nothing was measured: name a probe in steadyState or expect";
 
 /// Returns the current account of a probe: its numbers of planned, good, bad and missed runs.
 /// `planned` includes slots whose outcomes are not known yet. [`super::late`] adds these outcomes
@@ -121,6 +123,9 @@ pub(crate) fn result(
         day.measured.iter().filter(|m| m.unknown).map(|m| m.note.as_str()).collect();
     if !unknown.is_empty() {
         return (GameDayResult::Inconclusive, Vec::from_iter(unknown).join("; "));
+    }
+    if day.measured.is_empty() && day.evidence.is_some() {
+        return (GameDayResult::Inconclusive, NOTHING_MEASURED.to_owned());
     }
     (GameDayResult::Passed, String::new())
 }

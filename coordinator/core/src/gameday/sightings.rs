@@ -1,4 +1,4 @@
-//! Records each change of the probes and alerts that a game day has expectations about. The report
+//! Records each change of the probes and alerts that a game day is judged by. The report
 //! is computed from these sightings (rule R14).
 
 use std::borrow::Cow;
@@ -38,7 +38,9 @@ pub(super) fn subject_of<'a>(
 pub(super) fn record(state: &State, day: &mut GameDayRecord, plan: &GameDayPlan, facts: &[Fact]) {
     let now = Moment::exact(state.now());
     let subjects = plan.expect.iter().filter_map(|e| subject_of(state, &plan.namespace, e));
-    for subject in subjects.collect::<BTreeSet<_>>().iter().map(|subject| &**subject) {
+    let probes = day.accounts.iter().map(|account| Cow::Owned(account.probe.clone()));
+    let subjects: BTreeSet<Cow<'_, str>> = subjects.chain(probes).collect();
+    for subject in subjects.iter().map(|subject| &**subject) {
         let present = readings::subject(state, day, subject);
         let Some(evidence) = &mut day.evidence else { return };
         let mut log = Log { evidence, subject, now_us: now.at_us };
@@ -82,6 +84,13 @@ pub(super) fn reading_of(sighting: &Sighting) -> Option<Reading> {
         What::Reading(reading) => Reading::try_from(reading).ok(),
         What::ToldOfUs(_) => None,
     }
+}
+
+/// The reading of a probe or an alert at a log time.
+pub(super) fn reading_at(day: &GameDayRecord, subject: &str, log_time_us: i64) -> Reading {
+    let all = day.evidence.iter().flat_map(|evidence| &evidence.sightings);
+    let before = all.filter(|s| s.subject == subject && s.log_time_us <= log_time_us);
+    before.rev().find_map(reading_of).unwrap_or(Reading::Unknown)
 }
 
 /// Writes the sightings of one subject.

@@ -8,7 +8,7 @@ use probity_proto::check::CheckName;
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
-use super::clocks;
+use super::{clocks, commands};
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::{self, verdict};
 use crate::state::State;
@@ -65,8 +65,10 @@ fn in_force(state: &State, step: &PlannedStep, class: Class) -> Option<Range<i64
         return (class != Class::Good).then_some(ordered_us..state.now());
     }
     let start = faults.clone().map(|fault| fault.active_at_us).max()?;
+    // The step of a command lasts from its start until `hold_us` after its exit.
+    let planned_end = faults.clone().map(|f| commands::hold_ends_us(f, step.hold_us)).max()?;
     let ends = faults.map(|fault| fault.ended_at_us).filter(|at_us| *at_us != 0);
-    Some(start..ends.fold(start.saturating_add_unsigned(step.hold_us), i64::min))
+    Some(start..ends.fold(planned_end, i64::min))
 }
 
 fn entry<'a>(all: &'a mut Vec<StepRuns>, step: u32, probe: &str, check: &str) -> &'a mut StepRuns {

@@ -43,6 +43,8 @@ pub(super) enum Event {
     FiringDelivered,
     /// A receiver knows that an alert is over.
     ResolvedDelivered,
+    /// A receiver knows that a real alert replaces the alert of the game day.
+    ReplacedDelivered,
     /// The game day waits for probes or alerts before it injects a fault.
     Waiting,
     /// The game day waits for a person's answer.
@@ -75,6 +77,7 @@ impl Event {
             Event::Resolved => "resolved",
             Event::FiringDelivered => "delivered",
             Event::ResolvedDelivered => "told_resolved",
+            Event::ReplacedDelivered => "told_replaced",
             Event::Waiting => "waiting",
             Event::Gate => "gate",
             Event::Continued => "continued",

@@ -6,6 +6,9 @@ use super::*;
 
 pub const PROBERS: [&str; 2] = ["p0", "p1"];
 
+/// The reason of a game day that went as planned, but whose scenario names no probe or alert.
+pub const NOTHING_MEASURED: &str = "nothing was measured: name a probe in steadyState or expect";
+
 /// The probes `shop` and `cart` run each second, and page after 3 s. The fault of a step breaks the
 /// probe that its proxy is named after. The host `injector` runs no probe.
 pub struct Stage {

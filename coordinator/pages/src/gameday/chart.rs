@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Markup, html};
 use probity_api::HappeningKind::{
-    Delivered, Down, Firing, Recovered, Resolved, ToldResolved, Undone,
+    Delivered, Down, Firing, Recovered, Resolved, ToldReplaced, ToldResolved, Undone,
 };
 use probity_api::{
     BurnSample, Fault, FaultState, GameDay, Happening, HappeningKind, Lane, UndoClass,
@@ -220,7 +220,8 @@ fn firing(axis: &Axis, day: &GameDay) -> Markup {
 
 fn deliveries(axis: &Axis, day: &GameDay) -> Markup {
     let mut receivers: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
-    for event in day.timeline.iter().filter(|e| matches!(e.what, Delivered | ToldResolved)) {
+    let is_message = |e: &&Happening| matches!(e.what, Delivered | ToldResolved | ToldReplaced);
+    for event in day.timeline.iter().filter(is_message) {
         // The details are `ALERT to RECEIVER (STATUS)`.
         let receiver = event.detail.split(' ').nth(2).unwrap_or_default();
         receivers.entry(receiver).or_default().push(axis.x(seconds(event.at)));

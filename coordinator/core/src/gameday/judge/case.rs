@@ -6,7 +6,7 @@ use probity_proto::v1::*;
 use crate::checks;
 use crate::gameday::clocks::Clock;
 use crate::gameday::metrics::Metric;
-use crate::gameday::sightings::reading_of;
+use crate::gameday::sightings::{self, reading_of};
 use crate::gameday::{clocks, commands, readings, step_runs};
 use crate::state::State;
 
@@ -97,8 +97,7 @@ impl Case<'_> {
     }
 
     pub(super) fn reading_at(&self, log_time_us: i64) -> Reading {
-        let mut before = self.all_sightings().filter(|s| s.log_time_us <= log_time_us).rev();
-        before.find_map(reading_of).unwrap_or(Reading::Unknown)
+        sightings::reading_at(self.day, self.subject, log_time_us)
     }
 
     /// Whether the subject had this reading at any time of the step.
@@ -153,6 +152,17 @@ impl Case<'_> {
         } else {
             None
         }
+    }
+
+    /// Whether an outage began only after the undo, while each run during the faults was good.
+    /// Nothing ties such an outage to the step. A permanent fault has no undo.
+    pub(super) fn is_outage_unrelated(&self) -> bool {
+        let mut faults =
+            clocks::faults_of(self.state, &self.plan.steps[self.clock.entries.clone()]);
+        self.first(Reading::Bad).is_some_and(|bad| bad.at_us > self.clock.undone.at_us)
+            && self.runs().any(|runs| runs.good > 0)
+            && self.runs().all(|runs| runs.bad + runs.slow + runs.missed == 0)
+            && faults.all(|fault| fault.spec.iter().all(|s| s.undo() != UndoClass::Permanent))
     }
 
     /// Whether the runs prove that the step did not disturb the probe.

@@ -4,6 +4,7 @@
 //! is also *open*: the next step and the end of the game day wait for it, up to a deadline.
 
 mod case;
+mod ending;
 mod rehearsed;
 mod steady;
 mod timed;
@@ -121,7 +122,7 @@ fn lines(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Vec<Line> {
         }
     }
     if is_over && !day.abort_asked {
-        lines.extend(plan.steady_state.iter().filter_map(|c| steady::restored(state, day, c)));
+        lines.extend(ending::lines(state, day, plan, &lines));
     }
     lines
 }

@@ -1,15 +1,12 @@
-//! Judges the expectations that something does not happen, and the steady state at the end. Each
-//! needs runs as evidence, because nothing happens to a probe that does not run.
+//! Judges the expectations that something does not happen. Each needs runs as evidence, because
+//! nothing happens to a probe that does not run.
 
 use probity_proto::units::format_duration;
 use probity_proto::v1::*;
 
 use super::case::{Case, Line};
 use crate::gameday::conditions::{self, percent};
-use crate::gameday::external::QUERY_SHOWN_BYTES;
-use crate::gameday::{readings, step_runs};
-use crate::shortening::shortened;
-use crate::state::State;
+use crate::gameday::{external, readings, step_runs};
 use crate::{alerting, slo};
 
 /// An alert is evaluated shortly after its last bad run, so it is watched this long after the undo.
@@ -69,7 +66,11 @@ pub(super) fn never_fires(case: &Case<'_>) -> Line {
     let may_fire =
         is_last || alerting::named(state, namespace, case.subject).iter().any(is_pending);
     let is_early = case.is_current() && state.now() < case.clock.undone.at_us + AFTERMATH_US;
-    line.judged(true, "did not fire", counts(case)).open_if(may_fire && is_early)
+    let line = match external::doubt_about_name(state, case.day, case.subject) {
+        Some(doubt) => line.unknown(doubt),
+        None => line.judged(true, "did not fire", counts(case)),
+    };
+    line.open_if(may_fire && is_early)
 }
 
 pub(super) fn undisturbed(case: &Case<'_>) -> Line {
@@ -101,29 +102,4 @@ pub(super) fn budget(cases: &[Case<'_>], e: &BudgetExpectation) -> Option<Line> 
         false => format!("{spent} of {}", format_duration(whole_us)),
     };
     Some(line.judged(ok, &percent(shown_ppm), note))
-}
-
-/// Judges a condition of the steady state after the last step. A game day spends budget on purpose,
-/// so a condition about a budget holds only for the start.
-pub(super) fn restored(state: &State, day: &GameDayRecord, condition: &Condition) -> Option<Line> {
-    let query = condition.promql.as_ref().map(|c| shortened(&c.query, QUERY_SHOWN_BYTES));
-    let mut subjects = [&condition.probe, &condition.alert].into_iter().chain(&query);
-    let subject = subjects.find(|name| !name.is_empty())?;
-    let line = Line::new(MeasuredKind::SteadyState, subject, "steady at the end".to_owned());
-    let (mut holds, mut what) = conditions::read(state, day, condition);
-    if holds == Some(true) && !condition.probe.is_empty() && condition.verdict() == Verdict::Up {
-        // The verdict can be older than the fault.
-        let namespace = readings::namespace_of(day);
-        match readings::newest_runs(state, namespace, subject, day.undone_at_us) {
-            Reading::Good => {}
-            Reading::Bad => (holds, what) = (Some(false), format!("probe {subject} is failing")),
-            Reading::Unknown => {
-                (holds, what) = (None, format!("{subject} had too few runs after the undo"));
-            }
-        }
-    }
-    Some(match holds {
-        Some(ok) => line.judged(ok, if ok { "yes" } else { "no" }, what).open_if(!ok),
-        None => line.unknown(what).open_if(true),
-    })
 }

@@ -10,6 +10,7 @@ use super::case::{Case, Line, MARGIN_US};
 use super::{rehearsed, steady};
 use crate::alerting::{HasSource, holds, probe_alerts, reach};
 use crate::gameday::clocks::{self, Clock};
+use crate::gameday::sightings::reading_of;
 use crate::gameday::{external, readings};
 use crate::slo;
 use crate::state::State;
@@ -109,6 +110,10 @@ fn onset(case: &Case<'_>, line: Line, event: Option<&Sighting>, within_us: u64) 
     if was_there {
         return line.unknown("the outage began before the injection".to_owned()).open_if(false);
     }
+    if line.measured.ok && case.is_outage_unrelated() {
+        let (probe, step) = (case.probe.unwrap_or(case.subject), case.clock.name);
+        return line.unknown(format!("{probe} failed only after the undo of step {step}"));
+    }
     line
 }
 
@@ -179,6 +184,10 @@ fn recovered(case: &Case<'_>, line: Line, from: Moment, within_us: u64) -> Line 
         None if case.was(Reading::Bad) => {
             let watched_us = case.state.now().min(case.clock.until_us) - undone_us;
             line.measured.note = format!("not over {} after the undo", tenths(watched_us));
+            if case.sightings().any(|s| s.at_us > undone_us && reading_of(s) == Some(Reading::Good))
+            {
+                line.measured.note += "; it ended, but began again";
+            }
             line.is_open = case.is_current();
         }
         Some(_) | None => {}
