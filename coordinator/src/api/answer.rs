@@ -15,6 +15,7 @@ use super::page::{Content, Form, PageSize, to_json};
 use super::read_slots::{ReadSlots, Slot, WAITING_PER_CALLER_MAX};
 use super::request::{ReadRequest, parse_request};
 use super::scope::Scope;
+use super::slos::verify::source::MetricSources;
 use super::{history, listing, lists, overview_answer, slos, totals};
 use crate::node::ProposeError;
 
@@ -62,8 +63,19 @@ pub(crate) async fn answer(
     scope: &Scope,
     whole: PageSize,
 ) -> Result<Result<Answer, ViewError>, ProposeError> {
+    answer_with(node, None, path, scope, whole).await
+}
+
+/// Like [`answer`], and a verification can read the `sources` of SLOs.
+pub(crate) async fn answer_with(
+    node: &impl StateReader,
+    sources: Option<&dyn MetricSources>,
+    path: &str,
+    scope: &Scope,
+    whole: PageSize,
+) -> Result<Result<Answer, ViewError>, ProposeError> {
     let finish = |content: Content, as_of| Answer { body: content.json(), as_of };
-    read(node, parse_request(path, scope, whole, Form::Json), scope, finish).await
+    read(node, sources, parse_request(path, scope, whole, Form::Json), scope, finish).await
 }
 
 /// Like [`answer`], but returns the objects at `path` themselves: a small page of a list, or a page
@@ -74,11 +86,12 @@ pub(crate) async fn objects(
     scope: &Scope,
 ) -> Result<Result<wire::Page<Item>, ViewError>, ProposeError> {
     let asked = parse_request(path, scope, PageSize::SMALL, Form::Typed);
-    read(node, asked, scope, |content, _| content.objects()).await
+    read(node, None, asked, scope, |content, _| content.objects()).await
 }
 
 async fn read<T: Send + 'static>(
     node: &impl StateReader,
+    sources: Option<&dyn MetricSources>,
     asked: Result<ReadRequest, ViewError>,
     scope: &Scope,
     finish: fn(Content, AsOf) -> T,
@@ -109,7 +122,7 @@ async fn read<T: Send + 'static>(
             found.map(|history| (Content::History(Box::new(history.body)), history.as_of))
         }
         ReadRequest::Report(report, namespace, name) => {
-            slos::report(node, report, namespace, name).await?
+            slos::report(node, sources, report, namespace, name).await?
         }
         ReadRequest::Compliance(asked) => match slos::compliance::list(node, scope, asked).await? {
             Ok(wire::Answer { as_of, body }) => {

@@ -47,7 +47,7 @@ mod survey;
 pub(crate) mod timing;
 mod totals;
 
-pub(crate) use answer::{Answer, answer, objects, slot};
+pub(crate) use answer::{Answer, answer, answer_with, objects, slot};
 pub(crate) use convert::rfc3339;
 pub(crate) use diff::diff;
 pub(crate) use error::ViewError;
@@ -65,5 +65,6 @@ pub(crate) use request::{may_differ, parameters};
 pub(crate) use routes::{PREFIX, Route};
 pub(crate) use scope::{Rights, Scope};
 pub(crate) use slos::status::of as slo_status;
+pub(crate) use slos::verify::source::{MetricSources, Points};
 pub(crate) use survey::Survey;
 pub(crate) use totals::{status, survey, total, verdicts};

@@ -1,5 +1,7 @@
 //! Handles reads and watches of the read API (docs/reference/api.md).
 
+use std::ops::Range;
+
 use std::pin::Pin;
 
 use probity_rpc::v1::{ReadReply, ReadRequest};
@@ -11,9 +13,16 @@ use super::watch_body::WatchBody;
 use super::watches::{grpc_message, read_reply};
 use crate::api::{self, Scope, ViewError};
 use crate::auth::{Admitted, LastingAccess, replaced_body};
+use crate::leader::prometheus::again::read_again;
 
 pub(super) type WatchStream =
     Pin<Box<dyn tokio_stream::Stream<Item = Result<ReadReply, Status>> + Send>>;
+
+impl api::MetricSources for OperatorService {
+    fn read_again(&self, objective: [String; 2], time: Range<i64>) -> api::Points<'_> {
+        Box::pin(read_again(&self.node, &self.notifier.endpoints.prometheus, objective, time))
+    }
+}
 
 impl OperatorService {
     /// Answers one read.
@@ -30,10 +39,11 @@ impl OperatorService {
             self.node.read_index().await.map_err(Status::from)?;
         }
         let scope = Scope::of(&admitted.caller);
-        let answer = api::answer(&self.node, &asked.path, &scope, api::PageSize::GRPC)
-            .await
-            .map_err(Status::from)?
-            .map_err(ViewError::status)?;
+        let answer =
+            api::answer_with(&self.node, Some(self), &asked.path, &scope, api::PageSize::GRPC)
+                .await
+                .map_err(Status::from)?
+                .map_err(ViewError::status)?;
         let message = api::count_until_sent(grpc_message(&read_reply(&answer)), &scope);
         Ok(replaced_body::of_message(message.map_err(ViewError::status)?))
     }

@@ -164,7 +164,9 @@ async fn api(
             "no quorum now (add ?stale=true to read this member's last known state)".to_owned(),
         );
     }
-    match api::answer(&shared.node, &path, &scope, api::PageSize::HTTP).await {
+    match api::answer_with(&shared.node, Some(&shared.operator), &path, &scope, api::PageSize::HTTP)
+        .await
+    {
         Ok(Ok(answer)) => match api::count_until_sent(answer.json().into(), &scope) {
             Ok(body) => ([(header::CONTENT_TYPE, "application/json")], body).into_response(),
             Err(refused) => refusal(refused),

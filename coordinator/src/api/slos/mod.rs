@@ -8,13 +8,16 @@ pub(crate) mod compliance;
 pub(crate) mod events;
 mod freshness;
 pub(super) mod status;
-mod verify;
+pub(super) mod verify;
 
 use std::convert::identity;
+use std::time::Duration;
 
 use probity_api::{self as wire, AsOf, Page, Sensitivity};
 use probity_core::State;
+use tokio::time::Instant;
 
+use self::verify::source::MetricSources;
 use super::as_of::as_of;
 use super::error::ViewError;
 use super::incremental::StateReader;
@@ -22,9 +25,13 @@ use super::page::{Content, to_json};
 use super::routes::SloReport;
 use crate::node::{Live, ProposeError};
 
+/// How long a verification reads sources. An HTTP request ends after 10 s.
+const VERIFY_FOR: Duration = Duration::from_secs(8);
+
 /// Reads a report about an SLO, or about one objective. The caller checks the access rights.
 pub(super) async fn report(
     node: &impl StateReader,
+    sources: Option<&dyn MetricSources>,
     report: SloReport,
     namespace: String,
     name: String,
@@ -42,9 +49,11 @@ pub(super) async fn report(
         SloReport::Budget => each(node, &namespace, &names, budget::read, budget::divide).await?,
         SloReport::Sensitivity => each(node, &namespace, &names, sensitivity, identity).await?,
         SloReport::Verification => {
-            let mut items = Vec::new();
+            let (mut items, deadline) = (Vec::new(), Instant::now() + VERIFY_FOR);
             for name in &names {
-                let found = verify::objective(node, &namespace, name).await?;
+                let found =
+                    verify::objective(node, sources, [namespace.clone(), name.clone()], deadline)
+                        .await?;
                 items.extend(found.map(|found| status::object(&namespace, name, found)));
             }
             to_json(&Page { items, next: None })

@@ -4,6 +4,7 @@
 //! the points of a range. A point depends only on the samples around it, and replaces the stored
 //! one. So a range can be read again at any time: for late samples, or by a new leader.
 
+pub(crate) mod again;
 mod answer;
 mod cells;
 pub(crate) mod client;

@@ -1,36 +1,36 @@
 //! Compares the ledger of an objective, hour by hour, with a record that was made independently.
 //!
 //! For a probe that record is its history, which other code counts from the same reports. Both are
-//! copied in one step, so even the present hour must agree.
+//! copied in one step, so even the present hour must agree. For metrics it is the source.
+
+mod hours;
+pub(crate) mod source;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use probity_api::{Difference, SloUnit, Tally, Verification, VerificationResult};
+use probity_api::{SloUnit, Verification, VerificationResult};
 use probity_core::history::{Selection, Tier};
 use probity_core::{State, checks, path_key, resource_key, slo};
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key};
 use probity_replica::SegmentFiles;
+use tokio::time::Instant;
 
+use self::hours::{HOUR_US, Hours, add, hours_of};
+use self::source::{MetricSources, OfSource};
 use super::status;
-use crate::api::convert::timestamp;
 use crate::api::incremental::StateReader;
 use crate::node::{Live, ProposeError};
 
-const HOUR_US: i64 = Tier::HOURS.width_us;
 /// The history of a probe with more checks than this is not read.
 const CHECKS_MAX: usize = 500;
-/// How many differing buckets an answer lists.
-const DIFFERENCES_MAX: usize = 20;
-
-/// The good and bad counts of each hour since 1970.
-type Hours = BTreeMap<i64, (u64, u64)>;
 
 /// What the state gives to a comparison.
 enum Plan {
     /// The outcome is known without reading more.
     Done(Verification),
     History(Box<OfProbe>),
+    Source(Box<OfSource>),
 }
 
 struct OfProbe {
@@ -45,14 +45,16 @@ struct OfProbe {
 /// Verifies one objective. Returns `None` for a composite, which has no counts.
 pub(super) async fn objective(
     node: &impl StateReader,
-    namespace: &str,
-    name: &str,
+    sources: Option<&dyn MetricSources>,
+    objective: [String; 2],
+    deadline: Instant,
 ) -> Result<Option<Verification>, ProposeError> {
-    let (namespace, name) = (namespace.to_owned(), name.to_owned());
+    let [namespace, name] = objective.clone();
     let look = move |state: &State, _: &Live<'_>| plan(state, &namespace, &name);
     Ok(match node.read_state("api::slos::verify", look).await? {
         None => None,
         Some(Plan::Done(found)) => Some(found),
+        Some(Plan::Source(of)) => Some(source::compare(*of, sources, objective, deadline).await),
         Some(Plan::History(of)) => {
             let files = node.history_files();
             let load = move |hash| files.as_ref()?.read(hash);
@@ -70,6 +72,13 @@ fn plan(state: &State, namespace: &str, name: &str) -> Option<Plan> {
         unit: status::unit(spec),
         ..Verification::default()
     };
+    let start_us = slo::explain(state, namespace, name)?.start_us;
+    if let Some(feed) = ledger.feed.clone().filter(|_| spec.probe.is_empty()) {
+        found.against = "its source".to_owned();
+        let unit_us = (slo::slice_us(spec).unwrap_or(0) as i64).max(HOUR_US);
+        let stored = hours_of(ledger, start_us);
+        return Some(Plan::Source(Box::new(OfSource { found, stored, feed, start_us, unit_us })));
+    }
     let checks = checks_of(state, namespace, &spec.probe);
     let obstacle = match found.unit {
         SloUnit::Runs if checks.len() <= CHECKS_MAX => None,
@@ -80,7 +89,7 @@ fn plan(state: &State, namespace: &str, name: &str) -> Option<Plan> {
         found.not_compared.push(obstacle);
         return Some(Plan::Done(found));
     }
-    let start_us = slo::explain(state, namespace, name)?.start_us.max(ledger.created_at_us);
+    let start_us = start_us.max(ledger.created_at_us);
     let kept_us = state.now() - Tier::HOURS.kept_us + HOUR_US;
     if start_us < kept_us {
         found.not_compared.push("the history keeps only the newest 90 days".to_owned());
@@ -105,13 +114,6 @@ fn checks_of(state: &State, namespace: &str, probe: &str) -> BTreeSet<String> {
         unnamed.into_iter().chain(state.retired_checks.prefix(&key::prefix(&[namespace, probe])));
     let current = checks::records_of_probe(state, namespace, probe).map(|check| &check.check);
     current.chain(retired.map(|check| &check.check)).take(CHECKS_MAX + 1).cloned().collect()
-}
-
-fn hours_of(ledger: &LedgerRecord, from_us: i64) -> Hours {
-    let hourly = ledger.series.iter().filter(|series| series.width_us == HOUR_US as u64);
-    let hours =
-        hourly.flat_map(|series| &series.buckets).map(|b| (b.index as i64, (b.good, b.bad)));
-    hours.filter(|(hour, (good, bad))| *hour >= from_us / HOUR_US && good + bad > 0).collect()
 }
 
 fn with_history(of: OfProbe, load: impl FnMut(u64) -> Option<Vec<u8>>) -> Verification {
@@ -165,31 +167,4 @@ fn with_history(of: OfProbe, load: impl FnMut(u64) -> Option<Vec<u8>>) -> Verifi
         found.not_compared.push("no run has been counted yet".to_owned());
     }
     found
-}
-
-/// Adds one compared hour: its stored counts, and then those of the other record.
-fn add(
-    found: &mut Verification,
-    unit: CountUnit,
-    hour: i64,
-    both: [(u64, u64); 2],
-    is_equal: bool,
-) {
-    let [stored, recomputed] = both.map(|(good, bad)| Tally {
-        good: status::amount(unit, good),
-        bad: status::amount(unit, bad),
-    });
-    for (sum, part) in [(&mut found.stored, stored), (&mut found.recomputed, recomputed)] {
-        *sum = Tally { good: sum.good + part.good, bad: sum.bad + part.bad };
-    }
-    found.compared += 1;
-    if !is_equal {
-        found.different += 1;
-        found.differences.push(Difference { start: timestamp(hour * HOUR_US), stored, recomputed });
-        found.differences.drain(..found.differences.len().saturating_sub(DIFFERENCES_MAX));
-    }
-    found.result = match found.different {
-        0 => VerificationResult::Equal,
-        _ => VerificationResult::Different,
-    };
 }

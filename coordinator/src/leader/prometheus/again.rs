@@ -1,0 +1,40 @@
+//! Reads the past of an objective again without storing it, for `slo verify`.
+
+use std::ops::Range;
+
+use probity_core::slo::feed::{COARSE_STEP_US, Wanted};
+use probity_core::{State, path_key, slo};
+use probity_proto::v1::CountPoint;
+
+use super::client::{Client, Purpose};
+use super::grid::Grid;
+use super::plan::Objective;
+use super::reading::read;
+use crate::node::{Live, Node};
+
+/// Returns one point for each coarse step of `time`, which consists of whole hours and slices.
+pub(crate) async fn read_again(
+    node: &Node,
+    client: &Client,
+    [namespace, name]: [String; 2],
+    time: Range<i64>,
+) -> Result<Vec<CountPoint>, String> {
+    let Range { start: from_us, end: until_us } = time;
+    let look = move |state: &State, _: &Live<'_>| {
+        let ledger = state.ledgers.get(&path_key([&namespace, &name]))?;
+        let wanted = Wanted {
+            namespace: &namespace,
+            name: &name,
+            spec: slo::find(state, &namespace, &name)?.1,
+            feed: ledger.feed.as_ref()?,
+            step_us: ledger.series.first()?.width_us,
+            since_us: from_us,
+            fine_since_us: until_us,
+        };
+        Some(Objective::of(state, &wanted))
+    };
+    let objective = node.query(look).await.map_err(|error| error.to_string())?;
+    let objective = objective.ok_or("the SLO has changed meanwhile")?;
+    let range = Grid { from_us, until_us, step_us: COARSE_STEP_US as i64 };
+    Ok(read(client, &objective, range, Purpose::History).await?.points)
+}
