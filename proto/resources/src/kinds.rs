@@ -19,6 +19,8 @@ pub(crate) struct Definition {
     pub(crate) text: &'static str,
     pub(crate) metadata: Type<Metadata>,
     pub(crate) spec: Type<Spec>,
+    /// Whether a document must have a `spec`. If not, an absent one is empty.
+    pub(crate) needs_spec: bool,
 }
 
 /// Returns the definition of a kind. It is built when it is first needed.
@@ -35,7 +37,7 @@ fn define(kind: ResourceKind) -> Definition {
     } else {
         object(|f: MetadataFields, m| metadata(f.name, f.labels, f.annotations, m))
     };
-    Definition { text, metadata, spec }
+    Definition { text, metadata, spec, needs_spec: kind != ResourceKind::Service }
 }
 
 /// What a resource of this kind is, and the type of its `spec`.

@@ -257,10 +257,14 @@ fn read(tree: &Node, default_namespace: &str, mistakes: &mut Mistakes) -> Option
         Some((namespace(&metadata, default_namespace, &at, mistakes), metadata))
     });
     let (namespace, metadata) = metadata.unwrap_or_default();
-    let spec = top.required("spec", mistakes);
+    let spec = if definition.needs_spec { top.required("spec", mistakes) } else { top.get("spec") };
     top.ignore(SERVER_KEYS);
     top.finish(mistakes);
-    let spec = spec.and_then(|at| definition.spec.read(&at, mistakes));
+    let spec = match spec {
+        Some(at) => definition.spec.read(&at, mistakes),
+        None if definition.needs_spec => None,
+        None => Some(definition.spec.value_of("{}")),
+    };
     Some(Resource {
         kind: kind.into(),
         namespace,

@@ -26,11 +26,10 @@ const BEYOND_SCHEMA: &[&str] = &[
     "is below minVersion",
     "is also set in with",
     "so failOn has no effect",
-    // What an objective needs depends on its SLO, and what a metric needs on its type.
+    // What an objective needs depends on its SLO.
     "either to the SLO, or to each of its objectives",
     "the budgeting method",
-    "thresholdMetric needs op and value",
-    "needs another type",
+    // With gt, a threshold of 0 is valid.
     "a burn rate of 0 always fires",
 ];
 
@@ -78,16 +77,21 @@ fn indicators() -> Vec<Value> {
 fn slo_forms() -> Vec<(Value, &'static str)> {
     let objective = json!({"target": 0.9, "op": "lt", "value": 1});
     let sliced = json!({"target": 0.9, "timeSliceTarget": 0.9, "timeSliceWindow": 1});
+    let by_name = json!({"service": "a", "indicatorRef": "a", "objectives": [sliced]});
+    let composite = |indicator: &Value| {
+        let objective = with(&objective, "", "indicator", indicator);
+        json!({"service": "a", "objectives": [objective]})
+    };
     let mut forms = vec![
-        (json!({"service": "a", "indicatorRef": "a", "objectives": [sliced]}), ""),
-        (json!({"service": "a", "objectives": [{"target": 0.9, "indicatorRef": "a"}]}), ""),
+        (with(&by_name, "", "budgetingMethod", &json!("Timeslices")), "/objectives/0"),
+        (composite(&json!({"spec": indicators()[0]})), "/objectives/0"),
     ];
-    for spec in indicators() {
+    // The seed has the first indicator.
+    for spec in indicators().into_iter().skip(1) {
         let indicator = json!({"spec": spec});
-        let composite = with(&objective, "", "indicator", &indicator);
         let plain = json!({"service": "a", "indicator": indicator, "objectives": [objective]});
-        forms.push((plain, "/indicator"));
-        forms.push((json!({"service": "a", "objectives": [composite]}), "/objectives/0"));
+        forms.push((plain, "/indicator/spec"));
+        forms.push((composite(&indicator), "/objectives/0/indicator/spec"));
     }
     forms
 }

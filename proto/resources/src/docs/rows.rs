@@ -45,7 +45,8 @@ fn rows(mut listed: Option<Listed>) -> Vec<Row> {
             ("metadata", "Identifies the resource.", definition.metadata.shape()),
             ("spec", "Describes the resource.", definition.spec.shape()),
         ] {
-            let row = (format!("{name}.{key}"), "object", REQUIRED, with_limits(text, shape));
+            let default = if key == "spec" && !definition.needs_spec { "" } else { REQUIRED };
+            let row = (format!("{name}.{key}"), "object", default, with_limits(text, shape));
             add(row, shape, &mut listed, &mut rows);
         }
     }

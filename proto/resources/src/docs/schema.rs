@@ -29,18 +29,20 @@ pub fn json_schema() -> Value {
 
 fn document(kind: ResourceKind, pointer: &str) -> Value {
     let definition = kinds::definition(kind);
-    let part = |key, shape| schema(shape, &format!("{pointer}/properties/{key}"), false);
+    let part = |key, shape, or_null| schema(shape, &format!("{pointer}/properties/{key}"), or_null);
+    let mut required = vec!["apiVersion", "kind", "metadata"];
+    required.extend(definition.needs_spec.then_some("spec"));
     let mut properties = json!({
         "apiVersion": {"const": kind.api_version()},
         "kind": {"const": kind.name()},
-        "metadata": part("metadata", definition.metadata.shape()),
-        "spec": part("spec", definition.spec.shape()),
+        "metadata": part("metadata", definition.metadata.shape(), false),
+        "spec": part("spec", definition.spec.shape(), !definition.needs_spec),
     });
     SERVER_KEYS.iter().for_each(|key| properties[key] = json!({"readOnly": true}));
     json!({
         "type": "object",
         "description": definition.text,
-        "required": ["apiVersion", "kind", "metadata", "spec"],
+        "required": required,
         "properties": properties,
         "additionalProperties": false,
     })

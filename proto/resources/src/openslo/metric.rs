@@ -161,7 +161,7 @@ fn only_in_data_source() -> Type<()> {
     refused("{key} belongs into a DataSource", "name that DataSource in metricSourceRef")
 }
 
-/// A query. The coordinators check its syntax.
+/// A query with valid syntax.
 pub(crate) fn promql() -> Type<String> {
     let parse = |text: &str| match text.trim() {
         "" => Err("the query is empty".to_owned()),

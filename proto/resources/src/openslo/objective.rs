@@ -26,7 +26,8 @@ const COMPARISONS: &[(&str, Comparison)] = &[
 fields! {
     pub(super) struct ObjectiveFields {
         /// A name for people. Commands call a further objective SLO.NAME, where NAME is this text
-        /// in lower case with - for other characters, or else the position from 1.
+        /// in lower case with - for other characters. If that is empty, a number or not unique,
+        /// NAME is the position from 1.
         display_name: String = text(),
         /// The share of events, runs or slices that must be good, such as 0.999.
         target: Option<u32> = positive_number(units::parse_ratio_ppm, "0.999", Some(1)),
@@ -107,7 +108,7 @@ pub(super) struct Context<'s> {
     pub(super) window_us: Option<u64>,
 }
 
-/// Checks the objectives against their SLO and against each other, and converts them.
+/// Checks the objectives against their SLO, and converts them.
 pub(super) fn lower(
     all: Vec<ObjectiveFields>,
     slo: &Context<'_>,
@@ -115,7 +116,6 @@ pub(super) fn lower(
 ) -> Vec<ObjectiveSpec> {
     let is_composite = all.iter().any(|f| f.indicator.key.is_some());
     check_indicators(&all, is_composite, slo, mistakes);
-    check_names(&all, mistakes);
     if is_composite && all.len() > 1 && slo.method == Some(BudgetingMethod::Timeslices) {
         let (path, place) = slo.here.at().locate("budgetingMethod");
         let message = "in a composite, a slice in which two objectives fail counts for each";
@@ -163,22 +163,6 @@ fn check_indicators(
                 f.here.mistake(mistakes, "indicator", "is missing", hint);
             }
         }
-    }
-}
-
-fn check_names(all: &[ObjectiveFields], mistakes: &mut Mistakes) {
-    let mut names = Vec::new();
-    for (i, f) in all.iter().enumerate() {
-        let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
-        let name = match f.display_name.as_str() {
-            "" => (i + 1).to_string(),
-            text => text.chars().map(plain).collect(),
-        };
-        if names.contains(&name) {
-            let message = format!("two objectives are addressed as {name:?}");
-            f.here.mistake(mistakes, "displayName", message, "choose another name");
-        }
-        names.push(name);
     }
 }
 

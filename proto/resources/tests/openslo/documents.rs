@@ -33,6 +33,14 @@ fn joined_label_has_the_limit_of_one_value() {
 }
 
 #[test]
+fn service_needs_no_spec() {
+    let parsed = parsed_text(&service("").replace(", spec: {}", ""));
+
+    assert_eq!(parsed.problems, []);
+    assert_eq!(parsed.resources[0].resource.spec, Some(Spec::Service(Default::default())));
+}
+
+#[test]
 fn file_can_be_a_list_of_documents() {
     let text = format!("- {}\n- {}", service(""), service("").replace("name: a", "name: b"));
 

@@ -58,7 +58,11 @@ fn each_key_of_a_source_is_used_or_gets_a_warning() {
     let connection = Some(Box::new(DataSourceSpec { url, tenant, ..Default::default() }));
     for (source, expected, unused) in [
         ("type: PROMETHEUS, spec: {promql: \"up\\n\"}", query("up"), &[][..]),
-        ("type: prometheus, spec: {query: 'a[{{.window}}]'}", query("a[{{.window}}]"), &[]),
+        (
+            "type: prometheus, spec: {query: 'rate(a[{{.window}}])'}",
+            query("rate(a[{{.window}}])"),
+            &[],
+        ),
         ("metricSourceRef: mimir, spec: {query: up}", named.clone(), &[]),
         ("metricSourceRef: mimir, spec: {query: up, url: 'http://a'}", named, &["url"]),
         (

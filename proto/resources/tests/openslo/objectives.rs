@@ -64,7 +64,8 @@ fn objective_keeps_its_threshold_for_an_indicator_that_is_given_by_name() {
 #[test]
 fn composite_has_an_indicator_and_a_weight_in_each_objective() {
     let fields = format!(
-        "objectives: [{{target: 0.9, {}, compositeWeight: 0.5}}, {{target: 0.99, indicatorRef: db}}]",
+        "objectives: [{{target: 0.9, {}, compositeWeight: 0.5}}, \
+         {{target: 0.99, indicatorRef: db}}]",
         ratio_of(RUNS)
     );
 
@@ -157,11 +158,6 @@ fn mistake_in_the_objectives_gets_one_message() {
         (slices, &slice("0"), "objectives[0].timeSliceWindow: a slice cannot last 0s"),
         (&short, &slice("2h"), "objectives[0].timeSliceWindow: a slice is longer than the time"),
         ("", "{target: 0.9, indicatorRef: a, compositeWeight: 0}", "objectives[0].compositeWeight"),
-        (
-            named,
-            "{target: 0.9, displayName: Very fast}, {target: 0.9, displayName: very-fast}",
-            "objectives[1].displayName: two objectives are addressed as \"very-fast\"",
-        ),
     ] {
         let spec = format!("service: a, {around} objectives: [{objectives}]");
         assert_mistake("SLO", &spec, &format!("spec.{expected}"));
