@@ -17,6 +17,7 @@ mod probe;
 mod proxy;
 mod server;
 mod slo;
+mod slo_export;
 
 use std::path::PathBuf;
 
@@ -41,6 +42,7 @@ pub(crate) use probe::ProbeArgs;
 pub(crate) use proxy::ProxyArgs;
 pub(crate) use server::{ProberArgs, ServerArgs};
 pub(crate) use slo::SloCommand;
+pub(crate) use slo_export::SloExportCommand;
 
 /// Check services from several places, alert when they fail too often, and test the alerts with
 /// injected faults.

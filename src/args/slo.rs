@@ -2,6 +2,8 @@
 
 use clap::Subcommand;
 
+use super::slo_export::SloExportCommand;
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum SloCommand {
     /// Show the error budget of an SLO, how much of it is left, and when alerts fire
@@ -46,4 +48,7 @@ pub(crate) enum SloCommand {
         /// Name of the SLO, or SLO.OBJECTIVE
         name: String,
     },
+    /// Write SLOs in the format of another tool
+    #[command(subcommand)]
+    Export(SloExportCommand),
 }

@@ -36,6 +36,7 @@ pub(crate) mod server;
 mod shop;
 mod silence;
 mod slo;
+mod slo_export;
 mod status;
 mod tables;
 mod targets;

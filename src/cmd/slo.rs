@@ -63,6 +63,7 @@ pub(super) async fn run(api: &mut Api, command: SloCommand, output: Output) -> O
             print_answer(format, &answer, |all| sensitivity::lines(all, &slo))?;
             Ok(ExitCode::SUCCESS)
         }
+        SloCommand::Export(command) => super::slo_export::run(api, command).await,
         SloCommand::Verify { name } => {
             verify::show(&api.read(&path("verification", &name)).await?, format)
         }

@@ -28,6 +28,7 @@ mod large_messages;
 mod maintenance;
 mod membership;
 mod messages;
+mod moving_over;
 mod names;
 mod nemesis;
 mod other_tools;

@@ -138,6 +138,7 @@ fn sloth_names_what_it_does_not_keep() {
         ("{{ .window }}", "{{ .other }}", 1, "a template other than"),
         ("sum(rate(orders_total[", "sum by (a) (rate(orders_total[", 0, "each group"),
         ("page_alert:\n", "pageAlert:\n", 0, "a.yaml:19:7: not kept: pageAlert"),
+        ("name: freshness", "name: fraîcheur", 0, "so it is now shop-fra-cheur-"),
         ("area:", "rule:", 0, "exported_rule"),
         ("name: freshness", "name: checkout-requests", 0, "is taken"),
         ("board: orders", "board: 'https://a:hush@b/'", 0, "the annotation board"),
@@ -163,6 +164,7 @@ fn pyrra_keeps_labels_annotations_and_the_namespace() {
     assert_eq!(policy["metadata"]["namespace"], "shop");
     assert_eq!(ratio(slo)["counter"], true);
     assert_eq!(query(slo, "bad"), r#"orders_total{job="checkout",code=~"5.."}"#);
+    assert_eq!(policy["spec"]["evidence"], json!({"badRuns": 1}));
     let runbook = &policy["spec"]["annotations"]["runbook_url"];
     assert_eq!(runbook, "https://wiki.example.com/checkout-errors");
     assert_eq!(policy["spec"]["noData"], json!({"severity": "critical", "for": "6m"}));

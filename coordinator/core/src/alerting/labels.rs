@@ -31,8 +31,14 @@ pub(super) fn has_all(labels: &Labels, wanted: &Labels) -> bool {
 /// Adds the labels of a probe to those of its alert, which win. An episode keeps the labels that it
 /// fired with, so a change of the probe never gives a firing alert another identity.
 pub(super) fn add_of_probe(state: &State, labels: &mut Labels, probe: Option<&Resource>) {
-    let Some(probe) = probe.filter(|_| state.has_version_2()) else { return };
-    for (name, value) in probe.labels.iter().filter(|(name, _)| !SOURCES.contains(&name.as_str())) {
+    if let Some(probe) = probe.filter(|_| state.has_version_2()) {
+        inherit_labels(labels, probe);
+    }
+}
+
+/// Adds the labels of a probe or an SLO to those of its alert, which win.
+pub fn inherit_labels(labels: &mut Labels, from: &Resource) {
+    for (name, value) in from.labels.iter().filter(|(name, _)| !SOURCES.contains(&name.as_str())) {
         labels.entry(name.clone()).or_insert_with(|| value.clone());
     }
 }

@@ -44,7 +44,9 @@ use crate::refusal::refused;
 pub use crate::state::alert_source::{AlertSource, HasSource, shown_state};
 use crate::state::{State, resource_key};
 use crate::table::path_key;
+pub use labels::inherit_labels;
 pub use named::named;
+pub use slo_alerts::labels_of as slo_labels;
 pub use unnotified::{ADD_ALERT, Unnotified, is_unnotified};
 
 /// Records the test of a receiver. Each test takes two commands, and this function handles both.

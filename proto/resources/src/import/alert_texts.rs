@@ -72,7 +72,8 @@ pub(super) fn without_own(
             continue;
         }
         if OWN_LABELS.contains(&name.as_str()) || same.iter().any(|(own, _)| *own == name) {
-            let message = format!("Probity sets the label {name}, so yours is now exported_{name}");
+            let what = if name == "alertname" { "the name of the alert" } else { "your value" };
+            let message = format!("Probity sets the label {name}, so exported_{name} has {what}");
             report.note(at.place(), message);
             kept.insert(format!("exported_{name}"), value);
         } else {

@@ -88,6 +88,8 @@ pub(super) struct Checked {
 struct Note {
     number: usize,
     first_place: String,
+    last_place: String,
+    /// The number of places.
     count: usize,
 }
 
@@ -112,22 +114,23 @@ impl Report {
 
     /// Adds a note that is not about a place in a file.
     pub(super) fn advise(&mut self, message: impl Into<String>) {
-        let message = message.into();
-        if !self.notes.contains_key(&message) {
-            self.add_note(String::new(), message);
-        }
+        self.add_note(String::new(), message.into());
     }
 
-    fn add_note(&mut self, first_place: String, mut message: String) {
+    fn add_note(&mut self, place: String, mut message: String) {
         if let Some((end, _)) = message.char_indices().nth(NOTE_CHARS_MAX) {
             message.replace_range(end.., "...");
         }
         let number = self.notes.len();
         match self.notes.get_mut(&message) {
-            Some(note) => note.count += 1,
+            Some(note) => {
+                note.count += usize::from(note.last_place != place);
+                note.last_place = place;
+            }
             None if number == NOTES_MAX => self.unlisted_notes += 1,
             None => {
-                self.notes.insert(message, Note { number, first_place, count: 1 });
+                let note = Note { number, first_place: place.clone(), last_place: place, count: 1 };
+                self.notes.insert(message, note);
             }
         }
     }
@@ -183,6 +186,8 @@ impl Report {
         };
         if name != plain {
             self.note(at.place(), format!("the name {plain} is taken, so this one gets a number"));
+        } else if !is_whole(words) {
+            self.note(at.place(), format!("a name is too long or not ASCII, so it is now {name}"));
         }
         name
     }
@@ -201,11 +206,20 @@ impl Report {
     }
 }
 
+fn hyphenated(words: &str) -> String {
+    let parts = words.split(|c: char| !c.is_ascii_alphanumeric()).filter(|part| !part.is_empty());
+    parts.collect::<Vec<_>>().join("-").to_lowercase()
+}
+
+/// Whether a name can have all letters and digits of the words.
+fn is_whole(words: &str) -> bool {
+    words.is_ascii() && (1..=NAME_CHARS_MAX).contains(&hyphenated(words).len())
+}
+
 /// A valid name. If it loses a part of the words, it ends with their checksum.
 fn resource_name(words: &str) -> String {
-    let parts = words.split(|c: char| !c.is_ascii_alphanumeric()).filter(|part| !part.is_empty());
-    let mut name = parts.collect::<Vec<_>>().join("-").to_lowercase();
-    if words.is_ascii() && (1..=NAME_CHARS_MAX).contains(&name.len()) {
+    let mut name = hyphenated(words);
+    if is_whole(words) {
         return name;
     }
     name.truncate(NAME_CHARS_MAX - 5);

@@ -147,10 +147,17 @@ struct PolicyRef<'s> {
 #[serde(rename_all = "camelCase")]
 struct PolicySpec {
     rules: Vec<RuleSpec>,
+    evidence: Evidence,
     #[serde(skip_serializing_if = "Option::is_none")]
     no_data: Option<NoDataSpec>,
     #[serde(skip_serializing_if = "Labels::is_empty")]
     annotations: Labels,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Evidence {
+    bad_runs: u32,
 }
 
 #[derive(Serialize)]
@@ -337,7 +344,8 @@ fn policy(
     };
     let annotations = std::mem::take(&mut slo.annotations);
     let annotations = expanded(("annotation", at), annotations, known, report);
-    Some(PolicySpec { rules, no_data, annotations })
+    // Both tools alert on a single error, if the traffic is low enough.
+    Some(PolicySpec { rules, evidence: Evidence { bad_runs: 1 }, no_data, annotations })
 }
 
 /// Why `apply` would refuse a rule.

@@ -13,7 +13,7 @@ use crate::slo::buckets::{HOUR_US, floor};
 use crate::slo::{feed, find, layout, ledger, objectives_of, periods, slices, slo_name};
 use crate::state::State;
 use crate::table::path_key;
-pub(crate) use rules::labels_of;
+pub use rules::labels_of;
 
 /// Maximum number of SLOs that one command evaluates. The limit is needed because after an apply of
 /// 10,000 SLOs, all of them are due at the same moment.

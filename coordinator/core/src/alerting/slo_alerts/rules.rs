@@ -389,7 +389,7 @@ fn record_event(state: &mut State, slo: &SloRules, message: String) {
 ///
 /// Do not add or rename labels. Receivers identify an alert by its labels, so they would see a
 /// different alert.
-pub(crate) fn labels_of(
+pub fn labels_of(
     policy: &BurnRatePolicySpec,
     service: &str,
     slo: &str,
