@@ -470,6 +470,15 @@ fn check_history(steps: &[Step]) -> Result<(), TestCaseError> {
     Ok(())
 }
 
+#[test]
+fn slot_that_is_reported_at_its_due_time_is_planned() -> Result<(), TestCaseError> {
+    let pass = |ms| Step::Pass { ms };
+    let cut = |prober| Step::Cut { prober };
+    let start = [pass(3_927), Step::Put { probe: 1, interval: 0 }, cut(2), pass(5_671), cut(0)];
+    let rest = [1_683, 1_048, 4_868, 3_291, 2_928].map(pass);
+    check_history(&start.into_iter().chain(rest).collect::<Vec<_>>())
+}
+
 proptest! {
     #![proptest_config(ProptestConfig {
         cases: 40,

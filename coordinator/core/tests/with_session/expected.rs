@@ -82,6 +82,8 @@ pub(crate) fn planned(world: &World, t: i64) -> u64 {
         .history
         .values()
         .map(|a| {
+            // A slot that is due exactly at `t` counts as soon as it is reported.
+            let t = if a.next_n > due_before(a, t) { t + 1 } else { t };
             due_before(a, if a.until_us == 0 { t } else { a.until_us.min(t) })
                 .saturating_sub(a.first_n)
         })
