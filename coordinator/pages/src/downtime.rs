@@ -69,6 +69,8 @@ pub struct Timing {
     pub probers: usize,
     /// Whether a job reports the runs. Each then stands for up to one interval.
     pub is_job: bool,
+    /// The share of a job's bad runs that are silences, and not reports of a failure.
+    pub silent_share: f64,
     /// The time from the creation of the probe until now.
     pub lifetime: Option<Range<Timestamp>>,
     /// The outages that alerts have recorded. They may overlap.
@@ -86,40 +88,81 @@ impl Timing {
         let planned = (targets * self.probers) as f64 / self.interval_seconds.max(1e-3);
         let of_hour = |hour: usize| {
             let from_s = hours.from.as_second() as f64 + hour as f64 * HOUR_S;
-            // The outage of a rare job goes on through hours without runs, which count nothing.
-            let is_rare = self.is_job && self.interval_seconds >= HOUR_S;
-            let slowest = 1.0 / self.interval_seconds.max(1e-3);
-            let rate = match self.is_job {
-                true if is_rare => slowest,
-                // A job may report more often than it has to.
-                true => slowest.max(ran(runs, hour) / self.lived_seconds(from_s)),
-                false => runs_per_second(runs, hour, planned),
+            let mut until_s = from_s + HOUR_S;
+            let (estimate, watched_seconds, least, most) = if self.is_job {
+                until_s = from_s + self.hours_covered(runs, hour) * HOUR_S;
+                let lived = self.lived_seconds(from_s..until_s);
+                let (down, watched) = self.of_job(runs, hour, lived, self.silent_share);
+                // This hour can have fewer or more silences than the job usually has.
+                let least = self.of_job(runs, hour, lived, 0.0).0;
+                (down, watched, least, count(&runs.bad, hour) * self.interval_seconds)
+            } else {
+                let rate = runs_per_second(runs, hour, planned);
+                let down = count(&runs.bad, hour) / rate;
+                (down, ran(runs, hour) / rate, down, down)
             };
-            let estimate = count(&runs.bad, hour) / rate;
-            // A silent job has only one bad run in each interval.
-            let most = if self.is_job { count(&runs.bad, hour) / slowest } else { estimate };
-            let overlap = |o: &Range<f64>| o.end.min(from_s + HOUR_S) - o.start.max(from_s);
+            let overlap = |o: &Range<f64>| o.end.min(until_s) - o.start.max(from_s);
             let exact: f64 = outages.iter().map(|outage| overlap(outage).max(0.0)).sum();
             let tolerance = TOLERANCE * exact + 2.0 * self.interval_seconds;
             // An outage has fewer bad runs while a prober is away.
             let is_whole = self.targets == 1 && count(&runs.excused, hour) == 0.0;
             let down = down.iter().filter(|_| is_whole).map(|outage| overlap(outage).max(0.0));
             let most = most.max(down.sum());
-            let agrees = (estimate - tolerance..=most + tolerance).contains(&exact);
-            let is_exact = !is_rare && exact > 0.0 && agrees;
+            let agrees = (least - tolerance..=most + tolerance).contains(&exact);
+            let is_exact = exact > 0.0 && agrees;
             let seconds = if is_exact { exact } else { estimate };
-            let watched_seconds = (ran(runs, hour) / rate).max(seconds);
+            let watched_seconds = watched_seconds.max(seconds);
             Downtime { seconds, is_estimate: !is_exact && estimate > 0.0, watched_seconds }
         };
         (0..runs.good.len()).map(|hour| (ran(runs, hour) > 0.0).then(|| of_hour(hour))).collect()
     }
 
-    /// For how long the probe existed in the hour that begins at `from_s`.
-    fn lived_seconds(&self, from_s: f64) -> f64 {
-        let within = |at: Timestamp| (at.as_second() as f64 - from_s).clamp(0.0, HOUR_S);
+    /// How much time the newest `known` steps of `hours` cover, in words. The newest hour is not
+    /// over, and the probe may have been created during the oldest.
+    pub(crate) fn span_of_data(&self, hours: &History, known: usize) -> String {
+        let until_s = hours.from.as_second() as f64 + hours.total.good.len() as f64 * HOUR_S;
+        let from_s = until_s - known as f64 * HOUR_S;
+        let lived = |hour| {
+            let from_s = from_s + hour as f64 * HOUR_S;
+            self.lived_seconds(from_s..from_s + HOUR_S)
+        };
+        match (0..known).map(lived).sum::<f64>() {
+            seconds if known == 1 || seconds < HOUR_S => format!("less than {}", duration(HOUR_S)),
+            seconds => duration((seconds / 60.0).floor() * 60.0),
+        }
+    }
+
+    /// For how many hours the runs of a job in `hour` stand. Those of a rare job also stand for the
+    /// hours without runs that follow.
+    fn hours_covered(&self, runs: &Series, hour: usize) -> f64 {
+        if self.interval_seconds < HOUR_S {
+            return 1.0;
+        }
+        let next = (hour + 1..runs.good.len()).find(|next| ran(runs, *next) > 0.0);
+        next.map_or(f64::INFINITY, |next| (next - hour) as f64)
+    }
+
+    /// Estimates the downtime and the watched time of a job whose runs in `hour` fill at most
+    /// `seconds`. A silence stands for one interval. The reports share the remaining time, because
+    /// a job may report more often than it has to.
+    fn of_job(&self, runs: &Series, hour: usize, seconds: f64, silent_share: f64) -> (f64, f64) {
+        let (all, bad) = (ran(runs, hour), count(&runs.bad, hour));
+        // The only run of a daily job stands for its day, even if that has just begun.
+        let is_newest = self.hours_covered(runs, hour).is_infinite();
+        let seconds = if is_newest && all == 1.0 { self.interval_seconds } else { seconds };
+        let silences = bad * silent_share;
+        let silent = (silences * self.interval_seconds).min(seconds);
+        let reports = all - silences;
+        let each = ((seconds - silent) / reports.max(1.0)).min(self.interval_seconds);
+        (silent + (bad - silences) * each, silent + reports * each)
+    }
+
+    /// For how long the probe existed in a period.
+    fn lived_seconds(&self, period: Range<f64>) -> f64 {
+        let within = |at: Timestamp| (at.as_second() as f64).clamp(period.start, period.end);
         let lived = self.lifetime.as_ref().map(|life| within(life.end) - within(life.start));
         // Older runs are those of a deleted probe with the same name.
-        lived.filter(|seconds| *seconds > 0.0).unwrap_or(HOUR_S)
+        lived.filter(|seconds| *seconds > 0.0).unwrap_or(period.end - period.start)
     }
 
     /// The outages in seconds since 1970, without overlaps.
@@ -205,6 +248,7 @@ mod tests {
         let timing = Timing {
             interval_seconds: 30.0,
             is_job: true,
+            silent_share: 0.5,
             lifetime: Some(at(600)..at(2_100)),
             outages: vec![at(900)..at(1_080)],
             ..Timing::default()
@@ -214,6 +258,48 @@ mod tests {
             let total = Series { good: vec![good], bad: vec![bad], ..Series::default() };
             let hours = timing.downtimes(&History { total, ..History::default() });
             assert_eq!(hours[0].map(|hour| (hour.uptime() * 1e3).round()), Some(880.0), "{bad}");
+        }
+    }
+
+    #[test]
+    fn silent_job_is_down_for_as_long_however_often_it_reported() {
+        // The job must report every 30 s, or every hour. No alert has recorded the silence.
+        for (interval_seconds, good, bad, wanted) in [
+            (30.0, &[108][..], &[12][..], (360, 3_600)),
+            (30.0, &[3_240], &[12], (360, 3_600)),
+            (3_600.0, &[1, 1, 0, 1, 1], &[0, 0, 1, 0, 0], (3_600, 18_000)),
+            (3_600.0, &[60, 1, 0, 60, 1], &[0, 0, 1, 0, 0], (3_600, 18_000)),
+        ] {
+            let timing =
+                Timing { interval_seconds, is_job: true, silent_share: 1.0, ..Timing::default() };
+            let total = Series { good: good.into(), bad: bad.into(), ..Series::default() };
+            let hours = timing.downtimes(&History { total, ..History::default() });
+            let sum = hours.into_iter().flatten().reduce(Downtime::plus).expect("runs");
+            assert_eq!((sum.whole_seconds(), sum.watched_seconds as u64), wanted, "{good:?}");
+        }
+    }
+
+    #[test]
+    fn failure_of_a_daily_job_ends_with_its_next_run() {
+        let at = |second| Timestamp::from_second(second).expect("a time");
+        let total = Series { good: vec![0, 0, 1], bad: vec![1, 0, 0], ..Series::default() };
+        let history = History { total, ..History::default() };
+        for (outages, wanted) in [(vec![], 7_200), (vec![at(600)..at(7_500)], 6_900)] {
+            let daily = Timing { interval_seconds: 86_400.0, is_job: true, ..Timing::default() };
+            let hours = Timing { outages, ..daily }.downtimes(&history);
+            let sum = hours.into_iter().flatten().reduce(Downtime::plus);
+            assert_eq!(sum.map(Downtime::whole_seconds), Some(wanted));
+        }
+    }
+
+    #[test]
+    fn span_of_data_begins_with_the_probe_and_ends_now() {
+        let at = |second| Timestamp::from_second(second).expect("a time");
+        let total = Series { good: vec![1, 1], ..Series::default() };
+        let history = History { total, ..History::default() };
+        for (created_s, wanted) in [(3_300, "less than 1 h"), (1_200, "1 h")] {
+            let timing = Timing { lifetime: Some(at(created_s)..at(4_800)), ..Timing::default() };
+            assert_eq!(timing.span_of_data(&history, 2).replace('\u{a0}', " "), wanted);
         }
     }
 

@@ -2,9 +2,10 @@
 
 use probity_core::alerting::news;
 use probity_core::alerting::outage::{self, Outage};
-use probity_core::{State, checks};
+use probity_core::{State, account, checks};
 use probity_pages::Timing;
 use probity_proto::key;
+use probity_proto::v1::Reason;
 use probity_proto::v1::alert_evidence::Problem;
 
 use super::convert::timestamp;
@@ -18,11 +19,14 @@ pub(crate) fn of_probe(state: &State, namespace: &str, probe: &str) -> Timing {
         let problem = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
         matches!(problem, Some(Problem::Down(_))) && news::probe_of(state, episode) == Some(probe)
     });
+    let runs = account::of_check(state, &first.check, state.now());
+    let silences = runs.bad_by_reason.get(&(Reason::JobSilent as u32)).copied().unwrap_or(0);
     Timing {
         interval_seconds: first.interval_us as f64 / 1e6,
         targets: 1 + all.count(),
         probers: checks::usual_probers(state, first),
         is_job: checks::push_spec(first).is_some(),
+        silent_share: silences as f64 / runs.bad.max(1) as f64,
         lifetime: Some(timestamp(first.created_at_us)..timestamp(state.now())),
         down: down.flat_map(|episode| outage::periods(state, episode)).map(period).collect(),
         outages: outages(state, namespace, probe).into_iter().map(period).collect(),

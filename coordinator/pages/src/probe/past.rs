@@ -55,8 +55,7 @@ pub(super) fn uptime(hours: &History, timing: &Timing, now: Now<'_>) -> Markup {
                             Some(_) => "no bad run",
                         }
                         @if (1..steps * 9 / 10).contains(&known_hours) {
-                            ", data of " @if known_hours == 1 { "less than " }
-                            (duration(known_hours as f64 * 3_600.0))
+                            ", data of " (timing.span_of_data(hours, known_hours))
                         }
                     }
                 } }
