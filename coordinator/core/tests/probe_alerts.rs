@@ -86,7 +86,7 @@ fn outage_fires_after_its_time_and_resolves_with_the_recovery() {
     assert_eq!(world.texts(&episode)["summary"], "web is down (connect_refused)");
     let texts = world.texts(&episode);
     let description: Vec<&str> = texts["description"].lines().collect();
-    assert!(description[0].ends_with("UTC, 5 min 5 s before this alert"), "{description:?}");
+    assert!(description[0].ends_with("UTC, 5 min 7 s before this alert"), "{description:?}");
     assert!(description[1].starts_with("How bad: each run fails, "), "{description:?}");
     assert_eq!(
         description[2..],

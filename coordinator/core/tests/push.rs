@@ -228,6 +228,25 @@ fn silence_is_bad_again_one_period_after_an_outage_of_the_cluster() {
 }
 
 #[test]
+fn pending_alert_does_not_page_if_the_report_of_a_success_may_have_been_lost() {
+    for (gap_s, wanted) in [(2, 1), (50, 0)] {
+        let mut probe = every_minute();
+        if let Some(Spec::Probe(spec)) = &mut probe.spec {
+            spec.alerts[0].condition = Some(Condition::DownForUs(70 * S as u64));
+        }
+        let mut world = world(3, probe);
+        world.pass(S);
+        report(&mut world, JobSignal::Failure);
+        world.pass(22 * S);
+
+        lose_leader(&mut world, gap_s);
+        world.pass((55 - gap_s) * S);
+
+        assert_eq!(pages(&world), wanted, "no leader for {gap_s} s");
+    }
+}
+
+#[test]
 fn report_that_waited_for_the_election_is_in_time() {
     let mut world = world(3, every_minute());
     world.pass(78 * S);

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use probity_api::{IncidentEvent, IncidentEventKind as Kind};
 use probity_core::State;
 use probity_core::alerting::incidents::Incident;
-use probity_core::alerting::outage::Status;
 use probity_core::annotations::is_note;
 use probity_proto::times::duration;
 use probity_proto::v1::{AnnotationRecord, EpisodeEvent, EpisodeEventKind, EpisodeRecord};
@@ -35,7 +34,7 @@ pub(super) fn of(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
     for outage in incident.periods(state) {
         let began = if entries.is_empty() { first } else { again };
         entries.push(entry(outage.start_us, Kind::Began, began.to_owned()));
-        if outage.is_end_seen || matches!(outage.status, Status::Recovered { .. } | Status::Ended) {
+        if let Some(good_us) = outage.good_us {
             let length = duration(outage.length_us());
             let text = match outage.is_end_seen {
                 true => format!("the failures ended after {length}"),
@@ -43,7 +42,7 @@ pub(super) fn of(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
                     format!("{missing} went missing after {length} of failures, and came back good")
                 }
             };
-            entries.push(entry(outage.end_us, Kind::Recovered, text));
+            entries.push(entry(good_us, Kind::Recovered, text));
         }
     }
     let (from_us, until_us) = (incident.opened_at_us(), incident.resolved_at_us());
@@ -119,6 +118,36 @@ mod tests {
     use probity_core::alerting::incidents;
 
     use super::*;
+
+    #[test]
+    fn recovery_has_the_time_of_the_first_good_run() {
+        const S: i64 = 1_000_000;
+        // The probe is deleted while it fails; the runs go on; the probers stop for 70 s.
+        for (good_s, wanted) in [(0, None), (35, Some(35)), (100, Some(100))] {
+            let mut state = State::new();
+            let outage = probity_proto::v1::BadRuns {
+                first_us: 10 * S,
+                last_us: 30 * S,
+                bad: 5,
+                interval_us: 5 * S as u64,
+                good_after: u64::from(good_s > 0),
+                first_good_us: good_s * S,
+                ..Default::default()
+            };
+            state.episodes.put(EpisodeRecord {
+                id: "default/shop/page#1".to_owned(),
+                number: 1,
+                resolved_at_us: 200 * S,
+                outage: Some(outage),
+                ..EpisodeRecord::default()
+            });
+
+            let timeline = of(&state, &incidents::all(&state)[&1]);
+
+            let recovered = timeline.iter().find(|entry| entry.kind == Kind::Recovered);
+            assert_eq!(recovered.map(|entry| entry.at.as_second()), wanted);
+        }
+    }
 
     #[test]
     fn incident_escalates_to_each_receiver_once() {

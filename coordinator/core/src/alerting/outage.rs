@@ -11,7 +11,7 @@ use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
-use super::probe_alerts::evidence::{probers_down, rules_of};
+use super::probe_alerts::evidence::rules_of;
 use super::{AlertSource, HasSource, labels};
 use crate::checks::{self, verdict};
 use crate::slo::{self, bad_runs, burn, policy};
@@ -44,6 +44,9 @@ pub struct Outage {
     /// The first good run after the last bad one, but at most one interval after it. While the
     /// outage goes on, or nothing is known after it: the last bad run.
     pub end_us: i64,
+    /// The first good run after the outage. It is later than `end_us` if runs are missing between
+    /// them. `None` while the outage goes on, or if its alert ended without a good run.
+    pub good_us: Option<i64>,
     /// The number of bad runs. 0: an older release did not count them.
     pub bad_runs: u64,
     /// What the newest runs say.
@@ -87,19 +90,26 @@ impl Outage {
             Status::Unknown => (2, 0),
             Status::Failing => (3, 0),
         };
+        let last = std::cmp::max_by_key(self, other, |o| (o.last_bad_us, o.good_us));
+        let status = std::cmp::max_by_key(self.status, other.status, urgency);
+        let is_end_seen =
+            [self, other].iter().all(|o| o.is_end_seen || o.last_bad_us < last.last_bad_us);
         Outage {
             start_us: self.start_us.min(other.start_us),
-            last_bad_us: self.last_bad_us.max(other.last_bad_us),
+            last_bad_us: last.last_bad_us,
             end_us: self.end_us.max(other.end_us),
             bad_runs: self.bad_runs.max(other.bad_runs),
-            status: std::cmp::max_by_key(self.status, other.status, urgency),
-            is_end_seen: [self, other]
-                .iter()
-                .all(|o| o.is_end_seen || o.last_bad_us < self.last_bad_us.max(other.last_bad_us)),
+            good_us: last.good_us.filter(|_| is_over(status, is_end_seen)),
+            status,
+            is_end_seen,
             relapses: 0,
             pauses_us: 0,
         }
     }
+}
+
+fn is_over(status: Status, is_end_seen: bool) -> bool {
+    is_end_seen || matches!(status, Status::Recovered { .. } | Status::Ended)
 }
 
 /// Joins the periods that overlap. The result is sorted.
@@ -185,10 +195,17 @@ fn period(state: &State, episode: &EpisodeRecord, runs: BadRuns, status: Status)
             runs.last_us
         }
     };
+    let first_good_us = match runs.good_after {
+        // An older release stored only the end.
+        0 if runs.bad == 0 => Some(end_us),
+        0 => None,
+        _ => Some(runs.first_good_us),
+    };
     Outage {
         start_us: runs.first_us,
         last_bad_us: runs.last_us,
         end_us,
+        good_us: first_good_us.filter(|_| is_over(status, is_end_seen)),
         bad_runs: runs.bad,
         status,
         is_end_seen,
@@ -281,11 +298,19 @@ pub(super) fn checks_of<'a>(
 pub fn of_check(state: &State, check: &str) -> Option<Outage> {
     let runs = of_down_check(state, check, None)?;
     let (start_us, end_us) = (runs.first_us, runs.last_us.max(runs.first_us));
-    let status = Status::Failing;
+    let record = state.checks.get(check)?;
+    let timeout_us = record.spec.as_ref().map_or(0, |spec| spec.timeout_us);
+    let good = state.voters.prefix(&pair_prefix(check)).filter(|voter| voter.good_streak > 0);
+    let newest_good_us = good.map(|voter| voter.last_at_us).max().unwrap_or(0);
+    // The verdict stays while the reports wait for an overloaded coordinator.
+    let is_stale = checks::push_spec(record).is_none()
+        && bad_runs::is_stale(&BadRuns { newest_good_us, ..runs }, timeout_us, state.now());
+    let status = if is_stale { Status::Unknown } else { Status::Failing };
     Some(Outage {
         start_us,
         last_bad_us: end_us,
         end_us,
+        good_us: None,
         bad_runs: runs.bad,
         status,
         is_end_seen: false,
@@ -306,7 +331,8 @@ pub(super) fn of_down_check(state: &State, check: &str, known_us: Option<i64>) -
         0 => voter.last_bad_at_us - i64::from(voter.bad_streak.saturating_sub(1)) * interval_us,
         since_us => since_us,
     };
-    let mut starts: Vec<i64> = probers_down(state, check).map(|(_, v)| streak(v)).collect();
+    let down = verdict::probers_down(state, check);
+    let mut starts: Vec<i64> = down.map(|(_, voter)| streak(voter)).collect();
     starts.sort_unstable();
     let quorum = verdict::rule(state, check).quorum as usize;
     let quorum_us = starts.get(quorum - 1).or(starts.last()).copied();
@@ -321,6 +347,9 @@ pub(super) fn of_down_check(state: &State, check: &str, known_us: Option<i64>) -
             runs.first_us = runs.first_us.min(streak(voter));
             runs.bad += u64::from(voter.bad_streak);
         }
+        // The verdict is still "down" after the first good run.
+        let ended = voter.failures.iter().filter(|ended| ended.first_us > first_us - interval_us);
+        runs.bad += ended.map(|ended| ended.bad).sum::<u64>();
     }
     Some(runs)
 }

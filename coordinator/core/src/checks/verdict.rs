@@ -187,6 +187,17 @@ pub(crate) fn is_witness(state: &State, prober: &str) -> bool {
     prober == assign::JOB || state.probers.get(prober).is_some_and(|p| !p.sick)
 }
 
+/// The probers that say that a check is down.
+pub(crate) fn probers_down<'a>(
+    state: &'a State,
+    check: &'a str,
+) -> impl Iterator<Item = (&'a AssignmentRecord, &'a VoterRecord)> {
+    assign::of_check(state, check)
+        .filter(|a| a.until_us == 0)
+        .filter(|a| effective_vote(state, check, &a.prober) == Verdict::Down)
+        .filter_map(|a| Some((a, state.voters.get(&pair_key(check, &a.prober))?)))
+}
+
 /// The vote of an assigned prober. An absent or sick prober abstains.
 pub(crate) fn effective_vote(state: &State, check: &str, prober: &str) -> Verdict {
     let trusted = is_trusted(state, prober);

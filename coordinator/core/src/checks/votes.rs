@@ -14,7 +14,7 @@ use crate::state::State;
 use crate::{pair_key, pair_prefix};
 
 /// Outcomes older than this still count for the error budget, but never change a verdict.
-const LATE_US: i64 = 120 * 1_000_000;
+pub(crate) const LATE_US: i64 = 120 * 1_000_000;
 /// A prober abstains from voting on a check after it misses this many consecutive runs.
 const MISSED_ABSTAINS: u32 = 3;
 /// How many outcomes are kept per check and prober.

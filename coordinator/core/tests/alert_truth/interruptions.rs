@@ -205,3 +205,91 @@ fn burn_alert_that_fires_after_a_good_maintenance_waits_for_a_failure() {
     run(&mut world, INTERVAL, BAD);
     assert!(!episode(&world, "page-1h").held);
 }
+
+/// The alert `down` is pending, 10 s after the first bad runs. Then no coordinator runs during
+/// `outcomes`, which the probers report one after the other.
+fn restart_while_pending(outcomes: &[(u32, Reason)]) -> World {
+    let mut world = world();
+    world.delete("SLO", "web-slo");
+    run(&mut world, 2 * INTERVAL, BAD);
+    assert!(world.state.alerts.iter().any(|alert| alert.state() == AlertState::Pending));
+    world.time_us += outcomes.iter().map(|(runs, _)| i64::from(*runs) * INTERVAL).sum::<i64>();
+    world.apply(Op::LeaderStarted(LeaderStarted { member: 1, term: 2, command_version: 0 }));
+    for prober in PROBERS {
+        let a = world.open(CHECK, prober).expect("an assignment");
+        let row = world.next_row(prober, a.id, a.next_n, outcomes);
+        world.rows(vec![row]);
+    }
+    world
+}
+
+#[test]
+fn pending_alert_pages_after_a_restart_only_for_a_failure_that_is_long_enough() {
+    for (outcomes, pages) in [
+        (&[(6, Reason::Good)][..], false),
+        (&[(1, BAD), (60, Reason::Good)], false),
+        (&[(6, Reason::ProberOff)], false),
+        (&[(6, Reason::Good), (2, BAD)], false),
+        (&[(6, Reason::Good), (5, BAD)], true),
+        (&[(1, BAD), (1, Reason::Good), (2, BAD)], true),
+        (&[(6, BAD)], true),
+    ] {
+        let world = restart_while_pending(outcomes);
+        assert_eq!(!world.state.outbox.is_empty(), pages, "{outcomes:?}");
+    }
+}
+
+#[test]
+fn failure_that_returns_during_a_restart_pages_with_its_own_start() {
+    let mut world = restart_while_pending(&[(6, Reason::Good), (2, BAD)]);
+    let start_us = next_run(&world) - 2 * INTERVAL;
+
+    run(&mut world, 4 * INTERVAL, BAD);
+
+    assert_eq!(outage(&world, "down").start_us, start_us);
+}
+
+#[test]
+fn failure_that_ends_just_before_its_time_does_not_page() {
+    let mut world = world();
+    world.delete("SLO", "web-slo");
+    run(&mut world, 3 * INTERVAL, BAD);
+    run(&mut world, MINUTE, Reason::Good);
+    assert!(world.state.episodes.is_empty(), "{:?}", lengths(&world));
+}
+
+#[test]
+fn recovery_dates_from_a_good_run_even_if_runs_are_missing_before_it() {
+    let mut world = world();
+    run(&mut world, MINUTE, BAD);
+    run(&mut world, MINUTE, Reason::Overloaded);
+    let good_us = |world: &World| {
+        let incident = incidents::find(&world.state, "default", 1).expect("an incident");
+        incident.outage(&world.state).and_then(|outage| outage.good_us)
+    };
+    assert_eq!(good_us(&world), None);
+    let first_good = next_run(&world);
+
+    run(&mut world, MINUTE, Reason::Good);
+
+    assert_eq!(good_us(&world), Some(first_good));
+}
+
+#[test]
+fn probe_and_alert_do_not_claim_a_failure_while_the_reports_are_far_behind() {
+    let mut world = world();
+    run(&mut world, MINUTE, BAD);
+    for (seconds, wanted) in [(10, Status::Failing), (40, Status::Unknown)] {
+        world.pass(seconds * S);
+        let of_probe = outage::of_check(&world.state, CHECK).expect("an outage");
+        assert_eq!((of_probe.status, outage(&world, "down").status), (wanted, wanted));
+    }
+}
+
+#[test]
+fn probe_keeps_the_count_of_its_bad_runs_until_it_is_up() {
+    let mut world = world();
+    run(&mut world, MINUTE, BAD);
+    run(&mut world, INTERVAL, Reason::Good);
+    assert_eq!(outage::of_check(&world.state, CHECK).map(|outage| outage.bad_runs), Some(36));
+}

@@ -5,8 +5,8 @@ use probity_proto::check::CheckName;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use crate::checks::{assign, verdict};
-use crate::pair_key;
+use super::pending;
+use crate::checks::{self, assign, verdict};
 use crate::slo::ledger::{self, NEVER};
 use crate::state::{State, resource_key};
 
@@ -16,7 +16,7 @@ pub(super) const BUCKETS: u64 = 12;
 /// Minimum number of slow runs for a `slowerThan` alert, so that one slow run never fires it.
 const SLOW_RUNS_MIN: u64 = 2;
 
-/// How often a pending alert looks for a vote after its check has moved to other probers.
+/// How often an alert that is due looks for the runs that confirm it.
 const CONFIRM_US: i64 = 2 * 1_000_000;
 
 /// A check whose alerts are evaluated.
@@ -53,18 +53,23 @@ pub(crate) fn rules_of<'a>(state: &'a State, check: &str) -> &'a [ProbeAlert] {
 /// Evaluates a `downFor` alert rule, which fires once the check has been down for `for_us`. If the
 /// caller already knows when the failure began, it passes that time as `since`.
 pub(super) fn down(state: &State, check: &str, for_us: u64, since: Option<i64>) -> Evidence {
-    match state.checks.get(check).map(|c| c.verdict()) {
-        Some(Verdict::Down) => {
-            let since_us = since.unwrap_or_else(|| failing_since_us(state, check));
-            let for_us = i64::try_from(for_us).unwrap_or(NEVER);
-            // New probers uphold the verdict, but an alert waits until one of them confirms it.
-            let is_unconfirmed = state.has_version_2() && probers_down(state, check).count() == 0;
-            let earliest_us = if is_unconfirmed { state.now() + CONFIRM_US } else { 0 };
-            let fires_at_us = since_us.saturating_add(for_us).max(earliest_us);
+    let Some(record) = state.checks.get(check) else { return Evidence::Unknown };
+    match record.verdict() {
+        Verdict::Down => {
+            let mut since_us = since.unwrap_or_else(|| failing_since_us(state, check));
+            if state.has_version_2() && checks::push_spec(record).is_none() {
+                let relapsed_us = pending::relapsed_at_us(state, check).unwrap_or(0);
+                since_us = since_us.max(relapsed_us.min(failing_since_us(state, check)));
+            }
+            let due_us = since_us.saturating_add(i64::try_from(for_us).unwrap_or(NEVER));
+            let waits = state.has_version_2()
+                && due_us <= state.now()
+                && !pending::is_confirmed(state, check, due_us);
+            let fires_at_us = if waits { state.now() + CONFIRM_US } else { due_us };
             Evidence::Holds { since_us, fires_at_us }
         }
-        Some(Verdict::Up) => Evidence::Absent { until_us: NEVER },
-        Some(Verdict::Unknown) | None => Evidence::Unknown,
+        Verdict::Up => Evidence::Absent { until_us: NEVER },
+        Verdict::Unknown => Evidence::Unknown,
     }
 }
 
@@ -74,7 +79,7 @@ pub(super) fn down(state: &State, check: &str, for_us: u64, since: Option<i64>) 
 /// A prober votes "down" only after several consecutive bad runs. So the failure begins before the
 /// verdict changes. With a long probe interval, the gap can be hours.
 fn failing_since_us(state: &State, check: &str) -> i64 {
-    let mut first_failures: Vec<i64> = probers_down(state, check)
+    let mut first_failures: Vec<i64> = verdict::probers_down(state, check)
         .map(|(a, voter)| {
             let first = (voter.last_n + 1).saturating_sub(u64::from(voter.bad_streak));
             assign::schedule(a).due(first.max(a.first_n))
@@ -84,17 +89,6 @@ fn failing_since_us(state: &State, check: &str) -> i64 {
     let quorum = verdict::rule(state, check).quorum as usize;
     let failed = first_failures.get(quorum - 1).or(first_failures.last()).copied();
     failed.unwrap_or(state.now()).min(state.now())
-}
-
-/// The probers that say that a check is down.
-pub(crate) fn probers_down<'a>(
-    state: &'a State,
-    check: &'a str,
-) -> impl Iterator<Item = (&'a AssignmentRecord, &'a VoterRecord)> {
-    assign::of_check(state, check)
-        .filter(|a| a.until_us == 0)
-        .filter(|a| verdict::effective_vote(state, check, &a.prober) == Verdict::Down)
-        .filter_map(|a| Some((a, state.voters.get(&pair_key(check, &a.prober))?)))
 }
 
 /// Evaluates `certificateExpiresWithin`. If the probers see different certificates, the one that

@@ -10,6 +10,7 @@
 
 pub(super) mod evidence;
 pub(crate) mod late;
+mod pending;
 mod rules;
 
 use probity_proto::ResourceKind;
@@ -112,6 +113,11 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     let is_up = state.checks.get(check).is_none_or(|c| c.verdict() == Verdict::Up);
     if counts_slow || !is_up || state.current.turned.contains(check) {
         rules::follow_outages(state, span);
+    }
+    let is_bad = span.reason.class() == Class::Bad;
+    if is_bad && !is_up && state.has_version_2() && rules::has_pending_alert(state, check) {
+        let now = state.now();
+        update(state, check, |record| record.evaluate_at_us = record.evaluate_at_us.min(now));
     }
     if counts_slow && span.reason.class() == Class::Good {
         update(state, check, |record| {

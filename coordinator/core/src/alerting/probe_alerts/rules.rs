@@ -69,7 +69,13 @@ fn evaluate_rule(state: &mut State, subject: &Subject<'_>, rule: &ProbeAlert) ->
         }
         Evidence::Holds { since_us, fires_at_us } => (AlertState::Pending, since_us, fires_at_us),
     };
-    if next != was {
+    let has_new_start =
+        was == AlertState::Pending && known.is_some_and(|alert| alert.failing_since_us < since_us);
+    if has_new_start && let Some(check) = state.checks.get_mut(subject.check) {
+        // The verdict has missed a recovery that was reported late.
+        check.failing_since_us = check.failing_since_us.max(since_us);
+    }
+    if next != was || has_new_start {
         let alert = AlertRecord {
             namespace: subject.name.namespace.to_owned(),
             slo: subject.source.clone(),
@@ -95,10 +101,19 @@ fn evaluate_rule(state: &mut State, subject: &Subject<'_>, rule: &ProbeAlert) ->
 
 /// Whether a check has an alert that is pending or firing.
 pub(super) fn has_alert(state: &State, check: &str) -> bool {
+    alerts_of(state, check).next().is_some()
+}
+
+/// Whether a check has an alert that is pending.
+pub(super) fn has_pending_alert(state: &State, check: &str) -> bool {
+    alerts_of(state, check).any(|alert| alert.state() == AlertState::Pending)
+}
+
+fn alerts_of<'a>(state: &'a State, check: &str) -> impl Iterator<Item = &'a AlertRecord> + use<'a> {
     let prefix = CheckName::parse(check)
         .map(|name| key::prefix(&[name.namespace, &source_of(&name)]))
         .unwrap_or_default();
-    state.alerts.prefix(&prefix).next().is_some()
+    state.alerts.prefix(&prefix)
 }
 
 /// Counts the runs of `span` in the outages of the check's firing alerts.

@@ -7,18 +7,17 @@
 //! every `PULSE_US`, so a long gap in the log time is a period without a leader.
 
 mod runs;
-mod schedule;
 
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
 use super::closing;
+pub use crate::checks::job_schedule::{deadline_us, expected_us, unplanned_after_us};
 pub use crate::checks::push_spec as spec_of;
-use crate::checks::votes;
+use crate::checks::{job_schedule as schedule, votes};
 use crate::maintenance;
 use crate::refusal::refused;
 use crate::state::State;
-pub use schedule::{deadline_us, expected_us, unplanned_after_us};
 
 /// How long a coordinator keeps a report while it looks for a leader. A shorter gap in the log,
 /// such as an election, loses no report.

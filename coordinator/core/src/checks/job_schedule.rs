@@ -32,7 +32,7 @@ pub fn deadline_us(record: &PushRecord) -> Option<i64> {
 ///
 /// With `every`, this is halfway between the last report and the deadline. A job whose report was
 /// lost before then has a short period, and would have reported again.
-pub(super) fn listened_from_us(record: &PushRecord) -> i64 {
+pub(crate) fn listened_from_us(record: &PushRecord) -> i64 {
     match every_and_grace_us(record) {
         _ if record.started_us != 0 => record.started_us,
         (0, _) => expected_us(record).unwrap_or(i64::MAX) - EARLY_US,
@@ -43,14 +43,14 @@ pub(super) fn listened_from_us(record: &PushRecord) -> i64 {
 }
 
 /// Records that no report is owed for `through_us` or an earlier time.
-pub(super) fn settle(record: &mut PushRecord, through_us: i64) {
+pub(crate) fn settle(record: &mut PushRecord, through_us: i64) {
     record.started_us = 0;
     record.settled_us = record.settled_us.max(through_us);
     record.due_us.retain(|due_us| *due_us > through_us.saturating_add(EARLY_US));
 }
 
 /// Settles the start or the due time whose grace time is over at `now`.
-pub(super) fn settle_overdue(record: &mut PushRecord, now: i64) {
+pub(crate) fn settle_overdue(record: &mut PushRecord, now: i64) {
     let grace_us = every_and_grace_us(record).1;
     let overdue = expected_us(record).filter(|due_us| due_us.saturating_add(grace_us) <= now);
     settle(record, overdue.unwrap_or(0).max(record.started_us));
@@ -68,7 +68,7 @@ pub fn unplanned_after_us(record: &PushRecord) -> Option<i64> {
 }
 
 /// Adds the times of `due_us` that are neither known nor settled.
-pub(super) fn extend(record: &mut PushRecord, due_us: &[i64]) {
+pub(crate) fn extend(record: &mut PushRecord, due_us: &[i64]) {
     for &due_us in due_us {
         if due_us > planned_through_us(record) && record.due_us.len() < PLANNED_MAX {
             record.due_us.push(due_us);

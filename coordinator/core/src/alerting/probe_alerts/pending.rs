@@ -1,0 +1,73 @@
+//! Decides whether the runs bear out a pending `downFor` alert (rule R15).
+//!
+//! The clock says when the alert is due, but a vote can be older than the failure's end. That is so
+//! after a restart of the coordinators, while the probers have not reported yet. So the alert fires
+//! only if the times of the runs show one failure that lasted long enough.
+
+use std::ops::Range;
+
+use probity_proto::reason::Class;
+use probity_proto::v1::*;
+
+use crate::checks::votes::LATE_US;
+use crate::checks::{assign, job_schedule, verdict};
+use crate::pair_key;
+use crate::state::State;
+
+/// The time that a prober normally needs to report a bad run.
+const REPORT_US: i64 = 1_000_000;
+
+/// Whether a quorum of the probers that vote "down" has seen the failure last until `until_us`.
+/// New probers uphold a verdict without a vote, so at least one vote is needed.
+pub(super) fn is_confirmed(state: &State, check: &str, until_us: i64) -> bool {
+    let down: Vec<_> = verdict::probers_down(state, check).collect();
+    if let Some(job) = state.push_checks.get(check) {
+        // The newest run of a job holds until the next one, unless a report may have been lost.
+        let deaf_until_us = state.meta().listening.unwrap_or_default().deaf_until_us;
+        return !down.is_empty() && deaf_until_us <= job_schedule::listened_from_us(job);
+    }
+    let confirms = |(a, voter): &&(&AssignmentRecord, &VoterRecord)| {
+        let next_us = voter.last_bad_at_us.saturating_add_unsigned(a.interval_us);
+        // The next run may be waiting for its time-out, as the last one did.
+        let overdue_us = state.now() - next_us.saturating_add_unsigned(voter.last_duration_us);
+        let is_current = voter.bad_streak > 0 && overdue_us < REPORT_US;
+        is_current || next_us >= until_us && overdue_us < LATE_US
+    };
+    let quorum = verdict::rule(state, check).quorum as usize;
+    down.iter().filter(confirms).count() >= quorum.min(down.len()).max(1)
+}
+
+/// Returns when the check last began to fail again after a recovery, by the times of its runs.
+///
+/// Probers that report late do so one after the other. Their votes are then never "up" at the same
+/// moment, and the verdict misses the recovery.
+pub(super) fn relapsed_at_us(state: &State, check: &str) -> Option<i64> {
+    let rule = verdict::rule(state, check);
+    let open: Vec<_> = assign::of_check(state, check).filter(|a| a.until_us == 0).collect();
+    let of_prober = |a: &&AssignmentRecord| {
+        let voter = state.voters.get(&pair_key(check, &a.prober))?;
+        newest_recovery(voter, a.interval_us as i64, rule.recover_after)
+    };
+    let witnesses = open.iter().filter(|a| verdict::is_trusted(state, &a.prober));
+    let recoveries: Vec<_> = witnesses.filter_map(of_prober).collect();
+    let lacked_quorum = |at_us: &i64| {
+        let up = recoveries.iter().filter(|up| up.contains(&(at_us - 1))).count();
+        open.len() - up < (rule.quorum as usize).min(open.len())
+    };
+    recoveries.iter().map(|up| up.end).filter(lacked_quorum).max()
+}
+
+/// Returns the newest time in which a prober had enough good runs for the vote "up". It ends with
+/// the next run that is not good.
+fn newest_recovery(voter: &VoterRecord, interval_us: i64, needed: u32) -> Option<Range<i64>> {
+    let is_good = |run: &OutcomeRun| run.reason().class() == Class::Good;
+    let mut end_us = voter.last_at_us.saturating_add(interval_us);
+    for streak in voter.recent.chunk_by(|a, b| is_good(a) == is_good(b)).rev() {
+        let runs: i64 = streak.iter().map(|run| i64::from(run.count)).sum();
+        if streak.iter().all(is_good) && runs >= needed.into() {
+            return Some(end_us - (runs + 1 - i64::from(needed)) * interval_us..end_us);
+        }
+        end_us -= runs * interval_us;
+    }
+    None
+}
