@@ -37,6 +37,7 @@ mod panics;
 mod probe;
 mod probe_alerts;
 mod prober_http;
+mod prometheus;
 mod proxy_limits;
 mod push;
 mod reach;

@@ -1,9 +1,9 @@
 //! Turns the samples of counters into their growth in each step, without extrapolation.
 //!
 //! The growth between two samples of a series belongs to the step of the later one, however long
-//! the gap is. A value that falls was reset, and has grown from 0. The hard case is the first sample
-//! of a series: its value is either new events, or the whole past of a process that was not scraped
-//! under these labels before. `Counting::first_samples` decides.
+//! the gap is. A value that falls was reset, and has grown from 0. The hard case is the first
+//! sample of a series: its value is either new events, or the whole past of a process that was not
+//! scraped under these labels before. `Counting::first_samples` decides.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -74,10 +74,10 @@ pub(super) fn growth(counters: &[Vec<Series>], grid: Grid) -> Growth {
         },
     };
     for series in counters.iter().flatten() {
-        let of_target = counting.targets.entry(target(series)).or_default();
-        of_target.series.push(series);
-        let falls = series.samples.windows(2).filter(|pair| pair[1].value < pair[0].value);
-        of_target.resets.extend(falls.map(|pair| pair[1].at_us));
+        counting.targets.entry(target(series)).or_default().note_times(series);
+    }
+    for series in counters.iter().flatten() {
+        counting.targets.entry(target(series)).or_default().note_values(series);
     }
     for (counter, found) in counters.iter().enumerate() {
         found.iter().for_each(|series| counting.later_samples(counter, series));
@@ -86,36 +86,71 @@ pub(super) fn growth(counters: &[Vec<Series>], grid: Grid) -> Growth {
     counting.growth
 }
 
+/// What the series of one target tell about it.
 #[derive(Default)]
-struct TargetSeries<'a> {
-    series: Vec<&'a Series>,
-    /// The times of the samples that are lower than the one before.
+struct Scrapes {
+    /// Only the scrapes in which a series continues.
+    by_time: BTreeMap<i64, Scrape>,
+    /// The times at which a series fell from one scrape to the next.
     resets: BTreeSet<i64>,
 }
 
-impl TargetSeries<'_> {
-    /// If a series has a sample at `at_us` and one before, returns the time of the one before.
-    fn scrape_before(&self, at_us: i64) -> Option<i64> {
-        self.series.iter().find_map(|series| {
-            let index = series.samples.binary_search_by_key(&at_us, |sample| sample.at_us).ok()?;
-            Some(series.samples[index.checked_sub(1)?].at_us)
-        })
+#[derive(Default)]
+struct Scrape {
+    /// The time of the scrape before.
+    before_us: Option<i64>,
+    /// The sums of the values that fell, and of those that did not.
+    fallen: f64,
+    others: f64,
+}
+
+impl Scrapes {
+    fn note_times(&mut self, series: &Series) {
+        for pair in series.samples.windows(2) {
+            let scrape = self.by_time.entry(pair[1].at_us).or_default();
+            scrape.before_us = scrape.before_us.max(Some(pair[0].at_us));
+        }
     }
 
-    /// Whether the target restarted while one of its series was absent between these two times.
-    /// That series began again at 0, even if it returns with a higher value.
-    fn restarted_without(&self, last_us: i64, again_us: i64) -> bool {
-        let was_scraped = |series: &&Series| {
-            let index = series.samples.binary_search_by_key(&again_us, |sample| sample.at_us);
-            index.is_ok_and(|index| index > 0 && series.samples[index - 1].at_us > last_us)
-        };
-        self.resets.range(last_us..again_us).next().is_some() && self.series.iter().any(was_scraped)
+    /// A series that returns with a lower value does not say when its target restarted.
+    fn note_values(&mut self, series: &Series) {
+        for pair in series.samples.windows(2) {
+            let (before, sample) = (pair[0], pair[1]);
+            let scrape = self.by_time.entry(sample.at_us).or_default();
+            if scrape.before_us != Some(before.at_us) {
+                continue;
+            }
+            if sample.value < before.value {
+                scrape.fallen += sample.value;
+                self.resets.insert(sample.at_us);
+            } else {
+                scrape.others += sample.value;
+            }
+        }
+    }
+
+    /// Whether a series began again at 0 between two of its samples, although it did not fall.
+    /// Either the target restarted while the series was absent. Or it has just restarted, and all
+    /// its values are young; an exporter for many processes would still have old ones.
+    fn restarted(&self, last: Sample, again: Sample) -> bool {
+        let (last_us, again_us) = (last.at_us, again.at_us);
+        if self.resets.range(last_us..=again_us).next().is_none() {
+            return false;
+        }
+        let Scrape { before_us, fallen, others } = self.by_time[&again_us];
+        let was_absent = before_us > Some(last_us);
+        if was_absent && self.resets.range(last_us..again_us).next().is_some() {
+            return true;
+        }
+        // An expression or a recording rule can repeat the last value of a series that has ended.
+        let is_young = again.value > last.value && others <= YOUNG_EVENTS_MIN + 4.0 * fallen;
+        is_young && self.resets.contains(&again_us)
     }
 }
 
 struct Counting<'a> {
     grid: Grid,
-    targets: BTreeMap<Target<'a>, TargetSeries<'a>>,
+    targets: BTreeMap<Target<'a>, Scrapes>,
     /// The growth of all counters without first samples, by the number of the step.
     events: BTreeMap<i64, f64>,
     growth: Growth,
@@ -131,8 +166,7 @@ impl<'a> Counting<'a> {
         }
         for pair in series.samples.windows(2) {
             let (before, sample) = (pair[0], pair[1]);
-            let is_reset = sample.value < before.value
-                || of_target.restarted_without(before.at_us, sample.at_us);
+            let is_reset = sample.value < before.value || of_target.restarted(before, sample);
             let grown = if is_reset { sample.value } else { sample.value - before.value };
             *self.events.entry(grid.number(sample.at_us)).or_default() += grown;
             // A series has data until it has missed two scrapes.
@@ -156,7 +190,7 @@ impl<'a> Counting<'a> {
             for series in newcomers(found, grid) {
                 let Sample { at_us, value } = series.samples[0];
                 let Some(index) = grid.index(at_us) else { continue };
-                if self.targets[&target(series)].scrape_before(at_us).is_some() {
+                if self.targets[&target(series)].by_time.contains_key(&at_us) {
                     self.add(counter, index, value);
                 } else {
                     of_new_targets.entry(index).or_default().push((counter, value));

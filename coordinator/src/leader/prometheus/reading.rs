@@ -142,7 +142,7 @@ impl Reader<'_> {
         let found = match &input.what {
             Counter::Computed(expression) => self.over(input, expression, grid).await?,
             Counter::Stored(selector) if grid.step_us == COARSE_US => {
-                self.over(input, &thinned(selector), grid).await?
+                self.over(input, &thinned(selector, COARSE_US), grid).await?
             }
             Counter::Stored(selector) => {
                 let query = format!("{selector}[{}s]", (grid.until_us - grid.from_us) / SECOND_US);
@@ -198,16 +198,18 @@ impl Reader<'_> {
         if instances.is_empty() {
             return Ok(());
         }
-        let before = Grid { from_us: until_us - MEMORY_US, until_us, step_us: COARSE_US };
         for (input, series) in inputs.iter().zip(found) {
-            let query = match &input.what {
-                Counter::Computed(expression) => format!("last_over_time(({expression})[15m:1m])"),
-                Counter::Stored(selector) if instances.len() > INSTANCES_MAX => thinned(selector),
-                Counter::Stored(selector) => {
-                    thinned(&selector.with_any("instance", instances.iter().map(String::as_str)))
+            // No shorter piece makes this query smaller, so it must not stop the reading for good.
+            for step_us in [COARSE_US, MEMORY_US] {
+                let before = Grid { from_us: until_us - MEMORY_US, until_us, step_us };
+                match self.over(input, &earlier(&input.what, &instances, step_us), before).await {
+                    Err(failure) if failure.kind == FailureKind::TooLarge => {}
+                    samples => {
+                        counters::prepend(series, counters::clean(samples?));
+                        break;
+                    }
                 }
-            };
-            counters::prepend(series, counters::clean(self.over(input, &query, before).await?));
+            }
         }
         Ok(())
     }
@@ -282,8 +284,21 @@ fn stored(input: &Input<Counter>) -> Option<&Selector> {
     }
 }
 
-fn thinned(selector: &Selector) -> String {
-    format!("last_over_time({selector}[{}s])", COARSE_US / SECOND_US)
+fn thinned(selector: &Selector, step_us: i64) -> String {
+    format!("last_over_time({selector}[{}s])", step_us / SECOND_US)
+}
+
+/// Like `thinned`, for any counter, and for at least the series of these instances.
+fn earlier(counter: &Counter, instances: &BTreeSet<String>, step_us: i64) -> String {
+    match counter {
+        Counter::Computed(expression) => {
+            format!("last_over_time(({expression})[{}s:1m])", step_us / SECOND_US)
+        }
+        Counter::Stored(selector) if instances.len() > INSTANCES_MAX => thinned(selector, step_us),
+        Counter::Stored(selector) => {
+            thinned(&selector.with_any("instance", instances.iter().map(String::as_str)), step_us)
+        }
+    }
 }
 
 /// The values of all series in each step.

@@ -31,6 +31,7 @@ fn growth_of_counters_is_exact() {
     let a = series("a", &[(-30, 900), (0, 1_000), (30, 1_100), (60, 1_200), (90, 1_300)]);
     let with_a = |other: Series| vec![a.clone(), other];
     let restarted = series("a", &[(0, 900), (30, 10), (60, 20), (90, 30)]);
+    let with_reset = |other: Series| vec![restarted.clone(), other];
     for (what, found, expected) in [
         ("one reset in a sum", with_a(series("b", &[(0, 50), (30, 2)])), [102, 100, 100, 0]),
         ("the first errors", with_a(series("a", &[(60, 7_000)])), [100, 7_100, 100, 0]),
@@ -39,7 +40,10 @@ fn growth_of_counters_is_exact() {
         ("the first scrape", vec![series("a", &[(40, 500), (55, 501)])], [-1, 1, 0, 0]),
         ("slow scrapes", vec![series("a", &[(-70, 1), (-10, 2), (50, 5)])], [0, 3, 0, 0]),
         ("a gap", vec![series("a", &[(-10, 1), (-5, 2), (100, 9)])], [-1, -1, -1, 7]),
-        ("back after a restart", vec![restarted, series("a", &[(0, 5), (90, 8)])], [10, 10, 18, 0]),
+        ("back after a restart", with_reset(series("a", &[(0, 5), (90, 8)])), [10, 10, 18, 0]),
+        ("a hidden reset", with_reset(series("a", &[(0, 5), (30, 8)])), [18, 10, 10, 0]),
+        ("a shared exporter", with_reset(series("a", &[(0, 500), (30, 508)])), [18, 10, 10, 0]),
+        ("back with less", with_a(series("a", &[(0, 500), (90, 400)])), [100, 100, 500, 0]),
         ("back without one", with_a(series("a", &[(0, 5), (90, 8)])), [100, 100, 103, 0]),
     ] {
         assert_eq!(growth(&found), expected, "{what}");
