@@ -22,6 +22,7 @@ mod ports;
 mod prober;
 mod proxy;
 mod rows;
+mod slos;
 mod stats;
 mod storm;
 mod target;
@@ -91,6 +92,8 @@ enum Benchmark {
         #[arg(long, default_value_t = 1)]
         rounds: usize,
     },
+    /// The cost of many SLOs on probes and on Prometheus, and the time to read 30 days for one
+    Slos(slos::Options),
     /// First paint and size of the web pages, and the cost of their updates
     Pages {
         /// Number of probes
@@ -199,6 +202,7 @@ impl Benchmark {
             | Benchmark::Failover { .. }
             | Benchmark::Notify { .. }
             | Benchmark::Drill { .. }
+            | Benchmark::Slos(_)
             | Benchmark::Pages { .. }
             | Benchmark::Connections { .. }
             | Benchmark::Rows { .. }
@@ -260,6 +264,7 @@ async fn bench(cli: Cli) -> ExitCode {
         Benchmark::Failover { kills } => failover::run(&probity, kills).await,
         Benchmark::Notify { alerts, only_storm } => notify(&probity, alerts, only_storm).await,
         Benchmark::Drill { probes, rounds } => drill::run(&probity, probes.max(1), rounds).await,
+        Benchmark::Slos(options) => slos::run(&probity, options).await,
         Benchmark::Pages { probes, viewers } => pages::run(&probity, probes, viewers).await,
         Benchmark::Connections { connections, rounds, compare } => {
             let programs: Vec<&Path> =
