@@ -1,4 +1,5 @@
-//! Asks the Alertmanagers in a scenario's `alertSources` for their alerts, and commits the answers.
+//! Asks the Alertmanagers in a scenario's `alertSources` for their alerts, and Prometheus for the
+//! values of its conditions. Commits the answers.
 //!
 //! The leader asks before a game day starts, and each second while it runs. It commits unchanged
 //! answers too, because the core takes an old answer as unknown. Requests take the way of
@@ -21,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::endpoints::{Endpoint, Endpoints};
 use super::http_endpoint::HttpEndpoint;
+use super::promql_conditions;
 use crate::egress::{encode, host_of};
 use crate::node::{Live, Node};
 
@@ -62,50 +64,78 @@ pub(crate) async fn refresh(node: &Node, endpoints: &Endpoints, plan: &GameDayPl
 
 /// What a plan wants to know from one source.
 struct Question {
-    source: ExternalSource,
-    names: BTreeSet<String>,
+    about: Subject,
     /// The answer, with only its key so far.
     answer: ExternalAlertsRecord,
 }
 
+enum Subject {
+    Alerts(Box<Alerts>),
+    Promql(PromqlCondition),
+}
+
+/// The alerts that a plan names in one Alertmanager.
+struct Alerts {
+    source: ExternalSource,
+    names: BTreeSet<String>,
+}
+
 impl Question {
     fn all_of(plan: &GameDayPlan) -> impl Iterator<Item = Question> {
-        let question = |source: &ExternalSource| {
-            let names = footprint::alerts_in(
-                &source.name,
-                &plan.expect,
-                [&plan.steady_state, &plan.abort_if],
-            );
-            Question {
-                source: source.clone(),
-                names: names.into_iter().map(str::to_owned).collect(),
-                answer: ExternalAlertsRecord {
-                    namespace: plan.namespace.clone(),
-                    scenario: plan.scenario.clone(),
-                    generation: plan.scenario_generation,
-                    source: source.name.clone(),
-                    ..ExternalAlertsRecord::default()
-                },
+        let alerts = plan.alert_sources.iter().filter_map(|source| {
+            let conditions = [&plan.steady_state[..], &plan.abort_if];
+            let names = footprint::alerts_in(&source.name, &plan.expect, conditions);
+            let names: BTreeSet<String> = names.into_iter().map(str::to_owned).collect();
+            let alerts = Some(Alerts { source: source.clone(), names });
+            let alerts = alerts.filter(|alerts| !alerts.names.is_empty())?;
+            Some((source.name.clone(), Subject::Alerts(Box::new(alerts))))
+        });
+        let values = probity_core::gameday::promql_conditions(plan);
+        let values = values.map(|(name, condition)| (name, Subject::Promql(condition.clone())));
+        alerts.chain(values).map(|(source, about)| Question {
+            about,
+            answer: ExternalAlertsRecord {
+                namespace: plan.namespace.clone(),
+                scenario: plan.scenario.clone(),
+                generation: plan.scenario_generation,
+                source,
+                ..ExternalAlertsRecord::default()
+            },
+        })
+    }
+
+    async fn commit(self, node: Node, endpoints: Endpoints) {
+        let (hidden, mut answer) = (Redactor::default(), self.answer);
+        let namespace = &answer.namespace;
+        let asked = match &self.about {
+            Subject::Alerts(alerts) => {
+                let listed = alerts.ask(namespace, &endpoints, &hidden).await;
+                listed.map(|listed| answer.firing = alerts.summarize(&listed, &hidden))
+            }
+            Subject::Promql(condition) => {
+                let value = promql_conditions::ask(&node, &endpoints, namespace, condition).await;
+                value.map(|value| answer.promql = Some(value))
             }
         };
-        plan.alert_sources.iter().map(question).filter(|question| !question.names.is_empty())
-    }
-
-    async fn commit(mut self, node: Node, endpoints: Endpoints) {
-        let hidden = Redactor::default();
-        match self.ask(&endpoints, &hidden).await {
-            Ok(listed) => self.answer.firing = self.summarize(&listed, &hidden),
-            Err(error) => self.answer.error = printable(&hidden.text(error)).into_owned(),
+        if let Err(error) = asked {
+            answer.error = printable(&hidden.text(error)).into_owned();
         }
         // An answer that is not committed leaves the last one to grow old.
-        let _ = node.propose(Node::command(Op::ExternalAlerts(self.answer))).await;
+        let _ = node.propose(Node::command(Op::ExternalAlerts(answer))).await;
     }
+}
 
+impl Alerts {
     /// Returns the alerts of all replicas that answer. One is enough, because each gets all alerts.
-    async fn ask(&self, endpoints: &Endpoints, hidden: &Redactor) -> Result<Vec<Listed>, String> {
+    async fn ask(
+        &self,
+        namespace: &str,
+        endpoints: &Endpoints,
+        hidden: &Redactor,
+    ) -> Result<Vec<Listed>, String> {
         let receiver = Receiver::Alertmanager(self.source.alertmanager.clone().unwrap_or_default());
         let mut asked = JoinSet::new();
-        for replica in endpoints.resolve(&self.answer.namespace, &receiver, hidden).await? {
+        for replica in endpoints.resolve(namespace, &receiver, hidden).await? {
             if let Endpoint::Http(replica) = replica {
                 asked.spawn(list(replica, query(&self.names)));
             }

@@ -19,6 +19,7 @@ mod notifications;
 pub(crate) mod notifier;
 pub(crate) mod periods;
 pub(crate) mod prometheus;
+mod promql_conditions;
 mod queue;
 pub(crate) mod reachability;
 mod reached;

@@ -5,11 +5,14 @@
 
 use std::collections::BTreeMap;
 
+use probity_proto::ResourceKind;
 use probity_proto::v1::*;
 
-use crate::state::State;
-use crate::state::resource_change::{AdmissionProblem, Change, resource_key_of};
+use crate::slo::objectives;
+use crate::state::resource_change::{AdmissionProblem, After, Change, resource_key_of};
 use crate::state::sizes::{Size, Sizes, bytes};
+use crate::state::{State, slos};
+use crate::table::path_key;
 
 /// Maximum number of resources in one namespace. This is twice the 10,000 resources that an
 /// operator can apply in one request.
@@ -21,6 +24,9 @@ pub const CLUSTER_RESOURCES_MAX: usize = 100_000;
 pub const NAMESPACE_BYTES_MAX: usize = 256 << 20;
 /// Maximum total size of all resources in the cluster.
 pub const CLUSTER_BYTES_MAX: usize = 512 << 20;
+
+/// Maximum number of objectives of the SLOs that are not plain. Each has a ledger of up to 60 kB.
+pub const OBJECTIVES_MAX: usize = 10_000;
 
 /// Whether the new and updated resources in `puts` clearly fit. This is a shortcut without lookups,
 /// and is enough for most changes.
@@ -36,6 +42,9 @@ fn surely_fit(state: &State, puts: &[Resource]) -> bool {
 /// Returns the first limit that a change would exceed. A change that makes nothing larger is always
 /// allowed.
 pub fn problem(state: &State, change: &Change<'_>) -> Option<AdmissionProblem> {
+    if let Some(problem) = too_many_objectives(state, change) {
+        return Some(problem);
+    }
     if surely_fit(state, &change.puts) {
         return None;
     }
@@ -63,6 +72,33 @@ pub fn problem(state: &State, change: &Change<'_>) -> Option<AdmissionProblem> {
         exceeded(new, Some(name), before.of(name), after.of(name), limits)
     });
     namespaces.next().or_else(|| cluster.next())
+}
+
+fn too_many_objectives(state: &State, change: &Change<'_>) -> Option<AdmissionProblem> {
+    let stored = |namespace: &str, name: &str| {
+        let is_resolved = state.objectives.holds(&path_key([namespace, name]));
+        if is_resolved { slos::objectives_of(state, namespace, name).count() } else { 0 }
+    };
+    let after = After { state, change };
+    let (mut count, mut last) = (state.objectives.len(), None);
+    for (slo, spec) in change.puts.iter().filter_map(|new| Some((new, slos::spec_of(new)?))) {
+        if !objectives::is_plain(spec, &after.lookup(&slo.namespace)) {
+            count += spec.objectives.len().max(1) + usize::from(objectives::is_composite(spec));
+            last = Some(slo);
+        }
+        count = count.saturating_sub(stored(&slo.namespace, &slo.name));
+    }
+    let deleted = change.deletes.iter().filter(|key| key.kind == ResourceKind::Slo);
+    let count = count.saturating_sub(deleted.map(|key| stored(&key.namespace, &key.name)).sum());
+    let last = last.filter(|_| count > OBJECTIVES_MAX.max(state.objectives.len()))?;
+    Some(AdmissionProblem {
+        key: resource_key_of(last),
+        path: "metadata.name".to_owned(),
+        message: format!(
+            "the cluster would have {count} objectives, at most {OBJECTIVES_MAX} are allowed"
+        ),
+        hint: "delete SLOs that are no longer needed".to_owned(),
+    })
 }
 
 fn exceeded(

@@ -284,6 +284,10 @@ pub(super) fn replace(
     }
     feed.read_until_us = feed.read_until_us.max(until_us);
     let end_us = feed.read_until_us;
+    // A longer window must read the hours again that the ledger has dropped.
+    let kept_hours = series.last().map_or(0, |hourly| hourly.keep);
+    let kept_since_us = floor(end_us, HOUR_US) - i64::from(kept_hours) * HOUR_US as i64;
+    feed.read_from_us = feed.read_from_us.max(kept_since_us);
     buckets::trim_ledger(ledger, end_us);
 }
 

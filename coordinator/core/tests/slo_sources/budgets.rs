@@ -98,6 +98,23 @@ fn new_target_keeps_the_counts_and_a_new_query_reads_them_again() {
 }
 
 #[test]
+fn longer_window_reads_the_dropped_past_again() {
+    let mut world = healthy_world(spec());
+    for _ in 0..4 {
+        let from_us = floor(world.time_us, HOUR);
+        world.time_us = from_us + 10 * DAY;
+        let days = counts(&world, "web", from_us, world.time_us, 15 * MINUTE, &healthy);
+        commit(&mut world, days);
+    }
+
+    world.put(vec![named("web", SloSpec { window_us: 60 * DAY as u64, ..spec() })]);
+    assert_eq!(spent_ppm(&world), None);
+
+    read_past(&mut world, "web", &healthy);
+    assert_eq!(explain(&world, "web").covered_us, 60 * DAY as u64);
+}
+
+#[test]
 fn maintenance_excludes_its_events_from_the_budget() {
     let mut world = healthy_world(spec());
     let (start_us, end_us) = (world.time_us + MINUTE, world.time_us + 6 * MINUTE);

@@ -196,7 +196,12 @@ fn each_broken_reference_gets_one_message() {
         ),
         (alert_policy(2_000_000)[..1].to_vec(), "SLO \"used\": rule \"burning\": can never fire"),
     ];
-    for (puts, message) in cases {
+    let objectives = vec![objective("", 999_000); 16];
+    let many = (0..625)
+        .map(|i| named(&format!("s{i}"), SloSpec { objectives: objectives.clone(), ..spec() }));
+    for (puts, message) in
+        cases.into_iter().chain([(many.collect(), "the cluster would have 10001")])
+    {
         let found = admission::problems(&world.state, &puts, &[]);
         assert!(matches!(&found[..], [one] if one.message.starts_with(message)), "{found:?}");
     }
