@@ -1,5 +1,5 @@
-//! Reads the alerts of other systems, which a scenario names as `SOURCE/NAME`, and the values of its
-//! PromQL conditions.
+//! Reads the alerts of other systems, which a scenario names as `SOURCE/NAME`, and the values of
+//! its PromQL conditions.
 //!
 //! The leader asks each source, and commits its answer (`external_answers.rs`). Without a recent
 //! answer, an alert is unknown (rule R15).

@@ -3,10 +3,13 @@
 //! Such an SLO is known only while its source delivers. Its points arrive a step or two after the
 //! events, so a game day waits for them before it judges a step.
 
+use std::ops::Range;
+
 use probity_proto::v1::*;
 
 use crate::alerting::watched;
-use crate::slo::{self, buckets, burn};
+use crate::slo::buckets::{self, HOUR_US};
+use crate::slo::{self, burn};
 use crate::state::State;
 use crate::table::path_key;
 
@@ -90,6 +93,29 @@ impl<'a> Metric<'a> {
             let counts = buckets::between(ledger, from_us, until_us, end_us);
             counts.good > 0 || counts.bad > 0
         })
+    }
+
+    /// Whether the service is back after faults in the time `faults`. Its newest point must have no
+    /// more errors than the objective allows, or than twice those of the hour before the faults.
+    /// `None` if that point has no events, or can still contain the faults.
+    pub(super) fn is_back(&self, faults: Range<i64>) -> Option<bool> {
+        let of_source = |(ledger, spec): &(&LedgerRecord, &SloSpec)| {
+            let end_us = buckets::end_us(ledger, self.state.now());
+            let from_us = match ledger.feed {
+                Some(_) => end_us - slo::slice_us(spec).unwrap_or(buckets::step_us(ledger)) as i64,
+                None => buckets::ceil(faults.end, buckets::step_us(ledger)),
+            };
+            let share_ppm = |from_us, until_us| {
+                let Bucket { good, bad, .. } = buckets::between(ledger, from_us, until_us, end_us);
+                (good + bad > 0).then(|| buckets::scaled(1_000_000, bad, good + bad))
+            };
+            let before_us = buckets::floor(faults.start, buckets::step_us(ledger));
+            let usual_ppm = share_ppm(before_us - HOUR_US as i64, before_us).unwrap_or(0);
+            let limit_ppm = slo::budget::allowed_ppm(spec.target_ppm).max(2 * usual_ppm);
+            Some(share_ppm(from_us, end_us).filter(|_| from_us >= faults.end)? <= limit_ppm)
+        };
+        let all: Option<Vec<bool>> = self.sources().iter().map(of_source).collect();
+        all.filter(|_| self.is_known()).map(|all| !all.contains(&false))
     }
 
     /// The share of the budget that was spent since `from_us`.

@@ -7,8 +7,9 @@
 //! that part counts as good too. Without this, a new SLO or slow reports would leave very few runs
 //! to divide by. A few bad runs could then fire an alert (rule R10).
 //!
-//! For metrics, the ratio is that of all bad events to all events, and a window ends with the newest
-//! point. A composite sums the burn rates and the spent budgets of its parts, each times its weight.
+//! For metrics, the ratio is that of all bad events to all events, and a window ends with the
+//! newest point. A composite sums the burn rates and the spent budgets of its parts, each times its
+//! weight.
 
 use std::collections::BTreeSet;
 
@@ -176,8 +177,8 @@ fn is_rolling_runs(slo: &SloSpec) -> bool {
     counts_runs(slo) && slo.calendar.is_none()
 }
 
-/// Returns the counts from `from_us` until before `until_us`, from the finest buckets that are still
-/// kept. A bucket at an edge counts in proportion.
+/// Returns the counts from `from_us` until before `until_us`, from the finest buckets that are
+/// still kept. A bucket at an edge counts in proportion.
 pub fn counts_between(
     state: &State,
     namespace: &str,

@@ -1,4 +1,5 @@
-//! Ledgers whose counts come as points in time: from Prometheus, or from the time slices of a probe.
+//! Ledgers whose counts come as points in time: from Prometheus, or from the time slices of a
+//! probe.
 //!
 //! A point replaces the one before it, and the wider buckets are then summed again. So a repeat, a
 //! restart or a new leader counts nothing twice, and a late sample repairs its bucket. The leader

@@ -1,5 +1,5 @@
-//! Service level objectives: ledgers of runs or of metrics, error budgets, burn rates, and policies.
-//! [`crate::alerting`] decides from these when an alert fires.
+//! Service level objectives: ledgers of runs or of metrics, error budgets, burn rates, and
+//! policies. [`crate::alerting`] decides from these when an alert fires.
 
 pub(crate) mod bad_runs;
 pub(crate) mod bad_times;

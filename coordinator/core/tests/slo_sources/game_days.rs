@@ -60,6 +60,20 @@ fn alert_and_budget_of_metrics_are_judged() {
 }
 
 #[test]
+fn service_that_stays_dead_does_not_pass() {
+    let fires_within_us = 20 * S as u64;
+    let paged =
+        AlertExpectation { alert: "web/fast".into(), fires_within_us, ..Default::default() };
+    let dies = |at_us| if at_us > START + 10 * S { broken(at_us) } else { healthy(at_us) };
+
+    let (_, day) =
+        play(plan(vec![step("kill", "api", 26)], vec![Expect::Alert(paged)]), Some(&dies));
+
+    assert_eq!(day.result(), GameDayResult::Failed, "{:?}", day.measured);
+    assert!(day.result_reason.contains("steady at the end"), "{}", day.result_reason);
+}
+
+#[test]
 fn silence_of_metrics_proves_nothing() {
     let harmless = |expect| plan(vec![step("other", "cache", 20)], vec![expect]);
     let cases: [(Option<Traffic>, _); 3] = [

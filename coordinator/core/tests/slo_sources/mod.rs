@@ -1,5 +1,5 @@
-//! SLOs on metrics, and all that OpenSLO adds to a plain SLO. The tests play the leader: they read a
-//! service whose true counts are known, and commit them.
+//! SLOs on metrics, and all that OpenSLO adds to a plain SLO. The tests play the leader: they read
+//! a service whose true counts are known, and commit them.
 
 mod alerts;
 mod budgets;

@@ -3,12 +3,15 @@
 //! The conditions of `steadyState` must hold again. So must each other probe of the scenario that
 //! was up before the first fault, because a page in time says nothing about a recovery.
 
+use std::ops::Range;
+
 use probity_proto::footprint;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
 use super::case::Line;
 use crate::gameday::external::QUERY_SHOWN_BYTES;
+use crate::gameday::metrics::{self, Metric};
 use crate::gameday::{clocks, conditions, external, readings, sightings};
 use crate::shortening::shortened;
 use crate::state::State;
@@ -44,7 +47,21 @@ pub(super) fn lines(
             lines.push(line);
         }
     }
+    let of_metric = |metric: &Metric<'_>| is_back(metric, first.ordered_us..last.undone.at_us);
+    let of_metrics = metrics::all(state, plan).iter().map(of_metric).collect::<Vec<_>>();
+    lines.extend(of_metrics.into_iter().filter(|line| !(has_doubt && line.measured.unknown)));
     lines
+}
+
+/// Judges an SLO without a probe by its newest events.
+fn is_back(metric: &Metric<'_>, faults: Range<i64>) -> Line {
+    let name = metric.name();
+    let line = Line::new(MeasuredKind::SteadyState, name, "steady at the end".to_owned());
+    match metric.is_back(faults) {
+        Some(true) => line.judged(true, "yes", format!("slo {name} has its usual errors")),
+        Some(false) => line.judged(false, "no", format!("slo {name} is failing")).open_if(true),
+        None => line.unknown(format!("slo {name} counted no event after the undo")).open_if(true),
+    }
 }
 
 /// The conditions for the end that follow from the names in a scenario. Without a probe, only the
