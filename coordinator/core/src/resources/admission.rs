@@ -201,16 +201,8 @@ fn check(after: &After<'_>, resource: &Resource, found: &mut Vec<Found>) {
         }
         Some(Spec::Scenario(scenario)) => {
             for (path, kind, name) in scenario_references(scenario) {
-                // Alerts belong to an SLO or to a probe.
-                let kind = match kind {
-                    "alert" if after.has_alerts(namespace, &name) => ResourceKind::Probe.name(),
-                    "alert" => ResourceKind::Slo.name(),
-                    kind => kind,
-                };
-                let is_slo = kind == ResourceKind::Slo.name();
-                let has_objective =
-                    || objectives::resolve_named(&name, &after.lookup(namespace)).is_some();
-                refer(kind, if is_slo && has_objective() { slo_name(&name) } else { &name }, &path);
+                let (kind, name) = named_resource(after, namespace, kind, &name);
+                refer(kind, name, &path);
             }
         }
         Some(Spec::StatusPage(page)) => {
@@ -235,6 +227,24 @@ fn check(after: &After<'_>, resource: &Resource, found: &mut Vec<Found>) {
         )
         | None => {}
     }
+}
+
+/// The kind and the name of the resource behind a reference of a scenario.
+fn named_resource<'n>(
+    after: &After<'_>,
+    namespace: &str,
+    kind: &'static str,
+    name: &'n str,
+) -> (&'static str, &'n str) {
+    // Alerts belong to an SLO or to a probe.
+    let kind = match kind {
+        "alert" if after.has_alerts(namespace, name) => ResourceKind::Probe.name(),
+        "alert" => ResourceKind::Slo.name(),
+        kind => kind,
+    };
+    let is_objective = kind == ResourceKind::Slo.name()
+        && objectives::resolve_named(name, &after.lookup(namespace)).is_some();
+    (kind, if is_objective { slo_name(name) } else { name })
 }
 
 /// The probes of a status page, each with the path of its field.

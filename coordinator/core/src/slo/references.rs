@@ -116,6 +116,13 @@ pub(crate) fn problems<'a>(slo: &Resource, get: &impl Lookup<'a>) -> Vec<Problem
     let resolved = objectives::resolve(slo, get);
     let specs = resolved.iter().filter_map(crate::state::slos::spec_of);
     let mut found = Vec::new();
+    if objectives::alert_policies(written, get).iter().any(|(name, _)| *name == policy::NO_DATA) {
+        found.push(Problem {
+            path: "spec.alertPolicies".to_owned(),
+            message: format!("{:?} is the name of the alert for missing data", policy::NO_DATA),
+            hint: "give the AlertPolicy another name".to_owned(),
+        });
+    }
     for (i, spec) in specs.filter(|spec| spec.parts.is_empty()).enumerate() {
         found.extend(misfit(spec, i, get));
         found.extend(silent_rules(written, spec, i, get));

@@ -184,9 +184,11 @@ fn each_broken_reference_gets_one_message() {
     let web = |spec| vec![named("web", spec)];
     let with = |objective, spec| web(SloSpec { objectives: vec![objective], ..spec });
     let threshold = Some(Threshold { op: 0, limit: "1".to_owned() });
+    let reserved = AlertPolicyUse { name: "no-data".to_owned(), inline: Some(Default::default()) };
     let elsewhere = Resource { namespace: "other".to_owned(), ..named("web", spec()) };
     let sliced = SloSpec { method: BudgetingMethod::Timeslices as i32, ..of_runs() };
     let cases = [
+        (web(SloSpec { alert_policies: vec![reserved], ..spec() }), "\"no-data\" is the name of"),
         (vec![elsewhere], "no DataSource \"prometheus\" is defined"),
         (web(SloSpec { indicator: None, indicator_ref: "x".into(), ..spec() }), "no SLI \"x\" is"),
         (with(ObjectiveSpec { threshold, ..objective("", 999_000) }, spec()), "op and value need"),
