@@ -31,7 +31,9 @@ pub fn slo_report(site: &Site, all: &List<Compliance>, month: &str, namespace: &
     let mut head = Head::new(Section::Slos, tone, "SLO report", compliance_summary(&all.items));
     head.is_still = true;
     head.more = html! {
-        @if all.next.is_some() { b { "These are only the first SLOs: choose a month or a namespace. " } }
+        @if all.next.is_some() {
+            b { "These are only the first SLOs: choose a month or a namespace. " }
+        }
         "Each period is judged by the objective of its time. For a spreadsheet: "
         code { "probity slo report -A -o csv" }
     };
