@@ -124,7 +124,7 @@ fn head(view: &SloPage, now: Now<'_>) -> Head {
         status.rules.iter().filter(|rule| is_firing(rule)).map(|rule| rule.name.as_str()).collect();
     let mut head = Head::new(Section::Slos, tone(slo, alerts), &name, sentence);
     head.more = html! {
-        (about(&name, status))
+        (about(&name, status, now))
         @if !firing.is_empty() {
             "Firing: " (names(firing)) ". "
             @if outage_state(&slo.metadata, alerts) == Some(&OutageState::Recovered) {
@@ -151,7 +151,9 @@ fn head(view: &SloPage, now: Now<'_>) -> Head {
 }
 
 /// Says what an SLO asks for, what it has, and what is wrong with its data.
-fn about(name: &str, slo: &Slo) -> Markup {
+fn about(name: &str, slo: &Slo, now: Now<'_>) -> Markup {
+    let passed = slo.period.as_ref().map(|period| now.at.duration_since(period.start));
+    let passed_seconds = passed.map_or(slo.window_seconds, |passed| passed.as_secs_f64());
     let has = slo.amounts.as_ref().and_then(|amounts| amounts.good_share());
     html! {
         @if slo.unit == SloUnit::Composite {
@@ -166,8 +168,8 @@ fn about(name: &str, slo: &Slo) -> Markup {
         ". "
         @if let Some(ppm) = slo.progress_ppm {
             "The past is being read: " (percent(ppm as f64 / 1e6)) " is done. "
-        } @else if let Some(covered) = slo.covered_seconds {
-            "There is data for " (duration(covered)) ". "
+        } @else if let Some(covered) = slo.covered_seconds.filter(|s| *s < 0.995 * passed_seconds) {
+            "There is data for only " (duration(covered)) ". "
         }
         @if let Some(error) = &slo.source_error {
             "No data: " (text(error)) ". "

@@ -1,7 +1,6 @@
 //! Handles reads and watches of the read API (docs/reference/api.md).
 
 use std::ops::Range;
-
 use std::pin::Pin;
 
 use probity_rpc::v1::{ReadReply, ReadRequest};

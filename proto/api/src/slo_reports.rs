@@ -41,6 +41,9 @@ pub struct BudgetPart {
     /// When it ended. Absent while it lasts.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub end: Option<Timestamp>,
+    /// How long it lasted. For an incident: without the good time between its outages.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seconds: Option<f64>,
     /// The bad amount, in the unit of the SLO. Absent for an objective of a composite.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bad: Option<f64>,

@@ -49,6 +49,7 @@ fn decide(answer: &Answer<List<BudgetUse>>, min_left_ppm: u32) -> Result<String,
     let (left, min) = (percent(least.budget.left_ppm), percent(min_left_ppm));
     match least.budget.left_ppm >= i64::from(min_left_ppm) {
         true => Ok(format!("Yes: {left} of the budget of {name} is left, and {min} is required.")),
+        false if least.is_spent() => Err(format!("No: the budget of {name} is spent.")),
         false => Err(format!("No: {left} of the budget of {name} is left, but {min} is required.")),
     }
 }
@@ -57,12 +58,8 @@ fn decide(answer: &Answer<List<BudgetUse>>, min_left_ppm: u32) -> Result<String,
 fn doubt(slo: &Slo) -> Option<String> {
     let runs = &slo.window;
     let is_empty = slo.unit == SloUnit::Runs && runs.good + runs.bad + runs.excluded == 0;
-    let stale = slo.stale.as_ref().map(|why| match &slo.source_error {
-        Some(error) => format!("{why} ({error})"),
-        None => why.clone(),
-    });
-    (slo.why_unknown().or(stale))
-        .or_else(|| slo.progress_ppm.map(probity_api::progress_note))
+    slo.why_unknown()
+        .or_else(|| data_note(slo))
         .or_else(|| slo.no_data.then(|| "too much data is missing".to_owned()))
         .or_else(|| is_empty.then(|| "no run has been counted".to_owned()))
 }
@@ -105,8 +102,8 @@ fn row(part: &BudgetPart, share: String, unit: &SloUnit) -> [String; 5] {
     };
     let about = if part.estimated { "about " } else { "" };
     let bad = part.bad.map(|bad| format!("{about}{}", amount(unit, bad)));
-    let lasted = part.start.map(|start| match part.end {
-        Some(end) => duration(end.duration_since(start).as_secs_f64().round().max(1.0)),
+    let lasted = part.start.map(|_| match part.end.and(part.seconds) {
+        Some(seconds) => duration(seconds.round().max(1.0)),
         None => "goes on".to_owned(),
     });
     [name, share, optional(&bad), date_time(part.start), optional(&lasted)]

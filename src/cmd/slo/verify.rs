@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use probity_api::{List, Object, Tally, Verification, VerificationResult};
+use probity_api::{List, Object, SloUnit, Tally, Verification, VerificationResult};
 use serde_json::Value;
 
 use crate::api::parse;
@@ -55,7 +55,10 @@ fn lines(Object { metadata, status, .. }: &Object<Verification>) -> Vec<Line> {
     for hour in &status.differences {
         row(date_time(hour.start), [hour.stored, hour.recomputed]);
     }
-    row(format!("all {unit}"), [status.stored, status.recomputed]);
+    row(
+        format!("sum of {}", if *unit == SloUnit::Time { "seconds" } else { unit.as_str() }),
+        [status.stored, status.recomputed],
+    );
     lines.push(Line::default());
     lines.extend(table.lines());
     lines

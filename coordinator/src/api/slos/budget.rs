@@ -111,6 +111,7 @@ fn share(whole: u64, part: u64, all: u64) -> u64 {
 }
 
 fn part(event: &Event, unit: CountUnit, bad: u64) -> BudgetPart {
+    let length = event.to.map(|to| to.duration_since(event.from).as_secs_f64());
     BudgetPart {
         kind: match event.kind {
             EventKind::Incident | EventKind::Warning => BudgetPartKind::Incident,
@@ -122,6 +123,7 @@ fn part(event: &Event, unit: CountUnit, bad: u64) -> BudgetPart {
         incidents: event.incidents.clone(),
         start: Some(event.from),
         end: event.to,
+        seconds: event.outage.as_ref().map(|outage| outage.seconds).or(length),
         bad: Some(status::amount(unit, bad)),
         spent_ppm: 0,
         estimated: event.is_estimated,

@@ -14,6 +14,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key};
 
+use super::status;
 use crate::api::surroundings;
 
 /// Returns what happened around an objective. The result is empty if it does not exist.
@@ -24,10 +25,15 @@ pub(crate) fn of_objective(state: &State, namespace: &str, name: &str) -> Surrou
     let mut around = surroundings::of_probe(state, namespace, &spec.probe);
     let events = &mut around.events;
     if spec.probe.is_empty() {
+        // The objectives of a composite have no alerts of their own.
+        let owner = status::composite_of(state, namespace, name).map_or(name, |(r, _)| &r.name);
         let days = state.game_days.prefix(&key::prefix(&[namespace]));
-        let days = days.filter(|day| day.budgets.iter().any(|budget| budget.slo == name));
+        let days = days.filter(|day| day.budgets.iter().any(|b| b.slo == name || b.slo == owner));
         events.extend(days.filter_map(surroundings::game_day));
-        surroundings::add_incidents(state, namespace, events, |of| incident(state, of, name));
+        surroundings::add_incidents(state, namespace, events, |of| {
+            let event = incident(state, of, owner)?;
+            Some(Event { counted: event.counted.filter(|_| owner == name), ..event })
+        });
         let subjects = [
             format!("{}/{}", resource.kind, slo::slo_name(name)),
             format!("Service/{}", spec.service),

@@ -91,7 +91,7 @@ fn add_hours(
     // One event, or one second.
     let margin = if unit == CountUnit::Time { 1_000_000 } else { 1_000 };
     let is_close = |a: u64, b: u64| a.abs_diff(b) <= margin + a.max(b) / 1_000;
-    let (mut forgotten, mut is_rounded) = (0, false);
+    let (mut forgotten, mut has_begun, mut is_rounded) = (0, false, false);
     for (hour, points) in (first..).zip(read.chunks(HOUR_US as usize / COARSE_STEP_US as usize)) {
         let own = stored.get(&hour).copied();
         let sum = |of: fn(&CountPoint) -> u64| points.iter().map(of).fold(0, u64::saturating_add);
@@ -101,6 +101,13 @@ fn add_hours(
         }
         let (own, other) = (own.unwrap_or_default(), (sum(|p| p.good), sum(|p| p.bad)));
         let is_equal = is_close(own.0, other.0) && is_close(own.1, other.1);
+        // The source has forgotten the start of its oldest hour too.
+        let is_cut = forgotten > 0 && !has_begun && !is_equal && other.0 <= own.0;
+        has_begun = true;
+        if is_cut {
+            forgotten += 1;
+            continue;
+        }
         is_rounded |= is_equal && own != other;
         add(found, unit, hour, [own, other], is_equal);
     }
