@@ -37,7 +37,7 @@ fn growth_of_counters_is_exact() {
         ("the first errors", with_a(series("a", &[(60, 7_000)])), [100, 7_100, 100, 0]),
         ("a new pod", with_a(series("b", &[(40, 80), (70, 90)])), [100, 180, 110, 0]),
         ("an old pod", with_a(series("b", &[(40, 80_000), (70, 80_010)])), [100, 100, 110, 0]),
-        ("the first scrape", vec![series("a", &[(40, 500), (55, 501)])], [-1, 1, 0, 0]),
+        ("the first scrape", vec![series("a", &[(40, 500), (55, 501)])], [-1, 1, 0, -1]),
         ("slow scrapes", vec![series("a", &[(-70, 1), (-10, 2), (50, 5)])], [0, 3, 0, 0]),
         ("a gap", vec![series("a", &[(-10, 1), (-5, 2), (100, 9)])], [-1, -1, -1, 7]),
         ("back after a restart", with_reset(series("a", &[(0, 5), (90, 8)])), [10, 10, 18, 0]),
