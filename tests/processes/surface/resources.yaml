@@ -85,3 +85,41 @@ apiVersion: probity/v1
 kind: GameDayPolicy
 metadata: {name: careful, namespace: other}
 spec: {approval: required, approveWithin: 1h}
+---
+apiVersion: openslo/v1
+kind: Service
+metadata: {name: shop}
+spec: {description: The web shop}
+---
+apiVersion: openslo/v1
+kind: DataSource
+metadata: {name: prometheus}
+spec: {type: Prometheus, connectionDetails: {url: "http://CLOSED"}}
+---
+apiVersion: openslo/v1
+kind: SLI
+metadata: {name: requests}
+spec:
+  ratioMetric:
+    counter: true
+    bad: {metricSource: {type: Prometheus, spec: {query: errors_total}}}
+    total: {metricSource: {type: Prometheus, spec: {query: requests_total}}}
+---
+apiVersion: openslo/v1
+kind: AlertCondition
+metadata: {name: burns-fast}
+spec:
+  severity: page
+  condition: {kind: burnrate, op: gte, threshold: 14.4, lookbackWindow: 1h, alertAfter: 2m}
+---
+apiVersion: openslo/v1
+kind: AlertNotificationTarget
+metadata: {name: on-call}
+spec: {target: pagerduty}
+---
+apiVersion: openslo/v1
+kind: AlertPolicy
+metadata: {name: fast-burn}
+spec:
+  conditions: [{conditionRef: burns-fast}]
+  notificationTargets: [{targetRef: on-call}]

@@ -50,9 +50,9 @@ fn ended_in_maintenance(state: &State, episode: &EpisodeRecord) -> bool {
     let probe = maintenance::find(state, ResourceKind::Probe.name(), namespace, &objective.probe);
     let past = state.past_maintenance.iter().filter(|window| window.namespace == *namespace);
     let has_last_run = |window: &&PastMaintenanceRecord| {
-        let mut times = [window.start_us..window.end_us];
-        fault_periods::widen(state, slo, &mut times);
-        times[0].contains(&runs.last_us)
+        let mut time = window.start_us..window.end_us;
+        fault_periods::widen(state, slo, std::slice::from_mut(&mut time));
+        time.contains(&runs.last_us)
     };
     past.filter(has_last_run).any(|window| {
         let kind = ResourceKind::Maintenance.name();

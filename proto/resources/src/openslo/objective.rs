@@ -81,7 +81,7 @@ fn slice_target() -> Type<u32> {
 fn slice_length(text: &str) -> Result<u64, String> {
     let is_number = !text.is_empty() && text.chars().all(|c| c.is_ascii_digit() || c == '.');
     let us = units::parse_duration(&format!("{text}{}", if is_number { "m" } else { "" }))?;
-    let fits = |unit, whole: u64| us > 0 && us % unit == 0 && whole % us == 0;
+    let fits = |unit, whole: u64| us > 0 && us.is_multiple_of(unit) && whole.is_multiple_of(us);
     if fits(MINUTE_US, HOUR_US) || fits(HOUR_US, DAY_US) {
         return Ok(us);
     }
