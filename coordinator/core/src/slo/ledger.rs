@@ -196,18 +196,26 @@ pub(crate) fn average_schedule(
 ) -> AverageSchedule {
     let (from, to) = (ledger.planned_through_us, state.now());
     let (mut slots_micro, mut first, mut last) = (ledger.scheduled_micro, to, from);
-    if from < to {
-        for a in assign::of_probe(state, &ledger.namespace, probe) {
-            let begin = a.from_us.max(from);
+    let assigned = || {
+        assign::of_probe(state, &ledger.namespace, probe).filter_map(move |a| {
             let end = if a.until_us == 0 { to } else { a.until_us.min(to) };
-            if begin < end {
-                let micro = (end - begin) as u128 * 1_000_000 / u128::from(a.interval_us.max(1));
-                slots_micro = slots_micro.saturating_add(micro as u64);
-                (first, last) = (first.min(begin), last.max(end));
-            }
+            Some((a.from_us.max(from), end, a.interval_us)).filter(|(begin, ..)| *begin < end)
+        })
+    };
+    let mut longest_us = 0;
+    if from < to {
+        for (begin, end, interval_us) in assigned() {
+            let micro = (end - begin) as u128 * 1_000_000 / u128::from(interval_us.max(1));
+            slots_micro = slots_micro.saturating_add(micro as u64);
+            (first, last) = (first.min(begin), last.max(end));
+            longest_us = longest_us.max(end - begin);
         }
     }
-    let time_us = ledger.scheduled_us + (last - first).max(0) as u64;
+    let assigned_us = match longest_us < last - first && state.has_version_2() {
+        true => length_of_union_us(assigned().map(|(begin, end, _)| (begin, end)).collect()),
+        false => (last - first).max(0),
+    };
+    let time_us = ledger.scheduled_us + assigned_us as u64;
     let known =
         AverageSchedule { slots_micro: ledger.scheduled_micro, time_us: ledger.scheduled_us };
     let is_lower = u128::from(slots_micro) * u128::from(known.time_us)
@@ -216,6 +224,17 @@ pub(crate) fn average_schedule(
         return known;
     }
     AverageSchedule { slots_micro, time_us }
+}
+
+/// The time that lies in at least one of the ranges, each given as (begin, end).
+fn length_of_union_us(mut times: Vec<(i64, i64)>) -> i64 {
+    times.sort_unstable();
+    let (mut length_us, mut done_us) = (0, i64::MIN);
+    for (begin, end) in times {
+        length_us += (end - begin.max(done_us)).max(0);
+        done_us = done_us.max(end);
+    }
+    length_us
 }
 
 /// Whether a check of a probe has fewer probers than it should have, while a prober is absent.
