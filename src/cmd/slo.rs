@@ -19,6 +19,7 @@ use crate::cells::{cell, date_time, decimal, duration};
 use crate::kind::Kind;
 use crate::output::{Column, Line, Table};
 
+const NOW: &str = "NOW";
 /// The columns of the table of alert rules.
 const RULE_COLUMNS: &[Column<Rule>] = &[
     ("RULE", |r| cell(&r.name)),
@@ -28,7 +29,7 @@ const RULE_COLUMNS: &[Column<Rule>] = &[
         false => format!("{}x", decimal(r.burn_rate)),
     }),
     ("LONG/SHORT", |r| format!("{}/{}", duration(r.long_seconds), duration(r.short_seconds))),
-    ("NOW", |r| format!("{}x/{}x", decimal(r.long_burn), decimal(r.short_burn))),
+    (NOW, |r| format!("{}x/{}x", decimal(r.long_burn), decimal(r.short_burn))),
     ("STATE", |r| cell(&r.state)),
 ];
 const OUTAGE_COLUMN: Column<Rule> =
@@ -94,6 +95,9 @@ fn objective(slo: &Object<Slo>) -> Vec<Line> {
     lines.extend(facts(status).into_iter().map(|fact| Line::from(fact).indented()));
     if !status.rules.is_empty() {
         let mut columns = RULE_COLUMNS.to_vec();
+        if !status.has_burn_rates() {
+            columns.retain(|(header, _)| *header != NOW);
+        }
         columns.extend((status.unit != SloUnit::Composite).then_some(OUTAGE_COLUMN));
         columns.extend((status.unit == SloUnit::Runs).then_some(RUNS_COLUMN));
         lines.push(Line::default());

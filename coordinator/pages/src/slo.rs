@@ -242,8 +242,12 @@ fn burn_rates(site: &Site, slo: &Slo) -> Markup {
                                 (format!("{:.1}x", rule.burn_rate))
                                 @if rule.for_seconds > 0.0 { " for " (duration(rule.for_seconds)) }
                             }
-                            td { (burn(rule.long_burn, rule.burn_rate, rule.long_seconds)) }
-                            td { (burn(rule.short_burn, rule.burn_rate, rule.short_seconds)) }
+                            @if slo.has_burn_rates() {
+                                td { (burn(rule.long_burn, rule.burn_rate, rule.long_seconds)) }
+                                td { (burn(rule.short_burn, rule.burn_rate, rule.short_seconds)) }
+                            } @else {
+                                td colspan="2" { "no data" }
+                            }
                         }
                     }
                 }

@@ -153,7 +153,7 @@ fn detection(spec: &SloSpec, rule: &BurnRateRule, weight_milli: u64) -> String {
     if detection_time::never_fires(spec.target_ppm, &rule).is_some() {
         return format!("does not fire {}", rule.name);
     }
-    let outage_us = detection_time::full_outage_us(spec.target_ppm, &rule);
+    let outage_us = detection_time::of_slo_us(spec, &rule);
     let after = probity_proto::units::format_duration(outage_us / 100_000 * 100_000);
     format!("fires {} after {after}", rule.name)
 }

@@ -2,7 +2,7 @@
 //! the pages all take their numbers from here.
 //!
 //! The model is that of the SRE workbook: even traffic, no earlier failures in the windows, and an
-//! outage in which a constant share fails.
+//! outage in which a constant share fails. With time slices, the outage begins with a slice.
 
 use probity_proto::severity::is_urgent;
 use schemars::JsonSchema;
@@ -66,6 +66,52 @@ pub struct Trigger<'a> {
     /// The length of a full outage that fills the long window up to the limit. It is longer if the
     /// rule waits for several bad runs.
     fill_seconds: f64,
+    slices: Slices,
+}
+
+/// How an objective cuts time. A slice counts only when it is over.
+#[derive(Debug, Clone, Copy)]
+enum Slices {
+    None,
+    /// Each slice is as bad as its share of failures.
+    Ratio {
+        seconds: f64,
+    },
+    /// A slice is wholly bad if more than the share `tolerated` of it fails.
+    Judged {
+        seconds: f64,
+        tolerated: f64,
+    },
+}
+
+impl Slices {
+    fn of(objective: &Slo) -> Slices {
+        match (objective.slice_seconds, objective.slice_target_ppm) {
+            (None, _) => Slices::None,
+            (Some(seconds), None) => Slices::Ratio { seconds },
+            (Some(seconds), Some(target_ppm)) => {
+                Slices::Judged { seconds, tolerated: 1.0 - f64::from(target_ppm) / 1e6 }
+            }
+        }
+    }
+
+    /// Rounds a time up to the end of its slice.
+    fn end_of(self, at_seconds: f64) -> f64 {
+        match self {
+            Slices::None => at_seconds,
+            Slices::Ratio { seconds } | Slices::Judged { seconds, .. } => {
+                (at_seconds / seconds / MARGIN).ceil() * seconds
+            }
+        }
+    }
+
+    /// The bad time that an outage adds, if its share is enough to spoil each of its slices.
+    fn bad_seconds(self, share: f64, length_seconds: f64) -> f64 {
+        let Slices::Judged { seconds, tolerated } = self else { return share * length_seconds };
+        let rest = length_seconds % seconds;
+        let spoils_last = rest > 0.0 && share * rest * MARGIN >= tolerated * seconds;
+        length_seconds - rest + if spoils_last { seconds } else { 0.0 }
+    }
 }
 
 impl<'a> Trigger<'a> {
@@ -79,7 +125,8 @@ impl<'a> Trigger<'a> {
             let limit = rule.burn_rate * allowed / weight;
             // The first bad run can be at the very start of the outage.
             let runs_seconds = rule.failures_to_fire.saturating_sub(1) as f64 * run_seconds;
-            Trigger { rule, limit, fill_seconds: (limit * rule.long_seconds).max(runs_seconds) }
+            let fill_seconds = (limit * rule.long_seconds).max(runs_seconds);
+            Trigger { rule, limit, fill_seconds, slices: Slices::of(objective) }
         };
         owner.rules.iter().map(trigger).collect()
     }
@@ -91,12 +138,30 @@ impl<'a> Trigger<'a> {
 
     /// The seconds until the rule fires if `share` fails from now on. `None` if it never does.
     pub fn fires_after(&self, share: f64) -> Option<f64> {
-        let seconds = self.fill_seconds / share;
-        (seconds <= self.rule.long_seconds * MARGIN).then_some(seconds + self.rule.for_seconds)
+        let seconds = match self.slices {
+            Slices::Judged { tolerated, .. } if share * MARGIN < tolerated => return None,
+            Slices::Judged { .. } => self.fill_seconds,
+            Slices::None | Slices::Ratio { .. } => self.fill_seconds / share,
+        };
+        let fires_seconds = self.slices.end_of(seconds) + self.rule.for_seconds;
+        (seconds <= self.rule.long_seconds * MARGIN).then_some(fires_seconds)
+    }
+
+    /// The start of the last slice that must be bad for the rule to fire. The rule stays over its
+    /// limit while that slice is in its short window, and at least until the next slice is over.
+    fn last_slice_seconds(&self, slice_seconds: f64) -> Option<f64> {
+        let after_seconds = self.slices.end_of(self.rule.short_seconds * (1.0 - self.limit));
+        let seconds = (self.fires_after(1.0)? - after_seconds).max(self.fill_seconds);
+        Some(self.slices.end_of(seconds) - slice_seconds)
     }
 
     /// The smallest bad share that fires the rule in an outage of this length.
     fn smallest_share(&self, length_seconds: f64) -> Option<f64> {
+        if let Slices::Judged { seconds, tolerated } = self.slices {
+            let in_last_seconds = (length_seconds - self.last_slice_seconds(seconds)?).min(seconds);
+            let share = tolerated * seconds / in_last_seconds;
+            return (in_last_seconds > 0.0 && share <= MARGIN).then_some(share.min(1.0));
+        }
         let Rule { long_seconds, short_seconds, for_seconds, .. } = *self.rule;
         let to_fill = self.fill_seconds / length_seconds.min(long_seconds);
         // The short window stays over the limit for a while after the outage, and that time counts
@@ -109,6 +174,9 @@ impl<'a> Trigger<'a> {
 
     /// The length of the shortest full outage that fires the rule.
     fn shortest_seconds(&self) -> Option<f64> {
+        if let Slices::Judged { seconds, tolerated } = self.slices {
+            return Some(self.last_slice_seconds(seconds)? + tolerated * seconds);
+        }
         let after_seconds = self.rule.short_seconds * (1.0 - self.limit);
         self.fires_after(1.0).map(|seconds| (seconds - after_seconds).max(self.fill_seconds))
     }
@@ -122,7 +190,8 @@ impl Sensitivity {
             let chosen = triggers.iter().filter(|trigger| trigger.is_urgent() == is_urgent);
             let shares = chosen.filter_map(|t| Some((t, t.smallest_share(length_seconds)?)));
             let (trigger, share) = shares.min_by(|a, b| a.1.total_cmp(&b.1))?;
-            let spent = share * length_seconds / objective.budget.total_seconds.max(1e-6);
+            let bad_seconds = trigger.slices.bad_seconds(share, length_seconds);
+            let spent = bad_seconds / objective.budget.total_seconds.max(1e-6);
             Some(SmallestOutage {
                 bad_ppm: (share * 1e6).round() as u32,
                 rule: trigger.rule.name.clone(),
@@ -185,6 +254,23 @@ mod tests {
                 assert!(share.is_none_or(|share| fires(share * 1.02)), "{case}");
                 assert!(!fires(share.map_or(1.0, |share| share * 0.98)), "{case}");
             }
+        }
+    }
+
+    #[test]
+    fn few_seconds_spoil_a_whole_time_slice() {
+        for (slice_seconds, shortest, share_ppm) in [(60.0, 3.0, 50_000), (300.0, 15.0, 250_000)] {
+            let mut slo = slo(0.0);
+            (slo.slice_seconds, slo.slice_target_ppm) = (Some(slice_seconds), Some(950_000));
+            slo.budget.total_seconds = 3_000.0;
+
+            let sensitivity = Sensitivity::of(&slo, &slo);
+
+            assert_eq!(sensitivity.shortest_paging_seconds.map(f64::round), Some(shortest));
+            let minute = sensitivity.outages[0].page.as_ref().expect("a page");
+            assert_eq!((minute.bad_ppm, minute.fires_after_seconds), (share_ppm, slice_seconds));
+            assert_eq!(minute.spent_ppm, (slice_seconds / 3_000.0 * 1e6) as u64);
+            assert_eq!(Trigger::all(&slo, &slo)[0].fires_after(0.04), None);
         }
     }
 

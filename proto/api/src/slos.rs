@@ -41,6 +41,9 @@ pub struct Slo {
     /// The length of a time slice. Absent if the SLO has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slice_seconds: Option<f64>,
+    /// The good share below which a whole time slice is bad. Only `Timeslices` has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub slice_target_ppm: Option<u32>,
     /// The error budget.
     pub budget: Budget,
     /// When the budget is used up if the runs go on failing as they do now. Absent if they are good
@@ -95,6 +98,11 @@ impl Object<Slo> {
 }
 
 impl Slo {
+    /// Whether the burn rates are measured. If not, they are 0.
+    pub fn has_burn_rates(&self) -> bool {
+        self.source_error.is_none() || self.rules.iter().any(|rule| rule.long_burn > 0.0)
+    }
+
     /// The remaining share of the budget. Negative if the budget is overspent, and `None` if it is
     /// not known.
     pub fn left(&self) -> Option<f64> {
@@ -244,7 +252,7 @@ pub struct Rule {
     /// When the alert entered this state.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
-    /// The burn rate in the long window.
+    /// The burn rate in the long window. Both rates are 0 while the SLO has a `sourceError`.
     pub long_burn: f64,
     /// The burn rate in the short window.
     pub short_burn: f64,

@@ -28,8 +28,8 @@ pub struct Cost {
 /// The costs for the SLOs that a plan refers to, also through their probes.
 pub fn costs(state: &State, plan: &GameDayPlan) -> Vec<Cost> {
     let faults_us: u64 = clocks::rounds(plan).map(|round| in_force_us(&plan.steps[round])).sum();
-    let cost = |(name, spec): (&str, &SloSpec)| {
-        let whole_us = u128::from(slo::budget::full_outage_us(spec).max(1));
+    let cost = |(name, _): (&str, &SloSpec)| {
+        let whole_us = u128::from(slo::budget_us(state, &plan.namespace, name)?.max(1));
         let spent = slo::budget_spent_ppm(state, &plan.namespace, name)?;
         Some(Cost {
             slo: name.to_owned(),

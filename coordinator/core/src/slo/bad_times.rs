@@ -9,13 +9,17 @@ use std::ops::Range;
 use probity_proto::v1::*;
 
 use super::buckets::{self, HOUR_US, ceil, scaled, step_us};
-use super::{bad_runs, detection_time, feed};
+use super::{bad_runs, budget, detection_time, feed};
 
 /// An outage is over after this many good steps.
 const CALM_STEPS: u64 = 2;
 /// With little traffic, the good events must also be so many that the outage would have spoiled
 /// this many thousandths of an event. Chance does that in 1 of 150 cases.
 const CALM_MILLI_EVENTS: u64 = 5_000;
+/// Errors below this burn rate are background, if an outage follows them.
+const BACKGROUND_BURN: u64 = 3;
+/// An outage begins where the share of errors rises by this factor over the background.
+const ONSET_RISE: u64 = 10;
 
 /// The points of a ledger, as one rule sees them.
 pub(crate) struct Points<'a> {
@@ -24,6 +28,8 @@ pub(crate) struct Points<'a> {
     rule: &'a BurnRateRule,
     /// The share of errors from which a point fails.
     limit_ppm: u64,
+    /// The share of errors below which they can be background.
+    background_ppm: u64,
 }
 
 impl<'a> Points<'a> {
@@ -36,7 +42,8 @@ impl<'a> Points<'a> {
     ) -> Option<Points<'a>> {
         let firing_ppm = detection_time::firing_ratio_ppm(spec.target_ppm, rule);
         let limit_ppm = scaled(firing_ppm, share_milli, 1_000).min(1_000_000);
-        Some(Points { ledger, feed: ledger.feed.as_ref()?, rule, limit_ppm })
+        let background_ppm = BACKGROUND_BURN * budget::allowed_ppm(spec.target_ppm);
+        Some(Points { ledger, feed: ledger.feed.as_ref()?, rule, limit_ppm, background_ppm })
     }
 
     /// The outage that makes the rule fire now.
@@ -46,7 +53,24 @@ impl<'a> Points<'a> {
         let is_recent = |time: &&Range<i64>| time.end > end_us - self.rule.short_us as i64;
         let recent = all.iter().find(is_recent).zip(all.last()).map(|(a, b)| a.start..b.end);
         let outage = self.outages(&all).pop().filter(|time| is_recent(&time));
-        Some(self.runs(&outage.or(recent)?, end_us))
+        Some(self.runs(&self.without_background(outage.or(recent)?), end_us))
+    }
+
+    /// Moves the start of an outage past the background errors that led up to it. For a rule with a
+    /// low limit, these can look like one burst of several hours.
+    fn without_background(&self, time: Range<i64>) -> Range<i64> {
+        let ratio_ppm = |c: &Bucket| scaled(1_000_000, c.bad, c.good.saturating_add(c.bad));
+        let all = self.counts(&time);
+        let is_onset = |point: &Range<i64>| {
+            let (before, own) = (self.counts(&(time.start..point.start)), self.counts(point));
+            ratio_ppm(&before) < self.background_ppm
+                && before.bad < all.bad / 2
+                && own.bad >= CALM_MILLI_EVENTS
+                && ratio_ppm(&own) >= ONSET_RISE * ratio_ppm(&before)
+        };
+        let inner = |point: &Range<i64>| time.start < point.start && point.start < time.end;
+        let onset = self.failing(time.start).into_iter().filter(inner).find(is_onset);
+        onset.map_or(time.start, |point| point.start)..time.end
     }
 
     /// Returns `known` as it is now, followed by the outages after it.
@@ -99,9 +123,9 @@ impl<'a> Points<'a> {
         ceil(self.feed.read_until_us - kept_us as i64, HOUR_US)
     }
 
-    /// Joins the failing points after `from_us` that have no calm between them. Each time is taken
-    /// from the finest series that has it.
-    fn bursts(&self, seed: Option<Range<i64>>, from_us: i64) -> Vec<Range<i64>> {
+    /// The failing points after `from_us`, oldest first. Each time is taken from the finest series
+    /// that has it.
+    fn failing(&self, from_us: i64) -> Vec<Range<i64>> {
         let (mut failing, mut until_us) = (Vec::new(), self.feed.read_until_us);
         for series in &self.ledger.series {
             let since_us = self.kept_since_us(series).min(until_us);
@@ -114,8 +138,14 @@ impl<'a> Points<'a> {
             }
             until_us = since_us;
         }
+        failing.reverse();
+        failing
+    }
+
+    /// Joins the failing points after `from_us` that have no calm between them.
+    fn bursts(&self, seed: Option<Range<i64>>, from_us: i64) -> Vec<Range<i64>> {
         let mut bursts = Vec::from_iter(seed);
-        for point in failing.into_iter().rev() {
+        for point in self.failing(from_us) {
             match bursts.last_mut() {
                 Some(last) if !self.is_calm(last, point.start) => last.end = point.end,
                 Some(_) | None => bursts.push(point),

@@ -65,6 +65,20 @@ pub(crate) fn end_us(ledger: &LedgerRecord, now: i64) -> i64 {
     ledger.feed.as_ref().map_or(now, |feed| feed.read_until_us)
 }
 
+/// The length of `time` from the first data of a fed ledger until `end_us`. It includes the gaps in
+/// the data, because a counter reports the events of a gap after it.
+pub(crate) fn observed_us(ledger: &LedgerRecord, time: &Range<i64>, end_us: i64) -> u64 {
+    let hourly = with_width(ledger, HOUR_US).and_then(|series| series.buckets.first());
+    let Some(hour) = hourly else { return 0 };
+    let start_us = (hour.index * HOUR_US) as i64;
+    let has_hour = |series: &&BucketSeries| {
+        sum_times(series, start_us, start_us + HOUR_US as i64, i64::MAX).planned == hour.planned
+    };
+    let finest = ledger.series.iter().find(has_hour);
+    let first_us = finest.and_then(|s| Some((s.buckets.first()?.index * s.width_us) as i64));
+    (time.end.min(end_us) - time.start.max(first_us.unwrap_or(start_us))).max(0) as u64
+}
+
 /// The counts in `time` that maintenance and game days exclude from the budget.
 pub(crate) fn excluded_between(ledger: &LedgerRecord, time: &Range<i64>, end_us: i64) -> Bucket {
     let sum = |series| sum_times(series, time.start, time.end, end_us);

@@ -24,11 +24,11 @@ pub(crate) fn share_ppm(bad: u64, whole: u64, target_ppm: u32) -> u64 {
 }
 
 /// The counts of which a budget is a share: all of the time, or the counts so far together with
-/// those that the same rate brings until the end.
+/// those that the same rate brings until the end. The counts took `took_us` to arise.
 pub(super) fn expected(
     unit: CountUnit,
     counts: &Bucket,
-    covered_us: u64,
+    took_us: u64,
     time: &Range<i64>,
     end_us: i64,
 ) -> u64 {
@@ -36,7 +36,7 @@ pub(super) fn expected(
     match unit {
         CountUnit::Time => time.end.abs_diff(time.start),
         CountUnit::Runs | CountUnit::MilliEvents => {
-            so_far.saturating_add(scaled(so_far, left_us.max(0) as u64, covered_us))
+            so_far.saturating_add(scaled(so_far, left_us.max(0) as u64, took_us))
         }
     }
 }

@@ -12,6 +12,7 @@
 //! weight.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use probity_proto::v1::*;
 
@@ -295,8 +296,27 @@ pub(super) fn whole(state: &State, record: &LedgerRecord, slo: &SloSpec) -> Opti
     let is_known = has_data && feed::progress_ppm(state, record, slo) == 1_000_000;
     // A rolling window expects no further events.
     let known_us = if slo.calendar.is_some() { end_us } else { time.end };
-    let whole = budget::expected(unit(slo), &counts, counts.planned, &time, known_us);
+    let took_us = buckets::observed_us(record, &time, end_us);
+    let whole = budget::expected(unit(slo), &counts, took_us, &time, known_us);
     (is_known || !slo.probe.is_empty()).then_some(whole)
+}
+
+/// How long a full outage takes to use up a budget, with even traffic. The budget of a rolling
+/// window on events is a share of those so far, so it is shorter while the source is young.
+pub(crate) fn budget_us(state: &State, namespace: &str, name: &str) -> Option<u64> {
+    let (record, slo) = with_ledger(state, namespace, name)?;
+    let time = buckets::window(record, state.now());
+    let is_so_far = slo.calendar.is_none() && unit(slo) == CountUnit::MilliEvents;
+    let observed_us = |time: &Range<i64>| {
+        Some(buckets::observed_us(record, time, time.end)).filter(|_| is_so_far)
+    };
+    let length_us = match &time {
+        Some(time) => {
+            observed_us(time).filter(|us| *us > 0).unwrap_or(time.end.abs_diff(time.start))
+        }
+        None => slo.window_us,
+    };
+    Some(budget::allowed_of(length_us, slo.target_ppm))
 }
 
 /// Why an objective on metrics, or a part of a composite, has no data now.

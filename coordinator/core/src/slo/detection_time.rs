@@ -1,7 +1,7 @@
 //! Predicts how a burn-rate rule behaves: how soon it fires in a full outage, how many failures it
 //! needs, and whether it can fire at all (SRE workbook, chapter 5).
 
-use probity_proto::v1::BurnRateRule;
+use probity_proto::v1::{BurnRateRule, SloSpec};
 
 use super::budget;
 
@@ -15,6 +15,13 @@ pub fn firing_ratio_ppm(target_ppm: u32, rule: &BurnRateRule) -> u64 {
 pub fn full_outage_us(target_ppm: u32, rule: &BurnRateRule) -> u64 {
     let over_us = u128::from(firing_ratio_ppm(target_ppm, rule)) * u128::from(rule.long_us);
     (over_us / 1_000_000) as u64 + rule.for_us
+}
+
+/// [`full_outage_us`] for an SLO. A time slice counts only when it is over, so an outage that
+/// begins with a slice takes a whole number of them.
+pub fn of_slo_us(slo: &SloSpec, rule: &BurnRateRule) -> u64 {
+    let over_us = full_outage_us(slo.target_ppm, rule) - rule.for_us;
+    over_us.next_multiple_of(super::slice_us(slo).unwrap_or(1).max(1)) + rule.for_us
 }
 
 /// How many bad runs make the rule fire, given the number of runs planned in its long window.

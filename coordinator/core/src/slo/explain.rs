@@ -3,7 +3,7 @@
 
 use probity_proto::v1::*;
 
-use super::{Burn, buckets, budget, burn, detection_time, feed, find, forecast, policy, unit};
+use super::{Burn, buckets, burn, detection_time, feed, find, forecast, policy, unit};
 use crate::state::State;
 use crate::state::alert_source::shown_state;
 use crate::table::path_key;
@@ -89,7 +89,7 @@ pub fn explain(state: &State, namespace: &str, name: &str) -> Option<Explain> {
                 since_us: alert.since_us,
                 long_burn_milli: long.burn_milli,
                 short_burn_milli: short.burn_milli,
-                full_outage_us: detection_time::full_outage_us(slo.target_ppm, rule),
+                full_outage_us: detection_time::of_slo_us(slo, rule),
                 failures_to_fire: failures_to_fire(slo, rule, long.planned, evidence),
                 rule: rule.clone(),
             }
@@ -107,11 +107,10 @@ pub fn explain(state: &State, namespace: &str, name: &str) -> Option<Explain> {
     let time = buckets::window(record, state.now());
     let spent_ppm = burn::budget_spent_ppm(state, namespace, name);
     let (covered_us, progress_ppm) = coverage(state, record, slo);
-    let length_us = time.as_ref().map_or(slo.window_us, |time| time.end.abs_diff(time.start));
     Some(Explain {
         target_ppm: slo.target_ppm,
         window_us: slo.window_us,
-        budget_us: budget::allowed_of(length_us, slo.target_ppm),
+        budget_us: burn::budget_us(state, namespace, name)?,
         spent_ppm: spent_ppm.unwrap_or(0),
         window,
         excluded: excluded.good + excluded.bad + excluded.missed,

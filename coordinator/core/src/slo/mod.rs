@@ -20,6 +20,7 @@ pub(crate) mod references;
 pub(crate) mod slices;
 
 pub(crate) use burn::budget_burnt_ppm;
+pub(crate) use burn::budget_us;
 pub use burn::{
     Burn, budget_spent_ppm, counts_between, excluded_counts, share_of_budget_ppm, window_counts,
 };

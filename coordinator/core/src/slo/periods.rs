@@ -190,7 +190,11 @@ fn totals(state: &State, ledger: &LedgerRecord, period: &Period) -> PeriodTotals
         }
     };
     let unit = ledger.feed.as_ref().map_or(CountUnit::Runs, Feed::unit);
-    let whole = budget::expected(unit, &all, covered_us, &time, end_us);
+    let took_us = match ledger.feed {
+        Some(_) => buckets::observed_us(ledger, &time, end_us),
+        None => covered_us,
+    };
+    let whole = budget::expected(unit, &all, took_us, &time, end_us);
     let is_current = ledger.calendar.is_some() && time.contains(&state.now());
     let present = burn::budget_spent_ppm(state, &ledger.namespace, &ledger.slo);
     PeriodTotals {

@@ -79,6 +79,25 @@ fn outage_is_dated_by_its_points_despite_background_errors() {
 }
 
 #[test]
+fn hours_of_rare_errors_are_not_part_of_the_outage_after_them() {
+    let mut world = world_with(spec());
+    let start_us = floor(world.time_us, STEP) - 10 * MINUTE;
+    let traffic = |at_us: i64| match start_us - at_us {
+        before_us if before_us <= 0 => (0, 1),
+        before_us if before_us < 5 * HOUR && before_us % (15 * MINUTE) == 0 => (0, 1),
+        _ => (1, 0),
+    };
+
+    read_past(&mut world, "web", &traffic);
+    live(&mut world, 2 * MINUTE, &traffic);
+
+    for rule in ["page-1h", "page-6h", "ticket-3d"] {
+        let outage = outage::of(&world.state, episode(&world, rule).expect(rule)).expect(rule);
+        assert_eq!(outage.start_us, start_us, "{rule}");
+    }
+}
+
+#[test]
 fn second_outage_under_a_firing_alert_is_kept_apart() {
     let mut world = healthy_world(spec());
     for traffic in [&broken as Traffic, &healthy, &healthy, &broken, &healthy] {

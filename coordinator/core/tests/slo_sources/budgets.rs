@@ -174,6 +174,42 @@ fn calendar_period_ends_at_the_half_hour_and_keeps_its_objective() {
 }
 
 #[test]
+fn gap_in_the_data_does_not_enlarge_a_calendar_budget() {
+    let mut world = world_with(daily(spec()));
+    let from_us = plan_days(&mut world, "web") + HOUR;
+    world.time_us = from_us + 2 * HOUR;
+    let since_us = feed::wanted(&world.state).next().expect("an objective").since_us;
+    let mut read = counts(&world, "web", since_us, world.time_us, MINUTE, &healthy);
+    // The service is 2 h old. After its first minute, only the last one has data.
+    read.points.fill(CountPoint::default());
+    let point = |good: u64, bad: u64| CountPoint { good, bad, covered_us: MINUTE as u64 };
+    let last = read.points.len() - 1;
+    read.points[last - 119] = point(60_000, 0);
+    read.points[last] = point(119 * 60_000 - 41_400, 41_400);
+
+    commit(&mut world, read);
+
+    assert_eq!(spent_ppm(&world), Some(500_000), "41.4 of 82.8 allowed errors in 23 h");
+}
+
+#[test]
+fn budget_of_a_young_service_is_as_short_as_its_data() {
+    let mut world = world_with(spec());
+    live(&mut world, S, &healthy);
+    let wanted = feed::wanted(&world.state).next().expect("an objective");
+    let (since_us, first_us) = (wanted.since_us, wanted.feed.read_from_us);
+    let mut past = counts(&world, "web", since_us, first_us, 15 * MINUTE, &|_| (0, 0));
+    past.points.fill(CountPoint::default());
+    commit(&mut world, past);
+    live(&mut world, MINUTE, &broken);
+
+    let explain = explain(&world, "web");
+
+    let spent_us = explain.budget_us * explain.spent_ppm / 1_000_000;
+    assert!(spent_us.abs_diff(MINUTE as u64) < 1_000, "{spent_us} for an outage of a minute");
+}
+
+#[test]
 fn calendar_of_a_probe_gives_each_run_to_its_period() {
     let mut world = World::new();
     world.join("p0", "a");

@@ -114,6 +114,9 @@ pub(crate) fn of(state: &State, namespace: &str, name: &str) -> Option<wire::Slo
         window_seconds: seconds_u(explain.window_us),
         period: period.map(|(end_us, of)| period_in(&zone(Some(of)), explain.start_us, end_us)),
         slice_seconds: slo::slice_us(spec).map(seconds_u),
+        slice_target_ppm: (spec.objectives.first())
+            .filter(|_| spec.method() == probity_proto::v1::BudgetingMethod::Timeslices)
+            .map(|objective| objective.slice_target_ppm),
         budget: budget(&explain, has_counts, share_of_count(state, namespace, name)),
         window: match is_runs {
             true => wire::Window { planned, good, bad, missed, excluded: explain.excluded },
