@@ -409,6 +409,7 @@ fn record_notified(state: &mut State, row: &OutboxRecord, at_us: i64) {
         resolved: row.resolved,
         at_us,
         fired_at_us: episode.fired_at_us,
+        covered_at_us: Some(row.delivered_at_us).filter(|_| row.covered),
     };
     state.record_fact(fact);
 }

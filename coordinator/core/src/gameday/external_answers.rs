@@ -56,6 +56,7 @@ fn changes(before: &[ExternalAlert], answer: &ExternalAlertsRecord) -> Vec<Fact>
         }
         if alert.routed && !known.is_some_and(|known| known.routed) {
             facts.push(Fact::Notified {
+                covered_at_us: None,
                 namespace: namespace(),
                 alert: name(alert),
                 receiver: format!("Alertmanager's route for {}", alert.receiver),

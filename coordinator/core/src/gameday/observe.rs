@@ -95,7 +95,16 @@ impl Observer<'_> {
                     self.alert_resolved(alert);
                 }
             }
-            Fact::Notified { namespace, alert, receiver, status, resolved, at_us, fired_at_us } => {
+            Fact::Notified {
+                namespace,
+                alert,
+                receiver,
+                status,
+                resolved,
+                at_us,
+                fired_at_us,
+                ..
+            } => {
                 if self.expects_alert(namespace, alert) {
                     let detail = format!("{alert} to {receiver} ({status})");
                     let at = Moment::exact(*at_us);

@@ -62,6 +62,7 @@ pub(super) fn record(state: &State, day: &mut GameDayRecord, plan: &GameDayPlan,
             {
                 log.change(Reading::Bad, now);
             } else if let Fact::Notified {
+                covered_at_us,
                 namespace,
                 alert,
                 resolved: false,
@@ -71,7 +72,9 @@ pub(super) fn record(state: &State, day: &mut GameDayRecord, plan: &GameDayPlan,
             } = fact
                 && is_it(namespace, alert)
             {
-                log.told(*fired_at_us, Moment::exact(*at_us));
+                // A message from an earlier step pages no person in this one.
+                let news_us = covered_at_us.map_or(*fired_at_us, |at_us| at_us.min(*fired_at_us));
+                log.told(news_us, Moment::exact(*at_us));
             }
         }
         log.change(present, if present == Reading::Good { since } else { now });

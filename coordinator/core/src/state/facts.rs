@@ -51,6 +51,8 @@ pub(crate) enum Fact {
         at_us: i64,
         /// When the alert began to fire.
         fired_at_us: i64,
+        /// If the alert got no message of its own: when the message that stands for it arrived.
+        covered_at_us: Option<i64>,
     },
     /// The outcome of some slots arrived late or was changed. These slots may belong to a game day.
     LateSlots(Box<LateSlots>),
