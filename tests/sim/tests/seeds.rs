@@ -41,6 +41,15 @@ fn run_seeds(seeds: u64, bug: Option<Bug>) -> (Counts, Option<Report>) {
     all.into_inner().expect("no panic")
 }
 
+/// Rare cases: a resolve that another one covers, an undo that is late on one prober, a probe
+/// without probers for a while, and a page that only a message of an earlier step covers.
+#[test]
+fn seeds_with_rare_cases_break_no_rule() {
+    for seed in [367, 457, 481, 555, 611, 651] {
+        assert!(run(seed, None).violation.is_none(), "seed {seed}");
+    }
+}
+
 /// What must happen with at least one seed. A fault that is never injected tests nothing.
 const WANTED: &[&str] = &[
     "bit rot found, member refuses to start",

@@ -33,9 +33,12 @@ impl Checks {
                 }
                 let fault = faults().map(|f| f.active_at_us).min()?
                     ..faults().map(|f| f.ended_at_us).max()?;
+                let first_undo_us = faults().map(|f| f.ended_at_us).min()?;
                 let mut own =
                     plan.expect.iter().filter(|e| e.step.is_empty() || e.step == step.name);
-                if let Some(why) = own.find_map(|e| self.unmet(state, day, &fault, e)) {
+                if let Some(why) =
+                    own.find_map(|e| self.unmet(state, day, &fault, first_undo_us, e))
+                {
                     return Some(format!(
                         "{} passed, but in {} {why}: {day:?}",
                         plan.name, step.name
@@ -51,6 +54,7 @@ impl Checks {
         state: &State,
         day: &GameDayRecord,
         fault: &Range<i64>,
+        first_undo_us: i64,
         expectation: &Expectation,
     ) -> Option<&'static str> {
         let after = |from: i64, within_us: u64| from - LATE_START_US..from + within_us as i64;
@@ -68,7 +72,9 @@ impl Checks {
             Expect::Verdict(_) | Expect::Alert(_) if is_spared => None,
             Expect::Verdict(e) => {
                 let (_, failed) = self.truth.count_runs(&e.probe, after(fault.start, e.within_us));
-                let recovery = after(fault.end, e.recovers_within_us);
+                // The good runs of the prober that undid its fault first can change the verdict.
+                let recovery =
+                    first_undo_us - LATE_START_US..after(fault.end, e.recovers_within_us).end;
                 let (recovered, _) = self.truth.count_runs(&e.probe, recovery);
                 // The probe needs two runs in a row for each verdict.
                 (failed < 2 || recovered < 2).then_some("the runs did not fail or recover in time")

@@ -345,12 +345,20 @@ impl Checks {
 
     /// R4: every notification arrives at least once, and no resolve is lost. Suppressed
     /// notifications are exempt, because they are not sent. So is an alert that the message of its
-    /// group covers, until it resolves.
+    /// group covers. Its resolve needs a message of its own, or that of another alert of the group.
     fn missing_notification(&self, state: &State) -> Option<String> {
         let is_sent = |row: &&OutboxRecord| !row.suppressed && (!row.covered || row.resolved);
-        state.outbox.iter().filter(is_sent).find_map(|row| {
+        let has_arrived = |row: &OutboxRecord| {
             let delivered = self.delivered.get(&(row.episode.clone(), row.receiver.clone()));
-            let arrived = delivered.is_some_and(|d| d.contains(&row.resolved));
+            delivered.is_some_and(|d| d.contains(&row.resolved))
+        };
+        state.outbox.iter().filter(is_sent).find_map(|row| {
+            let stands_for_row = |other: &OutboxRecord| {
+                (&other.receiver, other.group, other.resolved, other.delivered_at_us)
+                    == (&row.receiver, row.group, true, row.delivered_at_us)
+            };
+            let arrived = has_arrived(row)
+                || row.covered && state.outbox.iter().any(|o| stands_for_row(o) && has_arrived(o));
             (!arrived).then(|| {
                 format!(
                     "{} was never notified that {} is {}",
