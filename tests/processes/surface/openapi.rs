@@ -57,7 +57,12 @@ fn fits(template: &str, path: &str) -> bool {
 /// The paths for a template such as `/api/v1/probes/{namespace}/{name}`: one for each object.
 fn examples(system: &System, template: &str) -> Vec<String> {
     let Some((start, _)) = template.split_once("/{") else { return vec![template.to_owned()] };
-    let list = system.get(Site::Coordinator, &start.replace("history", "probes"));
+    let kind = match start.trim_start_matches("/api/v1/") {
+        "history" => "probes",
+        "budget" | "compliance" | "sensitivity" | "verification" => "slos",
+        kind => kind,
+    };
+    let list = system.get(Site::Coordinator, &format!("/api/v1/{kind}"));
     let objects = list["items"].as_array().expect(start).iter();
     let path = |object: &Value| {
         let names = ["namespace", "name"].map(|key| object["metadata"][key].as_str());
