@@ -351,6 +351,10 @@ pub(super) fn of_down_check(state: &State, check: &str, known_us: Option<i64>) -
         let ended = voter.failures.iter().filter(|ended| ended.first_us > first_us - interval_us);
         runs.bad += ended.map(|ended| ended.bad).sum::<u64>();
     }
+    // If all probers that saw the failure have handed the check over, only its start is known.
+    if runs.last_us == 0 {
+        runs.last_us = runs.first_us;
+    }
     Some(runs)
 }
 
