@@ -16,6 +16,8 @@ use probity_core::State;
 use probity_proto::v1::*;
 use prost::Message as _;
 
+use crate::entry_load::EntryLoad;
+
 /// A job that applies one slow command on another thread. The job owns the member's state while it
 /// runs.
 #[derive(Debug)]
@@ -39,15 +41,19 @@ pub struct AppliedJob {
     pub(crate) state: State,
     /// The result of the command. `None` if this build cannot decode the command.
     pub(crate) result: Option<CommandResult>,
+    pub(crate) load: EntryLoad,
 }
 
 impl ApplyJob {
     /// Applies the command. This can take seconds.
     pub fn run(self) -> AppliedJob {
         let ApplyJob { number, index, data, context, mut state } = self;
+        let bytes = data.len();
         let command = Command::decode(data).ok();
+        let load =
+            command.as_ref().map(|command| EntryLoad::of(command, bytes)).unwrap_or_default();
         let result = command.map(|command| probity_core::apply(&mut state, index, &command));
-        AppliedJob { number, index, context, state, result }
+        AppliedJob { number, index, context, state, result, load }
     }
 }
 

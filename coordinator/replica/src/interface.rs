@@ -27,6 +27,9 @@ pub struct Config {
     /// From command version 2 on, all members write their state at the first entry of each period
     /// of this much log time, and compare the hashes. `flush_ticks` then counts double.
     pub compare_every_us: i64,
+    /// While the log holds only routine entries, such as reports of probers, the members write
+    /// their state once in this many periods. `flush_ticks` grows by the same factor.
+    pub routine_periods: i64,
     /// A step stops applying committed entries once it has applied this many bytes. The limit keeps
     /// a long backlog from delaying ticks.
     pub apply_bytes: u64,
@@ -51,7 +54,7 @@ pub struct Config {
     pub log_entries_max: u64,
     /// The log is truncated when its total size exceeds this many bytes. The log is held in memory,
     /// and reports from many probers make large entries. So limiting the number of entries is not
-    /// enough.
+    /// enough. A small state has a lower limit, because its snapshot is cheap.
     pub log_bytes_max: u64,
     /// A store file smaller than this is not compacted.
     pub compact_bytes_min: u64,
@@ -74,6 +77,7 @@ impl Default for Config {
             flush_entries: 16_384,
             flush_ticks: 100,
             compare_every_us: 5_000_000,
+            routine_periods: 24,
             apply_bytes: 64 << 10,
             apply_rows_max: 200,
             apply_in_place_bytes_max: 256 << 10,

@@ -21,6 +21,7 @@ use crate::clock_check::{ClockQuorum, HostTime};
 use crate::disk::{Full, Medium, is_full};
 use crate::interface::{Config, Input, Outputs, Reply};
 use crate::repair_progress::Repair;
+use crate::save_schedule::SaveSchedule;
 use crate::segments::Segments;
 use crate::slow_disk::Disks;
 use crate::snapshot::SnapshotDownload;
@@ -92,8 +93,9 @@ pub struct Replica {
     write_due: bool,
     /// Whether the next write must hold the whole state, and begin soon.
     whole_due: bool,
-    /// The command version and the period of `Config::compare_every_us` of the last applied entry.
-    epoch: (u32, i64),
+    /// Whether a scheduled save could not begin, because another one was unfinished.
+    missed_save: bool,
+    saves: SaveSchedule,
     pub(crate) comparer: Comparer,
     pub(crate) repair: Option<Repair>,
     /// Grows with each attempt to repair the state, so that each one asks another member.
@@ -178,7 +180,8 @@ impl Replica {
             snapshot_due: false,
             write_due: false,
             whole_due: false,
-            epoch: (0, 0),
+            missed_save: false,
+            saves: SaveSchedule::default(),
             comparer: Comparer::default(),
             repair: None,
             repair_attempts: 0,

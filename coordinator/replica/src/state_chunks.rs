@@ -37,7 +37,7 @@ pub(crate) struct Pieces {
     /// obsolete. Pieces with higher numbers belong to an unfinished write.
     pub(crate) live: Range<u64>,
     /// How many bytes were written when the state was last saved in full.
-    whole_bytes: u64,
+    pub(crate) whole_bytes: u64,
     /// How many bytes of changes have been appended since the state was last saved in full.
     changes_bytes: u64,
     /// How many times changes have been appended since the state was last saved in full.

@@ -56,6 +56,25 @@ fn paged_about(net: &Net) -> Vec<String> {
 }
 
 #[test]
+fn routine_entries_are_saved_rarely_and_at_the_same_index_on_all_members() {
+    let mut net = Net::with(probity_replica::Config::default(), &[1, 2, 3]);
+    upgrade(&mut net);
+    work(&mut net, 12);
+    let mut saved = std::collections::BTreeSet::new();
+    let hashed = |net: &Net| [1, 2, 3].map(|id| net.member(id).status().hashed);
+
+    for second in 0..250 {
+        net.time_us += 1_000_000;
+        net.change(Op::Tick(Tick {})).expect("committed");
+        net.ticks(20);
+        saved.extend((second >= 10).then(|| hashed(&net)));
+    }
+
+    assert_eq!(saved.len(), 1 + 2, "two more saves in four minutes: {saved:?}");
+    assert!(saved.iter().all(|[a, b, c]| a == b && b == c), "{saved:?}");
+}
+
+#[test]
 fn member_in_the_minority_pages_and_repairs_itself_on_disk_too() {
     for is_leader in [false, true] {
         let mut net = aligned(&[1, 2, 3]);

@@ -219,6 +219,7 @@ fn config(plan: &Plan, id: u64, build: u32) -> Config {
         flush_entries: plan.flush_entries,
         flush_ticks: plan.flush_ticks,
         compare_every_us: 2_000_000,
+        routine_periods: 3,
         piece_bytes: plan.piece_bytes,
         apply_bytes: plan.apply_bytes,
         changes_bytes_min: plan.changes_bytes_min,

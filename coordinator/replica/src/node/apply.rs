@@ -11,6 +11,7 @@ use raft::eraftpb;
 
 use super::{Early, Replica};
 use crate::apply_job::{AppliedJob, ApplyJob};
+use crate::entry_load::EntryLoad;
 use crate::interface::{Outputs, Reply};
 use crate::{Fatal, convert};
 
@@ -121,6 +122,7 @@ impl Replica {
         if let Some(tell) = &mut self.watch {
             tell(entry.index, entry.term, &entry.data);
         }
+        let mut load = EntryLoad::default();
         if entry.entry_type == eraftpb::EntryType::EntryConfChangeV2 {
             self.apply_conf_change(&entry, out)?;
         } else if !entry.data.is_empty() {
@@ -134,6 +136,7 @@ impl Replica {
                 self.start_job(entry);
                 return Ok(());
             }
+            load = EntryLoad::of(&command, entry.data.len());
             let result = self.apply_command(entry.index, &command);
             self.check_version()?;
             if let Some(tag) = self.own_tag(&entry.context) {
@@ -142,7 +145,7 @@ impl Replica {
         }
         self.store_segments();
         self.applied = entry.index;
-        self.save_if_period_begins();
+        self.save_if_scheduled(load);
         out.applied = true;
         Ok(())
     }
@@ -251,7 +254,7 @@ impl Replica {
             out.replies.push((tag, Reply::Applied { index: job.index, result }));
         }
         self.applied = job.index;
-        self.save_if_period_begins();
+        self.save_if_scheduled(job.load);
         out.applied = true;
         Ok(())
     }

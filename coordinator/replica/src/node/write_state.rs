@@ -7,7 +7,9 @@ use probity_proto::v1::*;
 use raft::RawNode;
 
 use super::{Replica, Round};
+use crate::entry_load::EntryLoad;
 use crate::interface::Config;
+use crate::save_schedule::SaveSchedule;
 use crate::segments::Segments;
 use crate::snapshot::SnapshotSource;
 use crate::store::{RoundEnd, Store};
@@ -18,6 +20,9 @@ use crate::{Fatal, state_chunks};
 /// Old log entries can be deleted only after the state is saved, so the member then saves faster.
 /// It writes a part of the state on every call of `Replica::step`, instead of once per tick.
 const LONG: u64 = 2;
+/// The log is held in memory, so a save shortens it once it is larger than both this size and the
+/// state. A follower that lags further catches up faster with a snapshot.
+const LOG_BYTES_MIN: u64 = 2 << 20;
 
 impl Replica {
     /// Whether the log is far over one of its limits. If so, the member must save its state faster
@@ -48,11 +53,9 @@ impl Replica {
         self.snapshot_due |= store.snapshot_wanted.replace(false)
             && !self.round.as_ref().is_some_and(|r| r.snapshot);
         let behind = self.applied - store.flushed;
-        // A save that the timer begins could keep this member from a save that all members begin.
-        let patience = self.config.flush_ticks * if self.state.has_version_2() { 2 } else { 1 };
         let due = behind >= self.config.flush_entries
             || self.whole_due
-            || behind > 0 && (self.write_due || self.ticks_since_flush >= patience);
+            || behind > 0 && (self.write_due || self.ticks_since_flush >= self.patience_ticks());
         if self.round.is_none() && (due || self.snapshot_due) {
             self.begin_round();
         }
@@ -65,29 +68,37 @@ impl Replica {
         }
     }
 
-    /// Begins a save if the entry that was just applied is the first of its period. All members do
-    /// so at the same entries, and so get hashes that they can compare.
-    pub(super) fn save_if_period_begins(&mut self) {
-        let now = self.current_epoch();
-        let before = std::mem::replace(&mut self.epoch, now);
-        if before == now || !self.state.has_version_2() {
+    /// Begins a save if the schedule has one at the entry that was just applied. All members do so
+    /// at the same entries, and so get hashes that they can compare.
+    pub(super) fn save_if_scheduled(&mut self, load: EntryLoad) {
+        let version_before = self.saves.version;
+        if !self.saves.add(&self.config, &self.state, load) || !self.state.has_version_2() {
             return;
         }
         // The hash of an unchanged record comes from its bytes on disk. Another release may have
         // encoded the same record differently, so each record is encoded again after an upgrade.
-        self.whole_due |= before.0 != now.0;
+        self.whole_due |= version_before != self.saves.version;
         if self.round.is_none() {
             self.begin_round();
+        } else {
+            self.missed_save = true;
         }
     }
 
-    fn current_epoch(&self) -> (u32, i64) {
-        (self.state.meta().version, self.state.now() / self.config.compare_every_us)
+    /// After how many ticks this member saves on its own. Such a save could keep the member from
+    /// one that all members begin, so it waits for twice their interval.
+    fn patience_ticks(&self) -> u64 {
+        let periods = match (self.state.has_version_2(), self.saves.has_news || self.missed_save) {
+            (false, _) => 1,
+            (true, true) => 2,
+            (true, false) => 2 * self.config.routine_periods.unsigned_abs(),
+        };
+        self.config.flush_ticks * periods
     }
 
     /// Forgets what this member knew about its previous state.
     pub(crate) fn on_state_replaced(&mut self) {
-        self.epoch = self.current_epoch();
+        self.saves = SaveSchedule::new(&self.config, &self.state);
         self.comparer.forget_own();
         self.repair = None;
         self.segments.iter_mut().for_each(Segments::compare_soon);
@@ -118,7 +129,7 @@ impl Replica {
             snapshot: std::mem::take(&mut self.snapshot_due),
         };
         self.state.freeze(round.whole);
-        self.write_due = false;
+        (self.write_due, self.missed_save) = (false, false);
         self.round = Some(round);
     }
 
@@ -126,6 +137,7 @@ impl Replica {
     fn write_piece(&mut self) -> Result<(), Fatal> {
         let Some(store) = raft_store(&mut self.raft) else { return Ok(()) };
         let Config { log_entries_max, log_bytes_max, piece_bytes, .. } = self.config;
+        let log_bytes_max = log_bytes_max.min(store.pieces.whole_bytes.max(LOG_BYTES_MIN));
         let (changes, last) = self.state.drain(piece_bytes);
         let piece = state_chunks::encode(changes);
         let Some(round) = self.round.take_if(|_| last) else {
