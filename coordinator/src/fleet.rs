@@ -2,6 +2,9 @@
 //! leader's memory. Result rows and fault reports become commands, and are acknowledged once they
 //! are committed.
 
+mod hellos;
+mod spool_turns;
+
 use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::time::Duration;
@@ -16,8 +19,7 @@ use probity_proto::v1::coordinator_message::Message as ToProber;
 use probity_proto::v1::prober_message::Message as FromProber;
 use probity_proto::v1::*;
 use probity_rpc::v1::fleet_server::Fleet;
-use prost::Message as _;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -27,6 +29,8 @@ use tracing::{Span, info_span};
 use crate::api::TimeSlice;
 use crate::auth::Admitted;
 use crate::node::{Live, Node, ProposeError};
+pub(crate) use hellos::HelloBatcher;
+use spool_turns::SpoolTurns;
 
 /// Interval between a prober's heartbeats.
 pub(crate) const HEARTBEAT: Duration = Duration::from_secs(1);
@@ -38,12 +42,6 @@ const OUTGOING: usize = 64;
 /// prober keeps further rows in its spool.
 const ROWS_WAITING: usize = 4;
 
-/// Maximum number of hellos in one command. A hello is the first message of a prober that connects.
-const JOINED_AT_ONCE: usize = 64;
-/// Size limit for a batch of hellos, in bytes. A hello is the first message of a prober that
-/// connects. Once a batch reaches this size, further hellos wait for the next batch.
-const JOINED_BYTES: usize = 64 << 10;
-
 /// The gRPC service for probers.
 #[derive(Debug, Clone)]
 pub(crate) struct FleetService {
@@ -52,61 +50,9 @@ pub(crate) struct FleetService {
     pub(crate) flush: Duration,
     pub(crate) trace_ppm: u32,
     pub(crate) joins: HelloBatcher,
+    pub(crate) spool_turns: SpoolTurns,
     pub(crate) tasks: TaskTracker,
     pub(crate) stop: CancellationToken,
-}
-
-/// A prober's request to join. Holds the prober's first message (its hello), and a channel that
-/// reports whether the join was committed.
-type Joining = (ProberHello, oneshot::Sender<Result<(), ProposeError>>);
-
-/// Batches the hellos of probers. Hellos that arrive while one command is being committed go
-/// together into the next command.
-///
-/// When a site comes back online, many probers say hello at once. Applying a command compares every
-/// check with the probers that joined, so one command per hello would be slow.
-#[derive(Debug, Clone)]
-pub(crate) struct HelloBatcher(mpsc::Sender<Joining>);
-
-impl HelloBatcher {
-    pub(crate) fn start(node: Node, tasks: &TaskTracker, stop: CancellationToken) -> HelloBatcher {
-        let (tx, mut waiting) = mpsc::channel::<Joining>(JOINED_AT_ONCE);
-        tasks.spawn(async move {
-            loop {
-                let first = tokio::select! {
-                    () = stop.cancelled() => return,
-                    first = waiting.recv() => first,
-                };
-                let (mut joined, mut callers, mut bytes, mut next) =
-                    (Vec::new(), Vec::new(), 0, first);
-                while let Some((hello, caller)) = next {
-                    bytes += hello.encoded_len();
-                    joined.push(ProberJoined { hello: Some(hello) });
-                    callers.push(caller);
-                    let room = joined.len() < JOINED_AT_ONCE && bytes < JOINED_BYTES;
-                    next = if room { waiting.try_recv().ok() } else { None };
-                }
-                if joined.is_empty() {
-                    return;
-                }
-                let op = Op::FleetChange(FleetChange { joined, ..FleetChange::default() });
-                let committed = tokio::select! {
-                    () = stop.cancelled() => return,
-                    answer = node.propose_while_leading(Node::command(op)) => answer.map(|_| ()),
-                };
-                for caller in callers {
-                    let _ = caller.send(committed.clone());
-                }
-            }
-        });
-        HelloBatcher(tx)
-    }
-
-    async fn join(&self, hello: ProberHello) -> Result<(), ProposeError> {
-        let (tx, rx) = oneshot::channel();
-        self.0.send((hello, tx)).await.map_err(|_| ProposeError::Stopping)?;
-        rx.await.map_err(|_| ProposeError::Stopping)?
-    }
 }
 
 /// The ids of the faults that one prober has already been told to inject. The coordinator sends
@@ -210,6 +156,19 @@ impl FleetService {
             self.not_leader(tx).await;
             return Ok(());
         }
+        let turn = self.spool_turns.take(&hello.name, &hello.spool_id).await;
+        tokio::select! {
+            end = self.serve_spool(hello, incoming, tx) => end,
+            () = turn.is_over() => Err(Status::aborted("a newer stream of this prober took over")),
+        }
+    }
+
+    async fn serve_spool(
+        &self,
+        hello: ProberHello,
+        mut incoming: Streaming<ProberMessage>,
+        tx: &Outgoing,
+    ) -> Result<(), Status> {
         let prober = hello.name.clone();
         let spool_id = hello.spool_id.clone();
         let (follows, of_cluster) = (hello.desired_revision, hello.cluster_id.clone());
@@ -237,6 +196,7 @@ impl FleetService {
             heartbeat_us: HEARTBEAT.as_micros() as u64,
             flush_us: self.flush.as_micros() as u64,
             unsteady_flush_us: 200_000,
+            takes_unwritten_rows: true,
         };
         let _ = tx.send(message(ToProber::Welcome(welcome))).await;
         let (name, spool) = (prober.clone(), spool_id.clone());

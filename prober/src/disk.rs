@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use probity_session::{Session, StoreError, Written};
+use probity_session::{Session, StoreError, WriteNeed, Written};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
@@ -24,23 +24,27 @@ impl Disk {
         Disk { writing: None, next: Instant::now() }
     }
 
-    /// Starts to write the session's unsaved changes in the background, unless a write is already
-    /// running. Writes are spaced out, so it may be too early for the next one. In that case,
-    /// returns how long to wait. In all other cases, returns `None`.
-    pub(crate) fn write(&mut self, session: &mut Session) -> Option<Duration> {
-        let (pending, urgent) = session.unwritten();
-        if self.writing.is_some() || !pending {
+    /// Starts to write the session's unsaved changes in the background, if it needs a write and
+    /// none is running. Writes are spaced out, so it may be too early for the next one. In that
+    /// case, returns how long to wait. In all other cases, returns `None`.
+    pub(crate) fn write(&mut self, session: &mut Session, now_us: i64) -> Option<Duration> {
+        let need = session.write_need(now_us);
+        if self.writing.is_some() || need == WriteNeed::None {
             return None;
         }
         let wait = self.next.saturating_duration_since(Instant::now());
-        if !urgent && !wait.is_zero() {
+        if need == WriteNeed::Soon && !wait.is_zero() {
             return Some(wait);
         }
+        self.start_write(session);
+        None
+    }
+
+    fn start_write(&mut self, session: &mut Session) {
         if let Some(batch) = session.take_batch() {
             self.writing = Some(tokio::task::spawn_blocking(|| batch.commit()));
             self.next = Instant::now() + BATCH_GAP;
         }
-        None
     }
 
     /// Waits for the running disk write to finish. If no write is running, waits forever, so that a
@@ -58,8 +62,7 @@ impl Disk {
             if self.writing.is_some() {
                 session.on_written(self.written().await?);
             }
-            self.next = Instant::now();
-            self.write(session);
+            self.start_write(session);
             if self.writing.is_none() {
                 return Ok(());
             }

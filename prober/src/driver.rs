@@ -329,7 +329,7 @@ impl Driver {
         }
         self.session.close_rows(now);
         self.session.save_faults();
-        self.disk_wait = self.disk.write(&mut self.session);
+        self.disk_wait = self.disk.write(&mut self.session, now);
         self.fault_orders.execute(&self.engine, self.session.fault_actions(now)).await;
         self.send();
     }
@@ -422,6 +422,7 @@ impl Driver {
                     return;
                 }
                 self.session.set_flush(welcome.flush_us, welcome.unsteady_flush_us);
+                self.session.set_sends_unwritten(welcome.takes_unwritten_rows);
                 self.heartbeat =
                     Duration::from_micros(welcome.heartbeat_us.clamp(100_000, 60_000_000));
                 self.send_heartbeat();

@@ -23,6 +23,8 @@ const NAME: &str = "prober.redb";
 /// The name that a damaged file is renamed to. The rename overwrites an earlier damaged file, so
 /// that damaged files cannot fill the disk.
 const DAMAGED: &str = "prober.redb.damaged";
+/// Size of redb's page cache. The session has its state in memory, and reads the file only once.
+const CACHE_BYTES: usize = 512 << 10;
 
 /// Opens the store in `dir`, and restores the session that an earlier prober process saved there.
 /// Starts a new session if the store has none.
@@ -130,8 +132,9 @@ fn set_aside(dir: &Path, error: &str) -> Result<(), Error> {
 
 fn open_file(dir: &Path) -> Result<Database, Error> {
     let path = dir.join(NAME);
-    let opened = make_whole(&path)
-        .and_then(|()| Database::builder().set_check_integrity_on_open(true).create(&path));
+    let mut builder = Database::builder();
+    builder.set_check_integrity_on_open(true).set_cache_size(CACHE_BYTES);
+    let opened = make_whole(&path).and_then(|()| builder.create(&path));
     opened.map_err(|source| match source {
         DatabaseError::DatabaseAlreadyOpen => Error::InUse(dir.to_owned()),
         source => Error::Open { path, source },

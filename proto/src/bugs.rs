@@ -58,6 +58,8 @@ pub enum Bug {
     ForecastFromWindow,
     /// Each repeat of a notification counts as its first delivery.
     FirstDeliveryMoves,
+    /// After a crash, a prober uses the numbers of rows again that it had sent but not written.
+    RowNumbersReused,
 }
 
 /// All deliberate bugs that the simulator must find. Each has a name, which switches the bug on
@@ -86,6 +88,7 @@ pub const BUGS: &[(&str, Bug)] = &[
     ("failing-while-firing", Bug::FailingWhileFiring),
     ("forecast-from-window", Bug::ForecastFromWindow),
     ("first-delivery-moves", Bug::FirstDeliveryMoves),
+    ("row-numbers-reused", Bug::RowNumbersReused),
 ];
 
 #[cfg(feature = "sim-bugs")]

@@ -30,9 +30,10 @@ use crate::output::{OUTPUT_CLOSED, print_lines, print_out};
 use crate::settings::Settings;
 use crate::{Fail, Outcome, exit};
 
-/// How often the probers of `probity up` send their outcomes. Users expect fresh data, so the
-/// interval is short. The cost is low, because a system on one machine produces few outcomes.
-const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
+/// How long the probers of `probity up` may keep good outcomes. Each report costs a sync.
+const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
+/// The same for the demo, whose alerts look at a few seconds.
+const DEMO_FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 /// How long `up` waits for the probers to join, and then for verdicts, before it prints its first
 /// table of probes.
 const VERDICTS_TIMEOUT: Duration = Duration::from_secs(15);
@@ -129,7 +130,7 @@ fn coordinator_config(
         auto_init: true,
         address_policy: AddressPolicy::Anywhere,
         proxy: None,
-        flush: FLUSH_INTERVAL,
+        flush: if args.demo { DEMO_FLUSH_INTERVAL } else { FLUSH_INTERVAL },
         trace_ppm: if args.demo { 1_000_000 } else { probity_core::desired::TRACE_PPM },
         otel,
     }

@@ -47,6 +47,7 @@ mod renewal;
 mod round_trip;
 mod secrets;
 mod slo_reports;
+mod spool;
 mod state_differences;
 mod surface;
 mod tracing;

@@ -128,6 +128,7 @@ fn faults(state: &State, prober: &str) -> Vec<FaultWish> {
             wanted: f.wanted,
             game_day: f.game_day.clone(),
             traceparent: gameday::traceparent(state, &f.game_day),
+            started: matches!(f.state(), FaultState::Active | FaultState::Seen),
         })
         .collect()
 }

@@ -18,7 +18,7 @@ use probity_core::desired::{desired_since, is_news};
 use probity_core::{account, assign, rows};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
-use probity_session::{Config, RunDone, Session};
+use probity_session::{Config, RunDone, Session, WriteNeed};
 use proptest::prelude::*;
 
 use crate::common::*;
@@ -190,6 +190,8 @@ impl Net {
         let follows = if session.cluster_id() == "c1" { session.revision() } else { 0 };
         session.on_connected();
         session.on_welcome("c1");
+        // One prober talks to the coordinators as to those of an earlier release.
+        session.set_sends_unwritten(prober != 0);
         let spool_id = session.spool_id().to_owned();
         self.world.apply(Op::FleetChange(FleetChange {
             joined: vec![ProberJoined { hello: Some(hello) }],
@@ -216,6 +218,8 @@ impl Net {
 
     fn crash(&mut self, prober: usize) {
         self.cut(prober);
+        // A coordinator answers a hello after the rows of earlier streams are committed or lost.
+        self.up.retain(|rows| rows[0].prober != PROBERS[prober]);
         let host = &mut self.hosts[prober];
         host.session = None;
         host.running.clear();
@@ -260,7 +264,8 @@ impl Net {
         }
         session.close_rows(now);
         // The disk is slower than the rest. A crash loses writes that are not committed yet.
-        if !pseudo_random(now as u64, prober, 7).is_multiple_of(3) {
+        let is_needed = session.write_need(now) != WriteNeed::None;
+        if is_needed && !pseudo_random(now as u64, prober, 7).is_multiple_of(3) {
             session.commit().expect("stored");
         }
         if !*connected {
@@ -345,9 +350,6 @@ impl Net {
             }
             Step::Restore { prober } => {
                 self.crash(prober);
-                // A coordinator answers a hello after the rows of earlier streams are committed or
-                // lost.
-                self.up.retain(|rows| rows[0].prober != PROBERS[prober]);
                 let host = &mut self.hosts[prober];
                 if host.starts < 8 {
                     host.disk = Disk(Arc::new(Mutex::new(host.copy.clone())));

@@ -40,6 +40,7 @@ impl Member {
             node: self.node.clone(),
             member: config.name.clone(),
             flush: config.flush,
+            spool_turns: Default::default(),
             trace_ppm: config.trace_ppm,
             joins: HelloBatcher::start(self.node.clone(), &self.tasks, self.stop.clone()),
             tasks: self.tasks.clone(),

@@ -1,39 +1,84 @@
 //! Sends the rows of the spool, and removes them once the coordinators have committed them.
 //!
-//! Each row has a sequence number. The spool and these numbers are kept in the prober's store, its
-//! database on disk. If that store is restored from a backup or a host snapshot, the prober would
-//! use some numbers twice. The coordinators would then drop new rows as duplicates.
+//! Each row has a sequence number, and the coordinators accept only the next one. A number must
+//! never be used twice, because the coordinators would drop the second row as a duplicate.
 //!
-//! To prevent this, the prober sends no row on a new stream until the first acknowledgement
-//! arrives. That acknowledgement names the last row that the coordinators have committed. Suppose
-//! the prober has sent rows up to 20, and has had rows up to 15 acknowledged. Then it expects a
-//! number from 15 to 20. If it gets any other number, it treats its store as an old copy and starts
-//! a new spool.
+//! A connected prober does not write its rows, which spares its disk. It only writes a
+//! reservation: "I may send rows up to 1,000". So after a crash, its store may say that the newest
+//! row is 600, although it has sent 750. The prober therefore sends no row on a new stream until
+//! the first acknowledgement arrives, which names the last committed row. It continues from there.
+//!
+//! A number beyond the reservation shows that the store is an old copy, such as a restored backup.
+//! So does a number below the last acknowledged one. The prober then starts a new spool. An orderly
+//! stop gives the unused numbers back.
 
+use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::{ReportRow, RowsAck};
 
 use crate::Session;
-use crate::store::Change;
+use crate::store::{Change, Numbers};
 
 /// Maximum number of rows in one message.
-const ROWS_PER_MESSAGE: usize = 256;
+pub(crate) const ROWS_PER_MESSAGE: usize = 256;
+/// A reservation covers this many rows of each assignment, and one message more. It is renewed when
+/// half of it is used. So a copy of a running prober's store looks like a crash for a few runs of
+/// each check, and is recognised after that.
+const RESERVED_PER_ASSIGNMENT: u64 = 8;
 
 /// Tracks which rows of the current spool the coordinators may have received.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Delivery {
+    pub(crate) numbers: Numbers,
     /// The highest sequence number that this process, or an earlier one, may have sent.
     newest_sent: u64,
     /// Whether the current stream has not had an acknowledgement yet.
     awaits_first_ack: bool,
+    /// Whether the coordinator of the newest stream takes rows that are not on the disk. `None`
+    /// before the first welcome.
+    pub(crate) sends_unwritten: Option<bool>,
 }
 
 impl Delivery {
-    pub(crate) fn new(newest_sent: u64) -> Delivery {
-        Delivery { newest_sent, awaits_first_ack: false }
+    pub(crate) fn new(saved: Numbers) -> Delivery {
+        let has_crashed = saved.reserved > saved.newest;
+        let unsent_from = saved.unsent_from.or(has_crashed.then_some(saved.newest + 1));
+        Delivery {
+            numbers: Numbers { unsent_from, ..saved },
+            newest_sent: if unsent_from.is_some() { saved.reserved } else { saved.newest },
+            ..Delivery::default()
+        }
     }
 
     pub(crate) fn on_connected(&mut self) {
         self.awaits_first_ack = true;
+    }
+
+    /// Whether the rows can be sent as soon as the disk allows it.
+    pub(crate) fn is_open(&self) -> bool {
+        !self.awaits_first_ack && self.numbers.unsent_from.is_none()
+    }
+
+    /// Returns the number of a new row.
+    pub(crate) fn next_sequence(&mut self) -> u64 {
+        self.numbers.newest += 1;
+        self.numbers.newest
+    }
+
+    /// Reserves more numbers if few are left.
+    pub(crate) fn reserve(&mut self, assignments: usize) {
+        let count = assignments as u64 * RESERVED_PER_ASSIGNMENT + ROWS_PER_MESSAGE as u64;
+        let is_low = self.numbers.reserved < self.newest_sent + count / 2;
+        if self.sends_unwritten == Some(true) && self.is_open() && is_low {
+            self.numbers.reserved = self.newest_sent + count;
+        }
+    }
+
+    /// Gives back the numbers that were not used, because the prober stops.
+    pub(crate) fn release(&mut self) {
+        self.sends_unwritten = None;
+        if self.numbers.unsent_from.is_none() {
+            self.numbers.reserved = 0;
+        }
     }
 }
 
@@ -53,13 +98,21 @@ pub struct OldCopy {
 }
 
 impl Session {
-    /// The next rows to send on the current stream. Only rows that are on disk are sent. Otherwise,
-    /// after a crash, the prober could reuse a sent sequence number for other outcomes.
+    /// Sets whether rows may be sent before they are on disk, as a coordinator's welcome says.
+    pub fn set_sends_unwritten(&mut self, is_allowed: bool) {
+        self.delivery.sends_unwritten = Some(is_allowed);
+    }
+
+    /// The next rows to send on the current stream. A row is sent only if it is on disk, or if the
+    /// reservation of its number is.
     pub fn rows_to_send(&mut self) -> Vec<ReportRow> {
-        if self.delivery.awaits_first_ack {
+        if !self.delivery.is_open() {
             return Vec::new();
         }
-        let rows = self.spool.next(self.writes.sequence(), ROWS_PER_MESSAGE);
+        let written = self.writes.written_numbers();
+        let may_be_unwritten = self.delivery.sends_unwritten == Some(true);
+        let reserved = if may_be_unwritten { written.reserved } else { 0 };
+        let rows = self.spool.next(written.newest.max(reserved), ROWS_PER_MESSAGE);
         if let Some(last) = rows.last() {
             self.delivery.newest_sent = self.delivery.newest_sent.max(last.sequence);
         }
@@ -68,7 +121,8 @@ impl Session {
 
     /// The last acknowledged sequence number of the current spool, for the hello message.
     pub fn acknowledged(&self) -> u64 {
-        self.spool.first_sequence().map_or(self.sequence, |first| first.saturating_sub(1))
+        let newest = self.delivery.numbers.newest;
+        self.spool.first_sequence().map_or(newest, |first| first.saturating_sub(1))
     }
 
     /// Handles an acknowledgement from the coordinators: removes the committed rows from the spool.
@@ -82,39 +136,43 @@ impl Session {
             return None;
         }
         let known = (self.acknowledged(), self.delivery.newest_sent);
+        let unsent_from = self.delivery.numbers.unsent_from.take();
+        let last_shared = unsent_from.map_or(known.1, |from| from - 1);
+        self.spool.on_ack(ack.sequence.min(last_shared));
         if first && !(known.0..=known.1).contains(&ack.sequence) {
-            self.leave_old_spool(ack.sequence.min(known.1));
+            self.leave_old_spool();
             return Some(OldCopy {
                 spool_id: ack.spool_id.clone(),
                 committed: ack.sequence,
                 known,
             });
         }
-        if let Some(done) = self.spool.on_ack(ack.sequence) {
-            self.writes.push(Change::RemoveRows(done));
+        if unsent_from.is_some() && !bugs::is_active(Bug::RowNumbersReused) {
+            self.renumber(ack.sequence);
         }
         None
     }
 
-    /// Replaces the spool with a new one. Rows up to the sequence number `committed` are dropped.
-    /// The remaining rows move to the new spool, and get new numbers from 1.
-    ///
-    /// The coordinators may already have some of these rows. They skip slots that they have
-    /// counted, so no run counts twice.
-    fn leave_old_spool(&mut self, committed: u64) {
-        self.spool.on_ack(committed);
-        self.spool_id = self.next_spool_id();
-        let rows = self.spool.renumber(&self.spool_id);
-        self.sequence = rows.len() as u64;
-        self.delivery = Delivery::new(0);
-        self.writes.push(Change::RemoveRows(0..=u64::MAX));
-        self.writes.push(Change::ReplaceRows(rows));
+    /// Gives the rows the numbers that follow `after`. They are sent once these are on the disk.
+    fn renumber(&mut self, after: u64) {
+        let newest = self.spool.renumber(&self.spool_id, after);
+        self.delivery.numbers = Numbers { newest, ..Numbers::default() };
+        self.delivery.newest_sent = after;
         self.writes.push(Change::Begin {
             spool_id: self.spool_id.clone(),
             cluster_id: self.cluster_id.clone(),
-            sequence: self.sequence,
             fence: self.fence,
         });
+    }
+
+    /// Replaces the spool with a new one. Its rows move to the new spool, and get new numbers from
+    /// 1.
+    ///
+    /// The coordinators may already have some of these rows. They skip slots that they have
+    /// counted, so no run counts twice.
+    fn leave_old_spool(&mut self) {
+        self.spool_id = self.next_spool_id();
+        self.renumber(0);
         // The old copy may lack the ids of faults that already ran. So the next hello asks for the
         // whole desired set, and all faults in it count as used.
         self.revision = 0;

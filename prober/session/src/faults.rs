@@ -216,8 +216,8 @@ impl FaultBook {
         std::mem::take(&mut self.ids_completed)
     }
 
-    /// Prevents a fault from starting twice when the prober may have lost data. Does nothing at
-    /// other times.
+    /// Prevents a fault from starting twice when the prober may have lost data, or when the cluster
+    /// knows of a start that the prober does not remember.
     ///
     /// The prober keeps a list of the faults that it has started, and never starts a listed fault.
     /// After a loss of data, the list may have gaps. So this function adds every fault in `wishes`,
@@ -228,11 +228,9 @@ impl FaultBook {
     /// requesting a fault until it hears that the fault has ended. Each request has the newest
     /// fence, and the deadline may not have passed.
     fn complete_ids(&mut self, wishes: &[FaultWish]) {
-        if !std::mem::take(&mut self.ids_are_incomplete) {
-            return;
-        }
-        self.ids_completed = true;
-        for wish in wishes {
+        let are_incomplete = std::mem::take(&mut self.ids_are_incomplete);
+        self.ids_completed |= are_incomplete;
+        for wish in wishes.iter().filter(|wish| are_incomplete || wish.started) {
             if !self.used_ids.contains(&wish.fault_id) {
                 self.mark_used(&wish.fault_id);
                 self.inherited_ids.insert(wish.fault_id.clone());

@@ -1,7 +1,6 @@
 //! Replaces a store that turns out to be damaged while it is in use. Nothing is lost, because the
 //! session has all of the store's contents in memory.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::store::{Change, Store};
@@ -26,14 +25,6 @@ impl Session {
             Ok((*id, stored))
         });
         let changed = changed.collect::<Result<Vec<_>, StoreError>>()?;
-        let rows = self.spool.rows();
-        // Writing a row also writes the position of its assignment, so positions of removed
-        // assignments must be deleted again.
-        let removed: BTreeSet<u64> = rows
-            .iter()
-            .map(|r| r.assignment)
-            .filter(|id| !self.assignments.contains_key(id))
-            .collect();
         // Changes that are not written yet are part of the contents below.
         self.faults.take_new_used_ids();
         self.faults.take_report_changes();
@@ -41,21 +32,13 @@ impl Session {
         let (ids, reports) = self.faults.contents();
         self.fault_ids_used = ids.len() as u64;
         let everything = vec![
-            Change::AddRows(rows),
-            Change::Assignments {
-                revision: self.revision,
-                changed,
-                removed: removed.into_iter().collect(),
-            },
+            Change::Assignments { revision: self.revision, changed, removed: Vec::new() },
             Change::UsedFaultIds { ids, before: 0 },
             Change::FaultIdsLost(self.faults.ids_are_incomplete()),
             Change::FaultReports { added: reports, confirmed: Vec::new() },
-            // This must come after `AddRows`, which stores the sequence number of its last row. The
-            // real number can be higher, because newer rows may have been acknowledged and removed.
             Change::Begin {
                 spool_id: self.spool_id.clone(),
                 cluster_id: self.cluster_id.clone(),
-                sequence: self.sequence,
                 fence: self.fence,
             },
         ];

@@ -16,8 +16,10 @@ const PATH_BYTES_MAX: usize = 768;
 /// The number of consecutive good runs after which an assignment counts as steady. Until then, its
 /// rows are sent sooner.
 const STEADY_AFTER: u32 = 5;
+/// A new assignment is steady sooner, because two good runs give a vote by default.
+const NEW_STEADY_AFTER: u32 = 2;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct OpenRow {
     /// The row that is collecting new outcomes. `None` if no outcome has been added since the
     /// previous row was finished.
@@ -25,14 +27,22 @@ pub(crate) struct OpenRow {
     /// The box saves memory: a prober can have a hundred thousand assignments, and this field is
     /// `None` for nearly all of them.
     open: Option<Box<Open>>,
-    /// The number of consecutive good runs. The count continues across rows.
-    good_streak: u32,
+    /// How many more good runs make the assignment steady. The count continues across rows.
+    unsteady_runs: u32,
+}
+
+impl Default for OpenRow {
+    fn default() -> OpenRow {
+        OpenRow { open: None, unsteady_runs: NEW_STEADY_AFTER }
+    }
 }
 
 #[derive(Debug)]
 struct Open {
     row: ReportRow,
     opened_at_us: i64,
+    /// Whether the row has a run that may change a vote or an alert.
+    is_urgent: bool,
     /// The newest good run in this row, with its slot number. The row includes details for this
     /// run, but not for earlier good runs.
     newest_good: Option<(u64, RunDone)>,
@@ -45,11 +55,19 @@ impl OpenRow {
             Box::new(Open {
                 row: ReportRow { first_n: n, ..ReportRow::default() },
                 opened_at_us: now_us,
+                is_urgent: false,
                 newest_good: None,
             })
         };
-        let Open { row, newest_good, .. } = &mut **self.open.get_or_insert_with(open);
-        self.good_streak = if good { self.good_streak.saturating_add(1) } else { 0 };
+        let Open { row, newest_good, is_urgent, .. } = &mut **self.open.get_or_insert_with(open);
+        match run.reason.class() {
+            Class::Good => {
+                *is_urgent |= self.unsteady_runs > 0 || slower_than > 0;
+                self.unsteady_runs = self.unsteady_runs.saturating_sub(1);
+            }
+            Class::Bad => (*is_urgent, self.unsteady_runs) = (true, STEADY_AFTER),
+            Class::Missed => self.unsteady_runs = self.unsteady_runs.max(NEW_STEADY_AFTER),
+        }
         let mut remaining = count;
         while remaining > 0 {
             let part = u32::try_from(remaining).unwrap_or(u32::MAX);
@@ -115,13 +133,7 @@ impl OpenRow {
     /// When the open row is to be sent.
     pub(crate) fn due_at(&self, flush_us: u64, unsteady_us: u64) -> Option<i64> {
         let open = self.open.as_ref()?;
-        let only_missed = open
-            .row
-            .outcomes
-            .iter()
-            .all(|o| probity_proto::reason::from_number(o.reason).class() == Class::Missed);
-        let wait =
-            if self.good_streak < STEADY_AFTER && !only_missed { unsteady_us } else { flush_us };
+        let wait = if open.is_urgent { unsteady_us } else { flush_us };
         Some(open.opened_at_us + wait as i64)
     }
 }

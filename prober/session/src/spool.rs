@@ -16,6 +16,8 @@ struct Spooled {
     /// When this row got its first outcome. This time is not saved on disk, so after a restart the
     /// prober uses the time of the restart instead.
     opened_at_us: i64,
+    /// When this row entered the spool.
+    closed_at_us: i64,
     bytes: u64,
 }
 
@@ -35,20 +37,29 @@ impl Spool {
     pub(crate) fn of(rows: Vec<ReportRow>, now_us: i64) -> Spool {
         let mut spool = Spool::default();
         for row in rows {
-            spool.push(Arc::new(row), now_us);
+            spool.push(Arc::new(row), now_us, now_us);
         }
         spool
     }
 
-    pub(crate) fn push(&mut self, row: Arc<ReportRow>, opened_at_us: i64) {
+    pub(crate) fn push(&mut self, row: Arc<ReportRow>, opened_at_us: i64, closed_at_us: i64) {
         let bytes = row::encoded_bytes(&row);
         self.bytes += bytes;
-        self.rows.push_back(Spooled { row, opened_at_us, bytes });
+        self.rows.push_back(Spooled { row, opened_at_us, closed_at_us, bytes });
     }
 
-    /// All rows, oldest first.
-    pub(crate) fn rows(&self) -> Vec<Arc<ReportRow>> {
-        self.rows.iter().map(|s| s.row.clone()).collect()
+    fn after(&self, sequence: u64) -> impl Iterator<Item = &Spooled> {
+        self.rows.range(self.rows.partition_point(|s| s.row.sequence <= sequence)..)
+    }
+
+    /// The rows after a sequence number, oldest first.
+    pub(crate) fn rows_after(&self, sequence: u64) -> Vec<Arc<ReportRow>> {
+        self.after(sequence).map(|s| s.row.clone()).collect()
+    }
+
+    /// When the first row after a sequence number entered the spool.
+    pub(crate) fn closed_after(&self, sequence: u64) -> Option<i64> {
+        self.after(sequence).next().map(|s| s.closed_at_us)
     }
 
     /// Returns the number of rows, their size in bytes, and the number of slots dropped since the
@@ -63,10 +74,10 @@ impl Spool {
         *self = Spool { dropped_slots: self.dropped_slots + slots, ..Spool::default() };
     }
 
-    /// Gives all rows the new `spool_id`, and new sequence numbers that start at 1. Returns the
-    /// changed rows.
-    pub(crate) fn renumber(&mut self, spool_id: &str) -> Vec<Arc<ReportRow>> {
-        for (spooled, sequence) in self.rows.iter_mut().zip(1..) {
+    /// Gives all rows the new `spool_id`, and the sequence numbers that follow `after`. Returns the
+    /// last number that is now taken.
+    pub(crate) fn renumber(&mut self, spool_id: &str, after: u64) -> u64 {
+        for (spooled, sequence) in self.rows.iter_mut().zip(after + 1..) {
             let row = Arc::make_mut(&mut spooled.row);
             (row.spool_id, row.sequence) = (spool_id.to_owned(), sequence);
             let bytes = row::encoded_bytes(&spooled.row);
@@ -74,7 +85,7 @@ impl Spool {
             spooled.bytes = bytes;
         }
         self.sent_rows = 0;
-        self.rows()
+        after + self.rows.len() as u64
     }
 
     /// Empties the oldest rows until the spool fits in `bytes_max`, or until all rows are empty. An
@@ -137,16 +148,13 @@ impl Spool {
         self.rows.front().map(|s| s.row.sequence)
     }
 
-    /// Removes the rows up to a sequence number. Returns the range of the removed ones.
-    pub(crate) fn on_ack(&mut self, sequence: u64) -> Option<std::ops::RangeInclusive<u64>> {
-        let first = self.rows.front()?.row.sequence;
-        let mut last_removed = None;
+    /// Removes the rows up to a sequence number.
+    pub(crate) fn on_ack(&mut self, sequence: u64) {
         while let Some(done) = self.rows.front().filter(|s| s.row.sequence <= sequence) {
-            (self.bytes, last_removed) = (self.bytes - done.bytes, Some(done.row.sequence));
+            self.bytes -= done.bytes;
             self.rows.pop_front();
             self.sent_rows = self.sent_rows.saturating_sub(1);
             self.emptied_rows = self.emptied_rows.saturating_sub(1);
         }
-        last_removed.map(|last| first..=last)
     }
 }

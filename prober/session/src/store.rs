@@ -2,7 +2,7 @@
 //! highest fence. It also holds the ids of the faults that started or ended here. Fault reports
 //! stay in the database until a coordinator confirms them.
 
-use std::ops::RangeInclusive;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use probity_proto::v1::*;
@@ -10,7 +10,6 @@ use prost::Message;
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 
 use crate::assignment::Packed;
-use crate::row::slots;
 
 const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
 const ROWS: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("rows");
@@ -54,7 +53,7 @@ pub(crate) struct Store {
 #[derive(Debug, Default)]
 pub(crate) struct Saved {
     pub(crate) spool_id: String,
-    pub(crate) sequence: u64,
+    pub(crate) numbers: Numbers,
     pub(crate) fence: u64,
     pub(crate) rows: Vec<ReportRow>,
     pub(crate) assignments: Vec<AssignmentSpec>,
@@ -72,6 +71,30 @@ pub(crate) struct Saved {
     /// Whether ids may be missing from `used_fault_ids`, because this store is an older copy or
     /// replaces a lost store.
     pub(crate) fault_ids_lost: bool,
+}
+
+/// The sequence numbers of a spool. `delivery.rs` explains them.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Numbers {
+    /// The number of the newest row.
+    pub(crate) newest: u64,
+    /// Rows up to this number may be sent without being written.
+    pub(crate) reserved: u64,
+    /// Set after a crash, until a coordinator has said which numbers are taken. The rows from this
+    /// number on were made after the crash, and were never sent.
+    pub(crate) unsent_from: Option<u64>,
+}
+
+/// What has happened to the spool since it was last written.
+#[derive(Debug)]
+pub(crate) struct Checkpoint {
+    pub(crate) numbers: Numbers,
+    /// The rows up to this number are committed, and are removed.
+    pub(crate) acknowledged: u64,
+    /// The rows that are neither acknowledged nor written.
+    pub(crate) rows: Vec<Arc<ReportRow>>,
+    /// The next slot to report, by assignment.
+    pub(crate) positions: BTreeMap<u64, u64>,
 }
 
 fn error(e: impl Into<redb::Error>) -> redb::Error {
@@ -124,7 +147,11 @@ impl Store {
         let Some(spool_id) = get("spool_id")? else { return Ok(None) };
         let mut saved = Saved {
             spool_id: String::from_utf8(spool_id).map_err(undecodable("the spool id"))?,
-            sequence: number("sequence")?,
+            numbers: Numbers {
+                newest: number("sequence")?,
+                reserved: number("reserved")?,
+                unsent_from: Some(number("unsent_from")?).filter(|from| *from > 0),
+            },
             fence: number("fence")?,
             revision: number("revision")?,
             cluster_id: get("cluster_id")?.map_or(Ok(String::new()), |id| {
@@ -188,14 +215,10 @@ impl Store {
 /// A change of the stored state.
 #[derive(Debug)]
 pub(crate) enum Change {
-    /// Adds new rows. Also records where to continue after a restart: the last sequence number in
-    /// the spool, and the next slot for each assignment.
-    AddRows(Vec<Arc<ReportRow>>),
-    /// Overwrites stored rows. This is needed when the spool renumbers its rows, or empties old
-    /// rows to stay within its limits.
+    /// Brings the spool up to date. Each batch ends with this change.
+    Checkpoint(Checkpoint),
+    /// Overwrites stored rows that were emptied to keep the spool within its limits.
     ReplaceRows(Vec<Arc<ReportRow>>),
-    /// The sequence numbers of committed rows, which are removed.
-    RemoveRows(RangeInclusive<u64>),
     /// A revision of the desired set, with the assignments that this revision changed or removed.
     /// The revision and the assignments are written together, so that they still match after a
     /// crash.
@@ -216,22 +239,15 @@ pub(crate) enum Change {
     /// Stores the fault reports in `added`, each under its sequence number. Deletes the reports
     /// whose numbers are in `confirmed`, because a coordinator has confirmed them.
     FaultReports { added: Vec<(u64, FaultReport)>, confirmed: Vec<u64> },
-    /// Sets the spool id, cluster id, sequence number and fence. The session uses this change to
-    /// fill a new, empty store.
-    ///
-    /// The session also uses it to start a new spool if the store was restored from a backup. The
-    /// old spool would repeat sequence numbers that the coordinators have already seen.
-    Begin { spool_id: String, cluster_id: String, sequence: u64, fence: u64 },
+    /// Sets the spool id, cluster id and fence, and removes all rows, so that the checkpoint writes
+    /// them again. The session uses this change to fill a new store, and to renumber its rows.
+    Begin { spool_id: String, cluster_id: String, fence: u64 },
 }
 
 fn apply(txn: &redb::WriteTransaction, change: &Change) -> Result<(), redb::Error> {
     match change {
-        Change::AddRows(rows) => add_rows(txn, rows),
+        Change::Checkpoint(checkpoint) => put_checkpoint(txn, checkpoint),
         Change::ReplaceRows(rows) => put_rows(txn, rows),
-        Change::RemoveRows(sequences) => {
-            let mut table = txn.open_table(ROWS).map_err(error)?;
-            table.retain_in(sequences.clone(), |_, _| false).map_err(error)
-        }
         Change::Assignments { revision, changed, removed: gone } => {
             let mut table = txn.open_table(ASSIGNMENTS).map_err(error)?;
             let mut positions = txn.open_table(POSITIONS).map_err(error)?;
@@ -250,7 +266,7 @@ fn apply(txn: &redb::WriteTransaction, change: &Change) -> Result<(), redb::Erro
                 txn.delete_table(table).map_err(error)?;
             }
             txn.delete_table(POSITIONS).map_err(error)?;
-            for number in ["sequence", "fence", "revision"] {
+            for number in ["fence", "revision"] {
                 put(txn, number, &0u64.to_le_bytes())?;
             }
             put(txn, "spool_id", spool_id.as_bytes())?;
@@ -269,8 +285,8 @@ fn apply(txn: &redb::WriteTransaction, change: &Change) -> Result<(), redb::Erro
             }
             Ok(())
         }
-        Change::Begin { spool_id, cluster_id, sequence, fence } => {
-            put(txn, "sequence", &sequence.to_le_bytes())?;
+        Change::Begin { spool_id, cluster_id, fence } => {
+            txn.delete_table(ROWS).map_err(error)?;
             put(txn, "fence", &fence.to_le_bytes())?;
             put(txn, "spool_id", spool_id.as_bytes())?;
             put(txn, "cluster_id", cluster_id.as_bytes())
@@ -290,14 +306,19 @@ fn put_rows(txn: &redb::WriteTransaction, rows: &[Arc<ReportRow>]) -> Result<(),
     Ok(())
 }
 
-fn add_rows(txn: &redb::WriteTransaction, rows: &[Arc<ReportRow>]) -> Result<(), redb::Error> {
-    put_rows(txn, rows)?;
-    let mut table = txn.open_table(POSITIONS).map_err(error)?;
-    for row in rows {
-        table.insert(row.assignment, row.first_n + slots(row)).map_err(error)?;
+fn put_checkpoint(txn: &redb::WriteTransaction, new: &Checkpoint) -> Result<(), redb::Error> {
+    let mut rows = txn.open_table(ROWS).map_err(error)?;
+    rows.retain_in(..=new.acknowledged, |_, _| false).map_err(error)?;
+    drop(rows);
+    put_rows(txn, &new.rows)?;
+    let mut positions = txn.open_table(POSITIONS).map_err(error)?;
+    for (assignment, next_n) in &new.positions {
+        positions.insert(assignment, next_n).map_err(error)?;
     }
-    drop(table);
-    rows.last().map_or(Ok(()), |last| put(txn, "sequence", &last.sequence.to_le_bytes()))
+    let Numbers { newest, reserved, unsent_from } = new.numbers;
+    put(txn, "sequence", &newest.to_le_bytes())?;
+    put(txn, "reserved", &reserved.to_le_bytes())?;
+    put(txn, "unsent_from", &unsent_from.unwrap_or(0).to_le_bytes())
 }
 
 fn add_spent(txn: &redb::WriteTransaction, ids: &[String], before: u64) -> Result<(), redb::Error> {

@@ -4,13 +4,13 @@
 //! The driver takes a [`Batch`] and commits it on a thread that may block. Then the driver confirms
 //! the write to the session, and takes the next batch. The disk gets all changes in order, so after
 //! a crash it holds a consistent earlier state. [`Writes`] tracks which changes are on the disk. A
-//! row is sent only after it is written, and a fault starts only after its id is written.
+//! fault starts only after its id is written.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use probity_proto::v1::ReportRow;
-
-use crate::store::{Change, Store, StoreError};
+use crate::spool::Spool;
+use crate::store::{Change, Checkpoint, Numbers, Store, StoreError};
 
 /// Changes that are written in one transaction.
 #[derive(Debug)]
@@ -24,11 +24,9 @@ pub struct Batch {
 #[derive(Debug, Clone, Copy)]
 pub struct Written {
     number: u64,
-    /// Identifies the spool that this batch belongs to (see [`Writes::spool`]). The prober may have
-    /// switched to a new spool by the time the batch is written.
-    spool: u32,
-    /// The number of the spool's newest row when this batch was made.
-    sequence: u64,
+    /// The value of [`Writes::numbering`] when this batch was made.
+    numbering: u32,
+    numbers: Numbers,
 }
 
 impl Batch {
@@ -39,12 +37,25 @@ impl Batch {
     }
 }
 
+/// Whether the session needs a write to the disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WriteNeed {
+    /// Nothing has to be written.
+    None,
+    /// The write may wait a moment for more changes.
+    Soon,
+    /// A fault cannot start before the write.
+    Now,
+}
+
 /// The queue of changes that wait for the disk. Its size is bounded by the sizes of the spool, the
 /// desired set and the stored fault ids, which all have limits.
 #[derive(Debug)]
 pub(crate) struct Writes {
     store: Arc<Store>,
     changes: Vec<Change>,
+    /// The next slot to report, for each assignment that has closed a row since the last batch.
+    pub(crate) positions: BTreeMap<u64, u64>,
     /// The serial number that the next batch of changes will get.
     number: u64,
     /// The serial number of the last batch on disk.
@@ -53,24 +64,29 @@ pub(crate) struct Writes {
     /// This is the newest batch that contains a fence or a fault id. Without that data, a restarted
     /// prober could start a fault a second time.
     faults: u64,
-    /// Identifies the current spool. The value starts at 0, and grows by 1 whenever the prober
-    /// switches to a new spool.
-    spool: u32,
-    /// The sequence number of the newest row that has been written to disk. It goes back to 0 when
-    /// the prober starts a new spool.
-    sequence: u64,
+    /// Grows by 1 whenever the rows get new numbers, which makes those on the disk meaningless.
+    numbering: u32,
+    /// The spool's numbers in the newest batch.
+    taken_numbers: Numbers,
+    /// The last acknowledged row when the newest batch was made.
+    taken_acknowledged: u64,
+    /// The spool's numbers on the disk.
+    written_numbers: Numbers,
 }
 
 impl Writes {
-    pub(crate) fn new(store: Store, sequence: u64) -> Writes {
+    pub(crate) fn new(store: Store, numbers: Numbers) -> Writes {
         Writes {
             store: Arc::new(store),
             changes: Vec::new(),
+            positions: BTreeMap::new(),
             number: 1,
             written: 0,
             faults: 0,
-            spool: 0,
-            sequence,
+            numbering: 0,
+            taken_numbers: numbers,
+            taken_acknowledged: 0,
+            written_numbers: numbers,
         }
     }
 
@@ -78,7 +94,8 @@ impl Writes {
     /// queues the given changes instead. So the caller must pass the session's whole state,
     /// including anything that was not written yet.
     pub(crate) fn restart(&mut self, store: Store, everything: Vec<Change>) -> Arc<Store> {
-        self.changes = everything;
+        self.changes.clear();
+        everything.into_iter().for_each(|change| self.push(change));
         self.faults = self.number;
         std::mem::replace(&mut self.store, Arc::new(store))
     }
@@ -87,14 +104,18 @@ impl Writes {
         match &change {
             Change::Fence(_) | Change::UsedFaultIds { .. } => self.faults = self.number,
             Change::Join { .. } => {
-                (self.faults, self.spool, self.sequence) = (self.number, self.spool + 1, 0)
+                self.faults = self.number;
+                self.positions.clear();
+                self.forget_numbers();
             }
-            // The spool continues under a new id, with new sequence numbers.
-            Change::Begin { .. } => (self.spool, self.sequence) = (self.spool + 1, 0),
-            Change::AddRows(_)
+            Change::Begin { .. } => self.forget_numbers(),
+            Change::Assignments { removed, .. } => {
+                for id in removed {
+                    self.positions.remove(id);
+                }
+            }
+            Change::Checkpoint(_)
             | Change::ReplaceRows(_)
-            | Change::RemoveRows(_)
-            | Change::Assignments { .. }
             | Change::Cluster(_)
             | Change::FaultIdsLost(_)
             | Change::FaultReports { .. } => {}
@@ -102,45 +123,52 @@ impl Writes {
         self.changes.push(change);
     }
 
-    pub(crate) fn add_row(&mut self, row: Arc<ReportRow>) {
-        match self.changes.last_mut() {
-            Some(Change::AddRows(rows)) => rows.push(row),
-            _ => self.changes.push(Change::AddRows(vec![row])),
-        }
+    fn forget_numbers(&mut self) {
+        self.numbering += 1;
+        (self.taken_numbers, self.written_numbers) = Default::default();
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.changes.is_empty()
-    }
-
-    /// Takes all queued changes as one batch for the disk. Returns `None` if the queue is empty.
-    ///
-    /// `sequence` is the number of the newest row. Once the batch is written, all rows up to that
-    /// number may be sent.
-    pub(crate) fn take(&mut self, sequence: u64) -> Option<Batch> {
-        if self.changes.is_empty() {
+    /// Takes the queued changes and a checkpoint of the spool, unless the disk has all that.
+    pub(crate) fn take(
+        &mut self,
+        spool: &Spool,
+        numbers: Numbers,
+        acknowledged: u64,
+    ) -> Option<Batch> {
+        let is_unchanged = (numbers, acknowledged) == (self.taken_numbers, self.taken_acknowledged);
+        if self.changes.is_empty() && is_unchanged {
             return None;
         }
-        let written = Written { number: self.number, spool: self.spool, sequence };
+        let mut changes = std::mem::take(&mut self.changes);
+        changes.push(Change::Checkpoint(Checkpoint {
+            numbers,
+            acknowledged,
+            rows: spool.rows_after(self.taken_numbers.newest),
+            positions: std::mem::take(&mut self.positions),
+        }));
+        (self.taken_numbers, self.taken_acknowledged) = (numbers, acknowledged);
+        let written = Written { number: self.number, numbering: self.numbering, numbers };
         self.number += 1;
-        Some(Batch {
-            store: self.store.clone(),
-            changes: std::mem::take(&mut self.changes),
-            written,
-        })
+        Some(Batch { store: self.store.clone(), changes, written })
     }
 
     pub(crate) fn on_written(&mut self, written: Written) {
         self.written = self.written.max(written.number);
-        // Ignore the sequence number of an earlier spool: the current spool has its own.
-        if written.spool == self.spool {
-            self.sequence = self.sequence.max(written.sequence);
+        if written.numbering == self.numbering {
+            self.written_numbers = written.numbers;
         }
     }
 
-    /// Returns the sequence number of the newest row that was written to the disk.
-    pub(crate) fn sequence(&self) -> u64 {
-        self.sequence
+    pub(crate) fn has_changes(&self) -> bool {
+        !self.changes.is_empty()
+    }
+
+    pub(crate) fn taken_numbers(&self) -> Numbers {
+        self.taken_numbers
+    }
+
+    pub(crate) fn written_numbers(&self) -> Numbers {
+        self.written_numbers
     }
 
     /// Whether all fences and used fault ids are on the disk.

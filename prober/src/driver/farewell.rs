@@ -24,8 +24,8 @@ impl Driver {
         let until = Instant::now() + FAREWELL;
         while self.session.faults.is_busy() && Instant::now() < until {
             self.session.save_faults();
-            self.disk_wait = self.disk.write(&mut self.session);
             let now = self.now();
+            self.disk_wait = self.disk.write(&mut self.session, now);
             self.fault_orders.execute(&self.engine, self.session.fault_actions(now)).await;
             self.send();
             if let Ok(heard) = tokio::time::timeout_at(until, self.wait(inbox)).await {
@@ -57,7 +57,7 @@ impl Driver {
         for done in self.runs.take_outcomes() {
             self.session.on_run_done(done.assignment, done.n, done.run, now);
         }
-        self.session.close_everything(now);
+        self.session.stop(now);
         if let Err(error) = self.disk.write_all(&mut self.session).await {
             // If the store's file is damaged, replace it and write everything again.
             self.on_written(Err(error))?;

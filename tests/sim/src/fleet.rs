@@ -20,7 +20,7 @@ use crate::world::{Event, World};
 const ROWS_WAITING: usize = 4;
 /// The time between two heartbeats of a prober.
 pub(crate) const HEARTBEAT_US: u64 = 1_000_000;
-/// How often a prober sends the rows of steady checks (those whose last five runs were good).
+/// How often a prober sends the rows of steady checks (those whose last runs were good).
 const FLUSH_US: u64 = 2_000_000;
 
 /// A stream between a prober and a coordinator.
@@ -146,6 +146,8 @@ impl World {
                     return self.not_leader(m, stream);
                 }
                 node.heard.insert(hello.name.clone(), mono);
+                let is_older = |s: &Session| s.prober == hello.name && s.spool_id == hello.spool_id;
+                let older = node.sessions.iter().find(|(_, s)| is_older(s)).map(|(id, _)| *id);
                 let session = Session {
                     prober: hello.name.clone(),
                     spool_id: hello.spool_id.clone(),
@@ -161,6 +163,10 @@ impl World {
                     told_halted: None,
                 };
                 node.sessions.insert(stream, session);
+                if let Some(older) = older {
+                    self.counts.add("older stream of a prober ended");
+                    self.not_leader(m, older);
+                }
                 let op = Op::FleetChange(FleetChange {
                     joined: vec![ProberJoined { hello: Some(hello) }],
                     ..FleetChange::default()
@@ -332,6 +338,7 @@ impl World {
             heartbeat_us: HEARTBEAT_US,
             flush_us: FLUSH_US,
             unsteady_flush_us: 200_000,
+            takes_unwritten_rows: true,
         };
         self.tell_prober(stream, ToProber::Welcome(welcome));
         self.tell_prober(stream, ToProber::Ack(ack));

@@ -7,7 +7,9 @@ use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::coordinator_message::Message as FromCoordinator;
 use probity_proto::v1::prober_message::Message as ToCoordinator;
 use probity_proto::v1::*;
-use probity_session::{Batch, Clock, Config, FaultAction, RunDone, Session, SlotStart, StoreError};
+use probity_session::{
+    Batch, Clock, Config, FaultAction, RunDone, Session, SlotStart, StoreError, WriteNeed,
+};
 
 use crate::clock::HostClock;
 use crate::disk::Disk;
@@ -75,17 +77,21 @@ pub(crate) struct Process {
     turn: u64,
     next_member: usize,
     failures: u32,
+    /// The newest row that the store knew at the start. `None` after the first acknowledgement.
+    stored_sequence: Option<u64>,
     fence: u64,
 }
 
 impl Process {
     /// Completes the present write, and starts the next one.
-    fn write(&mut self) -> Result<(), StoreError> {
+    fn write(&mut self, now_us: i64) -> Result<(), StoreError> {
         if let Some(batch) = self.writing.take() {
             let written = batch.commit()?;
             self.session.on_written(written);
         }
-        self.writing = self.session.take_batch();
+        if self.session.write_need(now_us) != WriteNeed::None {
+            self.writing = self.session.take_batch();
+        }
         Ok(())
     }
 }
@@ -144,6 +150,7 @@ impl World {
         };
         let mono = prober.clock.mono_us(self.now);
         prober.process = Some(Process {
+            stored_sequence: Some(session.acknowledged() + session.spooled().0),
             session,
             writing: None,
             clock: Clock::new(0),
@@ -272,6 +279,7 @@ impl World {
                 process.welcomed = true;
                 process.failures = 0;
                 process.session.set_flush(welcome.flush_us, welcome.unsteady_flush_us);
+                process.session.set_sends_unwritten(welcome.takes_unwritten_rows);
                 process.next_heartbeat = 0;
                 if process.session.on_welcome(&welcome.cluster_id) {
                     self.counts.add("prober joined another cluster");
@@ -293,9 +301,11 @@ impl World {
             }
             Some(FromCoordinator::Ack(ack)) => {
                 self.checks.acked(&ack);
-                if process.session.on_ack(&ack).is_some() {
-                    self.counts.add("prober's store was an older copy");
-                    return self.prober_loses(stream, None);
+                if std::mem::take(&mut process.stored_sequence).is_some_and(|s| s < ack.sequence) {
+                    self.counts.add("prober continued after rows that it had not written");
+                }
+                if let Some(old) = process.session.on_ack(&ack) {
+                    return self.violate("R9", format!("prober {p} takes its store for {old:?}"));
                 }
             }
             Some(FromCoordinator::Heartbeat(reply)) => {
@@ -354,7 +364,7 @@ impl World {
         let Some(process) = &mut self.probers[p].process else { return };
         process.session.close_rows(cluster);
         process.session.save_faults();
-        let stored = process.write();
+        let stored = process.write(cluster);
         if !self.prober_stored(p, stored) {
             return;
         }

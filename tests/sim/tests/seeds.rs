@@ -118,6 +118,8 @@ const WANTED: &[&str] = &[
     "prober declared silent",
     "prober died in a write or sync",
     "prober lost power",
+    "prober continued after rows that it had not written",
+    "older stream of a prober ended",
     "unsynced write lost",
     "unsynced write torn",
     "wall clock set",
@@ -175,6 +177,7 @@ const WITHIN: &[(Bug, u64)] = &[
     (Bug::FailingWhileFiring, 100),
     (Bug::ForecastFromWindow, 100),
     (Bug::FirstDeliveryMoves, 30),
+    (Bug::RowNumbersReused, 30),
 ];
 
 #[test]

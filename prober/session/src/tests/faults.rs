@@ -12,6 +12,7 @@ fn faults_follow_fence_maximum_duration_and_halt() {
         wanted,
         game_day: String::new(),
         traceparent: String::new(),
+        started: false,
     };
     let set = |fence, faults, halted| DesiredSet {
         fence,

@@ -7,6 +7,7 @@ mod restarts;
 mod rows;
 mod self_check;
 mod slots;
+mod unwritten;
 
 use redb::backends::InMemoryBackend;
 

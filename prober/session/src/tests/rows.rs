@@ -28,6 +28,48 @@ fn unsteady_rows_are_sent_soon_and_steady_ones_together() {
     assert_eq!(session.spooled().0, 0);
 }
 
+/// Runs 100 checks once a minute, 600 ms apart. Returns, for each run of the third minute, how long
+/// it waited, and the number of moments at which rows were closed in that minute.
+fn waits_us(outcome: impl Fn(u64) -> RunDone) -> (BTreeMap<u64, i64>, usize) {
+    let mut session = open_session(0);
+    let spec = |id: u64| AssignmentSpec {
+        id,
+        interval_us: 60_000_000,
+        phase_us: id * 600_000,
+        thresholds_us: vec![1_000],
+        ..AssignmentSpec::default()
+    };
+    session.on_desired(desired((0..100).map(spec).collect()), 0);
+    let (mut waits, mut moments) = (BTreeMap::new(), BTreeSet::new());
+    for now_us in (0..195 * SECOND).step_by(100_000) {
+        for start in session.due(now_us) {
+            let run = if start.n == 2 { outcome(start.assignment) } else { RunDone::default() };
+            session.on_run_done(start.assignment, start.n, run, now_us);
+        }
+        session.close_rows(now_us);
+        session.commit().expect("stored");
+        for row in session.rows_to_send().iter().filter(|row| row.first_n == 2) {
+            waits.insert(row.assignment, now_us - 120 * SECOND - row.assignment as i64 * 600_000);
+            moments.insert(now_us);
+        }
+    }
+    (waits, moments.len())
+}
+
+#[test]
+fn good_runs_travel_together_and_bad_or_slow_ones_at_once() {
+    let (waits, messages) = waits_us(|assignment| match assignment {
+        30 => RunDone { reason: Reason::ConnectRefused, ..RunDone::default() },
+        70 => RunDone { duration_us: 2_000, ..RunDone::default() },
+        _ => RunDone::default(),
+    });
+
+    assert_eq!(waits.len(), 100, "each run is reported");
+    assert_eq!(waits.values().max(), Some(&(10 * SECOND)));
+    assert_eq!((waits[&30], waits[&70]), (200_000, 200_000));
+    assert_eq!(messages, 6 + 2);
+}
+
 #[test]
 fn rows_beyond_the_spool_limit_lose_their_content_but_keep_their_slots() {
     let mut session = open_session(100 * SECOND);

@@ -98,6 +98,7 @@ impl Sink {
                             heartbeat_us: 1_000_000,
                             flush_us: self.flush_us,
                             unsteady_flush_us: 200_000,
+                            takes_unwritten_rows: true,
                         };
                         send(&tx, ToProber::Welcome(welcome)).await?;
                         let (spool_id, sequence) = (hello.spool_id, hello.acknowledged);

@@ -2,10 +2,14 @@
 //! cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use probity_core::{State, account};
 use probity_proto::reason::{Class, from_number};
 use probity_proto::v1::*;
+
+/// An assignment, and some of its slots.
+type Slots = (u64, Range<u64>);
 
 /// The runs and rows of all probers, and their acknowledgements.
 #[derive(Debug, Default)]
@@ -16,6 +20,8 @@ pub(crate) struct Rows {
     /// The runs that each sent row reports. The key identifies the row as (spool id, sequence
     /// number). Each run is a pair of (assignment, slot number).
     sent: BTreeMap<(String, u64), Vec<(u64, u64)>>,
+    /// The slots that each sent row reports as missed.
+    missed: BTreeMap<(String, u64), Vec<Slots>>,
     /// The highest acknowledged sequence number of each spool.
     acked: BTreeMap<String, u64>,
 }
@@ -38,14 +44,18 @@ impl Rows {
     pub(crate) fn sent(&mut self, rows: &[ReportRow]) {
         for row in rows {
             let mut n = row.first_n;
-            let mut runs = Vec::new();
+            let (mut runs, mut missed) = (Vec::new(), Vec::new());
             for run in &row.outcomes {
-                if from_number(run.reason).class() != Class::Missed {
-                    runs.extend((n..n + u64::from(run.count)).map(|n| (row.assignment, n)));
+                let slots = n..n + u64::from(run.count);
+                if from_number(run.reason).class() == Class::Missed {
+                    missed.push((row.assignment, slots));
+                } else {
+                    runs.extend(slots.map(|n| (row.assignment, n)));
                 }
                 n += u64::from(run.count);
             }
             self.sent.insert((row.spool_id.clone(), row.sequence), runs);
+            self.missed.insert((row.spool_id.clone(), row.sequence), missed);
         }
     }
 
@@ -59,6 +69,26 @@ impl Rows {
         let counted = counted(state);
         let ran = self.ran.len() as u64;
         (counted > ran).then(|| format!("{counted} runs are counted, but only {ran} were made"))
+    }
+
+    /// Returns the runs in acknowledged rows. A prober that starts with a wrong clock after a crash
+    /// can run a slot that an earlier row has reported as missed. That slot is counted already.
+    fn acked_runs(&self) -> BTreeSet<(u64, u64)> {
+        let mut acked = BTreeSet::new();
+        for (spool, sequence) in &self.acked {
+            let rows = (spool.clone(), 0)..=(spool.clone(), *sequence);
+            let mut missed: BTreeMap<u64, Vec<&Range<u64>>> = BTreeMap::new();
+            for (key, runs) in self.sent.range(rows) {
+                let is_first_report = |(assignment, n): &&(u64, u64)| {
+                    missed.get(assignment).is_none_or(|all| !all.iter().any(|s| s.contains(n)))
+                };
+                acked.extend(runs.iter().filter(is_first_report));
+                for (assignment, slots) in self.missed.get(key).into_iter().flatten() {
+                    missed.entry(*assignment).or_default().push(slots);
+                }
+            }
+        }
+        acked
     }
 
     /// Checks that the cluster has counted every run that it acknowledged to a prober (R2). Returns
@@ -90,13 +120,7 @@ impl Rows {
                 }
             }
         }
-        let acked: BTreeSet<(u64, u64)> = self
-            .sent
-            .iter()
-            .filter(|((spool, sequence), _)| self.acked.get(spool).is_some_and(|a| a >= sequence))
-            .flat_map(|(_, runs)| runs.iter().copied())
-            .collect();
-        let (counted, acked) = (counted(state), acked.len() as u64);
+        let (counted, acked) = (counted(state), self.acked_runs().len() as u64);
         // Invalid rows are rejected and counted in `refused_rows`.
         (counted < acked && state.meta().refused_rows == 0)
             .then(|| format!("{acked} runs were acknowledged, but only {counted} are counted"))
