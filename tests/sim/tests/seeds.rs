@@ -41,8 +41,7 @@ fn run_seeds(seeds: u64, bug: Option<Bug>) -> (Counts, Option<Report>) {
     all.into_inner().expect("no panic")
 }
 
-/// Rare cases: a resolve that another one covers, an undo that is late on one prober, a probe
-/// without probers for a while, and a page that only a message of an earlier step covers.
+/// Seeds that have found rare cases. A change of timing can make a seed miss its case.
 #[test]
 fn seeds_with_rare_cases_break_no_rule() {
     for seed in [367, 457, 481, 555, 611, 651] {
