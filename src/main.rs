@@ -2,7 +2,10 @@
 //! library while its dependencies are still being optimised. A binary has to wait for its
 //! dependencies.
 
-use probity_allocator as _;
+/// A coordinator constantly allocates and frees small blocks on several threads. With glibc's
+/// malloc, that takes a third of its CPU time.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> std::process::ExitCode {
     probity::run()

@@ -284,9 +284,6 @@ impl Heartbeat {
 impl CoordinatorConfig {
     /// Reads a configuration file. The error has one line for each problem. A configuration without
     /// TLS is rejected unless `insecure` is true (the option `--insecure`).
-    // The parser is large. With `inline`, a release build compiles it in the caller's crate, which
-    // is not optimised.
-    #[inline]
     pub fn load(path: &Path, insecure: bool) -> Result<CoordinatorConfig, String> {
         let text = probity_rpc::yaml::read(path)
             .map_err(|e| format!("cannot read {}: {e}", path.display()))?;

@@ -281,7 +281,6 @@ impl ProberConfig {
     /// Reads a configuration file. The error has one line per problem, with the problem's position
     /// if known. A configuration without `tls` is accepted only if `insecure` (`--insecure`) is
     /// set.
-    #[inline]
     pub fn load(path: &Path, insecure: bool) -> Result<ProberConfig, String> {
         let text = probity_rpc::yaml::read(path)
             .map_err(|e| format!("cannot read {}: {e}", path.display()))?;
@@ -296,9 +295,6 @@ impl ProberConfig {
     }
 
     /// Parses a configuration, without checking its values or reading the files that it names.
-    // The parser is large. With `inline` here and at `load`, a release build compiles it in the
-    // caller's crate, which is not optimised.
-    #[inline]
     pub fn parse(text: &str) -> Result<ProberConfig, String> {
         probity_rpc::yaml::parse(text).map(File::into_config).map_err(|e| e.to_string())
     }

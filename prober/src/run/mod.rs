@@ -7,6 +7,8 @@ pub(crate) mod capture;
 mod context;
 mod excerpt;
 pub(crate) mod failure;
+#[cfg(feature = "json-schema")]
+mod json_schema;
 mod large_body;
 pub(crate) mod oddities;
 pub(crate) mod outcome_rules;

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 #[cfg(feature = "json-schema")]
-use probity_json_schema::Schema;
+use super::json_schema::Schema;
 use probity_proto::v1::Reason;
 use probity_resources::json::path::Effort;
 use regex::bytes::{Regex, RegexBuilder};

@@ -34,7 +34,8 @@ use clap::{Parser, Subcommand};
 
 // The memory allocator that `probity` also uses. A benchmark compares the prober with a minimal
 // client in this program, and a different allocator would distort that comparison.
-use probity_allocator as _;
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Benchmarks of Probity and of comparable systems
 #[derive(Debug, Parser)]

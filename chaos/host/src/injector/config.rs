@@ -56,9 +56,6 @@ config_object! {
 
 impl InjectorConfig {
     /// Reads a configuration file. The error has one line per problem.
-    // The parser is large. With `inline` here and at `allowing`, a release build compiles it in the
-    // caller's crate, which is not optimised.
-    #[inline]
     pub fn load(path: &Path) -> Result<InjectorConfig, String> {
         let text = probity_rpc::yaml::read(path)
             .map_err(|e| format!("cannot read {}: {e}", path.display()))?;
@@ -75,7 +72,6 @@ impl InjectorConfig {
     }
 
     /// A configuration that allows these kinds, and has the defaults of all other keys.
-    #[inline]
     pub fn allowing(allow: Vec<String>, socket: PathBuf) -> InjectorConfig {
         let defaults = probity_rpc::yaml::parse("allow: []").expect("the defaults are valid");
         InjectorConfig { allow, socket, ..defaults }

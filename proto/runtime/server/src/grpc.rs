@@ -1,8 +1,5 @@
 //! The HTTP/2 server for gRPC. One loop serves the connections within limits, and passes each
 //! request to a handler.
-//!
-//! This module avoids type parameters on purpose. Rust compiles generic code in the crate that
-//! calls it. Without generics, the server is compiled in this crate, which is optimised for speed.
 
 use std::convert::Infallible;
 use std::pin::Pin;

@@ -63,7 +63,6 @@ impl SpanProcessor for Queue {
 impl Otel {
     /// Starts the logging and tracing of this process. `stderr` must write to standard error.
     /// `RUST_LOG` selects the log lines. Without that variable, `default_filter` selects them.
-    // Not generic, so that the formatter is compiled here. The caller's crate is not optimised.
     pub fn start_logging(&self, stderr: BoxMakeWriter, default_filter: &str) {
         let filter =
             EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(default_filter));

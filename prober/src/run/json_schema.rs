@@ -1,10 +1,5 @@
 //! Validates documents against a JSON Schema. The document comes from a probe's target and is not
 //! trusted, so the work for one validation is limited.
-//!
-//! This is a separate crate to save build time. Most of the `jsonschema` library is generic code. A
-//! release build can reuse that code between two crates only if both are optimised for size. This
-//! crate and `jsonschema` are. The prober's crate is not, so it would compile the generic code a
-//! second time.
 
 use jsonschema::{PatternOptions, Validator};
 use probity_resources::json::path::Size;
@@ -17,7 +12,7 @@ const EVALUATIONS_MAX: u64 = 100_000_000;
 
 /// A compiled JSON Schema. It rejects documents that would take too long to validate.
 #[derive(Debug)]
-pub struct Schema {
+pub(crate) struct Schema {
     validator: Validator,
     /// The worst-case cost of validating one JSON value, counted in evaluations of subschemas. It
     /// is computed from the schema, and used to reject documents that would take too long.
@@ -26,16 +21,16 @@ pub struct Schema {
 
 /// The first place at which a document does not match a schema.
 #[derive(Debug)]
-pub struct Mismatch {
+pub(crate) struct Mismatch {
     /// A JSON pointer into the document.
-    pub path: String,
+    pub(crate) path: String,
     /// A description of the mismatch. Its length is not limited, because it can quote the document.
-    pub message: String,
+    pub(crate) message: String,
 }
 
 impl Schema {
     /// Compiles the JSON text of a schema. The error is a message for people.
-    pub fn compile(text: &str, regex_bytes_max: usize) -> Result<Schema, String> {
+    pub(crate) fn compile(text: &str, regex_bytes_max: usize) -> Result<Schema, String> {
         let value: Value = serde_json::from_str(text).map_err(|e| e.to_string())?;
         let evaluations = evaluations(&value)?;
         // This engine takes linear time, the default one may take exponential time.
@@ -49,7 +44,7 @@ impl Schema {
 
     /// Returns the first mismatch in a document, if any. Fails with a message for people if the
     /// document is too large to validate.
-    pub fn find_mismatch(&self, document: &Value) -> Result<Option<Mismatch>, String> {
+    pub(crate) fn find_mismatch(&self, document: &Value) -> Result<Option<Mismatch>, String> {
         let values = Size::of(document).values;
         if values.saturating_mul(self.evaluations) <= EVALUATIONS_MAX {
             return Ok(self.validator.iter_errors(document).next().map(|error| Mismatch {
