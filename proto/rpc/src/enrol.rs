@@ -18,12 +18,15 @@ use crate::client::{AddressError, cause, channel_with, describe};
 use crate::connect::Trust;
 use crate::pki::{self, PkiError};
 use crate::refusal::Refusal;
+use crate::status::has_cause;
 use crate::tls::{Certified, TlsError, TlsFiles};
 use crate::v1::access_client::AccessClient;
 use crate::v1::{EnrolReply, EnrolRequest, RenewRequest};
 
 /// The prefix of a join token.
 const PREFIX: &str = "probity-join-";
+/// Marks the token of a Kubernetes service account in a request to enrol.
+pub const SERVICE_ACCOUNT_PREFIX: &str = "kubernetes:";
 /// The prefix of a token that gives read access.
 pub const READ_PREFIX: &str = "probity-read-";
 /// The prefix of an access token that lets its holder add annotations, such as a note about a
@@ -201,7 +204,8 @@ async fn request_certificate(
                     queue.retain(|a| *a != leader);
                     queue.insert(0, leader);
                 }
-                None if status.code() != Code::Unavailable => {
+                // A status with a cause comes from this host, such as a connection's time-out.
+                None if status.code() != Code::Unavailable && !has_cause(&status) => {
                     return Err(EnrolError::Refused(status.message().to_owned()));
                 }
                 Some(_) => {
@@ -210,6 +214,9 @@ async fn request_certificate(
                 }
                 None => {
                     last = cause(&status);
+                    if !last.starts_with(&address) {
+                        last = format!("{address}: {last}");
+                    }
                     tokio::time::sleep(ATTEMPT_PAUSE).await;
                 }
             },

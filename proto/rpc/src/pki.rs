@@ -30,6 +30,8 @@ use crate::issued_by_probity::{ISSUER_NAME_PREFIX, ROOT_NAME_PREFIX};
 
 /// The default lifetime of certificates.
 pub const LIFETIME: Duration = Duration::from_secs(30 * 86_400);
+/// The shortest lifetime of a certificate that leaves time to renew it.
+pub const LIFETIME_MIN: Duration = Duration::from_secs(10);
 /// Limit for the lifetime of certificates. Without a renewal, access ends after this time.
 pub const LIFETIME_MAX: Duration = Duration::from_secs(3_650 * 86_400);
 /// The only host name in a prober's certificate. All probers share this name. A prober gets no

@@ -254,7 +254,7 @@ pub(crate) fn name_revoked_us(state: &State, name: &str) -> i64 {
 
 /// Records the renewal of a certificate. Refuses the renewal if the client's current certificate is
 /// revoked. The coordinator checked this before it proposed the command, but a revocation may have
-/// been committed since then.
+/// been committed since then. A pod that enrols with its service account has no certificate yet.
 pub(crate) fn record_issue(
     state: &mut State,
     command: &Command,
@@ -274,7 +274,7 @@ pub(crate) fn record_issue(
     audit::record(
         state,
         command,
-        "renew",
+        if op.before.is_empty() { "enrol" } else { "renew" },
         &format!("Certificate/{}", op.name),
         &op.before,
         &op.after,
