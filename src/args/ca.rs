@@ -12,8 +12,8 @@ pub(crate) enum CaCommand {
             --coordinator c2=127.0.0.1 --coordinator c3=127.0.0.1 \\\n      --prober edge-1 \
             --prober edge-2 --admin me")]
     Init(CaInitArgs),
-    /// Create an access token for one purpose: to enrol once for a certificate, to read the
-    /// cluster's data, or to add annotations
+    /// Create an access token for one purpose: to enrol once for a certificate, to log in, to
+    /// read the cluster's data, or to add annotations
     #[command(
         after_help = "Examples:\n  probity ca token --prober edge-3 > token\n  probity ca token \
             --client anna=operator:shop,chaos:shop,viewer\n  probity ca token --coordinator \
@@ -93,6 +93,10 @@ pub(crate) struct CaTokenArgs {
     /// chaos, annotator and admin
     #[arg(long, value_name = "NAME=ROLES", group = "who")]
     pub(crate) client: Option<String>,
+    /// Create a token with all rights of its roles, as in anna=operator. A person logs in to the
+    /// web pages with it, and a program sends it with each request
+    #[arg(long, value_name = "NAME=ROLES", group = "who", conflicts_with = "lifetime")]
+    pub(crate) login: Option<String>,
     /// Create a read-only token for the HTTP API. NAME is the token's owner. To allow only some
     /// namespaces, add roles, as in grafana=viewer:shop,viewer:web
     #[arg(long, value_name = "NAME[=ROLES]", group = "who")]
@@ -101,7 +105,7 @@ pub(crate) struct CaTokenArgs {
     /// To allow only one namespace, add a role, as in ci=annotator:shop
     #[arg(long, value_name = "NAME[=ROLES]", group = "who")]
     pub(crate) annotate: Option<String>,
-    /// How long the token is valid [default: 1h to enrol, 90d to read or annotate]
+    /// How long the token is valid [default: 1h to enrol, otherwise 90d]
     #[arg(long, value_name = "DURATION")]
     pub(crate) valid: Option<String>,
     /// How long the certificate is valid; it is renewed automatically [default: 30d]

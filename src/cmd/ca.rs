@@ -9,7 +9,7 @@ use probity_proto::v1::TokenUse;
 use probity_proto::{names, units};
 use probity_rpc::access::{Grant, Role};
 use probity_rpc::enrol::{
-    self, ANNOTATE_PREFIX, JoinToken, READ_PREFIX, enrol, new_id, new_secret,
+    self, ANNOTATE_PREFIX, JoinToken, LOGIN_PREFIX, READ_PREFIX, enrol, new_id, new_secret,
 };
 use probity_rpc::pki::{Authority, Checked, LIFETIME_MAX, PkiError, Subject, new_serial, request};
 use probity_rpc::tls::{TlsFiles, format_time};
@@ -237,6 +237,7 @@ pub(super) async fn token(
     let token_use = match (&args.read, &args.annotate) {
         (Some(_), _) => TokenUse::Read,
         (_, Some(_)) => TokenUse::Annotate,
+        _ if args.login.is_some() => TokenUse::Login,
         _ => TokenUse::Enrol,
     };
     let files =
@@ -248,6 +249,7 @@ pub(super) async fn token(
     let token = match token_use {
         TokenUse::Read => format!("{READ_PREFIX}{id}.{secret}"),
         TokenUse::Annotate => format!("{ANNOTATE_PREFIX}{id}.{secret}"),
+        TokenUse::Login => format!("{LOGIN_PREFIX}{id}.{secret}"),
         TokenUse::Enrol | TokenUse::Unspecified => {
             let root_fingerprint =
                 files.root_fingerprint().map_err(|e| Fail::of(exit::MISUSE, &e))?;
@@ -302,7 +304,7 @@ fn token_owner(args: &CaTokenArgs) -> Result<Part, Fail> {
         Ok(Part::with_role(name, Role::Prober))
     } else if let Some(text) = &args.coordinator {
         coordinator(text)
-    } else if let Some(text) = &args.client {
+    } else if let Some(text) = args.client.as_ref().or(args.login.as_ref()) {
         client(text)
     } else if let Some(text) = &args.read {
         if text.contains('=') { client(text) } else { client(&format!("{text}=viewer")) }
@@ -319,6 +321,8 @@ fn how_to_use_token(token_use: TokenUse, part: &Part) -> &'static str {
         "use it as `Authorization: Bearer TOKEN`, as a browser's password, or in PROBITY_TOKEN"
     } else if token_use == TokenUse::Annotate {
         "for POST /api/v1/annotations as `Authorization: Bearer TOKEN`, or in PROBITY_TOKEN"
+    } else if token_use == TokenUse::Login {
+        "enter it on the login page, or use it as `Authorization: Bearer TOKEN` or in PROBITY_TOKEN"
     } else if part.grants == [Grant::everywhere(Role::Prober)] {
         "on its host: probity prober --config FILE --token-file FILE"
     } else {

@@ -175,7 +175,7 @@ async fn transfer(api: &mut Api, member: String, format: Format) -> Outcome {
 
 async fn backup(api: &mut Api, path: &Path, format: Format) -> Outcome {
     let mut writer = Writer::create(path).map_err(|e| Fail::of(exit::NO, &e))?;
-    let request = BackupRequest { stale: api.stale() };
+    let request = BackupRequest { stale: api.stale(), history: false };
     let mut stream =
         api.operator.read(async |mut c| c.backup(request).await).await.map_err(|s| api.fail(&s))?;
     while let Some(part) = stream.message().await.map_err(|s| api.fail(&s))? {

@@ -2,9 +2,11 @@
 //! at one log index. It is read from a snapshot of the store (MVCC), so the member can keep working
 //! meanwhile.
 
-use probity_core::restore::{INDEX_JUMP, into_new_cluster};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
+use probity_core::history::hash_segment;
+use probity_core::restore::{INDEX_JUMP, into_new_cluster};
 use probity_proto::v1::backup_part::Part;
 use probity_proto::v1::*;
 use prost::Message;
@@ -137,6 +139,8 @@ pub struct Checked {
     header: Option<BackupHeader>,
     loader: Loader,
     rows: u64,
+    /// The hashes of the history files. Their content is not kept, because it can be a gigabyte.
+    segments: BTreeSet<u64>,
     ended: bool,
 }
 
@@ -155,6 +159,12 @@ impl Checked {
                         BackupError::Parts("a key is not valid UTF-8")
                     }
                 })?;
+            }
+            (Some(Part::Segment(segment)), Some(_)) => {
+                if hash_segment(&segment.data) != segment.hash {
+                    return Err(BackupError::Parts("a history file does not match its hash"));
+                }
+                self.segments.insert(segment.hash);
             }
             (Some(Part::End(end)), Some(header)) => {
                 if end.rows != self.rows {
@@ -185,6 +195,12 @@ impl Checked {
             .filter(|_| self.ended)
             .ok_or(BackupError::Parts("its end is missing"))?;
         Ok((header, self.loader.rows()))
+    }
+
+    /// How many history files the backup contains, and how many its state lists.
+    pub fn history_files(&self) -> (usize, usize) {
+        let listed = &self.loader.loaded().history_segments;
+        (listed.iter().filter(|s| self.segments.contains(&s.hash)).count(), listed.len())
     }
 
     /// Restores the backup into an empty store. The result is a new cluster with `member` as its

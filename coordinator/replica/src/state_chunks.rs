@@ -164,6 +164,10 @@ impl Loader {
         Ok(())
     }
 
+    pub(crate) fn loaded(&self) -> &State {
+        &self.state
+    }
+
     pub(crate) fn state(self) -> State {
         self.state
     }

@@ -277,6 +277,7 @@ pub(super) fn token(t: &TokenRecord) -> Object<wire::Token> {
             TokenUse::Unspecified | TokenUse::Enrol => wire::TokenUse::Enrol,
             TokenUse::Read => wire::TokenUse::Read,
             TokenUse::Annotate => wire::TokenUse::Annotate,
+            TokenUse::Login => wire::TokenUse::Login,
         },
         holder: t.name.clone(),
         roles: t.grants.clone(),

@@ -33,7 +33,7 @@ const COALESCE: Duration = Duration::from_millis(20);
 pub(super) struct AccessList {
     revision: u64,
     /// The names whose certificates were revoked, each with the time of the revocation in Unix
-    /// seconds.
+    /// microseconds.
     names: HashMap<String, i64>,
     serials: HashSet<String>,
     /// The bearer tokens, which clients send with each request.
@@ -73,7 +73,7 @@ impl AccessList {
             .split_once('/')
         {
             Some(("name", name)) => {
-                list.names.insert(name.to_owned(), r.at_us / 1_000_000);
+                list.names.insert(name.to_owned(), r.at_us);
             }
             Some(("serial", serial)) => {
                 list.serials.insert(serial.to_owned());
@@ -82,7 +82,7 @@ impl AccessList {
         };
         let list = api::fold(node, |state| &state.revocations, list, revoked).await?;
         let token = |list: &mut AccessList, _: &State, _: &Live<'_>, t: &TokenRecord| {
-            if matches!(t.r#use(), TokenUse::Read | TokenUse::Annotate) {
+            if matches!(t.r#use(), TokenUse::Read | TokenUse::Annotate | TokenUse::Login) {
                 list.bearers.insert(t.id.clone(), t.clone());
             }
         };
@@ -91,7 +91,8 @@ impl AccessList {
 
     /// The reason to reject a certificate now, if there is one.
     pub(super) fn refuses(&self, certified: &Certified, now_s: i64) -> Option<String> {
-        let named = self.names.get(&certified.name).is_some_and(|at| certified.not_before_s <= *at);
+        let revoked_us = self.names.get(&certified.name);
+        let named = revoked_us.is_some_and(|at| certified.not_before_s <= *at / 1_000_000);
         if named || self.serials.contains(&certified.serial) {
             return Some(format!(
                 "the certificate of {:?} ({}) was revoked",
@@ -129,17 +130,23 @@ impl AccessList {
         if let Some(why) = access::unusable(record, now_us) {
             return Err(why);
         }
+        let is_login = record.r#use() == TokenUse::Login;
+        if is_login && self.names.get(&record.name).is_some_and(|at| record.created_at_us <= *at) {
+            return Err(format!("the access of {:?} was revoked", record.name));
+        }
+        // A read token of an earlier release can list a role such as operator, but only reads.
+        let grants = record.grants.iter().filter_map(|g| Grant::parse(g).ok());
         Ok(Caller {
             name: record.name.clone(),
-            grants: bearer_grants(record.grants.iter().filter_map(|g| Grant::parse(g).ok())),
+            grants: if is_login { grants.collect() } else { bearer_grants(grants) },
             credential: Credential::Token { id: id.to_owned() },
             origin,
         })
     }
 }
 
-/// The grants of a bearer token: it can only read and annotate, in the namespaces where its roles
-/// apply.
+/// The grants of a bearer token that is not a login: it can only read and annotate, in the
+/// namespaces where its roles apply.
 pub(super) fn bearer_grants(grants: impl IntoIterator<Item = Grant>) -> Vec<Grant> {
     let held = grants.into_iter().filter_map(|grant| match grant.role {
         Role::Annotator => Some(grant),
@@ -213,7 +220,7 @@ mod tests {
             list.refuses(&certified("e1", "5f", 100), 1_101)
                 .is_some_and(|why| why.contains("has expired at 1970-01-01T00:18:20Z"))
         );
-        list.names.insert("e1".to_owned(), 150);
+        list.names.insert("e1".to_owned(), 150_000_000);
         assert!(
             list.refuses(&certified("e1", "5f", 100), 200)
                 .is_some_and(|why| why.contains("was revoked"))

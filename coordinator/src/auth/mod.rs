@@ -21,7 +21,7 @@ use probity_proto::names::Name;
 use probity_proto::v1::Command;
 use probity_proto::v1::command::Op;
 use probity_rpc::access::{Caller, Credential, Role, Rule, Scope, rule_of};
-use probity_rpc::enrol::{ANNOTATE_PREFIX, READ_PREFIX};
+use probity_rpc::enrol::{ANNOTATE_PREFIX, LOGIN_PREFIX, READ_PREFIX};
 use probity_server::connections::{Connections, Owner};
 use probity_server::listen::Link;
 use probity_server::web;
@@ -135,7 +135,9 @@ impl Authorizer {
             }));
         }
         let Some(shown) = authorization.and_then(web::bearer) else { return Ok(None) };
-        let token = shown.strip_prefix(READ_PREFIX).or_else(|| shown.strip_prefix(ANNOTATE_PREFIX));
+        // The stored record decides what a token may do, and the prefix does not.
+        let prefixes = [READ_PREFIX, ANNOTATE_PREFIX, LOGIN_PREFIX];
+        let token = prefixes.into_iter().find_map(|prefix| shown.strip_prefix(prefix));
         let caller = if let Some(token) = token {
             self.list.borrow().bearer(token, now_us, origin)?
         } else if let Some(openid) = self.openid.as_ref().filter(|_| looks_like_jwt(&shown)) {

@@ -33,7 +33,7 @@ use crate::node::ProposeError;
 /// The longest time for which a join token can be valid. A client uses this token to enrol, that
 /// is, to get its first certificate. Until then the token lies in a file, so it should expire soon.
 const ENROL_VALID_MAX: Duration = Duration::from_secs(7 * 86_400);
-/// The longest validity of a token for reading or annotating: a bit more than a year.
+/// The longest validity of a bearer token: a bit more than a year.
 const BEARER_VALID_MAX: Duration = Duration::from_secs(400 * 86_400);
 /// The maximum length of two lists in a token request: the roles, and the host names for the
 /// certificate.
@@ -71,6 +71,7 @@ fn check_token_request(asked: &CreateTokenRequest) -> Result<Vec<Grant>, Status>
     let is_suitable = |grant: &Grant| match asked.r#use() {
         TokenUse::Read => READ.contains(&grant.role),
         TokenUse::Annotate => grant.role == Role::Annotator,
+        TokenUse::Login => !grant.role.is_part(),
         TokenUse::Unspecified | TokenUse::Enrol => true,
     };
     if let Some(grant) = grants.iter().find(|grant| !is_suitable(grant)) {
@@ -109,7 +110,7 @@ fn check_token_request(asked: &CreateTokenRequest) -> Result<Vec<Grant>, Status>
 /// Whether the token is a bearer token. A client sends such a token with each request, instead of
 /// exchanging it for a certificate.
 fn is_bearer(token_use: TokenUse) -> bool {
-    matches!(token_use, TokenUse::Read | TokenUse::Annotate)
+    matches!(token_use, TokenUse::Read | TokenUse::Annotate | TokenUse::Login)
 }
 
 /// Converts a failed proposal to a gRPC status, for a client that asked for a certificate. If the

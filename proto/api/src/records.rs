@@ -124,6 +124,8 @@ words! {
         Read = "read",
         /// To announce changes over HTTP.
         Annotate = "annotate",
+        /// To act with all rights of its roles.
+        Login = "login",
     }
 }
 

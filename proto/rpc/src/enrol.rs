@@ -32,6 +32,8 @@ pub const READ_PREFIX: &str = "probity-read-";
 /// The prefix of an access token that lets its holder add annotations, such as a note about a
 /// deploy.
 pub const ANNOTATE_PREFIX: &str = "probity-annotate-";
+/// The prefix of a token that gives all rights of its roles.
+pub const LOGIN_PREFIX: &str = "probity-login-";
 /// How often this host checks the age of its certificate. The interval matters only for very
 /// short-lived certificates, as in tests and at very strict sites.
 const CHECK_EVERY: Duration = Duration::from_secs(5);

@@ -71,12 +71,13 @@ pub(crate) fn create(
     Ok(token)
 }
 
-/// The name of a token's purpose: `enrol`, `read` or `annotate`.
+/// The name of a token's purpose: `enrol`, `read`, `annotate` or `login`.
 pub fn use_word(token_use: TokenUse) -> &'static str {
     match token_use {
         TokenUse::Unspecified | TokenUse::Enrol => "enrol",
         TokenUse::Read => "read",
         TokenUse::Annotate => "annotate",
+        TokenUse::Login => "login",
     }
 }
 
