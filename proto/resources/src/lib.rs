@@ -42,7 +42,7 @@ pub mod web_url;
 
 use std::collections::BTreeMap;
 
-pub use docs::{FieldDoc, explain, explain_in, json_schema, reference};
+pub use docs::{FieldDoc, explain, explain_in, json_schema, reference, structural_schema};
 pub use probe::{
     BODY_BYTES_DEFAULT, BODY_BYTES_MAX, CODINGS, DECOMPRESSED_BYTES_DEFAULT, DEFAULT_INTERVAL,
     DEFAULT_TIMEOUT, FAMILIES, HTTP_VERSIONS, MIN_DAYS_MAX, REDIRECTS_MAX, RETRIES_MAX, STARTTLS,

@@ -3,7 +3,9 @@
 mod explain;
 mod rows;
 mod schema;
+mod structural;
 
 pub use explain::{FieldDoc, explain, explain_in};
 pub use rows::reference;
 pub use schema::json_schema;
+pub use structural::structural_schema;

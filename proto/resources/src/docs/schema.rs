@@ -184,13 +184,18 @@ fn field(field: &'static FieldShape, object: &'static ObjectShape, parent: &str)
         || matches!(field.shape, Shape::Boolean | Shape::Json(_))
             && object.all_rules().any(counts_null);
     let mut schema = schema(&field.shape, &pointer, !needs_value);
+    schema["description"] = json!(description(field));
+    schema
+}
+
+/// The meaning of a field, with its limits and its default.
+pub(super) fn description(field: &'static FieldShape) -> String {
     let text = rows::with_limits(field.text, &field.shape);
-    schema["description"] = json!(match (&field.shape, &field.absent, rows::default(field)) {
+    match (&field.shape, &field.absent, rows::default(field)) {
         (Shape::Refused, ..) => "Not supported here.".to_owned(),
         (_, Absent::Mistake, _) | (.., "") => text,
         (.., default) => format!("{text} Default: {default}."),
-    });
-    schema
+    }
 }
 
 fn rule(rule: &Rule) -> Value {

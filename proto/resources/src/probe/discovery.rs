@@ -224,14 +224,18 @@ fn plain_server(text: &str) -> Result<ResolverServer, String> {
 
 fields! {
     struct KubernetesFields {
-        /// With service, each port of each Service is a target. With ingress, each host and path of
-        /// each Ingress is a target.
+        /// With service, each port of each Service is a target, if it has the probe's protocol.
+        /// With ingress, each host and path of each Ingress is a target.
         role: String = word(&["service", "ingress"]).required(),
         /// Kubernetes namespaces to list.
         namespaces: Vec<String> =
             list_of(0..=LIST_MAX, "entries", name()).by_default("every namespace"),
         /// Kubernetes label selector, such as app=shop,tier!=test.
         selector: String = text(),
+        /// Annotations that an object must have, such as {probity.dev/probe: http}.
+        annotations: BTreeMap<String, String> = text_map(),
+        /// Names or numbers of the ports of Services.
+        ports: Vec<String> = list_of(0..=LIST_MAX, "entries", name()).by_default("every port"),
         /// URL of another API server; token and ca apply to this server.
         api_server: String = service_url(http_url, "https://kubernetes.example.com:6443")
             .by_default("the coordinator's own cluster"),
@@ -246,11 +250,16 @@ fields! {
         .hint("inside the cluster, leave it out: the service account is used")]
 }
 
-fn kubernetes(f: KubernetesFields, _: &mut Mistakes) -> Refreshed {
+fn kubernetes(f: KubernetesFields, mistakes: &mut Mistakes) -> Refreshed {
+    if f.role == "ingress" && !f.ports.is_empty() {
+        f.here.mistake(mistakes, "ports", "an Ingress has no ports", "ports is for role: service");
+    }
     let source = KubernetesDiscovery {
         role: f.role,
         namespaces: f.namespaces,
         selector: f.selector,
+        annotations: f.annotations,
+        ports: f.ports,
         api_server: f.api_server.trim_end_matches('/').to_owned(),
         token_secret_ref: f.token,
         ca_pem: f.ca,
