@@ -25,7 +25,9 @@ use clap::{Args, Parser, Subcommand};
 
 pub(crate) use alert::{AlertCommand, SilenceArgs};
 pub(crate) use blackbox::{BlackboxArgs, BlackboxImportArgs, Level, LogFormat};
-pub(crate) use ca::{CaCommand, CaEnrolArgs, CaInitArgs, CaRevokeArgs, CaSignArgs, CaTokenArgs};
+pub(crate) use ca::{
+    CaCommand, CaEnrolArgs, CaInitArgs, CaIssueArgs, CaRevokeArgs, CaSignArgs, CaTokenArgs,
+};
 pub(crate) use cluster::ClusterCommand;
 pub(crate) use drill::{DrillArgs, Every};
 pub(crate) use fault::{FaultCommand, FaultRunArgs, InjectorArgs};

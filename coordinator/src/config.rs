@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::auth::openid::{OpenIdConfig, OpenIdFile};
+use crate::kubernetes::config::{KubernetesConfig, KubernetesFile};
 use crate::status_page::{StatusPageConfig, StatusPageFile};
 use probity_otel::Otel;
 use probity_proto::docs::FieldRow;
@@ -43,6 +44,10 @@ pub struct CoordinatorConfig {
     /// The founding members of the cluster, as a map from name to address. These members use the
     /// addresses to find each other and form the cluster.
     pub initial_members: BTreeMap<String, String>,
+    /// Whether the initial members form their cluster, and replace lost members, by themselves.
+    pub auto_members: bool,
+    /// Which pods may enrol, if the coordinator runs in Kubernetes.
+    pub kubernetes: Option<KubernetesConfig>,
     /// The files for mutual TLS. Without them the coordinator uses plain text, which is allowed on
     /// loopback only.
     pub tls: Option<TlsFiles>,
@@ -167,6 +172,11 @@ config_object! {
         /// First members of the cluster, as `NAME: HOST:PORT`: 1, 3 or 5, including this one.
         /// Leave it out for a member that joins later.
         initial_members: BTreeMap<String, HostPort> = "{}",
+        /// Form the cluster without `cluster init`, once all `initialMembers` answer and none has
+        /// data. The leader also replaces each of them that returns with an empty data directory.
+        auto_members: bool = "false",
+        /// Lets pods enrol with their service account, if the coordinator runs in Kubernetes.
+        kubernetes: Option<KubernetesFile>,
         /// Mutual TLS.
         /// Without it, the coordinator starts only with `--insecure`, and only on loopback.
         tls: Option<TlsDir>,
@@ -301,6 +311,8 @@ impl CoordinatorConfig {
             grpc: file.listen.grpc.0,
             advertise,
             initial_members: file.initial_members.into_iter().map(|(n, a)| (n, a.0)).collect(),
+            auto_members: file.auto_members,
+            kubernetes: file.kubernetes.map(|pods| pods.checked(&mut problems)),
             tls: file.tls.map(|t| TlsFiles::new(t.dir)),
             secrets_dir: file.secrets_dir,
             secrets_need_allow: file.secrets_need_allow,
@@ -379,6 +391,9 @@ impl CoordinatorConfig {
                 ));
             }
             _ => {}
+        }
+        if self.auto_members && self.initial_members.is_empty() {
+            found.push("autoMembers needs initialMembers, the members to keep".to_owned());
         }
         if self.initial_members.len() > 1 && self.initial_members.len().is_multiple_of(2) {
             let n = self.initial_members.len();

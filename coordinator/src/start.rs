@@ -27,6 +27,7 @@ use crate::auth::openid::OpenId;
 use crate::auth::{Admitted, Authorizer};
 use crate::config::CoordinatorConfig;
 use crate::egress::{Egress, Policy, Proxy};
+use crate::kubernetes::departures;
 use crate::leader::discovery::{self, Sources};
 use crate::leader::endpoints::Endpoints;
 use crate::leader::notifier::Notifier;
@@ -162,6 +163,9 @@ async fn start_parts(
     if config.auto_init {
         form_cluster_once(&operator).await?;
         upkeep::wait_for_own_upgrade(&member.node, command_version()).await;
+    }
+    if config.auto_members {
+        member.spawn(operator.keep_members());
     }
     let Member { node, driver, tasks, stop, .. } = member;
     Ok(Running { node, http_addr, grpc_addr, driver, tasks, otel: config.otel, stop })
@@ -320,6 +324,9 @@ impl Member {
         self.spawn(leader::prometheus::feeder::run(node.clone(), prometheus, stop.clone()));
         self.spawn(push::plan::run(node.clone(), tokens.clone(), stop.clone()));
         self.spawn(alertmanager_silences::run(node.clone(), endpoints.clone(), stop.clone()));
+        if let Some(pods) = &config.kubernetes {
+            self.spawn(departures::run(node.clone(), pods.prober_labels.clone(), stop.clone()));
+        }
         for switch in config.heartbeats.clone() {
             let (secrets, endpoints) = (secrets.clone(), endpoints.clone());
             let beat = heartbeat::run(node.clone(), switch, secrets, endpoints, stop.clone());
@@ -394,11 +401,17 @@ fn own_record(config: &CoordinatorConfig, listeners: &Listeners, id: u64) -> Mem
     } else {
         config.advertise.clone()
     };
+    let http = listeners.http_addr;
+    // Links need an address that others can reach, which 0.0.0.0 is not.
+    let http_address = match address.rsplit_once(':') {
+        Some((host, _)) if http.ip().is_unspecified() => format!("{host}:{}", http.port()),
+        _ => http.to_string(),
+    };
     MemberRecord {
         id,
         name: config.name.clone(),
         address,
-        http_address: listeners.http_addr.to_string(),
+        http_address,
         software_version: env!("CARGO_PKG_VERSION").to_owned(),
         max_command_version: command_version(),
         ..MemberRecord::default()

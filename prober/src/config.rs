@@ -155,7 +155,7 @@ config_object! {
 
 config_object! {
     struct ListenAddresses {
-        /// Address of `/metrics` and `/healthz`.
+        /// Address of `/metrics`, `/healthz` and `/readyz`.
         http: ListenAddress,
     }
 }

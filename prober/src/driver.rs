@@ -167,7 +167,7 @@ async fn drive(
             &driver.config.name,
             driver.session.spooled(),
             driver.session.assignments(),
-            driver.outgoing.is_some(),
+            driver.welcomed,
         );
         tokio::select! {
             () = stop.cancelled() => break,

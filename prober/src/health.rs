@@ -98,6 +98,11 @@ impl Health {
         }
     }
 
+    /// Whether a coordinator has accepted this prober, and is still connected.
+    pub(crate) fn is_connected(&self) -> bool {
+        self.0.lock().is_ok_and(|shown| shown.connected)
+    }
+
     /// Counts a finished run.
     pub(crate) fn count(&self, check: &str, reason: Reason, duration_us: u64) {
         let probe = CheckName::parse(check)

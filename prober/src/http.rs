@@ -3,8 +3,8 @@
 //!
 //! The access rules are those of the coordinators' HTTP server, except that the prober does not
 //! know the cluster's tokens or revocations. With `tls`, a client needs a certificate from the
-//! cluster's authority, or the token from the prober's `httpToken` setting. Only the health check
-//! needs no credential. Without `tls`, the server accepts loopback connections only.
+//! cluster's authority, or the token from the prober's `httpToken` setting. Only the health checks
+//! need no credential. Without `tls`, the server accepts loopback connections only.
 
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -13,7 +13,7 @@ use axum::Router;
 use axum::extract::{Extension, Request, State};
 use axum::http::{StatusCode, header};
 use axum::middleware::{self, Next};
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use probity_rpc::access::{Caller, Credential, READ};
 use probity_rpc::enrol::secret_hash;
@@ -66,9 +66,11 @@ impl Site {
         let names = config.http_names.iter().cloned().chain([PROBER_HOST.to_owned()]);
         // An exporter accepts POST requests, to reload its configuration.
         let guard = Guard::new(names, exporter.is_none());
+        let readiness = get(answer_readiness).with_state(health.clone());
         let (has_exporter, routes) = (exporter.is_some(), routes(health, context, exporter));
         let routes = routes
             .layer(middleware::from_fn_with_state(access, admit))
+            .route("/readyz", readiness)
             .route("/healthz", get(|| async { "ok\n" }));
         Ok(Site {
             listener,
@@ -105,6 +107,14 @@ fn routes(health: Health, context: Arc<ProbeContext>, exporter: Option<Arc<Expor
         Some(exporter) => router.merge(probe_router(exporter)),
         None => router,
     }
+}
+
+async fn answer_readiness(State(health): State<Health>) -> Response {
+    if health.is_connected() {
+        return "ready\n".into_response();
+    }
+    let why = "this prober is not connected to a coordinator: see its log".to_owned();
+    web::error(StatusCode::SERVICE_UNAVAILABLE, "unavailable", why)
 }
 
 /// Rejects requests without a valid credential.

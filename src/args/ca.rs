@@ -12,6 +12,16 @@ pub(crate) enum CaCommand {
             --coordinator c2=127.0.0.1 --coordinator c3=127.0.0.1 \\\n      --prober edge-1 \
             --prober edge-2 --admin me")]
     Init(CaInitArgs),
+    /// In a pod: create a certificate authority in a Kubernetes Secret, unless it exists
+    #[command(after_help = "Example:\n  probity ca init-secret probity-authority")]
+    InitSecret {
+        /// Name of the Secret, and of the ConfigMap that gets only the certificate
+        name: String,
+    },
+    /// Issue one certificate with the root key, without a running cluster
+    #[command(after_help = "Example:\n  probity ca issue --dir ./tls --coordinator \
+            c4=c4.example.com --out ./tls/c4")]
+    Issue(CaIssueArgs),
     /// Create an access token for one purpose: to enrol once for a certificate, to log in, to
     /// read the cluster's data, or to add annotations
     #[command(
@@ -111,6 +121,29 @@ pub(crate) struct CaTokenArgs {
     /// How long the certificate is valid; it is renewed automatically [default: 30d]
     #[arg(long, value_name = "DURATION", conflicts_with_all = ["read", "annotate"])]
     pub(crate) lifetime: Option<String>,
+}
+
+#[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("who").required(true))]
+pub(crate) struct CaIssueArgs {
+    /// Directory with ca.crt and ca.key
+    #[arg(long, default_value = "./tls", value_name = "DIR")]
+    pub(crate) dir: PathBuf,
+    /// Name of a coordinator with its DNS names and IP addresses, as in c4=c4.example.com,10.0.0.4
+    #[arg(long, value_name = "NAME=HOSTS", group = "who")]
+    pub(crate) coordinator: Option<String>,
+    /// Name and roles of a person or program, as in anna=operator:shop,viewer
+    #[arg(long, value_name = "NAME=ROLES", group = "who")]
+    pub(crate) client: Option<String>,
+    /// Directory for the new files
+    #[arg(long, value_name = "DIR")]
+    pub(crate) out: PathBuf,
+    /// How long the certificate is valid; it is renewed automatically
+    #[arg(long, default_value = "30d", value_name = "DURATION")]
+    pub(crate) lifetime: String,
+    /// Overwrite the certificate and the keys in the directory of --out
+    #[arg(long)]
+    pub(crate) replace: bool,
 }
 
 #[derive(Debug, Args)]

@@ -29,4 +29,17 @@ pub(crate) struct ProberArgs {
     /// certificate
     #[arg(long, value_name = "FILE")]
     pub(crate) token_file: Option<PathBuf>,
+    /// In a pod: get the prober's certificate with its Kubernetes service account. The directory
+    /// has the files `token` and `ca.crt`, the certificate of Probity's authority
+    #[arg(long, value_name = "DIR", conflicts_with = "token_file")]
+    pub(crate) service_account: Option<PathBuf>,
+    /// Add a label to those of the configuration file, as in node=worker-3; repeatable
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_label)]
+    pub(crate) label: Vec<(String, String)>,
+}
+
+fn parse_label(text: &str) -> Result<(String, String), &'static str> {
+    let pair = text.split_once('=').filter(|(key, _)| !key.is_empty());
+    let (key, value) = pair.ok_or("expected KEY=VALUE, for example node=worker-3")?;
+    Ok((key.to_owned(), value.to_owned()))
 }

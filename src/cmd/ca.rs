@@ -28,8 +28,8 @@ const TOKEN_BYTES_MAX: u64 = 4_096;
 
 /// A participant in the cluster, such as a coordinator, a prober, a person or a program. Each
 /// participant gets its own certificate or token.
-struct Part {
-    name: String,
+pub(super) struct Part {
+    pub(super) name: String,
     grants: Vec<Grant>,
     /// A coordinator's host names and IP addresses. Empty for probers, people and programs.
     hosts: Vec<String>,
@@ -50,7 +50,7 @@ impl Part {
     }
 }
 
-fn cannot(what: &str, error: &PkiError) -> Fail {
+pub(super) fn cannot(what: &str, error: &PkiError) -> Fail {
     let mut fail = Fail::of(exit::NO, error);
     fail.message = format!("{what}: {}", fail.message);
     fail
@@ -103,10 +103,21 @@ type Files = Vec<(&'static str, String, u32)>;
 
 /// Creates the key files and certificate files for one participant, such as a prober or a person.
 /// Returns the name, content and Unix permissions of each file. The caller adds ca.crt.
-fn make(
+pub(super) fn make(
     root: &Authority,
     part: &Part,
     lifetime: Duration,
+    domains: &[String],
+) -> Result<Files, PkiError> {
+    make_with_issuer(root, part, lifetime, lifetime.saturating_mul(5), domains)
+}
+
+/// Like [`make`], with a chosen lifetime for a coordinator's issuing certificate.
+pub(super) fn make_with_issuer(
+    root: &Authority,
+    part: &Part,
+    lifetime: Duration,
+    issuer_lifetime: Duration,
     domains: &[String],
 ) -> Result<Files, PkiError> {
     let keys = request(&part.name)?;
@@ -122,12 +133,8 @@ fn make(
     let mut files = vec![("tls.crt", issued.chain_pem, 0o644), ("tls.key", keys.key_pem, 0o600)];
     if part.is_coordinator() {
         let keys = request(&part.name)?;
-        let issuer = root.intermediate(
-            Checked::read(&keys.csr_pem)?,
-            &part.name,
-            domains,
-            lifetime.saturating_mul(5),
-        )?;
+        let issuer =
+            root.intermediate(Checked::read(&keys.csr_pem)?, &part.name, domains, issuer_lifetime)?;
         // issuer.csr is kept so that the root key can sign the same key again when issuer.crt
         // expires.
         files.extend([
@@ -143,12 +150,12 @@ fn days(days: u32) -> Duration {
     Duration::from_secs(u64::from(days) * 86_400).min(LIFETIME_MAX)
 }
 
-fn write(path: &Path, text: &str, mode: u32) -> Result<(), Fail> {
+pub(super) fn write(path: &Path, text: &str, mode: u32) -> Result<(), Fail> {
     enrol::write(path, text, mode).map_err(|e| Fail::of(exit::NO, &e))
 }
 
 /// Parses `NAME=ROLE[:NAMESPACE][,...]`.
-fn client(text: &str) -> Result<Part, String> {
+pub(super) fn client(text: &str) -> Result<Part, String> {
     let Some((name, roles)) = text.split_once('=').filter(|(_, roles)| !roles.is_empty()) else {
         return Err(format!(
             "{text:?}: expected NAME=ROLE[:NAMESPACE][,ROLE...], for example \
@@ -164,7 +171,7 @@ fn client(text: &str) -> Result<Part, String> {
 }
 
 /// Parses `NAME=HOST[,HOST...]`.
-fn coordinator(text: &str) -> Result<Part, String> {
+pub(super) fn coordinator(text: &str) -> Result<Part, String> {
     match text.split_once('=').filter(|(_, hosts)| !hosts.is_empty()) {
         Some((name, hosts)) => Ok(Part {
             name: name.to_owned(),
@@ -215,7 +222,7 @@ fn parts(args: &CaInitArgs) -> Result<Vec<Part>, Fail> {
     if problems.is_empty() { Ok(parts) } else { Err(Fail::misuse(problems.join("; "))) }
 }
 
-fn duration_us(flag: &str, text: &str) -> Result<u64, Fail> {
+pub(super) fn duration_us(flag: &str, text: &str) -> Result<u64, Fail> {
     // Also accepts any number of days, the usual unit for the lifetime of certificates.
     let days = text
         .strip_suffix('d')

@@ -12,6 +12,7 @@ pub(crate) mod audit_change;
 mod blackbox;
 mod blackbox_log;
 mod ca;
+mod ca_issue;
 mod cluster;
 mod context;
 mod demo;
@@ -33,6 +34,7 @@ pub(crate) mod probe;
 mod proxy;
 mod receiver;
 pub(crate) mod server;
+mod service_account;
 mod shop;
 mod silence;
 mod slo;
@@ -80,6 +82,8 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
         Command::Fault(command) => return fault::run(command, &global),
         Command::Injector(args) => return fault::injector::run(args, &global),
         Command::Ca(CaCommand::Init(args)) => return ca::init(args),
+        Command::Ca(CaCommand::InitSecret { name }) => return ca_issue::init_secret(&name).await,
+        Command::Ca(CaCommand::Issue(args)) => return ca_issue::issue(args),
         Command::Ca(CaCommand::Sign(args)) => return ca::sign(args),
         Command::Context(command) => return context::run(command, &global),
         Command::Blackbox(args) => return blackbox::run(args).await,
@@ -181,6 +185,7 @@ async fn run_on_cluster(
         | Command::Fault(_)
         | Command::Injector(_)
         | Command::Ca(CaCommand::Init(_) | CaCommand::Sign(_))
+        | Command::Ca(CaCommand::InitSecret { .. } | CaCommand::Issue(_))
         | Command::Context(_)
         | Command::Blackbox(_)
         | Command::Proxy(_)

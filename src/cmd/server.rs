@@ -144,7 +144,7 @@ fn check_writable(files: &TlsFiles) -> Result<(), Fail> {
 }
 
 /// Completes a certificate renewal that was interrupted by a crash.
-fn complete_renewal(tls: Option<&TlsFiles>) -> Result<(), Fail> {
+pub(super) fn complete_renewal(tls: Option<&TlsFiles>) -> Result<(), Fail> {
     if let Some(files) = tls
         && probity_rpc::enrol::complete_renewal(files).map_err(|e| Fail::of(exit::NO, &e))?
     {
@@ -155,7 +155,7 @@ fn complete_renewal(tls: Option<&TlsFiles>) -> Result<(), Fail> {
 
 /// Renews the certificate of a server for as long as the server runs. If the certificate comes from
 /// another authority, the cluster cannot renew it, and the log says so once.
-fn keep_renewed(
+pub(super) fn keep_renewed(
     addresses: Vec<String>,
     tls: Option<&TlsFiles>,
     at_once: bool,
@@ -205,33 +205,41 @@ fn check_prober_certificate(files: &TlsFiles, config: &ProberConfig) -> Result<(
 }
 
 /// `prober --check`. A join token is only read, because using it would spend it.
-fn check_prober(config: &ProberConfig, token_file: Option<&Path>) -> Result<Report, Fail> {
+fn check_prober(
+    config: &ProberConfig,
+    token_file: Option<&Path>,
+    service_account: Option<&Path>,
+) -> Result<Report, Fail> {
     check_renewal(config.tls.as_ref())?;
     if let Some(files) = config.tls.as_ref().map(TlsFiles::after_renewal) {
-        match token_file {
-            Some(token_file) if !files.has_own() => {
+        match (token_file, service_account) {
+            (_, Some(dir)) if files.own().is_err() => {
+                super::service_account::read_token(dir)?;
+                check_writable(&files)?;
+            }
+            (Some(token_file), _) if !files.has_own() => {
                 super::ca::read_join_token(token_file)?;
                 check_writable(&files)?;
             }
-            Some(_) | None => check_prober_certificate(&files, config)?,
+            _ => check_prober_certificate(&files, config)?,
         }
     }
     probity_prober::check(config).map_err(|e| Fail::of(exit::NO, &e))
 }
 
 pub(super) async fn prober(args: ProberArgs) -> Outcome {
-    let token_file = args.token_file;
-    let args = args.server;
+    let ProberArgs { server: args, token_file, service_account, label } = args;
     let mut config = ProberConfig::load(&args.config, args.insecure).map_err(Fail::misuse)?;
+    config.labels.extend(label);
     config.otel = otel("probity-prober", &config.name)?;
-    if config.tls.is_none() && token_file.is_some() {
+    if config.tls.is_none() && (token_file.is_some() || service_account.is_some()) {
         return Err(Fail::misuse(format!(
             "{}: tls is not set, but the certificate for the token needs a directory",
             args.config.display()
         )));
     }
     if args.check {
-        let report = check_prober(&config, token_file.as_deref())?;
+        let report = check_prober(&config, token_file.as_deref(), service_account.as_deref())?;
         let server =
             format!("prober {:?}, coordinators {}", config.name, config.coordinators.join(", "));
         return print_report(&args.config, &server, &report);
@@ -239,7 +247,11 @@ pub(super) async fn prober(args: ProberArgs) -> Outcome {
     begin("info", &config.otel);
     let name = config.name.clone();
     complete_renewal(config.tls.as_ref())?;
+    let stop = stop_on_signal();
     if let Some(files) = &config.tls {
+        if let Some(dir) = &service_account {
+            super::service_account::keep_enrolled(&config.coordinators, dir, files, &stop).await?;
+        }
         match token_file {
             Some(token_file) if !files.has_own() => {
                 let who = super::ca::enrol_with(&config.coordinators, &token_file, files).await?;
@@ -254,7 +266,6 @@ pub(super) async fn prober(args: ProberArgs) -> Outcome {
         check_prober_certificate(files, &config)?;
     }
     tracing::info!(prober = name, "prober started");
-    let stop = stop_on_signal();
     let at_once = lacks_prober_host(&config);
     if at_once {
         tracing::warn!(

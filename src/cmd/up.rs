@@ -128,6 +128,8 @@ fn coordinator_config(
         openid: None,
         status_page: None,
         auto_init: true,
+        auto_members: false,
+        kubernetes: None,
         address_policy: AddressPolicy::Anywhere,
         proxy: None,
         flush: if args.demo { DEMO_FLUSH_INTERVAL } else { FLUSH_INTERVAL },

@@ -4,6 +4,7 @@ mod access;
 mod acknowledgements;
 mod annotations;
 mod approvals;
+mod auto_members;
 mod back_pressure;
 mod bad_input;
 mod blackbox;

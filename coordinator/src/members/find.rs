@@ -58,7 +58,7 @@ pub(crate) async fn find_members(
         if let Some(text) =
             problem.as_ref().filter(|text| node.membership_error().as_ref() != Some(text))
         {
-            tracing::error!(problem = %text, "this coordinator cannot join its cluster by itself");
+            tracing::error!(problem = %text, "this coordinator is not a member of its cluster");
         }
         node.set_membership_error(problem);
         tokio::select! {

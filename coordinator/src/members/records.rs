@@ -28,7 +28,7 @@ pub(crate) fn name_is_taken(own: &MemberRecord, cluster_id: &str, holder: &Membe
     format!(
         "in cluster {cluster_id} the name {:?} belongs to member {:x}, but this data directory \
          belongs to {:x}: a member whose data is lost does not come back by itself (`probity \
-         cluster replace {} {}` puts this one in its place)",
+         cluster replace {} {}` puts this one in its place, as does a leader with autoMembers)",
         own.name, holder.id, own.id, own.name, own.address
     )
 }

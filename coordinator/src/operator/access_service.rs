@@ -18,8 +18,10 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_rpc::access::{Credential, Grant, READ, Role};
 use probity_rpc::client::describe;
-use probity_rpc::enrol::secret_hash;
-use probity_rpc::pki::{Authority, Checked, LIFETIME, LIFETIME_MAX, Subject, new_serial};
+use probity_rpc::enrol::{SERVICE_ACCOUNT_PREFIX, secret_hash};
+use probity_rpc::pki::{
+    Authority, Checked, LIFETIME, LIFETIME_MAX, LIFETIME_MIN, Subject, new_serial,
+};
 use probity_rpc::tls::{Certified, TlsFiles};
 use probity_rpc::v1::access_server::Access;
 use probity_rpc::v1::*;
@@ -28,6 +30,7 @@ use tonic::{Request, Response, Status};
 
 use super::service::OperatorService;
 use crate::auth::Admitted;
+use crate::kubernetes::accounts::{Pod, identify_pod};
 use crate::node::ProposeError;
 
 /// The longest time for which a join token can be valid. A client uses this token to enrol, that
@@ -94,7 +97,7 @@ fn check_token_request(asked: &CreateTokenRequest) -> Result<Vec<Grant>, Status>
         problems.push(format!("a token is valid for 1 s to {} days", valid_max.as_secs() / 86_400));
     }
     let lifetime = Duration::from_micros(asked.lifetime_us);
-    if asked.lifetime_us != 0 && (lifetime < Duration::from_secs(10) || lifetime > LIFETIME_MAX) {
+    if asked.lifetime_us != 0 && !(LIFETIME_MIN..=LIFETIME_MAX).contains(&lifetime) {
         problems.push(format!(
             "a certificate is valid for 10 s to {} days",
             LIFETIME_MAX.as_secs() / 86_400
@@ -155,6 +158,36 @@ impl AccessService {
                 describe(&e)
             ))
         })
+    }
+
+    /// Issues a certificate to the pod that has this service account token. A pod whose name was
+    /// ever revoked is refused, because its token outlives the revocation.
+    async fn enrol_pod(
+        &self,
+        token: &str,
+        request: Checked,
+        origin: String,
+    ) -> Result<EnrolReply, Status> {
+        let Some(config) = &self.operator.config.kubernetes else {
+            return Err(Status::failed_precondition(
+                "pods cannot enrol: coordinator.yaml lacks the key kubernetes",
+            ));
+        };
+        let Pod { name, account, grants } = identify_pod(config, token).await?;
+        let (authority, serial) = (self.authority()?, new_serial());
+        let op = Some(Op::RecordIssue(RecordIssue {
+            name: name.clone(),
+            serial: serial.clone(),
+            after: format!("certificate {serial}"),
+            ..RecordIssue::default()
+        }));
+        let command =
+            Command { actor: name.clone(), origin, credential: account, op, ..Command::default() };
+        let applied = self.operator.node.propose(command).await.map_err(refused_as_stranger)?;
+        let (valid_from_s, after_s) = commit_and_revocation_s(&applied);
+        let lifetime = config.certificate_lifetime;
+        let subject = Subject { name, grants, hosts: Vec::new(), lifetime, after_s, valid_from_s };
+        self.issue(&authority, request, &subject, &serial).await
     }
 
     async fn issue(
@@ -253,6 +286,9 @@ impl Access for AccessService {
         self.operator.must_lead_or_hint().await?;
         let asked = request.into_inner();
         let csr = parse_request(&asked.csr_pem)?;
+        if let Some(token) = asked.token.strip_prefix(SERVICE_ACCOUNT_PREFIX) {
+            return self.enrol_pod(token, csr, admitted.caller.origin).await.map(Response::new);
+        }
         let (id, secret) = asked
             .token
             .split_once('.')

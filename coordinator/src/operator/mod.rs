@@ -6,6 +6,7 @@ mod access_service;
 mod alerts;
 mod annotate;
 mod approvals;
+mod auto_members;
 mod change_report;
 mod changes;
 mod drills;

@@ -30,6 +30,7 @@ mod past;
 pub(crate) mod public;
 mod push;
 mod reader;
+mod readiness;
 mod shared;
 mod surveys;
 mod viewers;
@@ -100,7 +101,7 @@ pub(crate) fn router(
         // `/healthz` and `/readyz` need no credential. They reveal only that a coordinator is here,
         // and whether it is ready.
         .route("/healthz", get(|| async { "ok\n" }))
-        .route("/readyz", get(ready))
+        .route("/readyz", get(readiness::answer))
         .merge(assets::router())
         .layer(RequestBodyLimitLayer::new(BODY_BYTES_MAX))
         .merge(changes::router())
@@ -193,13 +194,5 @@ async fn prometheus(
             ([(header::CONTENT_TYPE, probity_server::metrics::CONTENT_TYPE)], text).into_response()
         }
         Err(e) => error(ErrorCode::NoQuorum, e.to_string()),
-    }
-}
-
-/// A member is ready when its group has a leader.
-async fn ready(State(shared): State<Shared>) -> Response {
-    match shared.node.leadership.borrow().leader {
-        Some(_) => "ready\n".into_response(),
-        None => error(ErrorCode::NoQuorum, "no leader is known".to_owned()),
     }
 }

@@ -1,5 +1,5 @@
 //! The orderly shutdown of a prober. The prober undoes its faults, verifies that they are undone,
-//! and reports this to the coordinators. It writes all unsent results to its disk.
+//! and reports this to the coordinators. It sends its last results, or writes them to its disk.
 
 use std::time::Duration;
 
@@ -12,6 +12,8 @@ use super::{Driver, Error, Inbox};
 const FAREWELL: Duration = Duration::from_secs(3);
 /// How long the prober waits for active runs after it has ended its faults.
 const RUNS_WAIT_MAX: Duration = Duration::from_secs(1);
+/// How long a stopping prober waits until the coordinators acknowledge its last rows.
+const ROWS_WAIT_MAX: Duration = Duration::from_secs(2);
 
 impl Driver {
     /// Ends all faults and reports how they ended, because the results of game days depend on these
@@ -27,6 +29,21 @@ impl Driver {
             let now = self.now();
             self.disk_wait = self.disk.write(&mut self.session, now);
             self.fault_orders.execute(&self.engine, self.session.fault_actions(now)).await;
+            self.send();
+            if let Ok(heard) = tokio::time::timeout_at(until, self.wait(inbox)).await {
+                heard?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends the rows in the spool. The disk of a pod ends with the pod, so a later start may never
+    /// send them.
+    async fn deliver_rows(&mut self, inbox: &mut Inbox) -> Result<(), Error> {
+        let until = Instant::now() + ROWS_WAIT_MAX;
+        while self.welcomed && self.session.spooled().0 > 0 && Instant::now() < until {
+            let now = self.now();
+            self.disk_wait = self.disk.write(&mut self.session, now);
             self.send();
             if let Ok(heard) = tokio::time::timeout_at(until, self.wait(inbox)).await {
                 heard?;
@@ -57,6 +74,8 @@ impl Driver {
         for done in self.runs.take_outcomes() {
             self.session.on_run_done(done.assignment, done.n, done.run, now);
         }
+        self.session.close_everything(now);
+        self.deliver_rows(&mut inbox).await?;
         self.session.stop(now);
         if let Err(error) = self.disk.write_all(&mut self.session).await {
             // If the store's file is damaged, replace it and write everything again.

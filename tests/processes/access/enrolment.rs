@@ -202,3 +202,31 @@ fn prober_needs_a_certificate_of_its_own_name() {
     });
     prober.kill9();
 }
+
+#[test]
+fn enrolment_goes_on_after_an_address_that_never_answers() {
+    let cluster = Cluster::start();
+    let token = cluster.token("token", &["--prober", "e1"]);
+    let dead = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let server = format!("{},{}", dead.local_addr().expect("its address"), cluster.grpc);
+    let dir = text(&cluster.path("tls-e1"));
+
+    let client = Client { server, tls_dir: None };
+    let said = client.run(&["ca", "enrol", "--token-file", &token, "--dir", &dir]);
+
+    assert_eq!(said.code, 0, "{said:?}");
+}
+
+#[test]
+fn root_key_issues_a_certificate_but_overwrites_none_unasked() {
+    let cluster = Cluster::start();
+    let (root, out) = (text(&cluster.path("tls")), cluster.path("new"));
+    let issue = ["ca", "issue", "--dir", &root, "--client", "ci=viewer", "--out", &text(&out)];
+
+    assert_eq!(crate::common::run(&issue).code, 0);
+
+    let client = Client { server: cluster.grpc.clone(), tls_dir: Some(out.clone()) };
+    assert_eq!(client.run(&["get", "probes"]).code, 0);
+    let again = crate::common::run(&issue);
+    assert!(error_line(&again).contains("--replace"), "{again:?}");
+}

@@ -3,7 +3,7 @@
 //! disappears when the thread ends.
 
 use std::io::{self, Error};
-use std::process::{Child, Command};
+use std::process::{Child, Command, Stdio};
 
 use nix::sched::{CloneFlags, unshare};
 use probity_scenario::host::{Effect, Fault, KINDS, Kind, Problem, Space, Target};
@@ -91,7 +91,11 @@ struct Victim {
 impl Victim {
     fn start() -> io::Result<Victim> {
         let name = "sleep".to_owned();
-        let child = Command::new(&name).arg("10").spawn()?;
+        let child = Command::new(&name).arg("10").spawn().or_else(|_| {
+            // The container image has no other program. A worker without orders only waits.
+            let mut worker = Command::new("/proc/self/exe");
+            worker.args(["fault", "worker"]).stdin(Stdio::piped()).stdout(Stdio::null()).spawn()
+        })?;
         let process = find_process(child.id() as i32);
         let process = process.ok_or_else(|| Error::other("/proc does not show a new process"))?;
         Ok(Victim { child, target: Target { process, name } })

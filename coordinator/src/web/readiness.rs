@@ -1,0 +1,36 @@
+//! Answers `/readyz`. A rollout stops the next member when this one is ready, so "ready" means that
+//! this member can take that member's part in a quorum.
+
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use probity_api::ErrorCode;
+
+use super::errors::error;
+use super::shared::Shared;
+use crate::node::Node;
+
+pub(super) async fn answer(State(shared): State<Shared>) -> Response {
+    match check(&shared.node).await {
+        Ok(()) => "ready\n".into_response(),
+        Err((code, why)) => error(code, why.to_owned()),
+    }
+}
+
+async fn check(node: &Node) -> Result<(), (ErrorCode, &'static str)> {
+    // The caller has no credential, so only one check at a time may load the replica.
+    static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+    if node.leadership.borrow().leader.is_none() {
+        return Err(match node.membership_error() {
+            Some(_) => (ErrorCode::Unavailable, "this member has lost its data: see its log"),
+            None => (ErrorCode::NoQuorum, "no leader is known"),
+        });
+    }
+    let _turn = TURN.lock().await;
+    let votes = node.query(|state, live| {
+        !state.meta().cluster_id.is_empty() && live.status.voters.contains(&live.status.identity.id)
+    });
+    if votes.await.unwrap_or(false) && node.read_index().await.is_ok() {
+        return Ok(());
+    }
+    Err((ErrorCode::Unavailable, "this member has not caught up with the leader"))
+}
