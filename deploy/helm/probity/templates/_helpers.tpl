@@ -1,0 +1,158 @@
+{{/* Helpers that differ by component take a list: (list . "prober"). */}}
+
+{{/* The name of a StatefulSet has at most 52 characters, which leaves 40 for this prefix. */}}
+{{- define "probity.fullname" -}}
+{{- $name := ternary .Release.Name (print .Release.Name "-probity") (contains "probity" .Release.Name) -}}
+{{- if gt (len $name) 40 }}{{ fail (printf "the release name is too long: %q has more than 40 characters" $name) }}{{ end -}}
+{{- $name -}}
+{{- end }}
+
+{{- define "probity.selector" -}}
+app.kubernetes.io/name: probity
+app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
+app.kubernetes.io/component: {{ last . }}
+{{- end }}
+
+{{- define "probity.labels" -}}
+{{ include "probity.selector" . }}
+app.kubernetes.io/version: {{ (first .).Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ (first .).Release.Service }}
+{{- end }}
+
+{{- define "probity.metadata" -}}
+name: {{ include "probity.fullname" (first .) }}-{{ last . }}
+namespace: {{ (first .).Release.Namespace | quote }}
+labels: {{- include "probity.labels" . | nindent 2 }}
+{{- end }}
+
+{{/* The coordinators, as NAME: ADDRESS. */}}
+{{- define "probity.members" -}}
+{{- range until (int .Values.coordinator.replicas) }}
+{{- $name := printf "%s-coordinator-%d" (include "probity.fullname" $) . }}
+{{ $name }}: {{ $name }}.{{ $.Release.Namespace }}.svc:7601
+{{- end }}
+{{- end }}
+
+{{- define "probity.servers" -}}
+{{ include "probity.members" . | fromYaml | values | sortAlpha | join "," }}
+{{- end }}
+
+{{/* The names that all coordinators share. */}}
+{{- define "probity.hosts" -}}
+{{- $name := include "probity.fullname" . -}}
+{{- $long := printf "%s.%s" $name .Release.Namespace -}}
+{{- $service := list $name $long (print $long ".svc") (print $long ".svc." .Values.clusterDomain) -}}
+{{ concat $service (list "localhost" "127.0.0.1") .Values.coordinator.hosts | join "," }}
+{{- end }}
+
+{{/* The label by which the leader recognises the probers of this release. */}}
+{{- define "probity.proberLabel" -}}
+release: {{ printf "%s.%s" .Release.Name .Release.Namespace | quote }}
+{{- end }}
+
+{{- define "probity.image" -}}
+image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+{{- end }}
+
+{{- define "probity.container" -}}
+{{ include "probity.image" . }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* A component without values of its own is placed like the coordinators. */}}
+{{- define "probity.pod" -}}
+{{- $root := first . -}}
+{{- $values := get $root.Values (last .) | default (pick $root.Values.coordinator "nodeSelector" "tolerations") -}}
+serviceAccountName: {{ include "probity.fullname" $root }}-{{ last . }}
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+  {{- if has (last .) (list "prober" "injector") }}
+  sysctls: [{name: net.ipv4.ping_group_range, value: "65532 65532"}]
+  {{- end }}
+{{- $common := dict "imagePullSecrets" $root.Values.image.pullSecrets "priorityClassName" $root.Values.priorityClassName }}
+{{- range $key, $value := merge $common (pick $values "nodeSelector" "tolerations" "affinity") }}
+{{- if $value }}
+{{ $key }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "probity.spread" -}}
+topologySpreadConstraints:
+{{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+  - topologyKey: {{ . }}
+    maxSkew: 1
+    whenUnsatisfiable: ScheduleAnyway
+    labelSelector:
+      matchLabels: {{- include "probity.selector" $ | nindent 8 }}
+{{- end }}
+{{- end }}
+
+{{/* The start may take 10 minutes: a prober listens only after it has enrolled. */}}
+{{- define "probity.health" -}}
+startupProbe:
+  httpGet: {scheme: HTTPS, port: https, path: /healthz}
+  periodSeconds: 1
+  timeoutSeconds: 5
+  failureThreshold: 600
+livenessProbe:
+  httpGet: {scheme: HTTPS, port: https, path: /healthz}
+  timeoutSeconds: 5
+  failureThreshold: 6
+readinessProbe:
+  httpGet: {scheme: HTTPS, port: https, path: /readyz}
+  periodSeconds: 3
+  timeoutSeconds: 5
+{{- end }}
+
+{{- define "probity.enrolMounts" -}}
+- {name: tls, mountPath: /tls}
+- {name: enrol, mountPath: /enrol, readOnly: true}
+{{- end }}
+
+{{/* Because of its audience, this token is of no use at the API server. */}}
+{{- define "probity.enrolVolumes" -}}
+- {name: tls, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
+- name: enrol
+  projected:
+    sources:
+      - serviceAccountToken: {path: token, audience: probity, expirationSeconds: 600}
+      - configMap: {name: {{ include "probity.fullname" . }}-authority}
+{{- end }}
+
+{{/* The entries NAME.allow of a ConfigMap. Takes a component's secrets. */}}
+{{- define "probity.allowFiles" -}}
+{{- range $name, $secret := . }}
+{{ $name }}.allow: {{ pick $secret "namespaces" "hosts" | toJson | quote }}
+{{- end }}
+{{- end }}
+
+{{/* A missing Secret must not keep pods from starting. Probity reports it where it is used. */}}
+{{- define "probity.secretsVolume" -}}
+- name: secrets
+  projected:
+    defaultMode: 0440
+    sources:
+    {{- range $name, $secret := (get (first .).Values (last .)).secrets }}
+      - secret:
+          name: {{ $secret.secret | quote }}
+          optional: true
+          items: [{key: {{ $secret.key | quote }}, path: {{ $name | quote }}}]
+      - configMap:
+          name: {{ include "probity.fullname" (first $) }}-{{ last $ }}
+          optional: true
+          items: [{key: {{ $name }}.allow, path: {{ $name }}.allow}]
+    {{- else }} []
+    {{- end }}
+{{- end }}

@@ -1,0 +1,53 @@
+{{- /*
+A Job creates the certificate authority, unless it exists. The Job's rights end with the hook.
+Like the coordinators' volumes, the authority outlives the release.
+*/}}
+{{- $own := list . "authority" }}
+{{- $name := print (include "probity.fullname" .) "-authority" }}
+{{- define "probity.hook" -}}
+annotations:
+  helm.sh/hook: pre-install,pre-upgrade
+  helm.sh/hook-weight: {{ quote . }}
+  helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+{{- end }}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  {{- include "probity.metadata" $own | nindent 2 }}
+  {{- include "probity.hook" 0 | nindent 2 }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  {{- include "probity.metadata" $own | nindent 2 }}
+  {{- include "probity.hook" 0 | nindent 2 }}
+rules:
+  - {apiGroups: [""], resources: [secrets, configmaps], verbs: [get], resourceNames: [{{ $name }}]}
+  - {apiGroups: [""], resources: [secrets, configmaps], verbs: [create]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  {{- include "probity.metadata" $own | nindent 2 }}
+  {{- include "probity.hook" 1 | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
+subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ quote .Release.Namespace }}}]
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "probity.metadata" $own | nindent 2 }}
+  {{- include "probity.hook" 2 | nindent 2 }}
+spec:
+  backoffLimit: 2
+  template:
+    metadata:
+      labels: {{- include "probity.labels" $own | nindent 8 }}
+    spec:
+      {{- include "probity.pod" $own | nindent 6 }}
+      restartPolicy: Never
+      containers:
+        - name: authority
+          {{- include "probity.container" . | nindent 10 }}
+          args: [ca, init-secret, {{ $name }}]
+          resources: {{ toJson .Values.coordinator.resources }}

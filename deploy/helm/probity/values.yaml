@@ -1,0 +1,84 @@
+# docs/start/kubernetes.md explains how to use these values.
+
+image:
+  repository: localhost/probity
+  # The default is the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  # For example [{name: registry-login}].
+  pullSecrets: []
+
+clusterDomain: cluster.local
+priorityClassName: ""
+# How long the certificates of pods are valid. They are renewed after about two thirds of this time.
+certificateLifetime: 30d
+
+coordinator:
+  # 1, 3 or 5. An upgrade cannot change it.
+  replicas: 3
+  storage:
+    size: 10Gi
+    # Empty: the cluster's default class.
+    className: ""
+  # Further names and addresses by which clients reach the coordinators, such as that of an Ingress.
+  hosts: []
+  # Further keys of coordinator.yaml, such as externalUrl or openid.
+  config: {}
+  # Secrets of the release's namespace for receivers and discovery, by the name in secretRef:
+  #   pagerduty: {secret: paging, key: ROUTING_KEY, namespaces: [shop], hosts: ["*.pagerduty.com"]}
+  secrets: {}
+  # Environment variables, such as OTEL_EXPORTER_OTLP_ENDPOINT.
+  env: []
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+    limits: {memory: 1Gi}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+
+prober:
+  replicas: 2
+  # Further keys of prober.yaml. This value, secrets and env also apply to the injector's probers.
+  config: {}
+  # Secrets for probes, like coordinator.secrets.
+  secrets: {}
+  env: []
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+    limits: {memory: 256Mi}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+
+# Lets coordinators list Services, EndpointSlices and Ingresses.
+discovery:
+  enabled: true
+  # Empty: in all namespaces.
+  namespaces: []
+
+# Applies Probity's custom resources.
+operator:
+  enabled: true
+  roles: [operator, chaos]
+  resources:
+    requests: {cpu: 20m, memory: 64Mi}
+    limits: {memory: 256Mi}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+
+# An injector and a prober on each node, for game days. The injector is root on its node, so the
+# namespace needs the Pod Security level privileged.
+injector:
+  enabled: false
+  # The kinds of faults that game days may inject.
+  allow: [network.*, process.pause]
+  # The socket of the container runtime on the nodes.
+  runtimeSocket: /run/containerd/containerd.sock
+  # Further keys of injector.yaml, such as protectedPeers.
+  config: {}
+  resources:
+    requests: {cpu: 10m, memory: 32Mi}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
