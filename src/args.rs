@@ -18,6 +18,7 @@ mod proxy;
 mod server;
 mod slo;
 mod slo_export;
+mod up;
 
 use std::path::PathBuf;
 
@@ -28,7 +29,7 @@ pub(crate) use blackbox::{BlackboxArgs, BlackboxImportArgs, Level, LogFormat};
 pub(crate) use ca::{
     CaCommand, CaEnrolArgs, CaInitArgs, CaIssueArgs, CaRevokeArgs, CaSignArgs, CaTokenArgs,
 };
-pub(crate) use cluster::ClusterCommand;
+pub(crate) use cluster::{ClusterCommand, ClusterCreateArgs};
 pub(crate) use drill::{DrillArgs, Every};
 pub(crate) use fault::{FaultCommand, FaultRunArgs, InjectorArgs};
 pub(crate) use gameday::{
@@ -45,6 +46,7 @@ pub(crate) use proxy::ProxyArgs;
 pub(crate) use server::{ProberArgs, ServerArgs};
 pub(crate) use slo::SloCommand;
 pub(crate) use slo_export::SloExportCommand;
+pub(crate) use up::UpArgs;
 
 /// Check services from several places, alert when they fail too often, and test the alerts with
 /// injected faults.
@@ -99,7 +101,7 @@ pub(crate) struct Global {
 pub(crate) enum Command {
     /// Run a complete single-node system on this machine: a coordinator, three probers and the web
     /// page
-    Up(UpArgs),
+    Up(Box<UpArgs>),
     /// Run a coordinator from a configuration file
     #[command(
         after_help = "Example:\n  probity coordinator --config coordinator.yaml --check\n  probity \
@@ -237,47 +239,6 @@ pub(crate) enum Command {
     },
     /// Print the version
     Version,
-}
-
-#[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  probity up --demo\n  probity up -f probes.yaml --data-dir \
-        ./my-data\n  probity up -f scenario.yaml --proxy db=127.0.0.1:15432,127.0.0.1:5432")]
-pub(crate) struct UpArgs {
-    /// Also run a small example shop. It comes with probes, an SLO, game days, and a receiver that
-    /// prints notifications
-    #[arg(long)]
-    pub(crate) demo: bool,
-    /// Apply these resources at the start (file or directory); repeatable
-    #[arg(short, long, value_name = "PATH")]
-    pub(crate) file: Vec<PathBuf>,
-    /// Run a fault proxy for game days. The proxy is called NAME, listens on ADDR, and forwards to
-    /// SERVICE (host:port); repeatable
-    #[arg(long, value_name = "NAME=ADDR,SERVICE", value_parser = proxy::proxy)]
-    pub(crate) proxy: Vec<probity_chaos::ProxyConfig>,
-    /// Faults that game days can inject, such as proxy.latency or 'network.*'; separate several
-    /// with commas. All except proxy.* need root, or an injector on this host
-    #[arg(
-        long,
-        value_name = "KINDS",
-        value_delimiter = ',',
-        default_value = "proxy.*",
-        value_parser = proxy::allowed_fault
-    )]
-    pub(crate) allow_faults: Vec<String>,
-    /// Command that steps can name in run and undoBy, such as 'kubectl drain node-*'; repeatable
-    #[arg(long, value_name = "COMMAND")]
-    pub(crate) allow_command: Vec<probity_proto::commands::AllowedCommand>,
-    #[command(flatten)]
-    pub(crate) records: fault::RecordsDir,
-    /// Directory for all data
-    #[arg(long, default_value = "./probity-data", value_name = "DIR")]
-    pub(crate) data_dir: PathBuf,
-    /// Port of the web page; if it is taken, the next free one
-    #[arg(long, default_value_t = 7600)]
-    pub(crate) http_port: u16,
-    /// Port of the gRPC API, which other commands use; if it is taken, the next free one
-    #[arg(long, default_value_t = 7601)]
-    pub(crate) grpc_port: u16,
 }
 
 #[derive(Debug, Args)]
@@ -470,7 +431,7 @@ pub(crate) enum ContextCommand {
 pub(crate) struct ContextAddArgs {
     /// Name of the context
     pub(crate) name: String,
-    /// File that contains a read-only access token; use - for standard input
+    /// File that contains an access token; use - for standard input
     #[arg(long, value_name = "FILE")]
     pub(crate) token_file: Option<PathBuf>,
 }

@@ -15,7 +15,7 @@ use crate::Fail;
 use crate::args::Global;
 
 /// The default address of a coordinator.
-const SERVER: &str = "127.0.0.1:7601";
+pub(crate) const SERVER: &str = "127.0.0.1:7601";
 const NAMESPACE: &str = "default";
 /// The newest format of `contexts.yaml` that this build reads.
 const FORMAT: u32 = 1;

@@ -1,4 +1,4 @@
-//! Writes and reads backup files, and restores one into the data directory of a new cluster.
+//! Writes and reads backup files.
 //!
 //! A file consists of parts, each with its length and checksum.
 
@@ -7,13 +7,13 @@ use std::io::{BufReader, BufWriter, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use probity_proto::v1::{BackupHeader, BackupPart, MemberRecord};
-use probity_replica::{BackupError, Checked, Medium};
+use probity_proto::v1::backup_part::Part;
+use probity_proto::v1::{BackupHeader, BackupPart, SegmentData};
+use probity_replica::{Backup, BackupError, Checked, Fatal, SegmentFiles};
 use prost::Message;
 
-use crate::config::CoordinatorConfig;
-use crate::node::disk::DataFiles;
-use crate::node::format::{self, FormatError, STATE_FILE};
+use crate::node::format::FormatError;
+use crate::node::history_files::HistoryFiles;
 
 const MAGIC: &[u8] = b"probity backup 1\n";
 /// The size limit for one part of a backup file. A file with a larger part is rejected as damaged.
@@ -122,17 +122,22 @@ impl Writer {
             .map_err(|source| FileError::Content { path: self.path.clone(), source })
     }
 
+    /// How many history files were added, and how many the state lists.
+    pub fn history_files(&self) -> (usize, usize) {
+        self.checked.history_files()
+    }
+
     /// Checks that the backup is complete, and renames the file to its final name. Returns the
     /// header, the number of rows and the size in bytes.
-    pub fn finish(self) -> Result<(BackupHeader, u64, u64), FileError> {
+    pub fn finish(mut self) -> Result<(BackupHeader, u64, u64), FileError> {
         let (header, rows) = self
             .checked
             .whole()
             .map_err(|source| FileError::Content { path: self.path.clone(), source })?;
         let header = header.clone();
         let io = |source| FileError::Io { path: self.path.clone(), source };
-        let file = self.file.into_inner().map_err(|e| io(e.into_error()))?;
-        file.sync_all().map_err(io)?;
+        self.file.flush().map_err(io)?;
+        self.file.get_ref().sync_all().map_err(io)?;
         std::fs::rename(&self.partial, &self.path).map_err(io)?;
         let dir =
             self.path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
@@ -141,8 +146,23 @@ impl Writer {
     }
 }
 
+/// Removes an unfinished file, which may have filled the disk.
+impl Drop for Writer {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_file(&self.partial);
+    }
+}
+
 /// Reads a backup file and checks all of it.
 pub fn read(path: &Path) -> Result<Checked, FileError> {
+    read_with(path, |_| Ok(()))
+}
+
+/// Like [`read`], and passes each history file to `on_segment`.
+pub(crate) fn read_with(
+    path: &Path,
+    on_segment: impl Fn(&SegmentData) -> Result<(), FileError>,
+) -> Result<Checked, FileError> {
     let io = |source| FileError::Io { path: path.to_owned(), source };
     let damaged = |what: String| FileError::Damaged { path: path.to_owned(), what };
     let mut file = BufReader::new(File::open(path).map_err(io)?);
@@ -176,6 +196,9 @@ pub fn read(path: &Path) -> Result<Checked, FileError> {
         }
         let part = BackupPart::decode(bytes.as_slice())
             .map_err(|_| damaged(format!("has an unreadable part at byte {at}")))?;
+        if let Some(Part::Segment(segment)) = &part.part {
+            on_segment(segment)?;
+        }
         checked
             .part(part)
             .map_err(|source| FileError::Content { path: path.to_owned(), source })?;
@@ -185,59 +208,26 @@ pub fn read(path: &Path) -> Result<Checked, FileError> {
     Ok(checked)
 }
 
-/// The result of a restore.
-#[derive(Debug)]
-pub struct Restored {
-    /// The id of the new cluster.
-    pub cluster_id: String,
-    /// The header of the backup.
-    pub header: BackupHeader,
+/// The parts of a backup. The files of `history` come before the end, one at a time.
+pub(crate) fn parts(
+    mut state: Backup,
+    history: Option<HistoryFiles>,
+) -> impl Iterator<Item = Result<BackupPart, Fatal>> {
+    std::iter::from_fn(move || state.next_part().transpose()).flat_map(move |part| {
+        let is_end = matches!(part, Ok(BackupPart { part: Some(Part::End(_)) }));
+        let segments = history.clone().filter(|_| is_end).into_iter().flat_map(segments);
+        segments.map(|segment| Ok(BackupPart { part: Some(Part::Segment(segment)) })).chain([part])
+    })
 }
 
-/// Restores a backup into the data directory of `config`, as the first member of a new cluster.
-pub fn restore(path: &Path, config: &CoordinatorConfig) -> Result<Restored, FileError> {
-    let dir = &config.data_dir;
-    let io = |source| FileError::Io { path: dir.clone(), source };
-    probity_server::private_dir::create(dir).map_err(io)?;
-    if std::fs::read_dir(dir).map_err(io)?.next().is_some() {
-        return Err(FileError::Exists(dir.clone()));
-    }
-    let checked = read(path)?;
-    let member = MemberRecord {
-        id: crate::start::new_member_id(),
-        name: config.name.clone(),
-        address: config.advertise.clone(),
-        http_address: config.http.to_string(),
-        software_version: env!("CARGO_PKG_VERSION").to_owned(),
-        max_command_version: crate::start::command_version(),
-        ..MemberRecord::default()
-    };
-    let cluster_id = format!("{:016x}", rand::random::<u64>());
-    // The store gets its final name only when it is complete. An interrupted restore therefore
-    // leaves no store that a coordinator would start with.
-    let (partial, store) = (dir.join("coordinator.redb.partial"), dir.join(STATE_FILE));
-    let files = DataFiles::new(&partial)
-        .open()
-        .map_err(|source| FileError::Store { path: dir.clone(), source })?;
-    let header = checked
-        .restore(
-            files,
-            &cluster_id,
-            member,
-            jiff::Timestamp::now().as_microsecond(),
-            rand::random(),
-        )
-        .map_err(|source| FileError::Content { path: path.to_owned(), source })?;
-    format::mark(dir)?;
-    std::fs::rename(&partial, &store).map_err(io)?;
-    File::open(dir).and_then(|d| d.sync_all()).map_err(io)?;
-    Ok(Restored { cluster_id, header })
+fn segments(files: HistoryFiles) -> impl Iterator<Item = SegmentData> {
+    let hashes = files.list().into_iter();
+    hashes.filter_map(move |hash| Some(SegmentData { hash, data: files.read(hash)? }))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use probity_proto::v1::backup_part::Part;
     use probity_proto::v1::{BackupEnd, StateRow, StateRows};
 
     fn small() -> Vec<BackupPart> {

@@ -1,5 +1,7 @@
 //! The configuration of a coordinator. It comes from `coordinator.yaml`, or `probity up` builds it.
 
+mod up;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -7,6 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::auth::openid::{OpenIdConfig, OpenIdFile};
+use crate::backup_rotation::{BackupsConfig, BackupsFile};
+use crate::http_tls::{HttpCertificate, HttpTls};
 use crate::kubernetes::config::{KubernetesConfig, KubernetesFile};
 use crate::status_page::{StatusPageConfig, StatusPageFile};
 use probity_otel::Otel;
@@ -18,6 +22,7 @@ use probity_rpc::config::{
 };
 use probity_rpc::config_object;
 use probity_rpc::tls::{TlsFiles, is_loopback};
+pub use up::{UpConfig, UpFile, UpFlags};
 
 const TLS_MISSING: &str = "tls is not set (`probity ca init` writes the files; --insecure allows \
                            plain text on loopback)";
@@ -51,6 +56,10 @@ pub struct CoordinatorConfig {
     /// The files for mutual TLS. Without them the coordinator uses plain text, which is allowed on
     /// loopback only.
     pub tls: Option<TlsFiles>,
+    /// Which certificate the HTTP port shows.
+    pub http_tls: HttpTls,
+    /// The backups that this member writes by itself.
+    pub backups: Option<BackupsConfig>,
     /// The directory with the secrets.
     pub secrets_dir: Option<PathBuf>,
     /// If true, resources cannot use a secret that has no allow file. For the secret `NAME`, the
@@ -159,14 +168,14 @@ pub fn docs() -> Vec<FieldRow> {
 config_object! {
     struct File {
         /// Name of the cluster.
-        cluster: String,
+        cluster: Option<String> => "required",
         /// Name of this member, unique in the cluster.
         /// With TLS, the common name of its certificate.
-        name: String,
+        name: Option<String> => "required",
         /// Directory of the log and the state.
-        data_dir: PathBuf,
+        data_dir: Option<PathBuf> => "required",
         /// Addresses that the coordinator listens on.
-        listen: ListenAddresses,
+        listen: ListenAddresses = "{}",
         /// Address by which probers, members and users reach `listen.grpc`.
         advertise: Option<HostPort> => "listen.grpc",
         /// First members of the cluster, as `NAME: HOST:PORT`: 1, 3 or 5, including this one.
@@ -180,6 +189,11 @@ config_object! {
         /// Mutual TLS.
         /// Without it, the coordinator starts only with `--insecure`, and only on loopback.
         tls: Option<TlsDir>,
+        /// Certificate for `listen.http`, for example from a public authority that browsers trust.
+        /// Changed files are read again without a restart.
+        http_certificate: Option<HttpCertificate> => "the certificate in tls.dir",
+        /// Backups that this member writes regularly, with the history.
+        backups: Option<BackupsFile>,
         /// Directory with one file for each secret.
         secrets_dir: Option<PathBuf>,
         /// Require an allow file next to each secret that resources use. For the secret `NAME`, the
@@ -208,18 +222,18 @@ config_object! {
         /// HTTP proxy for receivers, discovery, heartbeats and OpenID. E-mail does not use it.
         proxy: Option<ProxyFile>,
         /// Allow receivers and discovery on loopback addresses.
-        allow_loopback: bool = "false",
+        allow_loopback: Option<bool> => "false",
         /// Allow receivers and discovery on link-local addresses and metadata services.
-        allow_link_local: bool = "false",
+        allow_link_local: Option<bool> => "false",
     }
 }
 
 config_object! {
     struct ListenAddresses {
         /// Address of the web page, the read API and the metrics.
-        http: ListenAddress,
+        http: Option<ListenAddress> => "required",
         /// Address for probers, other members and the command line.
-        grpc: ListenAddress,
+        grpc: Option<ListenAddress> => "required",
     }
 }
 
@@ -291,24 +305,39 @@ impl Heartbeat {
     }
 }
 
+fn read_file(path: &Path) -> Result<File, String> {
+    let text = probity_rpc::yaml::read(path)
+        .map_err(|e| format!("cannot read {}: {e}", path.display()))?;
+    probity_rpc::yaml::parse(&text).map_err(|e| format!("{}:{e}", path.display()))
+}
+
+/// Returns the value of a key that only the file of `probity up` may leave out.
+fn required<T>(value: Option<T>, key: &str, path: &Path) -> Result<T, String> {
+    value.ok_or_else(|| format!("{}:1:1: missing field `{key}`", path.display()))
+}
+
 impl CoordinatorConfig {
     /// Reads a configuration file. The error has one line for each problem. A configuration without
     /// TLS is rejected unless `insecure` is true (the option `--insecure`).
     pub fn load(path: &Path, insecure: bool) -> Result<CoordinatorConfig, String> {
-        let text = probity_rpc::yaml::read(path)
-            .map_err(|e| format!("cannot read {}: {e}", path.display()))?;
-        let file: File =
-            probity_rpc::yaml::parse(&text).map_err(|e| format!("{}:{e}", path.display()))?;
+        CoordinatorConfig::of_file(read_file(path)?, path, insecure)
+    }
+
+    fn of_file(file: File, path: &Path, insecure: bool) -> Result<CoordinatorConfig, String> {
+        let data_dir = required(file.data_dir, "dataDir", path)?;
+        let grpc = required(file.listen.grpc, "listen.grpc", path)?.0;
         let mut problems = Vec::new();
         let heartbeats = file.heartbeat.into_iter().map(|h| h.checked(&mut problems)).collect();
         let openid = file.openid.map(|o| o.checked(&mut problems));
-        let advertise = file.advertise.map_or_else(|| file.listen.grpc.0.to_string(), |a| a.0);
+        let advertise = file.advertise.map_or_else(|| grpc.to_string(), |a| a.0);
         let config = CoordinatorConfig {
-            cluster: file.cluster,
-            name: file.name,
-            data_dir: file.data_dir,
-            http: file.listen.http.0,
-            grpc: file.listen.grpc.0,
+            cluster: required(file.cluster, "cluster", path)?,
+            name: required(file.name, "name", path)?,
+            backups: file.backups.and_then(|backups| backups.checked(&data_dir, &mut problems)),
+            data_dir,
+            http: required(file.listen.http, "listen.http", path)?.0,
+            http_tls: file.http_certificate.map_or(HttpTls::AsGrpc, HttpTls::Own),
+            grpc,
             advertise,
             initial_members: file.initial_members.into_iter().map(|(n, a)| (n, a.0)).collect(),
             auto_members: file.auto_members,
@@ -326,7 +355,10 @@ impl CoordinatorConfig {
             openid,
             status_page: file.status_page.map(|page| Arc::new(page.checked(&mut problems))),
             auto_init: false,
-            address_policy: AddressPolicy::of(file.allow_loopback, file.allow_link_local),
+            address_policy: AddressPolicy::of(
+                file.allow_loopback.unwrap_or(false),
+                file.allow_link_local.unwrap_or(false),
+            ),
             proxy: file.proxy.map(|proxy| proxy.checked(&mut problems)),
             flush: Duration::from_secs(10),
             trace_ppm: probity_core::desired::TRACE_PPM,
@@ -350,6 +382,9 @@ impl CoordinatorConfig {
             found.extend(names::check_party(name).err());
         }
         if self.tls.is_none() {
+            if matches!(self.http_tls, HttpTls::Own(_)) {
+                found.push("httpCertificate needs tls too".to_owned());
+            }
             let open: Vec<&str> = self
                 .initial_members
                 .values()

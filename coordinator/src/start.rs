@@ -188,7 +188,7 @@ impl Listeners {
         let (grpc, grpc_addr) = bind(config.grpc).await?;
         let (mut http_tls, mut grpc_tls) = (None, None);
         if let Some(files) = &config.tls {
-            [http_tls, grpc_tls] = load_tls(files, &config.name)?.map(Some);
+            [http_tls, grpc_tls] = load_tls(files, config)?;
             if let Some(warning) = issuer_warning(config) {
                 tracing::warn!("{warning}");
             }
@@ -198,9 +198,12 @@ impl Listeners {
 }
 
 /// Loads the TLS settings of the HTTP listener and of the gRPC listener.
-fn load_tls(files: &TlsFiles, name: &str) -> Result<[ServerTls; 2], TlsError> {
-    files.own_as(Role::Coordinator, name)?;
-    Ok([ServerTls::load(files.clone(), &["http/1.1"])?, ServerTls::load(files.clone(), &["h2"])?])
+fn load_tls(
+    files: &TlsFiles,
+    config: &CoordinatorConfig,
+) -> Result<[Option<ServerTls>; 2], TlsError> {
+    files.own_as(Role::Coordinator, &config.name)?;
+    Ok([config.http_tls.load(files)?, Some(ServerTls::load(files.clone(), &["h2"])?)])
 }
 
 fn issuer_warning(config: &CoordinatorConfig) -> Option<String> {
@@ -344,6 +347,10 @@ impl Member {
         let peers = self.peers.clone();
         let find = find_members(others, tls(), node.clone(), peers, own.clone(), stop.clone());
         self.spawn(find);
+        if let Some(backups) = config.backups.clone() {
+            let name = config.name.clone();
+            self.spawn(crate::regular_backups::run(node.clone(), name, backups, stop.clone()));
+        }
         let endpoints = common.endpoints.clone();
         let unreachable = endpoints.unreachable.subscribe();
         self.spawn(watch_receivers(node.clone(), endpoints.clone(), stop.clone()));

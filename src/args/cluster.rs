@@ -1,13 +1,21 @@
 //! Arguments of `probity cluster`.
 
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 
 use super::server::ServerArgs;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
+    /// Write a folder for each host of a cluster, with its configuration files and certificates
+    #[command(
+        after_help = "Examples:\n  probity cluster create --hosts a.example.com,b.example.com,\
+            c.example.com\n  probity cluster create --hosts b.example.com,c.example.com --join \
+            probity-data/tls     adds hosts to a running `probity up`"
+    )]
+    Create(ClusterCreateArgs),
     /// Form the cluster from a coordinator's initialMembers; needed only once
     #[command(after_help = "Example:\n  probity cluster init --server 127.0.0.1:7601 --tls-dir \
             ./tls/admin")]
@@ -57,10 +65,17 @@ pub(crate) enum ClusterCommand {
         member: Option<String>,
     },
     /// Write a consistent backup of all committed data to a file; the cluster keeps running
-    #[command(after_help = "Example:\n  probity cluster backup probity-$(date +%F).backup")]
+    #[command(after_help = "Examples:\n  probity cluster backup probity-$(date +%F).backup\n  \
+            probity cluster backup /var/backups/probity --keep 14")]
     Backup {
-        /// File to write; it must not exist yet
+        /// File to write; it must not exist yet. With --keep, a directory
         file: PathBuf,
+        /// Write a new file into the directory, and then remove all but the newest COUNT of them
+        #[arg(long, value_name = "COUNT")]
+        keep: Option<NonZeroUsize>,
+        /// Leave out the history files, which hold the charts of the last 90 days
+        #[arg(long)]
+        no_history: bool,
     },
     /// Create a new cluster on this host from a backup; the configured data directory must be empty
     #[command(
@@ -79,4 +94,25 @@ pub(crate) enum ClusterCommand {
     /// Show members, their roles and how far each is behind; exits with 1 if one lags or does not
     /// answer
     Status,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ClusterCreateArgs {
+    /// Names or addresses by which the hosts reach each other, separated by commas. PORT is the
+    /// gRPC port [default: 7601], and the web pages use the port before it
+    #[arg(long, required = true, value_name = "HOST[:PORT]", value_delimiter = ',')]
+    pub(crate) hosts: Vec<String>,
+    /// Directory to create
+    #[arg(long, default_value = "probity-cluster", value_name = "DIR")]
+    pub(crate) dir: PathBuf,
+    /// Name of the cluster
+    #[arg(long, default_value = "probity", conflicts_with = "join")]
+    pub(crate) name: String,
+    /// URL at which people open the web pages, for the links in notifications [default: the address
+    /// of each coordinator]
+    #[arg(long, value_name = "URL", value_parser = super::up::web_url)]
+    pub(crate) external_url: Option<probity_rpc::config::WebUrl>,
+    /// Prepare the hosts to join the running cluster at --server. DIR has its ca.crt and ca.key
+    #[arg(long, value_name = "DIR")]
+    pub(crate) join: Option<PathBuf>,
 }

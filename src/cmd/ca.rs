@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use probity_proto::v1::TokenUse;
 use probity_proto::{names, units};
-use probity_rpc::access::{Grant, Role};
+use probity_rpc::access::{Grant, READ, Role};
 use probity_rpc::enrol::{
     self, ANNOTATE_PREFIX, JoinToken, LOGIN_PREFIX, READ_PREFIX, enrol, new_id, new_secret,
 };
@@ -30,14 +30,14 @@ const TOKEN_BYTES_MAX: u64 = 4_096;
 /// participant gets its own certificate or token.
 pub(super) struct Part {
     pub(super) name: String,
-    grants: Vec<Grant>,
+    pub(super) grants: Vec<Grant>,
     /// A coordinator's host names and IP addresses. Empty for probers, people and programs.
-    hosts: Vec<String>,
+    pub(super) hosts: Vec<String>,
 }
 
 impl Part {
     /// A client with one role in all namespaces.
-    fn with_role(name: &str, role: Role) -> Part {
+    pub(super) fn with_role(name: &str, role: Role) -> Part {
         Part { name: name.to_owned(), grants: vec![Grant::everywhere(role)], hosts: Vec::new() }
     }
 
@@ -314,13 +314,30 @@ fn token_owner(args: &CaTokenArgs) -> Result<Part, Fail> {
     } else if let Some(text) = args.client.as_ref().or(args.login.as_ref()) {
         client(text)
     } else if let Some(text) = &args.read {
-        if text.contains('=') { client(text) } else { client(&format!("{text}=viewer")) }
+        if text.contains('=') {
+            client(text).map(as_reader)
+        } else {
+            client(&format!("{text}=viewer"))
+        }
     } else if let Some(text) = &args.annotate {
         if text.contains('=') { client(text) } else { client(&format!("{text}=annotator")) }
     } else {
-        Err("expected one of --prober, --coordinator, --client, --read or --annotate".to_owned())
+        Err("expected --prober, --coordinator, --client, --login, --read or --annotate".to_owned())
     };
     part.map_err(Fail::misuse)
+}
+
+/// Replaces roles such as operator by what a read token gives of them.
+fn as_reader(mut part: Part) -> Part {
+    for grant in part.grants.iter_mut().filter(|g| g.role != Role::Viewer && READ.contains(&g.role))
+    {
+        print_err!(
+            "warning: this token only reads; `--login {}={grant}` gives the role",
+            part.name
+        );
+        grant.role = Role::Viewer;
+    }
+    part
 }
 
 fn how_to_use_token(token_use: TokenUse, part: &Part) -> &'static str {
@@ -441,7 +458,8 @@ pub(super) async fn revoke(api: &mut Api, args: CaRevokeArgs) -> Outcome {
             print_out!("certificate {} is revoked, and all certificates that it issued", args.what)
         }
         _ => print_out!(
-            "all existing certificates of {:?} are revoked; a new token restores access",
+            "all existing certificates of {:?} are revoked, and its login tokens; a new token \
+             restores access",
             args.what
         ),
     }

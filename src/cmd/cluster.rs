@@ -1,12 +1,14 @@
 //! The command `cluster`: forms a cluster, and manages its members.
 
+use std::num::NonZeroUsize;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use probity_api::{List, Member, MemberRole, Object, Upgrade};
+use probity_api::{List, Member, MemberRole, Object, Status, Upgrade};
 use probity_coordinator::CoordinatorConfig;
 use probity_coordinator::backup::{self, Writer};
+use probity_coordinator::backup_rotation::Series;
 use probity_rpc::v1::{
     BackupRequest, InitClusterRequest, JoinMemberRequest, MembershipReply, RemoveMemberRequest,
     TransferLeaderRequest,
@@ -16,7 +18,8 @@ use serde_json::json;
 use crate::api::{Api, parse, print_answer, request_id};
 use crate::args::{ClusterCommand, Format, ServerArgs};
 use crate::cells::{cell, optional, yes_no};
-use crate::output::{Column, Table, print_json, print_out};
+use crate::output::{Column, Table, print_err, print_json, print_out};
+use crate::settings::Settings;
 use crate::{Fail, Outcome, exit};
 
 /// How long the command waits for a new member to catch up.
@@ -38,8 +41,16 @@ const MEMBER_COLUMNS: &[Column<Member>] = &[
     ("NOTE", note),
 ];
 
-pub(super) async fn run(api: &mut Api, command: ClusterCommand, format: Format) -> Outcome {
+pub(super) async fn run(
+    api: &mut Api,
+    settings: &Settings,
+    command: ClusterCommand,
+    format: Format,
+) -> Outcome {
     match command {
+        ClusterCommand::Create(args) => {
+            super::cluster_create::run(api, settings.tls_dir.as_deref(), args, format).await
+        }
         ClusterCommand::Init => init(api, format).await,
         ClusterCommand::Join { address, no_wait } => {
             add(api, address, String::new(), no_wait, format).await
@@ -51,7 +62,12 @@ pub(super) async fn run(api: &mut Api, command: ClusterCommand, format: Format) 
         ClusterCommand::Transfer { member } => {
             transfer(api, member.unwrap_or_default(), format).await
         }
-        ClusterCommand::Backup { file } => backup(api, &file, format).await,
+        ClusterCommand::Backup { file, keep: None, no_history } => {
+            backup(api, &file, !no_history, format).await
+        }
+        ClusterCommand::Backup { file, keep: Some(keep), no_history } => {
+            rotate_backups(api, &file, keep, !no_history, format).await
+        }
         ClusterCommand::Restore { file, server } => restore(&file, &server, format),
         ClusterCommand::Status => status(api, format).await,
     }
@@ -173,13 +189,37 @@ async fn transfer(api: &mut Api, member: String, format: Format) -> Outcome {
     Ok(ExitCode::SUCCESS)
 }
 
-async fn backup(api: &mut Api, path: &Path, format: Format) -> Outcome {
+async fn rotate_backups(
+    api: &mut Api,
+    dir: &Path,
+    keep: NonZeroUsize,
+    history: bool,
+    format: Format,
+) -> Outcome {
+    let status: Status = api.get("/api/v1/status").await?;
+    let unusable = |e| Fail::no(format!("cannot keep backups in {}: {e}", dir.display()));
+    let series = Series::open(dir, "probity", &status.cluster.id).map_err(unusable)?;
+    if series.path(jiff::Timestamp::now()).exists() {
+        // Names count whole seconds.
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    let path = series.path(jiff::Timestamp::now());
+    let code = backup(api, &path, history, format).await?;
+    series.remove_old(&path, keep.get()).map_err(unusable)?;
+    Ok(code)
+}
+
+async fn backup(api: &mut Api, path: &Path, history: bool, format: Format) -> Outcome {
     let mut writer = Writer::create(path).map_err(|e| Fail::of(exit::NO, &e))?;
-    let request = BackupRequest { stale: api.stale(), history: false };
+    let request = BackupRequest { stale: api.stale(), history };
     let mut stream =
         api.operator.read(async |mut c| c.backup(request).await).await.map_err(|s| api.fail(&s))?;
     while let Some(part) = stream.message().await.map_err(|s| api.fail(&s))? {
         writer.add_part(part).map_err(|e| Fail::of(exit::NO, &e))?;
+    }
+    let (history_files, listed) = writer.history_files();
+    if history && history_files < listed {
+        print_err!("warning: the coordinator sent only {history_files} of {listed} history files");
     }
     let (header, rows, bytes) = writer.finish().map_err(|e| Fail::of(exit::NO, &e))?;
     let hash = format!("{:016x}", header.state_hash);
@@ -190,11 +230,13 @@ async fn backup(api: &mut Api, path: &Path, format: Format) -> Outcome {
             "index": header.index,
             "stateHash": hash,
             "rows": rows,
+            "historyFiles": history_files,
             "bytes": bytes,
         }));
     } else {
         print_out!(
-            "{}: cluster {} at index {}, {rows} rows, {bytes} bytes, state hash {hash}, checked",
+            "{}: cluster {} at index {}, {rows} rows, {history_files} history files, {bytes} \
+             bytes, state hash {hash}, checked",
             path.display(),
             header.cluster_id,
             header.index
@@ -216,7 +258,8 @@ fn restore(path: &Path, server: &ServerArgs, format: Format) -> Outcome {
         );
         return Ok(ExitCode::SUCCESS);
     }
-    let restored = backup::restore(path, &config).map_err(|e| Fail::of(exit::NO, &e))?;
+    let restored =
+        probity_coordinator::restore::restore(path, &config).map_err(|e| Fail::of(exit::NO, &e))?;
     let (old, index) = (restored.header.cluster_id, restored.header.index);
     if format == Format::Json {
         print_json(&json!({

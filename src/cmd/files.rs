@@ -35,6 +35,18 @@ pub(super) fn read_files(paths: &[PathBuf]) -> Result<Vec<SourceFile>, Fail> {
     Ok(files)
 }
 
+/// Reads a file, or a directory that may be empty. Adds to `places` where the files and directories
+/// really are, also if a file cannot be read.
+pub(super) fn read_with_places(
+    path: &Path,
+    places: &mut BTreeSet<PathBuf>,
+) -> Result<Vec<SourceFile>, Fail> {
+    let mut walk = Walk::default();
+    let read = if path.is_dir() { walk.directory(path, false) } else { walk.file(path, false) };
+    places.append(&mut walk.seen);
+    read.map(|()| walk.files)
+}
+
 fn read_file(path: &Path) -> Result<SourceFile, Fail> {
     let text = text::read_file(path, FILE_BYTES_MAX).map_err(|e| unreadable(path, &e))?;
     Ok(SourceFile { name: path.display().to_string(), text })

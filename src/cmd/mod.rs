@@ -9,11 +9,13 @@ mod apply;
 mod approval_request;
 mod approve;
 pub(crate) mod audit_change;
+mod authority;
 mod blackbox;
 mod blackbox_log;
 mod ca;
 mod ca_issue;
 mod cluster;
+mod cluster_create;
 mod context;
 mod demo;
 mod describe;
@@ -71,7 +73,7 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
     let format = global.output.format();
     // Commands that do not contact a coordinator do not need a context.
     let command = match cli.command {
-        Command::Up(args) => return up::run(args).await,
+        Command::Up(args) => return up::run(*args).await,
         Command::Coordinator(args) => return server::coordinator(args).await,
         Command::Prober(args) => return server::prober(args).await,
         Command::Shop(args) => return shop::run(args).await,
@@ -172,7 +174,7 @@ async fn run_on_cluster(
         Command::Annotate(args) => annotate::annotate(api, args, format).await,
         Command::Maintenance(command) => maintenance::run(api, command, format).await,
         Command::Halt(args) => halt::run(api, args, format).await,
-        Command::Cluster(command) => cluster::run(api, command, format).await,
+        Command::Cluster(command) => cluster::run(api, settings, command, format).await,
         Command::Ca(CaCommand::Token(args)) => ca::token(api, settings, args, format).await,
         Command::Ca(CaCommand::Enrol(args)) => ca::enrol_here(settings, args).await,
         Command::Ca(CaCommand::Revoke(args)) => ca::revoke(api, args).await,

@@ -344,7 +344,7 @@ const REVOCATIONS: Layout<Revocation> = Layout::of(&[
 ]);
 
 /// The verdict of a probe, or `paused` if a maintenance has paused the probe.
-fn verdict(probe: &Probe) -> String {
+pub(super) fn verdict(probe: &Probe) -> String {
     let is_paused = probe.maintenance.iter().any(|m| m.probing == MaintenanceProbing::Pause);
     if is_paused { "paused".to_owned() } else { cell(&probe.verdict) }
 }

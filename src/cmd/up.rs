@@ -1,43 +1,53 @@
 //! The command `up`: runs a complete single-node Probity in one process, from the same parts as a
 //! cluster.
 
-use std::net::SocketAddr;
+mod certificates;
+#[cfg(target_os = "linux")]
+mod changes;
+mod left_over;
+mod resources;
+mod screen;
+
+use std::io::IsTerminal;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use probity_api::{List, Object, Probe, Slo, Status, Verdict};
-use probity_coordinator::CoordinatorConfig;
-use probity_coordinator::config::LinkConfig;
-use probity_otel::Otel;
+use futures_util::FutureExt;
+use probity_api::Status;
+use probity_coordinator::config::{UpConfig, UpFile, UpFlags};
 use probity_prober::ProberConfig;
 use probity_prober::config::SPOOL_AGE_MAX;
-use probity_prober::policy::AddressPolicy;
 use probity_prober::selfcheck::SelfCheckConfig;
-use probity_rpc::v1::{ApplyRequest, SourceFile};
+use probity_rpc::tls::TlsFiles;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::demo::{Demo, Ports};
 use super::fault::injector::OwnInjector;
-use super::{apply, describe, get, server, slo};
-use crate::api::{Api, items, request_id};
+use super::{apply, server};
+use crate::api::Api;
 use crate::args::UpArgs;
-use crate::cells::{decimal, seconds};
-use crate::kind::Kind;
 use crate::output::{OUTPUT_CLOSED, print_lines, print_out};
 use crate::settings::Settings;
 use crate::{Fail, Outcome, exit};
+use certificates::{ADMIN, Certificates};
+use resources::Resources;
+use screen::{CommandHints, invoked};
 
 /// How long the probers of `probity up` may keep good outcomes. Each report costs a sync.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
 /// The same for the demo, whose alerts look at a few seconds.
 const DEMO_FLUSH_INTERVAL: Duration = Duration::from_secs(1);
-/// How long `up` waits for the probers to join, and then for verdicts, before it prints its first
-/// table of probes.
-const VERDICTS_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long `up` waits for the probers to join.
+const PROBERS_TIMEOUT: Duration = Duration::from_secs(15);
 const ZONES: [&str; 3] = ["a", "b", "c"];
+const HTTP_PORT: u16 = 7600;
 const GRPC_PORT: u16 = 7601;
 /// The port of the first prober's metrics. The other probers use the next ports.
 const PROBER_PORT: u16 = 7602;
@@ -45,101 +55,138 @@ const PROBER_PORT: u16 = 7602;
 /// Runs until Ctrl-C, or until the reader of the output closes the pipe.
 pub(super) async fn run(args: UpArgs) -> Outcome {
     let started = Instant::now();
-    let name = cluster_name(&args);
-    // All parts run in one process, so their internal spans share one service name.
-    let otel = server::otel("probity-coordinator", &format!("{name}-1"))?;
-    server::begin("warn", &otel);
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    // The files are read first, so that nothing starts if a file has a mistake.
-    let files = super::files::read_files(&args.file)?;
-    apply::check_shape(&files)?;
-    print_out!(
-        "Probity {}, single node, loopback, no TLS: not for production",
-        env!("CARGO_PKG_VERSION")
-    );
-    let stop = server::stop_on_signal();
-    let closed = stop.clone();
-    tokio::spawn(async move {
-        OUTPUT_CLOSED.cancelled().await;
-        closed.cancel();
-    });
+    let flags = UpFlags {
+        data_dir: args.data_dir.clone(),
+        listen: args.listen,
+        external_url: args.external_url.clone(),
+        login: args.login,
+    };
+    let file = UpFile::read(args.config.as_deref(), flags).map_err(Fail::misuse)?;
+    let name = cluster_name(&file.data_dir(), args.demo);
     let mut ports = Ports::default();
-    let web = ports.free("web page", args.http_port)?;
-    let grpc = ports.free("gRPC API", args.grpc_port)?;
-    print_lines(&[
-        format!("  web   http://{web}     data  {}", args.data_dir.display()),
-        String::new(),
-    ]);
-    let config = coordinator_config(&args, &name, web, grpc, otel);
+    let config = complete_config(file, &args, &name, &mut ports)?;
+    if let Some(backup) = &args.restore {
+        return restore(backup, &config);
+    }
+    server::begin("warn", &config.coordinator.otel);
+    let resources = Resources::new(&args.file, &config.data_dir)?;
+    let stop = server::stop_on_signal();
+    let reload = follow_hangups(&stop)?;
+    // Nothing starts if a file has a mistake. But a server must monitor again after a reboot.
+    let needs_files = !(config.is_server && resources.list.exists());
+    if needs_files {
+        apply::check_shape(&resources.read().files?)?;
+    }
+    if let Some(own) = Certificates::prepare(&config, &ZONES.map(|zone| format!("{name}-{zone}")))?
+    {
+        tokio::spawn(own.keep_renewed());
+    }
+    print_head(&config);
     // The coordinator stops after the probers, so that it receives their last results.
     let coordinator_stop = CancellationToken::new();
-    let coordinator = probity_coordinator::start(config, coordinator_stop.clone())
-        .await
-        .map_err(|e| Fail::of(exit::NO, &e))?;
+    let coordinator =
+        probity_coordinator::start(config.coordinator.clone(), coordinator_stop.clone())
+            .await
+            .map_err(|e| Fail::of(exit::NO, &e))?;
     let system = System {
         args,
         name,
-        web,
-        grpc,
+        config,
+        needs_files,
         ports,
         stop: stop.clone(),
+        reload,
         stops: Stops::default(),
         tasks: TaskTracker::new(),
         probers: JoinSet::new(),
         injector: None,
     };
-    let outcome = system.run(files, started).await;
-    coordinator_stop.cancel();
-    coordinator.wait().await.map_err(|e| Fail::of(exit::NO, &e))?;
+    // Either end causes the other. So a service manager sees it if the coordinator's store fails.
+    let (outcome, ended) = tokio::join!(
+        system.run(resources, started).inspect(|_| coordinator_stop.cancel()),
+        coordinator.wait().inspect(|_| stop.cancel()),
+    );
+    ended.map_err(|e| Fail::of(exit::NO, &e))?;
     outcome
+}
+
+/// Returns what SIGHUP notifies. Cancels `stop` when the terminal or the pipe of the output closes.
+fn follow_hangups(stop: &CancellationToken) -> Result<Arc<Notify>, Fail> {
+    let mut hangups = signal(SignalKind::hangup()).map_err(|e| Fail::of(exit::NO, &e))?;
+    let (reload, had_terminal) = (Arc::new(Notify::new()), std::io::stdout().is_terminal());
+    let (asked, stop) = (reload.clone(), stop.clone());
+    tokio::spawn(async move {
+        while let Some(Some(())) = OUTPUT_CLOSED.run_until_cancelled(hangups.recv()).await
+            && std::io::stdout().is_terminal() == had_terminal
+        {
+            asked.notify_one();
+        }
+        stop.cancel();
+    });
+    Ok(reload)
+}
+
+fn print_head(config: &UpConfig) {
+    let UpConfig { coordinator, data_dir, .. } = config;
+    let access = match config.authority {
+        Some(_) => format!("login required, on {} and {}", coordinator.http, coordinator.grpc),
+        None => "loopback, no login: each user of this host is an admin".to_owned(),
+    };
+    print_lines(&[
+        format!("Probity {}, {access}", env!("CARGO_PKG_VERSION")),
+        format!("  web   {}     data  {}", coordinator.links.external_url, data_dir.display()),
+        String::new(),
+    ]);
+}
+
+fn restore(backup: &Path, config: &UpConfig) -> Outcome {
+    probity_coordinator::restore::restore(backup, &config.coordinator)
+        .map_err(|e| Fail::of(exit::NO, &e))?;
+    print_out!("restored {} into {}", backup.display(), config.data_dir.display());
+    print_out!("start `up` as usual; no fault can start until you run `probity halt lift`");
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Returns the cluster's name: `demo` with `--demo`, otherwise `local`. If the data directory is
 /// from an earlier start, returns the earlier name instead. The stored data refers to probers by
 /// names such as `demo-a`, so the cluster's name must not change.
-fn cluster_name(args: &UpArgs) -> String {
+fn cluster_name(data_dir: &Path, is_demo: bool) -> String {
     let kept =
-        ["demo", "local"].into_iter().find(|name| args.data_dir.join(format!("{name}-a")).is_dir());
-    kept.unwrap_or(if args.demo { "demo" } else { "local" }).to_owned()
+        ["demo", "local"].into_iter().find(|name| data_dir.join(format!("{name}-a")).is_dir());
+    kept.unwrap_or(if is_demo { "demo" } else { "local" }).to_owned()
 }
 
-fn coordinator_config(
+fn complete_config(
+    file: UpFile,
     args: &UpArgs,
     name: &str,
-    http: SocketAddr,
-    grpc: SocketAddr,
-    otel: Otel,
-) -> CoordinatorConfig {
-    CoordinatorConfig {
-        cluster: name.to_owned(),
-        name: format!("{name}-1"),
-        data_dir: args.data_dir.join("coordinator"),
-        http,
-        grpc,
-        advertise: grpc.to_string(),
-        initial_members: Default::default(),
-        tls: None,
-        secrets_dir: secrets_dir(&args.data_dir),
-        secrets_need_allow: false,
-        targets_dir: Some(args.data_dir.join("targets")),
-        heartbeats: Vec::new(),
-        http_names: Vec::new(),
-        links: LinkConfig { external_url: format!("http://{http}"), ..LinkConfig::default() },
-        openid: None,
-        status_page: None,
-        auto_init: true,
-        auto_members: false,
-        kubernetes: None,
-        address_policy: AddressPolicy::Anywhere,
-        proxy: None,
-        flush: if args.demo { DEMO_FLUSH_INTERVAL } else { FLUSH_INTERVAL },
-        trace_ppm: if args.demo { 1_000_000 } else { probity_core::desired::TRACE_PPM },
-        otel,
+    ports: &mut Ports,
+) -> Result<UpConfig, Fail> {
+    let [http, grpc] = file.listen();
+    let ip = http.map_or(Ipv4Addr::LOCALHOST.into(), |http| http.ip());
+    // Proxies and other hosts rely on the ports of a server, so these never move.
+    let may_move = !file.is_server() && http.is_none() && args.restore.is_none();
+    let mut choose = |what: &str, set: Option<SocketAddr>, port: Option<u16>, default: u16| {
+        let set = set.unwrap_or((ip, default).into());
+        match port.unwrap_or(set.port()) {
+            port if may_move => ports.free(what, port),
+            0 => Err(Fail::misuse(format!("invalid port 0 for the {what}: expected 1 to 65535"))),
+            port => Ok((set.ip(), port).into()),
+        }
+    };
+    let http = choose("web page", http, args.http_port, HTTP_PORT)?;
+    let grpc = choose("gRPC API", grpc, args.grpc_port, GRPC_PORT)?;
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname");
+    let host = host.as_deref().map_or("localhost", str::trim);
+    let mut config = file.complete(name, host, [http, grpc]).map_err(Fail::misuse)?;
+    let coordinator = &mut config.coordinator;
+    // All parts run in one process, so their internal spans share one service name.
+    coordinator.otel = server::otel("probity-coordinator", &coordinator.name)?;
+    coordinator.flush = if args.demo { DEMO_FLUSH_INTERVAL } else { FLUSH_INTERVAL };
+    if args.demo {
+        coordinator.trace_ppm = 1_000_000;
     }
-}
-
-fn secrets_dir(data_dir: &Path) -> Option<PathBuf> {
-    Some(data_dir.join("secrets"))
+    Ok(config)
 }
 
 /// The cancellation tokens that shut down `probity up`. The fields are cancelled from top to
@@ -156,11 +203,13 @@ struct Stops {
 struct System {
     args: UpArgs,
     name: String,
-    web: SocketAddr,
-    grpc: SocketAddr,
+    config: UpConfig,
+    /// Whether `up` ends if its files are refused at the start.
+    needs_files: bool,
     ports: Ports,
     /// Cancelled when Ctrl-C is pressed, or the output is closed.
     stop: CancellationToken,
+    reload: Arc<Notify>,
     stops: Stops,
     tasks: TaskTracker,
     probers: JoinSet<Result<(), probity_prober::Error>>,
@@ -168,8 +217,8 @@ struct System {
 }
 
 impl System {
-    async fn run(mut self, mut files: Vec<SourceFile>, started: Instant) -> Outcome {
-        let outcome = self.serve(&mut files, started).await;
+    async fn run(mut self, resources: Resources, started: Instant) -> Outcome {
+        let outcome = self.serve(resources, started).await;
         self.stops.probers.cancel();
         let mut failed = self.join_probers(1).await;
         self.stops.proxy.cancel();
@@ -206,13 +255,13 @@ impl System {
         failed
     }
 
-    async fn serve(&mut self, files: &mut Vec<SourceFile>, started: Instant) -> Result<(), Fail> {
+    async fn serve(&mut self, mut resources: Resources, started: Instant) -> Result<(), Fail> {
         let demo = if self.args.demo { Some(Demo::new(&mut self.ports)?) } else { None };
         if let Some(demo) = &demo {
             demo.start(&self.tasks, &self.stops.shop).await?;
-            files.insert(0, demo.resources(self.web));
+            resources.fixed.insert(0, demo.resources(self.config.coordinator.http));
         }
-        self.injector = OwnInjector::start(&self.args)?;
+        self.injector = OwnInjector::start(&self.args, &self.config.data_dir)?;
         for (i, zone) in ZONES.into_iter().enumerate() {
             let http = self.ports.free("prober's metrics", PROBER_PORT + i as u16)?;
             // One prober runs the proxies. All probers reach the services through them.
@@ -231,30 +280,28 @@ impl System {
                 self.run_until_stopped(wait_for_port(http)).await?;
             }
         }
-        let mut api = Api::new(&Settings {
-            server: vec![self.grpc.to_string()],
-            tls_dir: None,
-            namespace: "default".to_owned(),
-            namespace_given: false,
-            stale: false,
-            token: None,
-        })?;
+        let mut api = Api::new(&self.settings(UpConfig::FILES))?;
+        let hints = CommandHints::new(&self.settings(ADMIN));
+        let needs_files = self.needs_files;
         self.run_until_stopped(async {
             // Without this wait, apply would warn about each probe, because no prober could run it.
             wait_for_probers(&mut api).await;
-            if !files.is_empty() {
-                apply_files(&mut api, std::mem::take(files)).await?;
+            match resources.apply(&mut api, resources.read()).await {
+                Ok(reply) => resources.report(&mut api, &reply, &hints).await,
+                Err(fail) if needs_files => return Err(fail),
+                Err(fail) => resources::print_refusal(&fail),
             }
-            wait_until_probing(&mut api).await;
+            screen::wait_until_probing(&mut api).await;
             Ok(())
         })
         .await?;
         if self.stop.is_cancelled() {
             return Ok(());
         }
-        self.first_screen(&mut api, started).await;
+        screen::print(&mut api, &hints, self.args.demo, started).await;
         tokio::select! {
             () = self.stop.cancelled() => {}
+            () = resources.follow(&mut api, &self.reload, &hints) => {}
             // A prober that ends by itself has failed: report the error, and end.
             Some(Ok(ended)) = self.probers.join_next() => {
                 ended.map_err(|e| Fail::of(exit::NO, &e))?;
@@ -276,6 +323,22 @@ impl System {
         }
     }
 
+    fn tls_dir(&self, name: &str) -> Option<PathBuf> {
+        self.config.authority.as_ref().map(|dir| dir.join(name))
+    }
+
+    /// How the client with this name reaches the coordinator.
+    fn settings(&self, name: &str) -> Settings {
+        Settings {
+            server: vec![self.config.local_grpc().to_string()],
+            tls_dir: self.tls_dir(name),
+            namespace: "default".to_owned(),
+            namespace_given: false,
+            stale: false,
+            token: None,
+        }
+    }
+
     fn prober_config(
         &self,
         zone: &str,
@@ -284,15 +347,15 @@ impl System {
     ) -> Result<ProberConfig, Fail> {
         let name = format!("{}-{zone}", self.name);
         Ok(ProberConfig {
-            coordinators: vec![self.grpc.to_string()],
+            coordinators: vec![self.config.local_grpc().to_string()],
             labels: [("zone".to_owned(), zone.to_owned())].into(),
-            data_dir: self.args.data_dir.join(&name),
+            data_dir: self.config.data_dir.join(&name),
             http: Some(http),
             http_names: Vec::new(),
             http_token: None,
-            tls: None,
-            secrets_dir: secrets_dir(&self.args.data_dir),
-            secrets_need_allow: false,
+            tls: self.tls_dir(&name).map(TlsFiles::new),
+            secrets_dir: self.config.coordinator.secrets_dir.clone(),
+            secrets_need_allow: self.config.coordinator.secrets_need_allow,
             spool_bytes_max: 64 << 20,
             bodies_bytes_max: probity_prober::kinds::BODIES_BYTES_MAX,
             spool_age_max: SPOOL_AGE_MAX,
@@ -316,87 +379,17 @@ impl System {
             },
             proxies,
             toxiproxy: None,
-            address_policy: AddressPolicy::Anywhere,
+            address_policy: self.config.coordinator.address_policy,
             otel: server::otel("probity-prober", &name)?,
             blackbox: None,
             name,
         })
     }
-
-    async fn first_screen(&self, api: &mut Api, started: Instant) {
-        let Ok(probes) = api.read("/api/v1/probes?checks=false").await else { return };
-        print_lines(&get::table(Kind::PROBE, &probes).unwrap_or_default());
-        let slos: List<Slo> = api.get("/api/v1/slos").await.unwrap_or_default();
-        for item in &slos.items {
-            let mut lines = vec![String::new(), slo::headline(item)];
-            if let Some(rule) = item.status.rules.first().filter(|_| item.status.target_ppm > 0) {
-                let word = if self.args.demo { ": demo rules" } else { "" };
-                lines.push(format!(
-                    "  a full outage pages after {} ({}x, {}/{}{word})",
-                    seconds(rule.full_outage_fires_after_seconds),
-                    decimal(rule.burn_rate),
-                    window(rule.long_seconds),
-                    window(rule.short_seconds),
-                ));
-            }
-            print_lines(&lines);
-        }
-        let command = invoked();
-        let server = if self.grpc.port() == GRPC_PORT {
-            String::new()
-        } else {
-            format!(" --server {}", self.grpc)
-        };
-        let mut lines = vec![
-            String::new(),
-            format!("Ready in {}. In another terminal:", seconds(started.elapsed().as_secs_f64())),
-        ];
-        if items(&probes).is_empty() {
-            lines.push(format!(
-                "  {command} apply -f FILE{server}    # no probes yet; see {command} explain probe"
-            ));
-        } else {
-            lines.push(format!("  {command} get probes -w{server}"));
-        }
-        if self.args.demo {
-            lines
-                .push(format!("  {command} drill shop-http{server}            # what would page?"));
-            lines.push(format!("  {command} gameday run shop-outage{server}    # 1 minute"));
-        }
-        lines.push("Ctrl-C stops everything.".to_owned());
-        print_lines(&lines);
-    }
-}
-
-/// Formats the window of a rule in the duration syntax of resources: "1m", not "60 s".
-fn window(length_s: f64) -> String {
-    probity_proto::units::format_duration((length_s * 1e6) as u64)
-}
-
-/// The path of this program as the user typed it. Printed example commands start with this path, so
-/// that the user can paste them.
-fn invoked() -> String {
-    let path = std::env::args().next().unwrap_or_else(|| "probity".to_owned());
-    if path.contains('/') && !path.starts_with(['/', '.']) { format!("./{path}") } else { path }
-}
-
-/// Applies all files as one change. If it is rejected, all problems are printed.
-async fn apply_files(api: &mut Api, files: Vec<SourceFile>) -> Result<(), Fail> {
-    let request = ApplyRequest {
-        request_id: request_id(),
-        files,
-        default_namespace: api.namespace.clone(),
-        ..ApplyRequest::default()
-    };
-    let reply = apply::send(api, &request).await?;
-    apply::accepted(&reply)?;
-    apply::print_notes(&reply);
-    Ok(())
 }
 
 /// Waits until all probers have joined. Stops waiting after a time limit.
 async fn wait_for_probers(api: &mut Api) {
-    let deadline = Instant::now() + VERDICTS_TIMEOUT;
+    let deadline = Instant::now() + PROBERS_TIMEOUT;
     while Instant::now() < deadline {
         if let Ok(status) = api.get::<Status>("/api/v1/status").await
             && status.probers.alive >= ZONES.len() as u64
@@ -409,39 +402,9 @@ async fn wait_for_probers(api: &mut Api) {
 
 /// Waits until `address` accepts connections. Stops waiting after a time limit.
 async fn wait_for_port(address: SocketAddr) -> Result<(), Fail> {
-    let deadline = Instant::now() + VERDICTS_TIMEOUT;
+    let deadline = Instant::now() + PROBERS_TIMEOUT;
     while Instant::now() < deadline && tokio::net::TcpStream::connect(address).await.is_err() {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     Ok(())
-}
-
-/// Waits until every check has a verdict, or a reason for having none. Stops waiting after a time
-/// limit.
-async fn wait_until_probing(api: &mut Api) {
-    let deadline = Instant::now() + VERDICTS_TIMEOUT;
-    while Instant::now() < deadline {
-        if let Ok(probes) = api.get::<List<Probe>>("/api/v1/probes?checks=false").await
-            && probes.items.iter().all(settled)
-        {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-}
-
-/// Whether `probity up` can stop waiting for this probe's verdict. Any one of these conditions is
-/// enough:
-///
-/// - The probe has a verdict, and at least 9 good or 9 bad runs. (`up` starts three probers, so
-///   that is three runs each.)
-/// - The probe has missed a run, so its probers may be unable to run it.
-/// - The probe's interval is more than 3 s, so waiting would take too long.
-fn settled(probe: &Object<Probe>) -> bool {
-    let Probe { runs, verdict, .. } = &probe.status;
-    let missed = runs.missed.values().any(|count| *count > 0);
-    let interval_us = probity_proto::units::parse_duration(&describe::interval(probe));
-    let short = interval_us.is_ok_and(|us| us <= 3_000_000);
-    let done = runs.good.max(runs.bad) >= 3 * ZONES.len() as u64;
-    missed || !short || *verdict != Verdict::Unknown && done
 }

@@ -1,4 +1,4 @@
-//! Runs the cluster of docs/start/cluster.md: three coordinators and two probers under mutual TLS.
+//! Runs a cluster of three coordinators and two probers under mutual TLS.
 //! The leader is killed during a game day.
 
 use std::net::SocketAddr;

@@ -47,6 +47,7 @@ mod receivers;
 mod renewal;
 mod round_trip;
 mod secrets;
+mod server;
 mod slo_reports;
 mod spool;
 mod state_differences;

@@ -4,6 +4,8 @@
 const SILENCE_MS = 6000;
 // The parts of a page that change.
 const PARTS = ["title", "link[rel=icon]", "body > header", "main", "body > footer"];
+// The address of this script shows below which path a proxy serves the pages.
+const ACKNOWLEDGEMENTS = new URL("../api/v1/acknowledgements", document.currentScript.src);
 const isLive = "live" in document.body.dataset;
 const refusal = Object.assign(document.createElement("p"), { id: "refusal", role: "alert" });
 document.body.append(refusal);
@@ -66,7 +68,7 @@ const nameOf = details => {
 
 addEventListener("click", event => {
   refusal.textContent = "";
-  if (event.target.matches(".ack")) post("/api/v1/acknowledgements", event.target.dataset);
+  if (event.target.matches(".ack")) post(ACKNOWLEDGEMENTS, event.target.dataset);
   const details = event.target.closest("summary")?.parentElement;
   if (details) choices.set(nameOf(details), !details.open);
 });

@@ -272,6 +272,12 @@ fn drop_null_fields(value: &mut Value) {
 
 /// Leaves out the token's hash, because clients do not need it.
 pub(super) fn token(t: &TokenRecord) -> Object<wire::Token> {
+    // A read token of an earlier release can list a role such as operator, but only reads.
+    let given = |role: &String| match role.split_once(':') {
+        _ if t.r#use() != TokenUse::Read => role.clone(),
+        Some((_, namespace)) => format!("viewer:{namespace}"),
+        None => "viewer".to_owned(),
+    };
     named("Token", "", &t.id).with(wire::Token {
         r#use: match t.r#use() {
             TokenUse::Unspecified | TokenUse::Enrol => wire::TokenUse::Enrol,
@@ -280,7 +286,7 @@ pub(super) fn token(t: &TokenRecord) -> Object<wire::Token> {
             TokenUse::Login => wire::TokenUse::Login,
         },
         holder: t.name.clone(),
-        roles: t.grants.clone(),
+        roles: t.grants.iter().map(given).collect(),
         hosts: t.hosts.clone(),
         created_at: timestamp(t.created_at_us),
         created_by: t.created_by.clone(),

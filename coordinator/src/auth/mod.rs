@@ -144,9 +144,11 @@ impl Authorizer {
             let caller = Box::pin(openid.caller(&shown, wall_s(), origin)).await?;
             if openid.offers_login() { caller } else { outside_pages(caller) }
         } else {
-            return Err("the credential is not a token of this cluster (`probity ca token --read \
-                NAME` makes one)"
-                .to_owned());
+            return Err(
+                "the credential is not a token of this cluster (`probity ca token --login \
+                NAME=ROLE` makes one)"
+                    .to_owned(),
+            );
         };
         link.on_admitted(|| Owner::Bearer(caller.name.clone()));
         Ok(Some(caller))

@@ -31,7 +31,7 @@ impl HistoryFiles {
         self.dir.join(format!("{hash:016x}.segment"))
     }
 
-    fn write_whole(&self, hash: u64, data: &[u8]) -> io::Result<()> {
+    pub(crate) fn write_whole(&self, hash: u64, data: &[u8]) -> io::Result<()> {
         private_dir::create(&self.dir)?;
         let unfinished = self.dir.join("unfinished");
         let mut options = fs::OpenOptions::new();

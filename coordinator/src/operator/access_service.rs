@@ -80,6 +80,7 @@ fn check_token_request(asked: &CreateTokenRequest) -> Result<Vec<Grant>, Status>
     if let Some(grant) = grants.iter().find(|grant| !is_suitable(grant)) {
         let expected = match asked.r#use() {
             TokenUse::Annotate => "annotator or annotator:NAMESPACE",
+            TokenUse::Login => "a role for people, such as operator",
             _ => "a user role with read access, such as viewer",
         };
         problems.push(format!("this token cannot have the role {grant}: expected {expected}"));
@@ -396,6 +397,13 @@ impl Access for AccessService {
         self.operator.must_lead_or_hint().await?;
         let asked = request.into_inner();
         let grants = check_token_request(&asked)?;
+        if asked.r#use() == TokenUse::Login
+            && !self.operator.node.query(|state, _| state.has_version_2()).await?
+        {
+            return Err(Status::failed_precondition(
+                "finish the upgrade first: members of the earlier release refuse login tokens",
+            ));
+        }
         if !is_bearer(asked.r#use()) {
             // Fail now if this coordinator cannot issue certificates, not when the token is used.
             self.authority()?;

@@ -208,7 +208,8 @@ impl OperatorService {
             self.must_lead_or_hint().await?;
             self.node.read_index().await.map_err(Status::from)?;
         }
-        let mut backup = self
+        let history = request.get_ref().history.then(|| self.node.shared.history_files.clone());
+        let backup = self
             .node
             .backup()
             .await
@@ -218,9 +219,8 @@ impl OperatorService {
         let (tx, rx) = tokio::sync::mpsc::channel(BACKUP_PARTS);
         tokio::task::spawn_blocking(move || {
             // Runs until the client has everything or closes the stream.
-            while let Some(part) =
-                backup.next_part().map_err(|e| Status::data_loss(e.to_string())).transpose()
-            {
+            for part in crate::backup::parts(backup, history) {
+                let part = part.map_err(|e| Status::data_loss(e.to_string()));
                 let broken = part.is_err();
                 if tx.blocking_send(part).is_err() || broken {
                     return;

@@ -21,7 +21,7 @@ use crate::secrets::Secrets;
 pub async fn check(config: &CoordinatorConfig) -> Result<Report, StartError> {
     let _ = rustls::crypto::ring::default_provider().install_default();
     if let Some(files) = &config.tls {
-        load_tls(&files.after_renewal(), &config.name)?;
+        load_tls(&files.after_renewal(), config)?;
     }
     let is_running = check_data_directory(&config.data_dir)?;
     let mut addresses = Addresses::new(is_running);

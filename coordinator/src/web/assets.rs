@@ -9,6 +9,7 @@ use axum::routing::{MethodRouter, get};
 use probity_pages::{CONTENT_POLICY, SCRIPT, STYLE};
 
 use super::packed::Packed;
+use super::sub_path::SubPath;
 
 /// The URL paths of the style sheet and the script. A path changes when its file's content changes,
 /// so browsers can cache the files for ever.
@@ -40,6 +41,6 @@ fn asset<S: Clone + Send + Sync + 'static>(
 
 /// Builds the HTTP response for a web page. Its content security policy lets the browser load only
 /// Probity's own assets, such as the style sheet and the script.
-pub(super) fn document(html: String) -> impl IntoResponse {
-    ([(header::CONTENT_SECURITY_POLICY, CONTENT_POLICY)], Html(html))
+pub(super) fn document(sub_path: &SubPath, html: String) -> impl IntoResponse + use<> {
+    ([(header::CONTENT_SECURITY_POLICY, CONTENT_POLICY)], Html(sub_path.add_to_page(html)))
 }

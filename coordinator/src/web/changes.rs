@@ -92,7 +92,8 @@ trait Change: DeserializeOwned + JsonSchema + Send + 'static {
     /// The name of this kind of change, and an example body, for error messages.
     const EXAMPLE: (&str, &str);
     /// The error message for a sender without a credential.
-    const CREDENTIAL: &str = "a client certificate or a login at the identity provider is required";
+    const CREDENTIAL: &str = "a client certificate or a login is required \
+        (`probity ca token --login NAME=ROLE` makes a token)";
 
     fn make(self, on: &Shared, by: Author) -> impl Future<Output = Result<Changed, Status>> + Send;
 }

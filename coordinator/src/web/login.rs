@@ -73,7 +73,7 @@ fn local_path(encoded: &str) -> String {
 fn login_page(shared: &Shared, next: &str, problem: &str) -> Response {
     let provider = provider_link(shared, next);
     let login = Login { problem: problem.to_owned(), provider, ..Login::default() };
-    let page = document(probity_pages::login(&ASSETS, &login));
+    let page = document(&shared.sub_path, probity_pages::login(&ASSETS, &login));
     (StatusCode::UNAUTHORIZED, [(header::WWW_AUTHENTICATE, "Bearer")], page).into_response()
 }
 
@@ -120,7 +120,7 @@ async fn show(
     let provider = provider_link(&shared, "/").filter(|_| person.is_none());
     let has_session = session(&request).is_some();
     let login = Login { person, has_session, provider, problem: String::new() };
-    document(probity_pages::login(&ASSETS, &login))
+    document(&shared.sub_path, probity_pages::login(&ASSETS, &login))
 }
 
 #[derive(Deserialize)]
@@ -210,7 +210,7 @@ async fn finish(
         Ok(token) => {
             let mut cookies = store_session(&token);
             set_cookie(&mut cookies, ATTEMPT, "", 0);
-            (cookies, Redirect::to(&local_path(next))).into_response()
+            (cookies, Redirect::to(&shared.sub_path.join(&local_path(next)))).into_response()
         }
         Err(why) => login_page(&shared, &local_path(next), &why),
     }

@@ -6,7 +6,7 @@
 //! - [`webhooks`] handles calls from receivers, which have their own credentials.
 //! - [`push`] handles the reports of jobs, which have their own tokens.
 //!
-//! If TLS files are configured, the server uses the same certificate as the gRPC server, and
+//! If TLS files are configured, the server uses the certificate that `http_tls` chooses, and
 //! requires a credential. It accepts three kinds: client certificates, Probity tokens and OpenID
 //! tokens. An OpenID token arrives as a bearer token, or in the cookie that [`login`] sets. Without
 //! TLS files, the server is meant for loopback.
@@ -32,6 +32,7 @@ mod push;
 mod reader;
 mod readiness;
 mod shared;
+mod sub_path;
 mod surveys;
 mod viewers;
 pub(crate) mod webhooks;
@@ -60,6 +61,7 @@ use crate::operator::OperatorService;
 use crate::push::tokens::Tokens;
 use errors::error;
 use shared::Shared;
+use sub_path::SubPath;
 use viewers::Viewer;
 use webhooks::Webhooks;
 
@@ -86,7 +88,16 @@ pub(crate) fn router(
     let secrets = endpoints.secrets.clone();
     let webhooks = Webhooks::new(node.clone(), endpoints, operator.forward.clone());
     let reports = push::router(node.clone(), operator.forward.clone(), tokens);
-    let shared = Shared { node, gate, connections, operator, secrets, viewers: Arc::default() };
+    let sub_path = SubPath::of(&operator.config.links.external_url);
+    let shared = Shared {
+        sub_path: sub_path.clone(),
+        node,
+        gate,
+        connections,
+        operator,
+        secrets,
+        viewers: Arc::default(),
+    };
     let routes = Router::new()
         .merge(pages::router())
         .merge(lists::router())
@@ -111,10 +122,9 @@ pub(crate) fn router(
         .merge(reports)
         .layer(TimeoutLayer::with_status_code(StatusCode::GATEWAY_TIMEOUT, Duration::from_secs(10)))
         .with_state(shared);
-    Guard::new(names, true)
-        .with_writable(&WRITABLE)
-        .except(&[webhooks::PATH, push::PATH])
-        .protect(routes)
+    let guard =
+        Guard::new(names, true).with_writable(&WRITABLE).except(&[webhooks::PATH, push::PATH]);
+    sub_path.serve(guard.protect(routes))
 }
 
 /// Admits requests with a valid credential.

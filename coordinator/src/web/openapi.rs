@@ -3,6 +3,7 @@
 
 use std::sync::LazyLock;
 
+use axum::extract::State;
 use axum::http::{HeaderMap, header};
 use axum::response::IntoResponse;
 use probity_api::{Changed, ErrorAnswer};
@@ -13,6 +14,7 @@ use serde_json::{Value, json};
 
 use super::changes::{self, Post};
 use super::packed::Packed;
+use super::shared::Shared;
 use crate::api::{self, PREFIX, Route};
 
 pub(super) const PATH: &str = "/api/v1/openapi.json";
@@ -21,9 +23,16 @@ const DESCRIPTION: &str = "Fields that end in `Seconds` are durations, and field
     `Ppm` are ratios in parts per million. A field without a value is left out. A later release \
     can add fields, and words to an enum. A coordinator without `tls` needs no credential.";
 
-pub(super) async fn serve(request: HeaderMap) -> impl IntoResponse {
+pub(super) async fn serve(State(shared): State<Shared>, request: HeaderMap) -> impl IntoResponse {
     static DOCUMENT: LazyLock<Packed> = LazyLock::new(|| Packed::new(format!("{:#}", document())));
-    ([(header::CONTENT_TYPE, "application/json")], DOCUMENT.response(&request))
+    static BELOW_A_PATH: LazyLock<Packed> = LazyLock::new(|| {
+        let mut document = document();
+        // Relative to the address of this document. Without it, clients start at the root.
+        document["servers"] = json!([{"url": "../.."}]);
+        Packed::new(format!("{document:#}"))
+    });
+    let document = if shared.sub_path.is_root() { &DOCUMENT } else { &BELOW_A_PATH };
+    ([(header::CONTENT_TYPE, "application/json")], document.response(&request))
 }
 
 fn document() -> Value {

@@ -166,13 +166,13 @@ impl Reader {
 
     fn refuse(&self, problem: &Problem) -> Response {
         let page = probity_pages::message(&self.site, &problem.message);
-        (problem.status, document(page)).into_response()
+        (problem.status, document(&self.shared.sub_path, page)).into_response()
     }
 
     /// Answers with a page, or says why it cannot be shown.
     pub(super) fn answer(&self, page: Result<String, Problem>) -> Response {
         match page {
-            Ok(html) => document(html).into_response(),
+            Ok(html) => document(&self.shared.sub_path, html).into_response(),
             Err(problem) => self.refuse(&problem),
         }
     }

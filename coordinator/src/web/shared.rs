@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use probity_server::connections::Connections;
 
+use super::sub_path::SubPath;
 use super::viewers::Viewers;
 use crate::auth::Authorizer;
 use crate::node::Node;
@@ -17,5 +18,6 @@ pub(super) struct Shared {
     pub(super) connections: Arc<Connections>,
     pub(super) operator: OperatorService,
     pub(super) secrets: Secrets,
+    pub(super) sub_path: SubPath,
     pub(super) viewers: Arc<Viewers>,
 }

@@ -1,7 +1,7 @@
 //! Implements `probity injector`, which reads a configuration file and runs the injector until a
 //! signal stops it. This module also lets `probity up` run an injector in a thread.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -62,11 +62,11 @@ pub(crate) struct OwnInjector {
 impl OwnInjector {
     /// Starts an injector if `up` runs as root and `--allow-faults` includes a fault that needs
     /// one.
-    pub(crate) fn start(args: &UpArgs) -> Result<Option<OwnInjector>, Fail> {
+    pub(crate) fn start(args: &UpArgs, data_dir: &Path) -> Result<Option<OwnInjector>, Fail> {
         if !allows_host_faults(&args.allow_faults) || !look()?.is_root {
             return Ok(None);
         }
-        let (socket, stop) = (args.data_dir.join("injector.sock"), Arc::<AtomicBool>::default());
+        let (socket, stop) = (data_dir.join("injector.sock"), Arc::<AtomicBool>::default());
         let injector = Injector {
             config: InjectorConfig::allowing(args.allow_faults.clone(), socket.clone()),
             records: args.records.directory.clone(),

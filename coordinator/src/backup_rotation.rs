@@ -1,0 +1,99 @@
+//! Names the backups in a directory, and removes the old ones.
+//!
+//! A file's name has the id of its cluster. A server that has lost its data gets a new id, so its
+//! empty backups never displace those that can restore it.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use jiff::Timestamp;
+use probity_rpc::config::Time;
+use probity_rpc::config_object;
+
+/// The time in a file's name.
+const TIME: &str = "%Y%m%dT%H%M%SZ";
+/// The names of two backups must differ.
+const EVERY_MIN: Duration = Duration::from_secs(1);
+
+/// The backups that a member writes by itself.
+#[derive(Debug, Clone)]
+pub struct BackupsConfig {
+    /// The directory of the files.
+    pub dir: PathBuf,
+    /// The time between two backups.
+    pub every: Duration,
+    /// How many files stay.
+    pub keep: usize,
+}
+
+config_object! {
+    /// `backups` in `coordinator.yaml`.
+    pub(crate) struct BackupsFile {
+        /// Directory of the backups, best on another disk.
+        pub(crate) dir: Option<PathBuf> => "backups in dataDir",
+        /// Time between two backups.
+        every: Time = "24h",
+        /// Number of backups that stay. With 0, none is written.
+        keep: usize = "7",
+    }
+}
+
+impl BackupsFile {
+    pub(crate) fn checked(self, data: &Path, problems: &mut Vec<String>) -> Option<BackupsConfig> {
+        let BackupsFile { dir, every: Time(every), keep } = self;
+        if every < EVERY_MIN {
+            problems.push(format!("backups.every: {every:?} is too short: expected 1s or more"));
+        }
+        let dir = dir.unwrap_or_else(|| data.join("backups"));
+        (keep > 0).then_some(BackupsConfig { dir, every, keep })
+    }
+}
+
+/// The files `WRITER-CLUSTER-TIME.backup` in a directory.
+#[derive(Debug)]
+pub struct Series {
+    dir: PathBuf,
+    prefix: String,
+}
+
+impl Series {
+    /// Creates the directory if it is missing.
+    pub fn open(dir: &Path, writer: &str, cluster_id: &str) -> io::Result<Series> {
+        probity_server::private_dir::create(dir)?;
+        let id: String = cluster_id.chars().filter(char::is_ascii_alphanumeric).collect();
+        Ok(Series { dir: dir.to_owned(), prefix: format!("{writer}-{id}-") })
+    }
+
+    /// The path of a backup that begins at `time`.
+    pub fn path(&self, time: Timestamp) -> PathBuf {
+        self.dir.join(format!("{}{}.backup", self.prefix, time.strftime(TIME)))
+    }
+
+    /// The time of the last backup up to `now`. A later one comes from a wrong clock.
+    pub(crate) fn newest(&self, now: Timestamp) -> io::Result<Option<Timestamp>> {
+        Ok(self.list(".backup")?.into_iter().map(|(time, _)| time).rfind(|time| *time <= now))
+    }
+
+    /// Leaves `keep` backups, one of which is `written`. Also removes what a crash left unfinished.
+    pub fn remove_old(&self, written: &Path, keep: usize) -> io::Result<()> {
+        let others = self.list(".backup")?.into_iter().rev().filter(|(_, path)| path != written);
+        let unfinished = self.list(".backup.partial")?.into_iter();
+        let abandoned = unfinished.filter(|(_, path)| path.as_path() < written);
+        let mut old = others.skip(keep.saturating_sub(1)).chain(abandoned);
+        old.try_for_each(|(_, path)| std::fs::remove_file(path))
+    }
+
+    /// The files with this suffix, oldest first.
+    fn list(&self, suffix: &str) -> io::Result<Vec<(Timestamp, PathBuf)>> {
+        let time_of =
+            |name: &str| name.strip_prefix(&self.prefix)?.strip_suffix(suffix)?.parse().ok();
+        let mut found = Vec::new();
+        for entry in std::fs::read_dir(&self.dir)? {
+            let entry = entry?;
+            found.extend(entry.file_name().to_str().and_then(time_of).map(|t| (t, entry.path())));
+        }
+        found.sort();
+        Ok(found)
+    }
+}

@@ -1,0 +1,111 @@
+//! The certificates of `up` with a login. Its parts use mutual TLS, as in a cluster, so other hosts
+//! can join later.
+//!
+//! With the root key at hand, `up` issues whatever is missing or old, also after a year without a
+//! start. If the owner has taken the key away, the coordinator renews the existing certificates.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use probity_coordinator::config::UpConfig;
+use probity_rpc::access::Role;
+use probity_rpc::enrol;
+use probity_rpc::tls::TlsFiles;
+
+use crate::cmd::authority::Root;
+use crate::cmd::ca::Part;
+use crate::{Fail, exit};
+
+/// The certificate for the commands of the host's owner.
+pub(super) const ADMIN: &str = "admin";
+const CHECK_EVERY: Duration = Duration::from_secs(3_600);
+
+pub(super) struct Certificates {
+    dir: PathBuf,
+    parts: Vec<Part>,
+    server: String,
+}
+
+impl Certificates {
+    /// Makes all certificates usable. Returns `None` if `up` needs no login.
+    pub(super) fn prepare(config: &UpConfig, probers: &[String]) -> Result<Option<Self>, Fail> {
+        let Some(dir) = config.authority.clone() else { return Ok(None) };
+        if dir.join("tls.crt").exists() {
+            return Err(Fail::misuse(format!(
+                "tls.dir: {} has the files of one server, but `up` expects a directory of `probity \
+                 ca init` (httpCertificate sets a certificate for browsers)",
+                dir.display()
+            )));
+        }
+        let mut parts: Vec<Part> =
+            probers.iter().map(|name| Part::with_role(name, Role::Prober)).collect();
+        parts.extend([ADMIN, UpConfig::FILES].map(|name| Part::with_role(name, Role::Admin)));
+        let name = &config.coordinator.name;
+        if parts.iter().any(|part| part.name == *name) {
+            return Err(Fail::misuse(format!("name: `up` uses {name:?} itself: choose another")));
+        }
+        parts.push(Part { hosts: hosts(config), ..Part::with_role(name, Role::Coordinator) });
+        if !["ca.crt", "ca.key", name].iter().any(|entry| dir.join(entry).exists()) {
+            Root::create(&dir)?;
+        }
+        let own = Certificates { dir, parts, server: config.local_grpc().to_string() };
+        for part in &own.parts {
+            let files = own.files(part);
+            enrol::complete_renewal(&files).map_err(|e| Fail::of(exit::NO, &e))?;
+            if own.has_root_key() && own.is_due(part) {
+                Root::load(&own.dir)?.issue(part, &files.dir)?;
+            }
+            files.own().map_err(|e| Fail::of(exit::NO, &e))?;
+        }
+        Ok(Some(own))
+    }
+
+    fn files(&self, part: &Part) -> TlsFiles {
+        TlsFiles::new(self.dir.join(&part.name))
+    }
+
+    fn has_root_key(&self) -> bool {
+        self.dir.join("ca.key").exists()
+    }
+
+    fn is_due(&self, part: &Part) -> bool {
+        let files = self.files(part);
+        let (Ok(own), Ok(_)) = (files.own(), files.client()) else { return true };
+        enrol::renewal_is_due(&own, jiff::Timestamp::now().as_second())
+            || self.has_root_key() && part.hosts.iter().any(|host| !own.hosts.contains(host))
+    }
+
+    pub(super) async fn keep_renewed(self) {
+        loop {
+            tokio::time::sleep(CHECK_EVERY).await;
+            for part in self.parts.iter().filter(|part| self.is_due(part)) {
+                if let Err(Fail { message: error, .. }) = self.renew(part).await {
+                    tracing::warn!(name = part.name, error, "could not renew a certificate");
+                }
+            }
+        }
+    }
+
+    async fn renew(&self, part: &Part) -> Result<(), Fail> {
+        let files = self.files(part);
+        if self.has_root_key() {
+            return Root::load(&self.dir)?.issue(part, &files.dir);
+        }
+        let renewed = enrol::renew(std::slice::from_ref(&self.server), &files).await;
+        renewed.map(drop).map_err(|e| Fail::of(exit::NO, &e))
+    }
+}
+
+/// The names and addresses by which clients may reach the coordinator.
+fn hosts(config: &UpConfig) -> Vec<String> {
+    let mut hosts = BTreeSet::from(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
+    hosts.extend(config.hosts());
+    if [config.coordinator.http, config.coordinator.grpc].iter().any(|a| a.ip().is_unspecified()) {
+        // IPv6 addresses are left out, because many hosts change them daily.
+        let interfaces = nix::ifaddrs::getifaddrs().into_iter().flatten();
+        hosts
+            .extend(interfaces.filter_map(|i| Some(i.address?.as_sockaddr_in()?.ip().to_string())));
+    }
+    hosts.into_iter().collect()
+}

@@ -1,0 +1,159 @@
+//! Applies the files of `up -f`, at the start and whenever they change.
+//!
+//! All files are one change: after a mistake in any of them, the earlier resources keep running.
+//! Nothing is deleted, because a file can be missing by accident.
+
+use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use probity_rpc::v1::{ApplyReply, ApplyRequest, SourceFile};
+use tokio::sync::Notify;
+
+use super::left_over::AppliedList;
+use super::screen::{CommandHints, ROWS_MAX};
+use crate::api::{Api, request_id};
+use crate::cmd::{apply, files};
+use crate::output::{print_err, print_out};
+use crate::{Fail, exit};
+
+/// Files must stay the same for this long, so that a copy or a checkout can finish.
+const QUIET: Duration = Duration::from_millis(500);
+/// The kernel does not report each change, for example on NFS.
+const READ_EVERY: Duration = Duration::from_secs(60);
+
+pub(super) struct Resources {
+    /// What can be read only once: standard input, pipes, and the demo.
+    pub(super) fixed: Vec<SourceFile>,
+    paths: Vec<PathBuf>,
+    pub(super) list: AppliedList,
+    /// The hash of the last reading that was applied or refused.
+    handled: Option<u64>,
+}
+
+pub(super) struct Reading {
+    pub(super) files: Result<Vec<SourceFile>, Fail>,
+    hash: u64,
+    /// The files and directories whose change can alter the reading.
+    places: BTreeSet<PathBuf>,
+}
+
+impl Resources {
+    pub(super) fn new(paths: &[PathBuf], data_dir: &Path) -> Result<Resources, Fail> {
+        let is_stream = |path: &PathBuf| {
+            path.as_os_str() == "-" || path.exists() && !path.is_file() && !path.is_dir()
+        };
+        let (streams, paths): (Vec<_>, _) = paths.iter().cloned().partition(is_stream);
+        let (fixed, list) = (files::read_files(&streams)?, AppliedList::new(data_dir));
+        Ok(Resources { fixed, paths, list, handled: None })
+    }
+
+    pub(super) fn read(&self) -> Reading {
+        let mut places = self.paths.iter().flat_map(std::path::absolute).collect();
+        let files = self.paths.iter().try_fold(self.fixed.clone(), |mut all, path| {
+            all.extend(files::read_with_places(path, &mut places)?);
+            Ok::<_, Fail>(all)
+        });
+        let mut hasher = DefaultHasher::new();
+        match &files {
+            Ok(files) => files.iter().for_each(|file| (&file.name, &file.text).hash(&mut hasher)),
+            Err(fail) => fail.message.hash(&mut hasher),
+        }
+        Reading { files, hash: hasher.finish(), places }
+    }
+
+    /// Applies the files. If they are refused, all problems are printed.
+    pub(super) async fn apply(&mut self, api: &mut Api, read: Reading) -> Result<ApplyReply, Fail> {
+        self.handled = Some(read.hash);
+        let request = ApplyRequest {
+            request_id: request_id(),
+            files: read.files?,
+            default_namespace: api.namespace.clone(),
+            ..ApplyRequest::default()
+        };
+        if request.files.is_empty() {
+            return Ok(ApplyReply::default());
+        }
+        let reply = apply::send(api, &request).await.inspect_err(|fail| {
+            if fail.code == exit::UNREACHABLE {
+                self.handled = None;
+            }
+        })?;
+        apply::accepted(&reply)?;
+        Ok(reply)
+    }
+
+    /// Prints the notes of an apply, and the resources that are no longer in the files.
+    pub(super) async fn report(&self, api: &mut Api, reply: &ApplyReply, hints: &CommandHints) {
+        apply::print_notes(reply);
+        if !self.paths.is_empty()
+            && let Err(fail) = self.list.update(api, reply, hints).await
+        {
+            print_err!("warning: cannot tell which resources left the files: {}", fail.message);
+        }
+    }
+
+    /// Applies the files after each change, and when `reload` asks for it. Never returns.
+    pub(super) async fn follow(&mut self, api: &mut Api, reload: &Notify, hints: &CommandHints) {
+        if self.paths.is_empty() {
+            return std::future::pending().await;
+        }
+        loop {
+            let Reading { hash, places, .. } = self.read();
+            let change = next_change(places);
+            tokio::time::sleep(QUIET).await;
+            if !self.apply_if_steady(api, hash, hints).await {
+                continue;
+            }
+            tokio::select! {
+                Ok(()) = change => {}
+                () = reload.notified() => self.handled = None,
+                () = tokio::time::sleep(READ_EVERY) => {}
+            }
+        }
+    }
+
+    /// Returns false if the files are still changing: they no longer have this hash.
+    async fn apply_if_steady(&mut self, api: &mut Api, hash: u64, hints: &CommandHints) -> bool {
+        let read = self.read();
+        if read.hash != hash {
+            return false;
+        }
+        if self.handled != Some(hash) {
+            match self.apply(api, read).await {
+                Ok(reply) => {
+                    print_changes(&reply);
+                    self.report(api, &reply, hints).await;
+                }
+                Err(fail) => print_refusal(&fail),
+            }
+        }
+        true
+    }
+}
+
+/// Begins to watch at once. The future ends at the first change.
+#[cfg(target_os = "linux")]
+fn next_change(places: BTreeSet<PathBuf>) -> impl Future<Output = std::io::Result<()>> {
+    let changes = super::changes::Changes::watch(places);
+    async { changes?.next().await }
+}
+
+#[cfg(not(target_os = "linux"))]
+fn next_change(_places: BTreeSet<PathBuf>) -> impl Future<Output = std::io::Result<()>> {
+    std::future::pending()
+}
+
+pub(super) fn print_refusal(fail: &Fail) {
+    print_err!("error: could not apply the files, so the stored resources run: {}", fail.message);
+}
+
+fn print_changes(reply: &ApplyReply) {
+    let changed: Vec<_> = reply.changes.iter().filter(|c| c.action != "unchanged").collect();
+    print_out!("applied the files: {} of {} resources changed", changed.len(), reply.changes.len());
+    for change in changed.iter().take(ROWS_MAX) {
+        let key = change.key.clone().unwrap_or_default();
+        print_out!("  {}/{} {}", key.kind.to_ascii_lowercase(), key.name, change.action);
+    }
+}

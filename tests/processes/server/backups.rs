@@ -1,0 +1,75 @@
+//! Backups rotate, and bring the history back.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+
+use probity_test_support::skip_without;
+
+use super::up::{Up, good_runs, succeed};
+use crate::common::{CommandOutput, wait_for};
+
+fn files(up: &Up, dir: &str, suffix: &str) -> BTreeSet<String> {
+    let entries = std::fs::read_dir(up.path(dir)).into_iter().flatten().flatten();
+    entries.flat_map(|e| e.file_name().into_string()).filter(|n| n.ends_with(suffix)).collect()
+}
+
+/// Runs the probe `web` with a clock that is two days behind. The next start moves these runs into
+/// history files.
+fn probe_in_the_past(up: &Up) {
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/upgrade/clock.c");
+    let built =
+        Command::new("cc").args(["-shared", "-fPIC", source, "-o", &up.text("clock.so")]).status();
+    assert!(built.expect("cc runs").success());
+    let mut command = up.command(&[]);
+    command.env("LD_PRELOAD", up.path("clock.so")).env("CLOCK_BEHIND_SECONDS", "172800");
+    up.write("resources/a.yaml", &up.probe("web"));
+    let mut server = up.spawn(command);
+    good_runs(&up.admin(), "web");
+    assert_eq!(server.stop(), 0);
+}
+
+fn oldest_good_runs(up: &Up) -> u64 {
+    let args = ["history", "web", "--since", "3d", "--step", "1h"];
+    let history = up.admin().json(&args).expect("the history");
+    assert_eq!(history["missingFiles"], 0);
+    let hours = history["total"]["good"].as_array().expect("counts");
+    hours.iter().take(48).filter_map(|good| good.as_u64()).sum()
+}
+
+#[test]
+fn backups_rotate_and_restore_the_history() {
+    if skip_without("cc") {
+        return;
+    }
+    let up = Up::new();
+    probe_in_the_past(&up);
+    up.write("up.yaml", "backups: {dir: backups, every: 1s, keep: 2}");
+    let mut server = up.start(&[]);
+    wait_for("a history file", || files(&up, "data/coordinator/history", ".segment").pop_first());
+    let good = oldest_good_runs(&up);
+    assert!(good > 0);
+    let backups = || files(&up, "backups", ".backup");
+    let first = wait_for("a backup", || backups().pop_last());
+    wait_for("the rotation", || Some(backups()).filter(|b| b.len() == 2 && !b.contains(&first)));
+    for _ in 0..3 {
+        succeed(&up.admin(), &["cluster", "backup", &up.text("manual"), "--keep", "2"]);
+    }
+    assert_eq!(files(&up, "manual", "").len(), 2);
+    assert_eq!(server.stop(), 0);
+
+    for dir in ["backups", "manual"] {
+        let before = backups();
+        let newest = format!("{dir}/{}", files(&up, dir, ".backup").last().expect("a backup"));
+        let restore =
+            || CommandOutput::from(up.command(&["--restore", &newest]).output().expect("run"));
+        assert!(restore().err.contains("exists already"));
+        std::fs::remove_dir_all(up.path("data")).expect("removed");
+
+        assert_eq!(restore().code, 0);
+
+        let _server = up.start(&[]);
+        assert_eq!(oldest_good_runs(&up), good, "{dir}");
+        wait_for("new backups", || backups().difference(&before).nth(1).cloned());
+        assert!(backups().is_superset(&before), "the backups of the lost server stay");
+    }
+}

@@ -1,0 +1,68 @@
+//! `up -f` follows its files, and its first screen stays short.
+
+use nix::sys::signal::Signal;
+
+use super::up::{Up, good_runs, probe, succeed, wait_for_line};
+use crate::common::{free_ports, quick_slo};
+
+#[test]
+fn changed_files_are_applied_and_missing_resources_are_named() {
+    let up = Up::new();
+    let mut server = up.start(&[]);
+    up.admin().apply(up.dir.path(), &up.probe("manual"));
+
+    std::fs::create_dir(up.path("resources/shop")).expect("a directory");
+    up.write("resources/shop/a.yaml", &(up.probe("web") + &up.probe("old")));
+    wait_for_line(&server, "probe/old created");
+    up.write("next", &up.probe("web"));
+    std::fs::rename(up.path("next"), up.path("resources/shop/a.yaml")).expect("renamed");
+
+    let line = wait_for_line(&server, "no longer in the files");
+    assert!(line.contains("delete probe old -n default"), "{line}");
+    assert_eq!(server.stop(), 0);
+    let mut server = up.start(&[]);
+    assert!(server.log().contains("delete probe old -n default"), "{}", server.log());
+
+    succeed(&up.admin(), &["delete", "probe", "old", "web"]);
+    server.signal(Signal::SIGHUP);
+    wait_for_line(&server, "probe/web created");
+    assert_eq!(server.stop(), 0);
+    assert!(!up.start(&[]).log().contains("no longer"));
+}
+
+#[test]
+fn mistake_in_a_file_changes_nothing_and_does_not_stop_a_server() {
+    let up = Up::new();
+    up.write("resources/a.yaml", &up.probe("web"));
+    let mut server = up.start(&[]);
+
+    up.write("resources/a.yaml", &(up.probe("new") + &up.probe("web").replace("1s", "soon")));
+
+    wait_for_line(&server, "resources/a.yaml:10:");
+    assert_eq!(up.admin().run(&["get", "probe", "new"]).code, 1);
+    server.kill9();
+    let server = up.start(&[]);
+    wait_for_line(&server, "could not apply the files");
+    good_runs(&up.admin(), "web");
+    up.write("resources/a.yaml", &up.probe("new"));
+    wait_for_line(&server, "probe/new created");
+}
+
+#[test]
+fn many_probes_and_slos_are_counted_on_the_first_screen() {
+    let (up, closed) = (Up::new(), free_ports(1)[0]);
+    let mut text = probe("bad-1", closed) + &probe("bad-2", closed);
+    for i in 0..21 {
+        let slo = quick_slo(&format!("n{i}"), "web", "web");
+        text += &up.probe(&format!("web, namespace: n{i}")).replace("1s", "1h");
+        text += &format!("---\n{slo}");
+    }
+    up.write("resources/a.yaml", &text);
+
+    let screen = up.start(&[]).log();
+
+    for part in ["23 probes: ", "2 probes, such as bad-1: connect", "21 SLOs: "] {
+        assert!(screen.contains(part), "{part:?} is not in {screen}");
+    }
+    assert!(!screen.contains("VERDICT"), "{screen}");
+}
