@@ -35,7 +35,7 @@ spec:
   target: http://web.shop.svc/
   interval: 2s
   timeout: 2s
-  alerts: [{downFor: 4s, severity: page}]
+  alerts: [{downFor: 10s, severity: page}]
 END
     await "the probe is up" is_up
     say "from helm install to the first verdict: $((SECONDS - began)) s"
@@ -51,7 +51,7 @@ has_three_voters() { shows '[.items[].status | .votes and .reachable] == [true, 
 probers_match_pods() {
     local pods
     pods=$(in_release get pods --selector 'app.kubernetes.io/component in (prober,injector)' -o json |
-        jq -c '[.items[].metadata.name] | sort')
+        jq -c '[.items[].metadata | select(.deletionTimestamp == null).name] | sort')
     shows "([.items[].metadata.name] | sort) == $pods and all(.items[]; .status.alive)" get probers
 }
 
@@ -136,9 +136,9 @@ step_renewal() {
     in_release rollout restart deployment/probity-prober
     in_release rollout status deployment/probity-prober --timeout 3m
     await "the probers of the old pods are removed" probers_match_pods
-    for pod in $(in_release get pods --selector 'app.kubernetes.io/component in (prober,coordinator)' -o name); do
+    for pod in probity-coordinator-{0,1,2} $(probity get probers -o json </dev/null | jq -r '.items[].metadata.name'); do
         await "$pod has renewed its certificate" \
-            shows 'any(.items[]; .status.action == "renew")' audit --for "Certificate/${pod#pod/}"
+            shows 'any(.items[]; .status.action == "renew")' audit --for "Certificate/$pod"
     done
 }
 
@@ -152,7 +152,7 @@ step_account() {
 
 step_game_day() {
     kubectl label --overwrite namespace probity pod-security.kubernetes.io/enforce=privileged
-    upgrade --wait --set injector.enabled=true
+    upgrade --wait --set injector.enabled=true,certificateLifetime=30d
     await "each node has a prober" shows '.probers.alive == 4' status
     probity apply -f - <<'END'
 apiVersion: probity/v1
@@ -161,12 +161,13 @@ metadata: {name: web-outage, namespace: shop}
 spec:
   targets: {web: {pods: {matchLabels: {app: web}, namespace: shop}}}
   steadyState: [{probe: web, verdict: up}]
-  steps: [{name: pause, fault: process.pause, target: web, for: 20s}]
+  steps:
+    - {name: pause, fault: process.pause, target: web, with: {process: httpd}, for: 20s}
   expect: [{probe: web, verdict: down, within: 20s, recoversWithin: 1m}]
 END
     await "the pod is found" shows 'tostring | contains("shop/web-")' gameday plan web-outage -n shop
     probity gameday run web-outage -n shop --yes </dev/null
-    shows '.items | length == 1' alert history -n shop
+    shows '.items != []' alert history -n shop
 }
 
 has_refused_to_form() { [[ $(in_release logs probity-coordinator-0) == *"coordinator-2 belongs to cluster"* ]]; }

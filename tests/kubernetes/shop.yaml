@@ -14,6 +14,8 @@ spec:
         - name: web
           image: localhost/busybox:test
           command: [sh, -c, "echo ok >/tmp/index.html && exec httpd -f -p 8080 -h /tmp"]
+          # Without a request, a busy host starves this pod, and the probe rightly fails.
+          resources: {requests: {cpu: 500m}}
 ---
 apiVersion: v1
 kind: Service

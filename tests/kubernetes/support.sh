@@ -41,5 +41,5 @@ shows() {
 show_pods() {
     in_release get pods -o wide
     in_release get events --field-selector type=Warning --sort-by lastTimestamp | tail -n 15
-    in_release logs --selector app.kubernetes.io/name=probity --all-containers --prefix --tail 15 --ignore-errors
+    in_release logs --selector app.kubernetes.io/name=probity --all-containers --prefix --tail 8 --ignore-errors
 }
