@@ -237,7 +237,12 @@ pub(crate) enum Command {
         /// Shell: bash, zsh, fish, elvish or powershell
         shell: clap_complete::Shell,
     },
-    /// Print the version
+    /// Write a man page for each command
+    Man {
+        /// Directory for the pages, such as ~/.local/share/man/man1
+        dir: PathBuf,
+    },
+    /// Print the version, the commit, the store format and the features
     Version,
 }
 

@@ -38,8 +38,9 @@ pub fn command_line() -> clap::Command {
     <args::Cli as clap::CommandFactory>::command()
 }
 
-/// Runs the command given on the command line, and returns its exit code.
-pub fn run() -> ExitCode {
+/// Runs the command given on the command line, and returns its exit code. `commit` is the commit
+/// from which the program was built, if that is known.
+pub fn run(commit: Option<&str>) -> ExitCode {
     let cli = args::Cli::parse();
     let runtime = match start_runtime(&cli.command) {
         Ok(runtime) => runtime,
@@ -48,7 +49,7 @@ pub fn run() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let outcome = runtime.block_on(cmd::run(cli));
+    let outcome = runtime.block_on(cmd::run(cli, commit));
     // All tasks were told to stop and have ended. A blocking task that is stuck must not keep the
     // process running.
     runtime.shutdown_timeout(std::time::Duration::from_secs(3));

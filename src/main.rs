@@ -8,5 +8,6 @@
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> std::process::ExitCode {
-    probity::run()
+    // Only this small crate is compiled again when the commit changes.
+    probity::run(option_env!("PROBITY_COMMIT"))
 }

@@ -2,6 +2,7 @@
 //! coordinator run before the user's context (the connection settings) is loaded, so they work
 //! without a context.
 
+mod about;
 mod alert;
 mod alert_cells;
 mod annotate;
@@ -50,24 +51,19 @@ mod top;
 mod up;
 mod watch;
 
-use std::process::ExitCode;
-
-use clap::CommandFactory;
-
 use crate::api::Api;
 use crate::args::{
     AlertCommand, CaCommand, Cli, Command, GameDayCommand, Output, ReceiverCommand, SloCommand,
     TargetsCommand,
 };
 use crate::kind::Kind;
-use crate::output::{print_out, print_text};
 use crate::renewal;
 use crate::settings::Settings;
 use crate::trace::CommandTrace;
 use crate::{Fail, Outcome};
 
 /// Runs the subcommand.
-pub(crate) async fn run(cli: Cli) -> Outcome {
+pub(crate) async fn run(cli: Cli, commit: Option<&str>) -> Outcome {
     let global = cli.global;
     check_output(&cli.command, global.output)?;
     let format = global.output.format();
@@ -91,16 +87,9 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
         Command::Blackbox(args) => return blackbox::run(args).await,
         Command::Proxy(args) => return proxy::run(args).await,
         Command::Import(command) => return import::run(command),
-        Command::Completions { shell } => {
-            let mut script = Vec::new();
-            clap_complete::generate(shell, &mut Cli::command(), "probity", &mut script);
-            print_text(&String::from_utf8_lossy(&script));
-            return Ok(ExitCode::SUCCESS);
-        }
-        Command::Version => {
-            print_out!("probity {}", env!("CARGO_PKG_VERSION"));
-            return Ok(ExitCode::SUCCESS);
-        }
+        Command::Completions { shell } => return about::print_completions(shell),
+        Command::Man { dir } => return about::write_man_pages(&dir),
+        Command::Version => return about::print_version(commit, format),
         command => command,
     };
     let settings = Settings::resolve(&global)?;
@@ -193,6 +182,7 @@ async fn run_on_cluster(
         | Command::Proxy(_)
         | Command::Import(_)
         | Command::Completions { .. }
+        | Command::Man { .. }
         | Command::Version => unreachable!("answered above"),
     }
 }

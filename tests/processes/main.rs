@@ -1,5 +1,6 @@
 //! Tests that start real `probity` processes, and use them as a user would.
 
+mod about;
 mod access;
 mod acknowledgements;
 mod annotations;

@@ -23,7 +23,7 @@ use redb::backends::FileBackend;
 use super::history_files::HISTORY_DIR;
 
 /// The format of the data directories that this build writes.
-pub(crate) const STORE_FORMAT: u32 = 3;
+pub const STORE_FORMAT: u32 = 3;
 /// The database in a data directory.
 pub(crate) const STATE_FILE: &str = "coordinator.redb";
 const FORMAT_FILE: &str = "format";
