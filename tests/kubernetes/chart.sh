@@ -41,7 +41,8 @@ END
     say "from helm install to the first verdict: $((SECONDS - began)) s"
     await "three members vote" has_three_voters
     shows 'all(.items[].status; .httpAddress == .name + ".probity.svc:7600")' get members
-    shows '.probers.alive == 2' status --server probity:7601
+    await "the common Service answers" shows '.probers.alive == 2' status --server probity:7601
+    shows 'all(.items[]; tostring | test("node.:.node[12]"))' get probers
 }
 
 is_up() { shows '.status.verdict == "up"' get probe web -n shop; }
@@ -176,7 +177,9 @@ has_refused_to_form() { [[ $(in_release logs probity-coordinator-0) == *"coordin
 step_restore() {
     lose_volumes 0 1
     await "two empty members form no second cluster" has_refused_to_form
-    local MEMBER=2
+    await "probers without a coordinator are not ready" \
+        in_release wait pods --selector app.kubernetes.io/component=prober --for condition=Ready=false
+    local -x MEMBER=2
     probity cluster backup /data/backup --stale --server localhost:7601 </dev/null
     in_release get configmap probity-coordinator -o 'jsonpath={.data.probity-coordinator-2\.yaml}' |
         sed 's|^dataDir:.*|dataDir: /data/restored|' | probity cluster restore /data/backup --config /dev/stdin
