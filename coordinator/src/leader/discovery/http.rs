@@ -51,13 +51,23 @@ pub(super) async fn client(sources: &Sources, ca_pem: &str) -> Result<reqwest::C
 
 /// Returns the body of a successful response, if it is not too large.
 pub(super) async fn body(sources: &Sources, request: RequestBuilder) -> Result<String, String> {
-    let (client, request) = request.build_split();
-    let request = request.map_err(|e| cause(&e))?;
-    sources.egress.check(request.url()).await?;
-    let mut response: Response = client.execute(request).await.map_err(|e| cause(&e))?;
+    let response = send(sources, request).await?;
     if !response.status().is_success() {
         return Err(format!("the server answered {}", response.status()));
     }
+    read_body(response).await
+}
+
+/// Sends a request, if this coordinator may connect to its address.
+pub(super) async fn send(sources: &Sources, request: RequestBuilder) -> Result<Response, String> {
+    let (client, request) = request.build_split();
+    let request = request.map_err(|e| cause(&e))?;
+    sources.egress.check(request.url()).await?;
+    client.execute(request).await.map_err(|e| cause(&e))
+}
+
+/// Returns the body of any response, if it is not too large.
+pub(super) async fn read_body(mut response: Response) -> Result<String, String> {
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await.map_err(|e| cause(&e))? {
         if body.len() + chunk.len() > BODY_BYTES_MAX {

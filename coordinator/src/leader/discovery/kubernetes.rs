@@ -7,15 +7,18 @@
 //! Targets get the same `__meta_kubernetes_*` labels as in Prometheus' kubernetes_sd. A label is
 //! left out if the list call does not supply its value.
 
+mod ports;
+
 use std::collections::BTreeSet;
 
-use probity_proto::v1::KubernetesDiscovery;
+use probity_proto::v1::{KubernetesDiscovery, ProbeSpec};
 use probity_resources::discovery::{ADDRESS, Found, Inventory};
 use probity_resources::json;
 use serde_json::Value;
 
-use super::http::{body, client};
+use super::http::{client, read_body, send};
 use super::sources::Sources;
+use ports::Ports;
 
 /// The directory in which a pod finds its service account.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -32,67 +35,163 @@ const VALUE_BYTES_MAX: usize = 1_024;
 pub(super) async fn query(
     sources: &Sources,
     kubernetes: &KubernetesDiscovery,
+    spec: &ProbeSpec,
 ) -> Result<Inventory, String> {
-    let (server, token, ca_pem) = account(sources, kubernetes).await?;
+    let (url, token, ca_pem) = account(sources, kubernetes).await?;
     let client = client(sources, &ca_pem).await?;
-    let (group, plural) = if kubernetes.role == "service" {
-        ("api/v1", "services")
-    } else {
-        ("apis/networking.k8s.io/v1", "ingresses")
+    let server = ApiServer { sources, client, url, token, namespaces: &kubernetes.namespaces };
+    let list = |collection, ports| {
+        let reader = Reader { source: kubernetes.clone(), ports, found: Inventory::default() };
+        server.list(collection, &kubernetes.selector, reader, Reader::add)
     };
-    let paths: Vec<String> = match kubernetes.namespaces.as_slice() {
-        [] => vec![format!("{group}/{plural}")],
-        some => some.iter().map(|n| format!("{group}/namespaces/{n}/{plural}")).collect(),
-    };
-    let mut found = Inventory::default();
-    for path in paths {
-        let mut next = String::new();
-        for page in 0.. {
-            if page == PAGES_MAX {
-                return Err(format!("{path}: more than {PAGES_MAX} pages"));
-            }
-            let mut url = reqwest::Url::parse(&format!("{server}/{path}?limit={PAGE}"))
-                .map_err(|e| format!("{server}: {e}"))?;
-            for (name, value) in [("labelSelector", &kubernetes.selector), ("continue", &next)]
-                .into_iter()
-                .filter(|(_, v)| !v.is_empty())
-            {
-                url.query_pairs_mut().append_pair(name, value);
-            }
-            let mut request = client.get(url);
-            // `kubectl proxy` adds its own token only to a request without this header.
-            if !token.is_empty() {
-                request = request.bearer_auth(&token);
-            }
-            let text = body(sources, request).await.map_err(|e| format!("{path}: {e}"))?;
-            let services = kubernetes.role == "service";
-            let read = move || read_page(&text, services, found);
-            (found, next) = sources.parse(read).await.map_err(|e| format!("{path}: {e}"))?;
-            if next.is_empty() {
-                break;
-            }
-        }
+    let ports = Ports::new(spec, &kubernetes.ports);
+    let first =
+        list(if kubernetes.role == "service" { SERVICES } else { INGRESSES }, ports).await?;
+    if !first.ports.needs_slices() {
+        return Ok(first.found);
     }
-    Ok(found)
+    let add_slice = |ports: &mut Ports, slice: &Value| {
+        ports.add_slice(slice);
+        Ok(())
+    };
+    match server.list(SLICES, "service.kubernetes.io/headless", first.ports, add_slice).await {
+        Ok(ports) => Ok(list(SERVICES, ports).await?.found),
+        // Earlier releases did not need this permission.
+        Err(ListError { is_forbidden: true, message }) => {
+            tracing::warn!(error = message, "using port instead of a named targetPort");
+            Ok(first.found)
+        }
+        Err(error) => Err(error.into()),
+    }
 }
 
-/// Adds the targets of a page, and returns the token of the next page.
-fn read_page(
-    text: &str,
-    services: bool,
-    mut found: Inventory,
-) -> Result<(Inventory, String), String> {
+/// The path of an API group, and the plural of a kind.
+type Collection = (&'static str, &'static str);
+const SERVICES: Collection = ("api/v1", "services");
+const INGRESSES: Collection = ("apis/networking.k8s.io/v1", "ingresses");
+const SLICES: Collection = ("apis/discovery.k8s.io/v1", "endpointslices");
+
+/// Adds one object of a list to a `T`.
+type Add<T> = fn(&mut T, &Value) -> Result<(), String>;
+
+struct ListError {
+    is_forbidden: bool,
+    message: String,
+}
+
+impl From<ListError> for String {
+    fn from(error: ListError) -> String {
+        error.message
+    }
+}
+
+struct ApiServer<'a> {
+    sources: &'a Sources,
+    client: reqwest::Client,
+    url: String,
+    token: String,
+    namespaces: &'a [String],
+}
+
+impl ApiServer<'_> {
+    async fn list<T: Send + 'static>(
+        &self,
+        (group, plural): Collection,
+        selector: &str,
+        mut all: T,
+        add: Add<T>,
+    ) -> Result<T, ListError> {
+        let paths: Vec<String> = match self.namespaces {
+            [] => vec![format!("{group}/{plural}")],
+            some => some.iter().map(|n| format!("{group}/namespaces/{n}/{plural}")).collect(),
+        };
+        for path in paths {
+            let failed = |e| ListError { is_forbidden: false, message: format!("{path}: {e}") };
+            let mut next = String::new();
+            for page in 0.. {
+                if page == PAGES_MAX {
+                    return Err(failed(format!("more than {PAGES_MAX} pages")));
+                }
+                let response = self.request_page(&path, selector, &next).await.map_err(failed)?;
+                if !response.status().is_success() {
+                    return Err(self.explain_refusal(&path, response).await);
+                }
+                let text = read_body(response).await.map_err(failed)?;
+                let read = move || read_page(&text, all, add);
+                (all, next) = self.sources.parse(read).await.map_err(failed)?;
+                if next.is_empty() {
+                    break;
+                }
+            }
+        }
+        Ok(all)
+    }
+
+    async fn request_page(
+        &self,
+        path: &str,
+        selector: &str,
+        next: &str,
+    ) -> Result<reqwest::Response, String> {
+        let mut url = reqwest::Url::parse(&format!("{}/{path}?limit={PAGE}", self.url))
+            .map_err(|e| format!("{}: {e}", self.url))?;
+        for (name, value) in [("labelSelector", selector), ("continue", next)] {
+            if !value.is_empty() {
+                url.query_pairs_mut().append_pair(name, value);
+            }
+        }
+        let mut request = self.client.get(url);
+        // `kubectl proxy` adds its own token only to a request without this header.
+        if !self.token.is_empty() {
+            request = request.bearer_auth(&self.token);
+        }
+        send(self.sources, request).await
+    }
+
+    /// Quotes the API server, which names the account and the permission that it lacks.
+    async fn explain_refusal(&self, path: &str, response: reqwest::Response) -> ListError {
+        let is_forbidden = response.status() == reqwest::StatusCode::FORBIDDEN;
+        let mut message = format!("{path}: the server answered {}", response.status());
+        let body = read_body(response).await.unwrap_or_default();
+        let parse = move || json::parse(body.as_bytes()).map_err(|e| e.to_string());
+        let status = self.sources.parse(parse).await.unwrap_or_default();
+        if let Some(why) = status["message"].as_str().filter(|_| status["kind"] == "Status") {
+            message = format!("{message}: {why}");
+        }
+        if is_forbidden && self.namespaces.is_empty() {
+            message.push_str(" (with only a Role, set spec.targets.kubernetes.namespaces)");
+        }
+        ListError { is_forbidden, message }
+    }
+}
+
+/// Adds the objects of a page, and returns the token of the next page.
+fn read_page<T>(text: &str, mut all: T, add: Add<T>) -> Result<(T, String), String> {
     let list = json::parse(text.as_bytes()).map_err(|e| format!("the answer is not JSON: {e}"))?;
     let items = list["items"].as_array().ok_or("the answer has no list of objects")?;
-    for item in items {
-        if services {
-            service(item, &mut found)?;
+    items.iter().try_for_each(|item| add(&mut all, item))?;
+    let next = list["metadata"]["continue"].as_str().unwrap_or_default().to_owned();
+    Ok((all, next))
+}
+
+/// Turns Services or Ingresses into targets.
+struct Reader {
+    source: KubernetesDiscovery,
+    ports: Ports,
+    found: Inventory,
+}
+
+impl Reader {
+    fn add(&mut self, item: &Value) -> Result<(), String> {
+        let annotations = &item["metadata"]["annotations"];
+        if self.source.annotations.iter().any(|(name, value)| annotations[name] != *value) {
+            Ok(())
+        } else if self.source.role == "service" {
+            service(item, &mut self.ports, &mut self.found)
         } else {
-            ingress(item, &mut found)?;
+            ingress(item, &mut self.found)
         }
     }
-    let next = list["metadata"]["continue"].as_str().unwrap_or_default().to_owned();
-    Ok((found, next))
 }
 
 /// Returns the API server's URL, the token and the CA certificates. They come from the probe if it
@@ -152,7 +251,7 @@ fn common_labels(item: &Value, kind: &str) -> Found {
     labels
 }
 
-fn service(item: &Value, found: &mut Inventory) -> Result<(), String> {
+fn service(item: &Value, ports: &mut Ports, found: &mut Inventory) -> Result<(), String> {
     let mut common = common_labels(item, "service");
     let kind = text(item, "/spec/type");
     common.insert("__meta_kubernetes_service_type".to_owned(), kind.to_owned());
@@ -166,8 +265,13 @@ fn service(item: &Value, found: &mut Inventory) -> Result<(), String> {
         format!("{}.{}.svc", text(item, "/metadata/name"), text(item, "/metadata/namespace"));
     for port in item["spec"]["ports"].as_array().into_iter().flatten() {
         let Some(number) = port["port"].as_u64() else { continue };
+        if !ports.selects(item, port) {
+            continue;
+        }
         let own = [
-            (ADDRESS, format!("{host}:{number}")),
+            (ADDRESS, format!("{host}:{}", ports.of_pods(item, port).unwrap_or(number))),
+            ("__meta_kubernetes_service_scheme", ports::scheme(item, port).to_owned()),
+            ("__meta_kubernetes_service_path", ports::path(item)),
             ("__meta_kubernetes_service_port_number", number.to_string()),
             ("__meta_kubernetes_service_port_name", text(port, "/name").to_owned()),
             ("__meta_kubernetes_service_port_protocol", text(port, "/protocol").to_owned()),
@@ -230,166 +334,15 @@ fn covers(secure: &BTreeSet<&str>, host: &str) -> bool {
 #[cfg(feature = "fuzz")]
 pub(super) fn fuzz(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
-    for services in [false, true] {
-        let _ = read_page(&text, services, Inventory::default());
+    for role in ["ingress", "service"] {
+        let source = KubernetesDiscovery { role: role.to_owned(), ..Default::default() };
+        let reader = Reader { source, ports: Ports::default(), found: Inventory::default() };
+        let _ = read_page(&text, reader, |reader, item| {
+            reader.ports.add_slice(item);
+            reader.add(item)
+        });
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use std::net::SocketAddr;
-
-    use axum::Json;
-    use axum::extract::{Query, State};
-    use axum::http::{HeaderMap, StatusCode, Uri};
-    use probity_proto::v1::KubernetesDiscovery;
-    use probity_rpc::address::AddressPolicy;
-    use serde_json::json;
-
-    use super::*;
-    use crate::egress::Policy;
-
-    type Asked = std::sync::Arc<std::sync::Mutex<Vec<String>>>;
-
-    /// Answers `list` as an API server does: with pages, selectors and bearer tokens.
-    async fn api(
-        State(asked): State<Asked>,
-        uri: Uri,
-        headers: HeaderMap,
-        Query(query): Query<std::collections::BTreeMap<String, String>>,
-    ) -> (StatusCode, Json<Value>) {
-        asked.lock().expect("not poisoned").push(uri.to_string());
-        if headers.get("authorization").is_none_or(|v| v != "Bearer t0ken") {
-            return (StatusCode::UNAUTHORIZED, Json(json!({"kind": "Status", "code": 401})));
-        }
-        let port = |name: &str, port: u16| json!({"name": name, "port": port, "protocol": "TCP"});
-        let service = |name: &str, ports: Value| {
-            json!({"metadata": {
-                "name": name,
-                "namespace": "shop",
-                "labels": {"app.kubernetes.io/name": name},
-                "annotations": {"probity/team": "payments"},
-            },
-                   "spec": {"type": "ClusterIP", "clusterIP": "10.96.0.1", "ports": ports}})
-        };
-        let list = match (uri.path(), query.get("continue").map(String::as_str)) {
-            ("/api/v1/namespaces/shop/services", None) => {
-                json!({
-                    "metadata": {"continue": "page2"},
-                    "items": [service("checkout", json!([port("http", 80), port("https", 443)]))],
-                })
-            }
-            ("/api/v1/namespaces/shop/services", Some("page2")) => {
-                json!({
-                    "metadata": {},
-                    "items": [
-                        service("headless", json!(null)),
-                        service("cart", json!([port("", 8080)])),
-                    ],
-                })
-            }
-            ("/apis/networking.k8s.io/v1/ingresses", None) => json!({"metadata": {}, "items": [{
-                "metadata": {"name": "web", "namespace": "shop"},
-                "spec": {"ingressClassName": "nginx", "tls": [{"hosts": ["*.shop.test"]}],
-                "rules": [
-                    {"host": "www.shop.test", "http": {"paths": [{"path": "/"}, {"path": "/api"}]}},
-                    {"host": "plain.test"}, {"host": "*.any.test"}, {"http": {}}]}}]}),
-            _ => return (StatusCode::FORBIDDEN, Json(json!({"kind": "Status", "code": 403}))),
-        };
-        (StatusCode::OK, Json(list))
-    }
-
-    async fn server() -> (SocketAddr, Asked) {
-        let asked = Asked::default();
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let address = listener.local_addr().expect("its address");
-        let app = axum::Router::new().fallback(api).with_state(asked.clone());
-        tokio::spawn(async move { axum::serve(listener, app).await });
-        (address, asked)
-    }
-
-    async fn ask_for(
-        role: &str,
-        namespaces: &[&str],
-        token: &str,
-    ) -> (Result<Vec<Found>, String>, Vec<String>) {
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        let (address, asked) = server().await;
-        let dir = tempfile::tempdir().expect("a directory");
-        std::fs::write(dir.path().join("k8s"), format!("{token}\n")).expect("a secret");
-        let sources = Sources::new(
-            crate::secrets::Secrets::new(Some(dir.path().to_owned()), Default::default(), false),
-            None,
-            Policy(AddressPolicy::LoopbackToo),
-            Default::default(),
-        );
-        let kubernetes = KubernetesDiscovery {
-            role: role.to_owned(),
-            namespaces: namespaces.iter().map(|n| (*n).to_owned()).collect(),
-            selector: "tier!=test".to_owned(),
-            api_server: format!("http://{address}"),
-            token_secret_ref: "k8s".to_owned(),
-            ca_pem: String::new(),
-        };
-        let found = query(&sources, &kubernetes).await.map(Inventory::into_targets);
-        (found, asked.lock().expect("not poisoned").clone())
-    }
-
-    #[tokio::test]
-    async fn services_are_listed_in_pages_with_their_labels() {
-        let (found, asked) = ask_for("service", &["shop"], "t0ken").await;
-        let found = found.expect("services");
-        assert_eq!(
-            found.iter().map(|f| f[ADDRESS].as_str()).collect::<Vec<_>>(),
-            ["checkout.shop.svc:80", "checkout.shop.svc:443", "cart.shop.svc:8080"]
-        );
-        let first = &found[0];
-        for (name, value) in [
-            ("__meta_kubernetes_namespace", "shop"),
-            ("__meta_kubernetes_service_name", "checkout"),
-            ("__meta_kubernetes_service_label_app_kubernetes_io_name", "checkout"),
-            ("__meta_kubernetes_service_annotation_probity_team", "payments"),
-            ("__meta_kubernetes_service_port_name", "http"),
-            ("__meta_kubernetes_service_type", "ClusterIP"),
-        ] {
-            assert_eq!(first.get(name).map(String::as_str), Some(value), "{name}");
-        }
-        assert_eq!(
-            asked,
-            [
-                "/api/v1/namespaces/shop/services?limit=500&labelSelector=tier%21%3Dtest",
-                "/api/v1/namespaces/shop/services?limit=500&labelSelector=tier%21%3Dtest&\
-                 continue=page2"
-            ]
-        );
-    }
-
-    #[tokio::test]
-    async fn ingress_has_a_target_for_each_host_and_path() {
-        let found = ask_for("ingress", &[], "t0ken").await.0.expect("ingresses");
-        let of = |f: &Found| {
-            format!(
-                "{}://{}{}",
-                f["__meta_kubernetes_ingress_scheme"],
-                f[ADDRESS],
-                f["__meta_kubernetes_ingress_path"]
-            )
-        };
-        assert_eq!(
-            found.iter().map(of).collect::<Vec<_>>(),
-            ["https://www.shop.test/", "https://www.shop.test/api", "http://plain.test/"]
-        );
-    }
-
-    #[tokio::test]
-    async fn refusal_of_the_server_is_reported() {
-        assert_eq!(
-            ask_for("service", &["shop"], "wrong").await.0,
-            Err("api/v1/namespaces/shop/services: the server answered 401 Unauthorized".to_owned())
-        );
-        assert_eq!(
-            ask_for("service", &["other"], "t0ken").await.0,
-            Err("api/v1/namespaces/other/services: the server answered 403 Forbidden".to_owned())
-        );
-    }
-}
+mod tests;

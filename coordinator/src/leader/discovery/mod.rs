@@ -47,6 +47,7 @@ const ERROR_CHARS_MAX: usize = 512;
 async fn query_source(
     sources: &Sources,
     source: &Source,
+    #[cfg_attr(not(feature = "kubernetes"), allow(unused_variables))] spec: &ProbeSpec,
     refresh: Duration,
 ) -> Result<Inventory, String> {
     match source {
@@ -54,7 +55,7 @@ async fn query_source(
         Source::File(file) => file::query(sources, file).await,
         Source::DnsSrv(srv) => dns::query(sources.policy, srv, TIMEOUT).await,
         #[cfg(feature = "kubernetes")]
-        Source::Kubernetes(kubernetes) => kubernetes::query(sources, kubernetes).await,
+        Source::Kubernetes(kubernetes) => kubernetes::query(sources, kubernetes, spec).await,
         #[cfg(not(feature = "kubernetes"))]
         Source::Kubernetes(_) => Err(NO_KUBERNETES.to_owned()),
     }
@@ -215,7 +216,7 @@ async fn run_job(node: &Node, sources: &Sources, job: &Job, refresh: Duration) {
     let spec = job.spec.clone();
     let targets = async {
         let query = info_span!(target: WORK, "query the source", otel.kind = "client");
-        let found = query_source(sources, source, refresh).instrument(query).await?;
+        let found = query_source(sources, source, &spec, refresh).instrument(query).await?;
         let hidden = sources.hidden.clone();
         let targets = move || {
             let (targets, note) = targets_of(&spec, found.into_targets())?;
