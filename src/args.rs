@@ -12,6 +12,7 @@ mod history;
 mod import;
 mod incident;
 mod maintenance;
+mod operator;
 mod output;
 mod probe;
 mod proxy;
@@ -40,6 +41,7 @@ pub(crate) use history::HistoryArgs;
 pub(crate) use import::{ImportCommand, PrometheusImportArgs, SloImportArgs};
 pub(crate) use incident::IncidentCommand;
 pub(crate) use maintenance::{MaintenanceCommand, MaintenanceStartArgs};
+pub(crate) use operator::OperatorArgs;
 pub(crate) use output::{Format, Output};
 pub(crate) use probe::ProbeArgs;
 pub(crate) use proxy::ProxyArgs;
@@ -114,6 +116,8 @@ pub(crate) enum Command {
             --config prober.yaml"
     )]
     Prober(ProberArgs),
+    /// Run the Kubernetes operator: it applies custom resources, and writes their status
+    Operator(OperatorArgs),
     /// Run the demo shop: small HTTP, TCP and DNS services to experiment with
     Shop(ShopArgs),
     /// Run a single probe from this machine; needs no server

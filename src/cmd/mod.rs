@@ -33,6 +33,7 @@ pub(crate) mod import;
 mod incident;
 pub(crate) mod maintenance;
 mod maintenance_cells;
+mod operator;
 pub(crate) mod probe;
 mod proxy;
 mod receiver;
@@ -72,6 +73,7 @@ pub(crate) async fn run(cli: Cli, commit: Option<&str>) -> Outcome {
         Command::Up(args) => return up::run(*args).await,
         Command::Coordinator(args) => return server::coordinator(args).await,
         Command::Prober(args) => return server::prober(args).await,
+        Command::Operator(args) => return operator::run(args, &global).await,
         Command::Shop(args) => return shop::run(args).await,
         Command::Probe(args) => {
             return Ok(probe::run(*args, matches!(format, crate::args::Format::Json)).await);
@@ -170,6 +172,7 @@ async fn run_on_cluster(
         Command::Up(_)
         | Command::Coordinator(_)
         | Command::Prober(_)
+        | Command::Operator(_)
         | Command::Shop(_)
         | Command::Probe(_)
         | Command::Explain(_)

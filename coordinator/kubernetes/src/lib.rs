@@ -1,1 +1,19 @@
-//! The Kubernetes operator.
+//! The Kubernetes operator: applies custom resources to the coordinators, and writes their status.
+//!
+//! The operator stores nothing. Each round compares the objects of Kubernetes with the resources of
+//! the coordinators, so it also finds what was deleted while the operator was down. For the same
+//! reason it needs no finalizers, and never holds up the deletion of a namespace.
+
+mod cluster;
+mod confinement;
+mod coordinators;
+mod definitions;
+mod model;
+mod plan;
+mod rounds;
+mod status;
+mod wanted;
+
+pub use definitions::definition;
+pub use model::Config;
+pub use rounds::run;

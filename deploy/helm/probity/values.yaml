@@ -59,7 +59,12 @@ discovery:
 # Applies Probity's custom resources.
 operator:
   enabled: true
+  # A GameDayPolicy also needs admin in its namespace, such as "admin:shop".
   roles: [operator, chaos]
+  # The namespaces to serve. Empty: all.
+  namespaces: []
+  # The resources of these namespaces may reach other namespaces, and disturb hosts.
+  trustedNamespaces: []
   resources:
     requests: {cpu: 20m, memory: 64Mi}
     limits: {memory: 256Mi}

@@ -1,0 +1,192 @@
+//! The operator's loop. A round reads the coordinators, plans changes, and writes the statuses.
+//!
+//! Changes are carried out beside the rounds, one plan for each namespace at a time. So a slow
+//! change does not let any status grow old.
+
+use std::collections::{HashMap, HashSet};
+use std::time::Duration;
+
+use futures_util::{StreamExt, stream};
+use jiff::Timestamp;
+use kube::Client;
+use probity_rpc::client::Operator;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::time::{Instant, sleep_until};
+use tokio_util::sync::CancellationToken;
+
+use crate::cluster::{self, Objects};
+use crate::coordinators;
+use crate::model::{Config, Failure, Key};
+use crate::plan::{self, Plan};
+use crate::status::{self, Evidence};
+
+/// The longest pause between two rounds.
+const REFRESH: Duration = Duration::from_secs(5);
+/// The pause after a change, in which the other objects of the same `kubectl apply` arrive.
+const SETTLE: Duration = Duration::from_millis(500);
+/// When a refused plan is tried again although its namespace is unchanged.
+const RETRY: Duration = Duration::from_secs(60);
+/// The number of namespaces that are changed at the same time.
+const PLANS_MAX: usize = 4;
+
+/// A plan that was carried out.
+struct Attempt {
+    plan: Plan,
+    failures: HashMap<Key, Failure>,
+    at: Instant,
+}
+
+/// The queues of these messages hold at most one for each namespace.
+type Job = (String, Plan, Operator);
+type Done = (String, Result<Attempt, String>);
+
+/// Runs the operator until `stop` is cancelled. Fails only if it has no settings for Kubernetes.
+pub async fn run(
+    config: &Config,
+    coordinators: Operator,
+    stop: &CancellationToken,
+) -> Result<(), String> {
+    let client = Client::try_default()
+        .await
+        .map_err(|e| format!("cannot use Kubernetes: {e} (run in a pod, or set KUBECONFIG)"))?;
+    tracing::info!(name = config.name, "operator started");
+    let ((jobs, queued), (done, results)) = (unbounded_channel(), unbounded_channel());
+    let mut rounds = Rounds {
+        config,
+        client: &client,
+        coordinators,
+        jobs,
+        objects: Objects::default(),
+        busy: HashSet::new(),
+        attempts: HashMap::new(),
+        outage: None,
+    };
+    tokio::select! {
+        () = stop.cancelled() => {}
+        () = rounds.repeat(results) => {}
+        () = work(&client, queued, &done) => {}
+    }
+    report(config, &client, &mut rounds.objects, |_| Evidence::Stopping).await;
+    tracing::info!(name = config.name, "operator stopped");
+    Ok(())
+}
+
+async fn work(client: &Client, mut jobs: UnboundedReceiver<Job>, done: &UnboundedSender<Done>) {
+    let run_job = |(namespace, plan, mut operator): Job| async move {
+        let attempt = async {
+            cluster::confirm(client, &plan.deletes).await?;
+            let failures = coordinators::carry_out(&mut operator, &plan).await?;
+            Ok(Attempt { plan, failures, at: Instant::now() })
+        };
+        let _ = done.send((namespace, attempt.await));
+    };
+    stream::poll_fn(|context| jobs.poll_recv(context))
+        .for_each_concurrent(PLANS_MAX, run_job)
+        .await;
+}
+
+async fn report<'e>(
+    config: &Config,
+    client: &Client,
+    objects: &mut Objects,
+    evidence: impl Fn(&Key) -> Evidence<'e>,
+) {
+    let now = Timestamp::now();
+    let updates = objects.all.iter().filter_map(|(key, wanted)| {
+        Some((key.clone(), status::update(config, key, wanted, evidence(key), now)?))
+    });
+    let updates = updates.collect();
+    objects.write(client, config, updates).await;
+}
+
+struct Rounds<'a> {
+    config: &'a Config,
+    client: &'a Client,
+    coordinators: Operator,
+    jobs: UnboundedSender<Job>,
+    objects: Objects,
+    /// The namespaces whose plan is being carried out.
+    busy: HashSet<String>,
+    /// The last attempt of each namespace that still has differences.
+    attempts: HashMap<String, Attempt>,
+    /// Why the coordinators cannot be read, and when that was found. The text is kept for a while,
+    /// because each new text rewrites all statuses.
+    outage: Option<(String, Instant)>,
+}
+
+impl Rounds<'_> {
+    async fn repeat(&mut self, mut results: UnboundedReceiver<Done>) {
+        let mut changes = cluster::watch(self.client, self.config);
+        let mut due = Instant::now() + REFRESH;
+        loop {
+            let is_news = tokio::select! {
+                Some(change) = changes.next() => self.objects.record(self.config, change),
+                Some(done) = results.recv() => self.finish(done),
+                () = sleep_until(due) => {
+                    self.round().await;
+                    due = Instant::now() + REFRESH;
+                    false
+                }
+            };
+            if is_news {
+                due = due.min(Instant::now() + SETTLE);
+            }
+        }
+    }
+
+    /// Records the end of a plan, and returns whether it was carried out.
+    fn finish(&mut self, (namespace, result): Done) -> bool {
+        self.busy.remove(&namespace);
+        match result {
+            Ok(attempt) => {
+                self.attempts.insert(namespace, attempt);
+                true
+            }
+            Err(error) => {
+                tracing::warn!(namespace, error, "could not change resources; trying again");
+                false
+            }
+        }
+    }
+
+    async fn round(&mut self) {
+        let Rounds { config, client, objects, attempts, outage, .. } = self;
+        let stored = match coordinators::read_all(&mut self.coordinators, config).await {
+            Ok(stored) => stored,
+            Err(error) => {
+                outage.take_if(|(_, since)| since.elapsed() >= RETRY);
+                let (why, _) = &*outage.get_or_insert_with(|| {
+                    tracing::warn!(error, "could not read from the coordinators");
+                    (error, Instant::now())
+                });
+                return report(config, client, objects, |_| Evidence::Unreachable(why)).await;
+            }
+        };
+        if outage.take().is_some() {
+            tracing::info!("reached the coordinators again");
+        }
+        let plans = plan::plans(config, &objects.all, &stored, |key| objects.is_listed(key));
+        attempts.retain(|namespace, _| plans.contains_key(namespace));
+        for (namespace, plan) in &plans {
+            let is_repeat = |last: &Attempt| last.plan == *plan && last.at.elapsed() < RETRY;
+            if !attempts.get(namespace).is_some_and(is_repeat)
+                && self.busy.insert(namespace.clone())
+            {
+                let _ =
+                    self.jobs.send((namespace.clone(), plan.clone(), self.coordinators.clone()));
+            }
+        }
+        let attempts = &*attempts;
+        let evidence = |key: &Key| {
+            // A failure belongs to the version that was tried.
+            let is_same =
+                |last: &&Attempt| last.plan.puts.get(key) == plans[&key.namespace].puts.get(key);
+            let last = attempts.get(&key.namespace).filter(is_same);
+            Evidence::Read {
+                stored: stored.get(key),
+                failure: last.and_then(|l| l.failures.get(key)),
+            }
+        };
+        report(config, client, objects, evidence).await;
+    }
+}

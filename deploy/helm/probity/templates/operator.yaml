@@ -1,0 +1,89 @@
+{{- if .Values.operator.enabled }}
+{{- $name := printf "%s-operator" (include "probity.fullname" .) }}
+{{- $global := printf "%s-%s" .Release.Namespace $name }}
+{{- $labels := include "probity.labels" (list . "operator") }}
+{{- $kinds := list }}
+{{- range $path, $_ := .Files.Glob "crds/*.yaml" }}
+{{- $kinds = append $kinds (base $path | trimSuffix ".yaml") }}
+{{- end }}
+apiVersion: v1
+kind: ServiceAccount
+metadata: {{- include "probity.metadata" (list . "operator") | nindent 2 }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $global }}
+  labels: {{- $labels | nindent 4 }}
+rules:
+  - apiGroups: [probity.dev]
+    resources: {{ toJson $kinds }}
+    verbs: [get, list, watch]
+  - apiGroups: [probity.dev]
+    resources:
+      {{- range $kinds }}
+      - {{ . }}/status
+      {{- end }}
+    verbs: [update]
+{{- range .Values.operator.namespaces | default (list "") }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ if . }}RoleBinding{{ else }}ClusterRoleBinding{{ end }}
+metadata:
+  name: {{ $global }}
+  {{- if . }}
+  namespace: {{ quote . }}
+  {{- end }}
+  labels: {{- $labels | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $global }}}
+subjects:
+  - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ quote $.Release.Namespace }}}
+{{- end }}
+{{- /* Kubernetes adds these to its own roles. A scenario's schedule starts faults, so it needs admin. */}}
+{{- range $role, $resources := dict "view" $kinds "edit" (without $kinds "scenarios" "gamedaypolicies") "admin" $kinds }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $global }}-{{ $role }}
+  labels: {{- $labels | nindent 4 }}
+    rbac.authorization.k8s.io/aggregate-to-{{ $role }}: "true"
+rules:
+  - apiGroups: [probity.dev]
+    resources: {{ toJson $resources }}
+    verbs: [get, list, watch{{ if ne $role "view" }}, create, update, patch, delete, deletecollection{{ end }}]
+{{- end }}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {{- include "probity.metadata" (list . "operator") | nindent 2 }}
+spec:
+  replicas: 1
+  # Two operators with different settings would undo each other's changes.
+  strategy: {type: Recreate}
+  selector:
+    matchLabels: {{- include "probity.selector" (list . "operator") | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- $labels | nindent 8 }}
+    spec:
+      {{- include "probity.pod" (list . "operator") | nindent 6 }}
+      containers:
+        - name: operator
+          {{- include "probity.container" . | nindent 10 }}
+          args:
+            - operator
+            - --name={{ .Release.Name | replace "." "-" }}
+            - --server={{ include "probity.servers" . }}
+            - --tls-dir=/tls
+            - --service-account=/enrol
+            {{- with .Values.operator.namespaces }}
+            - --namespaces={{ join "," . }}
+            {{- end }}
+            {{- with .Values.operator.trustedNamespaces }}
+            - --trusted-namespaces={{ join "," . }}
+            {{- end }}
+          resources: {{- toYaml .Values.operator.resources | nindent 12 }}
+          volumeMounts: {{- include "probity.enrolMounts" . | nindent 12 }}
+      volumes: {{- include "probity.enrolVolumes" . | nindent 8 }}
+{{- end }}

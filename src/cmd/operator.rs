@@ -1,0 +1,43 @@
+//! The command `operator`: connects the Kubernetes operator to the coordinators.
+
+use crate::args::{Global, OperatorArgs};
+use crate::{Fail, Outcome};
+
+#[cfg(not(feature = "kubernetes"))]
+pub(super) async fn run(_: OperatorArgs, _: &Global) -> Outcome {
+    Err(Fail::misuse("this build has no Kubernetes operator (cargo feature kubernetes)"))
+}
+
+#[cfg(feature = "kubernetes")]
+pub(super) async fn run(args: OperatorArgs, global: &Global) -> Outcome {
+    use probity_rpc::tls::TlsFiles;
+
+    use super::server;
+
+    let settings = crate::settings::Settings::resolve(global)?;
+    if settings.namespace_given {
+        return Err(Fail::misuse("the operator takes --namespaces, not -n or PROBITY_NAMESPACE"));
+    }
+    if settings.stale {
+        return Err(Fail::misuse("--stale is not for the operator: it needs current data"));
+    }
+    let coordinators = crate::api::Api::new(&settings)?.operator;
+    let otel = server::otel("probity-operator", &args.name)?;
+    server::begin("info", &otel);
+    let stop = server::stop_on_signal();
+    let tls = settings.tls_dir.as_ref().map(TlsFiles::new);
+    server::complete_renewal(tls.as_ref())?;
+    if let Some(dir) = &args.service_account {
+        let files =
+            tls.as_ref().ok_or_else(|| Fail::misuse("--service-account needs --tls-dir"))?;
+        super::service_account::keep_enrolled(&settings.server, dir, files, &stop).await?;
+    }
+    server::keep_renewed(settings.server, tls.filter(TlsFiles::has_own).as_ref(), false, &stop);
+    let config = probity_kubernetes::Config {
+        name: args.name.into(),
+        namespaces: args.namespaces.into_iter().map(String::from).collect(),
+        trusted: args.trusted_namespaces.into_iter().map(String::from).collect(),
+    };
+    probity_kubernetes::run(&config, coordinators, &stop).await.map_err(Fail::misuse)?;
+    Ok(std::process::ExitCode::SUCCESS)
+}

@@ -1,0 +1,157 @@
+# shellcheck shell=bash
+# Tests the operator and the discovery on the installed chart. tests/kubernetes/run sources this file.
+
+team() { kubectl -n team "$@"; }
+
+# object KIND NAME SPEC
+object() {
+    printf -- '---\napiVersion: probity.dev/v1\nkind: %s\nmetadata: {name: %s}\nspec: %s\n' "$@"
+}
+
+# has_condition OBJECT TYPE PATTERN: the pattern is for "STATUS REASON MESSAGE" of this generation.
+has_condition() {
+    local at=".status.conditions[?(@.type==\"$2\")]" generation observed rest
+    read -r generation observed rest <<<"$(team get "$1" -o \
+        "jsonpath={.metadata.generation} {.status.observedGeneration} {$at.status} {$at.reason} {$at.message}")"
+    echo "$1: $rest"
+    [[ $generation == "$observed" && $rest =~ $3 ]]
+}
+
+expect_condition() { await "$1 to have $2 $3" has_condition "$@"; }
+
+# is_stored KIND NAME PATTERN
+is_stored() { [[ $(probity -n team get "$1" "$2" -o json 2>&1 </dev/null) =~ $3 ]]; }
+
+is_not_stored() { is_stored "$1" "$2" "^error: no .*\"$2\""; }
+
+# has_targets PROBE TARGET...
+has_targets() {
+    shows "[.status.checks[].target] | sort | join(\" \") == \"${*:2}\"" -n team get probe "$1"
+}
+
+team_probe='{interval: 2s, timeout: 2s, target: "http://site.team.svc/"}'
+
+test_references() {
+    say "operator: each kind is applied, in any order"
+    team apply -f tests/kubernetes/operator-resources.yaml
+    expect_condition slo/site Ready 'False Refused .*no Probe "site"'
+    expect_condition route/all Ready 'True Applied'
+    object Probe site "$team_probe" | team apply --server-side -f -
+    team wait -f tests/kubernetes/operator-resources.yaml --for=condition=Ready --timeout=180s
+    team wait probe/site --for=condition=Up --timeout=180s
+    [[ $(team get probes) =~ site\ +True\ +Applied\ +up\ +http://site ]] || fail "$(team get probes)"
+    is_stored maintenance move '"start"' || fail "a single maintenance has no fixed start"
+
+    say "operator: an invalid change keeps the previous version"
+    team patch probe site --type=merge -p '{"spec": {"intervall": "3s"}}'
+    expect_condition probe/site Ready 'False Invalid spec.intervall.*did you mean.*previous version'
+    expect_condition probe/site Up Unknown
+    team patch probe site --type=merge -p '{"spec": {"intervall": null, "target": "http://site.team.svc/gone"}}'
+    expect_condition probe/site Up 'False Down'
+
+    say "operator: a deletion waits for the resources that refer to it"
+    team delete probe site
+    expect_condition slo/site Ready 'False ReferenceDeleted Probe/site'
+    team delete -f tests/kubernetes/operator-resources.yaml --wait=false
+    await "the deletion of the probe" is_not_stored probe site
+}
+
+test_isolation() {
+    say "operator: a resource stays inside its namespace"
+    local pods='targets: {t: {pods: {matchLabels: {app: web}}}}' step='name: s, target: t, for: 5s'
+    local load='fault: cpu.load, with: {percent: 1%' cases kind name spec expected
+    cases="\
+Probe|depends|{target: 'site.team.svc:80', tcp: {}, dependsOn: shop/web}|Forbidden spec.dependsOn
+Probe|other|{targets: {kubernetes: {role: service, namespaces: [team, shop]}}, tcp: {}}|Forbidden .*namespaces
+Probe|all|{targets: {kubernetes: {role: service, namespaces: [], selector: app=none}}, tcp: {}}|Forbidden .*namespaces
+Probe|files|{targets: {fileSD: {files: ['*.json']}}, tcp: {}}|Forbidden .*fileSD
+StatusPage|other|{title: T, services: [{name: W, probes: [web]}]}|Refused .*no Probe
+Scenario|hosts|{targets: {t: {max: 1}}, steps: [{$step, $load}}]}|Forbidden .*selects hosts
+Scenario|other|{targets: {t: {pods: {namespace: shop, matchLabels: {app: web}}}}, steps: [{$step, $load}}]}|Forbidden .*pods.namespace
+Scenario|pod|{$pods, steps: [{$step, $load, pod: shop/web}}]}|Invalid .*already chooses pods
+Scenario|container|{$pods, steps: [{$step, $load, container: 0123456789ab}}]}|Invalid .*either a pod or a container
+Scenario|command|{$pods, steps: [{$step, run: [/bin/true], undo: permanent}]}|Invalid .*cannot disturb pods
+GameDayPolicy|lax|{approval: none}|Refused .*needs admin"
+    {
+        while IFS='|' read -r kind name spec _; do object "$kind" "$name" "$spec"; done <<<"$cases"
+        object Scenario own "{$pods, steps: [{$step, $load}}]}"
+        object Probe secret '{interval: 2s, timeout: 2s, target: "http://site.team.svc/", http: {auth: {bearer: {secretRef: shop-token}}}}'
+    } | team apply -f -
+    while IFS='|' read -r -u 3 kind name _ expected; do
+        expect_condition "$kind/$name" Ready "False $expected"
+        is_not_stored "$kind" "$name" || fail "$kind $name is stored"
+    done 3<<<"$cases"
+    await "pods of the own namespace" shows '.spec.targets.t.pods.namespace == "team"' -n team get scenario own
+    for name in "get secrets" "list pods" "update probes.probity.dev"; do
+        # shellcheck disable=SC2086
+        [[ $(team auth can-i $name --as system:serviceaccount:probity:probity-operator) == no ]] ||
+            fail "the operator may $name"
+    done
+
+    say "operator: a trusted namespace reaches others, but not their secrets"
+    in_release create secret generic shop-token --from-literal token=only-for-the-shop
+    upgrade --wait --set 'operator.trustedNamespaces={team}' \
+        --set-json 'prober.secrets.shop-token={"secret": "shop-token", "key": "token", "namespaces": ["shop"]}'
+    expect_condition probe/depends Ready 'True Applied'
+    expect_condition scenario/hosts Ready 'True Applied'
+    await "the refusal of a secret" is_stored probe secret 'may not be used in this namespace'
+}
+
+test_discovery() {
+    say "discovery: target ports, protocols and annotations"
+    local quick='interval: 2s, timeout: 2s' source='role: service, refresh: 5s' label=__meta_kubernetes_service
+    {
+        object Probe tcp "{$quick, targets: {kubernetes: {$source}}, tcp: {}}"
+        object Probe udp "{targets: {kubernetes: {$source}}, udp: {send: x}}"
+        object Probe port "{targets: {kubernetes: {$source, ports: [admin]}}, tcp: {}}"
+        object Probe annotated "{$quick,
+            targets: {kubernetes: {$source, annotations: {probity.dev/probe: http}}, labels: [${label}_scheme, ${label}_path]},
+            http: {url: '\$(target.labels.${label}_scheme)://\$(target.address)\$(target.labels.${label}_path)'}}"
+    } | team apply -f -
+    await "the TCP ports" has_targets tcp {named,numbered}.team.svc:8080 site.team.svc:{80,81}
+    await "the UDP port" has_targets udp site.team.svc:53
+    await "the named port" has_targets port site.team.svc:81
+    await "the annotated Service" has_targets annotated http://site.team.svc:80/index.html
+    team wait probe/tcp probe/annotated --for=condition=Up --timeout=180s
+}
+
+test_ownership() {
+    say "operator: it changes only its own resources, and restores them"
+    object Probe manual "$team_probe" | sed 's|probity.dev/|probity/|' | probity -n team apply -f -
+    object Probe manual '{target: "http://other.team.svc/"}' | team apply -f -
+    expect_condition probe/manual Ready 'False Conflict'
+    team delete probe manual
+    probity -n team delete probe port
+    await "the restored probe" is_stored probe port probity.dev/owner
+}
+
+test_outages() {
+    say "operator: no status stays true without the coordinators, or without the operator"
+    local pod
+    pod=$(kubectl -n probity get pods -l app.kubernetes.io/component=operator -o 'jsonpath={.items[0].metadata.name}')
+    probity ca revoke "$pod"
+    expect_condition probe/tcp Up 'Unknown Unreachable'
+    expect_condition probe/tcp Ready 'Unknown Unreachable'
+    kubectl -n probity scale deployment probity-operator --replicas=0
+    expect_condition probe/tcp Ready 'Unknown OperatorStopped'
+
+    say "operator: it finds what was deleted while it was down"
+    team delete probe udp
+    is_stored probe udp probity.dev/owner || fail "the probe was deleted without an operator"
+    kubectl -n probity scale deployment probity-operator --replicas=1
+    await "the late deletion" is_not_stored probe udp
+    expect_condition probe/tcp Up 'True Up'
+}
+
+kubectl create namespace team
+team apply -f tests/kubernetes/operator-services.yaml
+team rollout status deployment site --timeout=180s
+test_references
+test_discovery
+test_ownership
+test_outages
+test_isolation
+kubectl delete namespace team --wait=false
+await "the deletion of the namespace's probes" is_not_stored probe tcp
+is_stored probe manual http://site.team.svc/ || fail "the operator changed a probe that it does not own"
+probity -n team delete probe manual
