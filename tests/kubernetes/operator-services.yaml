@@ -1,4 +1,4 @@
-# A web server behind an annotated Service and two headless ones.
+# A web server behind an annotated Service, a plain one and two headless ones.
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: site}
@@ -25,6 +25,14 @@ spec:
   selector: {app: site}
   ports:
     - {name: http, port: 80, targetPort: pages}
+    - {name: admin, port: 81, targetPort: 8080}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: plain}
+spec:
+  selector: {app: site}
+  ports:
     - {name: admin, port: 81, targetPort: 8080}
     - {name: dns, port: 53, protocol: UDP}
 ---

@@ -108,9 +108,9 @@ test_discovery() {
             targets: {kubernetes: {$source, annotations: {probity.dev/probe: http}}, labels: [${label}_scheme, ${label}_path]},
             http: {url: '\$(target.labels.${label}_scheme)://\$(target.address)\$(target.labels.${label}_path)'}}"
     } | team apply -f -
-    await "the TCP ports" has_targets tcp {named,numbered}.team.svc:8080 site.team.svc:{80,81}
-    await "the UDP port" has_targets udp site.team.svc:53
-    await "the named port" has_targets port site.team.svc:81
+    await "the TCP ports" has_targets tcp {named,numbered}.team.svc:8080 plain.team.svc:81 site.team.svc:80
+    await "the UDP port" has_targets udp plain.team.svc:53
+    await "the named port" has_targets port plain.team.svc:81
     await "the annotated Service" has_targets annotated http://site.team.svc:80/index.html
     team wait probe/tcp probe/annotated --for=condition=Up --timeout=180s
 }
