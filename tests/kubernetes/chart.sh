@@ -186,6 +186,6 @@ step_restore() {
     upgrade --set coordinator.config.dataDir=/data/restored
     in_release delete pods --selector app.kubernetes.io/component=coordinator
     await "three members vote" has_three_voters
-    await "the probers are back" shows '.probers.alive == 4' status
+    await "the probers are back" probers_match_pods
     await "the probe is up" is_up
 }
