@@ -1,5 +1,5 @@
-//! The changes that are possible over HTTP: programs such as CI announce a deploy with `curl`, and
-//! people press the buttons of the pages. Other changes need gRPC.
+//! Small changes over HTTP: programs such as CI announce a deploy with `curl`, and
+//! people press the buttons of the pages.
 //!
 //! Another site cannot make a browser send these requests. The server's `Guard` accepts only JSON,
 //! which a page of another origin cannot send without CORS permission. [`refuse_foreign`] is a

@@ -3,6 +3,7 @@
 //! Architecture invariant: the server is read-only, except for these modules:
 //!
 //! - [`changes`] handles annotations, and the buttons on the web pages.
+//! - [`resources`] applies and deletes resources.
 //! - [`webhooks`] handles calls from receivers, which have their own credentials.
 //! - [`push`] handles the reports of jobs, which have their own tokens.
 //!
@@ -31,6 +32,7 @@ pub(crate) mod public;
 mod push;
 mod reader;
 mod readiness;
+mod resources;
 mod shared;
 mod sub_path;
 mod surveys;
@@ -121,10 +123,12 @@ pub(crate) fn router(
         .merge(webhooks::router(webhooks))
         .merge(reports)
         .layer(TimeoutLayer::with_status_code(StatusCode::GATEWAY_TIMEOUT, Duration::from_secs(10)))
+        // A large apply can take longer, so these routes have their own time limits.
+        .merge(resources::router())
         .with_state(shared);
     let guard =
         Guard::new(names, true).with_writable(&WRITABLE).except(&[webhooks::PATH, push::PATH]);
-    sub_path.serve(guard.protect(routes))
+    sub_path.serve(guard.except_if(resources::handles).protect(routes))
 }
 
 /// Admits requests with a valid credential.

@@ -6,14 +6,17 @@ use std::sync::LazyLock;
 use axum::extract::State;
 use axum::http::{HeaderMap, header};
 use axum::response::IntoResponse;
-use probity_api::{Changed, ErrorAnswer};
+use probity_api::{AcceptedChange, Changed, ErrorAnswer, RefusedChange};
+use probity_proto::ResourceKind;
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
-use schemars::{Schema, SchemaGenerator};
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Value, json};
 
 use super::changes::{self, Post};
 use super::packed::Packed;
+use super::resources::options::{ApplyOptions, DeleteOneOptions, DeleteOptions};
+use super::resources::{APPLY, DELETE, MEDIA_TYPES};
 use super::shared::Shared;
 use crate::api::{self, PREFIX, Route};
 
@@ -49,6 +52,7 @@ fn document() -> Value {
     for change in changes::all() {
         paths[change.path]["post"] = post(&change, &mut bodies, &mut answers);
     }
+    add_resource_changes(&mut paths, &mut answers);
     let mut schemas = answers.take_definitions(true);
     schemas.extend(bodies.take_definitions(true));
     json!({
@@ -69,9 +73,6 @@ fn document() -> Value {
 }
 
 fn get(route: Route, answers: &mut SchemaGenerator) -> Value {
-    let in_path = route.names().iter().map(
-        |name| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}}),
-    );
     let in_query = api::parameters(route).into_iter().map(|parameter| {
         json!({
             "name": parameter.name, "in": "query", "description": parameter.meaning,
@@ -82,7 +83,7 @@ fn get(route: Route, answers: &mut SchemaGenerator) -> Value {
     json!({
         "operationId": format!("{verb}_{}", route.word()),
         "summary": route.summary(),
-        "parameters": in_path.chain(in_query).collect::<Value>(),
+        "parameters": in_path(route.names()).chain(in_query).collect::<Value>(),
         "responses": responses("200", route.answer(answers), answers),
     })
 }
@@ -94,6 +95,58 @@ fn post(change: &Post, bodies: &mut SchemaGenerator, answers: &mut SchemaGenerat
         "requestBody": {"required": true, "content": content((change.body)(bodies))},
         "responses": responses("201", answers.subschema_for::<Changed>(), answers),
     })
+}
+
+fn in_path(names: &[&str]) -> impl Iterator<Item = Value> {
+    names.iter().map(
+        |name| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}}),
+    )
+}
+
+/// A parameter for each field of `T`.
+fn in_query<T: JsonSchema>() -> Vec<Value> {
+    let schema = schemars::schema_for!(T);
+    let fields = schema.get("properties").and_then(Value::as_object).into_iter().flatten();
+    let parameter = |(name, field): (&String, &Value)| {
+        let description = &field["description"];
+        json!({"name": name, "in": "query", "description": description, "schema": field})
+    };
+    fields.map(parameter).collect()
+}
+
+/// Adds the operations that apply and delete resources.
+fn add_resource_changes(paths: &mut Value, answers: &mut SchemaGenerator) {
+    let mut responses = responses("200", answers.subschema_for::<AcceptedChange>(), answers);
+    let refused = content(answers.subschema_for::<RefusedChange>());
+    responses["400"] = json!({"description": "Nothing was changed.", "content": refused});
+    let resources = json!({"schema": {"type": ["object", "array"], "items": {"type": "object"}}});
+    let body = json!({
+        "description": "A resource, a list of resources, or several YAML documents. \
+            `probity explain --schema` prints the schema of a resource.",
+        "required": true,
+        "content": MEDIA_TYPES.into_iter().map(|name| (name, resources.clone())).collect::<Value>(),
+    });
+    for (path, summary, parameters) in [
+        (APPLY, "Create or update resources, all or none", in_query::<ApplyOptions>()),
+        (DELETE, "Delete the resources of the body, all or none", in_query::<DeleteOptions>()),
+    ] {
+        paths[path]["post"] = json!({
+            "operationId": format!("post_{}", path.trim_start_matches(PREFIX)),
+            "summary": summary,
+            "parameters": parameters,
+            "requestBody": body,
+            "responses": responses,
+        });
+    }
+    for kind in ResourceKind::ALL {
+        let parameters = in_path(&["namespace", "name"]).chain(in_query::<DeleteOneOptions>());
+        paths[format!("{PREFIX}{}/{{namespace}}/{{name}}", kind.plural())]["delete"] = json!({
+            "operationId": format!("delete_{}", kind.plural()),
+            "summary": format!("Delete one {kind}"),
+            "parameters": parameters.collect::<Value>(),
+            "responses": responses,
+        });
+    }
 }
 
 fn responses(status: &str, answer: Schema, answers: &mut SchemaGenerator) -> Value {

@@ -9,6 +9,7 @@
 //! coordinator can leave it out: any other missing field is an error.
 
 mod alerts;
+mod applies;
 mod changes;
 mod cluster;
 mod drills;
@@ -28,6 +29,7 @@ mod time;
 mod words;
 
 pub use alerts::*;
+pub use applies::*;
 pub use changes::*;
 pub use cluster::*;
 pub use drills::*;

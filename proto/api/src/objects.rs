@@ -159,7 +159,7 @@ words! {
         TooManyReads = "too_many_reads",
         /// 503: the coordinator cannot reach a majority of the members.
         NoQuorum = "no_quorum",
-        /// 503: the member is not ready, or cannot handle a receiver's webhook now.
+        /// 503: the member is not ready, or cannot handle a change or a receiver's webhook now.
         Unavailable = "unavailable",
     }
 }

@@ -42,6 +42,15 @@ pub(super) fn assert_describes(system: &System, routes: &Lines) {
     let post = &paths[path]["post"];
     assert_valid(&document, &post["requestBody"]["content"][JSON]["schema"], &body, path);
     check(post, "POST", path, &body.to_string(), 201);
+    let probe = r#"{"apiVersion": "probity/v1", "kind": "Probe", "metadata": {"name": "by-http"},
+        "spec": {"target": "http://127.0.0.1:1/"}}"#;
+    for path in ["/api/v1/apply", "/api/v1/delete", "/api/v1/apply"] {
+        check(&paths[path]["post"], "POST", path, probe, 200);
+    }
+    for status in [200, 404] {
+        let delete = &paths["/api/v1/probes/{namespace}/{name}"]["delete"];
+        check(delete, "DELETE", "/api/v1/probes/default/by-http", "", status);
+    }
 }
 
 /// Whether a path has the segments of a template, in which `{name}` stands for any segment.

@@ -114,6 +114,8 @@ pub struct Guard {
     writable: &'static [&'static str],
     /// Path prefixes under which all HTTP methods are allowed, even on a read-only server.
     except: &'static [&'static str],
+    /// Selects further requests that may write, by method and path.
+    is_exempt: fn(&Method, &str) -> bool,
 }
 
 impl Guard {
@@ -121,7 +123,7 @@ impl Guard {
     /// ignored.
     pub fn new(names: impl IntoIterator<Item = String>, read_only: bool) -> Guard {
         let names = names.into_iter().map(|name| host_of(&name)).collect();
-        Guard { names, read_only, writable: &[], except: &[] }
+        Guard { names, read_only, writable: &[], except: &[], is_exempt: |_, _| false }
     }
 
     /// Lets a read-only server accept POST requests to `paths`. The requests must have the content
@@ -135,13 +137,14 @@ impl Guard {
 
     /// Returns the error response if a read-only server does not allow the request.
     fn refuse_write(&self, request: &Request) -> Option<Response> {
-        let is_exception = self.except.iter().any(|path| request.uri().path().starts_with(path));
+        let is_exception = self.except.iter().any(|path| request.uri().path().starts_with(path))
+            || (self.is_exempt)(request.method(), request.uri().path());
         let reads = matches!(*request.method(), Method::GET | Method::HEAD);
         if !self.read_only || reads || is_exception {
             return None;
         }
         if !self.writable.contains(&request.uri().path()) || request.method() != Method::POST {
-            let why = "the HTTP API is read-only; use the `probity` command for changes";
+            let why = "this path does not take this method; most of the HTTP API is read-only";
             let mut response = error(StatusCode::METHOD_NOT_ALLOWED, "bad_request", why.to_owned());
             response.headers_mut().insert(header::ALLOW, HeaderValue::from_static("GET, HEAD"));
             return Some(response);
@@ -162,6 +165,12 @@ impl Guard {
     /// read-only rule. They accept every HTTP method.
     pub fn except(self, paths: &'static [&'static str]) -> Guard {
         Guard { except: paths, ..self }
+    }
+
+    /// Exempts the requests that `is_exempt` selects from the read-only rule. Their handlers must
+    /// prevent cross-site request forgery themselves.
+    pub fn except_if(self, is_exempt: fn(&Method, &str) -> bool) -> Guard {
+        Guard { is_exempt, ..self }
     }
 
     /// Wraps `router`, so that the guard checks each request before it reaches a route.
