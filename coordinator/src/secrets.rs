@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use probity_resources::secret_name;
 use probity_rpc::redact::note_for_log;
 use probity_rpc::secrets::{self, allowed};
 
@@ -59,6 +60,7 @@ impl Secrets {
         if self.own.contains(name) {
             return Err(format!("secret {name:?} is reserved for the coordinator itself"));
         }
+        secret_name(name)?;
         if let Some(dir) = &self.dir {
             allowed(dir, self.need_allow, name, namespace, host).await?;
         }
@@ -67,12 +69,7 @@ impl Secrets {
 
     /// Reads a secret for the coordinator itself.
     pub(crate) async fn read(&self, name: &str) -> Result<String, String> {
-        let fine = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
-        if !fine {
-            return Err(format!(
-                "secret {name:?} is not a valid name (want letters, digits and dashes)"
-            ));
-        }
+        secret_name(name)?;
         let dir = self.dir.as_ref().ok_or_else(|| {
             format!("secret {name:?} cannot be read: secretsDir is not set on this host")
         })?;

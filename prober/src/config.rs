@@ -59,8 +59,8 @@ pub struct ProberConfig {
     pub spool_bytes_max: u64,
     /// Maximum age of a row in the spool.
     pub spool_age_max: Duration,
-    /// Maximum memory for the response bodies of all runs together.
-    pub bodies_bytes_max: u64,
+    /// Maximum memory for the response bodies of all runs together. `None`: it follows the cgroup.
+    pub bodies_bytes_max: Option<u64>,
     /// How the prober checks its own network.
     pub self_check: SelfCheckConfig,
     /// The kinds of fault that the owner of the host allows.
@@ -176,7 +176,7 @@ config_object! {
         /// Maximum total size of the response bodies in memory, at least 1MiB.
         /// The first 64KiB of each run do not count.
         /// A run is missed if its body does not fit.
-        max_bytes: Size = "256MiB",
+        max_bytes: Option<Size> => "an eighth of the cgroup's memory limit, at most 256MiB",
     }
 }
 
@@ -320,12 +320,8 @@ impl ProberConfig {
 
     fn http_token_problem(&self) -> Option<String> {
         let name = self.http_token.as_ref()?;
-        let is_name =
-            !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
-        if !is_name {
-            return Some(format!(
-                "httpToken.secretRef: invalid name {name:?} (want letters, digits and dashes)"
-            ));
+        if let Err(message) = probity_resources::secret_name(name) {
+            return Some(format!("httpToken.secretRef: {message}"));
         }
         let Some(token) = self.scrape_token() else {
             return Some(
@@ -373,7 +369,7 @@ impl ProberConfig {
         if self.faults_commands.len() > ALLOWED_MAX {
             found.push(format!("faults.commands has more than {ALLOWED_MAX} entries"));
         }
-        if self.bodies_bytes_max < BODIES_BYTES_LEAST {
+        if self.bodies_bytes_max.is_some_and(|bytes| bytes < BODIES_BYTES_LEAST) {
             found.push(
                 "bodies.maxBytes is below 1MiB: a body of the default maxBodyBytes would not fit"
                     .to_owned(),
@@ -425,7 +421,7 @@ impl File {
             secrets_need_allow: self.secrets_need_allow,
             spool_bytes_max: self.spool.max_bytes.0,
             spool_age_max: self.spool.max_age.0,
-            bodies_bytes_max: self.bodies.max_bytes.0,
+            bodies_bytes_max: self.bodies.max_bytes.map(|size| size.0),
             self_check: self.self_check.into_config(),
             faults_allow: self.faults.allow,
             faults_commands: self.faults.commands.into_iter().map(|line| line.0).collect(),

@@ -172,6 +172,7 @@ impl Runs {
             active: 0,
             active_copies: 0,
             copies_max: COPIES_MAX
+                .min(kinds::runs_max() / 4)
                 .min(probity_server::descriptors::limit() as usize / DESCRIPTORS_PER_COPY),
             followed: None,
         })

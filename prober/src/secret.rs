@@ -103,11 +103,11 @@ impl Secrets {
         if let Some(lent) = self.lent.get(name) {
             return Ok(lent.to_string());
         }
-        let valid = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
-        let dir =
-            self.dir.as_ref().filter(|_| valid).ok_or_else(|| {
-                format!("cannot find secret {name:?}: this host has no secretsDir")
-            })?;
+        probity_resources::secret_name(name)?;
+        let dir = self
+            .dir
+            .as_ref()
+            .ok_or_else(|| format!("cannot find secret {name:?}: this host has no secretsDir"))?;
         allowed(dir, self.need_allow, name, namespace, Some(host)).await?;
         let text = match purpose {
             Purpose::Token | Purpose::Text => secrets::read(dir, name).await,

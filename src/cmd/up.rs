@@ -357,7 +357,7 @@ impl System {
             secrets_dir: self.config.coordinator.secrets_dir.clone(),
             secrets_need_allow: self.config.coordinator.secrets_need_allow,
             spool_bytes_max: 64 << 20,
-            bodies_bytes_max: probity_prober::kinds::BODIES_BYTES_MAX,
+            bodies_bytes_max: None,
             spool_age_max: SPOOL_AGE_MAX,
             // The self-check is off, so that a laptop without a network can still probe itself.
             self_check: SelfCheckConfig::off(),

@@ -3,6 +3,7 @@
 
 #![allow(dead_code, unreachable_pub, reason = "each test file uses its share of it")]
 
+pub mod cgroup;
 pub mod collector;
 pub mod crowd;
 pub mod group;

@@ -1,9 +1,10 @@
 //! Faults on the pods of a real containerd, chosen by their labels.
 
 use std::io::{Read, Write};
+use std::process::Command;
 use std::time::Duration;
 
-use crate::common::run;
+use crate::common::{CommandOutput, inside, probity, run};
 use crate::containerd::{Containerd, GATEWAY, Pod};
 use crate::effects::undo;
 use crate::fleet::Fleet;
@@ -111,6 +112,12 @@ fn ambiguous_pods_and_those_on_the_hosts_network_are_refused() {
             let refused = run(&[&plan[..], &["--runtime-socket", &socket, "--pod", pod]].concat());
             assert!(refused.err.contains(expected), "{refused:?}");
         }
+        let mut own_ids = Command::new("unshare");
+        own_ids.args(["--pid", "--fork", "--mount-proc"]);
+        let mut command = inside(own_ids, &probity(&plan));
+        command.args(["--runtime-socket", &socket, "--pod", "web-1"]);
+        let refused = CommandOutput::from(command.output().expect("unshare runs"));
+        assert!(refused.err.contains("needs `hostPID: true`"), "{refused:?}");
     });
 }
 

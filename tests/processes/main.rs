@@ -14,6 +14,7 @@ mod commands;
 #[path = "../common/mod.rs"]
 mod common;
 mod connections;
+mod containers;
 mod demo;
 mod discovery;
 mod drills;
@@ -29,6 +30,7 @@ mod incidents;
 mod large_messages;
 mod maintenance;
 mod membership;
+mod memory_limit;
 mod messages;
 mod moving_over;
 mod names;

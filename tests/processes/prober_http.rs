@@ -171,7 +171,7 @@ fn prober_refuses_a_port_that_would_be_open_to_others() {
         ("httpToken: {secretRef: x}".to_owned(), "httpToken needs secretsDir"),
         (format!("secretsDir: {secrets}\nhttpToken: {{secretRef: x}}"), "cannot read"),
         (format!("secretsDir: {secrets}\nhttpToken: {{secretRef: short}}"), "want at least 16"),
-        (format!("secretsDir: {secrets}\nhttpToken: {{secretRef: ../x}}"), "invalid name"),
+        (format!("secretsDir: {secrets}\nhttpToken: {{secretRef: ../x}}"), "not a valid name"),
     ] {
         let said = check(&more);
         assert!(said.code == 2 && said.err.contains(problem), "{more}: {said:?}");

@@ -101,7 +101,7 @@ fn absent_keys_have_the_defaults_of_the_code() {
     let config = ProberConfig::load(&file(&dir, text), true).expect("valid");
 
     assert_eq!(config.self_check, SelfCheckConfig::default());
-    assert_eq!(config.bodies_bytes_max, probity_prober::kinds::BODIES_BYTES_MAX);
+    assert_eq!(config.bodies_bytes_max, None);
     assert_eq!(config.spool_age_max, prober::SPOOL_AGE_MAX);
 }
 

@@ -42,6 +42,9 @@ pub struct Wish {
     pub undo: UndoClass,
     /// HOST:PORT of the coordinators and OTLP collectors that this host must still reach.
     pub coordinators: Vec<String>,
+    /// NAME:PORT of those `coordinators` that the requester has replaced by their addresses.
+    #[serde(default)]
+    pub resolved_names: Vec<String>,
     /// Peers that no fault may disturb. Only the injector sets them.
     #[serde(skip)]
     pub protected_peers: Vec<String>,
@@ -121,7 +124,8 @@ impl Plan {
             adopt_network(&mut surroundings, traffic, &network);
             if let Effect::Dns { names, .. } = effect {
                 let peers = wish.coordinators.iter().chain(&wish.protected_peers);
-                names.exempt = peers.map(|name| host_of(name)).collect();
+                names.exempt =
+                    peers.chain(&wish.resolved_names).map(|name| host_of(name)).collect();
                 // A prober's self-check queries the DNS root, whose name is empty.
                 names.exempt.push(String::new());
             } else if container.is_none() && !wish.coordinators.is_empty() {

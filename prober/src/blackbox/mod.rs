@@ -109,7 +109,7 @@ impl Exporter {
             config: RwLock::new(Arc::new(config)),
             reloaded: Mutex::new(ReloadStatus { successful: true, success_at_s: now_s() }),
             unknown_modules: AtomicU64::new(0),
-            running: Semaphore::new(PROBES_MAX),
+            running: Semaphore::new(PROBES_MAX.min(crate::kinds::runs_max())),
         })
     }
 

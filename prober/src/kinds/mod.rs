@@ -24,7 +24,8 @@ use probity_rpc::redact::Redactor;
 pub use probity_session::Phase;
 use tokio::time::Instant;
 
-pub use crate::run::body_budget::BODIES_BYTES_MAX;
+use crate::run::memory::admit_run;
+pub use crate::run::memory::runs_max;
 use crate::run::phases::Phases;
 use crate::run::stalls::Stalls;
 use crate::run::work::OwnWork;
@@ -68,7 +69,12 @@ pub(crate) async fn run_with(
         procedure,
     };
     let mut failed: Vec<RunResult> = Vec::new();
+    let admission = admit_run();
     let mut result = loop {
+        if let Err(message) = &admission {
+            let (reason, message) = (Reason::Overloaded, message.clone());
+            break RunResult { reason, message, ..RunResult::default() };
+        }
         let now = Instant::now();
         let until = match spec.attempt_timeout_us {
             0 => deadline,

@@ -25,7 +25,7 @@ use super::Failure;
 pub(crate) const FREE_BYTES: u64 = 64 << 10;
 /// The default memory limit for the response bodies of all runs together (`bodies.maxBytes`). It
 /// amounts to 64 KiB for each run when the maximum of 4,096 runs is in progress.
-pub const BODIES_BYTES_MAX: u64 = 4_096 * FREE_BYTES;
+pub(crate) const BODIES_BYTES_MAX: u64 = 4_096 * FREE_BYTES;
 
 /// The memory budget that all runs share for their response bodies. The first 64 KiB of each body
 /// do not count.

@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use probity_otel::Otel;
 
-use super::body_budget::{BODIES_BYTES_MAX, BodyBudget};
+use super::body_budget::BodyBudget;
+use super::memory;
 use super::patterns::Patterns;
 use crate::kinds::{http, icmp};
 use crate::net::host_drops::HostDrops;
@@ -48,8 +49,8 @@ pub struct ContextConfig {
     pub own_secrets: BTreeSet<String>,
     /// Further secrets by name, which the user passes to a one-shot probe.
     pub secrets: BTreeMap<String, String>,
-    /// Maximum memory for the response bodies of all runs together.
-    pub bodies_bytes_max: u64,
+    /// Maximum memory for the response bodies of all runs together. `None`: it follows the cgroup.
+    pub bodies_bytes_max: Option<u64>,
     /// Where spans and metrics are exported to.
     pub otel: Otel,
 }
@@ -62,7 +63,7 @@ impl Default for ContextConfig {
             secrets_need_allow: false,
             own_secrets: BTreeSet::new(),
             secrets: BTreeMap::new(),
-            bodies_bytes_max: BODIES_BYTES_MAX,
+            bodies_bytes_max: None,
             otel: Otel::default(),
         }
     }
@@ -84,7 +85,7 @@ impl ProbeContext {
             icmp: icmp::Sockets::default(),
             drops: HostDrops::default(),
             bad_checks: BadChecks::default(),
-            bodies: BodyBudget::new(config.bodies_bytes_max),
+            bodies: memory::body_budget(config.bodies_bytes_max),
             otel: config.otel,
         }
     }

@@ -10,6 +10,7 @@ pub(crate) mod failure;
 #[cfg(feature = "json-schema")]
 mod json_schema;
 mod large_body;
+pub(crate) mod memory;
 pub(crate) mod oddities;
 pub(crate) mod outcome_rules;
 pub(crate) mod patterns;

@@ -13,7 +13,7 @@ use std::time::Duration;
 use surge_ping::{Client, Config, ICMP, PingIdentifier, PingSequence};
 use tokio::task::JoinHandle;
 
-use crate::kinds::icmp::PERMISSION_HINT;
+use crate::kinds::icmp::permission_hint;
 
 /// If a gateway has never answered after this many pings, the prober stops pinging it. Many
 /// gateways never answer pings.
@@ -124,8 +124,8 @@ impl Gateway {
                 tracing::warn!(
                     gateway = %ping.gateway,
                     error = %error.kind(),
-                    "the self-check cannot ping the gateway and continues without it; \
-                     {PERMISSION_HINT}"
+                    "the self-check cannot ping the gateway and continues without it; {}",
+                    permission_hint()
                 );
             }
             Err(_) => {}

@@ -78,7 +78,7 @@ impl Bench {
         let mut bench = Bench::new().await;
         let config = ContextConfig {
             address_policy: AddressPolicy::Anywhere,
-            bodies_bytes_max: bytes,
+            bodies_bytes_max: Some(bytes),
             ..ContextConfig::default()
         };
         bench.context = Arc::new(ProbeContext::new(config));

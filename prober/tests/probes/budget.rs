@@ -17,7 +17,7 @@ fn context_with_budget(bytes: usize) -> ProbeContext {
     let _ = rustls::crypto::ring::default_provider().install_default();
     ProbeContext::new(ContextConfig {
         address_policy: AddressPolicy::Anywhere,
-        bodies_bytes_max: bytes as u64,
+        bodies_bytes_max: Some(bytes as u64),
         ..ContextConfig::default()
     })
 }

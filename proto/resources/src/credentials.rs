@@ -4,11 +4,12 @@ use probity_proto::v1::BasicAuth;
 use probity_proto::v1::receiver_auth::Auth;
 
 use crate::define::*;
+use crate::secret_name::secret_name;
 
 fields! {
     struct SecretFields {
         /// The name of a file in the secrets directory of the host that uses the secret.
-        secret_ref: String = name().required(),
+        secret_ref: String = parsed(secret_name, "web").required(),
     }
 }
 

@@ -24,6 +24,7 @@ mod maintenance;
 mod mistakes;
 pub mod oddity;
 mod openslo;
+mod parameters;
 mod patterns;
 mod probe;
 mod problem;
@@ -34,13 +35,14 @@ mod route;
 mod scenario;
 mod scenario_options;
 mod scenario_steps;
+mod secret_name;
 mod status_page;
 mod stored_document;
 pub mod template;
 mod urls;
 pub mod web_url;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub use docs::{FieldDoc, explain, explain_in, json_schema, reference, structural_schema};
 pub use probe::{
@@ -52,6 +54,7 @@ pub use probe::{
 pub use problem::Problem;
 pub use read::choose;
 pub use receivers::http_proxy_url;
+pub use secret_name::secret_name;
 pub use status_page::STATUS_PAGE_PROBES_MAX;
 pub use stored_document::current_form;
 
@@ -61,6 +64,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::{API_VERSION, OPENSLO_VERSION, ResourceKind, key, names};
 
 use mistakes::Mistakes;
+use parameters::Parameters;
 use probe::unusable_targets::{self, Origin, Unusable};
 use read::At;
 use stored_document::SERVER_KEYS;
@@ -135,6 +139,8 @@ pub struct Parsed {
     pub problems: Vec<Problem>,
     /// Spellings that are accepted, but may not mean what their author expects.
     pub warnings: Vec<Problem>,
+    /// The names in the `$(params.NAME)` references of probes.
+    pub parameters: BTreeSet<String>,
 }
 
 impl Parsed {
@@ -150,7 +156,24 @@ impl Parsed {
 
 /// Parses the YAML documents in `files`, and converts each document to a `Resource`.
 pub fn parse(files: &[SourceFile], default_namespace: &str) -> Parsed {
-    let mut reader = Reader::default();
+    parse_files(files, default_namespace, Parameters::default())
+}
+
+/// Like [`parse`], with `values` in place of the defaults of the probes' parameters.
+pub fn parse_with(
+    files: &[SourceFile],
+    default_namespace: &str,
+    values: &BTreeMap<String, String>,
+) -> Parsed {
+    parse_files(files, default_namespace, Parameters::given(values))
+}
+
+fn parse_files(
+    files: &[SourceFile],
+    default_namespace: &str,
+    parameters: Parameters<'_>,
+) -> Parsed {
+    let mut reader = Reader { parameters, ..Reader::default() };
     for file in files {
         reader.mistakes.begin(&file.name);
         match tree::parse(&file.text, &mut reader.room) {
@@ -161,7 +184,12 @@ pub fn parse(files: &[SourceFile], default_namespace: &str) -> Parsed {
         }
     }
     let warnings = std::mem::take(&mut reader.mistakes.warnings);
-    Parsed { resources: reader.resources, problems: reader.mistakes.into_problems(), warnings }
+    Parsed {
+        resources: reader.resources,
+        problems: reader.mistakes.into_problems(),
+        warnings,
+        parameters: reader.parameters.used,
+    }
 }
 
 /// Whether a text has a document with the API version of a resource, valid or not.
@@ -198,6 +226,7 @@ struct Reader<'f> {
     places: BTreeMap<String, (&'f str, u32)>,
     resources: Vec<ParsedResource>,
     mistakes: Mistakes,
+    parameters: Parameters<'f>,
 }
 
 impl<'f> Reader<'f> {
@@ -218,7 +247,9 @@ impl<'f> Reader<'f> {
             let message = format!("more than {DOCUMENTS_MAX} documents in one apply");
             return mistakes.add("", (tree.line, tree.column), message, "apply fewer at a time");
         }
-        let Some(resource) = read(&tree, default_namespace, mistakes) else { return };
+        let Some(resource) = read(&tree, default_namespace, &mut self.parameters, mistakes) else {
+            return;
+        };
         let key = key::joined(&[&resource.kind, &resource.namespace, &resource.name]);
         if let Some((first_file, first_line)) = self.places.insert(key, (&file.name, tree.line)) {
             mistakes.add(
@@ -237,7 +268,12 @@ impl<'f> Reader<'f> {
 /// Converts one YAML document to a resource. Returns `None` if the document does not state a known
 /// kind. After other mistakes, the resource is still returned, but the caller can only rely on its
 /// name.
-fn read(tree: &Node, default_namespace: &str, mistakes: &mut Mistakes) -> Option<Resource> {
+fn read(
+    tree: &Node,
+    default_namespace: &str,
+    parameters: &mut Parameters<'_>,
+    mistakes: &mut Mistakes,
+) -> Option<Resource> {
     let mut top = At { path: String::new(), node: tree }.fields(mistakes)?;
     let api = top.need_text("apiVersion", mistakes);
     let kind_at = top.required("kind", mistakes)?;
@@ -261,6 +297,9 @@ fn read(tree: &Node, default_namespace: &str, mistakes: &mut Mistakes) -> Option
     top.ignore(SERVER_KEYS);
     top.finish(mistakes);
     let spec = match spec {
+        Some(at) if kind == ResourceKind::Probe => parameters
+            .fill(&at, mistakes)
+            .and_then(|node| definition.spec.read(&At { path: at.path, node: &node }, mistakes)),
         Some(at) => definition.spec.read(&at, mistakes),
         None if definition.needs_spec => None,
         None => Some(definition.spec.value_of("{}")),

@@ -89,7 +89,10 @@ impl Mistakes {
 
     /// Adds the mistake of a probe whose `$(target...)` references cannot be replaced.
     pub(super) fn unresolved(&mut self, path: &str, place: Place, error: LowerError) {
-        let hint = match error {
+        let hint = match &error {
+            LowerError::Undefined(name) if name.starts_with("params.") => {
+                "give it a default in spec.parameters"
+            }
             LowerError::Undefined(_) => "a target has address, key and labels",
             LowerError::TooLong { .. } | LowerError::Malformed(_) => "",
         };

@@ -16,7 +16,7 @@ use super::stored_document::{Reading, respelled_number};
 /// that also runs Raft, so it must be quick.
 pub(super) const ENTRIES_MAX: usize = LABELS_MAX;
 
-/// Parses the name of a resource, a namespace or a secret.
+/// Parses the name of a resource or a namespace.
 pub(super) fn name(text: &str) -> Result<String, String> {
     Name::parse(text).map(String::from)
 }

@@ -93,6 +93,8 @@ impl Writer<'_> {
             (_, Value::Scalar(_, true)) | (Some(Reading::Text), Value::Scalar(..)) => {
                 self.put(&node.text());
             }
+            // A reference to a parameter is stored as written, whatever its value was read as.
+            (_, Value::Scalar(text, _)) if text.contains("$(") => self.put(text),
             (Some(Reading::Boolean(flag)), Value::Scalar(..)) => self.put(flag),
             (None | Some(Reading::Joined), Value::Scalar(text, false)) => self.unquoted(node, text),
         }

@@ -13,11 +13,12 @@ use std::os::fd::AsRawFd;
 use std::path::Path;
 
 use probity_input::text::{self, NotText};
+use probity_proto::names::Name;
 use serde::Deserialize;
 
 /// The file name extension in `NAME.allow`. That file says which namespaces may use the secret
-/// `NAME`, and where the secret may be sent. Secret names contain no dot, so the file cannot be
-/// mistaken for a secret.
+/// `NAME`, and where the secret may be sent. The name of a secret cannot end with it, so the file
+/// cannot be mistaken for a secret.
 const ALLOW: &str = "allow";
 
 /// Why a file of `secretsDir` could not be read. The message never quotes the file's content.
@@ -155,6 +156,13 @@ pub async fn allowed(
             return Err(format!(
                 "no namespace may use secret {name:?}, because this host sets secretsNeedAllow: \
                  {hint}"
+            ));
+        }
+        // A file such as `token.bak` or `tls.key` may lie there without being meant as a secret.
+        Err(ReadError::Io(ErrorKind::NotFound)) if Name::check(name).is_err() => {
+            return Err(format!(
+                "secret {name:?} needs an allow file, because its name is not 1 to 63 of a-z, 0-9 \
+                 and -: put {name}.{ALLOW} beside it, such as {{namespaces: [{namespace}]}}"
             ));
         }
         Err(ReadError::Io(ErrorKind::NotFound)) => Allowed::default(),

@@ -42,7 +42,7 @@ pub(crate) fn run(args: InjectorArgs, global: &Global) -> Outcome {
     let injector = Injector {
         config,
         records: args.records.directory,
-        coordinators: Box::new(move || control_path::coordinators(&servers)),
+        add_control_path: Box::new(move |wish| control_path::add_to(wish, &servers)),
         stop,
     };
     // Blocking is fine here, because other threads handle the signals.
@@ -70,7 +70,7 @@ impl OwnInjector {
         let injector = Injector {
             config: InjectorConfig::allowing(args.allow_faults.clone(), socket.clone()),
             records: args.records.directory.clone(),
-            coordinators: Box::new(|| control_path::coordinators(&[])),
+            add_control_path: Box::new(|wish| control_path::add_to(wish, &[])),
             stop: Arc::clone(&stop),
         };
         let thread = std::thread::spawn(move || injector.run());

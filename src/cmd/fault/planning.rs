@@ -89,15 +89,15 @@ pub(super) fn make_plan(args: &FaultRunArgs, global: &Global) -> Result<(Plan, P
     {
         problems.push(format!("--watch: {message}"));
     }
-    let wish = Wish {
+    let mut wish = Wish {
         kind: args.kind.clone(),
         parameters: args.parameters.given(),
         length_us,
         undo: undo_class(&args.undo),
-        coordinators: control_path::coordinators(&global.server),
         files: args.files.files(),
         ..Wish::default()
     };
+    control_path::add_to(&mut wish, &global.server);
     let host = look()?;
     let planned = Place::choose(args, &host, &wish)
         .map_err(|problem| vec![problem])

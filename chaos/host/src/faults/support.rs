@@ -11,7 +11,8 @@ use probity_scenario::host::{Effect, Fault, KINDS, Kind, Problem, Space, Target}
 use super::held::Held;
 use super::proxy_path::{REMEDY, find_blocked_peer};
 use super::unit::find_systemd;
-use crate::lookup::container::in_network_of;
+use crate::lookup::cgroup::files_to_join;
+use crate::lookup::container::{in_network_of, running_pods};
 use crate::lookup::host::find_process;
 use crate::lookup::{HostFiles, cri};
 use crate::netfilter::nft::QueueForm;
@@ -143,6 +144,11 @@ impl Plan {
     /// mechanism that worked.
     pub fn check_support(self) -> Result<Plan, Problem> {
         let plan = self.choose_mechanism()?;
+        if let (Some(container), Fault::Load { .. } | Fault::Fill { .. }) =
+            (&plan.container, &plan.fault)
+        {
+            files_to_join(container.main).map_err(|message| Problem::new("", message))?;
+        }
         let Fault::Network { effect: Effect::Proxy(_), traffic } = &plan.fault else {
             return Ok(plan);
         };
@@ -221,7 +227,7 @@ pub fn supported(files: &HostFiles) -> Vec<Support> {
 /// container runtime's socket. An error says why the listing failed.
 pub fn try_pods(files: &HostFiles) -> Result<String, String> {
     let socket = cri::find_socket(files.runtime_socket.as_deref())?;
-    Ok(format!("{} pods at {}", cri::list_pods(&socket)?.len(), socket.display()))
+    Ok(format!("{} pods at {}", running_pods(Some(&socket))?.len(), socket.display()))
 }
 
 #[cfg(test)]

@@ -33,7 +33,7 @@ config_object! {
     pub struct InjectorConfig {
         /// Allowed kinds of faults, for example `[network.*, process.pause]`.
         pub allow: Vec<String>,
-        /// Users who may ask for faults, besides root.
+        /// Users who may ask for faults, besides root, by name or by number.
         pub users: Vec<String> = "[]",
         /// Maximum duration of a fault, at most 1h.
         pub max_duration: Time = "10m",
@@ -54,6 +54,12 @@ config_object! {
     }
 }
 
+/// The id of a user. A number needs no entry in `/etc/passwd`, which many containers lack.
+fn user_id(user: &str) -> Option<u32> {
+    let by_name = User::from_name(user).ok().flatten().map(|found| found.uid.as_raw());
+    by_name.or_else(|| user.parse().ok())
+}
+
 impl InjectorConfig {
     /// Reads a configuration file. The error has one line per problem.
     pub fn load(path: &Path) -> Result<InjectorConfig, String> {
@@ -61,8 +67,7 @@ impl InjectorConfig {
             .map_err(|e| format!("cannot read {}: {e}", path.display()))?;
         let config: InjectorConfig =
             probity_rpc::yaml::parse(&text).map_err(|e| format!("{}:{e}", path.display()))?;
-        let unknown =
-            config.users.iter().filter(|name| !matches!(User::from_name(name), Ok(Some(_))));
+        let unknown = config.users.iter().filter(|name| user_id(name).is_none());
         let wrong = config.allow.iter().filter_map(|entry| check_allowed(entry).err());
         let lines: Vec<String> = unknown
             .map(|name| format!("{}: users: this host has no user {name:?}", path.display()))
@@ -108,8 +113,7 @@ impl InjectorConfig {
 
     /// Whether a user may ask for faults.
     pub(crate) fn admits(&self, uid: u32) -> bool {
-        let id_of = |name: &String| User::from_name(name).ok().flatten().map(|u| u.uid.as_raw());
-        uid == 0 || self.users.iter().any(|name| id_of(name) == Some(uid))
+        uid == 0 || self.users.iter().any(|name| user_id(name) == Some(uid))
     }
 
     /// Checks the kind and the duration of a requested fault against this configuration.
@@ -179,7 +183,8 @@ mod tests {
 
     #[test]
     fn root_may_ask_and_others_need_the_list() {
-        let config = config("{allow: [], users: [daemon]}");
+        let config = config("{allow: [], users: [daemon, 65532]}");
+        assert!(config.admits(65_532));
         assert!(config.admits(0));
         assert!(config.admits(1), "daemon is user 1 on Linux");
         assert!(!config.admits(2));

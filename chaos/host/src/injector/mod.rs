@@ -59,9 +59,9 @@ pub struct Injector {
     /// The directory in which the injector records each fault, so that its leftovers can be undone
     /// after a crash.
     pub records: PathBuf,
-    /// Returns the addresses of the coordinators and OTLP collectors. This host must be able to
-    /// reach them even during a fault.
-    pub coordinators: Box<dyn Fn() -> Vec<String> + Send + Sync>,
+    /// Adds the coordinators and OTLP collectors to a request. This host must be able to reach them
+    /// even during a fault.
+    pub add_control_path: Box<dyn Fn(&mut Wish) + Send + Sync>,
     /// Becomes true when the injector should end all faults and stop.
     pub stop: Arc<AtomicBool>,
 }
@@ -233,7 +233,7 @@ impl Service {
             wish.length_us = wish.length_us.min(self.duration_max_us());
         }
         let mut problems = config.problems(&wish);
-        wish.coordinators.extend((self.injector.coordinators)());
+        (self.injector.add_control_path)(&mut wish);
         wish.protected_peers = config.protected_peers.clone();
         wish.files = config.files();
         let host = Host::look().map_err(|error| vec![Problem::new("", error.to_string())])?;

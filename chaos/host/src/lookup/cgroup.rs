@@ -8,38 +8,19 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
+use nix::unistd::{AccessFlags, access};
 use probity_scenario::Process;
 use probity_scenario::host::{Cgroup, Target};
 
-/// The controller name for cgroup v2. It is empty, because the v2 line of `/proc/PID/cgroup` lists
-/// no controller.
-const VERSION_2: &str = "";
+use super::cgroup_files::{Mounts, VERSION_2, path_in};
 
 /// The text of `/proc/PID/cgroup`. Empty if the process has ended.
 pub(crate) fn cgroups_of(pid: i32) -> String {
     fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default()
 }
 
-/// Returns the path of the process's cgroup. `controller` names a cgroup controller, such as `cpu`.
-/// With cgroup v1, a process can be in a different cgroup for each controller.
 fn path_of(process: Process, controller: &str) -> Option<String> {
-    cgroups_of(process.pid).lines().find_map(|line| {
-        let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
-        controllers.split(',').any(|name| name == controller).then(|| path.to_owned())
-    })
-}
-
-/// The directory of a cgroup, if the hierarchy of the controller is mounted.
-fn directory_of(path: &str, controller: &str) -> Option<PathBuf> {
-    fs::read_to_string("/proc/mounts").ok()?.lines().find_map(|line| {
-        let fields: Vec<&str> = line.split(' ').collect();
-        let [_, mount, kind, options, ..] = fields[..] else { return None };
-        let is_wanted = match controller {
-            VERSION_2 => kind == "cgroup2",
-            _ => kind == "cgroup" && options.split(',').any(|option| option == controller),
-        };
-        is_wanted.then(|| PathBuf::from(format!("{mount}{path}")))
-    })
+    path_in(&cgroups_of(process.pid), controller).map(str::to_owned)
 }
 
 /// The v2 cgroup that contains all the target processes. At least one target must be directly in
@@ -56,19 +37,36 @@ pub(crate) fn common_cgroup(targets: &[Target]) -> Result<Cgroup, String> {
     if let Some(other) = paths.iter().find(|other| !PathBuf::from(other).starts_with(&path)) {
         return Err(format!("the processes are in {path} and in {other}: choose one of these"));
     }
-    let found = fs::metadata(directory_of(&path, VERSION_2).ok_or(missing)?);
+    let found = fs::metadata(Mounts::read().directory_of(&path, VERSION_2).ok_or(missing)?);
     let id = found.map_err(|error| format!("cannot read the cgroup {path}: {error}"))?.ino();
     Ok(Cgroup { path, id })
 }
 
+/// The files by which this process can join the cgroups of another one.
+pub(crate) fn files_to_join(process: Process) -> Result<Vec<PathBuf>, String> {
+    let refusal = |what: &str| {
+        format!(
+            "the fault must join the container's cgroups, but {what}: in a container, Probity \
+             needs the host's /sys/fs/cgroup, mounted writable, and the host's cgroup namespace"
+        )
+    };
+    let (mounts, mut files) = (Mounts::read(), Vec::new());
+    for controller in [VERSION_2, "cpu", "cpuacct", "cpuset", "memory"] {
+        let is_mounted = mounts.of(controller).next().is_some();
+        let Some(path) = path_of(process, controller).filter(|_| is_mounted) else { continue };
+        let directory = mounts.directory_of(&path, controller);
+        let directory = directory.ok_or_else(|| refusal(&format!("{path} is not visible here")))?;
+        let file = directory.join("cgroup.procs");
+        access(&file, AccessFlags::W_OK)
+            .map_err(|e| refusal(&format!("it cannot write {} ({})", file.display(), e.desc())))?;
+        files.push(file);
+    }
+    if files.is_empty() { Err(refusal("none of them is mounted here")) } else { Ok(files) }
+}
+
 /// Moves this process into the cgroups of another process, so that their limits apply to both.
 pub(crate) fn join_cgroups_of(process: Process) -> io::Result<()> {
-    let find = |controller| directory_of(&path_of(process, controller)?, controller);
-    let directories: Vec<PathBuf> =
-        [VERSION_2, "cpu", "cpuacct", "cpuset", "memory"].into_iter().filter_map(find).collect();
-    if directories.is_empty() {
-        return Err(io::Error::other("cannot find the cgroups of the container"));
-    }
     let own = std::process::id().to_string();
-    directories.iter().try_for_each(|directory| fs::write(directory.join("cgroup.procs"), &own))
+    let files = files_to_join(process).map_err(io::Error::other)?;
+    files.iter().try_for_each(|file| fs::write(file, &own))
 }

@@ -92,7 +92,15 @@ pub(crate) fn running_pods(socket: Option<&Path>) -> Result<Vec<RunningPod>, Str
         let pod = Pod { namespace, name, labels, host_network: uses_host_network(sandbox) };
         Some(RunningPod { id, pod, container })
     };
+    let count = listed.len();
     let mut pods: Vec<RunningPod> = listed.into_iter().filter_map(find).collect();
+    // A pod with its own process ids sees no pod, or only itself, whose first process has the id 1.
+    if count > 0 && pods.iter().all(|pod| pod.container.sandbox.pid == 1) {
+        return Err(format!(
+            "the container runtime lists {count} pods, but their processes are not visible here: \
+             in a pod, Probity needs `hostPID: true`"
+        ));
+    }
     pods.sort_by(|a, b| a.container.name.cmp(&b.container.name));
     Ok(pods)
 }

@@ -1,9 +1,11 @@
 //! Finds the processes, pods, units and other objects on this host that a fault's parameters name.
 
 pub(crate) mod cgroup;
+pub(crate) mod cgroup_files;
 pub(crate) mod container;
 pub(crate) mod cri;
 pub(crate) mod host;
+pub(crate) mod process_view;
 pub(crate) mod resolve;
 pub(crate) mod select;
 pub(crate) mod small_file;

@@ -10,9 +10,14 @@ use std::path::Path;
 use nix::fcntl::OFlag;
 
 /// Returns the text of a regular file that has between 1 and `bytes_max` bytes.
-pub fn read_small_file(path: &Path, bytes_max: u64) -> Option<String> {
+pub(crate) fn read_small_file(path: &Path, bytes_max: u64) -> Option<String> {
     // `O_PATH` finds the file without opening it. Opening a device can block or have side effects.
     let found = OpenOptions::new().read(true).custom_flags(OFlag::O_PATH.bits()).open(path).ok()?;
+    read_found_file(&found, bytes_max)
+}
+
+/// Like [`read_small_file`], for a file that was found with `O_PATH`.
+pub(super) fn read_found_file(found: &File, bytes_max: u64) -> Option<String> {
     found.metadata().ok().filter(|file| file.is_file() && (1..=bytes_max).contains(&file.len()))?;
     let same_file = File::open(format!("/proc/self/fd/{}", found.as_raw_fd())).ok()?;
     std::io::read_to_string(same_file.take(bytes_max)).ok()

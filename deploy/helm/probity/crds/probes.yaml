@@ -1456,6 +1456,20 @@ spec:
                     nullable: true
                     type: string
                 x-kubernetes-preserve-unknown-fields: true
+              parameters:
+                additionalProperties:
+                  nullable: true
+                  properties:
+                    default:
+                      description: The value in a cluster, and in `probity probe -f` without `--set`.
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                description: "Parameters, by name. Other fields refer to them as $(params.NAME). Entries: at most 100."
+                nullable: true
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               placement:
                 description: Selects the probers that run the probe.
                 nullable: true

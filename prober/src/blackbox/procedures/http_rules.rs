@@ -17,6 +17,7 @@ use crate::kinds::http::assert::version_word;
 use crate::kinds::http::client::Observer;
 use crate::kinds::http::{Answer, client};
 use crate::run::body_budget::FREE_BYTES;
+use crate::run::memory::reserve_json;
 use crate::run::{Attempt, Failure, ProbeContext};
 
 /// The redirect limit of blackbox_exporter.
@@ -214,6 +215,7 @@ impl Rules<'_> {
             rule(&self.module.fail_if_json_not_matches, true),
         ];
         let deadline = attempt.deadline.into_std();
+        let (bodies, text) = (attempt.context.bodies.clone(), answer.body.clone());
         let check = move || {
             let Answer { body, held: _held, .. } = answer;
             let document = probity_resources::json::parse(&body)
@@ -226,7 +228,8 @@ impl Rules<'_> {
             }
             Ok(())
         };
-        let checked = attempt.process_large_body(check).await?;
+        let within_budget = move || reserve_json(&bodies, &text).map(|_tree| check());
+        let checked = attempt.process_large_body(within_budget).await??;
         checked.map_err(|message| Failure::new(Reason::BodyMismatch, message))
     }
 }

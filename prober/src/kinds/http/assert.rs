@@ -102,6 +102,12 @@ fn header(
     Err(Failure::new(Reason::HeaderMismatch, format!("header {name:?} {found}, {wanted}")))
 }
 
+/// Whether [`body`] reads the body as JSON.
+pub(super) fn parses_json(expect: &HttpExpect) -> bool {
+    use body_assertion::Assertion::{JsonPath, JsonSchema};
+    expect.body.iter().any(|one| matches!(one.assertion, Some(JsonPath(_) | JsonSchema(_))))
+}
+
 /// Checks the body, parsing it as JSON at most once.
 pub(crate) fn body(patterns: &Patterns, expect: &HttpExpect, body: &[u8]) -> Result<(), Failure> {
     let size = body.len() as u64;

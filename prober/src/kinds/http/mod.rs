@@ -28,6 +28,7 @@ use serde_json::Value;
 
 use crate::run::body_budget::FREE_BYTES;
 use crate::run::capture::Captures;
+use crate::run::memory::reserve_json;
 use crate::run::patterns::{Patterns, to_utf8};
 use crate::run::{Attempt, Failure, Oddity};
 pub(super) use error::{HEAD_BYTES_MAX, failure};
@@ -108,8 +109,12 @@ async fn check_body(
         return assert::body(&context.patterns, expect, &answer.body).map(|()| answer);
     }
     let (patterns, expect) = (context.patterns.clone(), expect.clone());
+    let bodies = assert::parses_json(&expect).then(|| context.bodies.clone());
     attempt
-        .process_large_body(move || assert::body(&patterns, &expect, &answer.body).map(|()| answer))
+        .process_large_body(move || {
+            let _tree = bodies.map(|bodies| reserve_json(&bodies, &answer.body)).transpose()?;
+            assert::body(&patterns, &expect, &answer.body).map(|()| answer)
+        })
         .await?
 }
 
@@ -126,8 +131,10 @@ async fn capture_value(
         return capture(&context.patterns, wanted, &answer).map(|value| (value, answer));
     }
     let (patterns, wanted) = (context.patterns.clone(), wanted.clone());
+    let bodies = (!wanted.json_path.is_empty()).then(|| context.bodies.clone());
     attempt
         .process_large_body(move || {
+            let _tree = bodies.map(|bodies| reserve_json(&bodies, &answer.body)).transpose()?;
             capture(&patterns, &wanted, &answer).map(|value| (value, answer))
         })
         .await?

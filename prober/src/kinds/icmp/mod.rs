@@ -22,7 +22,7 @@ use crate::run::{Attempt, Failure, ProbeContext};
 use engine::Session;
 pub(crate) use engines::Sockets;
 pub use hop::Hop;
-pub(crate) use socket::PERMISSION_HINT;
+pub(crate) use socket::permission_hint;
 pub(crate) use socket::queue;
 use socket::{PacketOptions, send_failure};
 use stats::Stats;
@@ -42,7 +42,7 @@ pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &IcmpCheck) -> Result<
         return run_trace(attempt, check, options, to).await;
     }
     let Some(engine) = attempt.context.icmp.get(ip.is_ipv6(), check.dont_fragment) else {
-        return Err(Failure::new(Reason::NoPermission, PERMISSION_HINT));
+        return Err(Failure::new(Reason::NoPermission, permission_hint()));
     };
     attempt.fact("network.type", if ip.is_ipv4() { "ipv4" } else { "ipv6" });
     let sending = sending(attempt.net, check, to)?;

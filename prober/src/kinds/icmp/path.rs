@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::engine::{Engine, EventKind};
 use super::hop::{Hop, HopReply};
-use super::socket::{PERMISSION_HINT, PacketOptions, send_failure};
+use super::socket::{PacketOptions, permission_hint, send_failure};
 use super::transport;
 use crate::net;
 use crate::run::Failure;
@@ -52,7 +52,7 @@ pub(super) async fn trace(
                 trace_by_icmp(engine, to.ip(), sending, options, &mut window, end).await?
             }
             (TraceProtocol::Icmp, None) => {
-                return Err(Failure::new(Reason::NoPermission, PERMISSION_HINT));
+                return Err(Failure::new(Reason::NoPermission, permission_hint()));
             }
             (TraceProtocol::Udp | TraceProtocol::Tcp, _) => {
                 trace_by_transport(net, to, options, &mut window, end).await?

@@ -19,9 +19,18 @@ use socket2::{Domain, Protocol, SockFilter, Socket, Type};
 use crate::run::Failure;
 use crate::run::failure::io_reason;
 
-/// A hint for the user, with the command that allows unprivileged processes to ping.
-pub(crate) const PERMISSION_HINT: &str =
-    "allow ping: sudo sysctl net.ipv4.ping_group_range=\"0 2147483647\"";
+/// Tells the user how to allow this process to ping. A pod has its own setting, which
+/// `sysctl` on its node does not change.
+pub(crate) fn permission_hint() -> String {
+    let group = nix::unistd::getegid();
+    if std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
+        return format!(
+            "allow ping: add {{name: net.ipv4.ping_group_range, value: \"{group} {group}\"}} to \
+             the pod's securityContext.sysctls"
+        );
+    }
+    "allow ping: sudo sysctl net.ipv4.ping_group_range=\"0 2147483647\"".to_owned()
+}
 
 /// The size that the prober requests for the socket's receive buffer. A large buffer keeps replies
 /// from being lost while the prober gets no processor time.

@@ -77,7 +77,7 @@ pub(crate) fn text_like(example: &'static str) -> Type<String> {
     Type::new(text_shape(Format::Any, example, String::new()), |at, mistakes| at.text(mistakes))
 }
 
-/// The name of a resource, a namespace or a secret.
+/// The name of a resource or a namespace.
 pub(crate) fn name() -> Type<String> {
     formatted(Format::Name, "web", read::name)
 }

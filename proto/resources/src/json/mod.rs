@@ -33,7 +33,7 @@ pub fn parse(text: &[u8]) -> Result<Value, String> {
 
 /// Estimates how many bytes the JSON text takes in memory once it is parsed. The estimate errs on
 /// the high side.
-fn tree_bytes(text: &[u8]) -> usize {
+pub fn tree_bytes(text: &[u8]) -> usize {
     let mut bytes = text.len();
     let mut rest = text.iter();
     while let Some(byte) = rest.next() {

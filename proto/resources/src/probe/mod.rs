@@ -21,6 +21,7 @@ mod udp;
 pub(crate) mod unusable_targets;
 mod websocket;
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use probity_input::{Node, Value};
@@ -60,6 +61,8 @@ const KIND_IS_MISSING: &str = "the kind of probe is missing";
 
 fields! {
     struct ProbeFields {
+        /// Parameters, by name. Other fields refer to them as $(params.NAME).
+        _parameters: BTreeMap<String, ()> = crate::parameters::declarations(),
         /// The target, if there is only one: a URL, host or host:port. Other fields can refer to it
         /// as $(target.address). With an http:// or https:// URL, the kind is http by default.
         target: Option<String> = text_like("https://example.com/"),

@@ -37,8 +37,9 @@ fn http_methods_headers_and_bodies() {
     check_kind(
         "http",
         "bodyFile: {secretRef: ../x}",
-        &["2:30: spec.http.bodyFile.secretRef: \"../x\" is not a name (expected 1 to 63 of a-z, \
-             0-9 and -, no - at the ends)"],
+        &["2:30: spec.http.bodyFile.secretRef: \"../x\" is not a valid name of a secret \
+             (expected 1 to 249 letters, digits, -, _ and ., no . at the start, no .allow at the \
+             end)"],
     );
 }
 

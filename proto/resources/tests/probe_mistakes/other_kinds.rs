@@ -177,8 +177,9 @@ fn udp_grpc_and_websockets() {
     );
     check(
         "target: h:1\ngrpc: {metadata: {a: {secretRef: /etc/passwd}}}",
-        &["2:34: spec.grpc.metadata.a.secretRef: \"/etc/passwd\" is not a name (expected 1 to 63 \
-             of a-z, 0-9 and -, no - at the ends)"],
+        &["2:34: spec.grpc.metadata.a.secretRef: \"/etc/passwd\" is not a valid name of a secret \
+             (expected 1 to 249 letters, digits, -, _ and ., no . at the start, no .allow at the \
+             end)"],
     );
     check(
         "target: ws://h\nwebsocket: {send: a, dialogue: [{ping: true}]}",

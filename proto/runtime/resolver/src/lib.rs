@@ -123,6 +123,24 @@ impl Resolver {
     }
 }
 
+/// Looks up a name for a system, such as a container, whose `/etc/hosts` and `/etc/resolv.conf`
+/// have these texts. `time` is how long the caller will wait.
+pub fn addresses_with_files<'a>(
+    hosts: &'a str,
+    resolv_conf: &'a str,
+    name: &'a str,
+    time: Duration,
+) -> BoxFuture<'a, Result<Vec<IpAddr>, Error>> {
+    Box::pin(async move {
+        if let Some(found) = HostsFile::parse(hosts).addresses(name, Family::Any) {
+            return Ok(found);
+        }
+        let conf = ResolvConf::parse(resolv_conf, &Environment::default());
+        let found = Lookup::of_host(&conf, Wanted::Addresses, time).search(name).await?;
+        Ok(found.iter().filter_map(RData::ip_addr).collect())
+    })
+}
+
 /// The DNS servers of this host, in their order. The list is never empty.
 pub fn servers_of_host() -> std::io::Result<Vec<SocketAddr>> {
     Ok(RESOLV_CONF.get()?.servers.clone())

@@ -1,0 +1,71 @@
+//! Derives the limits of runs from the memory limit of the process's cgroup. Without them, large
+//! answers make the kernel kill a prober in a small container.
+//!
+//! The limits belong to the process, because `probity up` and drills have several sets of runs in
+//! one cgroup. The cgroup is read once.
+
+use std::sync::{Arc, LazyLock};
+
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use super::body_budget::{BODIES_BYTES_MAX, BodyBudget, FREE_BYTES, Reservation};
+use super::failure::Failure;
+
+/// Bodies get one part in this many. A growing body is copied, and the allocator returns the old
+/// memory late, so a body can take several times its size.
+const BODIES_DIVISOR: u64 = 8;
+/// The memory for each concurrent run. A run that receives a body takes about 300 KiB.
+const BYTES_PER_RUN: u64 = 512 << 10;
+/// The memory for each large body that is processed at once. Decoding brotli alone can take 16 MiB.
+const BYTES_PER_DECODER: u64 = 128 << 20;
+
+struct Limits {
+    memory_bytes: u64,
+    bodies: Arc<BodyBudget>,
+    runs_max: usize,
+    runs: Semaphore,
+}
+
+/// `None` if the memory is enough for the usual limits.
+static LIMITS: LazyLock<Option<Limits>> = LazyLock::new(|| {
+    let memory_bytes = probity_host_faults::memory_limit_bytes()?;
+    let bodies_bytes = Some(memory_bytes / BODIES_DIVISOR).filter(|b| *b < BODIES_BYTES_MAX)?;
+    let runs_max = (memory_bytes / BYTES_PER_RUN) as usize;
+    tracing::info!(memory_bytes, bodies_bytes, runs_max, "lowered the limits to fit the cgroup");
+    let bodies = BodyBudget::new(bodies_bytes);
+    let decoders = (memory_bytes / BYTES_PER_DECODER).max(1) as usize;
+    bodies.permits.forget_permits(bodies.permits.available_permits().saturating_sub(decoders));
+    Some(Limits { memory_bytes, bodies, runs_max, runs: Semaphore::new(runs_max) })
+});
+
+/// Returns the budget for bodies. A size from the configuration comes before the cgroup's limit.
+pub(crate) fn body_budget(configured_bytes: Option<u64>) -> Arc<BodyBudget> {
+    match (configured_bytes, &*LIMITS) {
+        (None, Some(limits)) => limits.bodies.clone(),
+        _ => BodyBudget::new(configured_bytes.unwrap_or(BODIES_BYTES_MAX)),
+    }
+}
+
+/// How many runs the memory allows at the same time.
+pub fn runs_max() -> usize {
+    LIMITS.as_ref().map_or(usize::MAX, |limits| limits.runs_max)
+}
+
+/// Counts a run until the result is dropped.
+pub(crate) fn admit_run() -> Result<Option<SemaphorePermit<'static>>, String> {
+    let Some(Limits { memory_bytes, runs_max, runs, .. }) = &*LIMITS else { return Ok(None) };
+    runs.try_acquire().map(Some).map_err(|_| {
+        let mib = memory_bytes >> 20;
+        format!("this prober's memory limit of {mib} MiB allows {runs_max} runs at the same time")
+    })
+}
+
+/// Under a memory limit, reserves what a large body takes as parsed JSON, which can be 100 times
+/// its size. A thread parses one small body at a time, so those need no reservation.
+pub(crate) fn reserve_json(bodies: &Arc<BodyBudget>, body: &[u8]) -> Result<Reservation, Failure> {
+    let mut held = bodies.new_reservation();
+    if LIMITS.is_some() && body.len() as u64 > FREE_BYTES {
+        held.reserve(probity_resources::json::tree_bytes(body))?;
+    }
+    Ok(held)
+}
