@@ -15,6 +15,7 @@ mod maintenance;
 mod operator;
 mod output;
 mod probe;
+mod probe_files;
 mod proxy;
 mod server;
 mod slo;
@@ -44,6 +45,7 @@ pub(crate) use maintenance::{MaintenanceCommand, MaintenanceStartArgs};
 pub(crate) use operator::OperatorArgs;
 pub(crate) use output::{Format, Output};
 pub(crate) use probe::ProbeArgs;
+pub(crate) use probe_files::ProbeFilesArgs;
 pub(crate) use proxy::ProxyArgs;
 pub(crate) use server::{ProberArgs, ServerArgs};
 pub(crate) use slo::SloCommand;
@@ -120,7 +122,7 @@ pub(crate) enum Command {
     Operator(OperatorArgs),
     /// Run the demo shop: small HTTP, TCP and DNS services to experiment with
     Shop(ShopArgs),
-    /// Run a single probe from this machine; needs no server
+    /// Probe targets, or run probe files once, from this machine; needs no server
     Probe(Box<ProbeArgs>),
     /// Apply resources: create new ones, and update changed ones
     #[command(

@@ -12,7 +12,7 @@ pub(crate) enum Output {
     Json,
     /// Like `json`, but written as YAML
     Yaml,
-    /// JUnit XML; only for the report of a game day
+    /// JUnit XML; only for `probe -f` and the report of a game day
     Junit,
     /// Markdown; only for the report of a game day
     Markdown,

@@ -12,6 +12,7 @@ use probity_proto::units;
 use probity_proto::v1::{CheckSpec, PhaseLimit};
 use probity_resources::{DEFAULT_TIMEOUT, RETRIES_MAX};
 
+use super::probe_files::ProbeFilesArgs;
 use flags::{HttpArgs, NetArgs, TlsArgs, limit};
 
 /// Secrets by name. `probity probe` takes secrets from its flags, whereas a prober reads them from
@@ -49,6 +50,7 @@ KIND is dns, icmp (for ping), icmp.trace, udp, grpc or websocket.
 
 Examples:
   probity probe https://example.com
+  probity probe -f monitoring/ --set host=staging.example.com -o junit
   probity probe example.com:443 dns://127.0.0.53:53/example.com ping://127.0.0.1
   probity probe https://example.com/health --expect-status 200,204 --expect-json '$.status=ok'
   probity probe https://example.com -d @order.json -H 'content-type: text/json' -u me:secret
@@ -71,11 +73,13 @@ Examples:
 
 A run is good, bad (the target failed) or missed (a problem on this host left no valid result).
 The output lists the phases of a run, such as connect and tls; their times add up to the total.
-Exit codes: 0 all runs were good, 1 a run was not good, 2 invalid arguments.")]
+Exit codes: 0 all runs were good, 1 a run was not good, 2 invalid arguments or files.")]
 pub(crate) struct ProbeArgs {
     /// Targets to probe, in one of the forms below
-    #[arg(required = true, value_name = "TARGET")]
+    #[arg(required_unless_present = "file", value_name = "TARGET")]
     targets: Vec<String>,
+    #[command(flatten)]
+    pub(crate) files: ProbeFilesArgs,
     /// Time limit for a run
     #[arg(
         long,

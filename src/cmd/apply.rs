@@ -92,7 +92,7 @@ pub(super) fn check_shape(files: &[SourceFile]) -> Result<(), Fail> {
 }
 
 /// The files in the form that the parser takes.
-fn parser_files(files: &[SourceFile]) -> Vec<probity_resources::SourceFile> {
+pub(super) fn parser_files(files: &[SourceFile]) -> Vec<probity_resources::SourceFile> {
     files
         .iter()
         .map(|f| probity_resources::SourceFile { name: f.name.clone(), text: f.text.clone() })

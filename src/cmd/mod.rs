@@ -31,10 +31,12 @@ mod halt;
 mod history;
 pub(crate) mod import;
 mod incident;
+mod junit;
 pub(crate) mod maintenance;
 mod maintenance_cells;
 mod operator;
 pub(crate) mod probe;
+mod probe_files;
 mod proxy;
 mod receiver;
 pub(crate) mod server;
@@ -75,6 +77,9 @@ pub(crate) async fn run(cli: Cli, commit: Option<&str>) -> Outcome {
         Command::Prober(args) => return server::prober(args).await,
         Command::Operator(args) => return operator::run(args, &global).await,
         Command::Shop(args) => return shop::run(args).await,
+        Command::Probe(args) if !args.files.file.is_empty() => {
+            return probe_files::run(&args.files, &global).await;
+        }
         Command::Probe(args) => {
             return Ok(probe::run(*args, matches!(format, crate::args::Format::Json)).await);
         }
@@ -109,12 +114,16 @@ fn check_output(command: &Command, output: Output) -> Result<(), Fail> {
     if output == Output::Csv && !matches!(command, Command::Slo(SloCommand::Report { .. })) {
         return Err(Fail::misuse("-o csv is for slo report"));
     }
+    if output == Output::Junit && matches!(command, Command::Probe(p) if !p.files.file.is_empty()) {
+        return Ok(());
+    }
     let prints_report = matches!(command, Command::GameDay(command) if command.prints_report());
     if prints_report || ![Output::Junit, Output::Markdown].contains(&output) {
         return Ok(());
     }
     Err(Fail::misuse(
-        "-o junit and -o markdown are for gameday report, observe, and run without --detach",
+        "-o junit and -o markdown are for gameday report, observe, and run without --detach; \
+         -o junit is also for probe -f",
     ))
 }
 

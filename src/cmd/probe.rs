@@ -85,12 +85,12 @@ pub(crate) async fn run(args: ProbeArgs, as_json: bool) -> ExitCode {
     if all_good { ExitCode::SUCCESS } else { ExitCode::from(exit::NO) }
 }
 
-fn target(check: &CheckSpec) -> (&'static str, String) {
+pub(super) fn target(check: &CheckSpec) -> (&'static str, String) {
     check.kind.as_ref().map_or(("unknown", String::new()), lower::describe)
 }
 
 /// Formats the result of a run: a summary, a bar for each phase, and the facts (`name=value`).
-fn lines(check: &CheckSpec, result: &RunResult) -> Vec<Line> {
+pub(super) fn lines(check: &CheckSpec, result: &RunResult) -> Vec<Line> {
     let (kind, text) = target(check);
     let took = seconds(result.duration.as_secs_f64());
     let why = if result.reason.class() == Class::Good {
@@ -190,7 +190,7 @@ fn at(peer: &str) -> String {
     if peer.is_empty() { String::new() } else { format!("  from {peer}") }
 }
 
-fn json(check: &CheckSpec, result: &RunResult) -> Value {
+pub(super) fn json(check: &CheckSpec, result: &RunResult) -> Value {
     let (kind, text) = target(check);
     let phases: Vec<Value> = result
         .phases

@@ -13,6 +13,7 @@ mod kubernetes;
 mod sources;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +24,7 @@ use probity_proto::v1::discovery::Source;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_resources::discovery::{Inventory, targets_of};
+use probity_rpc::address::AddressPolicy;
 use probity_rpc::redact::Redactor;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -30,7 +32,9 @@ use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, Span, info_span, instrument};
 
 use crate::api;
+use crate::egress::Policy;
 use crate::node::{Live, Node};
+use crate::secrets::Secrets;
 pub(crate) use sources::Sources;
 
 /// Maximum number of sources that are queried at the same time.
@@ -205,15 +209,15 @@ fn without_secrets(
     if left_out > 0 && targets.is_empty() { Err(note) } else { Ok((targets, note)) }
 }
 
-#[instrument(
-    target = WORK,
-    name = "discovery",
-    skip_all,
-    fields(probity.namespace = job.namespace, probity.probe = job.probe)
-)]
-async fn run_job(node: &Node, sources: &Sources, job: &Job, refresh: Duration) {
-    let Some(source) = job.spec.discovery.as_ref().and_then(|d| d.source.as_ref()) else { return };
-    let spec = job.spec.clone();
+/// Asks the source of a probe. Returns its targets, and a note on those that were left out.
+async fn find_targets(
+    sources: &Sources,
+    probe: Arc<ProbeSpec>,
+    refresh: Duration,
+) -> Result<(Vec<Target>, String), String> {
+    let source = probe.discovery.as_ref().and_then(|d| d.source.as_ref());
+    let source = source.ok_or("this release does not know the source of the targets")?;
+    let spec = probe.clone();
     let targets = async {
         let query = info_span!(target: WORK, "query the source", otel.kind = "client");
         let found = query_source(sources, source, &spec, refresh).instrument(query).await?;
@@ -225,7 +229,44 @@ async fn run_job(node: &Node, sources: &Sources, job: &Job, refresh: Duration) {
         sources.parse(targets).instrument(info_span!(target: WORK, "read the targets")).await
     };
     let asked = tokio::time::timeout(TIMEOUT, targets).await;
-    let found = asked.unwrap_or_else(|_| Err(format!("no answer within {} s", TIMEOUT.as_secs())));
+    asked.unwrap_or_else(|_| Err(format!("no answer within {} s", TIMEOUT.as_secs())))
+}
+
+/// Discovers targets from this host, without a cluster.
+#[derive(Debug)]
+pub struct LocalDiscovery(Sources);
+
+impl LocalDiscovery {
+    /// The directories are those that a coordinator has as `secretsDir` and `targetsDir`.
+    pub fn new(secrets_dir: Option<PathBuf>, targets_dir: PathBuf) -> LocalDiscovery {
+        let secrets = Secrets::new(secrets_dir, Default::default(), false);
+        let policy = Policy(AddressPolicy::Anywhere);
+        LocalDiscovery(Sources::new(secrets, Some(targets_dir), policy, Default::default()))
+    }
+
+    /// Returns the targets of a probe, and a note on those that were left out.
+    pub async fn targets(
+        &self,
+        namespace: &str,
+        probe: &ProbeSpec,
+    ) -> Result<(Vec<Target>, String), String> {
+        let sources = self.0.of(namespace);
+        let refresh = Duration::from_micros(probe.discovery.as_ref().map_or(0, |d| d.refresh_us));
+        match find_targets(&sources, Arc::new(probe.clone()), refresh).await {
+            Ok((targets, note)) => Ok((targets, sources.hidden.text(note))),
+            Err(error) => Err(sources.hidden.text(error)),
+        }
+    }
+}
+
+#[instrument(
+    target = WORK,
+    name = "discovery",
+    skip_all,
+    fields(probity.namespace = job.namespace, probity.probe = job.probe)
+)]
+async fn run_job(node: &Node, sources: &Sources, job: &Job, refresh: Duration) {
+    let found = find_targets(sources, job.spec.clone(), refresh).await;
     let (targets, note, error) = match found {
         Ok((targets, note)) => (targets, note, String::new()),
         Err(error) => (Vec::new(), String::new(), error),
