@@ -13,6 +13,7 @@ mod connections;
 mod control;
 mod drill;
 mod etcd;
+mod everyday;
 mod failover;
 mod notify;
 mod pages;
@@ -55,6 +56,9 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Benchmark {
+    /// Disk writes, syncs, processor time, memory and traffic of probes that run once a minute;
+    /// needs nginx, Prometheus and blackbox_exporter
+    Everyday(everyday::Options),
     /// Committed changes per second and their latency, with three members on this machine; compared
     /// with etcd if it is installed
     Control {
@@ -204,6 +208,7 @@ impl Benchmark {
             | Benchmark::Notify { .. }
             | Benchmark::Drill { .. }
             | Benchmark::Slos(_)
+            | Benchmark::Everyday(_)
             | Benchmark::Pages { .. }
             | Benchmark::Connections { .. }
             | Benchmark::Rows { .. }
@@ -266,6 +271,7 @@ async fn bench(cli: Cli) -> ExitCode {
         Benchmark::Notify { alerts, only_storm } => notify(&probity, alerts, only_storm).await,
         Benchmark::Drill { probes, rounds } => drill::run(&probity, probes.max(1), rounds).await,
         Benchmark::Slos(options) => slos::run(&probity, options).await,
+        Benchmark::Everyday(options) => everyday::run(&probity, options).await,
         Benchmark::Pages { probes, viewers } => pages::run(&probity, probes, viewers).await,
         Benchmark::Connections { connections, rounds, compare } => {
             let programs: Vec<&Path> =

@@ -28,7 +28,7 @@ pub(crate) fn addresses(count: usize) -> Vec<String> {
     (1..=count).map(|i| format!("127.0.{}.{}", i / 250, i % 250)).collect()
 }
 
-fn spawn_quiet(command: &mut Command) -> std::io::Result<Process> {
+pub(crate) fn spawn_quiet(command: &mut Command) -> std::io::Result<Process> {
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().map(Process)
 }
 
