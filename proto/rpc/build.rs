@@ -1,8 +1,9 @@
 //! Generates the tonic services from `schema/api.proto`, without protoc.
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo:rerun-if-changed=schema");
-    println!("cargo:rerun-if-changed=../schema");
-    let descriptors = protox::compile(["schema/api.proto"], ["schema", "../schema"])?;
+    // This is a link to the schema of probity-proto, so that `cargo package` includes the files.
+    println!("cargo:rerun-if-changed=messages");
+    let descriptors = protox::compile(["schema/api.proto"], ["schema", "messages"])?;
     let own =
         descriptors.file.iter().filter(|f| matches!(f.name(), "api.proto" | "experiments.proto"));
     let declared_here: std::collections::BTreeSet<_> =

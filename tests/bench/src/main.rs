@@ -17,7 +17,6 @@ mod everyday;
 mod failover;
 mod notify;
 mod pages;
-#[path = "../../common/ports.rs"]
 #[allow(unreachable_pub, reason = "the tests use this file as a public module")]
 mod ports;
 mod prober;

@@ -36,10 +36,10 @@ pub(crate) fn imports(bytes: &[u8]) {
 }
 
 pub(crate) fn import_seeds() -> Vec<Vec<u8>> {
-    let jobs = include_str!("../../../../proto/resources/tests/imports/prometheus.yaml");
+    let jobs = include_str!("../../samples/prometheus.yaml");
     texts(&[
-        include_str!("../../../../proto/resources/tests/imports/sloth.yaml"),
-        include_str!("../../../../proto/resources/tests/imports/pyrra.yaml"),
+        include_str!("../../samples/sloth.yaml"),
+        include_str!("../../samples/pyrra.yaml"),
         jobs,
         &format!("{jobs}      - {{action: labelmap, regex: '(t.+)', replacement: a_$1}}\n"),
         &jobs.replace("file_sd", "kubernetes_sd").replace("files:", "role: service #"),

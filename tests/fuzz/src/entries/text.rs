@@ -262,7 +262,7 @@ pub(crate) fn chaostoolkit(bytes: &[u8]) {
 }
 
 pub(crate) fn chaostoolkit_seeds() -> Vec<Vec<u8>> {
-    let sample = include_str!("../../../../proto/resources/tests/experiment.yaml");
+    let sample = include_str!("../../samples/experiment.yaml");
     texts(&[
         sample,
         &sample.replace("[200, 204]", "{type: jsonpath, target: body, path: $.a, expect: [1]}"),

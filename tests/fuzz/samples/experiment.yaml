@@ -1,0 +1,1 @@
+../../../proto/resources/tests/experiment.yaml

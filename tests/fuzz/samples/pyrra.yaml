@@ -1,0 +1,1 @@
+../../../proto/resources/tests/imports/pyrra.yaml
