@@ -54,9 +54,7 @@ fn convert(config: &Config, key: &Key, object: &DynamicObject) -> Result<Documen
     let mut document = written.clone();
     if let (Some(spec), Some(parsed)) = (document.get_mut("spec"), &resource.spec) {
         pin_start(spec, parsed, object);
-        if is_confined {
-            confinement::narrow(spec, parsed, &key.namespace);
-        }
+        confinement::narrow(spec, parsed, &key.namespace);
     }
     if document != written {
         (resource, warnings) = parse(key, &document)?;
