@@ -127,7 +127,7 @@ fn check_files(files: &[SourceFile], namespace: &str) -> Shape {
         }
         _ => None,
     };
-    let warnings = parsed.warnings.iter().map(|warning| format!("warning: {warning}"));
+    let warnings = probity_resources::Problem::fold_warnings(&parsed.warnings);
     let notes = parsed.resources.iter().filter_map(note).chain(warnings).collect();
     let mut problems = parsed.problems;
     for resource in &parsed.resources {

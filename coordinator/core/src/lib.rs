@@ -21,6 +21,7 @@ pub mod fleet;
 pub mod gameday;
 pub mod history;
 pub mod maintenance;
+pub mod notes;
 mod ranking;
 mod refusal;
 mod resources;

@@ -166,8 +166,10 @@ fn cycles_and_missing_dependencies_are_refused() {
     assert_eq!(deleted, "Probe \"api\" still refers to it at spec.dependsOn[0]");
 
     let web = watched("web", "a", 3, &["db", "mute", "edge/lb", "secret/lb"]);
+    let warnings =
+        dependencies::warnings(&world.state, &Change::default(), &web, |of| of != "secret");
     assert_eq!(
-        dependencies::warnings(&world.state, &Change::default(), &web, |of| of != "secret"),
+        probity_core::notes::fold(&warnings),
         [
             "probe web depends on default/mute, which has no alerts, and so no incident to join",
             "probe web depends on edge/lb, which does not exist",

@@ -37,7 +37,7 @@ fn rules(world: &World) -> Vec<RuleReach> {
 
 fn silent(world: &World) -> Vec<String> {
     let slo = world.state.resources.get("SLO/default/web").expect("there");
-    reach::silent_rules(slo, &rules(world))
+    probity_core::notes::fold(&reach::silent_rules(slo, &rules(world)))
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn alerts_of_probes_need_a_route_too() {
     let probe = &change.puts[0];
     let rules = reach::of_resource(&world.state, &change, probe, &Answers::default());
     assert_eq!(
-        reach::silent_rules(probe, &rules),
+        probity_core::notes::fold(&reach::silent_rules(probe, &rules)),
         ["alert down of probe web cannot notify anybody: no Route in namespace default matches \
           alerts with severity critical; apply a Route with `match: {severity: critical}` (see \
           `probity explain route`)"]

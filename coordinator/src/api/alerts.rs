@@ -133,7 +133,7 @@ fn hold(hold: &Hold) -> wire::Hold {
 /// resource.
 pub(super) fn reach(state: &State, resource: &Resource) -> (Vec<wire::AlertReach>, Vec<String>) {
     let rules = reach::of_resource(state, &Change::default(), resource, &Answers::of(state));
-    let silent = reach::silent_rules(resource, &rules);
+    let silent = reach::silent_rules(resource, &rules).iter().map(ToString::to_string).collect();
     let alert = |rule: RuleReach| wire::AlertReach {
         held_by: would_be_held_by(state, resource, &rule),
         receivers: rule.receivers.iter().map(receiver).collect(),

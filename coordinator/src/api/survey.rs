@@ -78,7 +78,7 @@ impl Routing {
         let may_read = |namespace: &str| self.scope.may_read(namespace);
         let needs = dependencies::warnings(state, &Change::default(), resource, may_read);
         for problem in reach::silent_rules(resource, &rules).into_iter().chain(needs) {
-            self.silent.add(|| problem);
+            self.silent.add(|| problem.to_string());
         }
     }
 }

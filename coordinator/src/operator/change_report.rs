@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use probity_core::admission::{AdmissionProblem, Change};
 use probity_core::maintenance::{self, Selected};
+use probity_core::notes::Note;
 use probity_core::slo::{detection_time, objectives, policy};
 use probity_core::{Key, Record, State, resource_key};
 use probity_proto::ResourceKind;
@@ -112,7 +113,7 @@ pub(super) fn would_change(state: &State, new: &Resource) -> (AppliedChange, Opt
 
 /// The note that `apply` prints for an SLO: how long a full outage takes to fire an alert of each
 /// objective.
-pub(super) fn slo_note(state: &State, change: &Change<'_>, resource: &Resource) -> Option<String> {
+pub(super) fn slo_note(state: &State, change: &Change<'_>, resource: &Resource) -> Option<Note> {
     let get = |kind: ResourceKind, name: &str| {
         let stored = || state.resources.get(&resource_key(kind.name(), &resource.namespace, name));
         change.put(kind.name(), &resource.namespace, name).or_else(stored)
@@ -143,7 +144,7 @@ pub(super) fn slo_note(state: &State, change: &Change<'_>, resource: &Resource) 
     if specs.iter().any(|(_, spec)| spec.indicator.is_some()) {
         facts.push("the budget is known once the past is read from the source".to_owned());
     }
-    Some(format!("SLO {}: {}", resource.name, facts.join("; ")))
+    Some(Note::new("", "SLO", &resource.name, format!(": {}", facts.join("; "))))
 }
 
 /// Says when a full outage of an objective with this weight fires a rule.

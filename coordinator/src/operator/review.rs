@@ -13,6 +13,7 @@ use probity_core::admission::{self, AdmissionProblem, Change};
 use probity_core::alerting::Unnotified;
 use probity_core::alerting::incidents::dependencies;
 use probity_core::alerting::reach::{self, Answers};
+use probity_core::notes::{self, Note};
 use probity_core::{
     Key, Record, State, bounds, capacity, checks, placement, requests, resource_key,
 };
@@ -57,10 +58,8 @@ enum Stage {
     Over,
 }
 
-/// A review warns if a change would cut existing alerts off from all their receivers. The review
-/// stops looking once it has this many warnings, because a change to one route can affect thousands
-/// of alerts.
-const SILENT_MAX: usize = 100;
+/// The most lines of notes in a reply, after equal ones were folded.
+const LINES_MAX: usize = 1_000;
 
 /// Selects the resources to prune by namespace and labels. A selected resource is deleted unless
 /// one of the applied files contains it.
@@ -106,13 +105,13 @@ pub(crate) struct Review {
     /// For each entry in `changes`, the resource's document before the change. It is stored only in
     /// a dry run, and only if the caller asked for a diff.
     old: Vec<Option<Replaced>>,
-    notes: BTreeMap<usize, String>,
+    notes: BTreeMap<usize, Note>,
     /// For each maintenance in the change, a text that describes its current or next window. The
     /// key is the index of the maintenance in `change.puts`.
     windows: BTreeMap<usize, String>,
     /// Warnings to show to the operator. Each one explains why an alert, route or receiver may fail
     /// to notify anyone.
-    silent: Vec<String>,
+    silent: Vec<Note>,
     /// Probes that no alert covers.
     unnotified: Unnotified,
     /// How each receiver answered the latest notification that it was sent, including test
@@ -301,8 +300,8 @@ impl Review {
                         && let Some(why) = placement::explain_unplaceable(state, placement)
                     {
                         let name = self.change.puts.get(*put).map_or("", |r| &r.name);
-                        let note = format!("probe {name}: no prober runs it yet: {why}");
-                        self.notes.insert(*put, note);
+                        let note = format!(": no prober runs it yet: {why}");
+                        self.notes.insert(*put, Note::new("", "probe", name, note));
                     }
                     self.next += 1;
                     if !turn.has_time() {
@@ -328,7 +327,7 @@ impl Review {
             self.found.extend(self.unusable.review(state, &self.change, &self.sources, self.next));
             let note = self.windows.get(&self.next).map(|if_new| {
                 let stored = stored_window(state, new, Timestamp::now());
-                maintenance_note(state, &self.change, new, stored.as_ref().unwrap_or(if_new))
+                maintenance_note(state, &self.change, new, stored.as_ref().unwrap_or(if_new)).into()
             });
             if let Some(note) = note.or_else(|| slo_note(state, &self.change, new)) {
                 self.notes.insert(self.next, note);
@@ -379,7 +378,6 @@ impl Review {
                 found.extend(admission::stay_problems(state, change, r));
             }
             if let Some(answers) = answers
-                && silent.len() < SILENT_MAX
                 && !change.puts(r)
             {
                 silent.extend(reach::silenced_rules(state, change, r, answers));
@@ -424,10 +422,15 @@ impl Review {
 
     /// Builds the reply. This can take long, so do not call it on a thread that others wait for.
     pub(crate) fn reply(self) -> ApplyReply {
-        let notes = self.notes.into_values().chain(self.silent).chain(self.unnotified.note());
+        let notes: Vec<Note> = self.notes.into_values().chain(self.silent).collect();
+        let mut notes = notes::fold(&notes);
+        if notes.len() > LINES_MAX {
+            let left = notes.drain(LINES_MAX..).count();
+            notes.push(format!("and {left} more notes"));
+        }
+        notes.extend(self.unnotified.note());
         let warnings = self.file_warnings.iter().chain(self.unusable.warnings());
-        let warnings = warnings.map(|warning| format!("warning: {warning}"));
-        let notes = notes.chain(warnings).collect();
+        notes.extend(Problem::fold_warnings(warnings));
         if self.applied {
             return ApplyReply { changes: self.changes, problems: Vec::new(), notes };
         }
@@ -463,13 +466,13 @@ fn silent_notes(
     change: &Change<'_>,
     resource: &Resource,
     answers: &Answers,
-) -> Vec<String> {
+) -> Vec<Note> {
     let rules = reach::of_resource(state, change, resource, answers);
     let mut notes = reach::silent_rules(resource, &rules);
-    notes.extend(reach::dead_route(state, change, resource));
+    notes.extend(reach::dead_route(state, change, resource).map(Note::from));
     notes.extend(dependencies::warnings(state, change, resource, |of| of == resource.namespace));
-    notes.extend(reach::unused_receiver(state, change, resource));
-    notes.extend(reach::untested_receiver(resource, answers));
+    notes.extend(reach::unused_receiver(state, change, resource).map(Note::from));
+    notes.extend(reach::untested_receiver(resource, answers).map(Note::from));
     notes
 }
 

@@ -1,5 +1,6 @@
 //! A problem in a file that a person wrote.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// A problem in a file.
@@ -17,6 +18,28 @@ pub struct Problem {
     pub message: String,
     /// What is expected instead. Can be empty.
     pub hint: String,
+}
+
+impl Problem {
+    /// Turns warnings into lines. A warning that stands at many places is one line with a count.
+    pub fn fold_warnings<'a>(warnings: impl IntoIterator<Item = &'a Problem>) -> Vec<String> {
+        const PLACES_MAX: usize = 3;
+        let warnings: Vec<&Problem> = warnings.into_iter().collect();
+        let key = |warning: &'a Problem| (&warning.path, &warning.message, &warning.hint);
+        let mut counts: BTreeMap<_, usize> = BTreeMap::new();
+        for warning in &warnings {
+            *counts.entry(key(warning)).or_default() += 1;
+        }
+        let line = |warning: &'a Problem| {
+            if *counts.get(&key(warning))? <= PLACES_MAX {
+                return Some(format!("warning: {warning}"));
+            }
+            // The parser keeps only the first warnings.
+            let more = counts.remove(&key(warning))? - 1;
+            Some(format!("warning: {warning}; the same at {more} or more other places"))
+        };
+        warnings.into_iter().filter_map(line).collect()
+    }
 }
 
 impl fmt::Display for Problem {

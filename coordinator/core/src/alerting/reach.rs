@@ -16,6 +16,7 @@ use probity_proto::{key, severity};
 
 use super::{episodes, matchable, routes, tickets};
 use crate::checks::{self, assign};
+use crate::notes::Note;
 use crate::state::resource_change::{After, Change};
 use crate::state::{State, resource_key};
 use crate::table::{Key, pair_key, path_key};
@@ -305,7 +306,7 @@ fn no_working_receiver(namespace: &str, receivers: &[ReceiverReach]) -> Option<O
 
 /// Returns warnings about the alert rules that cannot notify any receiver. Rules that fail for the
 /// same reason share one warning. `resource` is the SLO or probe that owns the rules.
-pub fn silent_rules(resource: &Resource, rules: &[RuleReach]) -> Vec<String> {
+pub fn silent_rules(resource: &Resource, rules: &[RuleReach]) -> Vec<Note> {
     let mut by_reason: BTreeMap<&Obstacle, Vec<&str>> = BTreeMap::new();
     for rule in rules {
         if let Some(obstacle) = &rule.obstacle {
@@ -314,8 +315,9 @@ pub fn silent_rules(resource: &Resource, rules: &[RuleReach]) -> Vec<String> {
     }
     let line = |(obstacle, rules): (&Obstacle, Vec<&str>)| {
         let (noun, rules) = (if rules.len() == 1 { "alert" } else { "alerts" }, rules.join(", "));
-        let kind = if resource.kind == ResourceKind::Probe { "probe" } else { &resource.kind };
-        format!("{noun} {rules} of {kind} {} cannot notify anybody: {obstacle}", resource.name)
+        let kind = if resource.kind == ResourceKind::Probe { "probe" } else { "SLO" };
+        let problem = format!(" cannot notify anybody: {obstacle}");
+        Note::new(&format!("{noun} {rules} of "), kind, &resource.name, problem)
     };
     by_reason.into_iter().map(line).collect()
 }
@@ -327,7 +329,7 @@ pub fn silenced_rules(
     change: &Change<'_>,
     resource: &Resource,
     answers: &Answers,
-) -> Vec<String> {
+) -> Vec<Note> {
     let mut after = of_resource(state, change, resource, answers);
     if after.iter().all(|rule| rule.obstacle.is_none()) {
         return Vec::new();

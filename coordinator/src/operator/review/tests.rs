@@ -170,3 +170,28 @@ fn unknown_alert_is_refused_unless_its_scenario_is_stored_unchanged() {
     let is_warned = same.notes.iter().any(|note| note.contains("no alert \"web/dwn\""));
     assert!(same.problems.is_empty() && is_warned, "{same:?}");
 }
+
+#[test]
+fn one_problem_of_many_probes_is_one_line() {
+    let probe = |i| {
+        format!(
+            "---\napiVersion: probity/v1\nkind: Probe\nmetadata: {{name: p{i}}}\nspec: {{target: \
+             'http://a/', timeout: null, dependsOn: [db], alerts: [{{downFor: 5m}}]}}\n"
+        )
+    };
+    let text: String = (0..200).map(probe).collect();
+    let begun = Review::of_apply(parsed(&text), ApplyRequest::default(), &Admitted::local());
+
+    let notes = review(&State::new(), begun.expect("it has its bounds")).2.notes;
+
+    let starts = [
+        "each of 200 probes (p0, p1, p2, ...): no prober runs it yet",
+        "alert down of each of 200 probes (p0, p1, p2, ...) cannot notify anybody",
+        "each of 200 probes (p0, p1, p2, ...) depends on ",
+        "warning: a.yaml:5:",
+    ];
+    assert_eq!(notes.len(), starts.len(), "{notes:#?}");
+    for (note, start) in notes.iter().zip(starts) {
+        assert!(note.starts_with(start), "{note}");
+    }
+}

@@ -6,6 +6,7 @@ use probity_proto::ResourceKind;
 use probity_proto::v1::Resource;
 use probity_proto::v1::resource::Spec;
 
+use crate::notes::Note;
 use crate::slo;
 use crate::state::State;
 use crate::state::resource_change::{After, Change};
@@ -94,7 +95,7 @@ pub fn warnings(
     change: &Change<'_>,
     probe: &Resource,
     may_read: impl Fn(&str) -> bool,
-) -> Vec<String> {
+) -> Vec<Note> {
     let after = After { state, change };
     let warning = |(namespace, name): Probe<'_>| {
         let gets_slo = |new: &Resource| {
@@ -114,7 +115,8 @@ pub fn warnings(
             Some(_) => "has no alerts, and so no incident to join",
             None => "does not exist",
         };
-        Some(format!("probe {} depends on {namespace}/{name}, which {problem}", probe.name))
+        let problem = format!(" depends on {namespace}/{name}, which {problem}");
+        Some(Note::new("", "probe", &probe.name, problem))
     };
     listed(probe).filter(|(namespace, _)| may_read(namespace)).filter_map(warning).collect()
 }
