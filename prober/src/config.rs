@@ -128,8 +128,8 @@ config_object! {
         /// Let probes use a secret `NAME` only if it has a file `NAME.allow`. That file says which
         /// probes may use the secret.
         secrets_need_allow: bool = "false",
-        /// Size and age limits for the spool. The spool keeps results on disk until a coordinator
-        /// confirms them.
+        /// Size and age limits for the spool. The spool keeps results until a coordinator confirms
+        /// them, on disk if that takes more than 2 s.
         spool: Spool = "{}",
         /// Limits of the response bodies that the prober holds in memory.
         bodies: Bodies = "{}",

@@ -46,9 +46,9 @@ const HEARTBEAT: Duration = Duration::from_secs(1);
 /// The driver's longest sleep while no run is active. Messages, such as a new desired set, wake the
 /// driver earlier.
 const SLEEP_MAX: Duration = Duration::from_millis(500);
-/// The driver's longest sleep while runs are active. An outcome therefore waits at most this long
-/// to be collected. This delay hardly matters, because rows are sent after 200 ms at the earliest.
-const OUTCOME_WAIT_MAX: Duration = Duration::from_millis(20);
+/// The driver's longest sleep while runs are active. A good outcome waits at most this long to be
+/// collected. The wait counts towards the 200 ms for which an urgent row stays open.
+const OUTCOME_WAIT_MAX: Duration = Duration::from_millis(150);
 /// Minimum sleep between two timer wake-ups. Otherwise, ten thousand slots per second would cause
 /// as many wake-ups.
 const WAKE_INTERVAL_MIN: Duration = Duration::from_millis(10);
@@ -267,6 +267,7 @@ impl Driver {
         let sleep = self.sleep().min(heartbeat).max(WAKE_INTERVAL_MIN);
         tokio::select! {
             () = tokio::time::sleep(sleep) => {}
+            () = self.runs.wait_for_trouble(now + WAKE_INTERVAL_MIN) => {}
             Some(event) = inbox.events.recv() => self.on_stream(event),
             Some(event) = inbox.fault_events.recv() => self.on_fault(event),
             Some(checked) = inbox.checks.recv() => self.on_self_check(checked),
@@ -325,7 +326,8 @@ impl Driver {
             if done.run.reason.class() == Class::Bad && !done.is_copy {
                 self.doubt.notify_one();
             }
-            self.session.on_run_done(done.assignment, done.n, done.run, now);
+            let ended_us = now - done.ended_at.elapsed().as_micros() as i64;
+            self.session.on_run_done(done.assignment, done.n, done.run, ended_us);
         }
         self.session.close_rows(now);
         self.session.save_faults();

@@ -35,6 +35,8 @@ const START_GAP: Duration = Duration::from_micros(200);
 /// tokio makes a system call whenever a newly added timer is the next to expire. Every run adds a
 /// timer for its timeout. The dummy timer usually expires sooner, so tokio rarely needs that call.
 const PULSE_INTERVAL: Duration = Duration::from_millis(50);
+/// A thread is busy if this many runs wait. For fewer, the dummy timer's wake-up saves nothing.
+const BUSY_RUNS_MIN: usize = 4;
 
 /// Work that starts at a given time.
 pub(crate) trait Scheduled: Send + 'static {
@@ -128,7 +130,7 @@ async fn keep_time<T: Scheduled>(mut batches: mpsc::Receiver<Vec<T>>, alarm: &Al
         }
         last_start = Instant::now();
         while waiting.front().is_some_and(|first| first.at() <= last_start) {
-            if pulse.is_elapsed() {
+            if pulse.is_elapsed() && waiting.len() >= BUSY_RUNS_MIN {
                 pulse.as_mut().reset((last_start + PULSE_INTERVAL).into());
             }
             if let Some(due) = waiting.pop_front() {

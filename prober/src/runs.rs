@@ -1,7 +1,6 @@
 //! Starts runs when their slots are due, and collects their outcomes.
 //!
-//! An outcome does not wake the driver. The driver collects outcomes when it wakes up anyway, a few
-//! milliseconds later.
+//! A good outcome does not wake the driver, which collects it when it wakes up anyway.
 
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -10,6 +9,7 @@ use std::time::{Duration, Instant};
 use probity_proto::v1::{AssignmentSpec, CheckSpec, FailedAttempt, Reason};
 use probity_session::{RunDone, Session, SlotStart};
 use prost::DecodeError;
+use tokio::sync::Notify;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
@@ -61,6 +61,7 @@ pub(crate) struct Done {
     pub(crate) n: u64,
     pub(crate) is_copy: bool,
     pub(crate) run: RunDone,
+    pub(crate) ended_at: Instant,
 }
 
 /// The part of a prober's configuration that runs need.
@@ -88,6 +89,8 @@ struct Shared {
     /// Outcomes that the driver has not collected yet. A run counts as active until its outcome is
     /// collected.
     outcomes: Mutex<Vec<Done>>,
+    /// Signals an outcome that is not good.
+    trouble: Notify,
     /// Decoded checks by assignment.
     prepared: Cache<u64, Arc<Prepared>>,
 }
@@ -163,6 +166,7 @@ impl Runs {
             config: context_config(config),
             prober: config.name.clone(),
             outcomes: Mutex::default(),
+            trouble: Notify::new(),
             prepared: Cache::new(KEPT_MAX),
         };
         Ok(Runs {
@@ -222,6 +226,12 @@ impl Runs {
         {
             self.lanes.enqueue(lane, batch).into_iter().for_each(Start::overloaded);
         }
+    }
+
+    /// Waits until a run has ended that is not good, and at least until `earliest`.
+    pub(crate) async fn wait_for_trouble(&self, earliest: tokio::time::Instant) {
+        self.shared.trouble.notified().await;
+        tokio::time::sleep_until(earliest).await;
     }
 
     /// Takes the outcomes since the last call.
@@ -384,7 +394,12 @@ impl Drop for Report {
             .run
             .take()
             .unwrap_or_else(|| RunDone { reason: Reason::ProberError, ..RunDone::default() });
-        let done = Done { assignment: self.assignment, n: self.n, is_copy: self.is_copy, run };
+        let (is_good, ended_at) = (run.reason == Reason::Good, Instant::now());
+        let done =
+            Done { assignment: self.assignment, n: self.n, is_copy: self.is_copy, run, ended_at };
         self.shared.outcomes.lock().unwrap_or_else(PoisonError::into_inner).push(done);
+        if !is_good {
+            self.shared.trouble.notify_one();
+        }
     }
 }
