@@ -70,7 +70,7 @@ pub(crate) async fn run(node: Node, endpoints: Endpoints, stop: CancellationToke
     let rounds = async {
         let mut followed_at = Instant::now();
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
+            crate::beat::wait(LOOK_EVERY).await;
             if !node.leadership.borrow().leading {
                 followed_at = Instant::now();
                 continue;

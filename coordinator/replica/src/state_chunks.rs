@@ -16,8 +16,8 @@ use probity_proto::v1::*;
 use prost::Message;
 
 /// The approximate size of a piece (a batch of state rows). Each piece is sent to followers in one
-/// message.
-pub(crate) const PIECE_BYTES: usize = 512 << 10;
+/// message. redb rounds a piece up to a power of two, so this leaves room for the last row.
+pub(crate) const PIECE_BYTES: usize = 500 << 10;
 
 /// The state is saved as one full copy, followed by changes. A new full copy is written when the
 /// changes exceed both of these sizes:

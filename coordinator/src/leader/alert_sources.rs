@@ -40,7 +40,7 @@ pub(crate) async fn run(node: Node, endpoints: Endpoints, stop: CancellationToke
         // A slow source must not delay the measurement of another.
         let (mut tasks, mut busy) = (JoinSet::new(), BTreeMap::new());
         loop {
-            tokio::time::sleep(ASK_EVERY).await;
+            crate::beat::wait(ASK_EVERY).await;
             while tasks.try_join_next().is_some() {}
             busy.retain(|_, task: &mut tokio::task::AbortHandle| !task.is_finished());
             if !node.leadership.borrow().leading {

@@ -26,7 +26,7 @@ const AT_ONCE_MAX: usize = 8;
 
 pub(crate) async fn run(node: Node, notifier: Notifier, stop: CancellationToken) {
     let mut sending = JoinSet::new();
-    while stop.run_until_cancelled(tokio::time::sleep(LOOK_EVERY)).await.is_some() {
+    while stop.run_until_cancelled(crate::beat::wait(LOOK_EVERY)).await.is_some() {
         while sending.try_join_next().is_some() {}
         if !node.leadership.borrow().leading {
             continue;

@@ -31,7 +31,7 @@ pub(crate) async fn run(node: Node, stop: CancellationToken) {
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
-            () = tokio::time::sleep(LOOK_EVERY) => {}
+            () = crate::beat::wait(LOOK_EVERY) => {}
         }
         if !node.leadership.borrow().leading {
             planned = None;

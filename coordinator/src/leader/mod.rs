@@ -48,9 +48,8 @@ use notifier::Notifier;
 use traces::GameDayTraces;
 
 /// The leader's main loop runs whenever the state changes. If nothing changes, the loop runs anyway
-/// after this time. Each iteration also ends with a 10 ms pause ([`REST`]), so an idle leader loops
-/// every 200 ms.
-const LOOK_EVERY: Duration = Duration::from_millis(190);
+/// after this time.
+const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// The pause after each iteration of the leader's main loop. Every commit wakes that loop, so
 /// without a pause a busy leader would read its outbox after each commit.
 const REST: Duration = Duration::from_millis(10);
@@ -86,10 +85,11 @@ pub(crate) async fn run(
     let mut fleet = FleetDuties::default();
     let mut fleet_seen_at: Option<Instant> = None;
     loop {
+        let rested_at = tokio::time::Instant::now() + REST;
         tokio::select! {
             () = stop.cancelled() => break,
-            _ = changed.changed() => {}
-            () = tokio::time::sleep(LOOK_EVERY) => {}
+            _ = changed.changed() => tokio::time::sleep_until(rested_at).await,
+            () = crate::beat::wait(LOOK_EVERY) => {}
         }
         if !node.leadership.borrow().leading {
             traces.on_not_leading();
@@ -101,7 +101,6 @@ pub(crate) async fn run(
         }
         effects.deliver_due(&node).await;
         traces.export_ended(&node).await;
-        tokio::time::sleep(REST).await;
     }
     effects.finish().await;
 }

@@ -32,7 +32,7 @@ pub(crate) async fn run(node: Node, stop: CancellationToken) {
         // The resource revision for which all periods are planned, and when to check again.
         let mut planned: Option<(u64, Instant)> = None;
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
+            crate::beat::wait(LOOK_EVERY).await;
             if !node.leadership.borrow().leading {
                 planned = None;
                 continue;

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use probity_replica::{LOG_FILE_NAMES, LogFile, Medium, StoreFiles};
 use redb::backends::FileBackend;
 use redb::{BackendError, DatabaseError, StorageBackend};
@@ -22,7 +23,10 @@ const WINDOW: Duration = Duration::from_secs(10);
 const SAMPLES_MAX: usize = 4_096;
 /// Size of redb's page cache. A small cache is enough: the state is in memory anyway, so redb reads
 /// pages mainly during writes. redb's default is 1 GiB.
-pub(crate) const CACHE_BYTES: usize = 8 << 20;
+pub(crate) const CACHE_BYTES: usize = 2 << 20;
+/// Linux caches a large write as one unit (a folio), and counts all of it as written again whenever
+/// a byte changes. After one write of 1 MiB, each later log record would count as up to 1 MiB.
+const WRITE_BYTES_MAX: usize = 32 << 10;
 /// Minimum number of syncs for computing the percentile.
 const SAMPLES_MIN: usize = 5;
 
@@ -90,7 +94,10 @@ impl StorageBackend for TimedFile {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<(), io::Error> {
-        self.file.write(offset, data)
+        let offsets = (offset..).step_by(WRITE_BYTES_MAX);
+        data.chunks(WRITE_BYTES_MAX)
+            .zip(offsets)
+            .try_for_each(|(part, at)| self.file.write(at, part))
     }
 
     fn close(&self) -> Result<(), io::Error> {
@@ -149,6 +156,8 @@ impl DataFiles {
     fn open_file(&self, path: &Path) -> Result<TimedFile, DatabaseError> {
         let mut options = std::fs::OpenOptions::new();
         let file = options.read(true).write(true).create(true).mode(0o600).open(path)?;
+        // Reading ahead makes large folios too. This is only advice, so it may fail.
+        let _ = posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_RANDOM);
         Ok(TimedFile { file: FileBackend::new(file)?, times: self.times.clone() })
     }
 }

@@ -23,7 +23,7 @@ pub(crate) async fn run(node: Node, tokens: Tokens, stop: CancellationToken) {
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
-            () = tokio::time::sleep(LOOK_EVERY) => {}
+            () = crate::beat::wait(LOOK_EVERY) => {}
         }
         if node.leadership.borrow().leading {
             // The next look finds what was not committed.

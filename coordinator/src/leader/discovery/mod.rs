@@ -100,7 +100,7 @@ pub(crate) async fn run(node: Node, sources: Sources, stop: CancellationToken) {
                 let id = done.map_or_else(|e| e.id(), |(id, ())| id);
                 planned.values_mut().filter(|p| p.asked == Some(id)).for_each(|p| p.asked = None);
             }
-            () = tokio::time::sleep(LOOK_EVERY) => {}
+            () = crate::beat::wait(LOOK_EVERY) => {}
         }
         if !node.leadership.borrow().leading {
             (planned, seen_revision) = (BTreeMap::new(), None);

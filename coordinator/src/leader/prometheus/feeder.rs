@@ -33,7 +33,7 @@ pub(crate) async fn run(node: Node, client: Client, stop: CancellationToken) {
     let rounds = async {
         let mut feeder = Feeder::default();
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
+            crate::beat::wait(LOOK_EVERY).await;
             if !node.leadership.borrow().leading {
                 feeder = Feeder::default();
                 continue;

@@ -27,11 +27,11 @@ pub(crate) struct Options {
     /// The systems to measure
     #[arg(long, value_delimiter = ',', value_enum, default_value = "up,cluster,prometheus")]
     systems: Vec<Kind>,
-    /// Seconds before each measurement
-    #[arg(long, default_value_t = 120)]
+    /// Seconds before each measurement; the first two runs of a check are reported at once
+    #[arg(long, default_value_t = 135)]
     warm_up: u64,
-    /// Seconds per measurement; coordinators save their state and history once in five minutes
-    #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..))]
+    /// Seconds per measurement; coordinators save their state every 2 minutes
+    #[arg(long, default_value_t = 240, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
 }
 

@@ -52,7 +52,9 @@ impl System {
     /// A line with the runs since the start.
     pub(super) async fn count_runs(&self) -> Result<String, Error> {
         let (name, mut operator) = match &self.account {
-            Account::Up(at) => ("up", Operator::new(vec![at.clone()], None, Duration::from_secs(30))),
+            Account::Up(at) => {
+                ("up", Operator::new(vec![at.clone()], None, Duration::from_secs(30)))
+            }
             Account::Cluster(cluster) => ("cluster", cluster.operator()),
             Account::Prometheus(port) => {
                 let mut query = Command::new("promtool");
