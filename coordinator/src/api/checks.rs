@@ -24,8 +24,7 @@ pub(super) struct ProbeSum {
     checks: usize,
     /// The probers that run any of the checks.
     probers: BTreeSet<String>,
-    /// The worst verdict among the checks, and the time when that verdict began. In a tie, the
-    /// check that was added first wins.
+    /// The worst verdict among the checks, and the time when that verdict began.
     worst: Option<(Verdict, i64)>,
     /// The outages of the checks that are down, joined.
     outage: Option<Outage>,
@@ -47,11 +46,12 @@ struct Newest {
     message: String,
 }
 
-fn severity(verdict: Verdict) -> u8 {
+/// A probe is down since its first check went down, and up since its last check came up.
+pub(super) fn severity(&(verdict, since_us): &(Verdict, i64)) -> (u8, i64) {
     match verdict {
-        Verdict::Down => 2,
-        Verdict::Unknown => 1,
-        Verdict::Up => 0,
+        Verdict::Down => (2, -since_us),
+        Verdict::Unknown => (1, -since_us),
+        Verdict::Up => (0, since_us),
     }
 }
 
@@ -102,9 +102,8 @@ impl ProbeSum {
         if running == 0 && self.nobody.is_none() {
             self.nobody = Some(why_nobody(state, c));
         }
-        if self.worst.is_none_or(|(worst, _)| severity(c.verdict()) > severity(worst)) {
-            self.worst = Some((c.verdict(), c.verdict_since_us));
-        }
+        let own = (c.verdict(), c.verdict_since_us);
+        self.worst = self.worst.into_iter().chain([own]).max_by_key(severity);
         if let Some(own) = outage_of(state, c) {
             self.outage = Some(self.outage.map_or(own, |all| Outage {
                 bad_runs: all.bad_runs + own.bad_runs,
@@ -305,5 +304,24 @@ fn detail(d: RunDetail) -> wire::Run {
         path: text(&d.path),
         phases: d.phases.into_iter().map(phase).collect(),
         failed_attempts: d.failed_attempts.iter().map(failed).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn probe_is_up_since_its_last_check_and_down_since_its_first() {
+        let state = State::new();
+        for (verdict, expected_us) in [(Verdict::Up, 30), (Verdict::Down, 10)] {
+            let mut sum = ProbeSum::begin(&state, &Resource::default(), &ProbeSpec::default());
+            for verdict_since_us in [20, 30, 10, 25] {
+                let check =
+                    CheckRecord { verdict: verdict as i32, verdict_since_us, ..Default::default() };
+                sum.add(&state, &check, 40);
+            }
+            assert_eq!(sum.status().since, time(expected_us), "{verdict:?}");
+        }
     }
 }

@@ -62,7 +62,12 @@ fn rank_probe(state: &State, probe: &Resource) -> Found {
     let Resource { namespace, name, .. } = probe;
     let mut targets = 0;
     let checks = checks::records_of_probe(state, namespace, name).inspect(|_| targets += 1);
-    let worst = checks.min_by_key(|check| rank_check(check));
+    let worst = checks.min_by_key(|check| {
+        (
+            rank_check(check),
+            std::cmp::Reverse(super::checks::severity(&(check.verdict(), check.verdict_since_us))),
+        )
+    });
     let rank = match maintenance::pause_of(state, namespace, name) {
         Some(_) => ProbeState::Paused,
         None => worst.map_or(ProbeState::Unknown, rank_check),
