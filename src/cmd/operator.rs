@@ -14,6 +14,8 @@ pub(super) async fn run(args: OperatorArgs, global: &Global) -> Outcome {
 
     use super::server;
 
+    const ENROLMENT_PATIENCE: std::time::Duration = std::time::Duration::from_secs(10);
+
     let settings = crate::settings::Settings::resolve(global)?;
     if settings.namespace_given {
         return Err(Fail::misuse("the operator takes --namespaces, not -n or PROBITY_NAMESPACE"));
@@ -27,17 +29,27 @@ pub(super) async fn run(args: OperatorArgs, global: &Global) -> Outcome {
     let stop = server::stop_on_signal();
     let tls = settings.tls_dir.as_ref().map(TlsFiles::new);
     server::complete_renewal(tls.as_ref())?;
-    if let Some(dir) = &args.service_account {
-        let files =
-            tls.as_ref().ok_or_else(|| Fail::misuse("--service-account needs --tls-dir"))?;
-        super::service_account::keep_enrolled(&settings.server, dir, files, &stop).await?;
-    }
-    server::keep_renewed(settings.server, tls.filter(TlsFiles::has_own).as_ref(), false, &stop);
     let config = probity_kubernetes::Config {
         name: args.name.into(),
         namespaces: args.namespaces.into_iter().map(String::from).collect(),
         trusted: args.trusted_namespaces.into_iter().map(String::from).collect(),
     };
+    if let Some(dir) = &args.service_account {
+        let files =
+            tls.as_ref().ok_or_else(|| Fail::misuse("--service-account needs --tls-dir"))?;
+        let enrol = super::service_account::keep_enrolled(&settings.server, dir, files, &stop);
+        // If the enrolment hangs, the statuses of an earlier operator must not stay true.
+        let report_outage = async {
+            tokio::time::sleep(ENROLMENT_PATIENCE).await;
+            let unenrolled = crate::api::Api::new(&settings)?.operator;
+            probity_kubernetes::run(&config, unenrolled, &stop).await.map_err(Fail::misuse)
+        };
+        tokio::select! {
+            enrolled = enrol => enrolled?,
+            ended = report_outage => ended?,
+        }
+    }
+    server::keep_renewed(settings.server, tls.filter(TlsFiles::has_own).as_ref(), false, &stop);
     probity_kubernetes::run(&config, coordinators, &stop).await.map_err(Fail::misuse)?;
     Ok(std::process::ExitCode::SUCCESS)
 }

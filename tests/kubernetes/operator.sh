@@ -113,6 +113,9 @@ test_discovery() {
     await "the named port" has_targets port plain.team.svc:81
     await "the annotated Service" has_targets annotated http://site.team.svc:80/index.html
     team wait probe/tcp probe/annotated --for=condition=Up --timeout=180s
+    team annotate service site probity.dev/probe-
+    expect_condition probe/annotated Up 'Unknown TargetsHeld'
+    team delete probe annotated
 }
 
 test_ownership() {

@@ -100,7 +100,7 @@ fn readiness(config: &Config, key: &Key, wanted: &Wanted, evidence: Evidence<'_>
             return (None, "Unreachable", format!("cannot read from the coordinators: {why}"));
         }
         (Evidence::Stopping, Ok(_)) => {
-            return (None, "OperatorStopped", "the operator is not running".to_owned());
+            return (None, "OperatorStopped", "no operator serves this namespace".to_owned());
         }
     };
     if stored.is_some_and(|stored| !config.owns(key, stored)) {
@@ -134,6 +134,10 @@ fn verdict(probe: &Probe) -> Finding {
     match (&probe.verdict, error) {
         (Verdict::Down, _) => (Some(false), "Down", format!("a target is down{last}")),
         (_, Some(error)) => (None, "DiscoveryFailed", error.clone()),
+        (_, None) if discovery.is_some_and(|discovery| discovery.held.is_some()) => {
+            let why = "the present targets are not checked: they wait for `probity targets accept`";
+            (None, "TargetsHeld", why.to_owned())
+        }
         (Verdict::Up, None) if !is_pending => (Some(true), "Up", "all targets are up".to_owned()),
         (Verdict::Up | Verdict::Unknown | Verdict::Other(_), None) => {
             let why = probe.nobody.clone().or_else(|| probe.push.as_ref()?.problem.clone());

@@ -8,6 +8,10 @@
 {{- fail (printf "coordinator.replicas cannot change: expected %d, as at the installation" $members) }}
 {{- end }}
 {{- end }}
+{{- $surplus := printf "data-%s-coordinator-%d" $name (int $values.replicas) }}
+{{- if lookup "v1" "PersistentVolumeClaim" .Release.Namespace $surplus }}
+{{- fail (printf "the claim %s is from an installation with more coordinators: raise coordinator.replicas, or delete all claims" $surplus) }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {{- include "probity.metadata" $own | nindent 2 }}
