@@ -196,9 +196,13 @@ impl Api {
                 format!("{} (`probity audit` shows whether it was applied)", status.message())
             }
             code if broke || code == Code::Unavailable && !answered => {
+                let tls = match self.web_scheme {
+                    "http" => "; a server with a login or TLS needs --tls-dir",
+                    _ => "",
+                };
                 format!(
                     "no coordinator answers at {} ({}); is it running? (--server or PROBITY_SERVER \
-                     sets the address)",
+                     sets the address{tls})",
                     self.servers,
                     cause(status)
                 )

@@ -24,6 +24,8 @@ use crate::{Fail, Outcome, exit};
 
 /// How long the command waits for a new member to catch up.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(300);
+/// After this time, the command names the usual reason why a new member does not catch up.
+const HINT_AFTER: Duration = Duration::from_secs(10);
 /// A member that is at least this many log entries behind is lagging.
 const LAGGING_ENTRIES_MIN: u64 = 1_000;
 
@@ -126,16 +128,25 @@ async fn add(
     }
     let deadline = Instant::now() + CATCH_UP_TIMEOUT;
     let mut last_lag = None;
+    let mut hint_at = (format != Format::Json).then(|| Instant::now() + HINT_AFTER);
     while Instant::now() < deadline {
         // Reads can fail during an election. The command continues to wait.
         let members: List<Member> = match api.read("/api/v1/members").await {
             Ok(value) => parse(&value)?,
             Err(_) => List::default(),
         };
-        let mut members = members.items.iter().map(|m| &m.status);
+        let members = members.items.iter().map(|m| &m.status);
         let id = format!("{:x}", member.id);
         let settled = members.clone().all(|m| !m.leaving);
-        let found = members.find(|m| m.id == id);
+        let found = members.clone().find(|m| m.id == id);
+        if hint_at.take_if(|at| *at < Instant::now()).is_some() {
+            let others: Vec<_> = members.filter(|m| m.votes).map(|m| m.address.as_str()).collect();
+            print_out!(
+                "  still waiting: can {} reach the others? {}",
+                member.name,
+                others.join(" ")
+            );
+        }
         if settled && found.is_some_and(|m| m.votes) {
             // The leader already counts the new member as a voter, but a quorum may not know this
             // yet. The leader answers a repeated join request only when a quorum does. From then

@@ -287,8 +287,8 @@ impl ReplicaThread {
         if took > SLOW_STEP && self.slow_step.is_due() {
             tracing::warn!(
                 took_ms = took.as_millis() as u64,
-                "a step of the replica was slow: this host is busy, or its disk is slow; the other \
-                 members elect a new leader after 500 ms"
+                "a step of the replica was slow: this host is busy, or its disk is slow; in a \
+                 cluster, the others elect a new leader after 500 ms"
             );
         }
         let more = actions.more;

@@ -23,11 +23,22 @@ impl OperatorService {
         &self,
         admitted: &Admitted,
     ) -> Result<InitClusterReply, Status> {
-        let look = |state: &State, _: &Live<'_>| state.meta().cluster_id.clone();
-        let already = self.node.query(look).await.map_err(Status::from)?;
+        let look = |state: &State, _: &Live<'_>| {
+            let names: Vec<String> = state.members.iter().map(|m| m.name.clone()).collect();
+            (state.meta().cluster_id.clone(), names)
+        };
+        let (already, names) = self.node.query(look).await.map_err(Status::from)?;
         if !already.is_empty() {
+            let absent = self.config.initial_members.keys().find(|name| !names.contains(name));
+            let hint = absent.map_or_else(String::new, |name| {
+                format!(
+                    ", without {name} of initialMembers: add members with `probity cluster join`, \
+                     or move {} away if it is from an earlier installation",
+                    self.config.data_dir.display()
+                )
+            });
             return Err(Status::already_exists(format!(
-                "already initialised as cluster {already}"
+                "already initialised as cluster {already}{hint}"
             )));
         }
         let formation = self.next_formation().await?;

@@ -231,12 +231,15 @@ fn member_silent(member: &str, state: Option<&State>) -> Parts {
     let answering = |state: &State| {
         let all = state.members.len();
         let answering = all.saturating_sub(state.meta().silent_members.len());
-        format!("{answering} of {all} coordinators answer, and alerts need a majority")
+        format!(
+            "{answering} of {all} coordinators answer, and alerts need a majority of the voters"
+        )
     };
     Parts {
         extent: state.map(answering).unwrap_or_default(),
         next_step: format!(
-            "start it again; if its data is lost, run `probity cluster replace {member} ADDRESS`"
+            "check its network, or start it again; if its data is lost, run `probity cluster \
+             replace {member} ADDRESS`"
         ),
         ..Parts::of_state(&format!("coordinator {member}"), "silent")
     }
