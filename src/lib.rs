@@ -4,6 +4,7 @@
 // All output goes through `output`, which escapes it.
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
+mod allocator;
 mod api;
 mod args;
 mod cells;
@@ -21,18 +22,6 @@ use std::process::ExitCode;
 use clap::Parser;
 
 pub(crate) use outcome::{Fail, Outcome, exit};
-
-/// Keeps a server from using huge pages, unless the user has decided otherwise. With them, the
-/// first byte that a thread touches costs 2 MB.
-fn avoid_huge_pages(command: &args::Command) {
-    use args::Command::{Blackbox, Coordinator, Prober, Up};
-    if matches!(command, Up(_) | Coordinator(_) | Prober(_) | Blackbox(_))
-        && std::env::var_os("MIMALLOC_ALLOW_THP").is_none()
-    {
-        // A kernel that refuses only leaves the process larger.
-        let _ = nix::sys::prctl::set_thp_disable(true);
-    }
-}
 
 fn start_runtime(command: &args::Command) -> std::io::Result<tokio::runtime::Runtime> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
@@ -54,7 +43,7 @@ pub fn command_line() -> clap::Command {
 /// from which the program was built, if that is known.
 pub fn run(commit: Option<&str>) -> ExitCode {
     let cli = args::Cli::parse();
-    avoid_huge_pages(&cli.command);
+    allocator::configure(&cli.command);
     let runtime = match start_runtime(&cli.command) {
         Ok(runtime) => runtime,
         Err(error) => {

@@ -25,7 +25,7 @@ pub use probity_session::Phase;
 use tokio::time::Instant;
 
 use crate::run::memory::admit_run;
-pub use crate::run::memory::runs_max;
+pub use crate::run::memory::{is_memory_scarce, runs_max};
 use crate::run::phases::Phases;
 use crate::run::stalls::Stalls;
 use crate::run::work::OwnWork;

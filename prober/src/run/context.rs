@@ -36,7 +36,7 @@ pub struct ProbeContext {
 }
 
 /// Configuration of a [`ProbeContext`].
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct ContextConfig {
     /// Which addresses probes may connect to.
     pub address_policy: AddressPolicy,
@@ -53,20 +53,6 @@ pub struct ContextConfig {
     pub bodies_bytes_max: Option<u64>,
     /// Where spans and metrics are exported to.
     pub otel: Otel,
-}
-
-impl Default for ContextConfig {
-    fn default() -> ContextConfig {
-        ContextConfig {
-            address_policy: AddressPolicy::default(),
-            secrets_dir: None,
-            secrets_need_allow: false,
-            own_secrets: BTreeSet::new(),
-            secrets: BTreeMap::new(),
-            bodies_bytes_max: None,
-            otel: Otel::default(),
-        }
-    }
 }
 
 impl ProbeContext {

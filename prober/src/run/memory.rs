@@ -28,8 +28,8 @@ struct Limits {
 
 /// `None` if the memory is enough for the usual limits.
 static LIMITS: LazyLock<Option<Limits>> = LazyLock::new(|| {
-    let memory_bytes = probity_host_faults::memory_limit_bytes()?;
-    let bodies_bytes = Some(memory_bytes / BODIES_DIVISOR).filter(|b| *b < BODIES_BYTES_MAX)?;
+    let memory_bytes = scarce_memory_bytes()?;
+    let bodies_bytes = memory_bytes / BODIES_DIVISOR;
     let runs_max = (memory_bytes / BYTES_PER_RUN) as usize;
     tracing::info!(memory_bytes, bodies_bytes, runs_max, "lowered the limits to fit the cgroup");
     let bodies = BodyBudget::new(bodies_bytes);
@@ -37,6 +37,15 @@ static LIMITS: LazyLock<Option<Limits>> = LazyLock::new(|| {
     bodies.permits.forget_permits(bodies.permits.available_permits().saturating_sub(decoders));
     Some(Limits { memory_bytes, bodies, runs_max, runs: Semaphore::new(runs_max) })
 });
+
+fn scarce_memory_bytes() -> Option<u64> {
+    probity_host_faults::memory_limit_bytes().filter(|all| all / BODIES_DIVISOR < BODIES_BYTES_MAX)
+}
+
+/// Whether the cgroup has too little memory for the usual limits.
+pub fn is_memory_scarce() -> bool {
+    scarce_memory_bytes().is_some()
+}
 
 /// Returns the budget for bodies. A size from the configuration comes before the cgroup's limit.
 pub(crate) fn body_budget(configured_bytes: Option<u64>) -> Arc<BodyBudget> {
