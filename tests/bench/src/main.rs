@@ -231,10 +231,7 @@ fn main() -> ExitCode {
         };
     match builder.enable_all().build() {
         Ok(runtime) => runtime.block_on(bench(cli)),
-        Err(e) => {
-            eprintln!("{e}");
-            ExitCode::from(1)
-        }
+        Err(e) => exit_code(Err(e.into())),
     }
 }
 
@@ -312,6 +309,10 @@ async fn bench(cli: Cli) -> ExitCode {
             blackbox::run(&probity, probes.max(1), concurrency.max(1), rounds.max(1)).await
         }
     };
+    exit_code(done)
+}
+
+fn exit_code(done: Result<(), Box<dyn std::error::Error>>) -> ExitCode {
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(e) => {

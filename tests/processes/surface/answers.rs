@@ -9,7 +9,10 @@ use crate::common::wait_for;
 /// The sources that declare the routes of each port. Their string literals are only candidates: a
 /// route counts if the running server has it.
 const SITES: [(Site, &[&str]); 3] = [
-    (Site::Coordinator, &["coordinator/src/web", "coordinator/src/api/request.rs"]),
+    (
+        Site::Coordinator,
+        &["coordinator/src/web", "coordinator/src/web/resources", "coordinator/src/api/request.rs"],
+    ),
     (Site::StatusPage, &["coordinator/src/web/public.rs"]),
     (Site::Prober, &["prober/src/http.rs", "prober/src/blackbox/serve.rs"]),
 ];

@@ -275,7 +275,7 @@ pub(crate) fn record_issue(
     audit::record(
         state,
         command,
-        if op.before.is_empty() { "enrol" } else { "renew" },
+        if op.before.is_empty() && op.shown_serial.is_empty() { "enrol" } else { "renew" },
         &format!("Certificate/{}", op.name),
         &op.before,
         &op.after,

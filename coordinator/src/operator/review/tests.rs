@@ -176,7 +176,8 @@ fn one_problem_of_many_probes_is_one_line() {
     let probe = |i| {
         format!(
             "---\napiVersion: probity/v1\nkind: Probe\nmetadata: {{name: p{i}}}\nspec: {{target: \
-             'http://a/', timeout: null, dependsOn: [db], alerts: [{{downFor: 5m}}]}}\n"
+             'http://a/', http: {{headers: {{a: null}}}}, dependsOn: [db], \
+             alerts: [{{downFor: 5m}}]}}\n"
         )
     };
     let text: String = (0..200).map(probe).collect();
