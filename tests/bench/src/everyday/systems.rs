@@ -17,6 +17,8 @@ use crate::target::{answers, spawn_quiet};
 
 const ZONES: [&str; 3] = ["a", "b", "c"];
 const PROBES_PER_FILE: usize = 1_000;
+/// A namespace holds at most 20,000 resources.
+const PROBES_PER_NAMESPACE: usize = 10_000;
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 pub(super) enum Kind {
@@ -81,10 +83,11 @@ fn part(name: &'static str, processes: &[Process], servers: &[String]) -> Part {
 
 fn probe_files(urls: &[String]) -> Vec<String> {
     let probe = |(i, url)| {
+        let team = i / PROBES_PER_NAMESPACE;
         format!(
-            "---\napiVersion: probity/v1\nkind: Probe\nmetadata: {{name: service-{i}}}\nspec: \
-             {{interval: 60s, target: '{url}', placement: {{count: 3}}, alerts: [{{downFor: \
-             5m}}]}}\n"
+            "---\napiVersion: probity/v1\nkind: Probe\nmetadata: {{name: service-{i}, namespace: \
+             team-{team}}}\nspec: {{interval: 60s, target: '{url}', placement: {{count: 3}}, \
+             alerts: [{{downFor: 5m}}]}}\n"
         )
     };
     let probes: Vec<String> = urls.iter().enumerate().map(probe).collect();
