@@ -21,4 +21,8 @@ pub(crate) struct OperatorArgs {
     /// directory has the files `token` and `ca.crt`, the certificate of Probity's authority
     #[arg(long, value_name = "DIR")]
     pub(crate) service_account: Option<PathBuf>,
+    /// After an operator was removed or killed: set the statuses that it left to unknown, and exit.
+    /// This needs no coordinator
+    #[arg(long, conflicts_with = "service_account")]
+    pub(crate) mark_stopped: bool,
 }

@@ -23,17 +23,21 @@ pub(super) async fn run(args: OperatorArgs, global: &Global) -> Outcome {
     if settings.stale {
         return Err(Fail::misuse("--stale is not for the operator: it needs current data"));
     }
-    let coordinators = crate::api::Api::new(&settings)?.operator;
     let otel = server::otel("probity-operator", &args.name)?;
     server::begin("info", &otel);
-    let stop = server::stop_on_signal();
-    let tls = settings.tls_dir.as_ref().map(TlsFiles::new);
-    server::complete_renewal(tls.as_ref())?;
     let config = probity_kubernetes::Config {
         name: args.name.into(),
         namespaces: args.namespaces.into_iter().map(String::from).collect(),
         trusted: args.trusted_namespaces.into_iter().map(String::from).collect(),
     };
+    if args.mark_stopped {
+        probity_kubernetes::mark_stopped(&config).await.map_err(Fail::no)?;
+        return Ok(std::process::ExitCode::SUCCESS);
+    }
+    let coordinators = crate::api::Api::new(&settings)?.operator;
+    let stop = server::stop_on_signal();
+    let tls = settings.tls_dir.as_ref().map(TlsFiles::new);
+    server::complete_renewal(tls.as_ref())?;
     if let Some(dir) = &args.service_account {
         let files =
             tls.as_ref().ok_or_else(|| Fail::misuse("--service-account needs --tls-dir"))?;

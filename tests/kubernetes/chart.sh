@@ -189,3 +189,28 @@ step_restore() {
     await "the probers are back" probers_match_pods
     await "the probe is up" is_up
 }
+
+await_up_reason() {
+    await "the Probe has the reason $1" kubectl -n shop wait probe/last --timeout 5s \
+        --for "jsonpath={.status.conditions[?(@.type==\"Up\")].reason}=$1"
+}
+
+step_uninstall() {
+    kubectl -n shop apply -f - <<'END'
+apiVersion: probity.dev/v1
+kind: Probe
+metadata: {name: last}
+spec: {target: "http://web.shop.svc/", interval: 2s, timeout: 2s}
+END
+    await_up_reason Up
+    helm get values probity --namespace probity -o json >"$WORK/values.json"
+    helm uninstall probity --namespace probity
+    await_up_reason OperatorStopped
+    [ -z "$(kubectl get clusterroles,clusterrolebindings --selector app.kubernetes.io/name=probity -o name)" ] ||
+        fail "rights remain after the removal"
+    local install=(helm install probity "$CHART" --namespace probity --values "$WORK/values.json")
+    expect_error "from an installation with more coordinators" "${install[@]}" --set coordinator.replicas=1
+    "${install[@]}" --wait --timeout 10m >/dev/null
+    await_up_reason Up
+    await "the earlier probe is up" is_up
+}

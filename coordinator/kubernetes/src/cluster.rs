@@ -8,6 +8,7 @@ use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream, SelectAll};
 use kube::api::{DynamicObject, PostParams};
 use kube::runtime::WatchStreamExt;
+use kube::runtime::watcher::Error::InitialListFailed;
 use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client, ResourceExt};
 use probity_proto::ResourceKind;
@@ -23,8 +24,15 @@ use crate::wanted::Wanted;
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of statuses that are written at the same time.
 const WRITES_MAX: usize = 8;
+const NO_ANSWER: &str = "Kubernetes does not answer";
 
 pub(crate) type Change = (Scope, watcher::Result<Event<DynamicObject>>);
+
+pub(crate) async fn connect() -> Result<Client, String> {
+    Client::try_default()
+        .await
+        .map_err(|e| format!("cannot use Kubernetes: {e} (run in a pod, or set KUBECONFIG)"))
+}
 
 fn api(client: &Client, kind: ResourceKind, namespace: Option<&str>) -> Api<DynamicObject> {
     match namespace {
@@ -55,7 +63,7 @@ pub(crate) async fn confirm(client: &Client, deleted: &[Key]) -> Result<(), Stri
 }
 
 async fn ask<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, String> {
-    let answer = timeout(TIMEOUT, request).await.map_err(|_| "Kubernetes does not answer")?;
+    let answer = timeout(TIMEOUT, request).await.map_err(|_| NO_ANSWER)?;
     answer.map_err(|e| format!("Kubernetes: {}", describe(&e)))
 }
 
@@ -70,6 +78,24 @@ pub(crate) struct Objects {
 }
 
 impl Objects {
+    /// Reads all served objects once. A kind without a definition has none.
+    pub(crate) async fn list(client: &Client, config: &Config) -> Result<Objects, String> {
+        let mut objects = Objects::default();
+        for scope in config.scopes() {
+            let api = api(client, scope.kind, scope.namespace.as_deref());
+            let mut events = watcher::watcher(api, watcher::Config::default()).boxed();
+            while let Some(event) = timeout(TIMEOUT, events.next()).await.map_err(|_| NO_ANSWER)? {
+                match event {
+                    Ok(Event::InitDone) => break,
+                    Ok(event) => objects.record(config, (scope.clone(), Ok(event))),
+                    Err(InitialListFailed(kube::Error::Api(status))) if status.code == 404 => break,
+                    Err(error) => return Err(format!("Kubernetes: {}", describe(&error))),
+                };
+            }
+        }
+        Ok(objects)
+    }
+
     pub(crate) fn is_listed(&self, key: &Key) -> bool {
         self.listed.iter().any(|scope| scope.contains(key))
     }

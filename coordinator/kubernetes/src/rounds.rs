@@ -28,6 +28,8 @@ const SETTLE: Duration = Duration::from_millis(500);
 const RETRY: Duration = Duration::from_secs(60);
 /// The number of namespaces that are changed at the same time.
 const PLANS_MAX: usize = 4;
+/// How often [`mark_stopped`] reads all objects, and writes those that are left.
+const PASSES_MAX: usize = 10;
 
 /// A plan that was carried out.
 struct Attempt {
@@ -46,9 +48,7 @@ pub async fn run(
     coordinators: Operator,
     stop: &CancellationToken,
 ) -> Result<(), String> {
-    let client = Client::try_default()
-        .await
-        .map_err(|e| format!("cannot use Kubernetes: {e} (run in a pod, or set KUBECONFIG)"))?;
+    let client = cluster::connect().await?;
     tracing::info!(name = config.name, "operator started");
     let ((jobs, queued), (done, results)) = (unbounded_channel(), unbounded_channel());
     let mut rounds = Rounds {
@@ -71,6 +71,19 @@ pub async fn run(
     Ok(())
 }
 
+/// Writes the statuses of a stopped operator, for one that could not do so itself.
+pub async fn mark_stopped(config: &Config) -> Result<(), String> {
+    let client = cluster::connect().await?;
+    for _ in 0..PASSES_MAX {
+        let mut objects = Objects::list(&client, config).await?;
+        if report(config, &client, &mut objects, |_| Evidence::Stopping).await == 0 {
+            tracing::info!(objects = objects.all.len(), "marked the operator as stopped");
+            return Ok(());
+        }
+    }
+    Err("some statuses could not be written, or a running operator changed them back".to_owned())
+}
+
 async fn work(client: &Client, mut jobs: UnboundedReceiver<Job>, done: &UnboundedSender<Done>) {
     let run_job = |(namespace, plan, mut operator): Job| async move {
         let attempt = async {
@@ -85,18 +98,21 @@ async fn work(client: &Client, mut jobs: UnboundedReceiver<Job>, done: &Unbounde
         .await;
 }
 
+/// Writes the statuses that are out of date, and returns how many there were.
 async fn report<'e>(
     config: &Config,
     client: &Client,
     objects: &mut Objects,
     evidence: impl Fn(&Key) -> Evidence<'e>,
-) {
+) -> usize {
     let now = Timestamp::now();
     let updates = objects.all.iter().filter_map(|(key, wanted)| {
         Some((key.clone(), status::update(config, key, wanted, evidence(key), now)?))
     });
-    let updates = updates.collect();
+    let updates: Vec<_> = updates.collect();
+    let count = updates.len();
     objects.write(client, config, updates).await;
+    count
 }
 
 struct Rounds<'a> {
@@ -159,7 +175,8 @@ impl Rounds<'_> {
                     tracing::warn!(error, "could not read from the coordinators");
                     (error, Instant::now())
                 });
-                return report(config, client, objects, |_| Evidence::Unreachable(why)).await;
+                report(config, client, objects, |_| Evidence::Unreachable(why)).await;
+                return;
             }
         };
         if outage.take().is_some() {

@@ -2,10 +2,7 @@
 {{- $name := printf "%s-operator" (include "probity.fullname" .) }}
 {{- $global := printf "%s-%s" .Release.Namespace $name }}
 {{- $labels := include "probity.labels" (list . "operator") }}
-{{- $kinds := list }}
-{{- range $path, $_ := .Files.Glob "crds/*.yaml" }}
-{{- $kinds = append $kinds (base $path | trimSuffix ".yaml") }}
-{{- end }}
+{{- $kinds := include "probity.kinds" . | fromJsonArray }}
 apiVersion: v1
 kind: ServiceAccount
 metadata: {{- include "probity.metadata" (list . "operator") | nindent 2 }}
@@ -15,16 +12,7 @@ kind: ClusterRole
 metadata:
   name: {{ $global }}
   labels: {{- $labels | nindent 4 }}
-rules:
-  - apiGroups: [probity.dev]
-    resources: {{ toJson $kinds }}
-    verbs: [get, list, watch]
-  - apiGroups: [probity.dev]
-    resources:
-      {{- range $kinds }}
-      - {{ . }}/status
-      {{- end }}
-    verbs: [update]
+rules: {{- include "probity.operatorRules" . | nindent 2 }}
 {{- range .Values.operator.namespaces | default (list "") }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -71,18 +59,10 @@ spec:
       containers:
         - name: operator
           {{- include "probity.container" . | nindent 10 }}
-          args:
-            - operator
-            - --name={{ .Release.Name | replace "." "-" }}
+          args: {{- include "probity.operatorArgs" . | nindent 12 }}
             - --server={{ include "probity.servers" . }}
             - --tls-dir=/tls
             - --service-account=/enrol
-            {{- with .Values.operator.namespaces }}
-            - --namespaces={{ join "," . }}
-            {{- end }}
-            {{- with .Values.operator.trustedNamespaces }}
-            - --trusted-namespaces={{ join "," . }}
-            {{- end }}
           resources: {{- toYaml .Values.operator.resources | nindent 12 }}
           volumeMounts: {{- include "probity.enrolMounts" . | nindent 12 }}
       volumes: {{- include "probity.enrolVolumes" . | nindent 8 }}
