@@ -33,7 +33,7 @@ fn listening_beyond_loopback_needs_tls_and_a_login() {
         let (url, ca) = ("https://127.0.0.1:8443/", "data/tls/ca.crt");
         assert_eq!(curl(&up, url, &["--cacert", ca]), 401);
         assert_eq!(curl(&up, url, &["--cacert", ca, "--oauth2-bearer", &token]), 200);
-        assert_eq!(curl(&up, "http://127.0.0.1:8443/", &[]), 0);
+        assert_eq!(curl(&up, "http://127.0.0.1:8443/", &[]), 400);
         let stranger = Client { tls_dir: Some(up.path("data/tls")), ..up.admin() };
         assert!(stranger.run(&["get", "probes"]).err.contains("certificate is required"));
     });

@@ -409,11 +409,9 @@ impl Acceptor {
 }
 
 /// Performs a handshake. There is a time limit for the first byte, and one for the whole handshake.
-async fn handshake(tls: &ServerTls, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+async fn handshake(tls: &ServerTls, mut stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
     let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
-    if tokio::time::timeout(FIRST_BYTE_TIMEOUT, stream.peek(&mut [0])).await?? == 0 {
-        return Err(io::ErrorKind::UnexpectedEof.into());
-    }
+    tokio::time::timeout(FIRST_BYTE_TIMEOUT, handshakes::wait_for_hello(&mut stream)).await??;
     tokio::time::timeout_at(deadline, TlsAcceptor::from(tls.0.current()).accept(stream)).await?
 }
 
