@@ -64,7 +64,7 @@ pub(super) async fn explain(api: &mut Api, name: &str, format: Format) -> Outcom
 
 /// Looks up an alert rule by its name. The argument `of` names the SLO or probe that has the rule.
 async fn find(api: &mut Api, of: &str, rule: &str, only_probes: bool) -> Result<Value, Fail> {
-    let (mut rules, mut missing) = (Vec::new(), None);
+    let (mut rules, mut missing) = (Vec::new(), Vec::new());
     let kinds = if only_probes { &[Kind::PROBE][..] } else { &[Kind::SLO, Kind::PROBE] };
     for kind in kinds {
         match api.get::<Object<Alerts>>(&api.item_path(*kind, of)).await {
@@ -77,15 +77,19 @@ async fn find(api: &mut Api, of: &str, rule: &str, only_probes: bool) -> Result<
                     rules.push(alert.rule);
                 }
             }
-            // Only one of the kinds has to exist. The first error is reported if no rule is found.
-            Err(error) => missing = missing.or(Some(error)),
+            // Only one of the kinds has to exist.
+            Err(error) if error.code == exit::NO => missing.push(error.message),
+            Err(error) => return Err(error),
         }
     }
-    match missing {
-        Some(error) if rules.is_empty() => Err(error),
-        _ if rules.is_empty() => Err(Fail::no(format!("{of} has no alerts"))),
-        _ => Err(Fail::no(format!("{of} has no alert {rule:?} (there are: {})", rules.join(", ")))),
+    if missing.len() == kinds.len() {
+        missing.dedup();
+        return Err(Fail::no(missing.join("; ")));
     }
+    if rules.is_empty() {
+        return Err(Fail::no(format!("{of} has no alerts")));
+    }
+    Err(Fail::no(format!("{of} has no alert {rule:?} (there are: {})", rules.join(", "))))
 }
 
 fn lines(name: &str, alert: &AlertReach) -> Vec<Line> {

@@ -201,6 +201,8 @@ pub(super) struct Seen {
     pub(super) unwatched: Vec<(String, usize, String)>,
     /// The push checks whose job cannot report.
     pub(super) unheard: FirstLines,
+    /// The checks whose probers all lack a secret or a right.
+    pub(super) blocked: FirstLines,
 }
 
 impl Seen {
@@ -218,6 +220,7 @@ impl Seen {
             first_broken: Vec::new(),
             unwatched: Vec::new(),
             unheard: FirstLines::default(),
+            blocked: FirstLines::default(),
         }
     }
 }
@@ -327,6 +330,7 @@ pub(super) fn combine(head: Head, overview: Overview, seen: Seen, survey: Survey
         format!("no prober runs {} of probe {probe}: {why}", count_checks(n))
     });
     found.first(seen.unheard, "push checks cannot watch their job");
+    found.first(seen.blocked, "checks cannot run");
     found.first(o.failing, "discoveries fail");
     found.first(o.held, "probes have targets that are held");
     found.first(o.alerts, "alerts fire");

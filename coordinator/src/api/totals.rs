@@ -7,7 +7,7 @@ use probity_api::{Answer, Problem, Status};
 use probity_core::account::AccountView;
 use probity_core::alerting;
 use probity_core::verdict::{self, Finding};
-use probity_core::{State, assign, maintenance};
+use probity_core::{State, assign, maintenance, pair_key};
 use probity_proto::v1::*;
 
 use super::as_of::as_of;
@@ -105,7 +105,12 @@ impl Seen {
         }
         match check.verdict() {
             Verdict::Up => self.up += 1,
-            Verdict::Unknown => self.unknown += 1,
+            Verdict::Unknown => {
+                self.unknown += 1;
+                if let Some(reason) = blocked_by(state, check) {
+                    self.blocked.add(|| blocked(check, reason));
+                }
+            }
             Verdict::Down => {
                 self.down += 1;
                 if self.first_down.len() < TOLD {
@@ -146,6 +151,27 @@ impl Seen {
 
 fn of_probe(check: &CheckRecord, message: String) -> Problem {
     Problem { probe: Some(format!("{}/{}", check.namespace, check.probe)), ..message.into() }
+}
+
+/// Why each prober of a check missed its last run, if only a person can change that.
+fn blocked_by(state: &State, check: &CheckRecord) -> Option<Reason> {
+    const LASTING: [Reason; 3] =
+        [Reason::NoPermission, Reason::AddressForbidden, Reason::SecretMissing];
+    let mut reasons = assign::of_check(state, &check.check)
+        .filter(|a| a.until_us == 0 && a.prober != assign::JOB)
+        .map(|a| state.voters.get(&pair_key(&a.check, &a.prober)).map(VoterRecord::last_reason))
+        .map(|reason| reason.filter(|reason| LASTING.contains(reason)));
+    reasons.next()?.filter(|_| reasons.all(|reason| reason.is_some()))
+}
+
+fn blocked(check: &CheckRecord, reason: Reason) -> Problem {
+    let CheckRecord { check: name, probe, namespace, .. } = check;
+    let message = format!(
+        "{name} could not run on any of its probers ({}): see `probity describe probe {probe} -n \
+         {namespace}`",
+        reason.label()
+    );
+    of_probe(check, message)
 }
 
 fn down(state: &State, check: &CheckRecord) -> Problem {

@@ -4,4 +4,5 @@ mod backups;
 mod clusters;
 mod files;
 mod login;
+mod status;
 mod up;
