@@ -17,6 +17,8 @@ use crate::node::Node;
 
 /// The wait after a start, in which the member catches up, and after a failure.
 const PAUSE: Duration = Duration::from_secs(300);
+/// The state must hold an error whole. Otherwise the member would report it again and again.
+const ERROR_CHARS_MAX: usize = probity_core::bounds::TEXT_BYTES_MAX / size_of::<char>();
 
 type Failure = Box<dyn Error + Send + Sync>;
 
@@ -26,11 +28,14 @@ pub(crate) async fn run(node: Node, name: String, config: BackupsConfig, stop: C
         let mut wait = pause;
         loop {
             tokio::time::sleep(wait).await;
-            wait = back_up_if_due(&node, &name, &config).await.unwrap_or_else(|error| {
+            let result = back_up_if_due(&node, &name, &config).await;
+            wait = *result.as_ref().unwrap_or(&pause);
+            let problem = result.err().map(|error| {
                 let (dir, error) = (config.dir.display(), describe(&*error));
                 tracing::error!(%dir, error, "could not write a backup");
-                pause
+                format!("{dir}: {error}").chars().take(ERROR_CHARS_MAX).collect()
             });
+            node.shared.backup_error.send_replace(problem.unwrap_or_default());
         }
     };
     stop.run_until_cancelled(work).await;

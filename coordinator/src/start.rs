@@ -284,6 +284,7 @@ impl Member {
             reported: tokio::sync::Semaphore::new(crate::node::REPORTED_BYTES as usize),
             stranger: Default::default(),
             conditions: Default::default(),
+            backup_error: Default::default(),
             looks: Default::default(),
             revisions: std::sync::Mutex::new(replica.state().revisions()),
             apply_times,

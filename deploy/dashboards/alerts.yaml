@@ -50,6 +50,12 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The targets of a probe cannot be discovered; its last known targets are still checked."
+      - alert: ProbityBackupFails
+        expr: "probity_backup_failing == 1"
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A coordinator cannot write its regular backups; `probity status` says why."
       - alert: ProbityNotificationsStuck
         expr: "probity_notifications_waiting > 0"
         for: 10m

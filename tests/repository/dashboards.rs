@@ -26,7 +26,7 @@ const ROWS: [(&str, &[&str]); 6] = [
 ];
 
 /// The Prometheus alert rules, each as (name, expression, duration, severity, summary).
-const ALERTS: [(&str, &str, &str, &str, &str); 9] = [
+const ALERTS: [(&str, &str, &str, &str, &str); 10] = [
     (
         "ProbityNoLeader",
         "sum(probity_raft_leader) == 0 or absent(probity_raft_leader)",
@@ -82,6 +82,13 @@ const ALERTS: [(&str, &str, &str, &str, &str); 9] = [
         "15m",
         "ticket",
         "The targets of a probe cannot be discovered; its last known targets are still checked.",
+    ),
+    (
+        "ProbityBackupFails",
+        "probity_backup_failing == 1",
+        "15m",
+        "ticket",
+        "A coordinator cannot write its regular backups; `probity status` says why.",
     ),
     (
         "ProbityNotificationsStuck",

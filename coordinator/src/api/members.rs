@@ -153,6 +153,9 @@ pub(super) fn of_members(state: &State, live: &Live<'_>) -> Found {
         if let Some(problem) = Standing::of(state, live, m.id).problem() {
             found.add(format!("member {}: {problem}", m.name));
         }
+        if !m.backup_error.is_empty() {
+            found.add(format!("the last backup of member {} failed: {}", m.name, m.backup_error));
+        }
     }
     let mute = state.members.iter().filter(|m| !m.cannot_issue.is_empty());
     found.some(mute, "members cannot issue certificates", |m| {

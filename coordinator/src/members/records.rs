@@ -68,10 +68,17 @@ pub(crate) async fn keep_own_record(
         if let Ok(found) = endpoints.unusable(&node, &failed).await {
             unusable_receivers = found;
         }
+        let mut backup_error = node.shared.backup_error.borrow().clone();
+        // Members of the last release would drop this field.
+        if !backup_error.is_empty() && !node.query(|s, _| s.has_version_2()).await.unwrap_or(false)
+        {
+            backup_error.clear();
+        }
         // Read the files each time, so that a newly signed issuer.crt needs no restart.
         let own = MemberRecord {
             cannot_issue: crate::auth::issuer::cannot_issue(tls.as_ref(), &own.name),
             unusable_receivers: unusable_receivers.clone(),
+            backup_error,
             ..own.clone()
         };
         let up_to_date = if leader.leading {

@@ -151,6 +151,8 @@ pub(crate) struct Shared {
     /// The problem that keeps a member from working in the cluster, such as a full disk. The key is
     /// the member's id. The leader fills this map by asking the inactive members.
     pub(crate) conditions: Mutex<BTreeMap<u64, String>>,
+    /// Why the last regular backup of this member failed. Empty: it did not fail.
+    pub(crate) backup_error: watch::Sender<String>,
     /// Times each "look" (a read of the state on the replica's thread), and counts the slow ones.
     pub(crate) looks: QueryTimes,
     /// The current revision (version number) of each table in the state. A task compares these

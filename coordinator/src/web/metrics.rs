@@ -36,6 +36,8 @@ probity_server::metrics! {
         "Idle connections that were closed after 20 s, or to make room for a new connection.";
     FAILED_HANDSHAKES: Counter "probity_handshakes_failed_total" []
         "TLS handshakes that failed or timed out.";
+    BACKUP_FAILING: Gauge "probity_backup_failing" []
+        "Whether the last regular backup since this member's start failed.";
 }
 
 probity_server::metrics! {
@@ -83,6 +85,7 @@ pub(crate) async fn scrape(node: &Node, connections: &Connections) -> Result<Str
     let (status, violations, now_us) = node.query(look).await?;
     let mut out = Scrape::default();
     member(&status, &node.shared.looks, connections, &mut out);
+    out.set(&BACKUP_FAILING, f64::from(!node.shared.backup_error.borrow().is_empty()));
     if status.role == Role::Leader {
         out.set(&VIOLATIONS, violations as f64);
         cluster(node, &mut out).await?;

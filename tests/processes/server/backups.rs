@@ -6,7 +6,7 @@ use std::process::Command;
 use probity_test_support::skip_without;
 
 use super::up::{Up, good_runs, succeed};
-use crate::common::{CommandOutput, wait_for};
+use crate::common::{CommandOutput, answers_text, wait_for};
 
 fn files(up: &Up, dir: &str, suffix: &str) -> BTreeSet<String> {
     let entries = std::fs::read_dir(up.path(dir)).into_iter().flatten().flatten();
@@ -72,4 +72,23 @@ fn backups_rotate_and_restore_the_history() {
         wait_for("new backups", || backups().difference(&before).nth(1).cloned());
         assert!(backups().is_superset(&before), "the backups of the lost server stay");
     }
+}
+
+#[test]
+fn failed_backup_degrades_the_status_until_one_succeeds() {
+    let up = Up::new();
+    up.write("up.yaml", "backups: {dir: blocked/backups, every: 1s}");
+    up.write("blocked", "a file where the folder belongs");
+    let _server = up.start(&[]);
+    let status = |code| Some(up.admin().run(&["status"])).filter(|said| said.code == code);
+    let metrics = || answers_text(up.http, "/metrics").expect("the metrics");
+
+    let said = wait_for("a degraded status", || status(1));
+
+    assert!(said.out.contains("the last backup of member local-1 failed: "), "{said:?}");
+    assert!(said.out.contains("blocked/backups: File exists"), "{said:?}");
+    assert!(metrics().contains("\nprobity_backup_failing 1"));
+    std::fs::remove_file(up.path("blocked")).expect("removed");
+    wait_for("a good status", || status(0));
+    assert!(metrics().contains("\nprobity_backup_failing 0"));
 }

@@ -6,7 +6,7 @@ use probity_proto::v1::*;
 
 fn member_texts(member: &mut MemberRecord) -> impl Iterator<Item = &mut String> {
     let errors = member.unusable_receivers.iter_mut().map(|unusable| &mut unusable.error);
-    std::iter::once(&mut member.cannot_issue).chain(errors)
+    [&mut member.cannot_issue, &mut member.backup_error].into_iter().chain(errors)
 }
 
 /// Returns the free-text fields of a command, such as reasons and errors. These fields may be cut.
