@@ -50,10 +50,7 @@ pub enum FileError {
         source: BackupError,
     },
     /// The backup file to create exists already, or the data directory for a restore is not empty.
-    #[error(
-        "{} exists already and was not changed: move it away, or set another dataDir",
-        .0.display()
-    )]
+    #[error("{} exists already and was not changed: move it, or use another path", .0.display())]
     Exists(PathBuf),
     /// The format of the new store cannot be written.
     #[error(transparent)]

@@ -49,6 +49,8 @@ pub struct CoordinatorConfig {
     /// The founding members of the cluster, as a map from name to address. These members use the
     /// addresses to find each other and form the cluster.
     pub initial_members: BTreeMap<String, String>,
+    /// The addresses of the members of a cluster that exists already.
+    pub other_members: Vec<String>,
     /// Whether the initial members form their cluster, and replace lost members, by themselves.
     pub auto_members: bool,
     /// Which pods may enrol, if the coordinator runs in Kubernetes.
@@ -181,6 +183,9 @@ config_object! {
         /// First members of the cluster, as `NAME: HOST:PORT`: 1, 3 or 5, including this one.
         /// Leave it out for a member that joins later.
         initial_members: BTreeMap<String, HostPort> = "{}",
+        /// Members of the existing cluster, as `HOST:PORT`. With this key, the coordinator never
+        /// forms a cluster of its own, and notices if it has lost its data.
+        other_members: Vec<HostPort> = "[]",
         /// Form the cluster without `cluster init`, once all `initialMembers` answer and none has
         /// data. The leader also replaces each of them that returns with an empty data directory.
         auto_members: bool = "false",
@@ -340,6 +345,7 @@ impl CoordinatorConfig {
             grpc,
             advertise,
             initial_members: file.initial_members.into_iter().map(|(n, a)| (n, a.0)).collect(),
+            other_members: file.other_members.into_iter().map(|address| address.0).collect(),
             auto_members: file.auto_members,
             kubernetes: file.kubernetes.map(|pods| pods.checked(&mut problems)),
             tls: file.tls.map(|t| TlsFiles::new(t.dir)),
@@ -388,6 +394,7 @@ impl CoordinatorConfig {
             let open: Vec<&str> = self
                 .initial_members
                 .values()
+                .chain(&self.other_members)
                 .map(String::as_str)
                 .chain([self.advertise.as_str()])
                 .filter(|a| !is_loopback(a))

@@ -343,7 +343,8 @@ impl Member {
     fn spawn_member_tasks(&self, config: &CoordinatorConfig, common: &Common) {
         let (node, own, stop) = (&self.node, &self.own, &self.stop);
         let initial = config.initial_members.iter().filter(|(name, _)| **name != config.name);
-        let others = initial.map(|(_, address)| address.clone()).collect();
+        let later = config.other_members.iter().filter(|address| **address != config.advertise);
+        let others = initial.map(|(_, address)| address).chain(later).cloned().collect();
         let tls = || config.tls.clone();
         let peers = self.peers.clone();
         let find = find_members(others, tls(), node.clone(), peers, own.clone(), stop.clone());

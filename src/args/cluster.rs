@@ -5,8 +5,6 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::server::ServerArgs;
-
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
     /// Write a folder for each host of a cluster, with its configuration files and certificates
@@ -24,7 +22,7 @@ pub(crate) enum ClusterCommand {
     /// becomes a voter when it has caught up
     #[command(
         after_help = "Example:\n  probity coordinator --config c4.yaml         on the new host, \
-            without initialMembers and with an empty dataDir\n  probity cluster join \
+            with otherMembers and an empty dataDir\n  probity cluster join \
             c4.example.com:7601"
     )]
     Join {
@@ -82,14 +80,20 @@ pub(crate) enum ClusterCommand {
         after_help = "Example:\n  probity cluster restore probity-2026-11-25.backup --config \
             c1.yaml\n  probity coordinator --config c1.yaml\n  probity cluster join \
             c2.example.com:7601     and so on; c2 starts with an empty data directory\n  probity \
-            cluster restore old.backup --config c1.yaml --check     checks the backup, restores \
-            nothing"
+            cluster restore old.backup --check     checks the backup, restores nothing"
     )]
     Restore {
         /// File with the backup
         file: PathBuf,
-        #[command(flatten)]
-        server: ServerArgs,
+        /// Configuration file of the coordinator; for `up`, use `probity up --restore` instead
+        #[arg(long, value_name = "FILE", required_unless_present = "check")]
+        config: Option<PathBuf>,
+        /// Only check the backup, and the configuration if there is one
+        #[arg(long)]
+        check: bool,
+        /// Use plain text instead of mutual TLS; allowed only if every address is on loopback
+        #[arg(long, requires = "config")]
+        insecure: bool,
     },
     /// Show members, their roles and how far each is behind; exits with 1 if one lags or does not
     /// answer

@@ -10,8 +10,7 @@ pub(crate) struct ServerArgs {
     #[arg(long, value_name = "FILE")]
     pub(crate) config: PathBuf,
     /// Only check that the server could start: its configuration, certificate, data directory and
-    /// addresses. Changes nothing, and works while the server runs. With `cluster restore`, this
-    /// flag checks the configuration and the backup
+    /// addresses. Changes nothing, and works while the server runs
     #[arg(long)]
     pub(crate) check: bool,
     /// Use plain text instead of mutual TLS; allowed only if every address is on loopback

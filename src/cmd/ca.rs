@@ -247,10 +247,9 @@ pub(super) async fn token(
         _ if args.login.is_some() => TokenUse::Login,
         _ => TokenUse::Enrol,
     };
-    let files =
-        settings.tls_dir.as_ref().map(TlsFiles::new).ok_or_else(|| {
-            Fail::misuse("--tls-dir is not set: a cluster without TLS has no tokens")
-        })?;
+    let files = settings.tls_dir.as_ref().map(TlsFiles::new).ok_or_else(|| {
+        Fail::misuse("tokens need TLS: set --tls-dir to the certificate of an admin")
+    })?;
     // The secret is created here. The cluster only receives its hash.
     let (id, (secret, hash)) = (new_id(), new_secret());
     let token = match token_use {

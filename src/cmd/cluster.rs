@@ -9,6 +9,7 @@ use probity_api::{List, Member, MemberRole, Object, Status, Upgrade};
 use probity_coordinator::CoordinatorConfig;
 use probity_coordinator::backup::{self, Writer};
 use probity_coordinator::backup_rotation::Series;
+use probity_coordinator::restore::Restored;
 use probity_rpc::v1::{
     BackupRequest, InitClusterRequest, JoinMemberRequest, MembershipReply, RemoveMemberRequest,
     TransferLeaderRequest,
@@ -16,7 +17,7 @@ use probity_rpc::v1::{
 use serde_json::json;
 
 use crate::api::{Api, parse, print_answer, request_id};
-use crate::args::{ClusterCommand, Format, ServerArgs};
+use crate::args::{ClusterCommand, Format};
 use crate::cells::{cell, optional, yes_no};
 use crate::output::{Column, Table, print_err, print_json, print_out};
 use crate::settings::Settings;
@@ -70,7 +71,13 @@ pub(super) async fn run(
         ClusterCommand::Backup { file, keep: Some(keep), no_history } => {
             rotate_backups(api, &file, keep, !no_history, format).await
         }
-        ClusterCommand::Restore { file, server } => restore(&file, &server, format),
+        ClusterCommand::Restore { file, config, check, insecure } => {
+            let load = |path| CoordinatorConfig::load(path, insecure).map(|config| (path, config));
+            match config.as_deref().map(load).transpose().map_err(Fail::misuse)? {
+                Some((path, config)) if !check => restore(&file, path, &config, format),
+                Some(_) | None => check_backup(&file),
+            }
+        }
         ClusterCommand::Status => status(api, format).await,
     }
 }
@@ -116,14 +123,17 @@ async fn add(
     no_wait: bool,
     format: Format,
 ) -> Outcome {
+    let before: List<Member> = api.get("/api/v1/members").await?;
     let request = JoinMemberRequest { request_id: request_id(), address, replaces };
     let reply = api.call(async |mut c| c.join_member(request.clone()).await).await?;
     let member = reply.member.clone().unwrap_or_default();
-    if no_wait {
+    let id = format!("{:x}", member.id);
+    let is_learner = !before.items.iter().any(|m| m.status.id == id && m.status.votes);
+    if is_learner && no_wait {
         print_change("is a learner, and becomes a voter when it has caught up", &reply, format);
         return Ok(ExitCode::SUCCESS);
     }
-    if format != Format::Json {
+    if is_learner && format != Format::Json {
         print_out!("{} is a learner; it becomes a voter when it has caught up", member.name);
     }
     let deadline = Instant::now() + CATCH_UP_TIMEOUT;
@@ -136,7 +146,6 @@ async fn add(
             Err(_) => List::default(),
         };
         let members = members.items.iter().map(|m| &m.status);
-        let id = format!("{:x}", member.id);
         let settled = members.clone().all(|m| !m.leaving);
         let found = members.clone().find(|m| m.id == id);
         if hint_at.take_if(|at| *at < Instant::now()).is_some() {
@@ -181,11 +190,7 @@ async fn add(
 async fn remove(api: &mut Api, member: String, format: Format) -> Outcome {
     let request = RemoveMemberRequest { request_id: request_id(), member };
     let reply = api.call(async |mut c| c.remove_member(request.clone()).await).await?;
-    print_change(
-        "is removed: its process ends, and its data directory can be deleted",
-        &reply,
-        format,
-    );
+    print_change("is removed: its process ends, and its store is no longer needed", &reply, format);
     Ok(ExitCode::SUCCESS)
 }
 
@@ -256,21 +261,33 @@ async fn backup(api: &mut Api, path: &Path, history: bool, format: Format) -> Ou
     Ok(ExitCode::SUCCESS)
 }
 
-fn restore(path: &Path, server: &ServerArgs, format: Format) -> Outcome {
-    let config = CoordinatorConfig::load(&server.config, server.insecure).map_err(Fail::misuse)?;
-    if server.check {
-        let checked = backup::read(path).map_err(|e| Fail::of(exit::NO, &e))?;
-        let (header, rows) = checked.whole().map_err(|e| Fail::of(exit::NO, &e))?;
-        print_out!(
-            "{}: cluster {} at index {}, {rows} rows: the backup is intact",
-            path.display(),
-            header.cluster_id,
-            header.index
-        );
-        return Ok(ExitCode::SUCCESS);
-    }
+fn check_backup(path: &Path) -> Outcome {
+    let checked = backup::read(path).map_err(|e| Fail::of(exit::NO, &e))?;
+    let (header, rows) = checked.whole().map_err(|e| Fail::of(exit::NO, &e))?;
+    print_out!(
+        "{}: cluster {} at index {}, {rows} rows: the backup is intact",
+        path.display(),
+        header.cluster_id,
+        header.index
+    );
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(super) fn restore_with_warning(
+    path: &Path,
+    config: &CoordinatorConfig,
+) -> Result<Restored, Fail> {
     let restored =
-        probity_coordinator::restore::restore(path, &config).map_err(|e| Fail::of(exit::NO, &e))?;
+        probity_coordinator::restore::restore(path, config).map_err(|e| Fail::of(exit::NO, &e))?;
+    print_err!(
+        "warning: tokens and certificates that were revoked after this backup may be valid again: \
+         repeat `probity ca revoke` for them"
+    );
+    Ok(restored)
+}
+
+fn restore(path: &Path, config_path: &Path, config: &CoordinatorConfig, format: Format) -> Outcome {
+    let restored = restore_with_warning(path, config)?;
     let (old, index) = (restored.header.cluster_id, restored.header.index);
     if format == Format::Json {
         print_json(&json!({
@@ -285,7 +302,7 @@ fn restore(path: &Path, server: &ServerArgs, format: Format) -> Outcome {
         restored.cluster_id,
         config.data_dir.display()
     );
-    print_out!("  probity coordinator --config {}", server.config.display());
+    print_out!("  probity coordinator --config {}", config_path.display());
     print_out!(
         "  probity cluster join ADDRESS      for each further member, with an empty data directory"
     );

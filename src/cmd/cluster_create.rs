@@ -148,7 +148,7 @@ impl Plan {
         }
         if let Some(local) = self.servers.iter().find(|s| is_loopback(s) && !self.is_trial) {
             return refuse(format!(
-                "other hosts cannot reach the member at {local} (for `up`, set --listen)"
+                "other hosts cannot reach the member at {local} (set listen.grpc in its --config)"
             ));
         }
         if self.hosts.iter().any(|host| host.folder() == "tls") {
@@ -175,7 +175,7 @@ impl Plan {
             let hosts = vec![host.name.clone()];
             let member = Part { hosts, ..Part::with_role(&member, Role::Coordinator) };
             let servers = [
-                ("coordinator", member, self.coordinator_keys(host)),
+                ("coordinator", member, self.coordinator_keys(host, &folder)),
                 ("prober", Part::with_role(&prober, Role::Prober), self.prober_keys(host)),
             ];
             let [etc, data] = match self.is_trial {
@@ -197,22 +197,28 @@ impl Plan {
         Ok(())
     }
 
-    fn coordinator_keys(&self, host: &Host) -> Value {
+    fn coordinator_keys(&self, host: &Host, folder: &Path) -> Value {
         let listen = |port: u16| match self.is_trial {
             true => host.at(port).replace("localhost", "127.0.0.1"),
             false => format!(":{port}"),
         };
         let own_url = format!("https://{}", host.at(host.port - 1));
+        // A recovery empties the data directory, so the backups are elsewhere.
+        let backups =
+            if self.is_trial { folder.join("backups") } else { "/var/backups/probity".into() };
         let mut keys = json!({
             "cluster": self.args.name,
             "listen": {"http": listen(host.port - 1), "grpc": listen(host.port)},
             "advertise": host.grpc(),
             "externalUrl": self.args.external_url.as_ref().map_or(&own_url, |url| &url.0),
-            "backups": {"every": "24h", "keep": 7},
+            "backups": {"dir": backups.to_string_lossy(), "every": "24h", "keep": 7},
         });
         if self.args.join.is_none() {
             let member = |host: &Host| (server_names(host.number)[0].clone(), host.grpc());
             keys["initialMembers"] = self.hosts.iter().map(member).collect();
+        } else {
+            keys["otherMembers"] =
+                self.servers.iter().filter(|server| **server != host.grpc()).cloned().collect();
         }
         keys
     }
@@ -252,6 +258,9 @@ impl Plan {
             lines.push(format!("All hosts must reach {}.", self.servers.join(", ")));
             lines.push("Copy your secrets into each host's secretsDir. Then, here:".to_owned());
             lines.extend(self.hosts.iter().map(|h| format!("  probity cluster join {}", h.grpc())));
+            let new: Value = self.hosts.iter().map(Host::grpc).collect();
+            lines.push("If a member is `probity up`, add this to its --config:".to_owned());
+            lines.push(format!("  otherMembers: {new}"));
             return lines;
         }
         let servers = self.servers.join(",");

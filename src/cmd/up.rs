@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use futures_util::FutureExt;
 use probity_api::Status;
 use probity_coordinator::config::{UpConfig, UpFile, UpFlags};
+use probity_coordinator::{Fatal, OpenError, StartError};
 use probity_prober::ProberConfig;
 use probity_prober::config::SPOOL_AGE_MAX;
 use probity_prober::selfcheck::SelfCheckConfig;
@@ -85,9 +86,12 @@ pub(super) async fn run(args: UpArgs) -> Outcome {
     // The coordinator stops after the probers, so that it receives their last results.
     let coordinator_stop = CancellationToken::new();
     let coordinator =
-        probity_coordinator::start(config.coordinator.clone(), coordinator_stop.clone())
-            .await
-            .map_err(|e| Fail::of(exit::NO, &e))?;
+        probity_coordinator::start(config.coordinator.clone(), coordinator_stop.clone()).await;
+    let removed = removal(&config);
+    if matches!(coordinator, Err(StartError::Replica(OpenError::Removed { .. }))) {
+        return Err(removed);
+    }
+    let coordinator = coordinator.map_err(|e| Fail::of(exit::NO, &e))?;
     let system = System {
         args,
         name,
@@ -106,8 +110,26 @@ pub(super) async fn run(args: UpArgs) -> Outcome {
         system.run(resources, started).inspect(|_| coordinator_stop.cancel()),
         coordinator.wait().inspect(|_| stop.cancel()),
     );
+    if matches!(ended, Err(Fatal::Removed { .. })) {
+        return Err(removed);
+    }
     ended.map_err(|e| Fail::of(exit::NO, &e))?;
-    outcome
+    outcome?;
+    let typed: Vec<String> = std::env::args().skip(1).collect();
+    print_out!("stopped; `{} {}` continues with the same data", invoked(), typed.join(" "));
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The error of an `up` that has left its cluster. systemd does not restart after its exit code.
+fn removal(config: &UpConfig) -> Fail {
+    let store = config.coordinator.data_dir.display();
+    let mut message = format!("this member was removed from its cluster: {store} can be deleted");
+    message.extend(
+        config.authority.iter().map(|dir| {
+            format!(", but keep {}, which holds the cluster's authority", dir.display())
+        }),
+    );
+    Fail::misuse(message)
 }
 
 /// Returns what SIGHUP notifies. Cancels `stop` when the terminal or the pipe of the output closes.
@@ -140,8 +162,7 @@ fn print_head(config: &UpConfig) {
 }
 
 fn restore(backup: &Path, config: &UpConfig) -> Outcome {
-    probity_coordinator::restore::restore(backup, &config.coordinator)
-        .map_err(|e| Fail::of(exit::NO, &e))?;
+    super::cluster::restore_with_warning(backup, &config.coordinator)?;
     print_out!("restored {} into {}", backup.display(), config.data_dir.display());
     print_out!("start `up` as usual; no fault can start until you run `probity halt lift`");
     Ok(ExitCode::SUCCESS)
@@ -180,6 +201,10 @@ fn complete_config(
     let host = host.as_deref().map_or("localhost", str::trim);
     let mut config = file.complete(name, host, [http, grpc]).map_err(Fail::misuse)?;
     let coordinator = &mut config.coordinator;
+    if !http.ip().is_loopback() || !grpc.ip().is_loopback() {
+        let table = std::fs::read_to_string("/etc/hosts").unwrap_or_default();
+        coordinator.http_names.extend(certificates::full_names(host, &table));
+    }
     // All parts run in one process, so their internal spans share one service name.
     coordinator.otel = server::otel("probity-coordinator", &coordinator.name)?;
     coordinator.flush = if args.demo { DEMO_FLUSH_INTERVAL } else { FLUSH_INTERVAL };
@@ -217,7 +242,7 @@ struct System {
 }
 
 impl System {
-    async fn run(mut self, resources: Resources, started: Instant) -> Outcome {
+    async fn run(mut self, resources: Resources, started: Instant) -> Result<(), Fail> {
         let outcome = self.serve(resources, started).await;
         self.stops.probers.cancel();
         let mut failed = self.join_probers(1).await;
@@ -227,18 +252,7 @@ impl System {
         self.tasks.close();
         self.tasks.wait().await;
         outcome?;
-        match failed {
-            Some(fail) => Err(fail),
-            None => {
-                let typed: Vec<String> = std::env::args().skip(1).collect();
-                print_out!(
-                    "stopped; `{} {}` continues with the same data",
-                    invoked(),
-                    typed.join(" ")
-                );
-                Ok(ExitCode::SUCCESS)
-            }
-        }
+        failed.map_or(Ok(()), Err)
     }
 
     /// Waits until no more than `left` probers are still running. If a prober failed, returns its

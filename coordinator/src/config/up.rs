@@ -133,7 +133,7 @@ impl UpFile {
         }
         let path = self.path.unwrap_or_else(|| "up".into());
         let mut coordinator = CoordinatorConfig::of_file(file, &path, !login)?;
-        coordinator.auto_init = true;
+        coordinator.auto_init = coordinator.other_members.is_empty();
         if is_plain {
             coordinator.http_tls = HttpTls::Off;
         }

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::records;
 use crate::node::{Node, Peers};
 
-/// Asks the other initial members for their ids, and records the address for each id. A coordinator
+/// Asks the configured members for their ids, and records the address for each id. A coordinator
 /// needs these addresses to answer messages. Just after a restart, its state may not contain them
 /// yet.
 ///
@@ -24,7 +24,7 @@ use crate::node::{Node, Peers};
 /// The error can also go away by itself, for example when an old cluster is shut down. So the
 /// function keeps asking until this coordinator belongs to a cluster.
 pub(crate) async fn find_members(
-    addresses: Vec<String>,
+    addresses: BTreeSet<String>,
     tls: Option<TlsFiles>,
     node: Node,
     peers: Peers,

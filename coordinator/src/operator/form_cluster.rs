@@ -41,6 +41,13 @@ impl OperatorService {
                 "already initialised as cluster {already}{hint}"
             )));
         }
+        if !self.config.other_members.is_empty() {
+            return Err(cannot_form(vec![format!(
+                "{} has otherMembers, so its cluster exists already: send `probity cluster join \
+                 {}` to one of them",
+                self.own.name, self.own.address
+            )]));
+        }
         let formation = self.next_formation().await?;
         let (node, tls) = (&self.node, self.config.tls.as_ref());
         form::form_group(node, tls, &self.own, &formation).await?;

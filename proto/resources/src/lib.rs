@@ -339,7 +339,7 @@ fn namespace(
     let (text, hint) = match (&metadata.namespace, metadata.annotations.get("probity/namespace")) {
         (Some(own), _) => return own.clone(),
         (None, Some(annotated)) => (annotated.as_str(), "from the annotation probity/namespace"),
-        (None, None) => (default, "from the option -n"),
+        (None, None) => (default, "from the option -n, or the parameter namespace of a request"),
     };
     if let Err(message) = names::Name::check(text) {
         mistakes.add("metadata.namespace", at.place(), message, hint);

@@ -12,9 +12,11 @@ use probity_coordinator::config::UpConfig;
 use probity_rpc::access::Role;
 use probity_rpc::enrol;
 use probity_rpc::tls::TlsFiles;
+use rustls::pki_types::DnsName;
 
 use crate::cmd::authority::Root;
 use crate::cmd::ca::Part;
+use crate::output::print_err;
 use crate::{Fail, exit};
 
 /// The certificate for the commands of the host's owner.
@@ -56,9 +58,27 @@ impl Certificates {
             if own.has_root_key() && own.is_due(part) {
                 Root::load(&own.dir)?.issue(part, &files.dir)?;
             }
-            files.own().map_err(|e| Fail::of(exit::NO, &e))?;
+            own.check(part)?;
         }
         Ok(Some(own))
+    }
+
+    /// Reports what `up` could not correct in a certificate.
+    fn check(&self, part: &Part) -> Result<(), Fail> {
+        let remedy = format!("put ca.key back into {} for one start", self.dir.display());
+        let own = self.files(part).own().map_err(|error| {
+            if self.has_root_key() {
+                return Fail::of(exit::NO, &error);
+            }
+            Fail::no(format!("{} has no valid certificate: {remedy}", part.name))
+        })?;
+        for host in part.hosts.iter().filter(|host| !own.hosts.contains(host)) {
+            print_err!(
+                "warning: the certificate of {} is not valid for {host}: {remedy}",
+                part.name
+            );
+        }
+        Ok(())
     }
 
     fn files(&self, part: &Part) -> TlsFiles {
@@ -108,4 +128,25 @@ fn hosts(config: &UpConfig) -> Vec<String> {
             .extend(interfaces.filter_map(|i| Some(i.address?.as_sockaddr_in()?.ip().to_string())));
     }
     hosts.into_iter().collect()
+}
+
+/// The names in the text of /etc/hosts that add a domain to `host`. DNS is not asked, because it
+/// may be down when the host starts.
+pub(super) fn full_names(host: &str, table: &str) -> Vec<String> {
+    let (host, table) = (host.to_ascii_lowercase(), table.to_ascii_lowercase());
+    let lines = table.lines().filter_map(|line| line.split('#').next());
+    let own = lines.filter(|line| line.split_whitespace().any(|name| name == host));
+    let is_full =
+        |name: &&str| name.starts_with(&format!("{host}.")) && DnsName::try_from(*name).is_ok();
+    own.flat_map(str::split_whitespace).filter(is_full).map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn full_names_are_only_those_of_this_host() {
+        let table =
+            "127.0.1.1\tA.example.com a # a.old.test\n192.0.2.1 a.other.test\n::1 ab.test a";
+        assert_eq!(super::full_names("a", table), ["a.example.com"]);
+    }
 }

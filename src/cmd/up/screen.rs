@@ -103,7 +103,10 @@ pub(super) async fn print(api: &mut Api, hints: &CommandHints, is_demo: bool, st
         suggest("drill shop-http", "            # what would page?");
         suggest("gameday run shop-outage", "    # 1 minute");
     }
-    lines.push("Ctrl-C stops everything.".to_owned());
+    let is_service = std::env::var("SYSTEMD_EXEC_PID") == Ok(std::process::id().to_string());
+    if !is_service {
+        lines.push("Ctrl-C stops everything.".to_owned());
+    }
     print_lines(&lines);
 }
 

@@ -62,11 +62,13 @@ fn backups_rotate_and_restore_the_history() {
         let newest = format!("{dir}/{}", files(&up, dir, ".backup").last().expect("a backup"));
         let restore =
             || CommandOutput::from(up.command(&["--restore", &newest]).output().expect("run"));
+        succeed(&up.admin(), &["cluster", "restore", &up.text(&newest), "--check"]);
         assert!(restore().err.contains("exists already"));
         std::fs::remove_dir_all(up.path("data")).expect("removed");
 
-        assert_eq!(restore().code, 0);
+        let said = restore();
 
+        assert!(said.code == 0 && said.err.contains("repeat `probity ca revoke`"), "{said:?}");
         let _server = up.start(&[]);
         assert_eq!(oldest_good_runs(&up), good, "{dir}");
         wait_for("new backups", || backups().difference(&before).nth(1).cloned());

@@ -3,7 +3,9 @@
 use std::path::Path;
 
 use super::up::{Up, good_runs, probe, succeed, wait_for_line};
-use crate::common::{Client, Pager, Server, assert_account, free_ports, run, wait_for};
+use crate::common::{
+    Client, CommandOutput, Pager, Server, assert_account, free_ports, run, wait_for,
+};
 
 /// A gRPC address on loopback. The port before it is free too.
 fn host() -> String {
@@ -54,6 +56,7 @@ fn folders_of_real_hosts_fit_the_package_and_mistakes_write_nothing() {
     let path = up.path("c/a.test/coordinator.yaml");
     let config = probity_coordinator::CoordinatorConfig::load(&path, false).expect("valid");
     assert_eq!(config.initial_members["c3"], "[2001:db8::1]:7601");
+    assert_eq!(config.backups.expect("backups").dir, Path::new("/var/backups/probity"));
     assert_eq!(config.tls.expect("TLS").dir, Path::new("/etc/probity/tls/coordinator"));
     probity_prober::ProberConfig::load(&up.path("c/a.test/prober.yaml"), false).expect("valid");
     assert!(create("a,b,c").err.contains("exists already"));
@@ -95,4 +98,40 @@ fn up_grows_into_a_cluster_that_survives_it_with_all_data() {
     assert_account(&status);
     succeed(&others, &["cluster", "remove", "local-1"]);
     wait_for("the end of the removed member", || server.ended());
+    let again = CommandOutput::from(up.command(&[]).output().expect("run"));
+    assert_eq!(again.code, 2, "{again:?}");
+    for said in [server.log(), again.err] {
+        assert!(said.contains("data/coordinator can be deleted, but keep data/tls"), "{said}");
+        assert!(!said.contains("continues with the same data"), "{said}");
+    }
+    let delete = ["delete", "prober", "local-a", "local-b", "local-c"];
+    wait_for("the deletion of its probers", || (others.run(&delete).code == 0).then_some(()));
+}
+
+#[test]
+fn empty_members_of_a_grown_cluster_form_no_second_one() {
+    let (up, hosts) = (Up::new(), [host(), host()]);
+    let mut server = up.start(&["--login"]);
+    let (admin, list, tls) = (up.admin(), hosts.join(","), up.text("data/tls"));
+    let create = ["cluster", "create", "--hosts", &list, "--join", &tls, "--dir", &up.text("c")];
+    up.write("up.yaml", succeed(&admin, &create).lines().last().expect("a setting").trim());
+    let _servers = hosts.each_ref().map(|host| start(&up.path("c"), host));
+    let others = Client { server: list.clone(), ..admin.clone() };
+
+    let said = others.run(&["cluster", "init"]);
+
+    assert!(said.code == 1 && said.err.contains("its cluster exists already"), "{said:?}");
+    for host in &hosts {
+        succeed(&admin, &["cluster", "join", host]);
+    }
+    assert!(!succeed(&admin, &["cluster", "join", &hosts[0]]).contains("learner"));
+    assert_eq!(server.stop(), 0);
+    std::fs::remove_dir_all(up.path("data/coordinator")).expect("removed");
+    up.write("resources/a.yaml", &up.probe("web"));
+
+    let server = Server::spawn(up.command(&["-f", "resources"]), &up.path("empty.log"));
+
+    wait_for_line(&server, "probity cluster replace local-1");
+    succeed(&others, &["cluster", "replace", "local-1", &admin.server]);
+    good_runs(&others, "web");
 }

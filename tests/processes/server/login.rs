@@ -56,6 +56,23 @@ fn login_behind_a_proxy_stays_on_and_lost_certificates_return() {
     good_runs(&up.admin(), "web");
 }
 
+#[test]
+fn up_says_when_it_needs_the_root_key_back() {
+    let up = Up::new();
+    assert_eq!(up.start(&["--login"]).stop(), 0);
+    std::fs::remove_file(up.path("data/tls/ca.key")).expect("removed");
+
+    let mut server = up.start(&["--external-url", "https://new.test"]);
+
+    let log = server.log();
+    assert!(log.contains("not valid for new.test: put ca.key back into data/tls"), "{log}");
+    assert_eq!(log.matches("not valid for").count(), 1, "{log}");
+    assert_eq!(server.stop(), 0);
+    up.write("data/tls/local-1/tls.crt", "");
+    let said = CommandOutput::from(up.command(&[]).output().expect("run"));
+    assert!(said.code == 1 && said.err.contains("put ca.key back"), "{said:?}");
+}
+
 /// Stores a read token with the role operator, as the command of the earlier releases did.
 #[tokio::main(flavor = "current_thread")]
 async fn earlier_read_token(up: &Up) -> String {
