@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use probity_api::{Object, Prober};
 use probity_coordinator::{config as coordinator, maintenance};
 use probity_prober::config as prober;
 use probity_proto::v1::resource::Spec;
@@ -263,10 +264,7 @@ pub(super) async fn delete(api: &mut Api, args: DeleteArgs) -> Outcome {
         Some(kind) => {
             let kind = Kind::parse(&kind)?;
             if kind == Kind::Prober {
-                for name in args.names {
-                    remove_prober(api, name).await?;
-                }
-                return Ok(ExitCode::SUCCESS);
+                return remove_probers(api, args.names).await;
             }
             let Kind::Resource(resource) = kind else {
                 let plural = kind.plural();
@@ -312,6 +310,22 @@ fn keys_of_files(paths: &[PathBuf], namespace: &str) -> Result<Vec<ResourceKey>,
         return Err(Fail::misuse("the files contain no resources"));
     }
     Ok(keys)
+}
+
+/// Each removal is a command of its own, so several probers are checked before the first one goes.
+async fn remove_probers(api: &mut Api, names: Vec<String>) -> Outcome {
+    for name in names.iter().skip(1) {
+        let prober: Object<Prober> = api.get(&api.item_path(Kind::Prober, name)).await?;
+        if prober.status.alive {
+            return Err(Fail::no(format!(
+                "prober {name:?} is alive: stop it first; nothing was deleted"
+            )));
+        }
+    }
+    for name in names {
+        remove_prober(api, name).await?;
+    }
+    Ok(ExitCode::SUCCESS)
 }
 
 async fn remove_prober(api: &mut Api, name: String) -> Result<(), Fail> {

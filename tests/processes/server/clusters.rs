@@ -104,8 +104,14 @@ fn up_grows_into_a_cluster_that_survives_it_with_all_data() {
         assert!(said.contains("data/coordinator can be deleted, but keep data/tls"), "{said}");
         assert!(!said.contains("continues with the same data"), "{said}");
     }
-    let delete = ["delete", "prober", "local-a", "local-b", "local-c"];
-    wait_for("the deletion of its probers", || (others.run(&delete).code == 0).then_some(()));
+    let alive = |name| others.json(&["get", "prober", name])?["status"]["alive"].as_bool();
+    for name in ["local-a", "local-b", "local-c"] {
+        wait_for("a silent prober", || alive(name).filter(|alive| !alive));
+    }
+    for wrong in ["edge-2", "typo"] {
+        assert_eq!(others.run(&["delete", "prober", "local-a", wrong]).code, 1, "{wrong}");
+    }
+    succeed(&others, &["delete", "prober", "local-a", "local-b", "local-c"]);
 }
 
 #[test]
