@@ -174,7 +174,10 @@ fn probe(item: &Object<Probe>) -> Vec<Line> {
         let (name, end) = (&m.name, date_time(m.end));
         lines.push(format!("maintenance {name} until {end} UTC: {effects}").into());
     }
-    let found = status.discovery.iter().flat_map(|found| discovery(found, &item.metadata.name));
+    let found = status
+        .discovery
+        .iter()
+        .flat_map(|found| discovery(found, &item.metadata.namespace, &item.metadata.name));
     lines.extend(found.map(Line::from));
     lines.extend(status.silent.iter().flatten().map(Line::from));
     for check in status.checks.iter().flatten() {
@@ -199,7 +202,7 @@ fn probe(item: &Object<Probe>) -> Vec<Line> {
 
 /// Describes the state of a probe's target discovery: the number of targets, the last change, and
 /// any problem.
-pub(super) fn discovery(discovery: &Discovery, probe: &str) -> Vec<String> {
+pub(super) fn discovery(discovery: &Discovery, namespace: &str, probe: &str) -> Vec<String> {
     if discovery.pending {
         return vec!["targets  discovered: none yet".to_owned()];
     }
@@ -227,8 +230,8 @@ pub(super) fn discovery(discovery: &Discovery, probe: &str) -> Vec<String> {
             held.lost_first.join(", ")
         ));
         lines.push(format!(
-            "  `probity targets accept {probe}` accepts the smaller set; otherwise the current \
-            targets stay until the set grows back"
+            "  `probity targets accept {probe} -n {namespace}` accepts the smaller set; otherwise \
+            the current targets stay until the set grows back"
         ));
     }
     lines

@@ -14,8 +14,6 @@ pub(super) async fn run(args: OperatorArgs, global: &Global) -> Outcome {
 
     use super::server;
 
-    const ENROLMENT_PATIENCE: std::time::Duration = std::time::Duration::from_secs(10);
-
     let settings = crate::settings::Settings::resolve(global)?;
     if settings.namespace_given {
         return Err(Fail::misuse("the operator takes --namespaces, not -n or PROBITY_NAMESPACE"));
@@ -42,18 +40,38 @@ pub(super) async fn run(args: OperatorArgs, global: &Global) -> Outcome {
         let files =
             tls.as_ref().ok_or_else(|| Fail::misuse("--service-account needs --tls-dir"))?;
         let enrol = super::service_account::keep_enrolled(&settings.server, dir, files, &stop);
-        // If the enrolment hangs, the statuses of an earlier operator must not stay true.
-        let report_outage = async {
-            tokio::time::sleep(ENROLMENT_PATIENCE).await;
-            let unenrolled = crate::api::Api::new(&settings)?.operator;
-            probity_kubernetes::run(&config, unenrolled, &stop).await.map_err(Fail::misuse)
-        };
-        tokio::select! {
-            enrolled = enrol => enrolled?,
-            ended = report_outage => ended?,
-        }
+        enrol_or_report(&config, enrol).await?;
     }
     server::keep_renewed(settings.server, tls.filter(TlsFiles::has_own).as_ref(), false, &stop);
     probity_kubernetes::run(&config, coordinators, &stop).await.map_err(Fail::misuse)?;
     Ok(std::process::ExitCode::SUCCESS)
+}
+
+/// If the enrolment hangs or fails, the statuses of an earlier operator must not stay true.
+#[cfg(feature = "kubernetes")]
+async fn enrol_or_report(
+    config: &probity_kubernetes::Config,
+    enrol: impl Future<Output = Result<(), Fail>>,
+) -> Result<(), Fail> {
+    const REPORT_EVERY: std::time::Duration = std::time::Duration::from_secs(10);
+
+    let report = async |why: &str| {
+        if let Err(error) = probity_kubernetes::mark_unreachable(config, why).await {
+            tracing::warn!(error, "could not write statuses");
+        }
+    };
+    let keep_reporting = async {
+        loop {
+            tokio::time::sleep(REPORT_EVERY).await;
+            report("the operator still waits for one that issues its certificate").await;
+        }
+    };
+    let enrolled = tokio::select! {
+        enrolled = enrol => enrolled,
+        never = keep_reporting => never,
+    };
+    if let Err(fail) = &enrolled {
+        report(&format!("the operator could not enrol: {}", fail.message)).await;
+    }
+    enrolled
 }

@@ -20,7 +20,7 @@ pub(super) async fn accept(api: &mut Api, probe: &str, yes: bool) -> Outcome {
             api.namespace
         )));
     };
-    print_lines(&super::describe::discovery(discovery, probe));
+    print_lines(&super::describe::discovery(discovery, &api.namespace, probe));
     if !yes && !super::gameday::confirm("accept these targets?")? {
         print_out!("nothing was changed");
         return Ok(ExitCode::from(exit::NO));

@@ -168,17 +168,22 @@ spec:
 END
     await "the pod is found" shows 'tostring | contains("shop/web-")' gameday plan web-outage -n shop
     probity gameday run web-outage -n shop --yes </dev/null
-    shows '.items != []' alert history -n shop
+    shows '[.items[].status.labels | .alertname + " " + .probe] | unique == ["ProbityProbeDown web"]' \
+        alert history -n shop
 }
 
+waits_for_certificate() { [[ $(kubectl -n shop get probe last -o wide) == *Unreachable*"issues its certificate"* ]]; }
 has_refused_to_form() { [[ $(in_release logs probity-coordinator-0) == *"coordinator-2 belongs to cluster"* ]]; }
 
 # Follows "Recover from the loss of most volumes" in docs/start/kubernetes.md.
 step_restore() {
+    apply_last_probe
     lose_volumes 0 1
+    in_release delete pods --selector app.kubernetes.io/component=operator --wait=false
     await "two empty members form no second cluster" has_refused_to_form
     await "probers without a coordinator are not ready" \
         in_release wait pods --selector app.kubernetes.io/component=prober --for condition=Ready=false
+    await "an operator without a certificate says so" waits_for_certificate
     local -x MEMBER=2
     probity cluster backup /data/backup --stale --server localhost:7601 </dev/null
     in_release get configmap probity-coordinator -o 'jsonpath={.data.probity-coordinator-2\.yaml}' |
@@ -195,7 +200,7 @@ await_up_reason() {
         --for "jsonpath={.status.conditions[?(@.type==\"Up\")].reason}=$1"
 }
 
-step_uninstall() {
+apply_last_probe() {
     kubectl -n shop apply -f - <<'END'
 apiVersion: probity.dev/v1
 kind: Probe
@@ -203,6 +208,10 @@ metadata: {name: last}
 spec: {target: "http://web.shop.svc/", interval: 2s, timeout: 2s}
 END
     await_up_reason Up
+}
+
+step_uninstall() {
+    apply_last_probe
     helm get values probity --namespace probity -o json >"$WORK/values.json"
     helm uninstall probity --namespace probity
     await_up_reason OperatorStopped

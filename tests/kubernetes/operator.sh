@@ -90,7 +90,7 @@ GameDayPolicy|lax|{approval: none}|Refused .*needs admin"
 
     say "operator: a trusted namespace reaches others, but not their secrets"
     in_release create secret generic shop-token --from-literal token=only-for-the-shop
-    upgrade --wait --set 'operator.trustedNamespaces={team}' \
+    upgrade --wait --set 'operator.trustedNamespaces={team},operator.namespaces={team,shop}' \
         --set-json 'prober.secrets.shop-token={"secret": "shop-token", "key": "token", "namespaces": ["shop"]}'
     expect_condition probe/depends Ready 'True Applied'
     expect_condition scenario/hosts Ready 'True Applied'
@@ -116,6 +116,22 @@ test_discovery() {
     team annotate service site probity.dev/probe-
     expect_condition probe/annotated Up 'Unknown TargetsHeld'
     team delete probe annotated
+}
+
+test_ingress() {
+    say "discovery: a path that is left out does not count as up"
+    local path=__meta_kubernetes_ingress_path
+    team create ingress site --rule site.team.svc/=site:80 --rule site.team.svc/gone=site:80
+    {
+        object Probe hosts "{interval: 2s, timeout: 2s, targets: {kubernetes: {role: ingress}, labels: [$path]},
+            http: {url: 'http://\$(target.address)\$(target.labels.$path)'}}"
+        object Probe paths $'\n  interval: 2s\n  timeout: 2s'
+        sed -n '/^### Each path of an Ingress/,/^```$/{/^  /p}' docs/how-to/probes-targets.md
+    } | team apply -f -
+    expect_condition probe/hosts Up 'Unknown TargetsLeftOut .*"/gone"'
+    expect_condition probe/paths Up 'False Down'
+    await "each path" has_targets paths http://site.team.svc/{,gone}
+    team delete probe hosts paths
 }
 
 test_ownership() {
@@ -151,10 +167,15 @@ team apply -f tests/kubernetes/operator-services.yaml
 team rollout status deployment site --timeout=180s
 test_references
 test_discovery
+test_ingress
 test_ownership
 test_outages
 test_isolation
+kubectl delete crd scenarios.probity.dev
+await "the deletion of the definition's resources" is_not_stored scenario own
+kubectl create -f deploy/helm/probity/crds/scenarios.yaml
 kubectl delete namespace team --wait=false
 await "the deletion of the namespace's probes" is_not_stored probe tcp
 is_stored probe manual http://site.team.svc/ || fail "the operator changed a probe that it does not own"
 probity -n team delete probe manual
+upgrade --set 'operator.namespaces={shop}'

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream, SelectAll};
+use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{DynamicObject, PostParams};
 use kube::runtime::WatchStreamExt;
 use kube::runtime::watcher::Error::InitialListFailed;
@@ -24,6 +25,8 @@ use crate::wanted::Wanted;
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of statuses that are written at the same time.
 const WRITES_MAX: usize = 8;
+/// The pause after a list has failed.
+const LIST_RETRY: Duration = Duration::from_secs(5);
 const NO_ANSWER: &str = "Kubernetes does not answer";
 
 pub(crate) type Change = (Scope, watcher::Result<Event<DynamicObject>>);
@@ -46,8 +49,33 @@ pub(crate) fn watch(client: &Client, config: &Config) -> SelectAll<BoxStream<'st
     stream::select_all(config.scopes().into_iter().map(|scope| {
         let api = api(client, scope.kind, scope.namespace.as_deref());
         let events = watcher::watcher(api, watcher::Config::default()).default_backoff();
-        events.map(move |event| (scope.clone(), event)).boxed()
+        let client = client.clone();
+        events.then(move |event| to_change(client.clone(), scope.clone(), event)).boxed()
     }))
+}
+
+/// Takes a list that fails in a deleted namespace for an empty one.
+async fn to_change(
+    client: Client,
+    scope: Scope,
+    event: watcher::Result<Event<DynamicObject>>,
+) -> Change {
+    if matches!(event, Err(InitialListFailed(_))) {
+        // Each new list resets the watcher's own backoff.
+        sleep(LIST_RETRY).await;
+    }
+    if event.is_err() && is_deleted(&client, scope.namespace.as_deref()).await {
+        return (scope, Ok(Event::InitDone));
+    }
+    (scope, event)
+}
+
+/// Whether a namespace is gone, or on its way. It takes the operator's RoleBinding with it, so the
+/// operator cannot see that its objects are gone.
+async fn is_deleted(client: &Client, namespace: Option<&str>) -> bool {
+    let Some(name) = namespace else { return false };
+    let found = ask(Api::<Namespace>::all(client.clone()).get_opt(name)).await;
+    found.is_ok_and(|found| found.is_none_or(|n| n.metadata.deletion_timestamp.is_some()))
 }
 
 /// Checks that the API server answers, and does not have the `deleted` objects. Otherwise an
@@ -55,8 +83,13 @@ pub(crate) fn watch(client: &Client, config: &Config) -> SelectAll<BoxStream<'st
 pub(crate) async fn confirm(client: &Client, deleted: &[Key]) -> Result<(), String> {
     ask(client.apiserver_version()).await?;
     for key in deleted {
-        if ask(api(client, key.kind, Some(&key.namespace)).get_opt(&key.name)).await?.is_some() {
-            return Err(format!("{key} exists again"));
+        let api = api(client, key.kind, Some(&key.namespace));
+        match timeout(TIMEOUT, api.get(&key.name)).await.map_err(|_| NO_ANSWER)? {
+            Ok(_) => return Err(format!("{key} exists again")),
+            // If the definition is gone too, the answer has only this code, and no reason.
+            Err(kube::Error::Api(status)) if status.code == 404 => {}
+            Err(_) if is_deleted(client, Some(&key.namespace)).await => {}
+            Err(error) => return Err(format!("Kubernetes: {}", describe(&error))),
         }
     }
     Ok(())
@@ -89,6 +122,7 @@ impl Objects {
                     Ok(Event::InitDone) => break,
                     Ok(event) => objects.record(config, (scope.clone(), Ok(event))),
                     Err(InitialListFailed(kube::Error::Api(status))) if status.code == 404 => break,
+                    Err(_) if is_deleted(client, scope.namespace.as_deref()).await => break,
                     Err(error) => return Err(format!("Kubernetes: {}", describe(&error))),
                 };
             }
@@ -120,9 +154,9 @@ impl Objects {
             }
             Ok(Event::InitDone) => {
                 let found = self.listing.remove(&scope).unwrap_or_default();
+                let before = self.all.len();
                 self.all.retain(|key, _| !scope.contains(key) || found.contains(key));
-                self.listed.insert(scope);
-                true
+                self.listed.insert(scope) || self.all.len() < before
             }
             Err(error) => {
                 tracing::warn!(kind = %scope.kind, %error, "could not watch Kubernetes");

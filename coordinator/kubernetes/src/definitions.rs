@@ -58,6 +58,11 @@ fn columns(kind: ResourceKind) -> Vec<Value> {
     let mut message = ready("Message", "message");
     message["priority"] = json!(1);
     all.push(message);
+    if kind == ResourceKind::Probe {
+        let mut why = text("Detail", r#".status.conditions[?(@.type=="Up")].message"#.to_owned());
+        why["priority"] = json!(1);
+        all.push(why);
+    }
     all
 }
 

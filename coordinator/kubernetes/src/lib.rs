@@ -16,4 +16,4 @@ mod wanted;
 
 pub use definitions::definition;
 pub use model::Config;
-pub use rounds::{mark_stopped, run};
+pub use rounds::{mark_stopped, mark_unreachable, run};

@@ -28,7 +28,7 @@ const SETTLE: Duration = Duration::from_millis(500);
 const RETRY: Duration = Duration::from_secs(60);
 /// The number of namespaces that are changed at the same time.
 const PLANS_MAX: usize = 4;
-/// How often [`mark_stopped`] reads all objects, and writes those that are left.
+/// How often [`mark_all`] reads all objects, and writes those that are left.
 const PASSES_MAX: usize = 10;
 
 /// A plan that was carried out.
@@ -73,11 +73,20 @@ pub async fn run(
 
 /// Writes the statuses of a stopped operator, for one that could not do so itself.
 pub async fn mark_stopped(config: &Config) -> Result<(), String> {
+    mark_all(config, Evidence::Stopping).await
+}
+
+/// Writes the statuses of an operator that cannot begin its rounds.
+pub async fn mark_unreachable(config: &Config, why: &str) -> Result<(), String> {
+    mark_all(config, Evidence::Unreachable(why)).await
+}
+
+async fn mark_all(config: &Config, evidence: Evidence<'_>) -> Result<(), String> {
     let client = cluster::connect().await?;
     for _ in 0..PASSES_MAX {
         let mut objects = Objects::list(&client, config).await?;
-        if report(config, &client, &mut objects, |_| Evidence::Stopping).await == 0 {
-            tracing::info!(objects = objects.all.len(), "marked the operator as stopped");
+        if report(config, &client, &mut objects, |_| evidence).await == 0 {
+            tracing::info!(objects = objects.all.len(), "set the statuses to unknown");
             return Ok(());
         }
     }

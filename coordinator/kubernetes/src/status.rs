@@ -138,7 +138,10 @@ fn verdict(probe: &Probe) -> Finding {
             let why = "the present targets are not checked: they wait for `probity targets accept`";
             (None, "TargetsHeld", why.to_owned())
         }
-        (Verdict::Up, None) if !is_pending => (Some(true), "Up", "all targets are up".to_owned()),
+        (Verdict::Up, None) if !is_pending => match discovery.and_then(|d| d.note.as_ref()) {
+            Some(note) => (None, "TargetsLeftOut", format!("some targets are not checked: {note}")),
+            None => (Some(true), "Up", "all targets are up".to_owned()),
+        },
         (Verdict::Up | Verdict::Unknown | Verdict::Other(_), None) => {
             let why = probe.nobody.clone().or_else(|| probe.push.as_ref()?.problem.clone());
             let lack =

@@ -53,6 +53,16 @@ impl Selection {
         }
         match self.targets.get(&target.key) {
             Some(first) if *first == target => {}
+            Some(first) if first.address == target.address => {
+                let differs = |name: &&String| first.labels.get(*name) != target.labels.get(*name);
+                let label = target.labels.keys().chain(first.labels.keys()).find(differs);
+                let (key, label) = (&target.key, label.map_or("", String::as_str));
+                let value = target.labels.get(label).map_or("", String::as_str);
+                self.leave_out(format!(
+                    "{key}: a second target with this key has {label}={value:?} (add \
+                     $(target.labels.{label}) to spec.targets.key)"
+                ));
+            }
             Some(first) => {
                 let note = format!(
                     "{}: {} already uses this key, so {} is left out (spec.targets.key)",
@@ -250,6 +260,10 @@ mod tests {
             (targets.len(), note.as_str()),
             (1, "s: a:1 already uses this key, so b:2 is left out (spec.targets.key)")
         );
+        let paths = "[{targets: ['a:1'], labels: {p: x}}, {targets: ['a:1'], labels: {p: z}}]";
+        let (_, note) =
+            targets_of(&spec("$(target.address)", &[], true), found(paths)).expect("targets");
+        assert!(note.contains("has p=\"z\" (add $(target.labels.p) to"), "{note}");
         let many = r#"[{"targets": ["a:1", "b:1", "c:1", "d:1"]}]"#;
         assert_eq!(
             targets_of(&spec("$(target.address)", &[], true), found(many)),

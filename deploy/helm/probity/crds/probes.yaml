@@ -33,6 +33,10 @@ spec:
       name: Message
       priority: 1
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Up")].message
+      name: Detail
+      priority: 1
+      type: string
     name: v1
     schema:
       openAPIV3Schema:

@@ -27,6 +27,25 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $glob
 subjects:
   - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ quote $.Release.Namespace }}}
 {{- end }}
+{{- with .Values.operator.namespaces }}
+---
+# A deleted namespace takes its RoleBinding with it. This shows the operator that it is gone.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $global }}-namespaces
+  labels: {{- $labels | nindent 4 }}
+rules: [{apiGroups: [""], resources: [namespaces], resourceNames: {{ toJson . }}, verbs: [get]}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $global }}-namespaces
+  labels: {{- $labels | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $global }}-namespaces}
+subjects:
+  - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ quote $.Release.Namespace }}}
+{{- end }}
 {{- /* Kubernetes adds these to its own roles. A scenario's schedule starts faults, so it needs admin. */}}
 {{- range $role, $resources := dict "view" $kinds "edit" (without $kinds "scenarios" "gamedaypolicies") "admin" $kinds }}
 ---
