@@ -250,6 +250,7 @@ pub(super) async fn token(
     let files = settings.tls_dir.as_ref().map(TlsFiles::new).ok_or_else(|| {
         Fail::misuse("tokens need TLS: set --tls-dir to the certificate of an admin")
     })?;
+    super::older_members::check_token_use(api, token_use).await?;
     // The secret is created here. The cluster only receives its hash.
     let (id, (secret, hash)) = (new_id(), new_secret());
     let token = match token_use {
@@ -263,8 +264,7 @@ pub(super) async fn token(
         }
     };
     let is_enrolment = token_use == TokenUse::Enrol;
-    let default_validity = if is_enrolment { "1h" } else { "90d" };
-    let valid = args.valid.as_deref().unwrap_or(default_validity);
+    let valid = args.valid.as_deref().unwrap_or(if is_enrolment { "1h" } else { "90d" });
     let request = CreateTokenRequest {
         request_id: request_id(),
         r#use: token_use as i32,

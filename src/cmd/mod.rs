@@ -34,6 +34,7 @@ mod incident;
 mod junit;
 pub(crate) mod maintenance;
 mod maintenance_cells;
+mod older_members;
 mod operator;
 pub(crate) mod probe;
 mod probe_files;
