@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 
 use crate::common::{CommandOutput, run};
 
-const SLOTH: &str = "proto/resources/tests/imports/sloth.yaml";
-const PYRRA: &str = "proto/resources/tests/imports/pyrra.yaml";
+const SLOTH: &str = "common/resources/tests/imports/sloth.yaml";
+const PYRRA: &str = "common/resources/tests/imports/pyrra.yaml";
 const STEP_S: i64 = 30;
 const STEP_US: i64 = STEP_S * 1_000_000;
 /// The time of step 0, at the start of an hour.
@@ -51,7 +51,7 @@ fn imported_jobs_get_the_options_of_their_module_but_no_secret() {
     let modules = "modules: {http_2xx: {prober: http, timeout: 2s, http: {method: HEAD, headers: \
         {X-Auth-Token: hush}, basic_auth: {username: u, password: hush}}}}";
     let modules = write(dir.path(), "blackbox.yml", modules);
-    let jobs = "proto/resources/tests/imports/prometheus.yaml";
+    let jobs = "common/resources/tests/imports/prometheus.yaml";
 
     let done = run(&["import", "prometheus", jobs, "--blackbox", &modules]);
 

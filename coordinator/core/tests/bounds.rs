@@ -27,7 +27,7 @@ const SMALL: usize = TEXT_BYTES_MAX + 100;
 
 /// Fields whose size is limited elsewhere. Each entry has the field and a note on what limits it.
 const ELSEWHERE: [(&str, &str); 8] = [
-    ("apply_resources.put", "proto/resources, before the leader sees them"),
+    ("apply_resources.put", "common/resources, before the leader sees them"),
     ("apply_resources.delete", "the resources that there are"),
     ("accept_rows.rows", "rows.rs: malformed; the leader proposes 8 MiB at a time"),
     ("fleet_change.joined", "the leader joins 64 at a time"),

@@ -1,4 +1,4 @@
-//! Every kind of probe takes every form of a host. proto/runtime/resolver compares the lookups
+//! Every kind of probe takes every form of a host. common/dns compares the lookups
 //! themselves with those of the C library.
 
 use probity_prober::kinds::{RunInfo, run};

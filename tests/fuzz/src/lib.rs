@@ -94,7 +94,7 @@ entries! {
     dns_message: "answers of DNS servers: prober/src/kinds/dns/answer.rs",
         probity_prober::fuzz::dns, entries::dns_seeds;
     name_lookup: "hosts, /etc/hosts, /etc/resolv.conf, and answers of this host's DNS servers: \
-        proto/runtime/resolver", probity_dns::fuzz, entries::lookup_seeds;
+        common/dns", probity_dns::fuzz, entries::lookup_seeds;
     icmp_packet: "ICMP and ICMPv6 messages, and the packets that they quote: \
         prober/src/kinds/icmp/packet.rs", probity_prober::fuzz::icmp, entries::icmp_seeds;
     certificate: "certificates of servers: prober/src/tls/certificate.rs",
@@ -123,25 +123,25 @@ entries! {
         prober/src/kinds", answers::run, answers::seeds, per_mille = 100;
     target: "targets that users type after `probity probe`: prober/src/oneshot.rs, target_arg.rs",
         entries::target, entries::target_seeds;
-    resources: "resource YAML: proto/resources", entries::resources, entries::resource_seeds,
+    resources: "resource YAML: common/resources", entries::resources, entries::resource_seeds,
         budget = Budget::PATTERNS;
-    blackbox_yml: "blackbox.yml, and Go's regular expressions in it: proto/resources/src/blackbox",
+    blackbox_yml: "blackbox.yml, and Go's regular expressions in it: common/resources/src/blackbox",
         entries::blackbox, entries::blackbox_seeds, budget = Budget::PATTERNS;
     chaostoolkit: "experiments of Chaos Toolkit, and command lines: \
-        proto/resources/src/chaostoolkit, proto/src/commands.rs", entries::chaostoolkit,
+        common/resources/src/chaostoolkit, proto/src/commands.rs", entries::chaostoolkit,
         entries::chaostoolkit_seeds, per_mille = 300, budget = Budget::PATTERNS;
-    imports: "files of Sloth, Pyrra and Prometheus: proto/resources/src/import", entries::imports,
+    imports: "files of Sloth, Pyrra and Prometheus: common/resources/src/import", entries::imports,
         entries::import_seeds, per_mille = 100, budget = Budget::PATTERNS;
     values: "durations, sizes, JSONPath, pins, resolvers, record types...: proto/src/units.rs, \
-        proto/resources/src/probe", entries::values, entries::value_seeds,
+        common/resources/src/probe", entries::values, entries::value_seeds,
         budget = Budget::PATTERNS;
-    promql: "PromQL, and the queries that are made of it: proto/resources/src/promql",
+    promql: "PromQL, and the queries that are made of it: common/resources/src/promql",
         entries::promql, entries::promql_seeds;
     prometheus_answer: "answers of Prometheus, and the counts made of them: \
         coordinator/src/leader/prometheus", probity_coordinator::fuzz::prometheus,
         entries::prometheus_seeds;
     discovery_groups: "bodies of http_sd and file_sd, and the targets made of them: \
-        proto/resources/src/discovery.rs", entries::discovery, entries::discovery_seeds;
+        common/resources/src/discovery.rs", entries::discovery, entries::discovery_seeds;
     kubernetes_list: "lists of a Kubernetes API server: \
         coordinator/src/leader/discovery/kubernetes.rs", probity_coordinator::fuzz::kubernetes,
         entries::kubernetes_seeds;

@@ -40,7 +40,7 @@ fn add_command(path: &str, command: &clap::Command, lines: &mut Lines) {
     }
 }
 
-/// `proto/resources/tests/schema.rs` checks that the schema has exactly the keys of the parser.
+/// `common/resources/tests/schema.rs` checks that the schema has exactly the keys of the parser.
 pub(super) fn resources() -> Lines {
     let mut lines = Lines::new();
     for kind in probity_resources::json_schema()["oneOf"].as_array().expect("the kinds") {
