@@ -13,7 +13,7 @@ use tonic::{Code, Status, Streaming};
 use crate::common::group::Group;
 use crate::common::wait_for;
 
-/// How many watches one identity may have (coordinator/src/operator/watches.rs).
+/// How many watches one identity may have (coordinator/src/grpc/watches.rs).
 const WATCHES_MAX: usize = 32;
 
 struct Console {

@@ -34,7 +34,7 @@ const METADATA_SERVICES: [&str; 8] = [
 ];
 /// In these files, the tests that name such an address open no socket.
 const MAY_NAME_METADATA_SERVICES: [&str; 2] =
-    ["coordinator/src/egress.rs", "proto/rpc/src/address.rs"];
+    ["coordinator/src/egress/mod.rs", "proto/rpc/src/address.rs"];
 const ALLOWED: &str = "tests/repository/tidy/allowed.txt";
 
 /// For each rule and file: the lines at which the file breaks the rule.

@@ -22,9 +22,9 @@ use super::page::PageSize;
 use super::totals::Total;
 use super::{FixedState, Scope, total, verdicts};
 use crate::auth::Admitted;
+use crate::grpc::review::Review;
 use crate::node::driver::PATROL_ROWS;
 use crate::node::query_times::{QUERY_TIME_MAX, short};
-use crate::operator::review::Review;
 
 fn everybody() -> Scope {
     Scope::of(&Caller::local("me".to_owned()))

@@ -20,11 +20,11 @@ use serde::Deserialize;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::endpoints::{Endpoint, Endpoints};
-use super::http_endpoint::HttpEndpoint;
 use super::promql_conditions;
 use crate::egress::{encode, host_of};
 use crate::node::{Live, Node};
+use crate::notify::endpoints::{Endpoint, Endpoints};
+use crate::notify::http_endpoint::HttpEndpoint;
 
 const ASK_EVERY: Duration = Duration::from_secs(1);
 /// The time for one replica, including the lookup of its name.

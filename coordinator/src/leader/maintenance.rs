@@ -13,7 +13,7 @@ use probity_proto::v1::{MaintenancePlan, PlanMaintenance};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::maintenance::windows;
+use crate::calendar::maintenance::windows;
 use crate::node::{Node, ProposeError};
 
 /// How often the leader checks whether resources have changed.

@@ -3,34 +3,11 @@
 //! heartbeats.
 
 pub(crate) mod alert_sources;
-pub(crate) mod alertmanager_silences;
-mod deliveries;
 pub(crate) mod discovery;
-pub(crate) mod drill_notices;
-pub(crate) mod endpoints;
-mod failure;
-pub(crate) mod heartbeat;
-mod http_endpoint;
-pub(crate) mod links;
-mod mail_token;
 pub(crate) mod maintenance;
-mod notification_trace;
-mod notifications;
-pub(crate) mod notifier;
 pub(crate) mod periods;
 pub(crate) mod prometheus;
 mod promql_conditions;
-mod queue;
-pub(crate) mod reachability;
-mod reached;
-pub(crate) mod receiver_checks;
-pub(crate) mod receiver_events;
-mod receiver_secrets;
-pub(crate) mod receivers;
-mod retries;
-mod signature;
-mod smtp;
-mod smtp_stream;
 pub(crate) mod traces;
 
 use std::time::{Duration, Instant};
@@ -44,7 +21,7 @@ use crate::api;
 use crate::fleet::SILENT;
 use crate::node::fleet_memory::LastHeartbeat;
 use crate::node::{Live, Node};
-use notifier::Notifier;
+use crate::notify::notifier::Notifier;
 use traces::GameDayTraces;
 
 /// The leader's main loop runs whenever the state changes. If nothing changes, the loop runs anyway

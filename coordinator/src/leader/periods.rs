@@ -16,7 +16,7 @@ use probity_proto::v1::{Calendar, PeriodPlan, PlanPeriods};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::cron;
+use crate::calendar::cron;
 use crate::node::{Live, Node, ProposeError};
 
 /// How often the leader checks whether resources have changed.

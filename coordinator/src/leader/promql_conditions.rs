@@ -6,8 +6,8 @@ use std::time::Duration;
 use probity_core::slo::feed;
 use probity_proto::v1::*;
 
-use super::endpoints::Endpoints;
 use crate::node::{Live, Node};
+use crate::notify::endpoints::Endpoints;
 
 /// The time for one query. An answer counts for 10 s, so a slower one would always come too late.
 const TIMEOUT: Duration = Duration::from_secs(8);

@@ -14,9 +14,9 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::CALL_TIMEOUT;
-use crate::leader::endpoints::Endpoints;
-use crate::leader::reachability::Unreachable;
 use crate::node::{Node, ProposeError};
+use crate::notify::endpoints::Endpoints;
+use crate::notify::reachability::Unreachable;
 
 /// How often a member compares its record in the state with its own settings.
 const RECORD_CHECK_INTERVAL: Duration = Duration::from_secs(5);

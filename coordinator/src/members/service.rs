@@ -9,8 +9,8 @@ use tonic::{Request as Rpc, Response, Status, Streaming};
 
 use super::records;
 use crate::auth::Admitted;
-use crate::leader::receiver_events;
 use crate::node::{DISK_FULL, Event, Live, Node, Peers};
+use crate::notify::receiver_events;
 
 /// The gRPC service for other members.
 #[derive(Debug, Clone)]

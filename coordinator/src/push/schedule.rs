@@ -11,7 +11,7 @@ use probity_proto::v1::PushCheck;
 use probity_proto::v1::resource::Spec;
 use probity_resources::Parsed;
 
-use crate::cron::{self, SEARCHED_YEARS};
+use crate::calendar::cron::{self, SEARCHED_YEARS};
 
 /// Validation stops when the parsed files have this many problems.
 const PROBLEMS_MAX: usize = 100;

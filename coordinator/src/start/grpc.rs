@@ -19,9 +19,9 @@ use crate::auth::forward::Forward;
 use crate::auth::{AuthorizedServices, Authorizer};
 use crate::config::CoordinatorConfig;
 use crate::fleet::{FleetService, HelloBatcher};
+use crate::grpc::{AccessService, OperatorService};
 use crate::members::service::PeerService;
 use crate::node::peer_runtime;
-use crate::operator::{AccessService, OperatorService};
 
 /// Message limit for enrolment, whose requests contain only a key and a token.
 const SMALL_MESSAGE_BYTES_MAX: usize = 64 * 1024;

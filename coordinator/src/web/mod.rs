@@ -58,8 +58,8 @@ use tower_http::timeout::TimeoutLayer;
 
 use crate::api;
 use crate::auth::{Authorizer, outside_pages};
-use crate::leader::endpoints::Endpoints;
-use crate::operator::OperatorService;
+use crate::grpc::OperatorService;
+use crate::notify::endpoints::Endpoints;
 use crate::push::tokens::Tokens;
 use errors::error;
 use shared::Shared;

@@ -17,7 +17,7 @@ use super::viewers::Problem;
 use crate::api;
 use crate::api::history::Period;
 use crate::api::slos::compliance::{self, Asked};
-use crate::leader::links::Links;
+use crate::notify::links::Links;
 
 pub(super) fn router() -> Router<Shared> {
     Router::new()

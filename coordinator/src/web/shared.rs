@@ -7,8 +7,8 @@ use probity_server::connections::Connections;
 use super::sub_path::SubPath;
 use super::viewers::Viewers;
 use crate::auth::Authorizer;
+use crate::grpc::OperatorService;
 use crate::node::Node;
-use crate::operator::OperatorService;
 use crate::secrets::Secrets;
 
 #[derive(Debug, Clone)]

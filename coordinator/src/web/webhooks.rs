@@ -32,10 +32,10 @@ use tower_http::limit::RequestBodyLimitLayer;
 
 use super::errors::error;
 use crate::auth::forward::Forward;
-use crate::leader::endpoints::Endpoints;
-use crate::leader::receiver_events;
-use crate::leader::receivers::{About, Inbound, News, key, kind, name_at_pager};
 use crate::node::{Live, Node};
+use crate::notify::endpoints::Endpoints;
+use crate::notify::receiver_events;
+use crate::notify::receivers::{About, Inbound, News, key, kind, name_at_pager};
 
 /// The prefix of all webhook paths. The receiver's namespace and name follow it.
 pub(crate) const PATH: &str = "/webhooks/";

@@ -1,6 +1,6 @@
 //! Simulates the streams between probers and coordinators. A stream delivers its messages
 //! completely and in order until it breaks. The coordinator's side mirrors
-//! `coordinator/src/fleet.rs`.
+//! `coordinator/src/fleet/mod.rs`.
 
 use std::collections::VecDeque;
 

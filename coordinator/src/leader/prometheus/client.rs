@@ -16,9 +16,9 @@ use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 use super::answer::{self, Failure, FailureKind, Series};
 use super::grid::{Grid, SECOND_US};
 use crate::egress::{Egress, cause, encode};
-use crate::leader::http_endpoint::HttpEndpoint;
-use crate::leader::receiver_secrets::Reader;
-use crate::leader::receivers::{HttpAddress, Key, Url};
+use crate::notify::http_endpoint::HttpEndpoint;
+use crate::notify::receiver_secrets::Reader;
+use crate::notify::receivers::{HttpAddress, Key, Url};
 use crate::secrets::Secrets;
 use crate::tasks::run_blocking;
 

@@ -1,0 +1,6 @@
+//! Backups of the replicated state: their files, their names, and the task that writes them.
+//! `start/restore.rs` restores one.
+
+pub mod file;
+pub(crate) mod regular;
+pub mod rotation;

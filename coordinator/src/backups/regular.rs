@@ -1,0 +1,79 @@
+//! Writes the backups that `backups` in the configuration asks for, from this member's own state.
+//!
+//! The newest file says when the next one is due, so restarts neither add nor skip backups. An old
+//! file goes only after its successor was written and checked.
+
+use std::error::Error;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use probity_rpc::client::describe;
+use tokio::task::spawn_blocking;
+use tokio_util::sync::CancellationToken;
+
+use crate::backups::file::{Writer, parts};
+use crate::backups::rotation::{BackupsConfig, Series};
+use crate::node::Node;
+
+/// The wait after a start, in which the member catches up, and after a failure.
+const PAUSE: Duration = Duration::from_secs(300);
+/// The state must hold an error whole. Otherwise the member would report it again and again.
+const ERROR_CHARS_MAX: usize = probity_core::bounds::TEXT_BYTES_MAX / size_of::<char>();
+
+type Failure = Box<dyn Error + Send + Sync>;
+
+pub(crate) async fn run(node: Node, name: String, config: BackupsConfig, stop: CancellationToken) {
+    let pause = PAUSE.min(config.every);
+    let work = async {
+        let mut wait = pause;
+        loop {
+            tokio::time::sleep(wait).await;
+            let result = back_up_if_due(&node, &name, &config).await;
+            wait = *result.as_ref().unwrap_or(&pause);
+            let problem = result.err().map(|error| {
+                let (dir, error) = (config.dir.display(), describe(&*error));
+                tracing::error!(%dir, error, "could not write a backup");
+                format!("{dir}: {error}").chars().take(ERROR_CHARS_MAX).collect()
+            });
+            node.shared.backup_error.send_replace(problem.unwrap_or_default());
+        }
+    };
+    stop.run_until_cancelled(work).await;
+}
+
+/// Returns the time until the next backup is due.
+async fn back_up_if_due(
+    node: &Node,
+    name: &str,
+    config: &BackupsConfig,
+) -> Result<Duration, Failure> {
+    let (name, BackupsConfig { dir, every, keep }) = (name.to_owned(), config.clone());
+    let cluster_id = node.query(|state, _| state.meta().cluster_id.clone()).await?;
+    let now = Timestamp::now();
+    let look = move || {
+        let series = Series::open(&dir, &name, &cluster_id)?;
+        series.newest(now).map(|newest| (series, newest))
+    };
+    let (series, newest) = spawn_blocking(look).await??;
+    let age = newest.map_or(every, |time| now.duration_since(time).unsigned_abs());
+    if age < every {
+        return Ok(every - age);
+    }
+    let (state, history) = (node.backup().await??, node.shared.history_files.clone());
+    let write = move || {
+        let path = series.path(now);
+        let mut writer = Writer::create(&path)?;
+        for part in parts(state, Some(history)) {
+            writer.add_part(part?)?;
+        }
+        let (found, listed) = writer.history_files();
+        if found < listed {
+            tracing::warn!(path = %path.display(), found, listed, "a backup lacks history files");
+        }
+        let (_, _, bytes) = writer.finish()?;
+        tracing::info!(path = %path.display(), bytes, "wrote a backup");
+        series.remove_old(&path, keep)?;
+        Ok(every)
+    };
+    spawn_blocking(write).await?
+}

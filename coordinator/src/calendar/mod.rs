@@ -1,0 +1,6 @@
+//! Turns cron patterns and local times into timestamps. The core cannot do that, because time zones
+//! are files of a host.
+
+pub(crate) mod cron;
+pub mod maintenance;
+pub mod slos;

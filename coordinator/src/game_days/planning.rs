@@ -1,0 +1,61 @@
+//! Plans a game day for the probers that exist now. People and schedules get the same plans.
+
+use std::collections::BTreeMap;
+
+use probity_core::{State, gameday, resource_key};
+use probity_proto::ResourceKind;
+use probity_proto::v1::*;
+use probity_scenario::FleetHost;
+use tonic::Status;
+
+use crate::api;
+use crate::leader::alert_sources;
+use crate::node::{Live, Node};
+use crate::notify::endpoints::Endpoints;
+use crate::tasks::run_blocking;
+
+/// Returns the plan, and its JSON for the read API. If the scenario cannot be planned, the error
+/// has the code `FailedPrecondition`.
+pub(crate) async fn plan(
+    node: &Node,
+    endpoints: &Endpoints,
+    namespace: &str,
+    scenario: &str,
+    parameters: BTreeMap<String, String>,
+    seed: u64,
+) -> Result<(GameDayPlan, String), Status> {
+    let (namespace, name) = (namespace.to_owned(), scenario.to_owned());
+    let look = move |state: &State, _: &Live<'_>| {
+        let scenario =
+            state.resources.get(&resource_key(ResourceKind::Scenario.name(), &namespace, &name));
+        let scenario =
+            scenario.ok_or_else(|| format!("no Scenario {name:?} in namespace {namespace:?}"))?;
+        match gameday::unknown_alerts(state, &Default::default(), scenario).first() {
+            Some(p) => Err(format!("Scenario {name}: {}: {} ({})", p.path, p.message, p.hint)),
+            None => Ok(scenario.clone()),
+        }
+    };
+    let scenario = node.query(look).await.map_err(Status::from)?;
+    let scenario = scenario.map_err(Status::failed_precondition)?;
+    let take = |all: &mut Vec<FleetHost>, _: &State, live: &Live<'_>, p: &ProberRecord| {
+        let pods = live.fleet.get(&p.name).map(|heard| heard.pods.clone()).unwrap_or_default();
+        all.push(FleetHost { prober: p.clone(), pods });
+    };
+    let probers =
+        api::fold(node, |state| &state.probers, Vec::new(), take).await.map_err(Status::from)?;
+    let planned = run_blocking(move || {
+        let plan = probity_scenario::plan(&scenario, &parameters, &probers, seed);
+        plan.map_err(|problems| {
+            problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
+        })
+    })
+    .await
+    .map_err(|e| Status::internal(e.to_string()))?;
+    let planned = planned.map_err(Status::failed_precondition)?;
+    alert_sources::refresh(node, endpoints, &planned.plan).await;
+    let preview = move |state: &State, _: &Live<'_>| {
+        let json = api::plan_json(state, &planned.plan, &planned.candidates);
+        (planned.plan, json)
+    };
+    node.query(preview).await.map_err(Status::from)
+}

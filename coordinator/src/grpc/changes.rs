@@ -1,0 +1,166 @@
+//! Handles `apply` and `delete`: parses the files, reviews the change against the leader's state,
+//! and proposes it.
+
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+use probity_core::State;
+use probity_otel::work::WORK;
+use probity_proto::v1::*;
+use probity_rpc::v1::*;
+use tonic::{Request, Status};
+use tracing::{Instrument, info_span, instrument};
+
+use super::review::Review;
+use super::service::{OperatorService, run_blocking};
+use crate::api::TimeSlice;
+use crate::auth::Admitted;
+use crate::calendar::maintenance;
+use crate::leader::prometheus::review::{Findings, Questions};
+use crate::node::ProposeError;
+
+/// Number of tries for a change of resources that conflicts with concurrent changes.
+const CONFLICT_TRIES: usize = 5;
+
+impl OperatorService {
+    /// Handles `apply`.
+    pub(super) async fn apply_files(
+        &self,
+        mut request: Request<ApplyRequest>,
+    ) -> Result<ApplyReply, Status> {
+        let admitted = Admitted::take(&mut request)?;
+        self.must_lead_or_hint().await?;
+        let asked = request.into_inner();
+        let caller = admitted.caller.name.clone();
+        let (files, bytes) = (asked.files.len(), asked.files.iter().map(|f| f.text.len()).sum());
+        let parse = info_span!(target: WORK, "parse", probity.files = files, probity.bytes = bytes);
+        let place = self.parsing.begin(&caller, bytes)?;
+        let parsing = self.parsing.run(&caller, move || parse_request(asked, &admitted));
+        let (review, questions) = parsing.instrument(parse).await.map_err(Status::internal)??;
+        drop(place);
+        let reviewed = self.ask_and_decide(review, questions).await?;
+        let answer = info_span!(target: WORK, "answer");
+        if reviewed.has_quick_reply() {
+            return Ok(answer.in_scope(|| reviewed.reply()));
+        }
+        run_blocking(move || reviewed.reply()).instrument(answer).await
+    }
+
+    /// Handles `delete`.
+    pub(super) async fn delete_resource(
+        &self,
+        request: Request<DeleteRequest>,
+    ) -> Result<ApplyReply, Status> {
+        let admitted = Admitted::of(&request)?;
+        self.must_lead_or_hint().await?;
+        let asked = request.into_inner();
+        let mut keys = vec![asked.key.clone().unwrap_or_default()];
+        keys.extend(asked.more.iter().cloned());
+        keys.iter().try_for_each(|key| admitted.in_namespace(&key.namespace))?;
+        let review = Review::of_delete(&asked, keys, &admitted).map_err(Status::from)?;
+        let reviewed = self.decide(review).await?;
+        if !reviewed.missing().is_empty() {
+            return Err(Status::not_found(unknown_keys(reviewed.missing())));
+        }
+        Ok(reviewed.reply())
+    }
+
+    /// Like `decide`, and also tries the change's queries against their sources.
+    async fn ask_and_decide(
+        &self,
+        mut review: Box<Review>,
+        questions: Questions,
+    ) -> Result<Box<Review>, Status> {
+        if questions.is_empty() {
+            return self.decide(review).await;
+        }
+        let client = &self.notifier.endpoints.prometheus;
+        let [before, after] = self.node.query(|state, _| questions.trials(state)).await?;
+        let Findings { errors, warnings } = before.run(client).await;
+        review.file_problems.extend(errors);
+        review.file_warnings.extend(warnings);
+        let mut reviewed = self.decide(review).await?;
+        if reviewed.applied {
+            let Findings { errors, warnings } = after.run(client).await;
+            reviewed.file_warnings.extend(errors.into_iter().chain(warnings));
+        }
+        Ok(reviewed)
+    }
+
+    /// Validates a change of resources, and proposes it to the cluster if it has no problems.
+    /// Returns `review` with the results filled in. Validation runs on the replica's thread, so it
+    /// is split into short time slices.
+    #[instrument(target = WORK, name = "review", skip_all)]
+    async fn decide(&self, mut review: Box<Review>) -> Result<Box<Review>, Status> {
+        for _ in 0..CONFLICT_TRIES {
+            loop {
+                let look = move |state: &State| {
+                    let draft = review.continue_review(state, &mut TimeSlice::begin());
+                    (review, draft)
+                };
+                let outcome;
+                (review, outcome) =
+                    self.node.propose_from_state(look).await.map_err(Status::from)?;
+                match outcome {
+                    Some(Ok(applied)) => {
+                        review.applied(applied.changes);
+                        return Ok(review);
+                    }
+                    // Other changes were committed in between.
+                    Some(Err(ProposeError::Refused(r))) if r.code() == RefusalCode::Conflict => {
+                        break;
+                    }
+                    Some(Err(e)) => return Err(e.into()),
+                    None if review.is_torn() => break,
+                    None if review.is_over() => return Ok(review),
+                    None => {}
+                }
+            }
+            review.start_again();
+        }
+        Err(Status::aborted("other requests keep changing the resources; try again"))
+    }
+}
+
+/// Parses the files of a `probity apply` request, and checks that the caller may change the
+/// affected namespaces. Returns a `Review`, which later validates the resources against the
+/// cluster's state. Parsing can take seconds.
+fn parse_request(
+    mut asked: ApplyRequest,
+    admitted: &Admitted,
+) -> Result<(Box<Review>, Questions), Status> {
+    let files: Vec<_> = std::mem::take(&mut asked.files)
+        .into_iter()
+        .map(|f| probity_resources::SourceFile { name: f.name, text: f.text })
+        .collect();
+    let mut parsed = probity_resources::parse(&files, &asked.default_namespace);
+    maintenance::resolve_all(&mut parsed, Timestamp::now());
+    crate::push::resolve_all(&mut parsed, Timestamp::now());
+    crate::game_days::schedules::check_all(&mut parsed, Timestamp::now());
+    crate::status_page::check_time_zones(&mut parsed);
+    crate::calendar::slos::check_time_zones(&mut parsed);
+    let mut namespaces: BTreeSet<&str> =
+        parsed.resources.iter().map(|p| p.resource.namespace.as_str()).collect();
+    if asked.prune {
+        namespaces.insert(&asked.default_namespace);
+    }
+    namespaces.into_iter().try_for_each(|namespace| admitted.in_namespace(namespace))?;
+    if asked.prune {
+        parsed.check_prune().map_err(Status::invalid_argument)?;
+    }
+    let questions = Questions::of(&parsed);
+    Ok((Review::of_apply(parsed, asked, admitted)?, questions))
+}
+
+/// Builds the error text for resources that do not exist. It stays short enough for a gRPC header.
+fn unknown_keys(keys: &[ResourceKey]) -> String {
+    const NAMED_MAX: usize = 10;
+    let name = |key: &ResourceKey| {
+        format!("no {} {:?} in namespace {:?}", key.kind, key.name, key.namespace)
+    };
+    let mut lines: Vec<String> = keys.iter().take(NAMED_MAX).map(name).collect();
+    if keys.len() > NAMED_MAX {
+        lines.push(format!("and {} more", keys.len() - NAMED_MAX));
+    }
+    format!("{}; nothing was deleted", lines.join(", "))
+}

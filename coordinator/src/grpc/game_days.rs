@@ -1,0 +1,50 @@
+//! Handles `gameday start`: plans the game day for the probers that exist now, and starts it.
+
+use probity_proto::v1::command::Op;
+use probity_proto::v1::*;
+use probity_rpc::v1::*;
+use tonic::{Request, Status};
+
+use super::service::OperatorService;
+use crate::auth::Admitted;
+use crate::game_days::planning;
+
+impl OperatorService {
+    /// Plans a game day. Starts it unless the request is a dry run.
+    pub(super) async fn plan_and_start(
+        &self,
+        request: Request<StartGameDayRequest>,
+    ) -> Result<StartGameDayReply, Status> {
+        let admitted = Admitted::of(&request)?;
+        self.must_lead_or_hint().await?;
+        let asked = request.get_ref().clone();
+        admitted.in_namespace(&asked.namespace)?;
+        let (plan, plan_json) = planning::plan(
+            &self.node,
+            &self.notifier.endpoints,
+            &asked.namespace,
+            &asked.scenario,
+            asked.parameters,
+            asked.seed,
+        )
+        .await?;
+        if asked.dry_run {
+            return Ok(StartGameDayReply { name: String::new(), plan_json, ..Default::default() });
+        }
+        let op = Op::StartGameDay(StartGameDay {
+            plan: Some(plan),
+            trace_id: probity_otel::new_trace_id(),
+        });
+        let applied = self
+            .node
+            .propose(admitted.command(&asked.request_id, op))
+            .await
+            .map_err(Status::from)?;
+        Ok(StartGameDayReply {
+            name: applied.name,
+            plan_json,
+            request: applied.request,
+            ..Default::default()
+        })
+    }
+}

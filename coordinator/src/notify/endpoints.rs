@@ -1,0 +1,231 @@
+//! Finds the endpoints of a receiver: its URLs or its mail server. Each endpoint includes the
+//! credentials and TLS settings from the receiver's secrets.
+//!
+//! The lookup fails if a secret is missing. Such a problem should be noticed before the first
+//! alert. So the coordinator also does the lookup regularly without sending a notification. The
+//! result affects the cluster status and the heartbeats to a dead man's switch.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use probity_core::State;
+use probity_core::bounds::UNUSABLE_RECEIVERS_MAX;
+use probity_proto::ResourceKind;
+use probity_proto::v1::receiver_spec::Receiver;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+use probity_rpc::redact::Redactor;
+use serde_json::Value;
+use tokio::sync::watch;
+
+use super::failure::Failure;
+use super::http_endpoint::{self, HttpEndpoint, parse_url};
+use super::mail_token::Tokens;
+use super::reachability::{self, ReceiverName, Unreachable};
+use super::receiver_secrets::Reader;
+use super::receivers::{Accepted, Address, Body, HttpAddress, Kind, Message, kind};
+use super::smtp::{MailServer, Proof};
+use crate::api;
+use crate::egress::{Egress, host_of};
+use crate::leader::prometheus::client::Client;
+use crate::node::{Live, Node, ProposeError};
+use crate::secrets::Secrets;
+
+/// Maximum number of unusable receivers that are reported per namespace. The whole list also has a
+/// limit, and one namespace must not fill it.
+const UNUSABLE_PER_NAMESPACE: usize = 5;
+/// The pauses before each question for the outcome of a message that a receiver processes later.
+const OUTCOME_PAUSES: [Duration; 3] =
+    [Duration::from_millis(200), Duration::from_millis(600), Duration::from_millis(1_200)];
+
+/// One place to which a receiver's notifications go.
+pub(crate) enum Endpoint {
+    Http(HttpEndpoint),
+    Mail(MailServer),
+}
+
+impl Endpoint {
+    pub(super) fn host(&self) -> String {
+        match self {
+            Endpoint::Http(endpoint) => host_of(&endpoint.url),
+            Endpoint::Mail(server) => server.host.clone(),
+        }
+    }
+}
+
+/// Resolves receivers to endpoints, and posts messages to them.
+#[derive(Debug, Clone)]
+pub(crate) struct Endpoints {
+    pub(crate) secrets: Secrets,
+    pub(super) egress: Egress,
+    /// The receivers that failed their last connection test.
+    pub(crate) unreachable: watch::Sender<Unreachable>,
+    /// The way to the sources of metrics.
+    pub(crate) prometheus: Client,
+    tokens: Tokens,
+}
+
+/// Reads all receivers.
+pub(super) async fn receivers(node: &Node) -> Result<Vec<(ReceiverName, Receiver)>, ProposeError> {
+    let add = |found: &mut Vec<_>, _: &State, _: &Live<'_>, resource: &Resource| {
+        if let Some(Spec::Receiver(ReceiverSpec { receiver: Some(receiver), .. })) = &resource.spec
+        {
+            found.push(((resource.namespace.clone(), resource.name.clone()), receiver.clone()));
+        }
+    };
+    api::fold_kind(node, ResourceKind::Receiver, Vec::new(), add).await
+}
+
+impl Endpoints {
+    pub(crate) fn new(secrets: Secrets, egress: Egress) -> Endpoints {
+        let prometheus = Client::new(secrets.clone(), egress.clone());
+        let (unreachable, tokens) = Default::default();
+        Endpoints { secrets, egress, unreachable, prometheus, tokens }
+    }
+
+    fn reader<'a>(&'a self, namespace: &'a str, hidden: &'a Redactor) -> Reader<'a> {
+        Reader { secrets: &self.secrets, egress: &self.egress, namespace, hidden }
+    }
+
+    /// Returns the endpoints of a receiver, or why it cannot be notified from this host. The
+    /// receiver's secrets are added to `hidden`, so that the caller can redact them.
+    pub(crate) async fn resolve(
+        &self,
+        namespace: &str,
+        receiver: &Receiver,
+        hidden: &Redactor,
+    ) -> Result<Vec<Endpoint>, String> {
+        let reader = self.reader(namespace, hidden);
+        let mut found = Vec::new();
+        for address in kind(receiver).addresses() {
+            found.push(match address {
+                Address::Http(http) => Endpoint::Http(reader.http(http).await?),
+                Address::Mail(mail) => Endpoint::Mail(reader.mail_server(mail).await?),
+            });
+        }
+        Ok(found)
+    }
+
+    /// Sends a message. The recipients of a mail that are in `settled` are left out.
+    pub(super) async fn send(
+        &self,
+        (kind, endpoint): (&dyn Kind, &Endpoint),
+        message: &Message,
+        settled: &BTreeSet<String>,
+        hidden: &Redactor,
+    ) -> Result<Accepted, Failure> {
+        let (server, mail) = match (endpoint, &message.body) {
+            (Endpoint::Http(http), _) => return post(kind, http, message).await,
+            (Endpoint::Mail(server), Body::Text(mail)) => (server, mail.as_bytes()),
+            (Endpoint::Mail(_), Body::Json(_)) => {
+                return Err("a bug: the message does not suit its receiver".to_owned().into());
+            }
+        };
+        let send =
+            async |secret: &str| server.send(self.egress.policy, secret, mail, settled).await;
+        match &server.login {
+            None => send("").await,
+            Some((_, Proof::Password(password))) => send(password).await,
+            Some((_, Proof::Token(request))) => {
+                let token = self.tokens.get(request).await?;
+                hidden.add(&token);
+                send(&token).await.inspect_err(|_| self.tokens.forget(request))
+            }
+        }
+    }
+
+    /// Reads the JSON document at an address.
+    pub(crate) async fn read(
+        &self,
+        namespace: &str,
+        address: HttpAddress<'_>,
+    ) -> Result<Value, String> {
+        let hidden = Redactor::default();
+        let read = async { self.reader(namespace, &hidden).http(address).await?.get("").await };
+        read.await.map_err(|failure| hidden.text(failure.text))
+    }
+
+    /// Returns the receivers that cannot be notified from this host, with the reasons.
+    pub(crate) async fn unusable(
+        &self,
+        node: &Node,
+        unreachable: &Unreachable,
+    ) -> Result<Vec<UnusableReceiver>, ProposeError> {
+        let mut unusable: Vec<UnusableReceiver> = Vec::new();
+        for (name, receiver) in receivers(node).await? {
+            let known = unusable.iter().filter(|u| u.namespace == name.0).count();
+            if known >= UNUSABLE_PER_NAMESPACE || unusable.len() >= UNUSABLE_RECEIVERS_MAX {
+                continue;
+            }
+            let checked = self.check(&name.0, &receiver).await;
+            if let Some(error) = checked.err().or_else(|| unreachable.get(&name).cloned()) {
+                let (namespace, receiver) = name;
+                unusable.push(UnusableReceiver { namespace, receiver, error });
+            }
+        }
+        Ok(unusable)
+    }
+
+    /// Connects to a receiver without sending anything. If the receiver has several replicas, it is
+    /// enough to reach one.
+    pub(super) async fn connect(&self, namespace: &str, receiver: &Receiver) -> Result<(), String> {
+        let hidden = Redactor::default();
+        // `check` reports problems on this host, such as a missing secret.
+        let Ok(endpoints) = self.resolve(namespace, receiver, &hidden).await else { return Ok(()) };
+        let mut result = Ok(());
+        for endpoint in &endpoints {
+            result = match endpoint {
+                Endpoint::Http(http) => {
+                    reachability::connect(&http.egress, &parse_url(&http.url)?, &http.tls).await
+                }
+                Endpoint::Mail(server) => server.try_connect(self.egress.policy).await,
+            };
+            if result.is_ok() {
+                break;
+            }
+        }
+        result.map_err(|error| hidden.text(error))
+    }
+
+    /// Like `check`, but a receiver that failed its last connection test must also pass a new one.
+    pub(super) async fn check_now(
+        &self,
+        name: &ReceiverName,
+        receiver: &Receiver,
+    ) -> Result<(), String> {
+        self.check(&name.0, receiver).await?;
+        let has_failed = self.unreachable.borrow().contains_key(name);
+        if has_failed { self.connect(&name.0, receiver).await } else { Ok(()) }
+    }
+
+    /// Checks whether this host has everything that a notification needs, without sending one.
+    async fn check(&self, namespace: &str, receiver: &Receiver) -> Result<(), String> {
+        let hidden = Redactor::default();
+        let resolved = self.resolve(namespace, receiver, &hidden).await;
+        resolved.map(drop).map_err(|error| hidden.text(error))
+    }
+}
+
+/// Posts a message. If the receiver processes it later, waits briefly for the outcome. A message
+/// whose outcome stays unknown counts as accepted.
+async fn post(
+    kind: &dyn Kind,
+    http: &HttpEndpoint,
+    message: &Message,
+) -> Result<Accepted, Failure> {
+    let response = http.post(message, kind.habits().timeout).await?;
+    let accepted = Accepted { status: response.status().as_u16(), ..Accepted::default() };
+    let Some(receipt) = kind.receipt(message) else { return Ok(accepted) };
+    let answer = http_endpoint::json(response).await.unwrap_or_default();
+    let Some(url) = (receipt.url)(&http.url, &answer) else { return Ok(accepted) };
+    for pause in OUTCOME_PAUSES {
+        tokio::time::sleep(pause).await;
+        match http.get(&url).await {
+            Ok(outcome) => return Ok((receipt.outcome)(&outcome).map(|()| accepted)?),
+            // The receiver has not processed the message yet.
+            Err(failure) if failure.status == 404 => {}
+            Err(_) => break,
+        }
+    }
+    Ok(accepted)
+}

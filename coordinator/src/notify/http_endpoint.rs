@@ -1,0 +1,174 @@
+//! Sends notifications by HTTP.
+
+use std::time::{Duration, SystemTime};
+
+use serde_json::Value;
+
+use super::failure::Failure;
+use super::receivers::{Body, Message};
+use super::signature::SigningKeys;
+use crate::egress::{Egress, TlsTexts, cause};
+
+/// Maximum number of bytes of a receiver's answer that an error message quotes.
+const ANSWER_BYTES_MAX: usize = 512;
+/// Limit for an answer that is read as JSON.
+const JSON_BYTES_MAX: usize = 1 << 20;
+/// Time limit for a request that reads the state of an alert from a receiver.
+const READ_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How a request proves that it may notify the receiver.
+pub(crate) enum Credential {
+    None,
+    Bearer(String),
+    Basic {
+        username: String,
+        password: String,
+    },
+    /// The whole value of the header `Authorization`.
+    Header(String),
+    /// A field of the JSON body.
+    Field {
+        name: &'static str,
+        value: String,
+    },
+}
+
+/// One URL of a receiver, with everything that a request to it needs.
+pub(crate) struct HttpEndpoint {
+    pub(crate) url: String,
+    pub(crate) credential: Credential,
+    pub(super) keys: SigningKeys,
+    pub(crate) tls: TlsTexts,
+    pub(crate) egress: Egress,
+}
+
+/// Parses a URL. The error does not contain the URL, which may be a secret.
+pub(crate) fn parse_url(url: &str) -> Result<reqwest::Url, String> {
+    url.parse().map_err(|e| format!("invalid receiver URL: {e} (expected http://host:port/path)"))
+}
+
+impl HttpEndpoint {
+    /// Begins a request with the endpoint's credential, if the address policy allows the URL.
+    pub(crate) async fn request(
+        &self,
+        method: reqwest::Method,
+        url: reqwest::Url,
+    ) -> Result<reqwest::RequestBuilder, String> {
+        self.egress.check(&url).await?;
+        let client = self.egress.client(0, &self.tls)?.build().map_err(|e| cause(&e))?;
+        Ok(self.authorize(client.request(method, url)))
+    }
+
+    /// Adds the endpoint's credential to a request.
+    pub(crate) fn authorize(&self, request: reqwest::RequestBuilder) -> reqwest::RequestBuilder {
+        match &self.credential {
+            Credential::None | Credential::Field { .. } => request,
+            Credential::Bearer(token) => request.bearer_auth(token),
+            Credential::Basic { username, password } => {
+                request.basic_auth(username, Some(password))
+            }
+            Credential::Header(value) => request.header("authorization", value),
+        }
+    }
+
+    /// Reads a JSON document. `path` is relative to the endpoint's URL.
+    pub(crate) async fn get(&self, path: &str) -> Result<Value, Failure> {
+        let url = parse_url(&self.url)?.join(path).map_err(|e| e.to_string())?;
+        let request = self.request(reqwest::Method::GET, url).await?;
+        json(execute(request.timeout(READ_TIMEOUT)).await?).await
+    }
+
+    /// Posts a message, and returns the successful response.
+    pub(crate) async fn post(
+        &self,
+        message: &Message,
+        timeout: Duration,
+    ) -> Result<reqwest::Response, Failure> {
+        let url = parse_url(&format!("{}{}", self.url, message.path))?;
+        let body = match (&message.body, &self.credential) {
+            (Body::Json(body), Credential::Field { name, value }) => {
+                let mut body = body.clone();
+                body[*name] = value.as_str().into();
+                body.to_string()
+            }
+            (Body::Json(body), _) => body.to_string(),
+            (Body::Text(body), _) => body.clone(),
+        };
+        let mut request = self.request(reqwest::Method::POST, url).await?;
+        for (name, value) in self.keys.headers(&message.id, since_1970().as_secs(), &body) {
+            request = request.header(name, value);
+        }
+        execute(request.header("content-type", &message.content_type).body(body).timeout(timeout))
+            .await
+    }
+}
+
+fn since_1970() -> Duration {
+    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
+}
+
+/// Sends a request. Any status but 2xx is a failure, which quotes the start of the answer.
+pub(crate) async fn execute(
+    request: reqwest::RequestBuilder,
+) -> Result<reqwest::Response, Failure> {
+    let mut response = request.send().await.map_err(|e| cause(&e.without_url()))?;
+    let status = response.status();
+    if status.is_success() {
+        return Ok(response);
+    }
+    let retry_after = response.headers().get("retry-after");
+    let retry_after = retry_after.and_then(|v| self::retry_after(v.to_str().ok()?, since_1970()));
+    let mut body = start_of(&mut response, ANSWER_BYTES_MAX).await;
+    let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
+    let code = answer["error"]["code"].as_str().unwrap_or_default().to_owned();
+    body.truncate(ANSWER_BYTES_MAX);
+    let line = String::from_utf8_lossy(&body).split_whitespace().collect::<Vec<_>>().join(" ");
+    let colon = if line.is_empty() { "" } else { ": " };
+    let text = format!("the receiver answered {status}{colon}{line}");
+    Err(Failure { status: status.as_u16(), code, text, retry_after })
+}
+
+/// Reads the body of a response as JSON.
+pub(crate) async fn json(mut response: reqwest::Response) -> Result<Value, Failure> {
+    let body = start_of(&mut response, JSON_BYTES_MAX).await;
+    serde_json::from_slice(&body).map_err(|e| format!("the answer is not JSON: {e}").into())
+}
+
+/// Reads a body until it ends, breaks, or has at least `bytes` bytes.
+async fn start_of(response: &mut reqwest::Response, bytes: usize) -> Vec<u8> {
+    let mut body = Vec::new();
+    while body.len() < bytes
+        && let Ok(Some(chunk)) = response.chunk().await
+    {
+        body.extend_from_slice(&chunk);
+    }
+    body
+}
+
+/// Reads the header Retry-After: a number of seconds, or a date. `now` is the time since 1970.
+fn retry_after(value: &str, now: Duration) -> Option<Duration> {
+    if let Ok(seconds) = value.trim().parse() {
+        return Some(Duration::from_secs(seconds));
+    }
+    let date = jiff::fmt::rfc2822::parse(value.trim()).ok()?;
+    let seconds = u64::try_from(date.timestamp().as_second()).ok()?;
+    Some(Duration::from_secs(seconds).saturating_sub(now))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retry_after_is_a_number_or_a_date() {
+        let now = Duration::from_secs(1_445_412_420);
+        for (value, seconds) in [
+            ("30", Some(30)),
+            ("Wed, 21 Oct 2015 07:28:00 GMT", Some(60)),
+            ("Wed, 21 Oct 2015 07:00:00 GMT", Some(0)),
+            ("soon", None),
+        ] {
+            assert_eq!(retry_after(value, now), seconds.map(Duration::from_secs), "{value}");
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! Sends notifications and heartbeats. The core decides what each receiver should get. This module
+//! queues it, puts it into the receiver's format, and delivers it by HTTP or by mail.
+
+pub(crate) mod alertmanager_silences;
+mod deliveries;
+pub(crate) mod drill_notices;
+pub(crate) mod endpoints;
+mod failure;
+pub(crate) mod heartbeat;
+pub(crate) mod http_endpoint;
+pub(crate) mod links;
+mod mail_token;
+mod notification_trace;
+mod notifications;
+pub(crate) mod notifier;
+mod queue;
+pub(crate) mod reachability;
+mod reached;
+pub(crate) mod receiver_checks;
+pub(crate) mod receiver_events;
+pub(crate) mod receiver_secrets;
+pub(crate) mod receivers;
+mod retries;
+mod signature;
+mod smtp;
+mod smtp_stream;

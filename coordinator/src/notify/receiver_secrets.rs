@@ -1,0 +1,152 @@
+//! Reads the secrets that the address of a receiver names, and makes an endpoint of them.
+
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use probity_proto::v1::receiver_auth::Auth;
+use probity_proto::v1::*;
+use probity_rpc::redact::Redactor;
+
+use super::http_endpoint::{Credential, HttpEndpoint, parse_url};
+use super::mail_token::TokenRequest;
+use super::receivers::{HttpAddress, Key, Url, mailbox};
+use super::signature::SigningKeys;
+use super::smtp::{MailServer, Proof};
+use crate::egress::{Egress, Proxy, TlsTexts, encode, host_of};
+use crate::secrets::Secrets;
+
+/// Reads the secrets of one receiver, and adds them to `hidden`.
+pub(crate) struct Reader<'a> {
+    pub(crate) secrets: &'a Secrets,
+    pub(crate) egress: &'a Egress,
+    pub(crate) namespace: &'a str,
+    pub(crate) hidden: &'a Redactor,
+}
+
+impl Reader<'_> {
+    /// Reads the secret called `name`, which the caller plans to send to `host`. The read fails if
+    /// the secret is not allowed for that host.
+    async fn secret(&self, name: &str, host: Option<&str>) -> Result<String, String> {
+        let secret = self.secrets.read_for(name, self.namespace, host).await?;
+        self.hidden.add(&secret);
+        Ok(secret)
+    }
+
+    /// Like `secret`, for a token, a key or a URL, which must not be empty.
+    async fn token(&self, name: &str, host: Option<&str>) -> Result<String, String> {
+        probity_rpc::secrets::not_empty(name, self.secret(name, host).await?)
+    }
+
+    /// Like `secret`, but returns an empty string if `name` is empty.
+    async fn optional(&self, name: &str, host: &str) -> Result<String, String> {
+        if name.is_empty() { Ok(String::new()) } else { self.secret(name, Some(host)).await }
+    }
+
+    async fn credential(&self, key: Key<'_>, host: &str) -> Result<Credential, String> {
+        let token = async |name: &str| self.token(name, Some(host)).await;
+        Ok(match key {
+            Key::None => Credential::None,
+            Key::Bearer(name) => Credential::Bearer(token(name).await?),
+            Key::Auth(Auth::BearerSecretRef(name)) => Credential::Bearer(token(name).await?),
+            Key::Auth(Auth::Basic(basic)) => {
+                let password = self.secret(&basic.password_secret_ref, Some(host)).await?;
+                let username = basic.username.clone();
+                // This is how the password appears in the request.
+                self.hidden.add(&STANDARD.encode(format!("{username}:{password}")));
+                Credential::Basic { username, password }
+            }
+            Key::Header { prefix, secret } => {
+                Credential::Header(format!("{prefix}{}", token(secret).await?))
+            }
+            Key::Field { name, secret } => Credential::Field { name, value: token(secret).await? },
+        })
+    }
+
+    /// Returns the way to a receiver that may have a proxy of its own.
+    async fn egress(&self, proxy: Option<&HttpProxy>) -> Result<Egress, String> {
+        let Some(own) = proxy else { return Ok(self.egress.clone()) };
+        let password = self.optional(&own.password_secret_ref, &host_of(&own.url)).await?;
+        let login =
+            (!own.username.is_empty()).then_some((own.username.as_str(), password.as_str()));
+        let proxy = Proxy::new(&own.url, login, &[])?;
+        self.hidden.add(proxy.credentials.as_deref().unwrap_or_default());
+        self.egress.policy.check_url(&proxy.url)?;
+        Ok(Egress { policy: self.egress.policy, proxy: Some(Arc::new(proxy)) })
+    }
+
+    pub(crate) async fn http(&self, address: HttpAddress<'_>) -> Result<HttpEndpoint, String> {
+        let url = match address.url {
+            Url::Open(url) => url,
+            Url::Secret(name) => self.token(name, None).await?,
+        };
+        let host = host_of(&url);
+        let credential = self.credential(address.key, &host).await?;
+        let keys = match address.hmac_secret {
+            "" => SigningKeys::default(),
+            name => SigningKeys::parse(&self.token(name, Some(&host)).await?)?,
+        };
+        let mut tls = TlsTexts::default();
+        if let Some(names) = address.tls {
+            tls.ca = self.optional(&names.ca_secret_ref, &host).await?;
+            let certificate = self.optional(&names.client_certificate_secret_ref, &host).await?;
+            let key = self.optional(&names.client_key_secret_ref, &host).await?;
+            tls.identity = format!("{certificate}\n{key}").trim().to_owned();
+        }
+        self.egress.policy.check_url(&parse_url(&url)?)?;
+        Ok(HttpEndpoint { url, credential, keys, tls, egress: self.egress(address.proxy).await? })
+    }
+
+    pub(crate) async fn mail_server(&self, r: &EmailReceiver) -> Result<MailServer, String> {
+        let (host, port) = r.server.rsplit_once(':').unwrap_or((&r.server, ""));
+        let port = port.parse().map_err(|_| format!("invalid mail server {:?}", r.server))?;
+        let mut login = None;
+        if let Some(BasicAuth { username, password_secret_ref }) = &r.auth {
+            let password = self.optional(password_secret_ref, host).await?;
+            // This is how the password appears in the commands.
+            self.hidden.add(&STANDARD.encode(&password));
+            self.hidden.add(&STANDARD.encode(format!("\0{username}\0{password}")));
+            login = Some((username.clone(), Proof::Password(password)));
+        } else if let Some(oauth2) = &r.oauth2 {
+            let request = self.token_request(oauth2, host).await?;
+            login = Some((oauth2.username.clone(), Proof::Token(Box::new(request))));
+        }
+        let address = |text: &String| mailbox(text).map(|mailbox| mailbox.email);
+        Ok(MailServer {
+            host: host.to_owned(),
+            port,
+            tls: r.tls(),
+            ca: self.optional(&r.ca_secret_ref, host).await?,
+            login,
+            from: address(&r.from)?,
+            to: r.to.iter().map(address).collect::<Result<_, _>>()?,
+        })
+    }
+
+    async fn token_request(
+        &self,
+        oauth2: &EmailOAuth2,
+        server: &str,
+    ) -> Result<TokenRequest, String> {
+        let issuer = host_of(&oauth2.token_url);
+        // The token is as good as the secret, so the mail server must be allowed for it too.
+        let secret = async |name: &str| {
+            self.optional(name, server).await?;
+            self.optional(name, &issuer).await
+        };
+        let refresh_token = secret(&oauth2.refresh_token_secret_ref).await?;
+        let grant = if refresh_token.is_empty() { "client_credentials" } else { "refresh_token" };
+        let fields = [
+            ("grant_type", grant),
+            ("client_id", &oauth2.client_id),
+            ("client_secret", &secret(&oauth2.client_secret_ref).await?),
+            ("refresh_token", &refresh_token),
+            ("scope", &oauth2.scopes.join(" ")),
+        ];
+        let fields = fields.iter().filter(|(_, value)| !value.is_empty());
+        let form: Vec<String> = fields.map(|(name, v)| format!("{name}={}", encode(v))).collect();
+        let endpoint =
+            self.http(HttpAddress::new(Url::Open(oauth2.token_url.clone()), None)).await?;
+        Ok(TokenRequest { endpoint, form: form.join("&") })
+    }
+}

@@ -1,0 +1,127 @@
+//! One alert that a receiver must learn of, with its ids and its key.
+
+use probity_core::alerting::words::Words;
+use probity_proto::severity;
+use probity_proto::v1::receiver_spec::Receiver;
+use probity_proto::v1::*;
+use ring::digest::{SHA256, digest};
+
+use crate::notify::links::Links;
+
+/// One notification to deliver.
+#[derive(Debug, Clone)]
+pub(crate) struct Delivery {
+    pub(crate) row: OutboxRecord,
+    pub(crate) episode: EpisodeRecord,
+    pub(crate) words: Words,
+    pub(crate) receiver: Receiver,
+    pub(crate) template: MessageTemplate,
+    pub(crate) cluster: String,
+    pub(crate) links: Links,
+    /// The state of the alert's SLO, if the receiver shows it.
+    pub(crate) slo: Option<probity_api::Slo>,
+    /// Whether the receiver has been told that the alert fired again after this episode.
+    pub(crate) has_successor: bool,
+}
+
+/// What has happened to the alert.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Event {
+    Firing,
+    /// The alert still fires, and is not acknowledged.
+    Reminder,
+    /// A person is handling the alert.
+    Acknowledged,
+    /// The alert's acknowledgement was withdrawn, so no one is handling the alert any more.
+    Unacknowledged,
+    Resolved,
+}
+
+impl Event {
+    /// The machine-readable name of the event.
+    pub(super) fn word(self) -> &'static str {
+        match self {
+            Event::Firing | Event::Reminder => "firing",
+            Event::Acknowledged => "acknowledged",
+            Event::Unacknowledged => "unacknowledged",
+            Event::Resolved => "resolved",
+        }
+    }
+}
+
+impl Delivery {
+    pub(super) fn event(&self) -> Event {
+        match self.row.notice() {
+            _ if self.row.resolved => Event::Resolved,
+            Notice::State => Event::Firing,
+            Notice::Reminder => Event::Reminder,
+            Notice::Acknowledged => Event::Acknowledged,
+            Notice::Unacknowledged => Event::Unacknowledged,
+        }
+    }
+
+    /// Whether the alert needs a person at once.
+    pub(super) fn is_urgent(&self) -> bool {
+        severity::is_urgent(self.episode.severity_text())
+    }
+
+    /// Returns the id of the notification about `event`. The id is a hash in hex, so it is safe in
+    /// headers.
+    ///
+    /// Episodes in two clusters can have the same id. The hash includes the time at which the alert
+    /// fired, so their notifications still get different ids.
+    pub(super) fn id_of(&self, event: Event) -> String {
+        let (episode, at) = (&self.episode.id, self.episode.fired_at_us);
+        let mut name = format!("{}\n{episode}\n{at}\n{}", self.cluster, event.word());
+        match event {
+            Event::Firing | Event::Resolved => {}
+            // These can happen several times in one episode.
+            Event::Reminder | Event::Acknowledged | Event::Unacknowledged => {
+                name += &self.row.revision.to_string();
+            }
+        }
+        hash(&name)
+    }
+
+    /// The key by which the receiver groups all notifications of this episode or group.
+    pub(super) fn key(&self, bytes_max: usize) -> String {
+        key(&self.row, &self.episode, bytes_max)
+    }
+
+    /// What the alert is about: `SLO/RULE`.
+    pub(super) fn subject(&self) -> String {
+        format!("{}/{}", self.episode.slo, self.episode.rule)
+    }
+}
+
+/// Returns a hash in hex.
+pub(super) fn hash(text: &str) -> String {
+    probity_rpc::tls::hex(&digest(&SHA256, text.as_bytes()).as_ref()[..16])
+}
+
+/// Names what a pager keeps open for a notification: its group, or else its episode.
+pub(crate) fn name_at_pager(row: &OutboxRecord) -> String {
+    match row.group {
+        0 => row.episode.clone(),
+        group => format!("{}/{}#{group}", row.namespace, row.route),
+    }
+}
+
+/// Returns the key of a notification at a pager: `CLUSTER/NAME`. The name can be long, because it
+/// may contain a target's URL. If the key exceeds `bytes_max`, it is shortened to
+/// `CLUSTER/NAMESPACE/RULE#NUMBER`, or to `CLUSTER/NAMESPACE#GROUP`.
+///
+/// The cluster's id keeps two clusters apart that notify the same service. An episode from before
+/// command version 2 has none, and keeps the key that the receiver knows.
+pub(crate) fn key(row: &OutboxRecord, episode: &EpisodeRecord, bytes_max: usize) -> String {
+    let EpisodeRecord { namespace, rule, number, .. } = episode;
+    let (cluster_id, short) = match row.group {
+        0 => (&episode.cluster_id, format!("{namespace}/{rule}#{number}")),
+        group => (&row.group_cluster_id, format!("{namespace}#{group}")),
+    };
+    let slash = if cluster_id.is_empty() { "" } else { "/" };
+    match format!("{cluster_id}{slash}{}", name_at_pager(row)) {
+        long if long.len() <= bytes_max => long,
+        _ => format!("{cluster_id}{slash}{short}"),
+    }
+}

@@ -1,0 +1,94 @@
+//! A webhook. The body is a CloudEvent 1.0 in structured mode, or comes from the user's template.
+
+use probity_proto::v1::WebhookReceiver;
+use probity_resources::template::render_body;
+use serde_json::{Value, json};
+
+use super::delivery::{Delivery, Event};
+use super::kind::*;
+use super::texts::{Texts, template_values};
+use crate::api::rfc3339;
+use crate::notify::failure::Failure;
+
+impl Kind for WebhookReceiver {
+    fn addresses(&self) -> Vec<Address<'_>> {
+        let url = match self.url_secret_ref.as_str() {
+            "" => Url::Open(self.url.clone()),
+            name => Url::Secret(name),
+        };
+        let key = match (Key::of(self.auth.as_ref()), self.token_secret_ref.as_str()) {
+            (Key::None, name) if !name.is_empty() => Key::Bearer(name),
+            (key, _) => key,
+        };
+        let (tls, proxy) = (self.tls.as_ref(), self.proxy.as_ref());
+        vec![Address::Http(HttpAddress {
+            url,
+            key,
+            hmac_secret: &self.hmac_secret_ref,
+            tls,
+            proxy,
+        })]
+    }
+
+    fn message(&self, delivery: &Delivery, texts: &Texts, _: i64) -> Result<Message, String> {
+        let Some(own) = &self.body else {
+            let event = Body::Json(cloud_event(delivery, texts));
+            return Ok(Message::new(texts, "application/cloudevents+json", event));
+        };
+        let body = render_body(&own.template, &own.content_type, &template_values(delivery, texts));
+        let body = body.map_err(|error| format!("webhook.body.template failed: {error}"))?;
+        Ok(Message::new(texts, &own.content_type, Body::Text(body)))
+    }
+
+    /// In Standard Webhooks, 410 asks the sender to stop. Other codes can mean anything.
+    fn is_final(&self, failure: &Failure) -> bool {
+        failure.status == 410
+    }
+
+    fn habits(&self) -> Habits {
+        Habits { shows_slo: self.body.is_none(), ..Habits::USUAL }
+    }
+}
+
+/// Builds the CloudEvent for a notification. Its id is derived from the episode and the episode's
+/// state, so a repeat has the same id.
+fn cloud_event(delivery: &Delivery, texts: &Texts) -> Value {
+    let (episode, word) = (&delivery.episode, delivery.event().word());
+    let mut data = json!({
+        "status": word,
+        "episode": episode.id,
+        "labels": episode.labels,
+        "annotations": texts.annotations,
+        "startsAt": rfc3339(episode.fired_at_us),
+    });
+    let (mut id, mut at_us) = (format!("{}/{word}", episode.id), episode.fired_at_us);
+    match delivery.event() {
+        Event::Firing | Event::Acknowledged | Event::Unacknowledged => {}
+        Event::Reminder => {
+            data["reminder"] = delivery.row.reminders.into();
+            id += &format!("/{}", delivery.row.reminders);
+        }
+        Event::Resolved => {
+            data["endsAt"] = rfc3339(episode.resolved_at_us).into();
+            at_us = episode.resolved_at_us;
+        }
+    }
+    for (key, url) in [("url", &delivery.links.incident), ("traceUrl", &delivery.links.trace)] {
+        if !url.is_empty() {
+            data[key] = url.as_str().into();
+        }
+    }
+    if let Some(slo) = &delivery.slo {
+        data["slo"] = json!(slo);
+    }
+    json!({
+        "specversion": "1.0",
+        "id": id,
+        "source": format!("probity/{}", delivery.cluster),
+        "type": format!("dev.probity.alert.{word}"),
+        "subject": delivery.subject(),
+        "time": rfc3339(at_us),
+        "datacontenttype": "application/json",
+        "data": data,
+    })
+}
