@@ -11,6 +11,7 @@ pub(crate) mod index;
 pub(crate) mod presence;
 pub mod requests;
 pub(crate) mod resource_change;
+pub(crate) mod rules;
 pub(crate) mod sizes;
 pub(crate) mod slos;
 pub(crate) mod slots;
@@ -339,6 +340,11 @@ impl State {
     /// release 46b040b8 must ask this first.
     pub fn has_version_2(&self) -> bool {
         self.meta().version >= 2
+    }
+
+    /// Whether the cluster's command version has this rule.
+    pub fn follows(&self, rule: rules::Rule) -> bool {
+        self.meta().version >= rule.version()
     }
 
     /// Stores a prober and updates the indexes.
