@@ -5,7 +5,7 @@ usage: receiver.py grpc|http PORT SECONDS
 
 Takes traces and metrics for SECONDS, then prints what it saw and exits 1 when a trace is not as it should be: every child inside its
 parent's trace, its parent known, and the phases of a run one after the other, adding up to it. A change must have the spans of its
-parts. tests/processes/tracing.rs checks changes, notifications and faults across processes.
+parts. tests/processes/cluster/tracing.rs checks changes, notifications and faults across processes.
 """
 import collections
 import http.server

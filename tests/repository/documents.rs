@@ -57,7 +57,7 @@ fn prose_and_blocks(page: &str) -> (String, String) {
 }
 
 /// A page's reference to a file or folder. It can also name a function or type in the file, as in
-/// `tests/processes/cluster.rs: name`.
+/// `tests/processes/cluster/failover.rs: name`.
 #[derive(Debug, PartialEq, Eq)]
 struct Reference {
     path: String,

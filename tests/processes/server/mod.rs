@@ -2,7 +2,9 @@
 
 mod backups;
 mod clusters;
+mod containers;
 mod files;
 mod login;
+mod panics;
 mod status;
 mod up;

@@ -4,9 +4,9 @@ use std::net::TcpListener;
 
 use serde_json::Value;
 
+use crate::alerts::maintenance::start_prober;
 use crate::common::group::Group;
 use crate::common::{Client, free_ports, quick_slo};
-use crate::maintenance::start_prober;
 
 fn assert_says(client: &Client, command: &str, code: i32, words: &str) {
     let said = client.run(&command.split(' ').collect::<Vec<_>>());

@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpListener};
 use probity_test_support::skip_without;
 use serde_json::Value;
 
-use crate::acknowledgements::{Cluster, PagerDuty, WEBHOOK_SECRET, incident_event, sign};
+use crate::alerts::acknowledgements::{Cluster, PagerDuty, WEBHOOK_SECRET, incident_event, sign};
 use crate::common::{Pager, free_ports, quick_slo, wait_for};
 
 fn document(kind: &str, metadata: &str, spec: &str) -> String {

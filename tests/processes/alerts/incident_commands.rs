@@ -2,9 +2,9 @@
 
 use std::net::TcpListener;
 
+use crate::alerts::probe_alerts::start_prober;
 use crate::common::group::Group;
 use crate::common::{Pager, free_ports, quick_slo};
-use crate::probe_alerts::start_prober;
 
 fn probe(name: &str, targets: &str, depends_on: &str) -> String {
     format!(

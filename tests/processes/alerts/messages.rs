@@ -7,11 +7,11 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::acknowledgements::{WEBHOOK_SECRET, incident_event, sign};
+use crate::alerts::acknowledgements::{WEBHOOK_SECRET, incident_event, sign};
+use crate::alerts::receivers::*;
 use crate::common::smtp::mail_server;
 use crate::common::strict::{Accepted, Inbox, strict_server, text};
 use crate::common::{free_ports, wait_for};
-use crate::receivers::*;
 
 const SLACK: &str = "/services/T0/B0/x";
 const PAGERDUTY: &str = "/v2/enqueue";

@@ -5,9 +5,9 @@ use std::net::{SocketAddr, TcpListener};
 
 use probity_api::{Drill, DrillOutcome, List};
 
+use crate::alerts::probe_alerts::start_prober;
 use crate::common::Pager;
 use crate::common::group::Group;
-use crate::probe_alerts::start_prober;
 
 fn start_shop() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");

@@ -1,0 +1,12 @@
+//! Alerts and their notifications: who is told what, and when.
+
+mod acknowledgements;
+mod annotations;
+mod heartbeat;
+mod incident_commands;
+mod incidents;
+pub(crate) mod maintenance;
+mod messages;
+pub(crate) mod probe_alerts;
+mod reach;
+mod receivers;

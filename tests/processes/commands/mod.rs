@@ -1,0 +1,8 @@
+//! The command line, and the files that it reads and writes.
+
+mod about;
+mod bad_input;
+mod conventions;
+mod first_release;
+mod moving_over;
+mod round_trip;

@@ -1,0 +1,8 @@
+//! Probes, their targets, and the reports of probers and jobs.
+
+mod blackbox;
+mod discovery;
+mod files;
+mod one_shot;
+mod push;
+mod spool;

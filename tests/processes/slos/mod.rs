@@ -1,0 +1,4 @@
+//! SLOs on probes and on metrics.
+
+mod prometheus;
+mod reports;
