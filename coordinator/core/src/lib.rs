@@ -35,7 +35,7 @@ pub use apply::deadline::next_deadline;
 pub use apply::workload::is_long;
 pub use apply::{apply, deadline, invariants, restore};
 pub use checks::{account, assign, verdict, votes};
-pub use cluster::upgrade::COMMAND_VERSION;
+pub use cluster::upgrade::{COMMAND_VERSION, LAST_RELEASE_VERSION};
 pub use cluster::{access, members, silent_members, state_differences, upgrade};
 pub use fleet::{blindness, placement, push, rows};
 pub use gameday::lanes;

@@ -87,10 +87,10 @@ fn tls_options(kind: &Kind) -> Option<&TlsOptions> {
 }
 
 /// Whether two lists of a prober's capabilities allow the same checks. Command version 1 compares
-/// only [`HTTP3`], as the last release does.
-pub(crate) fn allow_same_checks(a: &[Capability], b: &[Capability], has_version_2: bool) -> bool {
+/// only [`HTTP3`].
+pub(crate) fn allow_same_checks(a: &[Capability], b: &[Capability], compares_all: bool) -> bool {
     let (a, b) = (needed_capabilities(a), needed_capabilities(b));
-    if has_version_2 { a == b } else { a.contains(&HTTP3) == b.contains(&HTTP3) }
+    if compares_all { a == b } else { a.contains(&HTTP3) == b.contains(&HTTP3) }
 }
 
 /// Returns the names of the prober's available capabilities that matter for placement. [`NEEDED`]

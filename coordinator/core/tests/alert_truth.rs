@@ -6,7 +6,7 @@ mod interruptions;
 use probity_core::alerting::outage::{self, Outage, Status};
 use probity_core::alerting::words::{self, FactKind, Words};
 use probity_core::alerting::{AlertSource, HasSource, incidents, shown_state};
-use probity_core::{assign, slo};
+use probity_core::{Rule, assign, slo};
 use probity_proto::times::moment;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::probe_alert::Condition;
@@ -323,7 +323,7 @@ fn resolved_alert_is_not_shown_as_cooling_down() {
 
 fn upgrade(world: &mut World) {
     world.apply(Op::SetClusterVersion(SetClusterVersion { version: 2 }));
-    assert!(world.state.has_version_2());
+    assert!(world.state.follows(Rule::TypedAlerts));
 }
 
 #[test]

@@ -57,7 +57,7 @@ fn what_the_last_release_cannot_store_waits_for_the_upgrade() {
         ("a new HTTP version", nested(&http, number(10, 99)), true),
         ("a new HTTP option", nested(&http, number(999, 1)), true),
         ("a new kind of resource", nested(&[13, 2, 999], Vec::new()), true),
-        ("a new operation", encoded(Op::StatesCompared(StatesCompared::default())), true),
+        ("a new operation", nested(&[999], Vec::new()), true),
         ("a game day", encoded(Op::StartGameDay(StartGameDay::default())), true),
         ("a new field in a prober's report", nested(&[15, 1], number(999, 1)), false),
     ] {

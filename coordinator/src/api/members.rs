@@ -2,7 +2,7 @@
 
 use probity_api::{Member, MemberRole, MemberState, Upgrade};
 use probity_core::state_differences::{self, is_unaligned};
-use probity_core::{State, number_key, silent_members};
+use probity_core::{Rule, State, number_key, silent_members};
 use probity_proto::v1::MemberRecord;
 use probity_replica::{Comparison, Role};
 
@@ -122,7 +122,7 @@ fn reachable(state: &State, live: &Live<'_>, id: u64) -> Option<bool> {
     if live.status.role == Role::Leader {
         return live.status.progress.get(&id).map(|progress| progress.recent);
     }
-    let is_known = live.status.leader.is_some() && state.has_version_2();
+    let is_known = live.status.leader.is_some() && state.follows(Rule::MembersReport);
     is_known.then(|| !silent_members::is_silent(state, id))
 }
 

@@ -12,7 +12,7 @@
 
 use std::time::Duration;
 
-use probity_core::access;
+use probity_core::{Rule, access};
 use probity_proto::names;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
@@ -398,7 +398,7 @@ impl Access for AccessService {
         let asked = request.into_inner();
         let grants = check_token_request(&asked)?;
         if asked.r#use() == TokenUse::Login
-            && !self.operator.node.query(|state, _| state.has_version_2()).await?
+            && !self.operator.node.query(|state, _| state.follows(Rule::LoginTokens)).await?
         {
             return Err(Status::failed_precondition(
                 "finish the upgrade first: members of the earlier release refuse login tokens",

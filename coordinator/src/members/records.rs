@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use probity_core::{State, number_key};
+use probity_core::{Rule, State, number_key};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_rpc::client::channel;
@@ -70,7 +70,8 @@ pub(crate) async fn keep_own_record(
         }
         let mut backup_error = node.shared.backup_error.borrow().clone();
         // Members of the last release would drop this field.
-        if !backup_error.is_empty() && !node.query(|s, _| s.has_version_2()).await.unwrap_or(false)
+        if !backup_error.is_empty()
+            && !node.query(|s, _| s.follows(Rule::MembersReport)).await.unwrap_or(false)
         {
             backup_error.clear();
         }

@@ -23,7 +23,7 @@ use redb::backends::FileBackend;
 use super::history_files::HISTORY_DIR;
 
 /// The format of the data directories that this build writes.
-pub const STORE_FORMAT: u32 = 3;
+pub const STORE_FORMAT: u32 = 4;
 /// The database in a data directory.
 pub(crate) const STATE_FILE: &str = "coordinator.redb";
 const FORMAT_FILE: &str = "format";
@@ -174,7 +174,7 @@ fn lock(dir: &Path) -> Result<FileBackend, FormatError> {
 }
 
 fn store_files() -> impl Iterator<Item = &'static str> {
-    [STATE_FILE].into_iter().chain(LOG_FILE_NAMES)
+    [STATE_FILE, FORMAT_FILE].into_iter().chain(LOG_FILE_NAMES)
 }
 
 /// Copies the store of `dir` to `unfinished`, and renames that to `copy`. An earlier copy is
@@ -238,7 +238,7 @@ mod tests {
     const FORMAT_2: [&str; 4] = [STATE_FILE, "raft-0.wal", "raft-1.wal", "history/01.segment"];
 
     fn assert_copied(dir: &Path, files: &[&str]) {
-        let copy = dir.join("before-format-3");
+        let copy = dir.join("before-format-4");
         for name in files {
             assert_eq!(fs::read_to_string(copy.join(name)).expect(name), *name);
         }
@@ -259,11 +259,19 @@ mod tests {
     }
 
     #[test]
+    fn copy_keeps_the_number_of_its_format() {
+        let dir = earlier_store(&FORMAT_2);
+        fs::write(dir.path().join(FORMAT_FILE), "3\n").expect("written");
+        prepare(dir.path(), || false).expect("migrated");
+        assert_eq!(check(&dir.path().join("before-format-4")).expect("readable"), Some(3));
+    }
+
+    #[test]
     fn migration_begins_again_after_a_crash_at_any_step() {
         let remains = [
-            "before-format-3.unfinished/coordinator.redb",
-            "before-format-3.unfinished/history/01.segment",
-            "before-format-3/coordinator.redb",
+            "before-format-4.unfinished/coordinator.redb",
+            "before-format-4.unfinished/history/01.segment",
+            "before-format-4/coordinator.redb",
             "format.unfinished",
         ];
         for left in remains {
@@ -293,9 +301,9 @@ mod tests {
     #[test]
     fn newer_format_is_refused_without_advice_to_delete() {
         let dir = earlier_store(&FORMAT_2);
-        fs::write(dir.path().join(FORMAT_FILE), "4\n").expect("written");
+        fs::write(dir.path().join(FORMAT_FILE), "5\n").expect("written");
         let said = prepare(dir.path(), || false).expect_err("too new").to_string();
-        assert!(said.contains("has store format 4") && said.contains("Keep the data"), "{said}");
-        assert_eq!(fs::read_to_string(dir.path().join(FORMAT_FILE)).expect("read"), "4\n");
+        assert!(said.contains("has store format 5") && said.contains("Keep the data"), "{said}");
+        assert_eq!(fs::read_to_string(dir.path().join(FORMAT_FILE)).expect("read"), "5\n");
     }
 }

@@ -7,6 +7,7 @@ use std::ops::{Bound, Range};
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use probity_core::LAST_RELEASE_VERSION;
 use probity_replica::{Config, LOG_FILE_NAMES, LogFile, Replica, StoreFiles};
 use probity_server::{panics, preflight};
 use redb::backends::FileBackend;
@@ -45,9 +46,9 @@ fn parts(offset: u64, length: usize) -> impl Iterator<Item = (u64, Range<usize>,
     })
 }
 
-/// Whether the store has a command version that the releases without a format number refuse.
+/// Whether the store has a command version that the last release refuses.
 pub(crate) fn is_upgraded(path: &Path) -> bool {
-    let earlier = Config { command_version: 1, ..Config::default() };
+    let earlier = Config { command_version: LAST_RELEASE_VERSION, ..Config::default() };
     let is_refused =
         |files| Replica::open(earlier, files, rand::random()).is_err_and(|e| e.is_newer());
     panics::expected(|| open_files(path).is_ok_and(is_refused)).unwrap_or(false)

@@ -16,7 +16,7 @@ use probity_proto::v1::*;
 use super::routes::{self, Audience};
 use super::{HasSource, incidents, named, outbox, timeline};
 use crate::refusal::refused;
-use crate::state::{State, audit, events};
+use crate::state::{Rule, State, audit, events};
 use crate::table::{Key, Record, pair_key};
 
 /// How far a receiver's clock may be ahead of the cluster's clock.
@@ -66,7 +66,7 @@ fn of_alert<'a>(state: &'a State, op: &Acknowledge) -> Result<Vec<&'a EpisodeRec
 /// The open episodes of an incident that the command's namespace may acknowledge.
 fn of_incident<'a>(state: &'a State, op: &Acknowledge) -> Result<Vec<&'a EpisodeRecord>, Refused> {
     let Acknowledge { namespace, incident: number, .. } = op;
-    if !state.has_version_2() {
+    if !state.follows(Rule::Incidents) {
         let message = "finish the upgrade first; until then, use `probity alert ack`";
         return Err(refused(RefusalCode::Version, message));
     }
@@ -93,7 +93,7 @@ fn with_their_incidents<'a>(
     state: &'a State,
     mut named: Vec<&'a EpisodeRecord>,
 ) -> Vec<&'a EpisodeRecord> {
-    if !state.has_version_2() {
+    if !state.follows(Rule::Incidents) {
         return named;
     }
     let mut seen: BTreeSet<u64> = named.iter().map(|episode| episode.number).collect();

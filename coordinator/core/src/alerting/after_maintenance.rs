@@ -17,12 +17,16 @@ use probity_proto::v1::*;
 use super::{AlertSource, HasSource, outbox};
 use crate::checks::{self, assign, verdict};
 use crate::slo::{bad_runs, fault_periods};
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::{maintenance, pair_key, slo};
 
 /// Updates the mark `held_by_maintenance` of a firing episode.
 pub(super) fn update_mark(state: &mut State, id: &str) {
-    let Some(episode) = state.episodes.get(id).filter(|_| state.has_version_2()) else { return };
+    let Some(episode) =
+        state.episodes.get(id).filter(|_| state.follows(Rule::HeldPageNeedsFailure))
+    else {
+        return;
+    };
     let is_marked = match maintenance::hold(state, episode) {
         Some(_) => outbox::is_held(state, id),
         None if bugs::is_active(Bug::HeldPageAlwaysSent) => false,

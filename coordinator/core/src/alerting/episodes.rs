@@ -10,7 +10,7 @@ use probity_proto::v1::*;
 use super::evidence::Found;
 use super::{HasSource, labels, migration, outbox, rehearsals, timeline, words};
 use crate::state::facts::Fact;
-use crate::state::{State, events};
+use crate::state::{Rule, State, events};
 use crate::table::path_key;
 
 /// How many episodes are kept.
@@ -35,8 +35,11 @@ pub(crate) fn open(
     labels::add_of_source(state, &mut labels, &alert.namespace, alert.source());
     let inherited_labels = labels.keys().filter(|name| !own.contains_key(*name)).cloned().collect();
     let run = found.evidence.observed.as_ref().and_then(|observed| observed.run.as_ref());
-    let cluster_id =
-        if state.has_version_2() { state.meta().cluster_id.clone() } else { String::new() };
+    let cluster_id = if state.follows(Rule::KeysNameCluster) {
+        state.meta().cluster_id.clone()
+    } else {
+        String::new()
+    };
     let mut episode = EpisodeRecord {
         id: id.clone(),
         namespace: alert.namespace.clone(),
@@ -75,7 +78,7 @@ pub(super) fn record_firing(state: &mut State, id: &str) {
     let Some(episode) = state.episodes.get(id) else { return };
     let (namespace, subject) = (episode.namespace.clone(), episode.source().subject());
     let message = format!("{} fires", episode.rule);
-    if state.has_version_2() {
+    if state.follows(Rule::TypedAlerts) {
         events::record_about(state, "alert", &namespace, &subject, message, id);
     } else {
         let message = format!("{message}: {}", words::summary_at_firing(episode));

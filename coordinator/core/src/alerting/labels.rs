@@ -7,7 +7,7 @@ use probity_proto::v1::Resource;
 
 use super::AlertSource;
 use crate::slo;
-use crate::state::{State, resource_key};
+use crate::state::{Rule, State, resource_key};
 
 /// The names and values of an alert's labels.
 pub(crate) type Labels = BTreeMap<String, String>;
@@ -31,7 +31,7 @@ pub(super) fn has_all(labels: &Labels, wanted: &Labels) -> bool {
 /// Adds the labels of a probe to those of its alert, which win. An episode keeps the labels that it
 /// fired with, so a change of the probe never gives a firing alert another identity.
 pub(super) fn add_of_probe(state: &State, labels: &mut Labels, probe: Option<&Resource>) {
-    if let Some(probe) = probe.filter(|_| state.has_version_2()) {
+    if let Some(probe) = probe.filter(|_| state.follows(Rule::ProbeLabels)) {
         inherit_labels(labels, probe);
     }
 }

@@ -7,12 +7,14 @@
 use probity_proto::v1::*;
 
 use super::{HasSource, outage, timeline, words};
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::{Key, Record, pair_prefix};
 
 /// Stores the present words of an episode, if the cluster may have members of an older release.
 pub(super) fn write_for_older_members(state: &mut State, id: &str) {
-    let Some(episode) = state.episodes.get(id).filter(|_| !state.has_version_2()) else { return };
+    let Some(episode) = state.episodes.get(id).filter(|_| !state.follows(Rule::TypedAlerts)) else {
+        return;
+    };
     let annotations = words::of(state, episode).annotations;
     let Some(episode) = state.episodes.get_mut(id) else { return };
     if episode.evidence.is_some() && episode.resolved_at_us == 0 {

@@ -19,7 +19,7 @@ use probity_proto::v1::*;
 use super::routes::{self, Audience};
 use super::{HasSource, rehearsals, timeline, undelivered};
 use crate::state::facts::Fact;
-use crate::state::{State, resource_key};
+use crate::state::{Rule, State, resource_key};
 use crate::table::{Key, pair_key, pair_prefix};
 
 /// After this many failed attempts in a row, a receiver is not expected to answer soon.
@@ -106,7 +106,7 @@ fn of_episode(state: &State, episode: &str) -> Vec<Key> {
 /// Holds back or releases the notifications of a firing episode. Notifications to a receiver that
 /// already knows of the alert are never held back.
 pub(super) fn hold_or_release(state: &mut State, episode: &str, is_held: bool) {
-    if state.has_version_2() {
+    if state.follows(Rule::HoldsInTimeline) {
         note_hold(state, episode, is_held);
     }
     for key in of_episode(state, episode) {
@@ -205,7 +205,7 @@ pub(crate) fn resolve(state: &mut State, episode: &str) {
     for key in of_episode(state, episode) {
         let Some(row) = state.outbox.get(&key) else { continue };
         state.current.routed.insert(row.namespace.clone());
-        let fires_first = state.has_version_2()
+        let fires_first = state.follows(Rule::PagerGetsFiringFirst)
             && row.delivered_revision == 0
             && !row.suppressed
             && !row.given_up

@@ -14,7 +14,7 @@ use super::{AlertSource, labels, probe_alerts};
 use crate::checks;
 use crate::refusal::refused;
 use crate::slo::{self, policy};
-use crate::state::{State, audit, events};
+use crate::state::{Rule, State, audit, events};
 use crate::table::path_key;
 
 /// Maximum number of silences in one namespace.
@@ -140,7 +140,7 @@ fn labels_of_alert(
         });
         // An SLO often has the name of its probe. The rule then tells which of them is meant.
         let has_rule = |rules: &Vec<String>| rules.iter().any(|known| Some(known.as_str()) == rule);
-        let is_of_probe = state.has_version_2()
+        let is_of_probe = state.follows(Rule::SilenceNeedsAlert)
             && probe_alerts::rule_names(state, namespace, name).is_some_and(|r| has_rule(&r));
         let of_slo = of_slo.filter(|rules| has_rule(rules) || !is_of_probe);
         let of_probe = || {
@@ -157,7 +157,7 @@ fn labels_of_alert(
             return Err(refused(RefusalCode::NotFound, message));
         }
     }
-    if state.has_version_2() {
+    if state.follows(Rule::SilenceNeedsAlert) {
         must_exist(state, namespace, source, rule)?;
     }
     let target = match source {

@@ -8,7 +8,7 @@ use probity_proto::v1::*;
 use super::assign;
 use crate::pair_key;
 use crate::state::facts::{Fact, Moment};
-use crate::state::{State, events};
+use crate::state::{Rule, State, events};
 
 /// The verdict rule of a check, with defaults filled in.
 pub fn rule(state: &State, check: &str) -> VerdictRule {
@@ -91,7 +91,7 @@ pub(crate) fn update(state: &mut State, check: &str, seen_at_us: i64, clock_erro
 /// run, or after enough runs for a streak.
 fn is_newcomer(state: &State, a: &AssignmentRecord, rule: &VerdictRule) -> bool {
     let runs_max = u64::from(rule.down_after) + u64::from(rule.recover_after) - 1;
-    state.has_version_2()
+    state.follows(Rule::NewcomerUpholdsVerdict)
         && a.prober != assign::JOB
         && is_trusted(state, &a.prober)
         && a.missed.is_empty()

@@ -10,7 +10,7 @@ use prost::Message;
 
 use super::assign::{self, SlotSpan};
 use super::{failures, verdict};
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::{pair_key, pair_prefix};
 
 /// Outcomes older than this still count for the error budget, but never change a verdict.
@@ -36,7 +36,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     let rule = verdict::rule(state, &a.check);
     let first_timely = schedule.first_at_or_after(state.now() - LATE_US);
     let key = pair_key(&a.check, &a.prober);
-    let has_version_2 = state.has_version_2();
+    let notes_failures = state.follows(Rule::DownForNeedsRuns);
     if state.voters.get(&key).is_none() {
         state.voters.put(VoterRecord {
             check: a.check.clone(),
@@ -54,7 +54,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     voter.last_n = last_n;
     voter.last_at_us = schedule.due(last_n);
     keep_outcome(voter, span);
-    if has_version_2 && let Some(ended) = failures::note_end(voter, span, &rule) {
+    if notes_failures && let Some(ended) = failures::note_end(voter, span, &rule) {
         state.current.ended_failures.push((a.check.clone(), ended));
     }
     match span.reason.class() {
@@ -65,7 +65,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     let before = voter.voice();
     let (next, after) = count_streak(voter, span, &rule, schedule.due(last_n));
     if next == before || last_n < first_timely {
-        if has_version_2 && before == Verdict::Unknown {
+        if state.follows(Rule::NewcomerUpholdsVerdict) && before == Verdict::Unknown {
             // The time in which a new prober upholds the verdict may be over.
             verdict::update(state, &a.check, state.now(), 0);
         }

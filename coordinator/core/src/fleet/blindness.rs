@@ -16,7 +16,7 @@ use crate::alerting::evidence;
 use crate::alerting::tickets::{self, Ticket};
 use crate::checks::{assign, verdict};
 use crate::maintenance;
-use crate::state::State;
+use crate::state::{Rule, State};
 
 /// How long a namespace must have blind checks before the page fires. A restart or an upgrade of a
 /// prober takes less time.
@@ -37,7 +37,10 @@ pub fn paged(state: &State) -> impl Iterator<Item = &BlindnessRecord> {
 /// Decides again whether a check is blind. Call this after a change of its assignments, or of the
 /// health of its probers.
 pub(crate) fn update(state: &mut State, check: &str) {
-    let Some(record) = state.checks.get(check).filter(|_| state.has_version_2()) else { return };
+    let Some(record) = state.checks.get(check).filter(|_| state.follows(Rule::BlindWithoutProbers))
+    else {
+        return;
+    };
     match (is_blind(state, check), lacks_probers(state, record)) {
         (false, true) => add(state, check, record.namespace.clone()),
         (true, false) => forget(state, check),

@@ -33,7 +33,7 @@ use crate::refusal::refused;
 use crate::state::presence::{
     FORGET_AFTER_US, UNTIL_ANY_RETURNS, eligible, forget_at, keeps_checks, silent_alert_at,
 };
-use crate::state::{State, events};
+use crate::state::{Rule, State, events};
 
 /// When a silent prober comes back, it must stay alive this long before it gets checks again. The
 /// wait doubles each time the prober drops out and comes back, up to `RETURN_MAX_US`.
@@ -217,7 +217,7 @@ pub(crate) fn change(state: &mut State, op: &FleetChange) {
                 && ranking::allow_same_checks(
                     &p.capabilities,
                     &hello.capabilities,
-                    state.has_version_2(),
+                    state.follows(Rule::AllCapabilitiesPlace),
                 )
         };
         relabelled |= old.is_some_and(|p| !same(p));

@@ -6,7 +6,7 @@ use super::metrics::Metric;
 use super::{external, readings, step_runs};
 use crate::checks::verdict::verdict_label;
 use crate::slo;
-use crate::state::State;
+use crate::state::{Rule, State};
 
 /// Returns the worst verdict among a probe's checks, or unknown if it has none.
 pub(crate) fn verdict_of_probe(state: &State, namespace: &str, probe: &str) -> Verdict {
@@ -35,7 +35,8 @@ pub(super) fn read(
     day: &GameDayRecord,
     condition: &Condition,
 ) -> (Option<bool>, String) {
-    let (namespace, is_strict) = (readings::namespace_of(day), state.has_version_2());
+    let (namespace, is_strict) =
+        (readings::namespace_of(day), state.follows(Rule::GameDayNeedsEvidence));
     let Condition { probe, alert, slo: name, .. } = condition;
     if let Some(promql) = &condition.promql {
         return external::read_promql(state, day, promql);

@@ -15,7 +15,7 @@ use super::{
 use crate::alerting::watched;
 use crate::refusal::refused;
 use crate::state::facts::Moment;
-use crate::state::{State, events};
+use crate::state::{Rule, State, events};
 use crate::table::path_key;
 
 /// The reason in the report of a game day that two releases have worked on.
@@ -42,7 +42,7 @@ pub(crate) fn start(state: &mut State, op: &StartGameDay, actor: &str) -> Result
     };
     let subject = format!("GameDay/{name}");
     events::record(state, "gameday", &plan.namespace, &subject, format!("started by {actor}"));
-    if state.has_version_2() {
+    if state.follows(Rule::GameDayNeedsEvidence) {
         day.evidence = Some(GameDayEvidence::default());
     } else {
         day.progress = vec![ExpectationProgress::default(); plan.expect.len()];
@@ -69,7 +69,9 @@ fn check_may_start(state: &State, plan: &GameDayPlan) -> Result<(), Refused> {
             format!("a game day of {:?} is already running", plan.scenario),
         ));
     }
-    if let Some(overlap) = overlap::find(state, plan).filter(|_| state.has_version_2()) {
+    if let Some(overlap) =
+        overlap::find(state, plan).filter(|_| state.follows(Rule::GameDayNeedsEvidence))
+    {
         return Err(refused(RefusalCode::Conflict, overlap));
     }
     Ok(())

@@ -20,7 +20,7 @@ use super::check_sync;
 use crate::alerting::tickets::{self, Ticket};
 use crate::bounds::TARGETS_MAX;
 use crate::refusal::refused;
-use crate::state::{State, audit, events, resource_key};
+use crate::state::{Rule, State, audit, events, resource_key};
 use crate::table::path_key;
 
 /// If a new set of targets is smaller than the current set by more than this percentage, it is held
@@ -85,7 +85,7 @@ fn failure<'a>(state: &State, op: &'a DiscoverTargets) -> Option<&'a str> {
     if !op.error.is_empty() {
         return Some(&op.error);
     }
-    (op.targets.is_empty() && !state.has_version_2()).then_some("nothing was found")
+    (op.targets.is_empty() && !state.follows(Rule::EmptyDiscovery)).then_some("nothing was found")
 }
 
 /// Refuses a discovery result if the probe's spec has changed since the query, or if the set of

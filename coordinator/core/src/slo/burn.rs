@@ -19,7 +19,7 @@ use probity_proto::v1::*;
 use super::buckets::{self, HOUR_US, scaled};
 use super::{budget, counts_runs, feed, find, ledger, unit};
 use crate::checks::{self, assign};
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::path_key;
 
 /// An SLO's slot counts and burn rate over a period, such as the last hour.
@@ -352,7 +352,8 @@ pub(crate) fn witnesses(state: &State, namespace: &str, slo: &SloSpec, since: i6
         for a in assign::of_check(state, &check).filter(|a| a.until_us == 0) {
             found.assigned.insert(a.prober.clone());
             let voter = state.voters.get(&crate::pair_key(&check, &a.prober));
-            let was_slow = |v| state.has_version_2() && last_slow_us(a, v, slo) >= Some(since);
+            let was_slow =
+                |v| state.follows(Rule::SlowRunsWitness) && last_slow_us(a, v, slo) >= Some(since);
             if voter.is_some_and(|v| v.last_bad_at_us >= since || was_slow(v)) {
                 found.bad.insert(a.prober.clone());
             }

@@ -7,7 +7,7 @@ use probity_proto::v1::*;
 
 use super::buckets::{self, HOUR_US, QUARTER_US};
 use super::{feed, periods, policy};
-use crate::state::{State, slos};
+use crate::state::{Rule, State, slos};
 use crate::table::path_key;
 
 /// The number of quarters that a ledger of runs with a calendar keeps besides those at its edges.
@@ -50,7 +50,7 @@ pub(crate) fn ensure(state: &mut State, namespace: &str, name: &str, spec: &SloS
     let (window_us, judge_at_us) = (spec.window_us, now);
     let mut new =
         LedgerRecord { series, excluded, feed, window_us, deleted_at_us: 0, judge_at_us, ..old };
-    if state.has_version_2() {
+    if state.follows(Rule::Periods) {
         periods::follow(&mut new, spec, now);
     }
     if let Some(old) = state.ledgers.get(&key) {
@@ -87,7 +87,7 @@ fn first_ledger(state: &State, namespace: &str, name: &str, spec: &SloSpec) -> L
 /// How many hourly buckets a ledger keeps. They must last until its longest period has settled.
 fn hours_kept(state: &State, spec: &SloSpec, rules: &[BurnRateRule]) -> u32 {
     let mut kept_us = spec.window_us;
-    if state.has_version_2() {
+    if state.follows(Rule::Periods) {
         // A month can be a thirtieth longer than its usual length.
         kept_us = (kept_us + kept_us / 30).max(periods::MONTH_US) + periods::SETTLE_US as u64;
     }

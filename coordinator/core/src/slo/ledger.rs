@@ -26,8 +26,8 @@ pub(crate) use super::buckets::{sum, trim};
 use super::{bad_runs, counts_runs, fault_periods, of_probe, slices};
 use crate::checks;
 use crate::checks::assign::{self, SlotSpan};
-use crate::state::State;
 pub(crate) use crate::state::index::{NEVER, due_at};
+use crate::state::{Rule, State};
 use crate::table::{Key, path_key};
 use crate::{maintenance, ranking};
 
@@ -211,7 +211,7 @@ pub(crate) fn average_schedule(
             longest_us = longest_us.max(end - begin);
         }
     }
-    let assigned_us = match longest_us < last - first && state.has_version_2() {
+    let assigned_us = match longest_us < last - first && state.follows(Rule::BudgetIgnoresGaps) {
         true => length_of_union_us(assigned().map(|(begin, end, _)| (begin, end)).collect()),
         false => (last - first).max(0),
     };
@@ -220,7 +220,10 @@ pub(crate) fn average_schedule(
         AverageSchedule { slots_micro: ledger.scheduled_micro, time_us: ledger.scheduled_us };
     let is_lower = u128::from(slots_micro) * u128::from(known.time_us)
         < u128::from(known.slots_micro) * u128::from(time_us);
-    if is_lower && state.has_version_2() && lacks_probers(state, &ledger.namespace, probe) {
+    if is_lower
+        && state.follows(Rule::BudgetIgnoresGaps)
+        && lacks_probers(state, &ledger.namespace, probe)
+    {
         return known;
     }
     AverageSchedule { slots_micro, time_us }

@@ -23,6 +23,7 @@ use probity_proto::v1::*;
 
 use crate::table::{Change, Key, Record, Table, number_key, pair_key, path_key};
 use facts::Fact;
+pub(crate) use rules::Rule;
 
 /// An error in loading a stored record into a table of the state.
 #[derive(Debug, thiserror::Error)]
@@ -336,14 +337,8 @@ impl State {
         self.meta().time_us
     }
 
-    /// Whether the rules of command version 2 apply. Each rule that decides differently from the
-    /// release 46b040b8 must ask this first.
-    pub fn has_version_2(&self) -> bool {
-        self.meta().version >= 2
-    }
-
     /// Whether the cluster's command version has this rule.
-    pub fn follows(&self, rule: rules::Rule) -> bool {
+    pub fn follows(&self, rule: Rule) -> bool {
         self.meta().version >= rule.version()
     }
 

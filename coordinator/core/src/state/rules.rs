@@ -22,6 +22,60 @@ macro_rules! rules {
 }
 
 rules! {
+    // Version 1 remains for stored data: a store of 0.1.0 replays the end of its log under it, and
+    // stays there until all members have started with a later release.
+
+    /// Episodes form incidents, and an acknowledgement covers its whole incident.
+    Incidents = 2;
+    /// A page that maintenance held is sent only if the failure outlasts the window.
+    HeldPageNeedsFailure = 2;
+    /// The keys of an episode at its receivers include the cluster's id.
+    KeysNameCluster = 2;
+    /// Episodes and their events store facts, and readers make the words.
+    TypedAlerts = 2;
+    /// An alert inherits the labels of its probe.
+    ProbeLabels = 2;
+    /// The timeline of an episode shows when its notifications were held.
+    HoldsInTimeline = 2;
+    /// A pager gets the firing notification before the resolve, even if both are due.
+    PagerGetsFiringFirst = 2;
+    /// A `downFor` alert fires when the runs show a failure of that length, also late ones.
+    DownForNeedsRuns = 2;
+    /// A silence by name must name an alert that exists.
+    SilenceNeedsAlert = 2;
+    /// Ledgers keep calendar periods and time slices, also without alert rules.
+    Periods = 2;
+    /// Runs that are not reported yet do not resolve a burn alert.
+    PendingRunsResolveNothing = 2;
+    /// The runs between a backup and its restore count as missed.
+    RestoreMissesLostRuns = 2;
+    /// A prober that has just got a check upholds its verdict, unless the check has changed.
+    NewcomerUpholdsVerdict = 2;
+    /// Drills can start.
+    Drills = 2;
+    /// A check whose probers are all silent or sick is blind.
+    BlindWithoutProbers = 2;
+    /// Each capability that a check can need affects placement, not only HTTP/3.
+    AllCapabilitiesPlace = 2;
+    /// A game day passes only with evidence, and does not overlap with another.
+    GameDayNeedsEvidence = 2;
+    /// A discovery that finds no target is a result, not a failure.
+    EmptyDiscovery = 2;
+    /// A prober with slow runs is a witness for a burn alert.
+    SlowRunsWitness = 2;
+    /// A game day can exclude its faults from the budget.
+    FaultsSpareBudget = 2;
+    /// Times without probers do not shrink a budget.
+    BudgetIgnoresGaps = 2;
+    /// The members save at the same entries, and compare their state hashes.
+    StatesCompared = 2;
+    /// The log records silent members, failed backups and partial deliveries.
+    MembersReport = 2;
+    /// Tokens can be made for a login.
+    LoginTokens = 2;
+
+    // Version 2 also serves a cluster in which some members still run 0.2.0.
+
     /// A check is blind if it has too few recent results, whatever the cause.
     BlindWithoutResults = 3;
 }

@@ -3,6 +3,7 @@
 //! Each save stores the state as it was after one particular log entry. The data is written
 //! gradually, normally one piece per tick. The code calls a whole save a "round".
 
+use probity_core::Rule;
 use probity_proto::v1::*;
 use raft::RawNode;
 
@@ -72,7 +73,9 @@ impl Replica {
     /// at the same entries, and so get hashes that they can compare.
     pub(super) fn save_if_scheduled(&mut self, load: EntryLoad) {
         let version_before = self.saves.version;
-        if !self.saves.add(&self.config, &self.state, load) || !self.state.has_version_2() {
+        if !self.saves.add(&self.config, &self.state, load)
+            || !self.state.follows(Rule::StatesCompared)
+        {
             return;
         }
         // The hash of an unchanged record comes from its bytes on disk. Another release may have
@@ -88,7 +91,10 @@ impl Replica {
     /// After how many ticks this member saves on its own. Such a save could keep the member from
     /// one that all members begin, so it waits for twice their interval.
     fn patience_ticks(&self) -> u64 {
-        let periods = match (self.state.has_version_2(), self.saves.has_news || self.missed_save) {
+        let periods = match (
+            self.state.follows(Rule::StatesCompared),
+            self.saves.has_news || self.missed_save,
+        ) {
             (false, _) => 1,
             (true, true) => 2,
             (true, false) => 2 * self.config.routine_periods.unsigned_abs(),
@@ -107,7 +113,9 @@ impl Replica {
     /// Does the same as `on_state_replaced`, for a state that is on this member's disk.
     pub(super) fn on_state_loaded(&mut self) {
         self.on_state_replaced();
-        if let Some(store) = raft_store(&mut self.raft).filter(|_| self.state.has_version_2()) {
+        if let Some(store) =
+            raft_store(&mut self.raft).filter(|_| self.state.follows(Rule::StatesCompared))
+        {
             self.comparer.add_own(store.flushed, store.state_hash());
         }
     }
@@ -125,7 +133,7 @@ impl Replica {
             conf_state: store.conf_state.clone(),
             whole: std::mem::take(&mut self.whole_due)
                 || store.pieces.outgrown(self.config.changes_bytes_min),
-            compared: self.state.has_version_2(),
+            compared: self.state.follows(Rule::StatesCompared),
             snapshot: std::mem::take(&mut self.snapshot_due),
         };
         self.state.freeze(round.whole);

@@ -4,7 +4,7 @@
 //! then, so the simulation knows which pages must arrive, and which must not.
 
 use probity_core::alerting::{AlertSource, HasSource};
-use probity_core::{State, account, silent_members};
+use probity_core::{Rule, State, account, silent_members};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 
@@ -183,7 +183,8 @@ impl World {
     }
 
     fn calm(&mut self, trial: &mut Trial, kind: Kind) -> Outcome {
-        let Some(state) = self.leader_state().filter(|state| state.has_version_2()) else {
+        let Some(state) = self.leader_state().filter(|state| state.follows(Rule::DownForNeedsRuns))
+        else {
             self.continue_upgrade();
             return within(*trial, PATIENCE_S, false, Outcome::Waits, "the upgrade does not end");
         };

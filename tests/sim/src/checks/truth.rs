@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use probity_core::alerting::outage::{self, Outage, Status};
 use probity_core::alerting::{AlertSource, HasSource, incidents};
-use probity_core::{State, assign, checks, slo};
+use probity_core::{Rule, State, assign, checks, slo};
 use probity_proto::check::CheckName;
 use probity_proto::reason::{Class, from_number};
 use probity_proto::v1::command::Op;
@@ -137,7 +137,7 @@ impl Truth {
     /// Judges "the budget is gone at". A budget is a time of full outage, and each bad run spends
     /// at most one interval of it. While all runs fail, the rest goes by with the clock.
     fn false_forecast(&mut self, state: &State, ledger: &LedgerRecord) -> Option<String> {
-        if !state.has_version_2() {
+        if !state.follows(Rule::BudgetIgnoresGaps) {
             let run_us = (ledger.scheduled_us * 1_000_000).checked_div(ledger.scheduled_micro);
             self.old_run_us.insert(ledger.slo.clone(), run_us.unwrap_or(0) as i64);
         }

@@ -17,8 +17,8 @@ use crate::alerting::news;
 use crate::alerting::outage::{self, Status};
 use crate::checks;
 use crate::slo::bad_runs;
-use crate::state::State;
 use crate::state::facts::Fact;
+use crate::state::{Rule, State};
 use crate::table::{Key, Record};
 
 /// How long alerts can join an outage that was reported late. The probers reconnect one by one.
@@ -28,7 +28,7 @@ const LATE_JOIN_US: i64 = 120 * 1_000_000;
 pub(crate) fn update(state: &mut State) {
     let has_fired = state.current.facts.iter().any(|fact| matches!(fact, Fact::AlertFired { .. }));
     let has_late = state.current.has_late_episodes;
-    if !(has_fired || has_late) || !state.has_version_2() {
+    if !(has_fired || has_late) || !state.follows(Rule::Incidents) {
         return;
     }
     let new = join_by_topic(state);

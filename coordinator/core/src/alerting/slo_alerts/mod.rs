@@ -11,7 +11,7 @@ use probity_proto::v1::*;
 
 use crate::slo::buckets::{HOUR_US, floor};
 use crate::slo::{feed, find, layout, ledger, objectives_of, periods, slices, slo_name};
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::path_key;
 pub use rules::labels_of;
 
@@ -86,7 +86,9 @@ pub(crate) fn evaluate(state: &mut State) {
 /// Does the work that a ledger needs even without alerts: it judges finished time slices, and once
 /// an hour it drops old buckets and settles periods.
 fn keep_up(state: &mut State, key: &str) {
-    let Some(record) = state.ledgers.get(key).filter(|_| state.has_version_2()) else { return };
+    let Some(record) = state.ledgers.get(key).filter(|_| state.follows(Rule::Periods)) else {
+        return;
+    };
     let is_new_hour = floor(state.now(), HOUR_US) > record.judged_at_us;
     let probe = find(state, &record.namespace, &record.slo).map(|(_, spec)| &spec.probe);
     let hourly = probe.filter(|_| is_new_hour).map(|p| (record.namespace.clone(), p.clone()));

@@ -17,12 +17,14 @@ use prost::Message as _;
 
 use crate::fleet::rebalance;
 use crate::refusal::refused;
-use crate::state::{State, audit};
+use crate::state::{Rule, State, audit};
 use crate::{alerting, gameday};
 
 /// The newest command version that this build understands. A cluster can use a version only if
 /// every member understands it.
-pub const COMMAND_VERSION: u32 = 2;
+pub const COMMAND_VERSION: u32 = 3;
+/// The command version of the last release, the oldest that may run beside this build.
+pub const LAST_RELEASE_VERSION: u32 = COMMAND_VERSION - 1;
 
 /// Whether an encoded command must wait until all members run this release. The leader then gives
 /// the command its own command version, so that the members of both releases refuse it.
@@ -79,7 +81,7 @@ pub(crate) fn set_version(
 
 /// Converts the state from its command version to the newer `version`.
 pub(crate) fn migrate(state: &mut State, version: u32) {
-    if !state.has_version_2() {
+    if !state.follows(Rule::TypedAlerts) {
         date_old_deliveries(state);
         alerting::migration::type_alerts(state);
         alerting::incidents::joining::join_by_topic(state);
