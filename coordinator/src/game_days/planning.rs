@@ -9,16 +9,15 @@ use probity_scenario::FleetHost;
 use tonic::Status;
 
 use crate::api;
-use crate::leader::alert_sources;
+use crate::leader::alert_sources::{self, SourceClients};
 use crate::node::{Live, Node};
-use crate::notify::endpoints::Endpoints;
 use crate::tasks::run_blocking;
 
 /// Returns the plan, and its JSON for the read API. If the scenario cannot be planned, the error
 /// has the code `FailedPrecondition`.
 pub(crate) async fn plan(
     node: &Node,
-    endpoints: &Endpoints,
+    clients: &SourceClients,
     namespace: &str,
     scenario: &str,
     parameters: BTreeMap<String, String>,
@@ -52,7 +51,7 @@ pub(crate) async fn plan(
     .await
     .map_err(|e| Status::internal(e.to_string()))?;
     let planned = planned.map_err(Status::failed_precondition)?;
-    alert_sources::refresh(node, endpoints, &planned.plan).await;
+    alert_sources::refresh(node, clients, &planned.plan).await;
     let preview = move |state: &State, _: &Live<'_>| {
         let json = api::plan_json(state, &planned.plan, &planned.candidates);
         (planned.plan, json)

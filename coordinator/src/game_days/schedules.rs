@@ -22,8 +22,8 @@ use tonic::{Code, Status};
 use super::planning;
 use crate::api;
 use crate::calendar::cron::{self, SEARCHED_YEARS};
+use crate::leader::alert_sources::SourceClients;
 use crate::node::{Live, Node};
-use crate::notify::endpoints::Endpoints;
 
 /// How often the leader looks at the schedules.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -67,7 +67,7 @@ fn next_at_us(
 }
 
 /// Advances the schedules while this member leads.
-pub(crate) async fn run(node: Node, endpoints: Endpoints, stop: CancellationToken) {
+pub(crate) async fn run(node: Node, clients: SourceClients, stop: CancellationToken) {
     let rounds = async {
         let mut followed_at = Instant::now();
         loop {
@@ -83,7 +83,7 @@ pub(crate) async fn run(node: Node, endpoints: Endpoints, stop: CancellationToke
             for due in all.unwrap_or_default() {
                 if due.op.due_at_us == 0 || followed_at.elapsed() >= SETTLE {
                     // The next look finds what was not committed.
-                    let _ = due.propose(&node, &endpoints).await;
+                    let _ = due.propose(&node, &clients).await;
                 }
             }
         }
@@ -126,7 +126,7 @@ impl Due {
         Some(Due { op, schedule, after_us, is_stuck })
     }
 
-    async fn propose(self, node: &Node, endpoints: &Endpoints) -> Result<(), Status> {
+    async fn propose(self, node: &Node, clients: &SourceClients) -> Result<(), Status> {
         let mut op = self.op;
         match next_at_us(&self.schedule, self.after_us) {
             Ok(at_us) => op.next_at_us = at_us,
@@ -138,7 +138,7 @@ impl Due {
             // Each time has its own seed, so that the targets take turns.
             let seed = op.due_at_us.unsigned_abs() / 1_000_000;
             let (namespace, defaults) = (&op.namespace, BTreeMap::new());
-            match planning::plan(node, endpoints, namespace, &op.scenario, defaults, seed).await {
+            match planning::plan(node, clients, namespace, &op.scenario, defaults, seed).await {
                 Ok((plan, _)) if plan.encoded_len() > PLAN_BYTES_MAX => {
                     op.problem = format!("the plan has more than {PLAN_BYTES_MAX} bytes");
                 }

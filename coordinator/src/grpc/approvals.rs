@@ -23,7 +23,7 @@ impl OperatorService {
         let key = probity_core::path_key([&namespace, &scenario]);
         let waiting = self.node.query(move |state, _| state.scenarios.get(&key)?.request.clone());
         if let Some(plan) = waiting.await?.and_then(|waiting| waiting.plan).filter(|_| !reject) {
-            alert_sources::refresh(&self.node, &self.notifier.endpoints, &plan).await;
+            alert_sources::refresh(&self.node, &self.clients, &plan).await;
         }
         let op = Op::DecideGameDay(DecideGameDay { namespace, scenario, request, reject });
         let applied = self.node.propose(admitted.command(&request_id, op)).await?;

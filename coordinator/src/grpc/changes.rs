@@ -74,7 +74,7 @@ impl OperatorService {
         if questions.is_empty() {
             return self.decide(review).await;
         }
-        let client = &self.notifier.endpoints.prometheus;
+        let client = &self.clients.prometheus;
         let [before, after] = self.node.query(|state, _| questions.trials(state)).await?;
         let Findings { errors, warnings } = before.run(client).await;
         review.file_problems.extend(errors);

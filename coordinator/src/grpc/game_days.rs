@@ -21,7 +21,7 @@ impl OperatorService {
         admitted.in_namespace(&asked.namespace)?;
         let (plan, plan_json) = planning::plan(
             &self.node,
-            &self.notifier.endpoints,
+            &self.clients,
             &asked.namespace,
             &asked.scenario,
             asked.parameters,

@@ -19,7 +19,7 @@ pub(super) type WatchStream =
 
 impl api::MetricSources for OperatorService {
     fn read_again(&self, objective: [String; 2], time: Range<i64>) -> api::Points<'_> {
-        Box::pin(read_again(&self.node, &self.notifier.endpoints.prometheus, objective, time))
+        Box::pin(read_again(&self.node, &self.clients.prometheus, objective, time))
     }
 }
 

@@ -9,6 +9,7 @@ use tonic::Status;
 use super::watches::Watches;
 use crate::auth::forward::Forward;
 use crate::config::CoordinatorConfig;
+use crate::leader::alert_sources::SourceClients;
 use crate::node::Node;
 use crate::notify::notifier::Notifier;
 use crate::parsing::Parsing;
@@ -23,6 +24,7 @@ pub(crate) struct OperatorService {
     pub(crate) watches: Watches,
     pub(crate) parsing: Parsing,
     pub(crate) notifier: Notifier,
+    pub(crate) clients: SourceClients,
     pub(crate) stop: CancellationToken,
 }
 

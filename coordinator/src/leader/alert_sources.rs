@@ -20,6 +20,7 @@ use serde::Deserialize;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use super::prometheus::client::Client;
 use super::promql_conditions;
 use crate::egress::{encode, host_of};
 use crate::node::{Live, Node};
@@ -30,8 +31,15 @@ const ASK_EVERY: Duration = Duration::from_secs(1);
 /// The time for one replica, including the lookup of its name.
 const TIMEOUT: Duration = Duration::from_secs(4);
 
+/// The clients for the systems that a coordinator reads: Alertmanager and Prometheus.
+#[derive(Debug, Clone)]
+pub(crate) struct SourceClients {
+    pub(crate) endpoints: Endpoints,
+    pub(crate) prometheus: Client,
+}
+
 /// Follows the sources of the running game days while this member leads.
-pub(crate) async fn run(node: Node, endpoints: Endpoints, stop: CancellationToken) {
+pub(crate) async fn run(node: Node, clients: SourceClients, stop: CancellationToken) {
     let running = |state: &State, _: &Live<'_>| {
         let days = state.game_days.iter().filter(|day| day.phase() != GameDayPhase::Ended);
         days.flat_map(|day| &day.plan).flat_map(Question::all_of).collect::<Vec<_>>()
@@ -47,9 +55,8 @@ pub(crate) async fn run(node: Node, endpoints: Endpoints, stop: CancellationToke
                 continue;
             }
             for question in node.query(running).await.unwrap_or_default() {
-                busy.entry(probity_core::Record::key(&question.answer)).or_insert_with(|| {
-                    tasks.spawn(question.commit(node.clone(), endpoints.clone()))
-                });
+                busy.entry(probity_core::Record::key(&question.answer))
+                    .or_insert_with(|| tasks.spawn(question.commit(node.clone(), clients.clone())));
             }
         }
     };
@@ -57,8 +64,8 @@ pub(crate) async fn run(node: Node, endpoints: Endpoints, stop: CancellationToke
 }
 
 /// Asks the sources of a plan once, so that its steady state can be checked.
-pub(crate) async fn refresh(node: &Node, endpoints: &Endpoints, plan: &GameDayPlan) {
-    let asked = Question::all_of(plan).map(|q| q.commit(node.clone(), endpoints.clone()));
+pub(crate) async fn refresh(node: &Node, clients: &SourceClients, plan: &GameDayPlan) {
+    let asked = Question::all_of(plan).map(|q| q.commit(node.clone(), clients.clone()));
     asked.collect::<JoinSet<_>>().join_all().await;
 }
 
@@ -104,16 +111,17 @@ impl Question {
         })
     }
 
-    async fn commit(self, node: Node, endpoints: Endpoints) {
+    async fn commit(self, node: Node, clients: SourceClients) {
         let (hidden, mut answer) = (Redactor::default(), self.answer);
         let namespace = &answer.namespace;
         let asked = match &self.about {
             Subject::Alerts(alerts) => {
-                let listed = alerts.ask(namespace, &endpoints, &hidden).await;
+                let listed = alerts.ask(namespace, &clients.endpoints, &hidden).await;
                 listed.map(|listed| answer.firing = alerts.summarize(&listed, &hidden))
             }
             Subject::Promql(condition) => {
-                let value = promql_conditions::ask(&node, &endpoints, namespace, condition).await;
+                let value =
+                    promql_conditions::ask(&node, &clients.prometheus, namespace, condition).await;
                 value.map(|value| answer.promql = Some(value))
             }
         };

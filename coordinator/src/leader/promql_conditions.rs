@@ -6,8 +6,8 @@ use std::time::Duration;
 use probity_core::slo::feed;
 use probity_proto::v1::*;
 
+use super::prometheus::client::Client;
 use crate::node::{Live, Node};
-use crate::notify::endpoints::Endpoints;
 
 /// The time for one query. An answer counts for 10 s, so a slower one would always come too late.
 const TIMEOUT: Duration = Duration::from_secs(8);
@@ -15,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(8);
 /// Asks the condition's source. The error says why the condition is unknown.
 pub(super) async fn ask(
     node: &Node,
-    endpoints: &Endpoints,
+    prometheus: &Client,
     namespace: &str,
     condition: &PromqlCondition,
 ) -> Result<PromqlAnswer, String> {
@@ -27,7 +27,7 @@ pub(super) async fn ask(
     let Some(source) = node.query(find).await.ok().flatten() else {
         return Err(format!("DataSource {} was not found", condition.source));
     };
-    let asked = endpoints.prometheus.instant(namespace, &source, &condition.query);
+    let asked = prometheus.instant(namespace, &source, &condition.query);
     match tokio::time::timeout(TIMEOUT, asked).await {
         Ok(values) => compare(condition, &values?),
         Err(_) => Err(format!("no answer within {TIMEOUT:?}")),

@@ -27,7 +27,6 @@ use super::receivers::{Accepted, Address, Body, HttpAddress, Kind, Message, kind
 use super::smtp::{MailServer, Proof};
 use crate::api;
 use crate::egress::{Egress, host_of};
-use crate::leader::prometheus::client::Client;
 use crate::node::{Live, Node, ProposeError};
 use crate::secrets::Secrets;
 
@@ -60,8 +59,6 @@ pub(crate) struct Endpoints {
     pub(super) egress: Egress,
     /// The receivers that failed their last connection test.
     pub(crate) unreachable: watch::Sender<Unreachable>,
-    /// The way to the sources of metrics.
-    pub(crate) prometheus: Client,
     tokens: Tokens,
 }
 
@@ -78,9 +75,8 @@ pub(super) async fn receivers(node: &Node) -> Result<Vec<(ReceiverName, Receiver
 
 impl Endpoints {
     pub(crate) fn new(secrets: Secrets, egress: Egress) -> Endpoints {
-        let prometheus = Client::new(secrets.clone(), egress.clone());
         let (unreachable, tokens) = Default::default();
-        Endpoints { secrets, egress, unreachable, prometheus, tokens }
+        Endpoints { secrets, egress, unreachable, tokens }
     }
 
     fn reader<'a>(&'a self, namespace: &'a str, hidden: &'a Redactor) -> Reader<'a> {

@@ -28,7 +28,9 @@ use crate::auth::{Admitted, Authorizer};
 use crate::config::CoordinatorConfig;
 use crate::egress::{Egress, Policy, Proxy};
 use crate::grpc::OperatorService;
+use crate::leader::alert_sources::SourceClients;
 use crate::leader::discovery::{self, Sources};
+use crate::leader::prometheus::client::Client;
 use crate::leader::traces::GameDayTraces;
 use crate::leader::{self, maintenance};
 use crate::members::find::find_members;
@@ -225,6 +227,7 @@ struct Common {
     egress: Egress,
     secrets: Secrets,
     parsing: Parsing,
+    clients: SourceClients,
     endpoints: Endpoints,
     notifier: Notifier,
     tokens: Tokens,
@@ -247,7 +250,10 @@ impl Common {
         let endpoints = Endpoints::new(secrets.clone(), egress.clone());
         let notifier = Notifier::new(endpoints.clone(), config.links.clone(), config.otel.clone());
         let tokens = Tokens::new(secrets.clone());
-        Ok(Common { egress, tokens, secrets, parsing: Parsing::default(), endpoints, notifier })
+        let prometheus = Client::new(secrets.clone(), egress.clone());
+        let clients = SourceClients { endpoints: endpoints.clone(), prometheus };
+        let parsing = Parsing::default();
+        Ok(Common { egress, tokens, secrets, parsing, clients, endpoints, notifier })
     }
 }
 
@@ -314,7 +320,7 @@ impl Member {
     /// Spawns the tasks that work while this member leads.
     fn spawn_leader_tasks(&self, config: &CoordinatorConfig, common: &Common) {
         let (node, stop) = (&self.node, &self.stop);
-        let Common { egress, tokens, secrets, parsing, endpoints, notifier } = common;
+        let Common { egress, tokens, secrets, parsing, clients, endpoints, notifier } = common;
         let traces = GameDayTraces::new(config.otel.clone());
         self.spawn(drill_notices::run(node.clone(), notifier.clone(), stop.clone()));
         self.spawn(leader::run(node.clone(), notifier.clone(), traces, stop.clone()));
@@ -322,10 +328,10 @@ impl Member {
         let sources = Sources::new(secrets.clone(), targets_dir, egress.clone(), parsing.clone());
         self.spawn(discovery::run(node.clone(), sources, stop.clone()));
         self.spawn(maintenance::run(node.clone(), stop.clone()));
-        self.spawn(crate::game_days::schedules::run(node.clone(), endpoints.clone(), stop.clone()));
-        self.spawn(leader::alert_sources::run(node.clone(), endpoints.clone(), stop.clone()));
+        self.spawn(crate::game_days::schedules::run(node.clone(), clients.clone(), stop.clone()));
+        self.spawn(leader::alert_sources::run(node.clone(), clients.clone(), stop.clone()));
         self.spawn(leader::periods::run(node.clone(), stop.clone()));
-        let prometheus = endpoints.prometheus.clone();
+        let prometheus = clients.prometheus.clone();
         self.spawn(leader::prometheus::feeder::run(node.clone(), prometheus, stop.clone()));
         self.spawn(push::plan::run(node.clone(), tokens.clone(), stop.clone()));
         self.spawn(alertmanager_silences::run(node.clone(), endpoints.clone(), stop.clone()));
@@ -386,6 +392,7 @@ impl Member {
             watches: Default::default(),
             parsing: common.parsing,
             notifier: common.notifier,
+            clients: common.clients,
             stop: stop.clone(),
         };
         let Listeners { http, http_tls, grpc, grpc_tls, .. } = listeners;
