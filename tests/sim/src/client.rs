@@ -149,7 +149,8 @@ fn request_id(client: usize, op: u64) -> String {
 
 impl World {
     pub(crate) fn client_turn(&mut self, c: usize) {
-        if self.clients[c].current.is_some() {
+        let is_idle = self.bad_day.is_some() && self.clients[c].script.is_empty();
+        if self.clients[c].current.is_some() || is_idle {
             return;
         }
         let ask = self.clients[c].script.pop_front().unwrap_or_else(|| self.choose_request(c));

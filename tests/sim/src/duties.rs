@@ -2,9 +2,11 @@
 //! mirrors `coordinator/src/leader/mod.rs` and `notifier.rs`.
 
 use probity_core::alerting::outbox;
+use probity_proto::severity;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 
+use crate::bad_day::pager::Posted;
 use crate::member::{Request, Waiter, command};
 use crate::world::{Event, World};
 
@@ -13,6 +15,8 @@ use crate::world::{Event, World};
 const LOOK_EVERY_US: u64 = 200_000;
 /// How long a prober must be silent before its checks move.
 const SILENT_US: u64 = 3_000_000;
+/// How long Alertmanager keeps a firing alert.
+const ENDS_US: i64 = 300_000_000;
 
 /// A notification that was sent.
 #[derive(Debug, Clone)]
@@ -62,6 +66,32 @@ impl World {
         self.request(m, Request::Propose(command(op), Waiter::Left));
     }
 
+    /// Puts a row of the outbox into the form that goes over the wire.
+    fn posted(&self, m: usize, row: &OutboxRecord) -> Option<Posted> {
+        let episode =
+            self.members[m].node.as_ref()?.replica().state().episodes.get(&row.episode)?;
+        let ends_at_us =
+            if row.resolved { episode.resolved_at_us } else { self.cluster_us(m) + ENDS_US };
+        Some(Posted {
+            key: episode.id.clone(),
+            alert_name: episode.labels.get("alertname")?.clone(),
+            is_urgent: severity::is_urgent(episode.severity_text()),
+            is_resolved: row.resolved,
+            ends_at_us,
+        })
+    }
+
+    /// Sends a notification from member `m`. Returns whether it has arrived.
+    pub(crate) fn post(&mut self, m: usize, posted: Posted) -> bool {
+        if !self.members[m].reaches_pager {
+            return false;
+        }
+        if let Some(day) = &mut self.bad_day {
+            day.pager.take(posted, self.now);
+        }
+        true
+    }
+
     fn deliver_due(&mut self, m: usize, life: u64) {
         let now_us = self.cluster_us(m);
         let Some(node) = &mut self.members[m].node else { return };
@@ -78,7 +108,8 @@ impl World {
             let fresh = self.members[m].node.as_mut().is_some_and(|n| n.deliveries.insert(key));
             if fresh {
                 let arrives = self.receivers_up
-                    && (self.phase != crate::world::Phase::Chaos || self.rng.hosts.percent(75));
+                    && (self.phase != crate::world::Phase::Chaos || self.rng.hosts.percent(75))
+                    && self.posted(m, &row).is_some_and(|posted| self.post(m, posted));
                 let took = self.rng.hosts.skewed(1_000, 2_000_000);
                 if arrives {
                     self.checks.delivered(&row, self.now);

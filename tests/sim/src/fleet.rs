@@ -10,6 +10,7 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::coordinator_message::Message as ToProber;
 use probity_proto::v1::prober_message::Message as FromProber;
 use probity_proto::v1::*;
+use prost::Message as _;
 
 use crate::member::{ProberInput, Request, Waiter, command};
 use crate::net::Host;
@@ -22,6 +23,8 @@ const ROWS_WAITING: usize = 4;
 pub(crate) const HEARTBEAT_US: u64 = 1_000_000;
 /// How often a prober sends the rows of steady checks (those whose last runs were good).
 const FLUSH_US: u64 = 2_000_000;
+/// A connection breaks if its keep-alive waits this long behind other data.
+const KEEP_ALIVE_US: u64 = 2_000_000;
 
 /// A stream between a prober and a coordinator.
 #[derive(Debug)]
@@ -61,7 +64,7 @@ impl World {
         let (from, to) = (Host::Prober(p), Host::Member(m));
         let reachable = self.members[m].node.is_some()
             && self.members[m].accepts
-            && self.paused(m).is_none()
+            && (self.paused(m).is_none() || self.members[m].disk_hangs)
             && !self.net.is_blocked(from, to)
             && !self.net.is_blocked(to, from);
         if !reachable {
@@ -105,15 +108,17 @@ impl World {
     }
 
     pub(crate) fn tell_member(&mut self, stream: u64, message: FromProber) {
-        if let Some(at) = self.arrival(stream, true) {
-            self.at(
-                at,
-                Event::ToMember {
-                    stream,
-                    message: Box::new(ProberMessage { message: Some(message) }),
-                },
-            );
+        let message = Box::new(ProberMessage { message: Some(message) });
+        let Some(mut at) = self.arrival(stream, true) else { return };
+        let Some(s) = self.streams.get_mut(&stream) else { return };
+        if let Some(bytes_per_s) = self.probers[s.p].uplink_bytes_per_s {
+            at += message.encoded_len() as u64 * 1_000_000 / bytes_per_s;
+            s.arrives[1] = at;
+            if at - self.now > KEEP_ALIVE_US {
+                return self.break_stream(stream, true);
+            }
         }
+        self.at(at, Event::ToMember { stream, message });
     }
 
     fn tell_prober(&mut self, stream: u64, message: ToProber) {
@@ -234,6 +239,8 @@ impl World {
         if state.probers.get(&session.prober).is_none_or(|p| !p.alive) {
             return self.not_leader(m, stream);
         }
+        let prober = session.prober.clone();
+        let is_news = state.probers.get(&prober).is_some_and(|p| p.self_sick != heartbeat.sick);
         let reply = HeartbeatReply {
             echo_us: heartbeat.sent_us,
             cluster_time_us: now_us,
@@ -242,6 +249,12 @@ impl World {
             halted: meta.halt.is_some(),
         };
         self.tell_prober(stream, ToProber::Heartbeat(reply));
+        if is_news {
+            let sickness =
+                vec![ProberSickness { prober, sick: heartbeat.sick, ..Default::default() }];
+            let op = Op::FleetChange(FleetChange { sickness, ..FleetChange::default() });
+            self.request(m, Request::Propose(command(op), Waiter::Operator));
+        }
     }
 
     /// Proposes a command to raft on behalf of a prober. `said` is the kind of message that the

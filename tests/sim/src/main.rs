@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use clap::Parser;
-use probity_sim::{BUGS, Bug, Counts, Report, run};
+use probity_sim::{BUGS, Bug, Counts, Report, run, run_bad_day};
 
 /// Simulates clusters of coordinators, probers and operators under faults, and checks that every
 /// rule holds
@@ -27,6 +27,9 @@ struct Arguments {
     /// Turn on a known bug, which the simulation must find; `list` prints the names
     #[arg(long)]
     bug: Option<String>,
+    /// Simulate long troubles of Probity itself during an outage, and judge who is told
+    #[arg(long)]
+    bad_days: bool,
     /// Number of seeds that run at the same time
     #[arg(
         long,
@@ -71,6 +74,7 @@ fn main() -> ExitCode {
         if let Some(v) = &report.violation {
             let flag =
                 arguments.bug.as_ref().map_or_else(String::new, |bug| format!(" --bug {bug}"));
+            let mode = if arguments.bad_days { " --bad-days" } else { "" };
             println!(
                 "seed {} broke {} at {:.3} s: {}",
                 report.seed,
@@ -79,7 +83,8 @@ fn main() -> ExitCode {
                 v.detail
             );
             println!(
-                "  repeat with: cargo run --release -p probity-sim -- --from {} --seeds 1{flag}",
+                "  repeat with: cargo run --release -p probity-sim -- --from {} \
+                 --seeds 1{mode}{flag}",
                 report.seed
             );
         }
@@ -100,11 +105,14 @@ fn run_all(arguments: &Arguments, bug: Option<Bug>) -> (Counts, Vec<Report>, u64
                         break;
                     }
                     let start = Instant::now();
+                    let run = if arguments.bad_days { run_bad_day } else { run };
                     let report = run(arguments.from + n, bug);
                     if arguments.verbose {
                         let rule = report.violation.as_ref().map_or("ok", |v| v.rule);
+                        let names = report.counts.iter().map(|(name, _)| name);
+                        let rare: Vec<_> = names.filter(|name| name.starts_with("rare")).collect();
                         println!(
-                            "seed {} trace {:016x} {:>6} ms {rule}",
+                            "seed {} trace {:016x} {:>6} ms {rule} {rare:?}",
                             report.seed,
                             report.trace,
                             start.elapsed().as_millis()

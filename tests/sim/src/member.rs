@@ -138,6 +138,9 @@ pub(crate) struct Member {
     pub(crate) step_us: u64,
     /// Whether the member accepts new connections.
     pub(crate) accepts: bool,
+    /// Whether the pause comes from a sync that hangs. The process then still accepts connections.
+    pub(crate) disk_hangs: bool,
+    pub(crate) reaches_pager: bool,
     /// Whether the host is unused: it is not a member of the cluster, and runs no process. Only an
     /// unused host may be added to the cluster.
     pub(crate) gone: bool,
@@ -170,6 +173,8 @@ impl Member {
             sync_us: plan.sync_us,
             step_us: STEP_US,
             accepts: true,
+            disk_hangs: false,
+            reaches_pager: true,
             gone: m >= plan.members,
             build: plan.first_build(),
             disks: 0,

@@ -385,7 +385,7 @@ impl World {
         }
     }
 
-    fn correct_clock(&mut self, m: usize) {
+    pub(crate) fn correct_clock(&mut self, m: usize) {
         let (now, off) = (self.now, self.nemesis.rng.between(0, 400_000) as i64 - 200_000);
         let member = &mut self.members[m];
         member.clock.wall_offset_us = off;

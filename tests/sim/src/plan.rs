@@ -193,6 +193,22 @@ impl Plan {
         plan
     }
 
+    /// The plan of a bad day, on which only the troubles of its script happen.
+    pub(crate) fn without_faults(seed: u64, members: usize) -> Plan {
+        Plan {
+            members,
+            spares: 0,
+            probers: 3,
+            clients: 1,
+            faults: Vec::new(),
+            election_spread: 10,
+            flush_entries: 512,
+            flush_ticks: 200,
+            piece_bytes: 512 << 10,
+            ..Plan::new(seed)
+        }
+    }
+
     /// Returns the number of hosts for coordinators.
     pub(crate) fn hosts(&self) -> usize {
         self.members + self.spares

@@ -2,14 +2,13 @@
 //! production driver in `prober/src/driver.rs`.
 
 mod faults;
+mod runs;
 
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::coordinator_message::Message as FromCoordinator;
 use probity_proto::v1::prober_message::Message as ToCoordinator;
 use probity_proto::v1::*;
-use probity_session::{
-    Batch, Clock, Config, FaultAction, RunDone, Session, SlotStart, StoreError, WriteNeed,
-};
+use probity_session::{Batch, Clock, Config, FaultAction, Session, StoreError, WriteNeed};
 
 use crate::clock::HostClock;
 use crate::disk::Disk;
@@ -57,6 +56,11 @@ pub(crate) struct Prober {
     /// estimate of the cluster's time jumps ahead, because a jump can pass over slots. Each
     /// increase assumes the worst case.
     pub(crate) skipped_max: u64,
+    /// Whether the self-check fails.
+    pub(crate) is_sick: bool,
+    pub(crate) has_secret: bool,
+    /// `None`: the uplink is fast.
+    pub(crate) uplink_bytes_per_s: Option<u64>,
 }
 
 /// A running prober process.
@@ -375,51 +379,6 @@ impl World {
         self.plan_wake(p);
     }
 
-    fn start_run(&mut self, p: usize, slot: SlotStart, cluster: i64) {
-        let prober = &self.probers[p];
-        let disturbed = prober.process.as_ref().is_some_and(|q| q.engine.disturbs());
-        let (reason, took) = match (self.targets_up, disturbed) {
-            (_, true) => (Reason::ConnectionReset, self.rng.probes.skewed(500, 20_000)),
-            (true, false) => (Reason::Good, self.rng.probes.skewed(500, 80_000)),
-            (false, false) if self.rng.probes.percent(50) => (Reason::ConnectTimeout, 1_000_000),
-            (false, false) => (Reason::ConnectRefused, self.rng.probes.skewed(200, 5_000)),
-        };
-        self.checks.truth.run_starts(&slot, reason);
-        let wait = (slot.due_us - cluster).max(0);
-        let run = RunDone {
-            reason,
-            started_at_us: cluster + wait,
-            duration_us: took,
-            ..RunDone::default()
-        };
-        let life = prober.life;
-        self.after(
-            wait as u64 + took,
-            Event::Ran { p, life, assignment: slot.assignment, n: slot.n, run: Box::new(run) },
-        );
-    }
-
-    pub(crate) fn prober_ran(
-        &mut self,
-        p: usize,
-        life: u64,
-        assignment: u64,
-        n: u64,
-        run: RunDone,
-    ) {
-        if self.probers[p].life != life {
-            return;
-        }
-        let cluster = self.probers[p].cluster_us(self.now);
-        self.counts.add("probe runs");
-        if let Some(broken) = self.checks.ran((p, life), assignment, n) {
-            return self.violate("R1", broken);
-        }
-        let Some(process) = &mut self.probers[p].process else { return };
-        process.session.on_run_done(assignment, n, run, cluster);
-        self.prober_turn(p);
-    }
-
     fn report(&mut self, p: usize) {
         loop {
             let Some(process) = &mut self.probers[p].process else { return };
@@ -452,6 +411,7 @@ impl World {
         let heartbeat = Heartbeat {
             sent_us: mono,
             desired_revision: process.session.revision(),
+            sick: self.probers[p].is_sick,
             ..Heartbeat::default()
         };
         self.tell_member(stream, ToCoordinator::Heartbeat(heartbeat));

@@ -35,8 +35,10 @@ pub(crate) const REPEAT_EVERY_US: u64 = 2 * SECOND_US;
 
 impl World {
     pub(crate) fn set_up(&mut self) {
+        let script = self.bad_day.as_ref().map(|day| day.script.clone());
         for m in 0..self.plan.hosts() {
-            let clock = self.clock();
+            let mut clock = self.clock();
+            clock.wall_offset_us += script.as_ref().map_or(0, |script| script.clock_error_us());
             self.members.push(Member::new(m, clock, &self.plan));
             self.checks.add_member();
             self.start_member(m);
@@ -55,6 +57,9 @@ impl World {
                 starts: 0,
                 wiped: 0,
                 skipped_max: 0,
+                is_sick: false,
+                has_secret: true,
+                uplink_bytes_per_s: None,
             });
             self.start_prober(p);
         }
@@ -69,6 +74,10 @@ impl World {
             version: self.plan.first_build(),
             members,
         };
+        self.clients[0].script.push_back(Ask::Init(init));
+        if let Some(script) = &script {
+            return self.begin_bad_day(script);
+        }
         let mut first = base();
         if self.plan.has(Fault::Inventory) {
             first.extend([found(&mut self.rng.clients), slo_of(PROBE)]);
@@ -76,7 +85,7 @@ impl World {
         if self.plan.has_timed_route {
             first.extend(timed_route());
         }
-        self.clients[0].script.extend([Ask::Init(init), Ask::Put(first)]);
+        self.clients[0].script.push_back(Ask::Put(first));
         self.at(CALM_US, Event::Nemesis);
         self.at(self.plan.chaos_us, Event::Progress);
     }
@@ -97,7 +106,7 @@ impl World {
     }
 }
 
-fn resource(kind: &str, name: &str, spec: Spec) -> Resource {
+pub(crate) fn resource(kind: &str, name: &str, spec: Spec) -> Resource {
     Resource {
         kind: kind.to_owned(),
         namespace: "default".to_owned(),
@@ -108,7 +117,7 @@ fn resource(kind: &str, name: &str, spec: Spec) -> Resource {
     }
 }
 
-fn probe_of(name: &str, interval_us: u64, count: u32, targets: u64) -> Resource {
+pub(crate) fn probe_of(name: &str, interval_us: u64, count: u32, targets: u64) -> Resource {
     let tcp = TcpCheck { address: "$(target.address)".to_owned(), ..TcpCheck::default() };
     let target = |i: u64| Target {
         key: if targets == 1 { String::new() } else { format!("t{i}") },
@@ -168,7 +177,7 @@ pub(crate) fn found(rng: &mut Rng) -> Resource {
 }
 
 /// An SLO with the same name as its probe.
-fn slo_of(probe: &str) -> Resource {
+pub(crate) fn slo_of(probe: &str) -> Resource {
     let slo = SloSpec {
         service: "shop".to_owned(),
         probe: probe.to_owned(),
@@ -204,7 +213,7 @@ pub(crate) fn long_maintenance() -> Vec<Resource> {
 }
 
 /// The policy of all SLOs, with windows of these lengths.
-fn policy(long_s: u64, short_s: u64) -> Resource {
+pub(crate) fn policy(long_s: u64, short_s: u64) -> Resource {
     let rule = BurnRateRule {
         name: "fast".to_owned(),
         severity_text: "page".to_owned(),

@@ -8,6 +8,8 @@ use probity_proto::v1::*;
 use probity_replica::Actions;
 use prost::Message as _;
 
+use crate::bad_day::BadDay;
+use crate::bad_day::script::Script;
 use crate::change::Change;
 use crate::checks::Checks;
 use crate::client::{Answer, Call, Caller, Client};
@@ -61,6 +63,7 @@ pub(crate) enum Event {
     Operator,
     Undo(crate::nemesis::Undo),
     Progress,
+    BadDay,
 }
 
 struct Scheduled {
@@ -140,11 +143,15 @@ pub(crate) struct World {
     /// Whether the receivers answer.
     pub(crate) receivers_up: bool,
     pub(crate) inventory: Inventory,
+    pub(crate) bad_day: Option<BadDay>,
 }
 
 impl World {
-    pub(crate) fn new(seed: u64) -> World {
-        let plan = Plan::new(seed);
+    pub(crate) fn new(seed: u64, script: Option<Script>) -> World {
+        let plan = match &script {
+            Some(script) => Plan::without_faults(seed, script.members),
+            None => Plan::new(seed),
+        };
         let stream = |name: &str| Rng::new(seed, name);
         let rng = Streams {
             disks: stream("disks"),
@@ -176,6 +183,7 @@ impl World {
             targets_up: true,
             receivers_up: true,
             inventory: Inventory::new(),
+            bad_day: script.map(|script| BadDay { script, pager: Default::default() }),
             plan,
         };
         world.set_up();
@@ -273,6 +281,7 @@ impl World {
             | Event::Nemesis
             | Event::Operator
             | Event::Undo(_)
+            | Event::BadDay
             | Event::Progress => None,
         }
     }
@@ -339,6 +348,7 @@ impl World {
             Event::Nemesis => self.nemesis_turn(),
             Event::Operator => self.operator_turn(),
             Event::Undo(undo) => self.undo(undo),
+            Event::BadDay => self.bad_day_turn(),
             Event::Progress => self.progress_turn(),
         }
     }

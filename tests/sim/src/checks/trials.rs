@@ -191,10 +191,7 @@ impl World {
         let is_open = |e: &EpisodeRecord| e.resolved_at_us == 0 && e.outage.is_some();
         let is_held = is_maintained(state) || !state.silences.is_empty();
         if is_held || state.episodes.iter().any(is_open) {
-            // A prober that has started with a clock that is ahead runs nothing until that time.
-            let ahead_us = self.probers.iter().map(|p| p.clock.wall_offset_us.max(0) as u64).max();
-            let limit_s = PATIENCE_S + ahead_us.unwrap_or(0) / SECOND_US;
-            return within(*trial, limit_s, false, Outcome::Waits, "an alert does not resolve");
+            return within(*trial, PATIENCE_S, false, Outcome::Waits, "an alert does not resolve");
         }
         trial.began_us = state.now();
         Outcome::Next(match kind {

@@ -1,0 +1,55 @@
+//! The runs of a simulated prober: the world decides each result, and how long the run takes.
+
+use probity_proto::v1::*;
+use probity_session::{RunDone, SlotStart};
+
+use crate::world::{Event, World};
+
+impl World {
+    pub(super) fn start_run(&mut self, p: usize, slot: SlotStart, cluster: i64) {
+        let prober = &self.probers[p];
+        let disturbed = prober.process.as_ref().is_some_and(|q| q.engine.disturbs());
+        let (reason, took) = match (self.targets_up, disturbed) {
+            _ if prober.is_sick => (Reason::ProberSick, 500),
+            _ if !prober.has_secret => (Reason::SecretMissing, 500),
+            (_, true) => (Reason::ConnectionReset, self.rng.probes.skewed(500, 20_000)),
+            (true, false) => (Reason::Good, self.rng.probes.skewed(500, 80_000)),
+            (false, false) if self.rng.probes.percent(50) => (Reason::ConnectTimeout, 1_000_000),
+            (false, false) => (Reason::ConnectRefused, self.rng.probes.skewed(200, 5_000)),
+        };
+        self.checks.truth.run_starts(&slot, reason);
+        let wait = (slot.due_us - cluster).max(0);
+        let run = RunDone {
+            reason,
+            started_at_us: cluster + wait,
+            duration_us: took,
+            ..RunDone::default()
+        };
+        let life = prober.life;
+        self.after(
+            wait as u64 + took,
+            Event::Ran { p, life, assignment: slot.assignment, n: slot.n, run: Box::new(run) },
+        );
+    }
+
+    pub(crate) fn prober_ran(
+        &mut self,
+        p: usize,
+        life: u64,
+        assignment: u64,
+        n: u64,
+        run: RunDone,
+    ) {
+        if self.probers[p].life != life {
+            return;
+        }
+        let cluster = self.probers[p].cluster_us(self.now);
+        self.counts.add("probe runs");
+        if let Some(broken) = self.checks.ran((p, life), assignment, n) {
+            return self.violate("R1", broken);
+        }
+        let Some(process) = &mut self.probers[p].process else { return };
+        process.session.on_run_done(assignment, n, run, cluster);
+        self.prober_turn(p);
+    }
+}
