@@ -1,1 +1,1 @@
-../../../proto/resources/tests/experiment.yaml
+../../../common/resources/tests/experiment.yaml

@@ -1,1 +1,1 @@
-../../../proto/resources/tests/imports/prometheus.yaml
+../../../common/resources/tests/imports/prometheus.yaml

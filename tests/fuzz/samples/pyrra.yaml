@@ -1,1 +1,1 @@
-../../../proto/resources/tests/imports/pyrra.yaml
+../../../common/resources/tests/imports/pyrra.yaml

@@ -1,1 +1,1 @@
-../../../proto/resources/tests/imports/sloth.yaml
+../../../common/resources/tests/imports/sloth.yaml
