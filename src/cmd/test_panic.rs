@@ -1,4 +1,4 @@
-//! Panics on demand, for `tests/processes/panics.rs`. Only debug builds have this module: a release
+//! Panics on demand, for the tests of processes. Only debug builds have this module: a release
 //! cannot be made to panic.
 //!
 //! `PROBITY_TEST_PANIC` names a file. A test writes `thread`, `task` or `blocking` into this file,

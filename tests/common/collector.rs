@@ -1,9 +1,8 @@
 //! An OTLP collector for tests. It decodes traces with the official definitions.
 
 use std::collections::BTreeSet;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::sync::{Arc, Mutex};
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
@@ -11,37 +10,23 @@ use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message;
 
-use super::{PATIENCE, wait_for};
+use super::{PATIENCE, Recorder, Response, wait_for};
 
 /// Receives OTLP over HTTP. The path `/pager` is a webhook that rejects its first notification.
 #[derive(Debug, Clone)]
 pub struct Collector {
     pub address: SocketAddr,
-    /// The spans, each with the name of its process.
-    spans: Arc<Mutex<Vec<(String, Span)>>>,
-    pages: Arc<Mutex<usize>>,
-    /// Everything that arrived, undecoded.
-    bytes: Arc<Mutex<Vec<u8>>>,
+    recorder: Recorder,
 }
 
 impl Collector {
     pub fn start() -> Collector {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-        let address = listener.local_addr().expect("its address");
-        let collector = Collector {
-            address,
-            spans: Arc::default(),
-            pages: Arc::default(),
-            bytes: Arc::default(),
-        };
-        let server = collector.clone();
-        std::thread::spawn(move || {
-            for stream in listener.incoming().flatten() {
-                let server = server.clone();
-                std::thread::spawn(move || server.serve(stream));
-            }
+        let was_paged = AtomicBool::new(false);
+        let recorder = Recorder::answering(move |request| {
+            let is_first_page = request.path == "/pager" && !was_paged.swap(true, Ordering::SeqCst);
+            Response::new(if is_first_page { 503 } else { 200 }, "")
         });
-        collector
+        Collector { address: recorder.address, recorder }
     }
 
     /// The environment of processes that export to this collector.
@@ -56,44 +41,9 @@ impl Collector {
         .into()
     }
 
-    fn serve(&self, mut stream: TcpStream) -> Option<()> {
-        let mut reader = BufReader::new(stream.try_clone().ok()?);
-        loop {
-            let (mut path, mut length) = (String::new(), 0);
-            loop {
-                let mut line = String::new();
-                if reader.read_line(&mut line).ok()? == 0 {
-                    return None;
-                }
-                if let Some(rest) = line.strip_prefix("POST ") {
-                    path = rest.split(' ').next()?.to_owned();
-                }
-                if let Some(n) = line.to_ascii_lowercase().strip_prefix("content-length:") {
-                    length = n.trim().parse().ok()?;
-                }
-                if line.trim().is_empty() {
-                    break;
-                }
-            }
-            let mut body = vec![0; length];
-            reader.read_exact(&mut body).ok()?;
-            let status = self.receive(&path, &body);
-            write!(stream, "HTTP/1.1 {status}\r\ncontent-length: 0\r\n\r\n").ok()?;
-        }
-    }
-
-    fn receive(&self, path: &str, body: &[u8]) -> &'static str {
-        if path == "/pager" {
-            let mut pages = self.pages.lock().expect("not poisoned");
-            *pages += 1;
-            return if *pages == 1 { "503 Not yet" } else { "200 OK" };
-        }
-        self.bytes.lock().expect("not poisoned").extend(body);
-        if path != "/v1/traces" {
-            return "200 OK";
-        }
+    fn decode(body: &[u8]) -> Vec<(String, Span)> {
         let request = ExportTraceServiceRequest::decode(body).expect("the official definitions");
-        let mut spans = self.spans.lock().expect("not poisoned");
+        let mut spans = Vec::new();
         for part in request.resource_spans {
             let attributes = part.resource.unwrap_or_default().attributes;
             let text = |name: &str| {
@@ -111,17 +61,19 @@ impl Collector {
             let scopes = part.scope_spans.into_iter();
             spans.extend(scopes.flat_map(|s| s.spans).map(|span| (process.clone(), span)));
         }
-        "200 OK"
+        spans
     }
 
     /// The spans that arrived, each with the name of its process.
     pub fn spans(&self) -> Vec<(String, Span)> {
-        self.spans.lock().expect("not poisoned").clone()
+        let exports = self.recorder.requests().into_iter().filter(|r| r.path == "/v1/traces");
+        exports.flat_map(|request| Collector::decode(&request.body)).collect()
     }
 
     /// The raw bytes of everything that arrived. Strings appear in them as plain text.
     pub fn bytes(&self) -> Vec<u8> {
-        self.bytes.lock().expect("not poisoned").clone()
+        let exports = self.recorder.requests().into_iter().filter(|r| r.path != "/pager");
+        exports.flat_map(|request| request.body).collect()
     }
 
     /// Finds the traces that contain a span called `name`. For every span in these traces, returns

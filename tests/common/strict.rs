@@ -2,8 +2,7 @@
 //! fields, lengths, credentials, and rates.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -11,6 +10,8 @@ use std::time::{Duration, Instant};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use serde_json::Value;
+
+use super::{Recorder, Request, Response};
 
 /// A request that the server accepted.
 #[derive(Debug, Clone)]
@@ -241,27 +242,13 @@ fn is_throttled(memory: &mut Memory, path: &str) -> bool {
     true
 }
 
-/// Reads one request, and answers it. Requests to `/secured` and to the Alertmanager path must have
-/// `credential` as their Authorization header.
-fn answer(mut stream: impl Read + Write, credential: &str, inbox: &Inbox) -> std::io::Result<()> {
-    let mut reader = BufReader::new(&mut stream);
-    let (mut head, mut headers) = (String::new(), BTreeMap::new());
-    reader.read_line(&mut head)?;
-    loop {
-        let mut line = String::new();
-        if reader.read_line(&mut line)? == 0 || line.trim().is_empty() {
-            break;
-        }
-        if let Some((name, value)) = line.trim().split_once(": ") {
-            headers.insert(name.to_ascii_lowercase(), value.to_owned());
-        }
-    }
-    let header = |name: &str| headers.get(name).map_or("", String::as_str);
-    let mut bytes = vec![0; header("content-length").parse().unwrap_or(0)];
-    reader.read_exact(&mut bytes)?;
+/// Answers a request. Requests to `/secured` and to the Alertmanager path must have `credential` as
+/// their Authorization header.
+fn answer(request: &Request, credential: &str, inbox: &Inbox) -> Response {
+    let Request { path, headers, body: bytes, .. } = request.clone();
+    let header = |name: &str| request.header(name);
     let text = String::from_utf8_lossy(&bytes).into_owned();
-    let body: Value = serde_json::from_slice(&bytes).unwrap_or_default();
-    let path = head.split(' ').nth(1).unwrap_or_default().to_owned();
+    let body = request.json();
     let mut memory = inbox.0.lock().expect("not poisoned");
     let is_authorized = match path.as_str() {
         "/base/api/v2/alerts" | "/secured" => header("authorization") == credential,
@@ -270,19 +257,19 @@ fn answer(mut stream: impl Read + Write, credential: &str, inbox: &Inbox) -> std
     };
     let is_throttled = is_throttled(&mut memory, &path);
     let (status, checked) = match path.as_str() {
-        _ if is_throttled => ("429 Too Many Requests", Err("slow down".to_owned())),
-        _ if !is_authorized => ("401 Unauthorized", Err("who are you?".to_owned())),
-        "/base/api/v2/alerts" => ("200 OK", check_alertmanager(&body)),
-        "/v2/enqueue" => ("202 Accepted", check_pagerduty(&body)),
-        "/services/T0/B0/x" => ("200 OK", check_slack(&body)),
-        "/workflows/x" => ("202 Accepted", check_teams(bytes.len(), &body)),
-        "/hook" | "/secured" => ("200 OK", check_cloud_event(header("content-type"), &body)),
-        path if path != "/v2/alerts" && memory.answers.contains_key(path) => ("200 OK", Ok(())),
+        _ if is_throttled => (429, Err("slow down".to_owned())),
+        _ if !is_authorized => (401, Err("who are you?".to_owned())),
+        "/base/api/v2/alerts" => (200, check_alertmanager(&body)),
+        "/v2/enqueue" => (202, check_pagerduty(&body)),
+        "/services/T0/B0/x" => (200, check_slack(&body)),
+        "/workflows/x" => (202, check_teams(bytes.len(), &body)),
+        "/hook" | "/secured" => (200, check_cloud_event(header("content-type"), &body)),
+        path if path != "/v2/alerts" && memory.answers.contains_key(path) => (200, Ok(())),
         path if path.starts_with("/v2/alerts") => {
-            ("202 Accepted", check_opsgenie(path, &body, &mut memory.open))
+            (202, check_opsgenie(path, &body, &mut memory.open))
         }
-        "/internal" => ("403 Forbidden", Err(format!("{}private", "x".repeat(512)))),
-        _ => ("404 Not Found", Err("page not found".to_owned())),
+        "/internal" => (403, Err(format!("{}private", "x".repeat(512)))),
+        _ => (404, Err("page not found".to_owned())),
     };
     let (status, answer) = match checked {
         Ok(()) => {
@@ -291,17 +278,11 @@ fn answer(mut stream: impl Read + Write, credential: &str, inbox: &Inbox) -> std
             memory.accepted.push(Accepted { path, headers, text, body });
             (status, answer)
         }
-        Err(error) if status.starts_with('2') => ("400 Bad Request", error),
+        Err(error) if status < 300 => (400, error),
         Err(error) => (status, error),
     };
-    drop(memory);
-    let pause = if is_throttled { "retry-after: 2\r\n" } else { "" };
-    write!(
-        stream,
-        "HTTP/1.1 {status}\r\n{pause}content-length: {}\r\nconnection: close\r\n\r\n{answer}",
-        answer.len()
-    )?;
-    stream.flush()
+    let response = Response::new(status, &answer);
+    if is_throttled { response.header("retry-after", "2") } else { response }
 }
 
 /// Starts an HTTP server that imitates services such as PagerDuty and Slack. The server rejects any
@@ -310,23 +291,13 @@ fn answer(mut stream: impl Read + Write, credential: &str, inbox: &Inbox) -> std
 /// To require TLS and a client certificate, set `tls` to a directory that `probity ca init`
 /// created.
 pub fn strict_server(credential: &str, tls: Option<&Path>) -> (SocketAddr, Inbox) {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let address = listener.local_addr().expect("its address");
-    let (credential, inbox) = (credential.to_owned(), Inbox::default());
-    let (kept, tls) = (inbox.clone(), tls.map(|tls| server_config(tls, true)));
-    std::thread::spawn(move || {
-        for stream in listener.incoming().flatten() {
-            // The server ignores a request that the client aborts.
-            let _ = match &tls {
-                None => answer(stream, &credential, &kept),
-                Some(config) => {
-                    let tls = rustls::ServerConnection::new(config.clone()).expect("a server");
-                    answer(rustls::StreamOwned::new(tls, stream), &credential, &kept)
-                }
-            };
-        }
-    });
-    (address, inbox)
+    let credential = credential.to_owned();
+    let inbox = Inbox::default();
+    let kept = inbox.clone();
+    let tls = tls.map(|tls| server_config(tls, true));
+    let server =
+        Recorder::listen("127.0.0.1:0", tls, move |request| answer(request, &credential, &kept));
+    (server.address, inbox)
 }
 
 /// The TLS configuration of a server with the certificate of coordinator c1.

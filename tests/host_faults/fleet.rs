@@ -10,12 +10,10 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::common::{Client, CommandOutput, Server, probity, wait_for};
+use crate::common::{Client, Cluster, CommandOutput, Server, wait_for};
 use crate::effects::name_server;
 use crate::host::{echo_server, in_network_of, sh};
 use crate::injector::RunningInjector;
-
-const COORDINATOR: &str = "10.0.0.1:7601";
 
 pub(crate) struct FleetHost {
     pub(crate) prober: Server,
@@ -30,13 +28,8 @@ pub(crate) struct Fleet {
     pub(crate) shop: Server,
     pub(crate) coordinator: Server,
     pub(crate) client: Client,
+    cluster: Cluster,
     pub(crate) directory: tempfile::TempDir,
-}
-
-fn start_server(directory: &Path, role: &str, name: &str) -> Server {
-    let mut command = probity(&[role, "--config", &format!("{name}.yaml")]);
-    command.current_dir(directory);
-    Server::spawn(command, &directory.join(format!("{name}.log")))
 }
 
 /// Waits for the output of a command. It polls slowly, because several fleets share the processors.
@@ -55,10 +48,10 @@ fn wait_json(
 }
 
 impl FleetHost {
-    fn start(directory: &Path, zone: &str, subnet: u8, rules: &str) -> FleetHost {
+    fn start(cluster: &Cluster, zone: &str, subnet: u8, rules: &str) -> FleetHost {
         let mut sleep = Command::new("unshare");
         sleep.args(["--net", "sh", "-c", "echo ready; exec sleep 900"]);
-        let network = Server::spawn(sleep, &directory.join(format!("{zone}.network")));
+        let network = cluster.spawn(&format!("{zone}.network"), sleep);
         wait_for("the network", || network.log().contains("ready").then_some(()));
         let id = network.id();
         sh(&format!(
@@ -72,13 +65,10 @@ impl FleetHost {
         in_network_of(id, || sh(&script));
         let injector = in_network_of(id, || RunningInjector::start(rules));
         let config = format!(
-            "{{name: {zone}, coordinators: ['{COORDINATOR}'], labels: {{zone: {zone}}}, \
-             dataDir: {zone}, tls: {{dir: tls/{zone}}}, faults: {{allow: ['*'], injector: {}}}, \
-             selfCheck: {{route: false, resolver: false}}}}",
+            "labels: {{zone: {zone}}}\nfaults: {{allow: ['*'], injector: {}}}",
             injector.socket().display()
         );
-        std::fs::write(directory.join(format!("{zone}.yaml")), config).expect("it is written");
-        let prober = in_network_of(id, || start_server(directory, "prober", zone));
+        let prober = in_network_of(id, || cluster.prober(zone, &config));
         FleetHost { prober, injector, network }
     }
 
@@ -107,22 +97,18 @@ impl Fleet {
         sh("echo 1 > /proc/sys/net/ipv4/ip_forward");
         echo_server("10.0.0.7:5432");
         name_server("10.0.0.53");
-        let init = "ca init --dir tls --coordinator c=10.0.0.1 --prober a --prober b --admin me";
-        let made = probity(&[]).args(init.split(' ')).current_dir(path).output();
-        assert!(made.expect("probity runs").status.success());
-        let config = format!(
-            "{{cluster: test, name: c, dataDir: c, tls: {{dir: tls/c}}, initialMembers: \
-             {{c: '{COORDINATOR}'}}, listen: {{http: '10.0.0.1:7600', grpc: '{COORDINATOR}'}}}}"
-        );
-        std::fs::write(path.join("c.yaml"), config).expect("it is written");
-        let coordinator = start_server(path, "coordinator", "c");
-        let client = Client { server: COORDINATOR.to_owned(), tls_dir: Some(path.join("tls/me")) };
-        wait_for("the cluster", || (client.run(&["cluster", "init"]).code == 0).then_some(()));
-        let a = FleetHost::start(path, "a", 1, rules_of_a);
-        let mut b = FleetHost::start(path, "b", 2, rules_of_b);
+        let mut cluster = Cluster::builder(path)
+            .hosts([[10, 0, 0, 1].into()])
+            .ports(&[7601, 7600])
+            .tls(&["--prober", "a", "--prober", "b"])
+            .start();
+        let coordinator = cluster.servers[0].take().expect("it runs");
+        let client = cluster.client.clone();
+        let a = FleetHost::start(&cluster, "a", 1, rules_of_a);
+        let mut b = FleetHost::start(&cluster, "b", 2, rules_of_b);
         let shop = start_shop(&mut b, path);
         wait_json(&client, "the probers", &["status"], |status| status["probers"]["alive"] == 2);
-        Fleet { a, b, shop, coordinator, client, directory }
+        Fleet { a, b, shop, coordinator, client, cluster, directory }
     }
 
     /// Applies `scenarios/hosts.yaml`, and waits until its probes are up.
@@ -163,7 +149,6 @@ impl Fleet {
     }
 
     pub(crate) fn restart_prober_a(&mut self) {
-        let directory = self.directory.path();
-        self.a.inside(|a| a.prober = start_server(directory, "prober", "a"));
+        self.a.inside(|a| a.prober = self.cluster.restart_prober("a"));
     }
 }

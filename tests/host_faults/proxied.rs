@@ -1,7 +1,7 @@
 //! Tests that HTTP and TLS faults work without any proxy settings in the program that they disturb.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,29 +9,16 @@ use nix::sys::signal::Signal;
 use probity_test_support::skip_without;
 
 use crate::authority::Authority;
+use crate::common::{Recorder, Request, Response};
 use crate::host::{RunningFault, connect, echo_server, on_own_host, packet_filter};
 
 const LIMIT: Duration = Duration::from_secs(10);
 
 /// An HTTP server that answers each request with its method and path.
 fn http_server(address: &str) -> SocketAddr {
-    let listener = TcpListener::bind(address).expect("a free port");
-    let address = listener.local_addr().expect("its address");
-    std::thread::spawn(move || {
-        for stream in listener.incoming().flatten() {
-            std::thread::spawn(move || {
-                let mut output = stream.try_clone().expect("a second handle");
-                let mut lines = BufReader::new(stream).lines().map_while(Result::ok);
-                while let Some(first) = lines.next() {
-                    while lines.next().is_some_and(|line| !line.is_empty()) {}
-                    let body = first.trim_end_matches(" HTTP/1.1");
-                    let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}", body.len());
-                    let _ = write!(output, "{head}\r\n\r\n{body}");
-                }
-            });
-        }
-    });
-    address
+    let echo =
+        |request: &Request| Response::new(200, &format!("{} {}", request.method, request.path));
+    Recorder::listen(address, None, echo).address
 }
 
 /// Sends a request on an open connection. Returns the head and the body of the answer.

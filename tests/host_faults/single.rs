@@ -1,10 +1,8 @@
 //! A coordinator and a prober on the loopback interface of the test's host.
 
-use crate::common::{Client, Server, probity, wait_for};
+use crate::common::{Cluster, Server};
 use crate::host::wait_until;
 use crate::injector::RunningInjector;
-
-const COORDINATOR: &str = "127.0.0.1:7601";
 
 /// Injects one fault through a game day. Starts a coordinator and a prober, and the prober passes
 /// the fault to `injector`. `variables` are the prober's environment variables.
@@ -16,26 +14,13 @@ pub(crate) fn inject_by_prober(
     variables: &[(&str, &str)],
 ) -> (Server, Server) {
     let directory = injector.directory.path();
-    let start = |role: &str, config: String, variables: &[(&str, &str)]| {
-        let file = format!("{role}.yaml");
-        std::fs::write(directory.join(&file), config).expect("it is written");
-        let mut command = probity(&[role, "--insecure", "--config", &file]);
-        command.current_dir(directory).envs(variables.iter().copied());
-        Server::spawn(command, &directory.join(format!("{role}.log")))
-    };
-    let config = format!(
-        "{{cluster: test, name: c, dataDir: c, initialMembers: {{c: '{COORDINATOR}'}}, \
-         listen: {{http: '127.0.0.1:7600', grpc: '{COORDINATOR}'}}}}"
-    );
-    let coordinator = start("coordinator", config, &[]);
-    let client = Client { server: COORDINATOR.to_owned(), tls_dir: None };
-    wait_for("the cluster", || (client.run(&["cluster", "init"]).code == 0).then_some(()));
-    let config = format!(
-        "{{name: p, coordinators: ['{COORDINATOR}'], dataDir: p, faults: {{allow: ['*'], \
-         injector: {}}}, selfCheck: {{route: false, resolver: false}}}}",
-        injector.socket().display()
-    );
-    let prober = start("prober", config, variables);
+    let mut cluster = Cluster::builder(directory).ports(&[7601, 7600]).start();
+    let coordinator = cluster.servers[0].take().expect("it runs");
+    let client = &cluster.client;
+    let config = format!("faults: {{allow: ['*'], injector: {}}}", injector.socket().display());
+    let mut command = cluster.prober_command("p", &config);
+    command.envs(variables.iter().copied());
+    let prober = cluster.spawn("p", command);
     let with: Vec<_> =
         parameters.iter().map(|(name, value)| format!("{name}: '{value}'")).collect();
     let scenario = format!(

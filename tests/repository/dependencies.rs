@@ -7,8 +7,20 @@ use std::path::{Path, PathBuf};
 /// Dependencies that are needed although no source file mentions them. Each entry has the crate's
 /// folder, the dependency and the reason. Remove an entry when a source file mentions the
 /// dependency, or when the crate no longer declares it.
-const NEEDED_ANYWAY: [(&str, &str, &str); 3] =
-    [("", "memchr", SHARED), ("", "protobuf", SHARED), ("", "regex-automata", SHARED)];
+const NEEDED_ANYWAY: [(&str, &str, &str); 11] = [
+    ("", "memchr", SHARED),
+    ("", "protobuf", SHARED),
+    ("", "regex-automata", SHARED),
+    ("tests/support", "futures-util", TIERS),
+    ("tests/support", "hyper-rustls", TIERS),
+    ("tests/support", "libc", TIERS),
+    ("tests/support", "serde-saphyr", TIERS),
+    ("tests/support", "syn", TIERS),
+    ("tests/support", "tokio-util", TIERS),
+    ("tests/support", "tower", TIERS),
+    ("tests/support", "tracing", TIERS),
+];
+const TIERS: &str = "it has the same features in all tiers of tests/run";
 const SHARED: &str = "it gives build scripts and the program the same features";
 
 fn read(path: &Path) -> String {

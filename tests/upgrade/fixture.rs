@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 
-use crate::common::{CommandOutput, Pager, Server, free_ports, probity, wait_for};
+use crate::common::{CommandOutput, Recorder, Server, free_ports, probity, wait_for};
 
 pub(crate) const PROBERS: [&str; 2] = ["edge-1", "edge-2"];
 
@@ -17,7 +17,7 @@ pub(crate) struct Fixture {
     grpc: String,
     pub(crate) http_port: u16,
     /// Gets the notifications of the fixture's receiver.
-    pub(crate) pager: Pager,
+    pub(crate) pager: Recorder,
     /// What the release answered on the same data directories.
     pub(crate) answers: Value,
 }
@@ -36,7 +36,10 @@ impl Fixture {
         let here = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/upgrade");
         let dir = tempfile::tempdir().expect("a directory");
         let archive = here.join(format!("fixtures/{commit}.tar.xz"));
-        succeed(Command::new("tar").arg("-xJf").arg(archive).current_dir(&dir));
+        let packed = std::fs::read(archive).expect("the fixture exists");
+        let mut unpacked = Vec::new();
+        lzma_rs::xz_decompress(&mut packed.as_slice(), &mut unpacked).expect("xz");
+        tar::Archive::new(unpacked.as_slice()).unpack(&dir).expect("tar");
         let compile = ["-shared", "-fPIC", "-o", "clock.so"];
         succeed(Command::new("cc").args(compile).arg(here.join("clock.c")).current_dir(&dir));
         let mut recorded = read_json(&dir.path().join(capture).join("answers.json"));
@@ -47,7 +50,7 @@ impl Fixture {
             clock_behind_s: now_s - recorded["openAt"].as_u64().expect("a time"),
             grpc: format!("127.0.0.1:{}", ports[0]),
             http_port: ports[1],
-            pager: Pager::start(),
+            pager: Recorder::start(),
             answers: recorded["answers"].take(),
         };
         fixture.configure(capture);

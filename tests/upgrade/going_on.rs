@@ -61,7 +61,7 @@ fn assert_nothing_lost(commit: &str, fixture: &Fixture, earlier: &Value) {
         }
     }
     assert!(found.is_empty(), "{}", found.join("\n"));
-    assert_eq!(fixture.pager.pages(), [Value::Null; 0], "every alert was notified or held before");
+    assert_eq!(fixture.pager.bodies(), [Value::Null; 0], "every alert was notified or held before");
 }
 
 fn go_on(commit: &str, fixture: &Fixture) {

@@ -3,6 +3,7 @@
 
 pub(crate) mod netns;
 pub(crate) mod ocsp;
+#[cfg(feature = "http3")]
 pub(crate) mod quic;
 pub(crate) mod tls;
 

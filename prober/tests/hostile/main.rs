@@ -9,6 +9,7 @@
 mod common;
 mod http1;
 mod http2;
+#[cfg(feature = "http3")]
 mod http3;
 mod talk;
 

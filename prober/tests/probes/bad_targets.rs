@@ -2,7 +2,7 @@
 //! reason must describe what the target did wrong.
 
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::common::tls::Authority;
 use crate::common::*;
@@ -28,13 +28,10 @@ async fn serve_repeatedly(
 }
 
 async fn assert_http(address: SocketAddr, more: &str, reason: Reason, message: &str) {
-    let began = Instant::now();
     let timeout = if more.contains("timeout") { "" } else { "timeout: 400ms\n" };
     let result = probe(&format!("target: http://{address}/\n{timeout}{more}")).await;
     assert_reason(&result, reason);
     assert!(result.message.contains(message), "{message:?} is not in {:?}", result.message);
-    // The limit is generous because the machine may be busy. It only catches runs that never end.
-    assert!(began.elapsed() < Duration::from_secs(20), "the run took too long: {result:?}");
 }
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -5,8 +5,10 @@ mod bad_targets;
 mod budget;
 mod frame;
 mod http;
+#[cfg(feature = "http3")]
 mod http3;
 mod names;
+#[cfg(feature = "openssl")]
 mod odd_tls;
 mod oddities;
 mod overload;

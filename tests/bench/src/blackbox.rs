@@ -12,10 +12,10 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Empty};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
+use probity_test_support::free_ports;
 use tokio::net::TcpStream;
 
 use crate::cluster::Process;
-use crate::ports::free_ports;
 use crate::stats::{cpu_seconds, median, percentile, print_table, rss_mib};
 use crate::target;
 

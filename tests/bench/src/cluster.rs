@@ -1,21 +1,16 @@
 //! A cluster of three coordinators as real processes on loopback.
 
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Child, Stdio};
+use std::time::Duration;
 
 use probity_rpc::client::{Operator, request_id};
 use probity_rpc::tls::TlsFiles;
-use probity_rpc::v1::{ApplyReply, ApplyRequest, InitClusterRequest, ReadRequest, SourceFile};
+use probity_rpc::v1::{ApplyReply, ApplyRequest, ReadRequest, SourceFile};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::ports::free_ports;
-
 type Error = Box<dyn std::error::Error>;
-
-/// The time limit for the cluster to form.
-const FORM_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A child process that is killed when this value is dropped.
 #[derive(Debug)]
@@ -31,88 +26,45 @@ impl Drop for Process {
 #[derive(Debug)]
 pub(crate) struct Cluster {
     dir: TempDir,
-    probity: std::path::PathBuf,
+    files: Box<probity_test_support::Cluster>,
     pub(crate) members: Vec<Process>,
     pub(crate) servers: Vec<String>,
-    is_secure: bool,
 }
 
 impl Cluster {
     /// Starts a cluster in plain text.
     pub(crate) async fn start(probity: &Path) -> Result<Cluster, Error> {
-        Cluster::start_with(probity, false).await
+        Cluster::start_with(probity, false)
     }
 
     /// Starts a cluster with mutual TLS.
     pub(crate) async fn start_secure(probity: &Path) -> Result<Cluster, Error> {
-        Cluster::start_with(probity, true).await
+        Cluster::start_with(probity, true)
     }
 
-    async fn start_with(probity: &Path, is_secure: bool) -> Result<Cluster, Error> {
+    fn start_with(probity: &Path, is_secure: bool) -> Result<Cluster, Error> {
         let dir = tempfile::tempdir()?;
+        std::fs::create_dir(dir.path().join("secrets"))?;
+        let mut builder =
+            probity_test_support::Cluster::builder(dir.path()).program(probity).members(3);
         if is_secure {
-            let mut command = Command::new(probity);
-            command.args(["ca", "init", "--admin", "me", "--dir"]).arg(dir.path().join("tls"));
-            for i in 0..3 {
-                command.args(["--coordinator", &format!("c{i}=127.0.0.1")]);
-            }
-            let said = command.output()?;
-            if !said.status.success() {
-                return Err(String::from_utf8_lossy(&said.stderr).into());
-            }
+            builder = builder.tls(&[]);
         }
-        let secrets = dir.path().join("secrets");
-        std::fs::create_dir(&secrets)?;
-        let ports = free_ports(6);
-        let servers: Vec<String> = ports[..3].iter().map(|p| format!("127.0.0.1:{p}")).collect();
-        let list: Vec<String> =
-            servers.iter().enumerate().map(|(i, s)| format!("c{i}: \"{s}\"")).collect();
-        for (i, server) in servers.iter().enumerate() {
-            let mut text = format!(
-                "cluster: bench\nname: c{i}\ndataDir: {}/c{i}\nlisten: {{http: \"127.0.0.1:{}\", \
-                 grpc: \"{server}\"}}\nadvertise: \"{server}\"\ninitialMembers: \
-                 {{{}}}\nallowLoopback: true\nsecretsDir: {}\n",
-                dir.path().display(),
-                ports[3 + i],
-                list.join(", "),
-                secrets.display()
-            );
-            if is_secure {
-                text.push_str(&format!("tls: {{dir: {}/tls/c{i}}}\n", dir.path().display()));
-            }
-            std::fs::write(dir.path().join(format!("c{i}.yaml")), text)?;
-        }
-        let mut cluster =
-            Cluster { dir, probity: probity.to_owned(), members: Vec::new(), servers, is_secure };
+        let files = Box::new(builder.prepare());
+        let mut cluster = Cluster { dir, members: Vec::new(), servers: files.addresses(), files };
         for i in 0..3 {
             let process = cluster.spawn(i)?;
             cluster.members.push(process);
         }
-        let deadline = Instant::now() + FORM_TIMEOUT;
-        loop {
-            let done = cluster
-                .operator()
-                .call(async |mut c| {
-                    c.init_cluster(InitClusterRequest { request_id: "init".to_owned() }).await
-                })
-                .await;
-            match done {
-                Ok(_) => return Ok(cluster),
-                Err(e) if Instant::now() > deadline => return Err(e.into()),
-                Err(_) => tokio::time::sleep(Duration::from_millis(200)).await,
-            }
-        }
+        cluster.files.init();
+        Ok(cluster)
     }
 
     fn spawn(&self, i: usize) -> Result<Process, Error> {
-        let config = self.dir.path().join(format!("c{i}.yaml"));
-        let log = std::fs::File::create(self.dir.path().join(format!("c{i}.log")))?;
-        let plain: &[&str] = if self.is_secure { &[] } else { &["--insecure"] };
-        let child = Command::new(&self.probity)
-            .arg("coordinator")
-            .args(plain)
-            .arg("--config")
-            .arg(config)
+        let log = std::fs::File::create(self.dir.path().join(format!("c{}.log", i + 1)))?;
+        let child = self
+            .files
+            .coordinator_command(i)
             .env("RUST_LOG", "warn")
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
@@ -134,7 +86,7 @@ impl Cluster {
     /// Returns the TLS files that belong to `name`, or `None` if the cluster does not use TLS. Pass
     /// a member's name, or "me" for the administrator's files.
     pub(crate) fn tls(&self, name: &str) -> Option<TlsFiles> {
-        self.is_secure.then(|| TlsFiles::new(self.dir.path().join("tls").join(name)))
+        self.files.client_of(name).tls_dir.map(TlsFiles::new)
     }
 
     /// The index of the leader.

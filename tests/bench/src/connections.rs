@@ -85,7 +85,8 @@ pub(crate) async fn run(
 async fn round(cluster: &Cluster, connections: usize) -> Result<Round, Error> {
     let leader = cluster.leader().await?;
     let address = cluster.servers[leader].clone();
-    let member = cluster.tls(&format!("c{}", (leader + 1) % 3)).ok_or("the cluster has no TLS")?;
+    let member =
+        cluster.tls(&format!("c{}", (leader + 1) % 3 + 1)).ok_or("the cluster has no TLS")?;
     let hello = client_hello(&member)?;
     let term = term(cluster).await?;
     let stop = Arc::new(AtomicBool::new(false));

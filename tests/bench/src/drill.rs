@@ -8,6 +8,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
+use probity_test_support::free_ports;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -15,7 +16,6 @@ use tokio::process::Command;
 
 use crate::cluster::{Cluster, Process};
 use crate::pages::system::{Error, apply, start_prober, wait_for};
-use crate::ports::free_ports;
 use crate::stats::{cpu_seconds, print_table};
 use crate::target;
 

@@ -4,11 +4,11 @@
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use probity_test_support::free_ports;
 use tempfile::TempDir;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::cluster::Process;
-use crate::ports::free_ports;
 
 type Error = Box<dyn std::error::Error>;
 

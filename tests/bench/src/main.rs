@@ -17,8 +17,6 @@ mod everyday;
 mod failover;
 mod notify;
 mod pages;
-#[allow(unreachable_pub, reason = "the tests use this file as a public module")]
-mod ports;
 mod prober;
 mod proxy;
 mod rows;

@@ -19,9 +19,9 @@ use std::time::{Duration, Instant};
 
 use nix::sched::{CpuSet, sched_getaffinity, sched_setaffinity};
 use nix::unistd::Pid;
+use probity_test_support::free_ports;
 
 use crate::cluster::Process;
-use crate::ports::free_ports;
 use crate::stats::{cpu_seconds, median, print_table};
 use crate::target;
 use connections::Exchanges;

@@ -11,6 +11,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use probity_rpc::v1::ReadRequest;
+use probity_test_support::free_ports;
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -18,7 +19,6 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::cluster::{Cluster, Process};
 use crate::pages::system::{Error, apply, start_prober, wait_for};
-use crate::ports::free_ports;
 use crate::stats::{cpu_seconds, print_table, rss_mib};
 
 const DAY: i64 = 86_400;

@@ -7,11 +7,11 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use probity_test_support::free_ports;
 use tempfile::TempDir;
 use tokio::net::{TcpStream, UdpSocket};
 
 use crate::cluster::Process;
-use crate::ports::free_ports;
 
 type Error = Box<dyn std::error::Error>;
 

@@ -2,12 +2,12 @@
 
 use probity_test_support::skip_without;
 
-use super::cluster::{Cluster, error_line, serial, text};
+use super::cluster::{Secured, error_line, serial, text};
 use crate::common::{Client, run, wait_for};
 
 #[test]
 fn issuing_certificate_of_ca_init_can_be_renewed() {
-    let cluster = Cluster::start();
+    let cluster = Secured::start();
     let (root, own) = (cluster.path("tls"), cluster.path("tls/c1"));
     let (csr, out) = (own.join("issuer.csr"), own.join("issuer.crt"));
     let old = std::fs::read_to_string(&out).expect("the first one");
@@ -34,7 +34,7 @@ fn issuing_certificate_of_ca_init_can_be_renewed() {
 
 #[test]
 fn certificate_of_a_user_is_renewed_when_used() {
-    let cluster = Cluster::start();
+    let cluster = Secured::start();
     let token = cluster.token("t", &["--client", "ann=viewer", "--lifetime", "30s"]);
     assert_eq!(cluster.enrol(&token, "ann").code, 0);
     let dir = cluster.path("ann");
@@ -65,7 +65,7 @@ fn certificate_of_a_user_is_renewed_when_used() {
 }
 
 /// Returns the certificate that the gRPC port shows in a TLS handshake.
-fn server_certificate(cluster: &Cluster) -> String {
+fn server_certificate(cluster: &Secured) -> String {
     let said = std::process::Command::new("openssl")
         .args(["s_client", "-connect", &cluster.grpc, "-showcerts", "-alpn", "h2"])
         .stdin(std::process::Stdio::null())
@@ -81,7 +81,7 @@ fn changed_tls_files_are_read_again() {
     if skip_without("openssl") {
         return;
     }
-    let cluster = Cluster::start();
+    let cluster = Secured::start();
     // The coordinator gets a new certificate of the same authority. Only its files change.
     let before = server_certificate(&cluster);
     let tls = cluster.path("tls/c1");
@@ -109,7 +109,7 @@ fn changed_tls_files_are_read_again() {
 
 #[test]
 fn issuing_certificate_can_be_replaced() {
-    let cluster = Cluster::start();
+    let cluster = Secured::start();
     let tls = cluster.path("tls/c1");
     let token = cluster.token("t", &["--coordinator", "c1=127.0.0.1"]);
     assert_eq!(cluster.enrol(&token, "fresh").code, 0);

@@ -6,7 +6,7 @@ use std::net::{TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use super::cluster::{Cluster, ca_init, error_line, text};
+use super::cluster::{Secured, ca_init, error_line, text};
 use crate::common::{CommandOutput, NO_SELF_CHECK, Server, free_ports, run, wait_for};
 
 /// A directory with certificates, and with a working configuration for `c1` and for `e1`.
@@ -212,7 +212,7 @@ fn missing_secret_of_a_coordinator_is_a_warning() {
 
 #[test]
 fn check_works_while_the_servers_run_and_after_they_were_killed() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Secured::start();
     let token = cluster.token("token", &["--prober", "e1"]);
     let mut prober = cluster.prober("e1", &["--token-file", &token]);
     cluster.admin.wait_json("the prober", &["status"], |s| s["probers"]["alive"] == 1);

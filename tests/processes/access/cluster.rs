@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::common::{Client, CommandOutput, NO_SELF_CHECK, Server, free_ports, run, wait_for};
+use crate::common::{Client, Cluster, CommandOutput, Server, run};
 
 pub(crate) fn text(path: &Path) -> String {
     path.display().to_string()
@@ -10,12 +10,13 @@ pub(crate) fn text(path: &Path) -> String {
 
 /// A test cluster with one coordinator, which requires mutual TLS. The field `admin` runs CLI
 /// commands against the cluster with the admin role.
-pub(crate) struct Cluster {
+pub(crate) struct Secured {
     pub(crate) dir: tempfile::TempDir,
     pub(crate) coordinator: Server,
     pub(crate) grpc: String,
     pub(crate) http: u16,
     pub(crate) admin: Client,
+    pub(crate) inner: Cluster,
 }
 
 pub(crate) fn ca_init(dir: &Path, who: &[&str]) {
@@ -24,13 +25,13 @@ pub(crate) fn ca_init(dir: &Path, who: &[&str]) {
     assert_eq!(said.code, 0, "{said:?}");
 }
 
-impl Cluster {
-    pub(crate) fn start() -> Cluster {
-        Cluster::start_with("")
+impl Secured {
+    pub(crate) fn start() -> Secured {
+        Secured::start_with("")
     }
 
     /// Starts a cluster, with the lines in `more` added to its configuration.
-    pub(crate) fn start_with(more: &str) -> Cluster {
+    pub(crate) fn start_with(more: &str) -> Secured {
         let dir = tempfile::tempdir().expect("a directory");
         ca_init(
             &dir.path().join("tls"),
@@ -47,32 +48,23 @@ impl Cluster {
                 "otto=viewer:shop",
             ],
         );
-        Cluster::start_in(dir, more)
+        Secured::start_in(dir, more)
     }
 
     /// Starts a cluster with the certificates in the folder `tls` of `dir`.
-    pub(crate) fn start_in(dir: tempfile::TempDir, more: &str) -> Cluster {
-        let ports = free_ports(2);
-        let grpc = format!("127.0.0.1:{}", ports[1]);
-        let tls = dir.path().join("tls");
-        let config = format!(
-            "cluster: test\nname: c1\ndataDir: {}\nlisten: {{http: \"127.0.0.1:{}\", grpc: \
-             \"{grpc}\"}}\ntls: {{dir: {}}}\nhttpNames: [status.example.com]\nallowLoopback: \
-             true\n{more}",
-            text(&dir.path().join("c1")),
-            ports[0],
-            text(&tls.join("c1")),
-        );
-        let path = dir.path().join("c1.yaml");
-        std::fs::write(&path, config).expect("a file");
-        let coordinator =
-            Server::start(&["coordinator", "--config", &text(&path)], &dir.path().join("c1.log"));
-        let admin = Client { server: grpc.clone(), tls_dir: Some(tls.join("me")) };
-        wait_for("the cluster to form", || {
-            (admin.run(&["cluster", "init"]).code == 0).then_some(())
-        });
-        admin.wait_json("a leader", &["status"], |s| s["leader"].is_object());
-        Cluster { dir, coordinator, grpc, http: ports[0], admin }
+    pub(crate) fn start_in(dir: tempfile::TempDir, more: &str) -> Secured {
+        let builder =
+            Cluster::builder(dir.path()).tls(&[]).config("httpNames: [status.example.com]");
+        let mut inner = builder.config(more).start();
+        inner.leader();
+        Secured {
+            dir,
+            coordinator: inner.servers[0].take().expect("it runs"),
+            grpc: inner.address(0),
+            http: inner.http(0).port(),
+            admin: inner.client.clone(),
+            inner,
+        }
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
@@ -80,7 +72,7 @@ impl Cluster {
     }
 
     pub(crate) fn client(&self, name: &str) -> Client {
-        Client { server: self.grpc.clone(), tls_dir: Some(self.path("tls").join(name)) }
+        self.inner.client_of(name)
     }
 
     /// Creates a token and writes it to the file `name`. Returns the file's path.
@@ -106,19 +98,10 @@ impl Cluster {
     }
 
     pub(crate) fn prober(&self, name: &str, extra: &[&str]) -> Server {
-        let config = format!(
-            "{NO_SELF_CHECK}\
-             name: {name}\ncoordinators: [\"{}\"]\ndataDir: {}\ntls: {{dir: {}}}\nallowLoopback: \
-             true\n",
-            self.grpc,
-            text(&self.path(name)),
-            text(&self.path(&format!("tls-{name}"))),
-        );
-        let path = self.path(&format!("{name}.yaml"));
-        std::fs::write(&path, config).expect("a file");
-        let path = text(&path);
-        let args = [&["prober", "--config", path.as_str()], extra].concat();
-        Server::start(&args, &self.path(&format!("{name}.log")))
+        let tls = format!("tls: {{dir: {}}}", text(&self.path(&format!("tls-{name}"))));
+        let mut command = self.inner.prober_command(name, &tls);
+        command.args(extra);
+        self.inner.spawn(name, command)
     }
 
     /// Sends a GET by curl, which trusts the cluster's authority. Returns the status and the

@@ -4,12 +4,12 @@ use std::io::Write;
 use std::net::TcpStream;
 use std::path::PathBuf;
 
-use super::cluster::{Cluster, ca_init, error_line, serial, text};
+use super::cluster::{Secured, ca_init, error_line, serial, text};
 use crate::common::{Client, wait_for};
 
 #[test]
 fn prober_enrols_renews_is_revoked_and_returns() {
-    let cluster = Cluster::start();
+    let cluster = Secured::start();
     let admin = &cluster.admin;
     let token = cluster.token("token-e1", &["--prober", "e1", "--lifetime", "20s"]);
     let tls = cluster.path("tls-e1");
@@ -71,7 +71,7 @@ fn prober_enrols_renews_is_revoked_and_returns() {
 
 /// Checks that a second use of a token fails with "used already", and that the cluster never shows
 /// the token's secret.
-fn check_used_token(cluster: &Cluster, token: &str) {
+fn check_used_token(cluster: &Secured, token: &str) {
     let secret = std::fs::read_to_string(token).expect("the token");
     let again = cluster.enrol(token, "tls-thief");
     assert_eq!(again.code, 1, "{again:?}");
@@ -85,7 +85,7 @@ fn check_used_token(cluster: &Cluster, token: &str) {
 
 #[test]
 fn clients_without_access_get_one_clear_line() {
-    let cluster = Cluster::start();
+    let cluster = Secured::start();
     let port = cluster.grpc.rsplit_once(':').expect("a port").1.to_owned();
     // An authority of another cluster, with the same names.
     let other = cluster.path("other");
@@ -141,7 +141,7 @@ fn clients_without_access_get_one_clear_line() {
 
 #[test]
 fn unusable_tokens_get_one_clear_line() {
-    let cluster = Cluster::start();
+    let cluster = Secured::start();
     let token = cluster.token("short", &["--client", "late=viewer", "--valid", "1s"]);
     std::thread::sleep(std::time::Duration::from_millis(1_500));
     let said = cluster.enrol(&token, "late");
@@ -174,7 +174,7 @@ fn unusable_tokens_get_one_clear_line() {
 
 #[test]
 fn expired_certificate_is_reported_before_connecting() {
-    let cluster = Cluster::start();
+    let cluster = Secured::start();
     let token = cluster.token("brief", &["--client", "ann=viewer", "--lifetime", "10s"]);
     assert_eq!(cluster.enrol(&token, "ann").code, 0);
     let ann = Client { server: cluster.grpc.clone(), tls_dir: Some(cluster.path("ann")) };
@@ -191,7 +191,7 @@ fn expired_certificate_is_reported_before_connecting() {
 
 #[test]
 fn prober_needs_a_certificate_of_its_own_name() {
-    let cluster = Cluster::start();
+    let cluster = Secured::start();
     let mut prober =
         cluster.prober("e2", &["--token-file", &cluster.token("t9", &["--prober", "e3"])]);
     wait_for("the prober to give up", || {
@@ -205,7 +205,7 @@ fn prober_needs_a_certificate_of_its_own_name() {
 
 #[test]
 fn enrolment_goes_on_after_an_address_that_never_answers() {
-    let cluster = Cluster::start();
+    let cluster = Secured::start();
     let token = cluster.token("token", &["--prober", "e1"]);
     let dead = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
     let server = format!("{},{}", dead.local_addr().expect("its address"), cluster.grpc);
@@ -219,7 +219,7 @@ fn enrolment_goes_on_after_an_address_that_never_answers() {
 
 #[test]
 fn root_key_issues_a_certificate_but_overwrites_none_unasked() {
-    let cluster = Cluster::start();
+    let cluster = Secured::start();
     let (root, out) = (text(&cluster.path("tls")), cluster.path("new"));
     let issue = ["ca", "issue", "--dir", &root, "--client", "ci=viewer", "--out", &text(&out)];
 

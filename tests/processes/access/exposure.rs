@@ -6,12 +6,12 @@ use std::os::unix::fs::PermissionsExt;
 
 use serde_json::Value;
 
-use super::cluster::{Cluster, text};
+use super::cluster::{Secured, text};
 use crate::common::{self, Server, free_ports, run, wait_for};
 
 #[test]
 fn data_of_a_coordinator_is_accessible_only_to_its_owner() {
-    let cluster = Cluster::start();
+    let cluster = Secured::start();
     let mode =
         |file: &str| cluster.path(file).metadata().expect("it exists").permissions().mode() & 0o777;
     assert_eq!((mode("c1"), mode("c1/coordinator.redb")), (0o700, 0o600), "only for the owner");
@@ -95,7 +95,7 @@ fn plain_text_needs_the_insecure_option_and_loopback() {
 /// The server closes connections that send nothing, and other clients are not affected.
 #[test]
 fn silent_connections_are_closed() {
-    let cluster = Cluster::start();
+    let cluster = Secured::start();
     let port: u16 = cluster.grpc.rsplit_once(':').expect("a port").1.parse().expect("a port");
     let silent: Vec<TcpStream> =
         (0..20).map(|_| TcpStream::connect(("127.0.0.1", port)).expect("it listens")).collect();
@@ -115,7 +115,7 @@ fn silent_connections_are_closed() {
 /// A client at another address opens as many connections as it can, and sends nothing.
 #[test]
 fn silent_connections_of_one_address_do_not_block_others() {
-    let cluster = Cluster::start();
+    let cluster = Secured::start();
     let address: std::net::SocketAddr = cluster.grpc.parse().expect("an address");
     let stop = std::sync::Arc::new(std::sync::atomic::AtomicBool::new(false));
     let (stopped, opened) =

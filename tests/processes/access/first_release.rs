@@ -8,14 +8,14 @@ use probity_rpc::tls::{Certified, TlsFiles};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
-use super::cluster::{Cluster, error_line, text};
+use super::cluster::{Secured, error_line, text};
 use super::redated::{self, fixture};
-use crate::common::{Client, NO_SELF_CHECK, Server, run, wait_for};
+use crate::common::{Client, run, wait_for};
 
-fn start() -> Cluster {
+fn start() -> Secured {
     let dir = tempfile::tempdir().expect("a directory");
     redated::copy(&fixture("tls"), &dir.path().join("tls"));
-    Cluster::start_in(dir, "")
+    Secured::start_in(dir, "")
 }
 
 fn chain(dir: &Path) -> Vec<CertificateDer<'static>> {
@@ -23,23 +23,11 @@ fn chain(dir: &Path) -> Vec<CertificateDer<'static>> {
     chain.collect::<Result<_, _>>().expect("PEM")
 }
 
-fn own(cluster: &Cluster, name: &str) -> Certified {
+fn own(cluster: &Secured, name: &str) -> Certified {
     Certified::of_chain(&chain(&cluster.path("tls").join(name))).expect("a certificate")
 }
 
-fn start_prober(cluster: &Cluster, name: &str, more: &str) -> Server {
-    let config = format!(
-        "name: {name}\ncoordinators: ['{}']\ndataDir: {}\ntls: {{dir: {}}}\n{NO_SELF_CHECK}{more}",
-        cluster.grpc,
-        text(&cluster.path(name)),
-        text(&cluster.path("tls").join(name)),
-    );
-    let file = cluster.path(&format!("{name}.yaml"));
-    std::fs::write(&file, config).expect("a file");
-    Server::start(&["prober", "--config", &text(&file)], &cluster.path(&format!("{name}.log")))
-}
-
-fn renew(cluster: &Cluster, name: &str) -> Certified {
+fn renew(cluster: &Secured, name: &str) -> Certified {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let (servers, files) = ([cluster.grpc.clone()], TlsFiles::new(cluster.path("tls").join(name)));
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
@@ -96,7 +84,7 @@ fn old_and_new_certificates_work_in_one_cluster() {
         let enrolled = cluster.enrol(&cluster.token("token", &what), &format!("tls/{name}"));
         assert_eq!(enrolled.code, 0, "{enrolled:?}");
     }
-    let _probers = ["e1", "e2", "e3"].map(|name| start_prober(&cluster, name, ""));
+    let _probers = ["e1", "e2", "e3"].map(|name| cluster.inner.prober(name, ""));
 
     cluster.client("nina").wait_json("three probers", &["status"], |s| s["probers"]["alive"] == 3);
 
@@ -125,7 +113,7 @@ fn renewed_certificates_keep_their_roles_and_are_accepted() {
         assert_eq!((&after.grants, &after.hosts), (&before.grants, &before.hosts), "{name}");
     }
 
-    let _prober = start_prober(&cluster, "e1", "");
+    let _prober = cluster.inner.prober("e1", "");
 
     cluster.admin.wait_json("the prober", &["status"], |s| s["probers"]["alive"] == 1);
 }
@@ -137,7 +125,7 @@ fn issuer_is_renewed_without_a_request_and_probers_then_get_their_host_name() {
     let sign = ["ca", "sign", "--dir", &tls, "--name", "c1", "--csr", &issuer, "--out", &issuer];
 
     let signed = run(&[&sign[..], &["--domain", "example.com"]].concat());
-    let _prober = start_prober(&cluster, "e1", "listen: {http: '127.0.0.1:0'}\n");
+    let _prober = cluster.inner.prober("e1", "listen: {http: '127.0.0.1:0'}\n");
 
     assert_eq!(signed.code, 0, "{signed:?}");
     wait_for("a renewal", || (own(&cluster, "e1").hosts == [PROBER_HOST]).then_some(()));

@@ -6,8 +6,7 @@ use probity_test_support::skip_without;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::common::group::Group;
-use crate::common::{CommandOutput, wait_for};
+use crate::common::{Cluster, CommandOutput, wait_for};
 
 const YAML: &str = "Content-Type: application/yaml";
 const APPLY: &str = "POST apply?namespace=shop";
@@ -21,21 +20,21 @@ fn probe(name: &str) -> String {
     )
 }
 
-struct Cluster {
-    group: Group,
+struct Api {
+    cluster: Cluster,
     dir: TempDir,
     /// The member that gets the requests.
     member: usize,
 }
 
-impl Cluster {
+impl Api {
     /// Starts a cluster whose requests go to a follower.
-    fn start() -> Cluster {
+    fn start() -> Api {
         let dir = tempfile::tempdir().expect("a directory");
         let people = ["--client", "ci=operator:shop", "--client", "otto=viewer"];
-        let group = Group::start_secure(dir.path(), 3, 3, &people);
-        group.wait_for_members(&["c1", "c2", "c3"]);
-        Cluster { member: (group.leader() + 1) % 3, group, dir }
+        let cluster = Cluster::builder(dir.path()).members(3).tls(&people).start();
+        cluster.wait_for_members(&["c1", "c2", "c3"]);
+        Api { member: (cluster.leader() + 1) % 3, cluster, dir }
     }
 
     /// Sends `METHOD PATH` with the certificate of `who`, or with none if that is empty.
@@ -43,7 +42,7 @@ impl Cluster {
         let (method, path) = request.split_once(' ').expect("a method and a path");
         let mut curl = Command::new("curl");
         curl.args(["-sS", "-m", "120", "--cacert", "tls/ca.crt", "-w", "\n%{http_code}", "-X"]);
-        let port = self.group.ports[3 + self.member];
+        let port = self.cluster.ports[3 + self.member];
         curl.args([method, &format!("https://127.0.0.1:{port}/api/v1/{path}")]);
         curl.args(headers.iter().flat_map(|header| ["-H", header]));
         if !who.is_empty() {
@@ -74,7 +73,7 @@ impl Cluster {
     /// The audit records of the probe `web`.
     fn audit(&self) -> Vec<Value> {
         let args = ["audit", "-n", "shop", "--for", "Probe/web"];
-        let audit = self.group.client.wait_json("the audit", &args, |_| true);
+        let audit = self.cluster.client.wait_json("the audit", &args, |_| true);
         audit["items"].as_array().expect("items").clone()
     }
 }
@@ -84,22 +83,22 @@ fn each_member_applies_and_deletes_in_the_name_of_the_caller() {
     if skip_without("curl") {
         return;
     }
-    let mut cluster = Cluster::start();
+    let mut api = Api::start();
     let (two, three) = (probe("db") + &probe("web"), probe("db") + &probe("old") + &probe("web"));
     for member in 0..3 {
-        cluster.member = member;
-        assert_eq!(cluster.change(&format!("{APPLY}&dryRun=true&diff=true"), &three).len(), 3);
-        assert_eq!(cluster.change(APPLY, &three), ["db created", "old created", "web created"]);
-        let (_, stored) = cluster.curl("ci", "GET probes/shop/web", &[], "");
+        api.member = member;
+        assert_eq!(api.change(&format!("{APPLY}&dryRun=true&diff=true"), &three).len(), 3);
+        assert_eq!(api.change(APPLY, &three), ["db created", "old created", "web created"]);
+        let (_, stored) = api.curl("ci", "GET probes/shop/web", &[], "");
         assert_eq!(stored["spec"]["invert"], "$(params.not)");
-        assert_eq!(cluster.change("POST apply", &stored.to_string()), ["web unchanged"]);
-        let pruned = cluster.change(&format!("{APPLY}&prune=true&selector=repo=a"), &two);
+        assert_eq!(api.change("POST apply", &stored.to_string()), ["web unchanged"]);
+        let pruned = api.change(&format!("{APPLY}&prune=true&selector=repo=a"), &two);
         assert_eq!(pruned, ["db unchanged", "old deleted", "web unchanged"]);
-        assert_eq!(cluster.change("POST delete?namespace=shop", &probe("db")), ["db deleted"]);
-        assert_eq!(cluster.change("DELETE probes/shop/web", ""), ["web deleted"]);
+        assert_eq!(api.change("POST delete?namespace=shop", &probe("db")), ["db deleted"]);
+        assert_eq!(api.change("DELETE probes/shop/web", ""), ["web deleted"]);
     }
 
-    let audit = cluster.audit();
+    let audit = api.audit();
     assert_eq!(audit.len(), 6, "{audit:?}");
     for record in audit.iter().map(Value::to_string) {
         assert!(record.contains(r#""actor":"ci""#), "{record}");
@@ -112,17 +111,17 @@ fn login_token_counts_in_a_header_and_not_in_a_cookie() {
     if skip_without("curl") {
         return;
     }
-    let cluster = Cluster::start();
-    let token = cluster.group.client.run(&["ca", "token", "--login", "job=operator:shop"]).out;
+    let api = Api::start();
+    let token = api.cluster.client.run(&["ca", "token", "--login", "job=operator:shop"]).out;
     let [cookie, bearer] = ["Cookie: __Host-probity-session-0=", "Authorization: Bearer "]
         .map(|start| format!("{start}{}", token.trim()));
-    let send = |request, header| cluster.curl("", request, &[YAML, header], &probe("web")).0;
+    let send = |request, header| api.curl("", request, &[YAML, header], &probe("web")).0;
     wait_for("the login", || (send("GET status", &cookie) == 200).then_some(()));
 
     assert_eq!(send(APPLY, &cookie), 401);
     assert_eq!(send(APPLY, &bearer), 200);
 
-    let record = cluster.audit()[0].to_string();
+    let record = api.audit()[0].to_string();
     assert!(record.contains(r#""actor":"job""#), "{record}");
 }
 
@@ -131,14 +130,12 @@ fn refused_requests_change_nothing() {
     if skip_without("curl") {
         return;
     }
-    let cluster = Cluster::start();
-    cluster.change(APPLY, &probe("web"));
+    let api = Api::start();
+    api.change(APPLY, &probe("web"));
     let changed = probe("web") + "  interval: 1m\n";
-    let token = cluster.group.client.run(&["ca", "token", "--read", "wall"]).out;
+    let token = api.cluster.client.run(&["ca", "token", "--read", "wall"]).out;
     let reader = format!("Authorization: Bearer {}", token.trim());
-    wait_for("the token", || {
-        (cluster.curl("", "GET status", &[&reader], "").0 == 200).then_some(())
-    });
+    wait_for("the token", || (api.curl("", "GET status", &[&reader], "").0 == 200).then_some(()));
     for request in [APPLY, "POST delete?namespace=shop", "DELETE probes/shop/web"] {
         for (who, header, expected) in [
             ("", "Accept: */*", 401),
@@ -148,10 +145,10 @@ fn refused_requests_change_nothing() {
             ("ci", "Sec-Fetch-Site: cross-site", 403),
             ("ci", "Host: rebound.test", 421),
         ] {
-            let (status, answer) = cluster.curl(who, request, &[YAML, header], &changed);
+            let (status, answer) = api.curl(who, request, &[YAML, header], &changed);
             assert_eq!(status, expected, "{request} by {who:?} with {header}: {answer}");
         }
-        assert_eq!(cluster.curl("ci", &request.replace("shop", "bank"), &[YAML], &changed).0, 403);
+        assert_eq!(api.curl("ci", &request.replace("shop", "bank"), &[YAML], &changed).0, 403);
     }
     for (request, headers, body, expected) in [
         (APPLY, &[][..], changed.as_str(), 415),
@@ -168,12 +165,12 @@ fn refused_requests_change_nothing() {
         (APPLY, &[YAML], "# nothing", 400),
         (APPLY, &[YAML], &"#".repeat(9 << 20), 413),
     ] {
-        let (status, answer) = cluster.curl("ci", request, headers, body);
+        let (status, answer) = api.curl("ci", request, headers, body);
         assert_eq!(status, expected, "{request}: {answer}");
     }
-    let (status, answer) = cluster.curl("ci", APPLY, &[YAML], &(changed + &probe("db") + "  x: 1"));
+    let (status, answer) = api.curl("ci", APPLY, &[YAML], &(changed + &probe("db") + "  x: 1"));
     let problem = &answer["problems"][0];
     assert_eq!(json!([status, problem["line"], problem["path"]]), json!([400, 18, "spec.x"]));
 
-    assert_eq!(cluster.audit().len(), 1);
+    assert_eq!(api.audit().len(), 1);
 }

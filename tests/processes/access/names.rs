@@ -16,8 +16,7 @@ use probity_rpc::v1::*;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
-use crate::common::group::Group;
-use crate::common::{CommandOutput, NO_SELF_CHECK, Server, run};
+use crate::common::{Cluster, CommandOutput, run};
 
 /// A probe without a namespace.
 const PROBE: &str = "apiVersion: probity/v1\nkind: Probe\nmetadata: {name: c}\nspec: {target: \
@@ -102,31 +101,31 @@ async fn call_all_methods_in(client: &mut OperatorClient<Channel>, namespace: &s
 #[test]
 fn every_method_refuses_an_invalid_namespace() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = Group::start(dir.path(), 1, 1);
-    group.client.wait_json("a leader", &["status"], |s| s["leader"].is_object());
+    let cluster = Cluster::start(dir.path(), 1);
+    cluster.client.wait_json("a leader", &["status"], |s| s["leader"].is_object());
     // This is the probe whose check another namespace once took over: `b` in namespace `a`, with a
     // target `c`.
-    group.client.apply(
+    cluster.client.apply(
         dir.path(),
         "apiVersion: probity/v1\nkind: Probe\nmetadata: {name: b, namespace: a}\nspec: {targets: \
          {static: [{address: \"127.0.0.1:9\", key: c}]}, tcp: {}}\n",
     );
     let checks = || {
-        let probe = group.client.json(&["get", "probe", "b", "-n", "a"]).expect("the probe");
+        let probe = cluster.client.json(&["get", "probe", "b", "-n", "a"]).expect("the probe");
         probe["status"]["checks"].as_array().map_or(0, Vec::len)
     };
     assert_eq!(checks(), 1);
 
     let file = dir.path().join("c.yaml");
     std::fs::write(&file, PROBE).expect("a file");
-    let said = group.client.run(&["apply", "-n", "a/b", "-f", &file.display().to_string()]);
+    let said = cluster.client.run(&["apply", "-n", "a/b", "-f", &file.display().to_string()]);
     assert_eq!(said.code, 2, "{said:?}");
     assert!(said.err.contains("namespace: \"a/b\" is not a name"), "{said:?}");
 
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(async {
-        let channel = channel(&group.address(0), None).expect("an address");
+        let channel = channel(&cluster.address(0), None).expect("an address");
         let mut client = OperatorClient::new(channel.clone());
         for namespace in ["a/b", "", "a\0", "A", &"x".repeat(60_000)] {
             call_all_methods_in(&mut client, namespace).await;
@@ -186,27 +185,16 @@ fn answer_of_a_target_cannot_control_the_terminal() {
 #[test]
 fn texts_that_a_cluster_shows_cannot_control_the_terminal() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = Group::start(dir.path(), 1, 1);
-    let config = dir.path().join("e1.yaml");
-    let text = format!(
-        "{NO_SELF_CHECK}\
-         name: e1\ncoordinators: [\"{}\"]\ndataDir: {}\nlabels: {{zone: \
-         \"\\e[31mz\\u202e\"}}\nallowLoopback: true\n",
-        group.address(0),
-        dir.path().join("e1").display()
-    );
-    std::fs::write(&config, text).expect("a file");
-    let config = config.display().to_string();
-    let log = dir.path().join("e1.log");
-    let _prober = Server::start(&["prober", "--insecure", "--config", &config], &log);
-    group.client.wait_json("the prober", &["status"], |s| s["probers"]["alive"] == 1);
-    group.client.apply(
+    let cluster = Cluster::start(dir.path(), 1);
+    let _prober = cluster.prober("e1", r#"labels: {zone: "\e[31mz\u202e"}"#);
+    cluster.client.wait_json("the prober", &["status"], |s| s["probers"]["alive"] == 1);
+    cluster.client.apply(
         dir.path(),
         "apiVersion: probity/v1\nkind: Probe\nmetadata: {name: web, labels: {team: \
          \"\\e]0;x\\a\"}}\nspec: {target: \"http://127.0.0.1:9/\\e[2J:80\", interval: 1s}\n",
     );
-    let run_of = |args: &[&str]| group.client.run(args);
-    group
+    let run_of = |args: &[&str]| cluster.client.run(args);
+    cluster
         .client
         .wait_json("a run", &["get", "probe", "web"], |p| p["status"]["lastReason"].is_string());
     for (args, shown) in [

@@ -1,11 +1,9 @@
 //! Tests what a token from an OpenID identity provider may do.
 
-use std::io::{Read, Write};
-
 use probity_test_support::skip_without;
 
-use super::cluster::{Cluster, error_line};
-use crate::common::CommandOutput;
+use super::cluster::{Secured, error_line};
+use crate::common::{CommandOutput, Recorder, Response};
 
 /// A fake OpenID identity provider. It serves discovery, has one signing key, and issues tokens.
 struct Provider {
@@ -27,29 +25,17 @@ impl Provider {
         let part = |range: std::ops::Range<usize>| {
             URL_SAFE_NO_PAD.encode(&key.public_key().as_ref()[range])
         };
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-        let issuer = format!("http://{}", listener.local_addr().expect("its address"));
-        let discovery = format!(r#"{{"issuer": "{issuer}", "jwks_uri": "{issuer}/keys"}}"#);
         let keys = format!(
             r#"{{"keys": [{{"kty": "EC", "crv": "P-256", "kid": "k", "x": "{}", "y": "{}"}}]}}"#,
             part(1..33),
             part(33..65)
         );
-        std::thread::spawn(move || {
-            for mut stream in listener.incoming().flatten() {
-                let mut buffer = [0; 4_096];
-                let n = stream.read(&mut buffer).unwrap_or(0);
-                let body = if buffer[..n].starts_with(b"GET /keys ") { &keys } else { &discovery };
-                let _ = stream.write_all(
-                    format!(
-                        "HTTP/1.1 200 OK\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{body}",
-                        body.len()
-                    )
-                    .as_bytes(),
-                );
-            }
+        let server = Recorder::answering(move |request| {
+            let issuer = format!("http://{}", request.header("host"));
+            let discovery = format!(r#"{{"issuer": "{issuer}", "jwks_uri": "{issuer}/keys"}}"#);
+            Response::new(200, if request.path == "/keys" { &keys } else { &discovery })
         });
-        Provider { issuer, key }
+        Provider { issuer: format!("http://{}", server.address), key }
     }
 
     fn token(&self, group: &str) -> String {
@@ -87,7 +73,7 @@ fn users_of_an_identity_provider_can_read() {
          [\"operator:shop\"]}}}}\n",
         provider.issuer
     );
-    let cluster = Cluster::start_with(&openid);
+    let cluster = Secured::start_with(&openid);
     let status = |token: &str, path: &str| {
         cluster.http(path, &["-H", &format!("authorization: Bearer {token}")]).0
     };
@@ -107,7 +93,7 @@ fn users_of_an_identity_provider_can_read() {
 #[test]
 fn login_starts_drills_but_sends_no_pages() {
     let provider = Provider::start();
-    let cluster = Cluster::start_with(&format!(
+    let cluster = Secured::start_with(&format!(
         "openid: {{issuer: \"{}\", audience: probity, login: {{}}, \
          roles: {{sre: [chaos], ops: [operator]}}}}\n",
         provider.issuer

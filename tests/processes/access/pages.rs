@@ -6,32 +6,22 @@ use std::process::Command;
 
 use probity_test_support::skip_without;
 
-use crate::common::group::Group;
-use crate::common::{Pager, Server, free_ports, wait_for};
+use crate::common::{Cluster, Recorder, Server, free_ports, wait_for};
 
 /// A test cluster in which a probe with two alerts is failing. The cluster has one
 /// coordinator and one prober, and both use TLS.
 struct Outage {
-    group: Group,
+    cluster: Cluster,
     _prober: Server,
 }
 
 impl Outage {
-    fn start(dir: &Path, pager: &Pager) -> Outage {
+    fn start(dir: &Path, pager: &Recorder) -> Outage {
         let people = ["--client", "otto=viewer", "--client", "olga=operator:default"];
         let who = [&["--prober", "e1"][..], &people].concat();
-        let group = Group::start_secure(dir, 1, 1, &who);
-        let prober = format!(
-            "name: e1\ncoordinators: [\"{}\"]\ndataDir: {dir}/e1\ntls: {{dir: \
-             {dir}/tls/e1}}\nallowLoopback: true\nselfCheck: {{route: false, resolver: false}}\n",
-            group.address(0),
-            dir = dir.display(),
-        );
-        let config = dir.join("e1.yaml");
-        std::fs::write(&config, prober).expect("a file");
-        let config = config.display().to_string();
-        let prober = Server::start(&["prober", "--config", &config], &dir.join("e1.log"));
-        group.client.apply(
+        let cluster = Cluster::builder(dir).tls(&who).start();
+        let prober = cluster.prober("e1", "");
+        cluster.client.apply(
             dir,
             &format!(
                 "apiVersion: probity/v1\nkind: Receiver\nmetadata: {{name: hook}}\nspec: \
@@ -44,14 +34,14 @@ impl Outage {
                 free_ports(1)[0]
             ),
         );
-        wait_for("a notification", || pager.pages().first().cloned());
-        Outage { group, _prober: prober }
+        wait_for("a notification", || pager.bodies().first().cloned());
+        Outage { cluster, _prober: prober }
     }
 
     /// Sends a request by curl with the certificate of a person. Returns the status and the answer
     /// with its headers.
     fn request(&self, person: &str, path: &str, options: &[&str]) -> (String, String) {
-        let tls = self.group.tls.as_ref().expect("TLS files");
+        let tls = self.cluster.tls.as_ref().expect("TLS files");
         let file = |name: &str| tls.join(person).join(name).display().to_string();
         let mut curl = Command::new("curl");
         curl.args(["--silent", "--include", "--write-out", "\n%{http_code}"]);
@@ -59,7 +49,7 @@ impl Outage {
         if !person.is_empty() {
             curl.args(["--cert", &file("tls.crt"), "--key", &file("tls.key")]);
         }
-        let url = format!("https://127.0.0.1:{}{path}", self.group.ports[1]);
+        let url = format!("https://127.0.0.1:{}{path}", self.cluster.ports[1]);
         let output = curl.args(options).arg(url).output().expect("curl runs");
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         let (answer, status) = text.rsplit_once('\n').expect("a status");
@@ -79,7 +69,7 @@ fn people_read_the_pages_and_acknowledge_what_they_may() {
         return;
     }
     let dir = tempfile::tempdir().expect("a directory");
-    let pager = Pager::start();
+    let pager = Recorder::start();
     let outage = Outage::start(dir.path(), &pager);
     let incident = "/incidents/default/1";
 
@@ -132,6 +122,6 @@ fn people_read_the_pages_and_acknowledge_what_they_may() {
         assert!(page.contains("<body class=\"taken\""), "{page}");
         assert!(page.contains("olga acknowledged it at "), "{page}");
     }
-    let audit = outage.group.client.run(&["audit", "-n", "default"]).out;
+    let audit = outage.cluster.client.run(&["audit", "-n", "default"]).out;
     assert!(audit.lines().any(|l| l.contains("olga") && l.contains("acknowledge")), "{audit}");
 }

@@ -12,12 +12,12 @@ use probity_rpc::v1::fleet_client::FleetClient;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use super::cluster::{Cluster, ca_init, error_line};
+use super::cluster::{Secured, ca_init, error_line};
 use crate::common::{self, Client};
 
 /// Sends messages to the coordinator with the key of the prober `e9`. Returns the coordinator's
 /// first error.
-fn as_e9(cluster: &Cluster, messages: Vec<prober_message::Message>) -> Option<tonic::Status> {
+fn as_e9(cluster: &Secured, messages: Vec<prober_message::Message>) -> Option<tonic::Status> {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
@@ -44,7 +44,7 @@ fn as_e9(cluster: &Cluster, messages: Vec<prober_message::Message>) -> Option<to
 
 #[test]
 fn prober_cannot_report_for_another_prober() {
-    let cluster = Cluster::start();
+    let cluster = Secured::start();
     let e1 = cluster.token("t1", &["--prober", "e1"]);
     let _prober = cluster.prober("e1", &["--token-file", &e1]);
     cluster.admin.wait_json("e1", &["status"], |s| s["probers"]["alive"] == 1);

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use probity_test_support::skip_without;
 
-use super::cluster::{Cluster, error_line, text};
+use super::cluster::{Secured, error_line, text};
 use crate::common::{self, Client, CommandOutput, wait_for};
 
 fn bearer(token: &str) -> String {
@@ -23,7 +23,7 @@ fn http_port_answers_known_clients_only() {
     if skip_without("curl") {
         return;
     }
-    let cluster = Cluster::start();
+    let cluster = Secured::start();
     let all = cluster.read_token("r1", "grafana");
     let shop = cluster.read_token("r2", "wall=viewer:shop");
 
@@ -73,7 +73,7 @@ fn http_port_only_reads_and_refuses_foreign_hosts() {
     if skip_without("curl") {
         return;
     }
-    let cluster = Cluster::start();
+    let cluster = Secured::start();
     let all = cluster.read_token("r1", "grafana");
     // The HTTP port accepts no method that writes, for any user.
     for method in ["POST", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE"] {
@@ -106,7 +106,7 @@ fn http_port_only_reads_and_refuses_foreign_hosts() {
 
 #[test]
 fn command_line_reads_with_a_token_of_its_context() {
-    let cluster = Cluster::start();
+    let cluster = Secured::start();
     let all = cluster.read_token("r1", "grafana");
     // The command line can read with a token, but not write.
     let client = cluster.client_without_certificate();
@@ -154,7 +154,7 @@ fn command_line_reads_with_a_token_of_its_context() {
 /// A stream ends when its credential expires or is revoked.
 #[test]
 fn watch_ends_when_its_credential_expires_or_is_revoked() {
-    let cluster = Cluster::start();
+    let cluster = Secured::start();
     let watch = |client: &Client, token: Option<&str>| {
         let mut command = client.command(&["get", "probes", "-n", "shop", "-w"]);
         if let Some(token) = token {

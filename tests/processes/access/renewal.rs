@@ -5,8 +5,7 @@ use std::path::Path;
 
 use probity_rpc::tls::{Certified, TlsFiles};
 
-use crate::common::group::Group;
-use crate::common::{NO_SELF_CHECK, Server, assert_account, run, wait_for};
+use crate::common::{Cluster, Server, assert_account, run, wait_for};
 
 /// The lifetime of the certificates. A renewal needs a leader, and the test kills the leader just
 /// when renewals are due. At that time at least a third of the lifetime is left. That is enough to
@@ -19,8 +18,8 @@ fn text(path: &Path) -> String {
 
 /// Enrols a host in the cluster, and writes the host's new, short-lived certificate to `dir`.
 /// `host` holds the flags that name the host, such as `--prober e1`.
-fn enrol(group: &Group, host: &[&str], dir: &Path) {
-    let result = group.client.run(&[&["ca", "token", "--lifetime", LIFETIME], host].concat());
+fn enrol(cluster: &Cluster, host: &[&str], dir: &Path) {
+    let result = cluster.client.run(&[&["ca", "token", "--lifetime", LIFETIME], host].concat());
     assert_eq!(result.code, 0, "{result:?}");
     let token = dir.with_extension("token");
     std::fs::write(&token, result.out).expect("a file");
@@ -32,52 +31,42 @@ fn enrol(group: &Group, host: &[&str], dir: &Path) {
         "--dir",
         &text(dir),
         "--server",
-        &group.client.server,
+        &cluster.client.server,
     ]);
     assert_eq!(result.code, 0, "{result:?}");
 }
 
 /// Gives all coordinators short-lived certificates, and starts a prober that has one, too.
-fn start_with_short_certificates(dir: &Path, group: &Group) -> Server {
+fn start_with_short_certificates(dir: &Path, cluster: &Cluster) -> Server {
     let tls = dir.join("tls");
     for name in ["c1", "c2", "c3"] {
         let fresh = dir.join(format!("fresh-{name}"));
-        enrol(group, &["--coordinator", &format!("{name}=127.0.0.1")], &fresh);
+        enrol(cluster, &["--coordinator", &format!("{name}=127.0.0.1")], &fresh);
         for file in ["tls.key", "tls.crt"] {
             std::fs::rename(fresh.join(file), tls.join(name).join(file)).expect("replaced");
         }
     }
-    enrol(group, &["--prober", "e1"], &tls.join("e1"));
-    let servers: Vec<String> = (0..3).map(|i| format!("\"{}\"", group.address(i))).collect();
-    let config = format!(
-        "{NO_SELF_CHECK}\
-         name: e1\ncoordinators: [{}]\ndataDir: {}\ntls: {{dir: {}}}\nallowLoopback: true\n",
-        servers.join(", "),
-        text(&dir.join("e1")),
-        text(&tls.join("e1"))
-    );
-    let path = dir.join("e1.yaml");
-    std::fs::write(&path, config).expect("a file");
-    Server::start(&["prober", "--config", &text(&path)], &dir.join("e1.log"))
+    enrol(cluster, &["--prober", "e1"], &tls.join("e1"));
+    cluster.prober("e1", "")
 }
 
 #[test]
 fn certificates_are_renewed_although_the_leader_dies() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut group = Group::start_secure(dir.path(), 3, 3, &[]);
-    group.wait_for_members(&["c1", "c2", "c3"]);
-    let prober = start_with_short_certificates(dir.path(), &group);
+    let mut cluster = Cluster::builder(dir.path()).members(3).tls(&[]).start();
+    cluster.wait_for_members(&["c1", "c2", "c3"]);
+    let prober = start_with_short_certificates(dir.path(), &cluster);
     let tls = dir.path().join("tls");
     let probe = |name: &str| {
         format!(
             "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: {name}}}\nspec: {{interval: \
              1s, timeout: 1s, target: \"{}\", tcp: {{}}}}\n",
-            group.address(0)
+            cluster.address(0)
         )
     };
-    group.client.apply(dir.path(), &probe("first"));
+    cluster.client.apply(dir.path(), &probe("first"));
     let probes: Vec<String> = (0..2).map(|round| probe(&format!("round-{round}"))).collect();
-    group.client.wait_json("the prober", &["status"], |s| s["probers"]["alive"] == 1);
+    cluster.client.wait_json("the prober", &["status"], |s| s["probers"]["alive"] == 1);
 
     let own = |name: &str| -> Option<Certified> { TlsFiles::new(tls.join(name)).own().ok() };
     let names = ["c1", "c2", "c3", "e1"];
@@ -92,10 +81,10 @@ fn certificates_are_renewed_although_the_leader_dies() {
                 .as_secs();
             (now + 1 >= due.unsigned_abs()).then_some(())
         });
-        let leader = group.leader();
-        group.server(leader).kill9();
+        let leader = cluster.leader();
+        cluster.server(leader).kill9();
         // Operators can still make changes.
-        group.client.apply(dir.path(), change);
+        cluster.client.apply(dir.path(), change);
         let renewed = |n: usize| {
             wait_for(names[n], || own(names[n]).filter(|now| now.serial != before[n].serial))
         };
@@ -106,12 +95,12 @@ fn certificates_are_renewed_although_the_leader_dies() {
                 "the old certificate must still be valid"
             );
         }
-        group.run(leader);
+        cluster.run(leader);
         renewed(leader);
-        group.wait_for_members(&["c1", "c2", "c3"]);
-        group.client.wait_json("the prober", &["status"], |s| s["probers"]["alive"] == 1);
+        cluster.wait_for_members(&["c1", "c2", "c3"]);
+        cluster.client.wait_json("the prober", &["status"], |s| s["probers"]["alive"] == 1);
     }
-    let audit = group.client.json(&["audit"]).expect("the audit");
+    let audit = cluster.client.json(&["audit"]).expect("the audit");
     for name in names {
         let renewals = audit["items"]
             .as_array()
@@ -121,10 +110,10 @@ fn certificates_are_renewed_although_the_leader_dies() {
             .count();
         assert!(renewals >= 2, "{name}: {audit}");
     }
-    let status = group.client.json(&["status"]).expect("a status");
+    let status = cluster.client.json(&["status"]).expect("a status");
     assert_account(&status);
     let logs = (0..3)
-        .map(|i| group.servers[i].as_ref().map(Server::log).unwrap_or_default())
+        .map(|i| cluster.servers[i].as_ref().map(Server::log).unwrap_or_default())
         .chain([prober.log()]);
     for log in logs {
         assert!(!log.contains("panicked") && !log.contains("has expired"), "{log}");

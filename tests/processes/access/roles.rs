@@ -2,12 +2,12 @@
 
 use probity_test_support::skip_without;
 
-use super::cluster::{Cluster, error_line, text};
+use super::cluster::{Secured, error_line, text};
 use crate::common::{Client, CommandOutput};
 
 #[test]
 fn roles_limit_users_and_the_audit_records_their_changes() {
-    let cluster = Cluster::start();
+    let cluster = Secured::start();
     let (admin, anna, otto) = (&cluster.admin, cluster.client("anna"), cluster.client("otto"));
     let probe = |namespace: &str, interval: &str| {
         format!(
@@ -46,7 +46,7 @@ fn roles_limit_users_and_the_audit_records_their_changes() {
 
 /// Checks what the users Anna and Otto can read, and which commands they can run. Both have roles
 /// in the namespace `shop`. The namespaces `shop` and `search` have one probe each.
-fn check_reads_and_commands(cluster: &Cluster) {
+fn check_reads_and_commands(cluster: &Secured) {
     let (admin, anna, otto) = (&cluster.admin, cluster.client("anna"), cluster.client("otto"));
     // Users see only the namespaces in which they have a role.
     let names = |client: &Client| {
@@ -80,7 +80,7 @@ fn check_reads_and_commands(cluster: &Cluster) {
 
 /// Checks the audit log. It must show that Anna created a probe and then changed it, and that all
 /// faults were halted. Returns the serial number of Anna's certificate.
-fn check_audit(cluster: &Cluster) -> String {
+fn check_audit(cluster: &Secured) -> String {
     let (admin, otto) = (&cluster.admin, cluster.client("otto"));
     let audit = admin.json(&["audit", "-n", "shop", "--for", "Probe/till"]).expect("the audit");
     let items = audit["items"].as_array().expect("items");
@@ -97,7 +97,7 @@ fn check_audit(cluster: &Cluster) -> String {
         (Some("10s"), Some("20s"))
     );
     let table = admin.run(&["audit"]);
-    for word in ["anna", "spec.interval", "halt", "lift halt", "Cluster/cluster"] {
+    for word in ["anna", "spec.interval", "halt", "lift halt", "Secured/cluster"] {
         assert!(table.out.contains(word), "{word}: {}", table.out);
     }
     assert!(
@@ -111,7 +111,7 @@ fn check_audit(cluster: &Cluster) -> String {
 
 /// Creates a certificate with openssl, as docs/how-to/certificates.md describes, signed by the
 /// cluster's root.
-fn by_openssl(cluster: &Cluster, dir: &str, subject: &str, extensions: &str) -> Client {
+fn by_openssl(cluster: &Secured, dir: &str, subject: &str, extensions: &str) -> Client {
     let dir = cluster.path(dir);
     std::fs::create_dir_all(&dir).expect("a directory");
     let ca = cluster.path("tls");
@@ -137,7 +137,7 @@ fn organisational_unit_must_match_a_role_exactly() {
     if skip_without("openssl") {
         return;
     }
-    let cluster = Cluster::start();
+    let cluster = Secured::start();
     let units =
         ["Database admin", "admin", "viewer,admin", "operator:shop", "probity:admin viewer"];
     for (i, unit) in units.into_iter().enumerate() {

@@ -12,8 +12,7 @@ use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 
 use crate::common;
 use crate::common::collector::Collector;
-use crate::common::group::Group;
-use crate::common::{Client, Server, answers_text, free_ports};
+use crate::common::{Client, Cluster, Server, answers_text, free_ports};
 
 /// A secret token that is long enough to be truncated in messages.
 const TOKEN: &str =
@@ -111,12 +110,7 @@ fn assert_clean_files(dir: &Path, of: &[&str]) {
 }
 
 /// Starts a prober that also serves the paths of blackbox_exporter at the port `http`.
-fn start_prober(
-    dir: &Path,
-    coordinator: &str,
-    http: u16,
-    environment: &[(String, String)],
-) -> Server {
+fn start_prober(dir: &Path, cluster: &Cluster, http: u16) -> Server {
     let blackbox = dir.join("blackbox.yml");
     std::fs::write(
         &blackbox,
@@ -127,23 +121,12 @@ fn start_prober(
         ),
     )
     .expect("written");
-    let config = dir.join("p1.yaml");
-    let text = format!(
-        "name: p1\ncoordinators: [\"{}\"]\ndataDir: {}\nsecretsDir: {}\n\
-         listen: {{http: \"127.0.0.1:{http}\"}}\nblackbox: {{config: {}}}\n\
-         allowLoopback: true\nselfCheck: {{route: false, resolver: false}}\n",
-        coordinator,
-        dir.join("p1").display(),
+    let config = format!(
+        "secretsDir: {}\nlisten: {{http: '127.0.0.1:{http}'}}\nblackbox: {{config: {}}}",
         dir.join("secrets").display(),
-        blackbox.display(),
+        blackbox.display()
     );
-    std::fs::write(&config, text).expect("a file");
-    let config = config.display().to_string();
-    Server::start_with(
-        &["prober", "--insecure", "--config", &config],
-        environment,
-        &dir.join("p1.log"),
-    )
+    cluster.prober("p1", &config)
 }
 
 /// Returns the YAML of the test's resources. They include five probes and a receiver, which all
@@ -237,19 +220,12 @@ fn secrets_that_a_target_sends_back_never_appear() {
     let collector = Collector::start();
     let mut trace = collector.environment();
     trace.push(("RUST_LOG".to_owned(), "trace".to_owned()));
-    let mut group = Group::start(dir.path(), 1, 1);
-    // Start the coordinator again with its secrets and with the logs of all libraries.
-    group.server(0).stop();
-    let mut config = std::fs::read_to_string(group.config(0)).expect("there");
-    config.push_str(&format!("secretsDir: {}\n", secrets.display()));
-    std::fs::write(group.config(0), config).expect("written");
-    group.environment = trace.clone();
-    group.run(0);
+    let cluster = Cluster::builder(dir.path()).environment(trace).start();
     let http = free_ports(1)[0];
-    let _prober = start_prober(dir.path(), &group.address(0), http, &trace);
-    group.client.apply(dir.path(), &resources(target));
-    check_probes(&group.client);
-    group.client.wait_json("a delivery that fails", &["status"], |s| {
+    let _prober = start_prober(dir.path(), &cluster, http);
+    cluster.client.apply(dir.path(), &resources(target));
+    check_probes(&cluster.client);
+    cluster.client.wait_json("a delivery that fails", &["status"], |s| {
         s.to_string().contains("the receiver answered 500")
             || std::fs::read_to_string(dir.path().join("c1.log"))
                 .is_ok_and(|log| log.contains("the receiver answered 500"))
@@ -259,7 +235,7 @@ fn secrets_that_a_target_sends_back_never_appear() {
     assert!(page.contains("[secret]"), "{page}");
     assert_clean("blackbox", page.as_bytes());
     let backup = dir.path().join("backup");
-    let said = group.client.run(&["cluster", "backup", backup.to_str().expect("a path")]);
+    let said = cluster.client.run(&["cluster", "backup", backup.to_str().expect("a path")]);
     assert_eq!(said.code, 0, "{said:?}");
     assert_clean_files(dir.path(), &["c1.log", "p1.log", "c1", "p1", "backup"]);
     collector.wait_for_span("attempt");

@@ -8,8 +8,9 @@ use probity_test_support::skip_without;
 use serde_json::{Value, json};
 
 use crate::common::collector::Collector;
-use crate::common::group::Group;
-use crate::common::{Client, Pager, Server, answers_text, free_ports, quick_slo, wait_for};
+use crate::common::{
+    Client, Cluster, Recorder, Server, answers_text, free_ports, quick_slo, wait_for,
+};
 
 /// Posts an annotation by curl. Returns the status and the body of the answer.
 fn post(url: &str, options: &[&str], body: &Value) -> (String, String) {
@@ -34,16 +35,17 @@ fn ci_announces_changes_with_a_token_or_a_certificate_and_can_do_nothing_else() 
         return;
     }
     let dir = tempfile::tempdir().expect("a directory");
-    let group = Group::start_secure(dir.path(), 3, 3, &["--client", "ci=annotator:shop"]);
-    let tls = group.tls.clone().expect("TLS files");
-    let created = group.client.run(&["ca", "token", "--annotate", "deployer=annotator:shop"]);
+    let cluster =
+        Cluster::builder(dir.path()).members(3).tls(&["--client", "ci=annotator:shop"]).start();
+    let tls = cluster.tls.clone().expect("TLS files");
+    let created = cluster.client.run(&["ca", "token", "--annotate", "deployer=annotator:shop"]);
     assert_eq!(created.code, 0, "{created:?}");
     let bearer = format!("Authorization: Bearer {}", created.out.trim());
-    let reader = group.client.run(&["ca", "token", "--read", "grafana"]);
+    let reader = cluster.client.run(&["ca", "token", "--read", "grafana"]);
     let reading = format!("Authorization: Bearer {}", reader.out.trim());
     let ca = path(&tls, "me/ca.crt");
     let (certificate, key) = (path(&tls, "ci/tls.crt"), path(&tls, "ci/tls.key"));
-    let url = |i: usize| format!("https://127.0.0.1:{}/api/v1/annotations", group.ports[3 + i]);
+    let url = |i: usize| format!("https://127.0.0.1:{}/api/v1/annotations", cluster.ports[3 + i]);
     let deploy = json!({"text": "checkout v2 was deployed", "for": "service/checkout"});
     let with_token = ["--cacert", &ca, "-H", &bearer];
 
@@ -56,7 +58,7 @@ fn ci_announces_changes_with_a_token_or_a_certificate_and_can_do_nothing_else() 
     let with_certificate = ["--cacert", &ca, "--cert", &certificate, "--key", &key];
     let (status, body) = post(&url(0), &with_certificate, &deploy);
     assert_eq!(status, "201", "{body}");
-    let ci = Client { tls_dir: Some(tls.join("ci")), ..group.client.clone() };
+    let ci = Client { tls_dir: Some(tls.join("ci")), ..cluster.client.clone() };
     let said = ci.run(&["annotate", "search v7", "--rollback", "undo"]);
     assert!(said.code == 0 && said.out.contains("namespace shop"), "{said:?}");
 
@@ -76,7 +78,7 @@ fn ci_announces_changes_with_a_token_or_a_certificate_and_can_do_nothing_else() 
     let (status, body) = post(&url(0), &[&with_token[..], &["-X", "GET"]].concat(), &json!({}));
     assert_eq!(status, "403", "the token must not read: {body}");
 
-    let all = group.client.json(&["get", "annotations", "-n", "shop"]).expect("annotations");
+    let all = cluster.client.json(&["get", "annotations", "-n", "shop"]).expect("annotations");
     let authors: Vec<&str> = all["items"]
         .as_array()
         .expect("a list")
@@ -85,42 +87,30 @@ fn ci_announces_changes_with_a_token_or_a_certificate_and_can_do_nothing_else() 
         .filter_map(|item| item["status"]["actor"].as_str())
         .collect();
     assert_eq!(authors, ["deployer", "deployer", "deployer", "ci", "ci"]);
-    let audit = group.client.run(&["audit", "-n", "shop", "--for", "Service/checkout"]).out;
+    let audit = cluster.client.run(&["audit", "-n", "shop", "--for", "Service/checkout"]).out;
     assert_eq!(audit.matches("annotate").count(), 4, "{audit}");
 }
 
 /// Starts a coordinator whose notifications have links, and a prober that exports traces.
-fn start_with_links(dir: &Path, environment: &[(String, String)]) -> (Group, Server) {
-    let mut group = Group::start(dir, 1, 1);
-    group.server(0).stop();
-    let mut config = std::fs::read_to_string(group.config(0)).expect("there");
-    config.push_str(&format!(
-        "externalUrl: http://127.0.0.1:{}/\ntraceUrl: \
-         'https://jaeger.example.com/trace/{{traceId}}'\n",
-        group.ports[1]
-    ));
-    std::fs::write(group.config(0), config).expect("written");
-    group.run(0);
-    group.client.wait_json("a leader", &["status"], |s| s["leader"].is_object());
-    let prober = format!(
-        "name: e1\ncoordinators: [\"{}\"]\ndataDir: {}\nallowLoopback: true\nselfCheck: {{route: \
-         false, resolver: false}}\n",
-        group.address(0),
-        dir.join("e1").display()
-    );
-    let config = path(dir, "e1.yaml");
-    std::fs::write(&config, prober).expect("a file");
-    let log = dir.join("e1.log");
-    let args = ["prober", "--insecure", "--config", &config];
-    (group, Server::start_with(&args, environment, &log))
+fn start_with_links(dir: &Path, environment: &[(String, String)]) -> (Cluster, Server) {
+    let ports = free_ports(2);
+    let mut cluster = Cluster::builder(dir)
+        .ports(&ports)
+        .config(&format!("externalUrl: http://127.0.0.1:{}/", ports[1]))
+        .config("traceUrl: 'https://jaeger.example.com/trace/{traceId}'")
+        .start();
+    cluster.leader();
+    cluster.environment = environment.to_vec();
+    let prober = cluster.prober("e1", "");
+    (cluster, prober)
 }
 
 #[test]
 fn alert_links_to_a_page_that_says_the_same_and_names_the_change() {
     let dir = tempfile::tempdir().expect("a directory");
     let collector = Collector::start();
-    let (group, _prober) = start_with_links(dir.path(), &collector.environment());
-    let (hook, alertmanager) = (Pager::start(), Pager::start());
+    let (cluster, _prober) = start_with_links(dir.path(), &collector.environment());
+    let (hook, alertmanager) = (Recorder::start(), Recorder::start());
     let port = free_ports(1)[0];
     let policy = "annotations: {runbook_url: 'https://wiki.example.com/door'}, rules:";
     let outage = [
@@ -135,15 +125,15 @@ fn alert_links_to_a_page_that_says_the_same_and_names_the_change() {
         ),
         quick_slo("default", "door", "door").replace("rules:", policy),
     ];
-    let url = format!("http://127.0.0.1:{}/api/v1/annotations", group.ports[1]);
+    let url = format!("http://127.0.0.1:{}/api/v1/annotations", cluster.ports[1]);
     let deploy = json!({
         "text": "door v2 <b>was</b> deployed", "for": "probe/door", "rollback": "undo-door",
     });
     let (status, body) = post(&url, &[], &deploy);
     assert_eq!(status, "201", "{body}");
 
-    group.client.apply(dir.path(), &outage.concat());
-    let first = |pager: &Pager| wait_for("a notification", || pager.pages().first().cloned());
+    cluster.client.apply(dir.path(), &outage.concat());
+    let first = |pager: &Recorder| wait_for("a notification", || pager.bodies().first().cloned());
     let (event, alert) = (first(&hook)["data"].clone(), first(&alertmanager)[0].clone());
 
     let link = event["url"].as_str().expect("a link");
@@ -157,8 +147,8 @@ fn alert_links_to_a_page_that_says_the_same_and_names_the_change() {
     let next = annotations["next_step"].as_str().expect("a next step");
     assert!(next.starts_with("if the change is the cause, go back: `undo-door`\n"), "{next}");
 
-    let page = link.split_once(&format!(":{}", group.ports[1])).expect("our page").1;
-    let html = answers_text(group.ports[1], page).expect("an answer");
+    let page = link.split_once(&format!(":{}", cluster.ports[1])).expect("our page").1;
+    let html = answers_text(cluster.ports[1], page).expect("an answer");
     let summary = annotations["summary"].as_str().expect("a summary");
     // The numbers after the headline change with each run.
     assert!(summary.starts_with("door is failing: "), "{summary}");

@@ -2,9 +2,7 @@
 
 use std::net::TcpListener;
 
-use crate::alerts::probe_alerts::start_prober;
-use crate::common::group::Group;
-use crate::common::{Pager, free_ports, quick_slo};
+use crate::common::{Cluster, Recorder, free_ports, quick_slo};
 
 fn probe(name: &str, targets: &str, depends_on: &str) -> String {
     format!(
@@ -17,9 +15,9 @@ fn probe(name: &str, targets: &str, depends_on: &str) -> String {
 #[test]
 fn outage_is_one_incident_with_one_acknowledgement_and_one_length() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = Group::start(dir.path(), 1, 1);
-    let _prober = start_prober(dir.path(), &group);
-    let (client, port) = (&group.client, free_ports(1)[0]);
+    let cluster = Cluster::start(dir.path(), 1);
+    let _prober = cluster.prober("e1", "");
+    let (client, port) = (&cluster.client, free_ports(1)[0]);
     let target = |name: &str| format!("{{key: {name}, address: '127.0.0.1:{port}'}}");
     let resources = [
         probe("db", &format!("targets: {{static: [{}, {}]}}", target("a"), target("b")), ""),
@@ -71,9 +69,9 @@ fn outage_is_one_incident_with_one_acknowledgement_and_one_length() {
 #[test]
 fn apply_and_status_name_a_route_that_can_match_nothing() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = Group::start(dir.path(), 1, 1);
-    group.leader();
-    let (pager, file) = (Pager::start(), dir.path().join("routes.yaml"));
+    let cluster = Cluster::start(dir.path(), 1);
+    cluster.leader();
+    let (pager, file) = (Recorder::start(), dir.path().join("routes.yaml"));
     let route = |team: &str| {
         format!(
             "---\napiVersion: probity/v1\nkind: Route\nmetadata: {{name: {team}}}\nspec: {{match: \
@@ -89,7 +87,7 @@ fn apply_and_status_name_a_route_that_can_match_nothing() {
     std::fs::write(&file, [web, receiver, route("shop"), route("shpo")].concat()).expect("a file");
 
     for args in [&["apply", "-f", file.to_str().expect("a path")][..], &["status"]] {
-        let said = group.client.run(args);
+        let said = cluster.client.run(args);
         let text = format!("{}{}", said.out, said.err);
         assert!(text.contains("no alert of namespace default has `team: shpo`"), "{said:?}");
         assert!(!text.contains("`team: shop`"), "{said:?}");

@@ -6,8 +6,8 @@ use std::net::{SocketAddr, TcpListener};
 use probity_test_support::skip_without;
 use serde_json::Value;
 
-use crate::alerts::acknowledgements::{Cluster, PagerDuty, WEBHOOK_SECRET, incident_event, sign};
-use crate::common::{Pager, free_ports, quick_slo, wait_for};
+use crate::alerts::acknowledgements::{OnCall, PagerDuty, WEBHOOK_SECRET, incident_event, sign};
+use crate::common::{Recorder, free_ports, quick_slo, wait_for};
 
 fn document(kind: &str, metadata: &str, spec: &str) -> String {
     format!(
@@ -57,22 +57,22 @@ fn outage_is_one_incident_with_one_key_and_one_acknowledgement() {
         return;
     }
     let dir = tempfile::tempdir().expect("a directory");
-    let mut cluster = Cluster::start(dir.path());
+    let mut on_call = OnCall::start(dir.path());
     let ((first_address, first), (second_address, second)) =
         (PagerDuty::start(), PagerDuty::start());
-    let (hook, port) = (Pager::start(), free_ports(1)[0]);
-    cluster
-        .group
+    let (hook, port) = (Recorder::start(), free_ports(1)[0]);
+    on_call
+        .cluster
         .client
         .apply(dir.path(), &resources(port, [first_address, second_address, hook.address]));
 
     let key = first.wait_for("trigger", 1);
     assert!(key.contains("default/pages#"), "{key}");
-    let leader = cluster.group.leader();
-    cluster.group.server(leader).kill9();
+    let leader = on_call.cluster.leader();
+    on_call.cluster.server(leader).kill9();
     let escalated = second.wait_for("trigger", 1);
     assert_eq!(first.wait_for("trigger", 3), key, "reminders keep the key");
-    let client = &cluster.group.client;
+    let client = &on_call.cluster.client;
     let list = client.wait_json("three alerts in one incident", &["incident", "list"], |list| {
         list["items"]
             .as_array()
@@ -83,7 +83,7 @@ fn outage_is_one_incident_with_one_key_and_one_acknowledgement() {
 
     let body = incident_event("incident.acknowledged", "2026-01-01T00:00:00Z", &escalated);
     let (path, signature) = ("/webhooks/default/second", sign(WEBHOOK_SECRET, &body));
-    assert_eq!(cluster.post((leader + 1) % 3, path, &signature, &body), "200");
+    assert_eq!(on_call.post((leader + 1) % 3, path, &signature, &body), "200");
     assert_eq!(first.wait_for("acknowledge", 1), key);
     assert_eq!(client.run(&["incident", "note", number, "the disk is full"]).code, 0);
     let shown = client.run(&["incident", "show", number]).out;
@@ -103,7 +103,7 @@ fn outage_is_one_incident_with_one_key_and_one_acknowledgement() {
     let counts = once.map(|wanted| kinds(&incident).iter().filter(|kind| **kind == wanted).count());
     assert_eq!(counts, [1; 4], "{incident}");
     wait_for("single alerts at the webhook", || {
-        let pages = hook.pages();
+        let pages = hook.bodies();
         let mut subjects: Vec<_> =
             pages.iter().filter_map(|page| page["subject"].as_str()).collect();
         subjects.sort_unstable();

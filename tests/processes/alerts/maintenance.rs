@@ -2,31 +2,14 @@
 //! notified only if the service is still broken afterwards.
 
 use std::net::TcpListener;
-use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use serde_json::Value;
 
-use crate::common::group::Group;
-use crate::common::{
-    NO_SELF_CHECK, Pager, Server, assert_account, free_ports, quick_slo, wait_for,
-};
-
-pub(crate) fn start_prober(group: &Group, dir: &Path) -> Server {
-    let config = dir.join("e1.yaml");
-    let text = format!(
-        "{NO_SELF_CHECK}\
-         name: e1\ncoordinators: [\"{}\"]\ndataDir: {}\nallowLoopback: true\n",
-        group.client.server,
-        dir.join("e1").display()
-    );
-    std::fs::write(&config, text).expect("a file");
-    let config = config.to_str().expect("a path");
-    Server::start(&["prober", "--insecure", "--config", config], &dir.join("e1.log"))
-}
+use crate::common::{Cluster, Recorder, assert_account, free_ports, quick_slo, wait_for};
 
 /// A probe with an SLO that alerts within seconds, and a route to the pager.
-fn resources(service: u16, pager: &Pager) -> String {
+fn resources(service: u16, pager: &Recorder) -> String {
     let probe = format!(
         "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: door}}\nspec: {{interval: 500ms, \
          timeout: 400ms, target: \"127.0.0.1:{service}\", tcp: {{}}}}\n---\n"
@@ -48,9 +31,9 @@ fn is_firing(alerts: &Value) -> bool {
 #[test]
 fn receiver_hears_of_an_outage_when_the_maintenance_has_ended() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = Group::start(dir.path(), 1, 1);
-    let _prober = start_prober(&group, dir.path());
-    let (client, pager) = (&group.client, Pager::start());
+    let cluster = Cluster::start(dir.path(), 1);
+    let _prober = cluster.prober("e1", "");
+    let (client, pager) = (&cluster.client, Recorder::start());
     let port = free_ports(1)[0];
     let service = TcpListener::bind(("127.0.0.1", port)).expect("the port is free");
     client.apply(dir.path(), &resources(port, &pager));
@@ -63,12 +46,12 @@ fn receiver_hears_of_an_outage_when_the_maintenance_has_ended() {
     client.wait_json("the alert", &["get", "alerts"], is_firing);
     // Without the maintenance, the notification leaves within milliseconds.
     std::thread::sleep(Duration::from_secs(2));
-    assert_eq!(pager.pages(), [Value::Null; 0], "the maintenance still runs");
+    assert_eq!(pager.bodies(), [Value::Null; 0], "the maintenance still runs");
 
     let ended = client.run(&["maintenance", "end"]);
     assert!(ended.code == 0 && ended.out.contains("maintenance door has ended"), "{ended:?}");
-    wait_for("the notification", || (!pager.pages().is_empty()).then_some(()));
-    assert_eq!(pager.pages()[0]["data"]["status"], "firing", "{:?}", pager.pages()[0]);
+    wait_for("the notification", || (!pager.bodies().is_empty()).then_some(()));
+    assert_eq!(pager.bodies()[0]["data"]["status"], "firing", "{:?}", pager.bodies()[0]);
     let listed = client.run(&["maintenance", "list"]);
     assert!(listed.out.contains("over") && listed.out.contains("CHG-1"), "{listed:?}");
     let audit = client.run(&["audit", "--for", "Maintenance/door"]);
@@ -78,9 +61,9 @@ fn receiver_hears_of_an_outage_when_the_maintenance_has_ended() {
 #[test]
 fn recurring_maintenance_is_planned_and_a_paused_probe_does_not_run() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = Group::start(dir.path(), 1, 1);
-    let _prober = start_prober(&group, dir.path());
-    let (client, pager) = (&group.client, Pager::start());
+    let cluster = Cluster::start(dir.path(), 1);
+    let _prober = cluster.prober("e1", "");
+    let (client, pager) = (&cluster.client, Recorder::start());
     client.apply(dir.path(), &resources(free_ports(1)[0], &pager));
     let runs = |p: &Value| p["status"]["runs"]["bad"].as_u64() > Some(0);
     client.wait_json("a run", &["get", "probe", "door"], runs);

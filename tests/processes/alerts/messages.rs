@@ -11,7 +11,7 @@ use crate::alerts::acknowledgements::{WEBHOOK_SECRET, incident_event, sign};
 use crate::alerts::receivers::*;
 use crate::common::smtp::mail_server;
 use crate::common::strict::{Accepted, Inbox, strict_server, text};
-use crate::common::{free_ports, wait_for};
+use crate::common::{Recorder, Response, free_ports, wait_for};
 
 const SLACK: &str = "/services/T0/B0/x";
 const PAGERDUTY: &str = "/v2/enqueue";
@@ -37,17 +37,8 @@ fn message(inbox: &Inbox, path: &str, part: &str) -> Accepted {
 
 /// Starts a target whose error page has markup, mentions, and the token of the request.
 fn broken_shop() -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let address = listener.local_addr().expect("its address");
     let page = format!("<!channel> @all \"[db](x)\"\nrefuses {TOKEN}");
-    let answer = format!("HTTP/1.1 503 x\r\ncontent-length: {}\r\n\r\n{page}", page.len());
-    std::thread::spawn(move || {
-        for mut stream in listener.incoming().flatten() {
-            let _ = stream.read(&mut [0; 4_096]);
-            let _ = stream.write_all(answer.as_bytes());
-        }
-    });
-    address
+    Recorder::answering(move |_| Response::new(503, &page)).address
 }
 
 /// Posts a signed webhook of PagerDuty, and returns the answer.
@@ -70,8 +61,8 @@ fn group_is_one_message_that_is_repeated_escalated_acknowledged_and_resolved() {
     let (server, inbox) = strict_server("", None);
     let mut secrets = secrets_of_services(server);
     secrets.push(("hook", WEBHOOK_SECRET.to_owned()));
-    let group = start_with_secrets(dir.path(), &secrets);
-    let _prober = start_prober(dir.path(), &group);
+    let cluster = start_with_secrets(dir.path(), &secrets);
+    let _prober = cluster.prober("e1", "labels: {zone: eu}");
     let port = free_ports(1)[0];
     let door = format!("target: '127.0.0.1:{port}', tcp: {{}}");
     let pager = format!(
@@ -89,7 +80,7 @@ fn group_is_one_message_that_is_repeated_escalated_acknowledged_and_resolved() {
         probe("name: cart, labels: {team: shop}", &door),
         probe("name: web, labels: {team: shop}", &door),
     ];
-    group.client.apply(dir.path(), &resources.concat());
+    cluster.client.apply(dir.path(), &resources.concat());
 
     let first = message(&inbox, SLACK, "");
     for part in ["FIRING: 2 alerts: ", "cart is down", "web is down", "group team=shop"] {
@@ -106,10 +97,10 @@ fn group_is_one_message_that_is_repeated_escalated_acknowledged_and_resolved() {
     let alerts = "/incidents/PINC001/alerts?limit=100";
     inbox.answer(alerts, &json!({"alerts": [{"alert_key": key}]}));
     let event = incident_event("incident.acknowledged", "2026-01-01T00:00:00Z", "KEY");
-    let answer = post_webhook(group.ports[1], "pager", &event.replace("\"KEY\"", "null"));
+    let answer = post_webhook(cluster.ports[1], "pager", &event.replace("\"KEY\"", "null"));
     assert!(answer.ends_with("accepted\n"), "{answer}");
     assert_eq!(message(&inbox, alerts, "").headers["authorization"], "Token token=genie");
-    group.client.wait_json("both acknowledgements", &["alert", "list"], |list| {
+    cluster.client.wait_json("both acknowledgements", &["alert", "list"], |list| {
         list.to_string().matches("Anna Example").count() == 2
     });
 
@@ -125,8 +116,8 @@ fn group_is_one_message_that_is_repeated_escalated_acknowledged_and_resolved() {
 fn storm_reaches_people_as_digests() {
     let dir = tempfile::tempdir().expect("a directory");
     let (server, inbox) = strict_server("", None);
-    let group = start_with_secrets(dir.path(), &secrets_of_services(server));
-    let _prober = start_prober(dir.path(), &group);
+    let cluster = start_with_secrets(dir.path(), &secrets_of_services(server));
+    let _prober = cluster.prober("e1", "labels: {zone: eu}");
     let closed = free_ports(1)[0];
     let targets = (0..40).map(|n| format!("{{address: 'http://127.0.0.1:{closed}/{n}'}}"));
     let targets = targets.collect::<Vec<_>>().join(", ");
@@ -135,11 +126,11 @@ fn storm_reaches_people_as_digests() {
         document("Route", "name: all", "receivers: [slack, pd]"),
         probe("name: branches", &format!("http: {{}}, targets: {{static: [{targets}]}}")),
     ];
-    group.client.apply(dir.path(), &resources.concat());
+    cluster.client.apply(dir.path(), &resources.concat());
 
     let count = |path: &str| inbox.all().iter().filter(|one| one.path == path).count();
     wait_for("each alert at the pager", || (count(PAGERDUTY) >= 40).then_some(()));
-    group.client.wait_json("each alert in Slack", &["alert", "list"], |list| {
+    cluster.client.wait_json("each alert in Slack", &["alert", "list"], |list| {
         list.to_string().matches("\"firstDeliveredAt\":\"").count() == 80
     });
 
@@ -166,8 +157,8 @@ fn response_of_a_target_arrives_as_text_without_secrets() {
         inbox.answer(&format!("/{chat}"), &json!({}));
         secrets.push((name, format!("http://{server}/{chat}")));
     }
-    let group = start_with_secrets(dir.path(), &secrets);
-    let _prober = start_prober(dir.path(), &group);
+    let cluster = start_with_secrets(dir.path(), &secrets);
+    let _prober = cluster.prober("e1", "labels: {zone: eu}");
     let shop = broken_shop();
     let http = format!("http: {{url: 'http://{shop}/health', headers: {{X-Api-Key: {TOKEN}}}}}");
     let route = format!("receivers: [slack, pd, {}]", chats.join(", "));
@@ -177,7 +168,7 @@ fn response_of_a_target_arrives_as_text_without_secrets() {
         document("Route", "name: all", &route),
         probe("name: shop", &http),
     ];
-    group.client.apply(dir.path(), &resources.concat());
+    cluster.client.apply(dir.path(), &resources.concat());
 
     let plain = "<!channel> @all \"[db](x)\" refuses [secret]";
     let details = &message(&inbox, PAGERDUTY, "").body["payload"]["custom_details"];
@@ -217,14 +208,14 @@ fn mail_logs_in_with_a_token_and_opsgenie_reports_a_later_failure() {
     let mut secrets = secrets_of_services(server);
     secrets.push(("client", "s3cret&more".to_owned()));
     secrets.push(("ca", std::fs::read_to_string(tls.join("c1/ca.crt")).expect("a file")));
-    let group = start_with_secrets(dir.path(), &secrets);
+    let cluster = start_with_secrets(dir.path(), &secrets);
     let email = format!(
         "email: {{server: '{mail}', from: me@example.com, to: [a@example.com], ca: {{secretRef: \
          ca}}, auth: {{oauth2: {{username: probity, tokenUrl: 'http://{server}/token', clientId: \
          app, clientSecret: {{secretRef: client}}, scopes: [mail]}}}}}}"
     );
-    group.client.apply(dir.path(), &[services(server), receiver("mail", &email)].concat());
-    let test = |name: &str| group.client.run(&["receiver", "test", name]);
+    cluster.client.apply(dir.path(), &[services(server), receiver("mail", &email)].concat());
+    let test = |name: &str| cluster.client.run(&["receiver", "test", name]);
 
     inbox.answer("/token", &json!({"access_token": "revoked-token", "expires_in": 3_600}));
     let refused = test("mail");

@@ -3,7 +3,6 @@
 
 use std::io::Read;
 use std::net::{SocketAddr, TcpListener};
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -12,8 +11,7 @@ use rustls::ServerConfig;
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use serde_json::Value;
 
-use crate::common::group::Group;
-use crate::common::{Pager, Server, wait_for};
+use crate::common::{Cluster, Recorder, wait_for};
 
 /// A TLS server that can fail, and whose certificate can be renewed.
 #[derive(Clone)]
@@ -70,25 +68,12 @@ fn certified(expires_in_days: i64) -> Arc<ServerConfig> {
     Arc::new(config.with_single_cert(vec![certificate], key).expect("a configuration"))
 }
 
-pub(crate) fn start_prober(dir: &Path, group: &Group) -> Server {
-    let config = format!(
-        "name: e1\ncoordinators: [\"{}\"]\ndataDir: {}\nallowLoopback: true\nselfCheck: {{route: \
-         false, resolver: false}}\n",
-        group.address(0),
-        dir.join("e1").display()
-    );
-    let file = dir.join("e1.yaml");
-    std::fs::write(&file, config).expect("a file");
-    let file = file.to_str().expect("a path");
-    Server::start(&["prober", "--insecure", "--config", file], &dir.join("e1.log"))
-}
-
 /// Waits until the receiver has a notification with this alert name and status. Returns the
 /// notification's data.
-fn notified(pager: &Pager, alert_name: &str, status: &str) -> Value {
+fn notified(pager: &Recorder, alert_name: &str, status: &str) -> Value {
     wait_for(&format!("{alert_name} {status}"), || {
         pager
-            .pages()
+            .bodies()
             .into_iter()
             .map(|page| page["data"].clone())
             .find(|data| data["labels"]["alertname"] == alert_name && data["status"] == status)
@@ -98,10 +83,10 @@ fn notified(pager: &Pager, alert_name: &str, status: &str) -> Value {
 #[test]
 fn probe_alone_notifies_about_an_outage_and_an_old_certificate() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (shop, pager) = (Shop::start(10), Pager::start());
-    let group = Group::start(dir.path(), 1, 1);
-    let _prober = start_prober(dir.path(), &group);
-    let client = &group.client;
+    let (shop, pager) = (Shop::start(10), Recorder::start());
+    let cluster = Cluster::start(dir.path(), 1);
+    let _prober = cluster.prober("e1", "");
+    let client = &cluster.client;
     let probe = |alerts: &str| {
         format!(
             "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: shop}}\nspec: {{interval: 1s, \

@@ -2,70 +2,16 @@
 //! alert has no route. The warning must appear both before the alert fires and while it is firing.
 //! These tests check that with real processes.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::SocketAddr;
 use std::path::Path;
 
 use crate::common::{
-    Client, CommandOutput, NO_SELF_CHECK, Pager, Server, free_ports, quick_slo, wait_for,
+    Client, Cluster, CommandOutput, Recorder, Response, free_ports, quick_slo, wait_for,
 };
 
 /// Starts a web server that answers each request with 404. Returns its address.
 fn wrong_address() -> SocketAddr {
-    fn refuse(mut stream: TcpStream) -> std::io::Result<()> {
-        let mut reader = BufReader::new(stream.try_clone()?);
-        let (mut line, mut length) = (String::new(), 0);
-        while reader.read_line(&mut line)? > 2 {
-            let header = line.to_ascii_lowercase();
-            if let Some(n) = header.strip_prefix("content-length:") {
-                length = n.trim().parse().unwrap_or(0);
-            }
-            line.clear();
-        }
-        reader.read_exact(&mut vec![0; length])?;
-        stream
-            .write_all(b"HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
-    }
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let address = listener.local_addr().expect("its address");
-    std::thread::spawn(move || {
-        for stream in listener.incoming().flatten() {
-            let _ = refuse(stream);
-        }
-    });
-    address
-}
-
-/// A coordinator, a prober, and a client of both.
-struct Cluster {
-    _servers: [Server; 2],
-    client: Client,
-}
-
-fn start(dir: &Path, ports: &[u16]) -> Cluster {
-    let grpc = format!("127.0.0.1:{}", ports[0]);
-    let server = |kind: &str, config: String| {
-        let file = dir.join(format!("{kind}.yaml"));
-        std::fs::write(&file, config).expect("a file");
-        let file = file.to_str().expect("a path");
-        Server::start(&[kind, "--insecure", "--config", file], &dir.join(format!("{kind}.log")))
-    };
-    let data = |name: &str| dir.join(name).display().to_string();
-    let coordinator = format!(
-        "cluster: test\nname: c1\ndataDir: {}\nlisten: {{http: \"127.0.0.1:{}\", grpc: \
-         \"{grpc}\"}}\nadvertise: \"{grpc}\"\nallowLoopback: true\n",
-        data("c1"),
-        ports[1],
-    );
-    let prober = format!(
-        "{NO_SELF_CHECK}\
-         name: e1\ncoordinators: [\"{grpc}\"]\ndataDir: {}\nallowLoopback: true\n",
-        data("e1")
-    );
-    let coordinator = server("coordinator", coordinator);
-    let client = Client { server: grpc.clone(), tls_dir: None };
-    wait_for("the cluster to form", || (client.run(&["cluster", "init"]).code == 0).then_some(()));
-    Cluster { _servers: [coordinator, server("prober", prober)], client }
+    Recorder::answering(|_| Response::new(404, "")).address
 }
 
 fn apply(client: &Client, dir: &Path, text: &str) -> CommandOutput {
@@ -87,14 +33,14 @@ const ROUTE: &str = "---\napiVersion: probity/v1\nkind: Route\nmetadata: {name: 
 #[test]
 fn alert_that_reaches_nobody_is_named_until_a_receiver_accepts_it() {
     let dir = tempfile::tempdir().expect("a directory");
-    let ports = free_ports(3);
-    let cluster = start(dir.path(), &ports);
+    let cluster = Cluster::start(dir.path(), 1);
+    let _prober = cluster.prober("e1", "");
     let client = &cluster.client;
     let explain = || client.run(&["alert", "explain", "door/page"]);
     let probe = format!(
         "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: door}}\nspec: {{interval: 500ms, \
          timeout: 400ms, target: \"127.0.0.1:{}\", tcp: {{}}}}\n---\n",
-        ports[2]
+        free_ports(1)[0]
     );
 
     // Without a route, three commands warn that the alerts cannot notify anybody.
@@ -118,7 +64,7 @@ fn alert_that_reaches_nobody_is_named_until_a_receiver_accepts_it() {
     let reason = "receiver team did not accept the last notification";
     assert!(status.out.contains(reason), "{status:?}");
 
-    let pager = Pager::start();
+    let pager = Recorder::start();
     client.apply(dir.path(), &receiver(pager.address));
     let accepted = wait_for("the notification", || Some(explain()).filter(|said| said.code == 0));
     assert!(accepted.out.starts_with("alert door/page notifies team"), "{accepted:?}");
@@ -134,10 +80,10 @@ fn alert_that_reaches_nobody_is_named_until_a_receiver_accepts_it() {
 #[test]
 fn broken_links_are_named_before_the_outage() {
     let dir = tempfile::tempdir().expect("a directory");
-    let ports = free_ports(3);
-    let cluster = start(dir.path(), &ports);
+    let cluster = Cluster::start(dir.path(), 1);
+    let _prober = cluster.prober("e1", "");
     let client = &cluster.client;
-    let pager = Pager::start();
+    let pager = Recorder::start();
     let webhook = |name: &str, url: String| {
         format!(
             "apiVersion: probity/v1\nkind: Receiver\nmetadata: {{name: {name}}}\nspec: {{webhook: \
@@ -150,7 +96,7 @@ fn broken_links_are_named_before_the_outage() {
              {{{wanted}}}, receivers: [{to}]}}\n---\n"
         )
     };
-    let closed = ports[2];
+    let closed = free_ports(1)[0];
     let applied = apply(
         client,
         dir.path(),

@@ -10,28 +10,21 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use probity_test_support::skip_without;
 
-use crate::common::group::Group;
 use crate::common::smtp::{Mail, mail_server};
 use crate::common::strict::{Accepted, strict_server, text};
-use crate::common::{Server, free_ports, quick_slo, run, wait_for};
+use crate::common::{Cluster, free_ports, quick_slo, run, wait_for};
 
 const ROUTING_KEY: &str = "0123456789abcdef0123456789abcdef";
 
 /// Starts a coordinator that has these secrets.
-pub(crate) fn start_with_secrets(dir: &Path, secrets: &[(&str, String)]) -> Group {
-    let folder = dir.join("secrets");
-    std::fs::create_dir(&folder).expect("a directory");
+pub(crate) fn start_with_secrets(dir: &Path, secrets: &[(&str, String)]) -> Cluster {
+    let mut builder = Cluster::builder(dir);
     for (name, value) in secrets {
-        std::fs::write(folder.join(name), value).expect("a file");
+        builder = builder.secret(name, value);
     }
-    let mut group = Group::start(dir, 1, 1);
-    group.server(0).stop();
-    let mut config = std::fs::read_to_string(group.config(0)).expect("there");
-    config.push_str(&format!("secretsDir: {}\n", folder.display()));
-    std::fs::write(group.config(0), config).expect("written");
-    group.run(0);
-    group.client.wait_json("a leader", &["status"], |s| s["leader"].is_object());
-    group
+    let cluster = builder.start();
+    cluster.leader();
+    cluster
 }
 
 pub(crate) fn receiver(name: &str, spec: &str) -> String {
@@ -82,7 +75,7 @@ fn receiver_test_shows_the_answer_of_the_receiver() {
     let mut secrets = secrets_of_services(server);
     secrets.push(("password", "hunter2-hunter2\n".to_owned()));
     secrets.push(("short-key", "0123".to_owned()));
-    let group = start_with_secrets(dir.path(), &secrets);
+    let cluster = start_with_secrets(dir.path(), &secrets);
     let auth = "auth: {basic: {username: me, password: {secretRef: password}}}";
     let pagerduty = |key: &str| {
         format!(
@@ -98,10 +91,10 @@ fn receiver_test_shows_the_answer_of_the_receiver() {
         receiver("bad-key", &pagerduty("short-key")),
         receiver("no-secret", &pagerduty("absent")),
     ];
-    group.client.apply(dir.path(), &receivers.concat());
+    cluster.client.apply(dir.path(), &receivers.concat());
 
     for name in ["am", "pd", "slack", "teams", "genie", "hook"] {
-        let said = group.client.run(&["receiver", "test", name]);
+        let said = cluster.client.run(&["receiver", "test", name]);
         assert_eq!(said.code, 0, "{name}: {said:?}");
         assert!(said.out.contains(&format!("{name} accepted the test")), "{said:?}");
     }
@@ -112,7 +105,7 @@ fn receiver_test_shows_the_answer_of_the_receiver() {
         ("no-secret", "secret \"absent\" cannot be read"),
         ("absent", "receiver absent does not exist in namespace default"),
     ] {
-        let said = group.client.run(&["receiver", "test", name]);
+        let said = cluster.client.run(&["receiver", "test", name]);
         assert_eq!(said.code, 1, "{name}: {said:?}");
         assert!(format!("{}{}", said.out, said.err).contains(why), "{name}: {said:?}");
     }
@@ -133,9 +126,9 @@ fn receiver_test_shows_the_answer_of_the_receiver() {
         let body = one.body.to_string();
         assert!(body.contains("TEST of receiver"), "a test must be marked: {body}");
     }
-    let audit = group.client.run(&["audit", "--for", "Receiver/am"]).out;
+    let audit = cluster.client.run(&["audit", "--for", "Receiver/am"]).out;
     assert!(audit.contains("test"), "{audit}");
-    let status = group.client.wait_json("the missing secret", &["status"], |status| {
+    let status = cluster.client.wait_json("the missing secret", &["status"], |status| {
         status["degraded"].to_string().contains("receiver default/no-secret cannot be notified")
     });
     let problems = status["degraded"].to_string();
@@ -154,11 +147,11 @@ fn receiver_test_shows_the_answer_of_the_receiver() {
 fn only_the_beginning_of_an_error_page_is_repeated() {
     let dir = tempfile::tempdir().expect("a directory");
     let (server, _) = strict_server("", None);
-    let group = Group::start(dir.path(), 1, 1);
+    let cluster = Cluster::start(dir.path(), 1);
     let url = format!("webhook: {{url: 'http://{server}/internal'}}");
-    group.client.apply(dir.path(), &receiver("internal", &url));
+    cluster.client.apply(dir.path(), &receiver("internal", &url));
 
-    let said = group.client.run(&["receiver", "test", "internal"]);
+    let said = cluster.client.run(&["receiver", "test", "internal"]);
 
     let text = format!("{}{}", said.out, said.err);
     assert!(text.contains("the receiver answered 403 Forbidden: xxx"), "{said:?}");
@@ -177,7 +170,7 @@ fn receiver_can_demand_tls_a_client_certificate_and_a_token() {
         ("key", read("me/tls.key")),
         ("token", "token-token".to_owned()),
     ];
-    let group = start_with_secrets(dir.path(), &secrets);
+    let cluster = start_with_secrets(dir.path(), &secrets);
     let hook = |name: &str, tls: &str| {
         let auth = "auth: {bearer: {secretRef: token}}";
         receiver(name, &format!("webhook: {{url: 'https://{server}/secured', {auth}{tls}}}"))
@@ -189,10 +182,10 @@ fn receiver_can_demand_tls_a_client_certificate_and_a_token() {
         hook("no-client", &format!(", tls: {{{ca}}}")),
         hook("no-ca", ""),
     ];
-    group.client.apply(dir.path(), &receivers.concat());
+    cluster.client.apply(dir.path(), &receivers.concat());
 
     for (name, code) in [("both", 0), ("no-client", 1), ("no-ca", 1)] {
-        let said = group.client.run(&["receiver", "test", name]);
+        let said = cluster.client.run(&["receiver", "test", name]);
         assert_eq!(said.code, code, "{name}: {said:?}");
     }
 
@@ -206,20 +199,6 @@ pub(crate) fn certificates(dir: &Path) -> PathBuf {
     let made = run(&["ca", "init", "--dir", &at, "--coordinator", "c1=127.0.0.1", "--admin", "me"]);
     assert_eq!(made.code, 0, "{made:?}");
     tls
-}
-
-/// Starts a prober.
-pub(crate) fn start_prober(dir: &Path, group: &Group) -> Server {
-    let prober = format!(
-        "name: e1\ncoordinators: [\"{}\"]\ndataDir: {}\nlabels: {{zone: eu}}\nallowLoopback: \
-         true\nselfCheck: {{route: false, resolver: false}}\n",
-        group.address(0),
-        dir.join("e1").display()
-    );
-    let config = dir.join("e1.yaml");
-    std::fs::write(&config, prober).expect("a file");
-    let config = config.display().to_string();
-    Server::start(&["prober", "--insecure", "--config", &config], &dir.join("e1.log"))
 }
 
 /// A probe of a port, and an SLO whose alert goes to these receivers.
@@ -241,15 +220,15 @@ fn page_says_what_is_broken_and_what_to_do() {
     let mut secrets = secrets_of_services(server);
     secrets.push(("password", "hunter2-hunter2".to_owned()));
     secrets.push(("ca", std::fs::read_to_string(tls.join("c1/ca.crt")).expect("a file")));
-    let group = start_with_secrets(dir.path(), &secrets);
-    let _prober = start_prober(dir.path(), &group);
+    let cluster = start_with_secrets(dir.path(), &secrets);
+    let _prober = cluster.prober("e1", "labels: {zone: eu}");
     let port = free_ports(1)[0];
     let login = "auth: {basic: {username: probity, password: {secretRef: password}}}";
     let people = "from: Proby <probity@example.com>, to: [a@example.com, B <b@example.com>]";
     let email = format!("email: {{server: '{mail}', {people}, {login}, ca: {{secretRef: ca}}}}");
     let receivers =
         [services(server), receiver("mail", &email), outage(port, "pd, genie, slack, teams, mail")];
-    group.client.apply(dir.path(), &receivers.concat());
+    cluster.client.apply(dir.path(), &receivers.concat());
     let messages = |count: usize| {
         wait_for("the notifications", || {
             let (all, mails) = (inbox.all(), mailbox.all());
@@ -302,7 +281,7 @@ fn mail_goes_to_the_recipients_that_the_server_accepts() {
         ("wrong", "hunter3-hunter3".to_owned()),
         ("ca", ca),
     ];
-    let group = start_with_secrets(dir.path(), &secrets);
+    let cluster = start_with_secrets(dir.path(), &secrets);
     let mail = |name: &str, to: &str, password: &str, more: &str| {
         let login =
             format!("auth: {{basic: {{username: probity, password: {{secretRef: {password}}}}}}}");
@@ -317,7 +296,7 @@ fn mail_goes_to_the_recipients_that_the_server_accepts() {
         mail("no-ca", "b@example.com", "password", ""),
         mail("plain", "b@example.com", "password", ", tls: none"),
     ];
-    group.client.apply(dir.path(), &receivers.concat());
+    cluster.client.apply(dir.path(), &receivers.concat());
 
     for (name, code, why) in [
         ("one", 0, "gone@example.com: the mail server answered 550 5.1.1 no such user"),
@@ -326,7 +305,7 @@ fn mail_goes_to_the_recipients_that_the_server_accepts() {
         ("no-ca", 1, "the mail server cannot be used: "),
         ("plain", 1, "No compatible authentication mechanism was found"),
     ] {
-        let said = group.client.run(&["receiver", "test", name]);
+        let said = cluster.client.run(&["receiver", "test", name]);
         assert_eq!(said.code, code, "{name}: {said:?}");
         assert!(said.out.contains(why), "{name}: {said:?}");
         assert!(!said.out.contains("hunter"), "{said:?}");
@@ -368,17 +347,17 @@ fn documented_example_verifies_the_signature_of_a_webhook() {
     let (server, inbox) = strict_server("", None);
     let (old, new) = (STANDARD.encode([7; 32]), format!("whsec_{}", STANDARD.encode([8; 32])));
     let secrets = [("keys", format!("{new}\n{old}\n")), ("password", "hunter2".to_owned())];
-    let group = start_with_secrets(dir.path(), &secrets);
+    let cluster = start_with_secrets(dir.path(), &secrets);
     let hook = |name: &str, key: &str| {
         receiver(
             name,
             &format!("webhook: {{url: 'http://{server}/hook', hmac: {{secretRef: {key}}}}}"),
         )
     };
-    group.client.apply(dir.path(), &[hook("signed", "keys"), hook("bad", "password")].concat());
+    cluster.client.apply(dir.path(), &[hook("signed", "keys"), hook("bad", "password")].concat());
 
-    let signed = group.client.run(&["receiver", "test", "signed"]);
-    let bad = group.client.run(&["receiver", "test", "bad"]);
+    let signed = cluster.client.run(&["receiver", "test", "signed"]);
+    let bad = cluster.client.run(&["receiver", "test", "bad"]);
 
     assert_eq!((signed.code, bad.code), (0, 1), "{signed:?} {bad:?}");
     assert!(bad.out.contains("the secret of hmac is not a key"), "{bad:?}");
@@ -400,9 +379,9 @@ fn documented_example_verifies_the_signature_of_a_webhook() {
 fn undelivered_notifications_are_listed_until_the_receiver_accepts_them() {
     let dir = tempfile::tempdir().expect("a directory");
     let (server, inbox) = strict_server("", None);
-    let group = start_with_secrets(dir.path(), &[("key", "too-short".to_owned())]);
+    let cluster = start_with_secrets(dir.path(), &[("key", "too-short".to_owned())]);
     inbox.throttle("/hook", 1);
-    let _prober = start_prober(dir.path(), &group);
+    let _prober = cluster.prober("e1", "labels: {zone: eu}");
     let closed = free_ports(1)[0];
     let receivers = [
         receiver(
@@ -415,7 +394,7 @@ fn undelivered_notifications_are_listed_until_the_receiver_accepts_them() {
         receiver("away", &format!("webhook: {{url: 'http://127.0.0.1:{closed}/'}}")),
         outage(closed, "pd, busy, away"),
     ];
-    group.client.apply(dir.path(), &receivers.concat());
+    cluster.client.apply(dir.path(), &receivers.concat());
 
     let is_listed = |list: &serde_json::Value, receiver: &str, given_up: bool| {
         let items = list["items"].as_array().cloned().unwrap_or_default();
@@ -429,17 +408,17 @@ fn undelivered_notifications_are_listed_until_the_receiver_accepts_them() {
         })
     };
     let list = ["alert", "undelivered"];
-    group.client.wait_json("both receivers", &list, |list| {
+    cluster.client.wait_json("both receivers", &list, |list| {
         is_listed(list, "pd", true) && is_listed(list, "away", false)
     });
-    let table = group.client.run(&list).out;
+    let table = cluster.client.run(&list).out;
     assert!(table.contains("after `probity receiver test`"), "{table}");
     assert!(table.contains("Length of 'routing_key' is incorrect"), "{table}");
-    let status = group.client.json(&["status"]).expect("a status");
+    let status = cluster.client.json(&["status"]).expect("a status");
     assert!(status["degraded"].to_string().contains("`probity alert undelivered -A`"), "{status}");
 
     std::fs::write(dir.path().join("secrets/key"), ROUTING_KEY).expect("written");
-    let said = group.client.run(&["receiver", "test", "pd"]);
+    let said = cluster.client.run(&["receiver", "test", "pd"]);
     assert_eq!(said.code, 0, "{said:?}");
 
     let page = wait_for("the page", || {
@@ -451,7 +430,7 @@ fn undelivered_notifications_are_listed_until_the_receiver_accepts_them() {
         inbox.all().iter().find(|one| one.path == "/hook").cloned()
     });
     assert_eq!(inbox.violations(), [""; 0]);
-    group.client.wait_json("only one receiver", &list, |list| {
+    cluster.client.wait_json("only one receiver", &list, |list| {
         !is_listed(list, "pd", true) && is_listed(list, "away", false)
     });
 }

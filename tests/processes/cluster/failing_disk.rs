@@ -7,8 +7,7 @@ use std::process::{Child, Command, Stdio};
 
 use probity_test_support::{skip, skip_without};
 
-use crate::common::group::Group;
-use crate::common::{Server, wait_for};
+use crate::common::{Cluster, Server, wait_for};
 
 /// A strace process that delays a server's disk syncs, or makes them fail. Dropping this value ends
 /// strace.
@@ -68,57 +67,57 @@ impl Drop for SyncFault {
 #[test]
 fn leader_with_a_failed_sync_stops_and_the_others_continue() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut group = Group::start(dir.path(), 3, 3);
-    group.write("before");
-    let failing = group.leader();
-    let Some(fault) = SyncFault::with(group.server(failing), "error=EIO") else { return };
-    group.write("while it fails");
-    let code = wait_for("the member to end", || group.server(failing).ended());
-    let log = group.server(failing).log();
+    let mut cluster = Cluster::start(dir.path(), 3);
+    cluster.write("before");
+    let failing = cluster.leader();
+    let Some(fault) = SyncFault::with(cluster.server(failing), "error=EIO") else { return };
+    cluster.write("while it fails");
+    let code = wait_for("the member to end", || cluster.server(failing).ended());
+    let log = cluster.server(failing).log();
     assert!(code != 0 && log.contains("Input/output error"), "{code}: {log}");
     drop(fault);
-    group.servers[failing] = None;
-    group.write("without the failed member");
-    assert_ne!(group.leader(), failing);
-    group.run(failing);
-    group.wait_for_members(&["c1", "c2", "c3"]);
-    group.write("together again");
-    group.assert_equal(&[0, 1, 2]);
+    cluster.servers[failing] = None;
+    cluster.write("without the failed member");
+    assert_ne!(cluster.leader(), failing);
+    cluster.run(failing);
+    cluster.wait_for_members(&["c1", "c2", "c3"]);
+    cluster.write("together again");
+    cluster.assert_equal(&[0, 1, 2]);
 }
 
 #[test]
 fn slow_follower_delays_no_change_and_slow_leader_hands_over() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut group = Group::start(dir.path(), 3, 3);
-    group.write("before");
-    let leader = group.leader();
+    let mut cluster = Cluster::start(dir.path(), 3);
+    cluster.write("before");
+    let leader = cluster.leader();
     let slow = (leader + 1) % 3;
-    let Some(fault) = SyncFault::with(group.server(slow), "delay_enter=60000000") else { return };
-    let only = group.address(leader);
-    let all_servers = std::mem::replace(&mut group.client.server, only);
+    let Some(fault) = SyncFault::with(cluster.server(slow), "delay_enter=60000000") else { return };
+    let only = cluster.address(leader);
+    let all_servers = std::mem::replace(&mut cluster.client.server, only);
     for i in 0..10 {
-        group.write(&format!("{i} beside a slow disk"));
+        cluster.write(&format!("{i} beside a slow disk"));
     }
     // All ten changes were committed before the slow disk finished its first sync.
     let name = format!("c{}", slow + 1);
-    group.client.wait_json("a follower without these changes", &["cluster", "status"], |m| {
+    cluster.client.wait_json("a follower without these changes", &["cluster", "status"], |m| {
         let items = m["items"].as_array().cloned().unwrap_or_default();
         items.iter().any(|m| {
             m["metadata"]["name"] == name.as_str() && m["status"]["lagEntries"].as_u64() >= Some(10)
         })
     });
     drop(fault);
-    group.client.server = all_servers;
-    group.wait_for_members(&["c1", "c2", "c3"]);
+    cluster.client.server = all_servers;
+    cluster.wait_for_members(&["c1", "c2", "c3"]);
 
-    let leader = group.leader();
-    let Some(fault) = SyncFault::with(group.server(leader), "delay_enter=150000") else { return };
+    let leader = cluster.leader();
+    let Some(fault) = SyncFault::with(cluster.server(leader), "delay_enter=150000") else { return };
     wait_for("leadership to be handed over", || {
-        group.write("under a slow leader");
-        group.server(leader).log().contains("handing over leadership").then_some(())
+        cluster.write("under a slow leader");
+        cluster.server(leader).log().contains("handing over leadership").then_some(())
     });
     drop(fault);
-    group.write("under the new leader");
-    group.wait_for_members(&["c1", "c2", "c3"]);
-    group.assert_equal(&[0, 1, 2]);
+    cluster.write("under the new leader");
+    cluster.wait_for_members(&["c1", "c2", "c3"]);
+    cluster.assert_equal(&[0, 1, 2]);
 }

@@ -7,8 +7,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use probity_rpc::v1::IdentifyRequest;
 use probity_rpc::v1::peer_client::PeerClient;
 
-use crate::common::group::Group;
-use crate::common::{Client, PATIENCE, wait_for};
+use crate::common::{Client, Cluster, PATIENCE, wait_for};
 
 /// The length of the preface that an HTTP/2 client sends first.
 const PREFACE_BYTES: usize = 24;
@@ -70,32 +69,32 @@ fn has_begun_to_form(address: &str) -> bool {
 #[test]
 fn init_succeeds_after_its_coordinator_was_killed_and_lost_its_data() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut group = Group::prepare(dir.path(), 3, None, Vec::new());
-    (0..3).for_each(|i| group.configure(i, 3));
-    let (c3, held) = forward_all_but_formations(group.address(2));
-    let config = std::fs::read_to_string(group.config(0)).expect("a file");
-    let config = config.replace(&format!("c3: \"{}\"", group.address(2)), &format!("c3: \"{c3}\""));
-    std::fs::write(group.config(0), config).expect("written");
+    let mut cluster = Cluster::builder(dir.path()).members(3).prepare();
+    let (c3, held) = forward_all_but_formations(cluster.address(2));
+    let config = std::fs::read_to_string(cluster.config(0)).expect("a file");
+    let config =
+        config.replace(&format!("c3: \"{}\"", cluster.address(2)), &format!("c3: \"{c3}\""));
+    std::fs::write(cluster.config(0), config).expect("written");
     for i in 0..3 {
-        group.run(i);
-        let address = group.address(i);
+        cluster.run(i);
+        let address = cluster.address(i);
         wait_for("the coordinator to listen", || TcpStream::connect(&address).ok());
     }
 
     // c1 adds c2 to the new cluster, and is killed while it waits for c3.
-    let c1 = Client { server: group.address(0), tls_dir: None };
+    let c1 = Client { server: cluster.address(0), tls_dir: None };
     let mut init = c1.command(&["cluster", "init"]).spawn().expect("probity starts");
     held.recv_timeout(PATIENCE).expect("c1 asks c3 to form the cluster");
-    group.server(0).kill9();
+    cluster.server(0).kill9();
     init.kill().expect("killed");
     init.wait().expect("ended");
-    assert!(has_begun_to_form(&group.address(1)), "c2 has the id of c1 that is lost now");
-    std::fs::remove_dir_all(group.data(0)).expect("the data directory is deleted");
-    group.configure(0, 3);
-    group.run(0);
+    assert!(has_begun_to_form(&cluster.address(1)), "c2 has the id of c1 that is lost now");
+    std::fs::remove_dir_all(cluster.data(0)).expect("the data directory is deleted");
+    cluster.configure(0, 3);
+    cluster.run(0);
 
-    group.init();
-    group.wait_for_members(&["c1", "c2", "c3"]);
-    group.write("the cluster works");
-    group.assert_equal(&[0, 1, 2]);
+    cluster.init();
+    cluster.wait_for_members(&["c1", "c2", "c3"]);
+    cluster.write("the cluster works");
+    cluster.assert_equal(&[0, 1, 2]);
 }

@@ -18,8 +18,7 @@ use prost::Message;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Request, Status};
 
-use crate::common::group::Group;
-use crate::common::{Client, wait_for};
+use crate::common::{Client, Cluster, wait_for};
 
 const HEADER: &str = "probity-on-behalf-of-bin";
 
@@ -49,14 +48,14 @@ struct Direct {
 }
 
 impl Direct {
-    fn new(group: &Group, member: usize, user: &str) -> Direct {
+    fn new(cluster: &Cluster, member: usize, user: &str) -> Direct {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         Direct {
             runtime,
-            address: group.address(member),
-            tls: group.tls.as_ref().map(|dir| TlsFiles::new(dir.join(user))),
+            address: cluster.address(member),
+            tls: cluster.tls.as_ref().map(|dir| TlsFiles::new(dir.join(user))),
         }
     }
 
@@ -92,47 +91,45 @@ impl Direct {
 }
 
 /// Picks one follower. Returns the positions of that follower and of the leader in `group.servers`.
-fn follower(group: &Group) -> (usize, usize) {
-    let leader = group.leader();
+fn follower(cluster: &Cluster) -> (usize, usize) {
+    let leader = cluster.leader();
     ((0..3).find(|i| *i != leader).expect("a follower"), leader)
 }
 
 /// Starts three coordinators without TLS, and creates a probe by sending the request to a follower.
 /// Returns the group, a client of that follower, the follower's position in the group, and the
 /// leader's position.
-fn plain(dir: &Path) -> (Group, Direct, usize, usize) {
-    let group = Group::start(dir, 3, 3);
-    group.wait_for_members(&["c1", "c2", "c3"]);
-    let (at, leader) = follower(&group);
-    let one = Direct::new(&group, at, "");
+fn plain(dir: &Path) -> (Cluster, Direct, usize, usize) {
+    let cluster = Cluster::start(dir, 3);
+    cluster.wait_for_members(&["c1", "c2", "c3"]);
+    let (at, leader) = follower(&cluster);
+    let one = Direct::new(&cluster, at, "");
     one.apply(probe("shop", "till")).expect("applied through a follower");
-    (group, one, at, leader)
+    (cluster, one, at, leader)
 }
 
-fn start(dir: &Path) -> Group {
-    let group = Group::start_secure(
-        dir,
-        3,
-        3,
-        &[
+fn start(dir: &Path) -> Cluster {
+    let cluster = Cluster::builder(dir)
+        .members(3)
+        .tls(&[
             "--client",
             "anna=operator:shop,chaos:shop",
             "--client",
             "otto=viewer:shop",
             "--prober",
             "e1",
-        ],
-    );
-    group.wait_for_members(&["c1", "c2", "c3"]);
-    group
+        ])
+        .start();
+    cluster.wait_for_members(&["c1", "c2", "c3"]);
+    cluster
 }
 
 /// Only a coordinator may name the user on whose behalf it forwards a request.
 #[test]
 fn forged_user_of_a_forwarded_request_is_rejected() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = start(dir.path());
-    let (at, leader) = follower(&group);
+    let cluster = start(dir.path());
+    let (at, leader) = follower(&cluster);
     let as_admin = OnBehalfOf {
         origin: "192.0.2.1:1".to_owned(),
         certificate: Some(ShownCertificate {
@@ -153,7 +150,7 @@ fn forged_user_of_a_forwarded_request_is_rejected() {
     };
     for member in [at, leader] {
         for user in ["otto", "anna", "me", "e1"] {
-            let refused = Direct::new(&group, member, user)
+            let refused = Direct::new(&cluster, member, user)
                 .operator(async |mut c| c.apply(forged(probe("search", "forged"))).await)
                 .expect_err("forged");
             assert!(refused.code() == Code::PermissionDenied, "{user}: {refused:?}");
@@ -166,7 +163,7 @@ fn forged_user_of_a_forwarded_request_is_rejected() {
     // A coordinator may forward a request, but only to the leader: a follower does not forward it
     // again.
     let by_c = |member: usize| {
-        Direct::new(&group, member, "c1")
+        Direct::new(&cluster, member, "c1")
             .operator(async |mut c| c.apply(forged(probe("search", "till"))).await)
     };
     let refused = by_c(at).expect_err("a second hop");
@@ -178,12 +175,12 @@ fn forged_user_of_a_forwarded_request_is_rejected() {
     // Only requests that change something are forwarded.
     let mut read = Request::new(ReadRequest { path: "/api/v1/probes".to_owned(), stale: false });
     read.metadata_mut().insert_bin(HEADER, MetadataValue::from_bytes(&as_admin.encode_to_vec()));
-    let refused = Direct::new(&group, leader, "c1")
+    let refused = Direct::new(&cluster, leader, "c1")
         .operator(async |mut c| c.read(read).await)
         .expect_err("a read");
     assert!(refused.message().contains("is not forwarded"), "{refused:?}");
     assert!(
-        !(0..3).any(|i| group.servers[i].as_ref().is_some_and(|s| s.log().contains("panicked")))
+        !(0..3).any(|i| cluster.servers[i].as_ref().is_some_and(|s| s.log().contains("panicked")))
     );
 }
 
@@ -192,18 +189,18 @@ fn forged_user_of_a_forwarded_request_is_rejected() {
 #[test]
 fn client_switches_to_a_configured_leader() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = start(dir.path());
-    let (at, leader) = follower(&group);
-    let one = Direct::new(&group, at, "anna");
+    let cluster = start(dir.path());
+    let (at, leader) = follower(&cluster);
+    let one = Direct::new(&cluster, at, "anna");
     for (configured, expected) in [(vec![at], at), (vec![at, leader], leader)] {
-        let addresses = configured.iter().map(|i| group.address(*i)).collect();
+        let addresses = configured.iter().map(|i| cluster.address(*i)).collect();
         let mut operator = Operator::new(addresses, one.tls.clone(), Duration::from_secs(10));
         for name in ["till", "basket"] {
             let request = probe("shop", name);
             one.runtime
                 .block_on(operator.call(async |mut c| c.apply(request.clone()).await))
                 .expect("applied");
-            assert_eq!(operator.address(), Some(group.address(expected).as_str()));
+            assert_eq!(operator.address(), Some(cluster.address(expected).as_str()));
         }
     }
 }
@@ -213,10 +210,10 @@ fn client_switches_to_a_configured_leader() {
 #[test]
 fn missing_leader_is_reported() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (mut group, one, at, leader) = plain(dir.path());
+    let (mut cluster, one, at, leader) = plain(dir.path());
     // Without a quorum nothing is changed, and the error tells clients to retry.
     for i in (0..3).filter(|i| *i != at) {
-        group.server(i).kill9();
+        cluster.server(i).kill9();
     }
     let refused = one.apply(probe("shop", "lost")).expect_err("no leader");
     assert!(matches!(refused.code(), Code::Unavailable | Code::DeadlineExceeded), "{refused:?}");
@@ -233,8 +230,8 @@ fn missing_leader_is_reported() {
         })
         .expect("the halt is accepted");
     assert!(!halted.committed);
-    group.run(leader);
-    let all_servers = Client { server: group.client.server.clone(), tls_dir: None };
+    cluster.run(leader);
+    let all_servers = Client { server: cluster.client.server.clone(), tls_dir: None };
     all_servers.wait_json("the halt", &["status"], |s| s["halt"]["reason"] == "alone");
     let reply = wait_for("the change", || one.apply(probe("shop", "late")).ok());
     assert_eq!(reply.changes.len(), 1);
@@ -246,21 +243,21 @@ fn missing_leader_is_reported() {
 #[test]
 fn outcome_is_unknown_if_the_leader_dies_during_a_change() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (mut group, one, at, leader) = plain(dir.path());
-    group.server(leader).signal(Signal::SIGSTOP);
+    let (mut cluster, one, at, leader) = plain(dir.path());
+    cluster.server(leader).signal(Signal::SIGSTOP);
     let result = std::thread::scope(|scope| {
-        let result = scope.spawn(|| Direct::new(&group, at, "").apply(probe("shop", "late")));
+        let result = scope.spawn(|| Direct::new(&cluster, at, "").apply(probe("shop", "late")));
         // Give the follower time to forward the change. If the leader died before that, the
         // follower would find no leader.
         std::thread::sleep(Duration::from_millis(300));
-        group.servers[leader].as_ref().expect("it was started").signal(Signal::SIGKILL);
+        cluster.servers[leader].as_ref().expect("it was started").signal(Signal::SIGKILL);
         result.join().expect("no panic")
     });
     let refused = result.expect_err("no answer");
     assert_eq!(Refusal::of(&refused), Some(Refusal::Unknown), "{refused:?}");
     let reply = wait_for("the change", || one.apply(probe("shop", "late")).ok());
     assert_eq!((reply.changes.len(), reply.changes[0].action.as_str()), (1, "created"));
-    let all_servers = Client { server: group.client.server.clone(), tls_dir: None };
+    let all_servers = Client { server: cluster.client.server.clone(), tls_dir: None };
     let audit = all_servers.json(&["audit", "--for", "Probe/late"]).expect("the audit");
     assert_eq!(audit["items"].as_array().map(Vec::len), Some(1), "{audit}");
 }
@@ -270,8 +267,8 @@ fn outcome_is_unknown_if_the_leader_dies_during_a_change() {
 #[test]
 fn retried_delete_succeeds() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (group, one, _, leader) = plain(dir.path());
-    let direct_to_leader = Direct::new(&group, leader, "");
+    let (cluster, one, _, leader) = plain(dir.path());
+    let direct_to_leader = Direct::new(&cluster, leader, "");
     let request = DeleteRequest {
         request_id: "once".to_owned(),
         key: Some(key("shop", "till")),
@@ -341,8 +338,8 @@ fn change_everything(anna: &Direct, me: &Direct) {
 /// Checks that the audit log records the name and address of the user who made each change. A
 /// follower forwarded the changes, but must not appear as their author. The argument `at` is that
 /// follower's position in the group.
-fn check_audit(group: &Group, at: usize) {
-    let audit = group.client.json(&["audit"]).expect("the audit");
+fn check_audit(cluster: &Cluster, at: usize) {
+    let audit = cluster.client.json(&["audit"]).expect("the audit");
     let items: Vec<_> =
         audit["items"].as_array().expect("items").iter().map(|i| i["status"].clone()).collect();
     let by =
@@ -375,9 +372,9 @@ fn check_audit(group: &Group, at: usize) {
 #[test]
 fn client_can_change_everything_through_a_follower() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = start(dir.path());
-    let (at, _) = follower(&group);
-    let anna = Direct::new(&group, at, "anna");
+    let cluster = start(dir.path());
+    let (at, _) = follower(&cluster);
+    let anna = Direct::new(&cluster, at, "anna");
 
     // A retry with the same request id is applied only once.
     for _ in 0..2 {
@@ -400,14 +397,14 @@ fn client_can_change_everything_through_a_follower() {
             && refused.message().contains("in namespace \"search\""),
         "{refused:?}"
     );
-    let refused = Direct::new(&group, at, "otto")
+    let refused = Direct::new(&cluster, at, "otto")
         .apply(probe("shop", "other"))
         .expect_err("he may only read");
     assert!(refused.message().contains("otto (viewer:shop) may not do this"), "{refused:?}");
 
-    let me = Direct::new(&group, at, "me");
+    let me = Direct::new(&cluster, at, "me");
     change_everything(&anna, &me);
-    check_audit(&group, at);
+    check_audit(&cluster, at);
 
     // A revocation also applies to forwarded requests.
     me.access(async |mut c| c.revoke(revoke("anna")).await).expect("revoked");
@@ -416,6 +413,6 @@ fn client_can_change_everything_through_a_follower() {
         anna.apply(probe("shop", "late")).err().filter(|s| s.message().contains("was revoked"))
     });
     assert_eq!(refused.code(), Code::Unauthenticated);
-    let kept = group.client.json(&["get", "probes", "-A"]).expect("a list");
+    let kept = cluster.client.json(&["get", "probes", "-A"]).expect("a list");
     assert_eq!(kept["items"].as_array().map(Vec::len), Some(0), "{kept}");
 }

@@ -1,9 +1,8 @@
 //! Tests a disk that is really full: a small file system in memory. Mounting one needs root.
 //! Without root, these tests say so and do nothing.
 
-use crate::common::group::Group;
 use crate::common::small::SmallDisk;
-use crate::common::{Client, wait_for};
+use crate::common::{Client, Cluster, wait_for};
 
 #[test]
 fn cluster_keeps_working_when_the_leaders_disk_is_full() {
@@ -11,9 +10,9 @@ fn cluster_keeps_working_when_the_leaders_disk_is_full() {
     let mounts: Option<Vec<SmallDisk>> =
         (1..=3).map(|i| SmallDisk::mount(&dir.path().join(format!("c{i}")), "16m")).collect();
     let Some(mounts) = mounts else { return };
-    let mut group = Group::start(dir.path(), 3, 3);
-    group.write("before");
-    let full = group.leader();
+    let mut cluster = Cluster::start(dir.path(), 3);
+    cluster.write("before");
+    let full = cluster.leader();
     let name = format!("c{}", full + 1);
     mounts[full].fill();
     let file = dir.path().join("large.yaml");
@@ -26,13 +25,13 @@ fn cluster_keeps_working_when_the_leaders_disk_is_full() {
              {{url: \"{url}\"}}}}\n"
         );
         std::fs::write(&file, text).expect("a file");
-        group.client.run(&["apply", "-f", &file.display().to_string()]);
-        group.server(full).log().contains("the disk is full").then_some(())
+        cluster.client.run(&["apply", "-f", &file.display().to_string()]);
+        cluster.server(full).log().contains("the disk is full").then_some(())
     });
-    group.client.wait_json("another leader", &["status"], |s| {
+    cluster.client.wait_json("another leader", &["status"], |s| {
         s["leader"]["name"].is_string() && s["leader"]["name"] != name.as_str()
     });
-    let said = group.client.wait_json("the status to show the full disk", &["status"], |s| {
+    let said = cluster.client.wait_json("the status to show the full disk", &["status"], |s| {
         s["degraded"].to_string().contains("its disk is full")
     });
     assert!(
@@ -41,9 +40,9 @@ fn cluster_keeps_working_when_the_leaders_disk_is_full() {
             .contains(&format!("member {name} is silent: its disk is full")),
         "{said}"
     );
-    group.write("without it");
+    cluster.write("without it");
 
-    let alone = Client { server: group.address(full), tls_dir: None };
+    let alone = Client { server: cluster.address(full), tls_dir: None };
     let read = alone.run(&["status", "--stale", "-o", "json"]);
     assert!(read.out.contains("its disk is full") && read.err.contains("stale: the"), "{read:?}");
     let refused = alone.run(&["halt", "--reason", "refused"]);
@@ -55,11 +54,11 @@ fn cluster_keeps_working_when_the_leaders_disk_is_full() {
     );
 
     mounts[full].free();
-    group.wait_for_members(&["c1", "c2", "c3"]);
-    group.write("together again");
-    group.assert_equal(&[0, 1, 2]);
+    cluster.wait_for_members(&["c1", "c2", "c3"]);
+    cluster.write("together again");
+    cluster.assert_equal(&[0, 1, 2]);
     assert!(
-        group.servers[full].as_mut().is_some_and(|s| s.ended().is_none()),
+        cluster.servers[full].as_mut().is_some_and(|s| s.ended().is_none()),
         "the coordinator must recover without a restart"
     );
 }

@@ -7,13 +7,12 @@ use probity_replica::{Config, LOG_FILE_NAMES, LogFile, Replica, StoreFiles};
 use redb::backends::FileBackend;
 use serde_json::Value;
 
-use crate::common::group::Group;
-use crate::common::{Pager, wait_for};
+use crate::common::{Cluster, Recorder, wait_for};
 
 /// Stops a member, changes its stored state outside the log, and starts it again.
-fn tamper(group: &mut Group, i: usize, change: impl FnOnce(&mut State)) {
-    assert_eq!(group.server(i).stop(), 0);
-    let dir = group.data(i);
+fn tamper(cluster: &mut Cluster, i: usize, change: impl FnOnce(&mut State)) {
+    assert_eq!(cluster.server(i).stop(), 0);
+    let dir = cluster.data(i);
     let log = LOG_FILE_NAMES.map(|name| -> LogFile {
         let file = File::options().read(true).write(true).open(dir.join(name)).expect(name);
         Box::new(FileBackend::new(file).expect(name))
@@ -24,20 +23,20 @@ fn tamper(group: &mut Group, i: usize, change: impl FnOnce(&mut State)) {
     replica.damage_state(change);
     replica.flush().expect("written");
     drop(replica);
-    group.run(i);
+    cluster.run(i);
 }
 
-fn set_silence_counter(group: &mut Group, i: usize, value: u64) {
-    tamper(group, i, |state| state.meta_mut().next_silence = value);
+fn set_silence_counter(cluster: &mut Cluster, i: usize, value: u64) {
+    tamper(cluster, i, |state| state.meta_mut().next_silence = value);
 }
 
 /// Waits until `cluster status` says this of every member's state.
-fn wait_for_states(group: &Group, wanted: &str) {
+fn wait_for_states(cluster: &Cluster, wanted: &str) {
     wait_for(&format!("states that are all {wanted:?}"), || {
         // Members compare their states after changes.
-        group.write("a change");
+        cluster.write("a change");
         std::thread::sleep(std::time::Duration::from_millis(500));
-        let members = group.client.json(&["cluster", "status"])?;
+        let members = cluster.client.json(&["cluster", "status"])?;
         let is_wanted =
             |m: &Value| m["status"]["state"] == wanted && m["status"]["reachable"] == true;
         members["items"].as_array()?.iter().all(is_wanted).then_some(())
@@ -47,7 +46,7 @@ fn wait_for_states(group: &Group, wanted: &str) {
 #[test]
 fn states_that_differ_page_and_are_repaired_once_there_is_a_majority() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (mut group, pager) = (Group::start(dir.path(), 3, 3), Pager::start());
+    let (mut cluster, pager) = (Cluster::start(dir.path(), 3), Recorder::start());
     let resources = format!(
         "apiVersion: probity/v1\nkind: Receiver\nmetadata: {{name: pager}}\n\
          spec: {{webhook: {{url: \"http://{}/\"}}}}\n---\n\
@@ -55,24 +54,28 @@ fn states_that_differ_page_and_are_repaired_once_there_is_a_majority() {
          spec: {{match: {{severity: page}}, receivers: [pager]}}\n",
         pager.address
     );
-    group.client.apply(dir.path(), &resources);
-    wait_for_states(&group, "equal");
+    cluster.client.apply(dir.path(), &resources);
+    wait_for_states(&cluster, "equal");
 
     // With c3 stopped, c1 finds no majority to repair itself from before c2 is damaged too.
-    assert_eq!(group.server(2).stop(), 0);
-    set_silence_counter(&mut group, 0, 100);
-    set_silence_counter(&mut group, 1, 200);
-    group.run(2);
-    wait_for_states(&group, "differs");
-    let said = group.client.run(&["cluster", "status"]);
+    assert_eq!(cluster.server(2).stop(), 0);
+    set_silence_counter(&mut cluster, 0, 100);
+    set_silence_counter(&mut cluster, 1, 200);
+    cluster.run(2);
+    wait_for_states(&cluster, "differs");
+    let said = cluster.client.run(&["cluster", "status"]);
     assert!(said.code == 1 && said.out.contains("no majority had the same state"), "{said:?}");
     wait_for("a page", || {
-        pager.pages().iter().find(|page| page.to_string().contains("ProbityStateDiffers")).map(drop)
+        pager
+            .bodies()
+            .iter()
+            .find(|page| page.to_string().contains("ProbityStateDiffers"))
+            .map(drop)
     });
 
-    set_silence_counter(&mut group, 1, 0);
-    wait_for_states(&group, "equal");
-    assert!(group.server(0).log().contains("replaced the state of this member"));
-    assert_eq!(group.client.run(&["cluster", "status"]).code, 0);
-    group.assert_equal(&[0, 1, 2]);
+    set_silence_counter(&mut cluster, 1, 0);
+    wait_for_states(&cluster, "equal");
+    assert!(cluster.server(0).log().contains("replaced the state of this member"));
+    assert_eq!(cluster.client.run(&["cluster", "status"]).code, 0);
+    cluster.assert_equal(&[0, 1, 2]);
 }

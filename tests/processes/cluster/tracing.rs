@@ -7,22 +7,22 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::common::collector::Collector;
-use crate::common::group::Group;
-use crate::common::{Client, Server, free_ports, quick_slo};
+use crate::common::{Client, Cluster, Server, free_ports, quick_slo};
 
 #[test]
 fn change_is_one_trace_from_the_command_to_the_apply() {
     let dir = tempfile::tempdir().expect("a directory");
     let collector = Collector::start();
-    let group = Group::start_in(dir.path(), 3, collector.environment());
-    group.wait_for_members(&["c1", "c2", "c3"]);
-    let leader = group.leader();
+    let cluster =
+        Cluster::builder(dir.path()).members(3).environment(collector.environment()).start();
+    cluster.wait_for_members(&["c1", "c2", "c3"]);
+    let leader = cluster.leader();
     let follower = (0..3).find(|i| *i != leader).expect("a follower");
     let file = dir.path().join("receiver.yaml");
     let text = "apiVersion: probity/v1\nkind: Receiver\nmetadata: {name: team}\nspec: {webhook: \
         {url: \"http://127.0.0.1:9/\"}}\n";
     std::fs::write(&file, text).expect("a file");
-    let client = Client { server: group.address(follower), tls_dir: None };
+    let client = Client { server: cluster.address(follower), tls_dir: None };
 
     let mut apply = client.command(&["apply", "-f", file.to_str().expect("a path")]);
     let applied = apply.envs(collector.environment()).output().expect("it runs");
@@ -42,27 +42,20 @@ fn change_is_one_trace_from_the_command_to_the_apply() {
 
 /// Starts the demo shop (`probity shop`) and a prober. The prober has a fault proxy in front of the
 /// shop. Returns both processes, and the port of the proxy.
-fn start_prober(dir: &Path, group: &Group, environment: &[(String, String)]) -> (Vec<Server>, u16) {
+fn start_prober(dir: &Path, cluster: &Cluster) -> (Vec<Server>, u16) {
     let ports = free_ports(4);
     let address = |i: usize| format!("127.0.0.1:{}", ports[i]);
     let shop = Server::start(
         &["shop", "--http", &address(0), "--tcp", &address(1), "--dns", &address(2)],
         &dir.join("shop.log"),
     );
-    let config = dir.join("p1.yaml");
-    let text = format!(
-        "name: p1\ncoordinators: [\"{}\"]\ndataDir: {}\nfaults: {{allow: [proxy.reset]}}\n\
-         proxies: [{{name: shop, listen: \"{}\", upstream: \"{}\"}}]\nallowLoopback: true\n\
-         selfCheck: {{route: false, resolver: false}}\n",
-        group.address(0),
-        dir.join("p1").display(),
+    let config = format!(
+        "faults: {{allow: [proxy.reset]}}\n\
+         proxies: [{{name: shop, listen: {:?}, upstream: {:?}}}]",
         address(3),
-        address(0),
+        address(0)
     );
-    std::fs::write(&config, text).expect("a file");
-    let config = config.display().to_string();
-    let arguments = ["prober", "--insecure", "--config", &config];
-    let prober = Server::start_with(&arguments, environment, &dir.join("p1.log"));
+    let prober = cluster.prober("p1", &config);
     (vec![shop, prober], ports[3])
 }
 
@@ -70,10 +63,10 @@ fn start_prober(dir: &Path, group: &Group, environment: &[(String, String)]) -> 
 fn discovery_is_a_trace() {
     let dir = tempfile::tempdir().expect("a directory");
     let collector = Collector::start();
-    let group = Group::start_in(dir.path(), 1, collector.environment());
+    let cluster = Cluster::builder(dir.path()).environment(collector.environment()).start();
     let targets = format!("{{httpSD: {{url: \"http://{}/targets\"}}}}", collector.address);
 
-    group.client.apply(
+    cluster.client.apply(
         dir.path(),
         &format!(
             "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: tills}}\n\
@@ -90,8 +83,8 @@ fn discovery_is_a_trace() {
 fn fault_and_its_notification_are_traces() {
     let dir = tempfile::tempdir().expect("a directory");
     let collector = Collector::start();
-    let group = Group::start_in(dir.path(), 1, collector.environment());
-    let (_servers, proxy) = start_prober(dir.path(), &group, &collector.environment());
+    let cluster = Cluster::builder(dir.path()).environment(collector.environment()).start();
+    let (_servers, proxy) = start_prober(dir.path(), &cluster);
     let resources = format!(
         "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: shop}}\n\
          spec: {{interval: 500ms, timeout: 400ms, target: \"http://127.0.0.1:{proxy}\", \
@@ -109,12 +102,12 @@ fn fault_and_its_notification_are_traces() {
         collector.address,
         quick_slo("default", "shop", "shop"),
     );
-    group.client.apply(dir.path(), &resources);
-    group.client.wait_json("the steady state", &["get", "probe", "shop"], |probe| {
+    cluster.client.apply(dir.path(), &resources);
+    cluster.client.wait_json("the steady state", &["get", "probe", "shop"], |probe| {
         probe["status"]["verdict"] == "up"
     });
 
-    let said = group.client.run(&["gameday", "run", "outage", "--yes", "--detach"]);
+    let said = cluster.client.run(&["gameday", "run", "outage", "--yes", "--detach"]);
 
     assert_eq!(said.code, 0, "{said:?}");
     collector.wait_for_paths("notification", &["c1:notification/c1:attempt".to_owned()]);
@@ -163,7 +156,7 @@ fn start_tls_server(certificate: &Path) -> (SocketAddr, Arc<AtomicUsize>) {
 #[test]
 fn environment_decides_who_gets_the_traces() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = Group::start_in(dir.path(), 1, Vec::new());
+    let cluster = Cluster::start(dir.path(), 1);
     let certificate = dir.path().join("ca.pem");
     let (address, trusted) = start_tls_server(&certificate);
     let file = dir.path().join("receiver.yaml");
@@ -187,7 +180,7 @@ fn environment_decides_who_gets_the_traces() {
         std::fs::write(&file, text).expect("a file");
         let before = trusted.load(Ordering::SeqCst);
 
-        let mut apply = group.client.command(&["apply", "-f", file.to_str().expect("a path")]);
+        let mut apply = cluster.client.command(&["apply", "-f", file.to_str().expect("a path")]);
         apply.env("OTEL_EXPORTER_OTLP_ENDPOINT", format!("https://{address}"));
         let applied = apply.envs(environment.iter().copied()).output().expect("it runs");
 

@@ -4,8 +4,7 @@
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 
-use crate::common::group::Group;
-use crate::common::{free_ports, probity, wait_for};
+use crate::common::{Cluster, free_ports, probity, wait_for};
 
 /// Starts a command, and closes its output after the first line. Returns its exit code and errors.
 fn read_one_line(mut command: Command) -> (i32, String) {
@@ -82,8 +81,8 @@ fn validate_refuses_a_target_that_can_never_work() {
 #[test]
 fn printed_resource_can_be_applied_and_files_can_be_deleted() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = Group::start_in(dir.path(), 1, Vec::new());
-    let client = &group.client;
+    let cluster = Cluster::start(dir.path(), 1);
+    let client = &cluster.client;
     let file = dir.path().join("resources.yaml");
     let file = file.to_str().expect("a path");
     std::fs::write(file, RESOURCES).expect("a file");

@@ -7,17 +7,18 @@ use probity_rpc::client::Operator;
 use probity_rpc::v1::{ApplyRequest, SourceFile};
 use serde_json::Value;
 
-use crate::common::group::Group;
-use crate::common::{Client, CommandOutput, PATIENCE, Pager, answers_text, probity, run};
+use crate::common::{
+    Client, Cluster, CommandOutput, PATIENCE, Recorder, answers_text, probity, run,
+};
 
 fn fixture(name: &str) -> String {
     format!("{}/tests/fixtures/4742b6e/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
-fn start(dir: &Path) -> Group {
-    let group = Group::start(dir, 1, 1);
-    group.leader();
-    group
+fn start(dir: &Path) -> Cluster {
+    let cluster = Cluster::start(dir, 1);
+    cluster.leader();
+    cluster
 }
 
 fn run_with_file(client: &Client, dir: &Path, args: &[&str], text: &str) -> CommandOutput {
@@ -33,24 +34,24 @@ fn count(list: Option<Value>) -> Option<usize> {
 #[test]
 fn scenarios_validate_and_apply_and_their_export_applies() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = start(dir.path());
+    let cluster = start(dir.path());
     let scenarios = fixture("scenarios");
     // The coordinator connects to receivers, so the demo gets the test's own.
     let demo = std::fs::read_to_string(fixture("scenarios/demo.yaml")).expect("the demo");
-    let demo = demo.replace("127.0.0.1:18090", &Pager::start().address.to_string());
+    let demo = demo.replace("127.0.0.1:18090", &Recorder::start().address.to_string());
 
     for said in [
         run(&["validate", "-f", &scenarios]),
         // The other files name hosts outside of this machine, so they are only tried.
-        group.client.run(&["apply", "--dry-run", "-f", &scenarios]),
-        run_with_file(&group.client, dir.path(), &["apply"], &demo),
-        run_with_file(&group.client, dir.path(), &["diff"], &demo),
+        cluster.client.run(&["apply", "--dry-run", "-f", &scenarios]),
+        run_with_file(&cluster.client, dir.path(), &["apply"], &demo),
+        run_with_file(&cluster.client, dir.path(), &["diff"], &demo),
     ] {
         assert_eq!(said.code, 0, "{said:?}");
     }
-    let exported = group.client.run(&["get", "scenario", "shop-outage", "-o", "yaml"]).out;
+    let exported = cluster.client.run(&["get", "scenario", "shop-outage", "-o", "yaml"]).out;
     assert!(exported.contains("undo: descriptor-lifetime"), "{exported}");
-    let again = run_with_file(&group.client, dir.path(), &["apply"], &exported);
+    let again = run_with_file(&cluster.client, dir.path(), &["apply"], &exported);
     assert!(again.out.contains("shop-outage unchanged"), "{again:?}");
 }
 
@@ -70,8 +71,8 @@ fn contexts_are_read() {
 #[test]
 fn file_with_only_comments_is_a_warning_but_never_prunes() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = start(dir.path());
-    let (client, comments) = (&group.client, "# nothing yet\n---\n# more later\n");
+    let cluster = start(dir.path());
+    let (client, comments) = (&cluster.client, "# nothing yet\n---\n# more later\n");
     client.apply(dir.path(), &receivers(1));
 
     let applied = run_with_file(client, dir.path(), &["apply"], comments);
@@ -85,7 +86,7 @@ fn file_with_only_comments_is_a_warning_but_never_prunes() {
         ..ApplyRequest::default()
     };
     let by_grpc = tokio::runtime::Runtime::new().expect("a runtime").block_on(async {
-        let mut operator = Operator::new(vec![group.address(0)], None, PATIENCE);
+        let mut operator = Operator::new(vec![cluster.address(0)], None, PATIENCE);
         operator.call(async |mut c| c.apply(request.clone()).await).await
     });
 
@@ -96,7 +97,7 @@ fn file_with_only_comments_is_a_warning_but_never_prunes() {
 }
 
 fn receivers(count: usize) -> String {
-    let pager = Pager::start().address;
+    let pager = Recorder::start().address;
     let receiver = |n| {
         format!(
             "apiVersion: probity/v1\nkind: Receiver\nmetadata: {{name: r{n}, labels: {{app: a}}}}\n\
@@ -109,15 +110,15 @@ fn receivers(count: usize) -> String {
 #[test]
 fn lists_without_a_limit_are_whole() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = start(dir.path());
-    group.client.apply(dir.path(), &receivers(1_100));
+    let cluster = start(dir.path());
+    cluster.client.apply(dir.path(), &receivers(1_100));
     let get = |path: &str| {
-        let answer = answers_text(group.ports[1], path)?;
+        let answer = answers_text(cluster.ports[1], path)?;
         serde_json::from_str(answer.split_once("\r\n\r\n")?.1).ok()
     };
 
     assert_eq!(count(get("/api/v1/receivers")), Some(1_100));
     assert_eq!(count(get("/api/v1/receivers?limit=1000")), Some(1_000));
     assert_eq!(count(get("/api/v1/probes?paged=true")), Some(0));
-    assert_eq!(count(group.client.json(&["get", "receivers"])), Some(1_100));
+    assert_eq!(count(cluster.client.json(&["get", "receivers"])), Some(1_100));
 }

@@ -8,7 +8,7 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use serde_json::Value;
 
-use crate::common::{Client, Server, free_ports, wait_for};
+use crate::common::Cluster;
 
 const SEEDS: u64 = 200;
 /// Values that are valid YAML without quotes, and that some YAML reader does not take as text.
@@ -102,7 +102,8 @@ impl Generator {
 #[test]
 fn applying_the_output_of_get_changes_nothing() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (_server, client) = coordinator(dir.path());
+    let cluster = Cluster::builder(dir.path()).config("allowLoopback: false").start();
+    let client = cluster.client.clone();
     let (mut documents, mut headers) = (Vec::new(), Vec::new());
     for seed in 0..SEEDS {
         let mut generator = Generator(StdRng::seed_from_u64(seed));
@@ -133,21 +134,4 @@ fn applying_the_output_of_get_changes_nothing() {
         };
         assert_eq!(&shown, text, "seed {seed}");
     }
-}
-
-fn coordinator(dir: &std::path::Path) -> (Server, Client) {
-    let ports = free_ports(2);
-    let (http, grpc) = (format!("127.0.0.1:{}", ports[0]), format!("127.0.0.1:{}", ports[1]));
-    let config = dir.join("c1.yaml");
-    let text = format!(
-        "cluster: shop\nname: c1\ndataDir: {}\nlisten: {{http: '{http}', grpc: '{grpc}'}}\n\
-         initialMembers: {{c1: '{grpc}'}}\n",
-        dir.join("c1").display()
-    );
-    std::fs::write(&config, text).expect("a file");
-    let args = ["coordinator", "--insecure", "--config", config.to_str().expect("a path")];
-    let server = Server::start(&args, &dir.join("c1.log"));
-    let client = Client { server: grpc, tls_dir: None };
-    wait_for("the cluster", || (client.run(&["cluster", "init"]).code == 0).then_some(()));
-    (server, client)
 }

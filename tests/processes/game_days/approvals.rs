@@ -3,8 +3,7 @@
 
 use std::path::Path;
 
-use crate::common::group::Group;
-use crate::common::{Client, NO_SELF_CHECK, Pager, Server, free_ports, wait_for};
+use crate::common::{Client, Cluster, Recorder, Server, free_ports, wait_for};
 
 const PEOPLE: [&str; 6] =
     ["--client", "anna=operator,chaos", "--client", "otto=operator", "--prober", "p1"];
@@ -21,8 +20,8 @@ fn scenario(more: &str) -> String {
     document("Scenario", "outage", &format!("{spec}, {more}"))
 }
 
-fn client(group: &Group, name: &str) -> Client {
-    Client { tls_dir: group.tls.as_ref().map(|tls| tls.join(name)), ..group.client.clone() }
+fn client(cluster: &Cluster, name: &str) -> Client {
+    Client { tls_dir: cluster.tls.as_ref().map(|tls| tls.join(name)), ..cluster.client.clone() }
 }
 
 fn assert_refused(client: &Client, args: &[&str], reason: &str) {
@@ -34,8 +33,8 @@ fn assert_refused(client: &Client, args: &[&str], reason: &str) {
 #[test]
 fn operator_can_neither_schedule_faults_nor_lift_the_policy() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = Group::start_secure(dir.path(), 1, 1, &PEOPLE);
-    let (anna, otto) = (client(&group, "anna"), client(&group, "otto"));
+    let cluster = Cluster::builder(dir.path()).tls(&PEOPLE).start();
+    let (anna, otto) = (client(&cluster, "anna"), client(&cluster, "otto"));
     let file = dir.path().join("refused.yaml").display().to_string();
     let refuse = |client: &Client, text: &str, reason: &str| {
         std::fs::write(&file, text).expect("a file");
@@ -43,7 +42,7 @@ fn operator_can_neither_schedule_faults_nor_lift_the_policy() {
     };
     let yearly = scenario("schedule: {cron: 0 10 1 1 *}");
     let policy = document("GameDayPolicy", "rules", "approval: required");
-    group.client.apply(dir.path(), &policy);
+    cluster.client.apply(dir.path(), &policy);
 
     refuse(&otto, &yearly, "may not start game days");
     refuse(&anna, &yearly.replace("1 1 *", "30 2 *"), "spec.schedule.cron");
@@ -60,30 +59,26 @@ fn operator_can_neither_schedule_faults_nor_lift_the_policy() {
 }
 
 /// Starts a shop, and a prober with a fault proxy in front of it. Returns the proxy's address too.
-fn start_shop(dir: &Path, group: &Group) -> (Server, Server, String) {
+fn start_shop(dir: &Path, cluster: &Cluster) -> (Server, Server, String) {
     let at: Vec<String> = free_ports(4).iter().map(|port| format!("127.0.0.1:{port}")).collect();
     let args = ["shop", "--http", &at[0], "--tcp", &at[1], "--dns", &at[2]];
     let shop = Server::start(&args, &dir.join("shop.log"));
-    let (home, coordinator) = (dir.display(), group.address(0));
-    let text = format!(
-        "name: p1\ncoordinators: [{coordinator:?}]\ndataDir: {home}/p1\n\
-         tls: {{dir: {home}/tls/p1}}\nfaults: {{allow: [proxy.reset]}}\nallowLoopback: true\n\
-         proxies: [{{name: shop, listen: {:?}, upstream: {:?}}}]\n{NO_SELF_CHECK}",
+    let config = format!(
+        "faults: {{allow: [proxy.reset]}}\n\
+         proxies: [{{name: shop, listen: {:?}, upstream: {:?}}}]",
         at[3], at[0]
     );
-    let config = format!("{home}/p1.yaml");
-    std::fs::write(&config, text).expect("a file");
-    (shop, Server::start(&["prober", "--config", &config], &dir.join("p1.log")), at[3].clone())
+    (shop, cluster.prober("p1", &config), at[3].clone())
 }
 
 #[test]
 fn approved_game_day_is_diverted_until_its_outage_outlasts_it() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = Group::start_secure(dir.path(), 1, 1, &PEOPLE);
-    let (mut shop, _prober, proxy) = start_shop(dir.path(), &group);
-    let (admin, anna) = (&group.client, client(&group, "anna"));
-    let (oncall, drills) = (Pager::start(), Pager::start());
-    let hook = |pager: &Pager| format!("webhook: {{url: \"http://{}\"}}", pager.address);
+    let cluster = Cluster::builder(dir.path()).tls(&PEOPLE).start();
+    let (mut shop, _prober, proxy) = start_shop(dir.path(), &cluster);
+    let (admin, anna) = (&cluster.client, client(&cluster, "anna"));
+    let (oncall, drills) = (Recorder::start(), Recorder::start());
+    let hook = |pager: &Recorder| format!("webhook: {{url: \"http://{}\"}}", pager.address);
     let probe = format!("interval: 1s, target: \"http://{proxy}\", alerts: [{{downFor: 1s}}]");
     admin.apply(dir.path(), &document("Probe", "shop", &probe));
     admin.wait_json("the shop", &["get", "probe", "shop"], |p| p["status"]["verdict"] == "up");
@@ -104,17 +99,17 @@ fn approved_game_day_is_diverted_until_its_outage_outlasts_it() {
     wait_for("the request", || run.log().contains("waits for a second person").then_some(()));
     let approve = ["gameday", "approve", "outage", "--yes"];
     assert_refused(&anna, &approve, "another person must approve it");
-    assert_refused(&client(&group, "otto"), &approve, "needs chaos or admin");
+    assert_refused(&client(&cluster, "otto"), &approve, "needs chaos or admin");
     let said = admin.run(&approve);
     assert!(said.out.contains("outage-1 started"), "{said:?}");
 
-    let diverted = wait_for("the diverted page", || drills.pages().pop()).to_string();
+    let diverted = wait_for("the diverted page", || drills.bodies().pop()).to_string();
     assert!(diverted.contains("[game day] mine"), "{diverted}");
-    assert!(oncall.pages().is_empty(), "{:?}", oncall.pages());
+    assert!(oncall.bodies().is_empty(), "{:?}", oncall.bodies());
 
     wait_for("the command to follow", || run.log().contains("INJECTED").then_some(()));
     shop.kill9();
     assert_eq!(run.stop_by(nix::sys::signal::Signal::SIGINT), 4, "{}", run.log());
-    let real = wait_for("the real page", || oncall.pages().pop()).to_string();
+    let real = wait_for("the real page", || oncall.bodies().pop()).to_string();
     assert!(!real.contains("[game day]") && !real.contains("game_day"), "{real}");
 }

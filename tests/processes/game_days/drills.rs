@@ -1,33 +1,22 @@
 //! Drills a probe of a real server, and closes its gaps with the suggested lines.
 
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 
 use probity_api::{Drill, DrillOutcome, List};
 
-use crate::alerts::probe_alerts::start_prober;
-use crate::common::Pager;
-use crate::common::group::Group;
+use crate::common::{Cluster, Recorder, Response};
 
 fn start_shop() -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let address = listener.local_addr().expect("its address");
-    std::thread::spawn(move || {
-        for mut stream in listener.incoming().flatten() {
-            let _ = stream.read(&mut [0; 4_096]);
-            let _ = stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 6\r\n\r\nBasket");
-        }
-    });
-    address
+    Recorder::answering(|_| Response::new(200, "Basket")).address
 }
 
 #[test]
 fn suggested_lines_close_the_gaps_and_pages_are_marked() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (shop, pager) = (start_shop(), Pager::start());
-    let group = Group::start(dir.path(), 1, 1);
-    let _prober = start_prober(dir.path(), &group);
-    let client = &group.client;
+    let (shop, pager) = (start_shop(), Recorder::start());
+    let cluster = Cluster::start(dir.path(), 1);
+    let _prober = cluster.prober("e1", "");
+    let client = &cluster.client;
     let head = |kind| format!("---\napiVersion: probity/v1\nkind: {kind}\nmetadata: {{name: web}}");
     let mut file = format!(
         "{}\nspec: {{webhook: {{url: 'http://{}/'}}}}\n{}\nspec: {{receivers: [web]}}\n{}\n\
@@ -61,7 +50,7 @@ fn suggested_lines_close_the_gaps_and_pages_are_marked() {
     let (code, after) = drill(&file);
 
     assert_eq!(code, 0, "{after:#?}");
-    let pages = pager.pages();
+    let pages = pager.bodies();
     assert!(pages.len() >= 7, "{pages:?}");
     assert!(pages.iter().all(|page| page.to_string().contains("[drill] web")), "{pages:?}");
 }

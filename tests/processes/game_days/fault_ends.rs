@@ -6,20 +6,18 @@
 //!
 //! The remaining tests stop coordinators while a `probity` command shows a game day's progress.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
-use crate::common::group::Group;
-use crate::common::{Client, Server, free_ports, wait_for};
+use crate::common::{Client, Cluster, Server, free_ports, wait_for};
 
 /// The processes of one test: coordinators, a prober, and a demo service (`probity shop`). The
 /// prober runs a fault proxy, which forwards to the demo service.
 struct System {
-    group: Group,
+    cluster: Cluster,
     prober: Option<Server>,
-    config: PathBuf,
     _shop: Server,
 }
 
@@ -30,29 +28,21 @@ impl System {
     }
 
     fn start_with(dir: &Path, coordinators: usize, hold: &str) -> System {
-        let group = Group::start(dir, coordinators, coordinators);
+        let cluster = Cluster::start(dir, coordinators);
         let ports = free_ports(4);
         let address = |i: usize| format!("127.0.0.1:{}", ports[i]);
         let shop = Server::start(
             &["shop", "--http", &address(0), "--tcp", &address(1), "--dns", &address(2)],
             &dir.join("shop.log"),
         );
-        let config = dir.join("p1.yaml");
-        let text = format!(
-            "name: p1\ncoordinators: [{}]\ndataDir: {}\nfaults: {{allow: [proxy.reset]}}\n\
-             proxies: [{{name: shop, listen: \"{}\", upstream: \"{}\"}}]\nallowLoopback: true\n\
-             selfCheck: {{route: false, resolver: false}}\n",
-            (0..coordinators)
-                .map(|i| format!("{:?}", group.address(i)))
-                .collect::<Vec<_>>()
-                .join(", "),
-            dir.join("p1").display(),
+        let config = format!(
+            "faults: {{allow: [proxy.reset]}}\n\
+             proxies: [{{name: shop, listen: {:?}, upstream: {:?}}}]",
             address(3),
-            address(0),
+            address(0)
         );
-        std::fs::write(&config, text).expect("a file");
-        let mut system = System { group, prober: None, config, _shop: shop };
-        system.start_prober();
+        let prober = Some(cluster.prober("p1", &config));
+        let system = System { cluster, prober, _shop: shop };
         system.client().apply(
             dir,
             &format!(
@@ -72,13 +62,11 @@ impl System {
     }
 
     fn client(&self) -> &Client {
-        &self.group.client
+        &self.cluster.client
     }
 
     fn start_prober(&mut self) {
-        let config = self.config.display().to_string();
-        let log = self.config.with_extension("log");
-        self.prober = Some(Server::start(&["prober", "--insecure", "--config", &config], &log));
+        self.prober = Some(self.cluster.restart_prober("p1"));
     }
 
     fn wait_until_up(&self) {
@@ -142,10 +130,10 @@ fn prober_that_stops_alone_reports_after_its_next_start() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut system = System::start(dir.path());
     system.disturb();
-    system.group.server(0).kill9();
+    system.cluster.server(0).kill9();
     let code = system.prober.take().expect("it runs").stop();
     assert_eq!(code, 0);
-    system.group.run(0);
+    system.cluster.run(0);
     let day = system.day("an answer", |day| day["status"].is_object());
     assert_ne!(
         day["status"]["phase"], "ended",
@@ -180,15 +168,15 @@ fn command_follows_a_game_day_while_most_coordinators_hang() {
     // The command tries the coordinators in order. c1 and c2 will hang, so it tries c3 last.
     wait_for("c1 to lead", || {
         system.client().run(&["cluster", "transfer", "c1"]);
-        (system.group.leader() == 0).then_some(())
+        (system.cluster.leader() == 0).then_some(())
     });
     let mut run = system.follow(dir.path());
     for i in [0, 1] {
-        system.group.server(i).signal(Signal::SIGSTOP);
+        system.cluster.server(i).signal(Signal::SIGSTOP);
     }
     std::thread::sleep(std::time::Duration::from_secs(12));
     for i in [0, 1] {
-        system.group.server(i).signal(Signal::SIGCONT);
+        system.cluster.server(i).signal(Signal::SIGCONT);
     }
 
     let code = wait_for("the end of the command", || run.ended());
@@ -203,7 +191,7 @@ fn command_that_stops_following_says_that_the_game_day_continues() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut system = System::start(dir.path());
     let mut run = system.follow(dir.path());
-    system.group.server(0).kill9();
+    system.cluster.server(0).kill9();
     let code = wait_for("the end of the command", || run.ended());
     let log = run.log();
     assert!(code == 3 && log.contains("error: no coordinator answers"), "{code}: {log}");

@@ -8,35 +8,27 @@ use std::path::Path;
 use nix::sys::signal::Signal;
 use pulldown_cmark::{Event, Options, Parser};
 
-use crate::common::group::Group;
-use crate::common::{CommandOutput, NO_SELF_CHECK, Pager, Server, free_ports, wait_for};
+use crate::common::{Cluster, CommandOutput, Recorder, Server, free_ports, wait_for};
 
 const MARKUP: &str = "<b>a</b> | *b* ]]> &amp; \"c\" `d` [e](f) \\";
 
 /// A cluster with TLS, one prober, and a service.
 struct System {
-    group: Group,
+    cluster: Cluster,
     shop: Server,
     _prober: Server,
-    pager: Pager,
+    pager: Recorder,
 }
 
 impl System {
     fn start(dir: &Path) -> System {
-        let group = Group::start_secure(dir, 1, 1, &["--prober", "p1"]);
+        let cluster = Cluster::builder(dir).tls(&["--prober", "p1"]).start();
         let at: Vec<String> = free_ports(3).iter().map(|p| format!("127.0.0.1:{p}")).collect();
         let args = ["shop", "--http", &at[0], "--tcp", &at[1], "--dns", &at[2]];
-        let (shop, pager) = (Server::start(&args, &dir.join("shop.log")), Pager::start());
-        let (pid, home, coordinator) = (shop.id(), dir.display(), group.address(0));
-        let config = format!("{home}/p1.yaml");
-        let text = format!(
-            "name: p1\ncoordinators: [\"{coordinator}\"]\ndataDir: {home}/p1\n\
-             tls: {{dir: {home}/tls/p1}}\nallowLoopback: true\n\
-             faults: {{commands: [sh -c 'kill -STOP {pid}', sh -c 'kill -CONT {pid}']}}\n\
-             {NO_SELF_CHECK}"
-        );
-        std::fs::write(&config, text).expect("a file");
-        let _prober = Server::start(&["prober", "--config", &config], &dir.join("p1.log"));
+        let (shop, pager) = (Server::start(&args, &dir.join("shop.log")), Recorder::start());
+        let pid = shop.id();
+        let commands = format!("[sh -c 'kill -STOP {pid}', sh -c 'kill -CONT {pid}']");
+        let _prober = cluster.prober("p1", &format!("faults: {{commands: {commands}}}"));
         let resource = |kind: &str, spec: String| {
             format!("apiVersion: probity/v1\nkind: {kind}\nmetadata: {{name: shop}}\n{spec}\n---\n")
         };
@@ -53,18 +45,20 @@ impl System {
             resource("Route", "spec: {receivers: [shop]}".to_owned()),
             resource("Scenario", scenario),
         ];
-        group.client.apply(dir, &resources.concat());
-        group.client.wait_json("up", &["get", "probe", "shop"], |p| p["status"]["verdict"] == "up");
-        System { group, shop, _prober, pager }
+        cluster.client.apply(dir, &resources.concat());
+        cluster
+            .client
+            .wait_json("up", &["get", "probe", "shop"], |p| p["status"]["verdict"] == "up");
+        System { cluster, shop, _prober, pager }
     }
 
     fn gameday(&self, args: &[&str]) -> CommandOutput {
-        self.group.client.run(&[&["gameday"], args].concat())
+        self.cluster.client.run(&[&["gameday"], args].concat())
     }
 
     /// Starts a command, and returns when it has stopped the service.
     fn inject(&self, dir: &Path, args: &[&str]) -> Server {
-        let command = self.group.client.command(&[&["gameday"], args].concat());
+        let command = self.cluster.client.command(&[&["gameday"], args].concat());
         let run = Server::spawn(command, &dir.join("run.log"));
         wait_for("the fault", || {
             (run.log().contains("INJECTED") && self.is_stopped()).then_some(())
@@ -95,7 +89,7 @@ fn sigterm_undoes_a_step_and_each_format_reports_the_page() {
     let refused = system.gameday(&["run", "shop", "--yes", "--set", "signal=KILL"]);
     assert!(refused.err.contains("is not allowed on this host"), "{refused:?}");
     let mut run = system.inject(dir.path(), &["run", "shop", "--yes"]);
-    system.group.client.wait_json("the page", &["get", "gameday", "shop-1"], |day| {
+    system.cluster.client.wait_json("the page", &["get", "gameday", "shop-1"], |day| {
         day["status"]["pages"][0]["toldAt"].is_string()
     });
     assert_eq!(system.gameday(&["note", "shop-1", MARKUP]).code, 0);
@@ -103,7 +97,7 @@ fn sigterm_undoes_a_step_and_each_format_reports_the_page() {
     assert_eq!(run.stop(), 4, "{}", run.log());
 
     assert!(!system.is_stopped());
-    assert!(!system.pager.pages().is_empty());
+    assert!(!system.pager.bodies().is_empty());
     assert!(run.log().contains("report  https://127.0.0.1:"), "{}", run.log());
     let [terminal, xml, markdown] =
         ["table", "junit", "markdown"].map(|o| system.gameday(&["report", "shop-1", "-o", o]).out);

@@ -1,13 +1,11 @@
 //! Stops a coordinator for most of each second, so that it cannot keep up. Reports must wait in the
 //! probers' spools without a loss, and the coordinator's memory must stay bounded.
 
-use std::path::Path;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
-use crate::common::group::Group;
-use crate::common::{NO_SELF_CHECK, Server, answers_text, assert_account, free_ports, wait_for};
+use crate::common::{Cluster, Server, answers_text, assert_account, free_ports, wait_for};
 
 const CHECKS: usize = 100;
 /// How many seconds the test keeps the coordinator slow. Probers report a steadily good check every
@@ -33,21 +31,9 @@ fn metric(port: u16, name: &str, labels: &[&str]) -> Option<u64> {
 }
 
 /// Starts prober number `i`, which serves its metrics at this port.
-fn start_prober(dir: &Path, group: &Group, i: usize, port: u16) -> Server {
-    let config = format!(
-        "{NO_SELF_CHECK}\
-         name: p{i}\ncoordinators: [\"{}\"]\ndataDir: {}\nlisten: {{http: \
-         \"127.0.0.1:{}\"}}\nlabels: {{zone: z{i}}}\nallowLoopback: true\n",
-        group.address(0),
-        dir.join(format!("p{i}")).display(),
-        port,
-    );
-    let path = dir.join(format!("p{i}.yaml"));
-    std::fs::write(&path, config).expect("a file");
-    Server::start(
-        &["prober", "--insecure", "--config", &path.display().to_string()],
-        &dir.join(format!("p{i}.log")),
-    )
+fn start_prober(cluster: &Cluster, i: usize, port: u16) -> Server {
+    let config = format!("listen: {{http: '127.0.0.1:{port}'}}\nlabels: {{zone: z{i}}}");
+    cluster.prober(&format!("p{i}"), &config)
 }
 
 /// Returns the YAML of a probe with many targets. Half of the targets accept connections and half
@@ -70,9 +56,9 @@ fn probe_of_many(open_port: u16) -> String {
 }
 
 /// Checks that the cluster has accounted for every run of the probers, and that none was lost.
-fn check_account(group: &Group, ports: &[u16]) {
+fn check_account(cluster: &Cluster, ports: &[u16]) {
     let status =
-        group.client.wait_json("nothing pending", &["status"], |s| s["runs"]["pending"] == 0);
+        cluster.client.wait_json("nothing pending", &["status"], |s| s["runs"]["pending"] == 0);
     assert_account(&status);
     let runs = &status["runs"];
     for reason in ["spool_dropped", "spool_replaced", "prober_lost"] {
@@ -96,26 +82,26 @@ fn check_account(group: &Group, ports: &[u16]) {
 fn slow_coordinator_loses_no_reports() {
     let _processors = crate::common::take_processors();
     let dir = tempfile::tempdir().expect("a directory");
-    let mut group = Group::start(dir.path(), 1, 1);
+    let mut cluster = Cluster::start(dir.path(), 1);
     let ports = free_ports(2);
-    let probers = [0, 1].map(|i| start_prober(dir.path(), &group, i, ports[i]));
-    group.client.wait_json("the probers", &["status"], |s| s["probers"]["alive"] == 2);
-    group.client.apply(dir.path(), &probe_of_many(ports[0]));
-    group.client.wait_json("reports", &["status"], |s| {
+    let probers = [0, 1].map(|i| start_prober(&cluster, i, ports[i]));
+    cluster.client.wait_json("the probers", &["status"], |s| s["probers"]["alive"] == 2);
+    cluster.client.apply(dir.path(), &probe_of_many(ports[0]));
+    cluster.client.wait_json("reports", &["status"], |s| {
         s["runs"]["good"].as_u64() > Some(100) && s["runs"]["bad"].as_u64() > Some(100)
     });
 
-    let usual = group.server(0).memory_kib();
+    let usual = cluster.server(0).memory_kib();
     let (mut waiting, mut memory) = (0, 0);
     for _ in 0..ROUNDS {
-        group.server(0).signal(Signal::SIGSTOP);
+        cluster.server(0).signal(Signal::SIGSTOP);
         std::thread::sleep(Duration::from_millis(850));
         waiting = waiting.max(
             ports.iter().filter_map(|port| metric(*port, "probity_prober_spool_rows", &[])).sum(),
         );
-        group.server(0).signal(Signal::SIGCONT);
+        cluster.server(0).signal(Signal::SIGCONT);
         std::thread::sleep(Duration::from_millis(150));
-        memory = memory.max(group.server(0).memory_kib());
+        memory = memory.max(cluster.server(0).memory_kib());
     }
     println!(
         "rows waiting in the spools: {waiting}; memory of the coordinator: {usual} KiB before, at \
@@ -125,7 +111,7 @@ fn slow_coordinator_loses_no_reports() {
     assert!(memory < usual + EXTRA_KIB_MAX, "{usual} KiB before, {memory} KiB later");
 
     // The coordinator is fast again, so every run must arrive exactly once.
-    let deleted = group.client.run(&["delete", "probe", "many"]);
+    let deleted = cluster.client.run(&["delete", "probe", "many"]);
     assert_eq!(deleted.code, 0, "{deleted:?}");
     for port in &ports {
         wait_for("the spools to be empty", || {
@@ -136,9 +122,9 @@ fn slow_coordinator_loses_no_reports() {
         });
         assert_eq!(metric(*port, "probity_prober_dropped_slots_total", &[]), Some(0));
     }
-    check_account(&group, &ports);
+    check_account(&cluster, &ports);
     assert!(
-        group.server(0).log().lines().all(|l| !l.contains("panicked"))
+        cluster.server(0).log().lines().all(|l| !l.contains("panicked"))
             && probers.iter().all(|p| !p.log().contains("panicked"))
     );
 }
@@ -146,35 +132,23 @@ fn slow_coordinator_loses_no_reports() {
 #[test]
 fn reports_are_acknowledged_after_a_change_of_cluster() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut group = Group::start(dir.path(), 1, 1);
-    let config = format!(
-        "name: p0\ncoordinators: [\"{}\"]\ndataDir: {}\nallowLoopback: true\nselfCheck: {{route: \
-         false, resolver: false}}\n",
-        group.address(0),
-        dir.path().join("p0").display(),
-    );
-    let path = dir.path().join("p0.yaml");
-    std::fs::write(&path, config).expect("a file");
-    let log = dir.path().join("p0.log");
-    let args = ["prober", "--insecure", "--config", &path.display().to_string()];
-    let _prober = Server::start(&args, &log);
+    let mut cluster = Cluster::start(dir.path(), 1);
+    let _prober = cluster.prober("p0", "");
     let alive = |status: &serde_json::Value| status["probers"]["alive"] == 1;
-    group.client.wait_json("the prober", &["status"], alive);
+    cluster.client.wait_json("the prober", &["status"], alive);
 
-    assert_eq!(group.server(0).stop(), 0);
-    std::fs::remove_dir_all(group.data(0)).expect("the data directory is deleted");
-    group.run(0);
-    wait_for("the new cluster", || {
-        (group.client.run(&["cluster", "init"]).code == 0).then_some(())
-    });
+    assert_eq!(cluster.server(0).stop(), 0);
+    std::fs::remove_dir_all(cluster.data(0)).expect("the data directory is deleted");
+    cluster.run(0);
+    cluster.init();
     // The target refuses connections. Rows of bad runs are sent at once.
     let probe = "apiVersion: probity/v1\nkind: Probe\nmetadata: {name: closed}\nspec: {interval: \
         500ms, timeout: 400ms, target: \"127.0.0.1:9\", tcp: {}}\n";
-    group.client.apply(dir.path(), probe);
+    cluster.client.apply(dir.path(), probe);
     let many = |status: &serde_json::Value| status["runs"]["bad"].as_u64() > Some(20);
-    group.client.wait_json("bad runs", &["status"], many);
+    cluster.client.wait_json("bad runs", &["status"], many);
 
-    let prober = group.client.json(&["get", "prober", "p0"]).expect("the prober");
+    let prober = cluster.client.json(&["get", "prober", "p0"]).expect("the prober");
     let spooled = prober["status"]["spooledRows"].as_u64();
     assert!(spooled.is_some_and(|rows| rows < 10), "{prober}");
 }

@@ -15,9 +15,8 @@ use prost::Message;
 
 use crate::common;
 use crate::common::crowd::{Crowd, IdleConnection, Target, connect, hold, outsider};
-use crate::common::group::Group;
 use crate::common::{
-    NO_SELF_CHECK, Pager, Server, answers_text, assert_account, probity, quick_slo, wait_for,
+    Cluster, Recorder, Server, answers_text, assert_account, probity, quick_slo, wait_for,
     with_open_files,
 };
 
@@ -66,71 +65,55 @@ spec: {{match: {{severity: page}}, receivers: [pager]}}
     )
 }
 
-fn start_prober(group: &Group, port: u16) -> Server {
-    let tls = group.tls.as_ref().expect("a secure group");
-    let config = format!(
-        "{NO_SELF_CHECK}\
-         name: e1\ncoordinators: [{}]\ndataDir: {}\nlisten: {{http: \"{}\"}}\ntls: {{dir: \
-         {}}}\nallowLoopback: true\n",
-        (0..3).map(|i| format!("\"{}\"", group.address(i))).collect::<Vec<_>>().join(", "),
-        text(&group.dir.join("e1")),
-        local(port),
-        text(&tls.join("e1"))
-    );
-    let file = group.dir.join("e1.yaml");
-    std::fs::write(&file, config).expect("a file");
-    let command = with_open_files(OPEN_FILES_MAX, &probity(&["prober", "--config", &text(&file)]));
-    Server::spawn(command, &group.dir.join("e1.log"))
-}
-
 #[test]
 fn idle_outsiders_block_nothing() {
     let _processors = crate::common::take_processors();
     allow_own_connections();
     let dir = tempfile::tempdir().expect("a directory");
-    let mut group = Group::start_secure(dir.path(), 3, 3, &["--prober", "e1"]);
-    group.open_files_max = Some(OPEN_FILES_MAX);
+    let mut cluster = Cluster::builder(dir.path()).members(3).tls(&["--prober", "e1"]).start();
+    cluster.open_files_max = Some(OPEN_FILES_MAX);
     for i in 0..3 {
-        assert_eq!(group.server(i).stop(), 0);
-        group.run(i);
-        group.wait_for_members(&["c1", "c2", "c3"]);
+        assert_eq!(cluster.server(i).stop(), 0);
+        cluster.run(i);
+        cluster.wait_for_members(&["c1", "c2", "c3"]);
     }
     let scraped = common::free_ports(1)[0];
-    let prober = start_prober(&group, scraped);
-    let (target, pager) = (TcpListener::bind("127.0.0.1:0").expect("a port"), Pager::start());
+    let prober = cluster.prober("e1", &format!("listen: {{http: '{}'}}", local(scraped)));
+    let (target, pager) = (TcpListener::bind("127.0.0.1:0").expect("a port"), Recorder::start());
     let port = target.local_addr().expect("its address").port();
-    group.client.apply(dir.path(), &resources(port, pager.address));
-    group.client.wait_json("good runs", &["status"], |s| s["runs"]["good"].as_u64() > Some(4));
+    cluster.client.apply(dir.path(), &resources(port, pager.address));
+    cluster.client.wait_json("good runs", &["status"], |s| s["runs"]["good"].as_u64() > Some(4));
 
-    let leader = group.leader();
+    let leader = cluster.leader();
     let grpc = Target {
-        address: group.address(leader).parse().expect("an address"),
+        address: cluster.address(leader).parse().expect("an address"),
         name: "127.0.0.1",
         protocol: "h2",
     };
-    let http = Target { address: local(group.ports[3 + leader]), protocol: "http/1.1", ..grpc };
+    let http = Target { address: local(cluster.ports[3 + leader]), protocol: "http/1.1", ..grpc };
     let metrics = Target { address: local(scraped), name: "probity-prober", ..http };
-    let authority = group.tls.clone().expect("a secure group");
+    let authority = cluster.tls.clone().expect("a secure group");
     let crowd =
         Crowd::start(&authority, &[grpc, http, metrics], ADDRESSES, CONNECTIONS_PER_ADDRESS);
     let all = usize::from(ADDRESSES) * CONNECTIONS_PER_ADDRESS * 3;
     wait_for("all outsiders to come", || (crowd.tried() >= all).then_some(()));
 
     drop(target);
-    let page = wait_for("the page", || pager.pages().first().cloned());
+    let page = wait_for("the page", || pager.bodies().first().cloned());
     assert_eq!(page["data"]["status"], "firing", "{page}");
-    group.client.apply(dir.path(), &resources(port, "127.0.0.1:9".parse().expect("an address")));
-    group.client.wait_json("all members", &["cluster", "status"], |m| {
+    cluster.client.apply(dir.path(), &resources(port, "127.0.0.1:9".parse().expect("an address")));
+    cluster.client.wait_json("all members", &["cluster", "status"], |m| {
         m["items"].as_array().is_some_and(|all| {
             all.len() == 3 && all.iter().all(|member| member["status"]["reachable"] == true)
         })
     });
-    let status = group.client.wait_json("the prober", &["status"], |s| s["probers"]["alive"] == 1);
+    let status =
+        cluster.client.wait_json("the prober", &["status"], |s| s["probers"]["alive"] == 1);
     assert_account(&status);
     let missed = &status["runs"]["missed"];
     assert!(missed["prober_error"].as_u64().unwrap_or(0) == 0, "{missed}");
     drop(crowd);
-    let logs = (0..3).map(|i| group.server(i).log()).chain([prober.log()]);
+    let logs = (0..3).map(|i| cluster.server(i).log()).chain([prober.log()]);
     for log in logs {
         assert!(!log.contains("Too many open files"), "{log}");
         assert!(log.contains(&format!("limit={OPEN_FILES_MAX}")), "the limit is raised: {log}");
@@ -218,9 +201,9 @@ type Way = (&'static str, Box<dyn FnOnce() + Send>);
 #[test]
 fn clients_that_stall_are_closed() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = Group::start_secure(dir.path(), 1, 1, &[]);
-    let authority = group.tls.clone().expect("a secure group");
-    let (grpc, http) = (local(group.ports[0]), local(group.ports[1]));
+    let cluster = Cluster::builder(dir.path()).tls(&[]).start();
+    let authority = cluster.tls.clone().expect("a secure group");
+    let (grpc, http) = (local(cluster.ports[0]), local(cluster.ports[1]));
     let shake_hands = |to: SocketAddr, protocols: &[&str]| {
         let config = outsider(&authority, protocols);
         let held = hold([127, 0, 0, 1].into(), to, "127.0.0.1", &config).expect("a connection");
@@ -281,21 +264,22 @@ fn clients_that_stall_are_closed() {
 #[test]
 fn call_that_is_never_read_ends_its_connection() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = Group::start(dir.path(), 1, 1);
+    let cluster = Cluster::start(dir.path(), 1);
     let receiver = |n: usize| {
         format!(
             "apiVersion: probity/v1\nkind: Receiver\nmetadata: {{name: r{n}}}\nspec: {{webhook: \
              {{url: \"http://127.0.0.1:9/\"}}}}\n"
         )
     };
-    group.client.apply(dir.path(), &(0..500).map(receiver).collect::<Vec<_>>().join("---\n"));
+    cluster.client.apply(dir.path(), &(0..500).map(receiver).collect::<Vec<_>>().join("---\n"));
     let read = ReadRequest { path: "/api/v1/receivers".to_owned(), ..ReadRequest::default() };
     let mut message = vec![0; 5];
     message[4] = read.encoded_len() as u8;
     message.extend(read.encode_to_vec());
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     runtime.block_on(async {
-        let stream = tokio::net::TcpStream::connect(group.address(0)).await.expect("a connection");
+        let stream =
+            tokio::net::TcpStream::connect(cluster.address(0)).await.expect("a connection");
         let (mut calls, connection) = http2::Builder::new(TokioExecutor::new())
             .initial_stream_window_size(1_000)
             .handshake(TokioIo::new(stream))
@@ -318,8 +302,8 @@ fn call_that_is_never_read_ends_its_connection() {
 #[test]
 fn client_that_never_reads_is_closed() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = Group::start(dir.path(), 1, 1);
-    let mut stream = TcpStream::connect(local(group.ports[1])).expect("a connection");
+    let cluster = Cluster::start(dir.path(), 1);
+    let mut stream = TcpStream::connect(local(cluster.ports[1])).expect("a connection");
     stream.set_write_timeout(Some(common::PATIENCE)).expect("set");
     let request = b"GET / HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n".repeat(1_000);
     // The server stops reading when the client does not read its answers. So this loop ends when

@@ -5,17 +5,16 @@ use probity_proto::v1::*;
 use probity_rpc::client::channel;
 use probity_rpc::v1::fleet_client::FleetClient;
 
-use crate::common::group::Group;
-use crate::common::{NO_SELF_CHECK, Server, wait_for};
+use crate::common::{Cluster, wait_for};
 
 /// Opens a prober's stream with a hello, and returns the coordinator's first message.
 fn say_hello(
-    group: &Group,
+    cluster: &Cluster,
     hello: ProberHello,
 ) -> Result<Option<CoordinatorMessage>, tonic::Status> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("one");
     runtime.block_on(async {
-        let mut client = FleetClient::new(channel(&group.address(0), None).expect("an address"))
+        let mut client = FleetClient::new(channel(&cluster.address(0), None).expect("an address"))
             .max_encoding_message_size(usize::MAX);
         let hello = ProberMessage { message: Some(prober_message::Message::Hello(hello)) };
         client.session(futures_util::stream::iter([hello])).await?.into_inner().message().await
@@ -25,36 +24,25 @@ fn say_hello(
 #[test]
 fn prober_logs_why_its_large_hello_is_refused() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut group = Group::start(dir.path(), 1, 1);
-    group.leader();
+    let mut cluster = Cluster::start(dir.path(), 1);
+    cluster.leader();
     let hello = ProberHello {
         name: "e1".to_owned(),
         version: "x".repeat(15 << 20),
         ..ProberHello::default()
     };
-    let refused = say_hello(&group, hello.clone()).expect_err("15 MB");
+    let refused = say_hello(&cluster, hello.clone()).expect_err("15 MB");
     assert_eq!(refused.code(), tonic::Code::InvalidArgument, "{refused:?}");
     let why = "the software version of a prober has 15728640 bytes, at most 128 are allowed";
     assert_eq!(refused.message(), why);
-    let fine = say_hello(&group, ProberHello { version: "1".to_owned(), ..hello });
+    let fine = say_hello(&cluster, ProberHello { version: "1".to_owned(), ..hello });
     assert!(fine.expect("a normal hello is accepted").is_some());
 
     // A real prober logs the reason.
-    let config = format!(
-        "{NO_SELF_CHECK}\
-         name: e2\ncoordinators: [\"{}\"]\ndataDir: {}\nlabels: {{note: {}}}\nallowLoopback: \
-         true\n",
-        group.address(0),
-        dir.path().join("e2").display(),
-        "x".repeat(2_000)
-    );
-    let path = dir.path().join("e2.yaml");
-    std::fs::write(&path, config).expect("a file");
-    let args = ["prober", "--insecure", "--config", &path.display().to_string()];
-    let prober = Server::start(&args, &dir.path().join("e2.log"));
+    let prober = cluster.prober("e2", &format!("labels: {{note: {}}}", "x".repeat(2_000)));
     wait_for("the refusal in the prober's log", || {
         let why = "the value of label \"note\" of the prober has 2000 bytes, at most 1024";
         prober.log().replace('\\', "").contains(why).then_some(())
     });
-    assert!(!group.server(0).log().contains("panicked"), "{}", group.server(0).log());
+    assert!(!cluster.server(0).log().contains("panicked"), "{}", cluster.server(0).log());
 }

@@ -6,10 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::common::cgroup::Cgroup;
-use crate::common::group::Group;
-use crate::common::{
-    Client, NO_SELF_CHECK, Server, answers_text, free_ports, inside, probity, wait_for,
-};
+use crate::common::{Client, Cluster, Server, answers_text, free_ports, inside, probity, wait_for};
 
 /// Answers each request with `part`, `count` times. Returns the URL.
 fn serve(part: String, count: usize) -> String {
@@ -70,16 +67,11 @@ fn assert_survives(server: &mut Server, client: &Client, dir: &Path) {
 fn prober_survives() {
     let Some(cgroup) = Cgroup::create("probity-prober", "128M") else { return };
     let dir = tempfile::tempdir().expect("a directory");
-    let group = Group::start(dir.path(), 1, 1);
-    let config = format!(
-        "{NO_SELF_CHECK}name: p\ncoordinators: ['{}']\ndataDir: p\nallowLoopback: true",
-        group.address(0)
-    );
-    std::fs::write(dir.path().join("p.yaml"), config).expect("a file");
+    let cluster = Cluster::start(dir.path(), 1);
 
-    let mut prober = start(&cgroup, dir.path(), "prober --config p.yaml --insecure");
+    let mut prober = cluster.spawn("p", inside(cgroup.shell(), &cluster.prober_command("p", "")));
 
-    assert_survives(&mut prober, &group.client, dir.path());
+    assert_survives(&mut prober, &cluster.client, dir.path());
 }
 
 #[test]

@@ -14,7 +14,7 @@ use probity_rpc::client::Operator;
 use probity_rpc::tls::TlsFiles;
 use probity_rpc::v1::{ApplyRequest, ReadRequest, SourceFile};
 
-use crate::common::group::Group;
+use crate::common::Cluster;
 
 /// The number of identities that read (`READERS`), and the number of watches per identity
 /// (`WATCHES`).
@@ -34,9 +34,9 @@ const ANSWER_BYTES: usize = 2 << 20;
 
 /// Returns a client that finds the current leader by itself, as the `probity` command does. The
 /// test cannot use one fixed address, because on a busy host the leader can change at any time.
-fn client(group: &Group, who: &str) -> Operator {
-    let addresses = (0..3).map(|i| group.address(i)).collect();
-    let tls = TlsFiles::new(group.tls.as_ref().expect("TLS").join(who));
+fn client(cluster: &Cluster, who: &str) -> Operator {
+    let addresses = (0..3).map(|i| cluster.address(i)).collect();
+    let tls = TlsFiles::new(cluster.tls.as_ref().expect("TLS").join(who));
     Operator::new(addresses, Some(tls), PATIENCE)
 }
 
@@ -104,8 +104,8 @@ fn no_reader_keeps_a_coordinator_from_its_work() {
     let dir = tempfile::tempdir().expect("a directory");
     let viewers: Vec<String> = (0..READERS).map(|n| format!("v{n}=viewer")).collect();
     let who: Vec<&str> = viewers.iter().flat_map(|v| ["--client", v.as_str()]).collect();
-    let mut group = Group::start_secure(dir.path(), 3, 3, &who);
-    group.leader();
+    let mut cluster = Cluster::builder(dir.path()).members(3).tls(&who).start();
+    cluster.leader();
     let _ = rustls::crypto::ring::default_provider().install_default();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
@@ -113,11 +113,11 @@ fn no_reader_keeps_a_coordinator_from_its_work() {
         .build()
         .expect("a runtime");
     runtime.block_on(async {
-        let mut me = client(&group, "me");
+        let mut me = client(&cluster, "me");
         // The leader also reviews a change with over a thousand resources in short pieces.
         apply(&mut me, "receivers", receivers(RECEIVERS)).await;
         let watches = (0..READERS * WATCHES).map(|n| {
-            let client = client(&group, &format!("v{}", n % READERS));
+            let client = client(&cluster, &format!("v{}", n % READERS));
             watch(client, "/api/v1/receivers?limit=1000", "by-all")
         });
         let done = AtomicBool::new(false);
@@ -129,7 +129,7 @@ fn no_reader_keeps_a_coordinator_from_its_work() {
             done.store(true, Ordering::Relaxed);
         };
         let readers = (0..READERS).map(|n| {
-            let (mut client, done) = (client(&group, &format!("v{n}")), &done);
+            let (mut client, done) = (client(&cluster, &format!("v{n}")), &done);
             async move {
                 while !done.load(Ordering::Relaxed) {
                     for path in ["/api/v1/audit", "/api/v1/receivers", "/api/v1/events"] {
@@ -142,7 +142,7 @@ fn no_reader_keeps_a_coordinator_from_its_work() {
         });
         tokio::join!(write, join_all(readers), join_all(watches));
     });
-    assert_quiet(&mut group);
+    assert_quiet(&mut cluster);
 }
 
 fn large_probe(n: usize) -> String {
@@ -158,10 +158,10 @@ const SEEN_BY_ALL: &str = "apiVersion: probity/v1\nkind: Receiver\nmetadata: {na
 
 /// Checks that every coordinator is still running, and that none has logged a panic or a slow read
 /// of the state.
-fn assert_quiet(group: &mut Group) {
+fn assert_quiet(cluster: &mut Cluster) {
     for i in 0..3 {
-        let log = group.server(i).log();
+        let log = cluster.server(i).log();
         assert!(!log.contains("panicked") && !log.contains("blocked the replica's"), "{log}");
-        assert_eq!(group.server(i).ended(), None, "c{} runs", i + 1);
+        assert_eq!(cluster.server(i).ended(), None, "c{} runs", i + 1);
     }
 }

@@ -10,8 +10,7 @@ use probity_rpc::v1::operator_client::OperatorClient;
 use probity_rpc::v1::{ReadReply, ReadRequest};
 use tonic::{Code, Status, Streaming};
 
-use crate::common::group::Group;
-use crate::common::wait_for;
+use crate::common::{Cluster, wait_for};
 
 /// How many watches one identity may have (coordinator/src/grpc/watches.rs).
 const WATCHES_MAX: usize = 32;
@@ -23,7 +22,7 @@ struct Console {
 }
 
 impl Console {
-    fn new(group: &Group, user: &str) -> Console {
+    fn new(cluster: &Cluster, user: &str) -> Console {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
@@ -32,8 +31,8 @@ impl Console {
             .expect("a runtime");
         Console {
             runtime,
-            address: group.address(0),
-            tls: TlsFiles::new(group.tls.as_ref().expect("TLS").join(user)),
+            address: cluster.address(0),
+            tls: TlsFiles::new(cluster.tls.as_ref().expect("TLS").join(user)),
         }
     }
 
@@ -51,14 +50,11 @@ impl Console {
 #[test]
 fn number_of_watches_is_limited_per_identity() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut group = Group::start_secure(
-        dir.path(),
-        1,
-        1,
-        &["--client", "anna=operator", "--client", "otto=viewer"],
-    );
-    group.leader();
-    let (anna, otto) = (Console::new(&group, "anna"), Console::new(&group, "otto"));
+    let mut cluster = Cluster::builder(dir.path())
+        .tls(&["--client", "anna=operator", "--client", "otto=viewer"])
+        .start();
+    cluster.leader();
+    let (anna, otto) = (Console::new(&cluster, "anna"), Console::new(&cluster, "otto"));
     let mut open: Vec<_> = (0..WATCHES_MAX)
         .map(|n| anna.watch().unwrap_or_else(|e| panic!("watch {n}: {e}")))
         .collect();
@@ -73,7 +69,7 @@ fn number_of_watches_is_limited_per_identity() {
     let first = otto.runtime.block_on(others.message()).expect("no error").expect("a reading");
     assert!(first.json.contains("\"leader\""), "{}", first.json);
     // All open watches receive a change.
-    group.write("seen");
+    cluster.write("seen");
     for stream in &mut open {
         let seen = anna.runtime.block_on(async {
             while let Some(reading) = stream.message().await? {
@@ -88,5 +84,5 @@ fn number_of_watches_is_limited_per_identity() {
     // Closing a watch allows a new one.
     open.truncate(WATCHES_MAX - 1);
     let _again = wait_for("a free watch", || anna.watch().ok());
-    assert!(!group.server(0).log().contains("panicked"), "{}", group.server(0).log());
+    assert!(!cluster.server(0).log().contains("panicked"), "{}", cluster.server(0).log());
 }

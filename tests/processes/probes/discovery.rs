@@ -12,34 +12,22 @@ use hickory_proto::rr::{Name, RData, Record};
 use serde_json::{Value, json};
 
 use crate::common;
-use crate::common::{Client, Server, free_ports, wait_for};
+use crate::common::{Client, Recorder, Response, Server, free_ports, wait_for};
 
 /// The inventory's answer: a status and a body.
 type Answer = Arc<Mutex<(u16, String)>>;
 
 fn inventory() -> (SocketAddr, Answer) {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let address = listener.local_addr().expect("its address");
     let answer: Answer = Arc::new(Mutex::new((200, "[]".to_owned())));
     let served = answer.clone();
-    std::thread::spawn(move || {
-        for mut stream in listener.incoming().flatten() {
-            let mut request = [0; 4096];
-            let read = stream.read(&mut request).unwrap_or(0);
-            let request_text = String::from_utf8_lossy(&request[..read]).to_lowercase();
-            let (mut status, mut body) = served.lock().expect("not poisoned").clone();
-            if !request_text.contains("authorization: bearer hush") {
-                (status, body) = (401, String::new());
-            }
-            let _ = write!(
-                stream,
-                "HTTP/1.1 {status} X\r\ncontent-type: application/json\r\ncontent-length: \
-                 {}\r\nconnection: close\r\n\r\n{body}",
-                body.len()
-            );
+    let server = Recorder::answering(move |request| {
+        if request.header("authorization") != "Bearer hush" {
+            return Response::new(401, "");
         }
+        let (status, body) = served.lock().expect("not poisoned").clone();
+        Response::new(status, &body).header("content-type", "application/json")
     });
-    (address, answer)
+    (server.address, answer)
 }
 
 /// A DNS server that answers with one SRV record per port.
@@ -82,11 +70,11 @@ fn targets(count: usize) -> Vec<u16> {
 }
 
 fn groups(ports: &[u16]) -> String {
-    let group = |(i, port): (usize, &u16)| {
+    let cluster = |(i, port): (usize, &u16)| {
         let labels = json!({"store": format!("s{i}"), "region": "eu", "__meta_row": i.to_string()});
         json!({"targets": [format!("127.0.0.1:{port}")], "labels": labels})
     };
-    Value::from(ports.iter().enumerate().map(group).collect::<Vec<_>>()).to_string()
+    Value::from(ports.iter().enumerate().map(cluster).collect::<Vec<_>>()).to_string()
 }
 
 fn http_get(port: &str, path: &str) -> Option<String> {
@@ -359,15 +347,15 @@ fn targets_survive_failures_and_return() {
 #[test]
 fn build_without_kubernetes_refuses_to_discover_there() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = crate::common::group::Group::start(dir.path(), 1, 1);
+    let cluster = common::Cluster::start(dir.path(), 1);
     let file = dir.path().join("kubernetes.yaml");
     std::fs::write(&file, probe("k8s", "kubernetes: {role: service}")).expect("a file");
 
-    let applied = group.client.run(&["apply", "-f", file.to_str().expect("a path")]);
+    let applied = cluster.client.run(&["apply", "-f", file.to_str().expect("a path")]);
 
     assert_eq!(applied.code, 1, "{applied:?}");
     assert!(applied.err.contains("kubernetes.yaml:6:"), "{applied:?}");
     assert!(applied.err.contains("cargo feature kubernetes"), "{applied:?}");
-    let stored = group.client.json(&["get", "probes"]).expect("a list");
+    let stored = cluster.client.json(&["get", "probes"]).expect("a list");
     assert_eq!(stored["items"], serde_json::json!([]), "{stored}");
 }

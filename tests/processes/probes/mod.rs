@@ -3,6 +3,7 @@
 mod blackbox;
 mod discovery;
 mod files;
+mod kinds;
 mod one_shot;
 mod push;
 mod spool;

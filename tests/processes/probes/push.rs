@@ -4,28 +4,15 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::common::group::Group;
-use crate::common::{Pager, answers_text, wait_for};
+use crate::common::{Cluster, Recorder, answers_text, wait_for};
 
 const TOKEN: &str = "4f1c9a7e5b2d8c3f6a0e";
 
-fn start(dir: &std::path::Path) -> Group {
-    let secrets = dir.join("secrets");
-    std::fs::create_dir(&secrets).expect("a directory");
-    std::fs::write(secrets.join("backup-token"), format!("{TOKEN}\n")).expect("a file");
-    let mut group = Group::prepare(dir, 3, None, Vec::new());
-    for i in 0..3 {
-        group.configure(i, 3);
-        let config = std::fs::read_to_string(group.config(i)).expect("a file");
-        let config = format!("{config}secretsDir: {}\n", secrets.display());
-        std::fs::write(group.config(i), config).expect("a file");
-        group.run(i);
-    }
-    group.init();
-    group
+fn start(dir: &std::path::Path) -> Cluster {
+    Cluster::builder(dir).members(3).secret("backup-token", &format!("{TOKEN}\n")).start()
 }
 
-fn resources(schedule: &str, pager: &Pager) -> String {
+fn resources(schedule: &str, pager: &Recorder) -> String {
     format!(
         "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: backup}}\n\
          spec: {{push: {{{schedule}, token: {{secretRef: backup-token}}}}, \
@@ -39,16 +26,16 @@ fn resources(schedule: &str, pager: &Pager) -> String {
 }
 
 /// Calls `/push/PATH` of a member, and returns the status. Like a job, it retries after a 503.
-fn curl(group: &Group, member: usize, path: &str, options: &[&str]) -> String {
-    let url = format!("http://127.0.0.1:{}/push/{path}", group.ports[3 + member]);
+fn curl(cluster: &Cluster, member: usize, path: &str, options: &[&str]) -> String {
+    let url = format!("http://127.0.0.1:{}/push/{path}", cluster.ports[3 + member]);
     let quiet = ["-s", "--noproxy", "*", "--retry", "5", "-o", "/dev/null", "-w", "%{http_code}"];
     let output = Command::new("curl").args(quiet).args(options).arg(url).output();
     String::from_utf8_lossy(&output.expect("curl runs").stdout).into_owned()
 }
 
-fn status(group: &Group, what: &str, wanted: impl Fn(&Value) -> bool) -> Value {
+fn status(cluster: &Cluster, what: &str, wanted: impl Fn(&Value) -> bool) -> Value {
     let args = ["describe", "probe", "backup"];
-    group.client.wait_json(what, &args, |probe| wanted(&probe["status"]))["status"].clone()
+    cluster.client.wait_json(what, &args, |probe| wanted(&probe["status"]))["status"].clone()
 }
 
 #[test]
@@ -56,9 +43,9 @@ fn job_reports_to_any_coordinator_and_across_a_killed_leader() {
     if probity_test_support::skip_without("curl") {
         return;
     }
-    let (dir, pager) = (tempfile::tempdir().expect("a directory"), Pager::start());
-    let mut group = start(dir.path());
-    group
+    let (dir, pager) = (tempfile::tempdir().expect("a directory"), Recorder::start());
+    let mut cluster = start(dir.path());
+    cluster
         .client
         .apply(dir.path(), &resources("cron: 0 2 29 2 *, timeZone: UTC, grace: 1h", &pager));
     let large = dir.path().join("large");
@@ -75,28 +62,28 @@ fn job_reports_to_any_coordinator_and_across_a_killed_leader() {
         (0, "", &["--data-binary", &large], "413"),
         (1, "/3", &["-d", &output], "200"),
     ] {
-        let got = curl(&group, member, &format!("{TOKEN}{suffix}"), options);
+        let got = curl(&cluster, member, &format!("{TOKEN}{suffix}"), options);
         assert_eq!(got, wanted, "{suffix} {options:?}");
     }
 
-    let probe = status(&group, "the next time", |s| s["push"]["expectedAt"].is_string());
+    let probe = status(&cluster, "the next time", |s| s["push"]["expectedAt"].is_string());
     assert_eq!((&probe["runs"]["good"], &probe["runs"]["bad"]), (&2.into(), &1.into()), "{probe}");
     assert_eq!(probe["lastMessage"], "exit status 3: [secret]: disk full");
-    wait_for("the page", || pager.pages().first().cloned());
+    wait_for("the page", || pager.bodies().first().cloned());
 
-    let leader = group.leader();
-    group.server(leader).kill9();
-    assert_eq!(curl(&group, (leader + 1) % 3, TOKEN, &[]), "200");
-    status(&group, "the recovery", |s| s["verdict"] == "up");
+    let leader = cluster.leader();
+    cluster.server(leader).kill9();
+    assert_eq!(curl(&cluster, (leader + 1) % 3, TOKEN, &[]), "200");
+    status(&cluster, "the recovery", |s| s["verdict"] == "up");
     for survivor in [(leader + 1) % 3, (leader + 2) % 3] {
         wait_for("a page that counts the dead coordinator", || {
-            answers_text(group.ports[3 + survivor], "/")
+            answers_text(cluster.ports[3 + survivor], "/")
                 .filter(|page| page.contains("2 of 3\u{a0}coord"))
         });
     }
 
-    group.client.apply(dir.path(), &resources("every: 1s, grace: 1s", &pager));
-    status(&group, "a silence", |s| s["verdict"] == "down" && s["lastReason"] == "job_silent");
+    cluster.client.apply(dir.path(), &resources("every: 1s, grace: 1s", &pager));
+    status(&cluster, "a silence", |s| s["verdict"] == "down" && s["lastReason"] == "job_silent");
     let mut folders = vec![dir.path().to_owned()];
     while let Some(folder) = folders.pop() {
         for path in std::fs::read_dir(folder).expect("a folder").flatten().map(|e| e.path()) {

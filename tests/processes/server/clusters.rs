@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::up::{Up, good_runs, probe, succeed, wait_for_line};
 use crate::common::{
-    Client, CommandOutput, Pager, Server, assert_account, free_ports, run, wait_for,
+    Client, CommandOutput, Recorder, Server, assert_account, free_ports, run, wait_for,
 };
 
 /// A gRPC address on loopback. The port before it is free too.
@@ -64,7 +64,7 @@ fn folders_of_real_hosts_fit_the_package_and_mistakes_write_nothing() {
 
 #[test]
 fn up_grows_into_a_cluster_that_survives_it_with_all_data() {
-    let (up, hosts, port) = (Up::new(), [host(), host()], Pager::start().address.port());
+    let (up, hosts, port) = (Up::new(), [host(), host()], Recorder::start().address.port());
     up.write("resources/a.yaml", &probe("web", port));
     let mut plain = up.start(&[]);
     succeed(&up.admin(), &["annotate", "before the cluster"]);

@@ -4,9 +4,7 @@ use std::net::TcpListener;
 
 use serde_json::Value;
 
-use crate::alerts::maintenance::start_prober;
-use crate::common::group::Group;
-use crate::common::{Client, free_ports, quick_slo};
+use crate::common::{Client, Cluster, free_ports, quick_slo};
 
 fn assert_says(client: &Client, command: &str, code: i32, words: &str) {
     let said = client.run(&command.split(' ').collect::<Vec<_>>());
@@ -27,8 +25,8 @@ fn kinds_of_parts(budget: &Value) -> Vec<&str> {
 #[test]
 fn outage_is_in_the_budget_the_gate_the_report_and_the_history() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = Group::start(dir.path(), 1, 1);
-    let (client, port) = (&group.client, free_ports(1)[0]);
+    let cluster = Cluster::start(dir.path(), 1);
+    let (client, port) = (&cluster.client, free_ports(1)[0]);
     let service = TcpListener::bind(("127.0.0.1", port)).expect("the port is free");
     let probe = format!(
         "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: door}}\nspec: {{interval: 500ms, \
@@ -39,7 +37,7 @@ fn outage_is_in_the_budget_the_gate_the_report_and_the_history() {
     assert_says(client, "slo budget door --min-left 0%", 1, "No: the budget of door is not known");
     assert_says(client, "slo verify door", 1, "no run has been counted yet");
 
-    let _prober = start_prober(&group, dir.path());
+    let _prober = cluster.prober("e1", "");
     client.wait_json("good runs", &["get", "probe", "door"], |p| p["status"]["verdict"] == "up");
     assert_says(client, "slo budget door --min-left 90%", 0, "Yes:");
     drop(service);
@@ -67,17 +65,17 @@ fn outage_is_in_the_budget_the_gate_the_report_and_the_history() {
 #[test]
 fn viewer_of_one_namespace_gets_no_report_about_another() {
     let dir = tempfile::tempdir().expect("a directory");
-    let group = Group::start_secure(dir.path(), 1, 1, &["--client", "anna=viewer:shop"]);
+    let cluster = Cluster::builder(dir.path()).tls(&["--client", "anna=viewer:shop"]).start();
     for namespace in ["shop", "search"] {
         let probe = format!(
             "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: door, namespace: \
              {namespace}}}\nspec: {{target: \"127.0.0.1:9\", tcp: {{}}}}\n---\n"
         );
         let slo = quick_slo(namespace, "door", "door");
-        group.client.apply(dir.path(), &(probe + &slo));
+        cluster.client.apply(dir.path(), &(probe + &slo));
     }
-    let tls_dir = group.tls.as_ref().map(|tls| tls.join("anna"));
-    let viewer = Client { server: group.client.server.clone(), tls_dir };
+    let tls_dir = cluster.tls.as_ref().map(|tls| tls.join("anna"));
+    let viewer = Client { server: cluster.client.server.clone(), tls_dir };
 
     let all =
         viewer.wait_json("a period", &["slo", "report", "-A"], |all| all["items"][0].is_object());

@@ -10,9 +10,7 @@ use probity_rpc::pki::PROBER_HOST;
 use probity_rpc::tls::TlsFiles;
 use serde_json::Value;
 
-use crate::common::{
-    Client, NO_SELF_CHECK, PATIENCE, Pager, Server, free_ports, quick_slo, run, wait_for,
-};
+use crate::common::{Client, Cluster, PATIENCE, Recorder, Server, free_ports, quick_slo, wait_for};
 
 /// The HTTP ports of the system.
 #[derive(Debug, Clone, Copy)]
@@ -23,7 +21,7 @@ pub(super) enum Site {
 }
 
 pub(super) struct System {
-    _servers: [Server; 2],
+    _servers: (Cluster, Server),
     dir: tempfile::TempDir,
     pub(super) admin: Client,
     /// The ports of each `Site`, then those of gRPC and of the fault proxy, then a closed port.
@@ -34,47 +32,39 @@ impl System {
     pub(super) fn start() -> System {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let (dir, ports) = (tempfile::tempdir().expect("a directory"), free_ports(6));
-        let [http, public, prober, grpc, proxy, closed] =
-            [0, 1, 2, 3, 4, 5].map(|i| format!("127.0.0.1:{}", ports[i]));
-        let (at, pager) = (dir.path().display().to_string(), Pager::start().address.to_string());
-        let who = ["--coordinator", "c1=127.0.0.1", "--prober", "e1", "--admin", "me"];
-        assert_eq!(
-            run(&[&["ca", "init", "--dir", &format!("{at}/tls")], &who[..]].concat()).code,
-            0
-        );
+        let [http, public, prober, proxy, closed] =
+            [0, 1, 2, 4, 5].map(|i| format!("127.0.0.1:{}", ports[i]));
+        let (at, pager) = (dir.path().display().to_string(), Recorder::start().address.to_string());
         let write = |name: &str, text: &str| {
             std::fs::write(dir.path().join(name), text).expect("a file");
             format!("{at}/{name}")
         };
         write("targets.json", &format!(r#"[{{"targets": ["{closed}"], "labels": {{"a": "b"}}}}]"#));
         let blackbox = write("blackbox.yml", "modules: {tcp: {prober: tcp}}\n");
-        let start = |server: &str, name: &str, config: String| {
-            let common =
-                format!("name: {name}\ndataDir: {at}/{name}\ntls: {{dir: {at}/tls/{name}}}");
-            let file =
-                write(&format!("{name}.yaml"), &format!("{common}\nallowLoopback: true\n{config}"));
-            Server::start(&[server, "--config", &file], &dir.path().join(format!("{name}.log")))
-        };
         let coordinator = format!(
-            "cluster: test\nlisten: {{http: '{http}', grpc: '{grpc}'}}\ntargetsDir: {at}\n\
+            "targetsDir: {at}\n\
              statusPage: {{listen: '{public}', title: Shop, services: [{{name: Web, probes: \
              [default/web]}}, {{name: Mail, probes: [default/broken]}}]}}\n"
         );
         let prober = format!(
-            "coordinators: ['{grpc}']\nlisten: {{http: '{prober}'}}\nlabels: {{zone: a}}\n\
-             faults: {{allow: [proxy.*]}}\nblackbox: {{config: {blackbox}}}\n{NO_SELF_CHECK}\
+            "listen: {{http: '{prober}'}}\nlabels: {{zone: a}}\n\
+             faults: {{allow: [proxy.*]}}\nblackbox: {{config: {blackbox}}}\n\
              proxies: [{{name: web, listen: '{proxy}', upstream: '{pager}'}}]\n"
         );
-        let servers = [start("coordinator", "c1", coordinator), start("prober", "e1", prober)];
-        let admin = Client { server: grpc, tls_dir: Some(dir.path().join("tls/me")) };
-        wait_for("the cluster", || (admin.run(&["cluster", "init"]).code == 0).then_some(()));
+        let cluster = Cluster::builder(dir.path())
+            .ports(&[ports[3], ports[0]])
+            .tls(&["--prober", "e1"])
+            .config(&coordinator)
+            .start();
+        let prober = cluster.prober("e1", &prober);
+        let admin = cluster.client.clone();
         admin.wait_json("the prober", &["status"], |status| status["probers"]["alive"] == 1);
         let places = [("PROXY", proxy), ("CLOSED", closed), ("PAGER", pager), ("HTTPS", http)];
         let resources = include_str!("resources.yaml").to_owned();
         let resources = places.iter().fold(resources, |text, (word, to)| text.replace(word, to));
         let slo = quick_slo("default", "web", "web").replace("14.4", "2");
         admin.apply(dir.path(), &format!("{resources}---\n{slo}"));
-        let system = System { _servers: servers, dir, admin, ports };
+        let system = System { _servers: (cluster, prober), dir, admin, ports };
         system.act();
         system
     }

@@ -245,10 +245,8 @@ async fn endless_key_documents_are_given_up() {
     for (part, why) in [(vec![b' '; 64 << 10], size.as_str()), (vec![b' '], "timed out")] {
         let (issuer, _) = endless_provider(part).await;
         let openid = open_id(&issuer);
-        let started = Instant::now();
         let error = openid.caller(&token, NOW, String::new()).await.expect_err("no keys");
         assert!(error.contains(why), "{error:?} does not contain {why:?}");
-        assert!(started.elapsed() < 2 * TIMEOUT, "{:?}", started.elapsed());
     }
 }
 

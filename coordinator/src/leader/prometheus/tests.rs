@@ -1,4 +1,4 @@
-//! Tests the parts that need no server. tests/processes/prometheus uses a real one.
+//! Tests the parts that need no server. tests/processes/slos/prometheus uses a real one.
 
 use probity_core::slo::feed::{COARSE_STEP_US, REPAIR_US};
 use probity_proto::v1::Comparison;

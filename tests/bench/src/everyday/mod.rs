@@ -10,8 +10,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use probity_test_support::free_ports;
 
-use crate::ports::free_ports;
 use crate::stats::print_table;
 use crate::target;
 use systems::{Kind, System};

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use probity_rpc::client::Operator;
 use probity_rpc::v1::ReadRequest;
+use probity_test_support::free_ports;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::usage::Part;
 use crate::cluster::{Cluster, Process};
 use crate::pages::system::{Error, apply, start_prober, wait_for};
-use crate::ports::free_ports;
 use crate::target::{answers, spawn_quiet};
 
 const ZONES: [&str; 3] = ["a", "b", "c"];

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use probity_rpc::client::request_id;
 use probity_rpc::v1::{ApplyRequest, ReadRequest, SourceFile};
+use probity_test_support::free_ports;
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 
 use crate::cluster::{Cluster, Process};
-use crate::ports::free_ports;
 
 pub(crate) type Error = Box<dyn std::error::Error>;
 

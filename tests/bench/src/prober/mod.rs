@@ -21,13 +21,13 @@ use probity_proto::slots::Schedule;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{AssignmentSpec, CheckSpec};
 use probity_resources::{SourceFile, parse};
+use probity_test_support::free_ports;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::bare::Kind;
 use crate::cluster::Process;
-use crate::ports::free_ports;
 use crate::stats::cpu_seconds;
 use crate::target::{self, ADDRESSES};
 use measurements::{measure_cost, measure_lag, measure_scaling, soak};

@@ -8,7 +8,8 @@ use probity_test_support::skip_without;
 
 use super::server::Prometheus;
 use super::{amounts, metric, ratio, slo, try_apply, wait_status};
-use crate::common::group::Group;
+
+use crate::common::Cluster;
 
 const MINUTES: u64 = 28 * 24 * 60;
 /// The old pod restarts after these minutes. The last restart is within the range of fine steps.
@@ -113,8 +114,8 @@ fn new_slo_counts_its_past_exactly() {
     prometheus.backfill(&past.lines.values().map(String::as_str).collect::<String>());
     // With this limit, the ranges of evaluated queries must be read in pieces.
     prometheus.start(&["--query.max-samples=8000"]);
-    let group = Group::start(dir.path(), 1, 1);
-    let client = &group.client;
+    let cluster = Cluster::start(dir.path(), 1);
+    let client = &cluster.client;
 
     client.apply(dir.path(), &(prometheus.data_source() + &slos()));
 

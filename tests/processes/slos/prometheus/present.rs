@@ -10,8 +10,7 @@ use serde_json::Value;
 
 use super::server::Prometheus;
 use super::{amounts, ratio, slo, try_apply, wait_status};
-use crate::common::group::Group;
-use crate::common::{Pager, wait_for};
+use crate::common::{Cluster, Recorder, wait_for};
 
 /// Shows the numbers of good and of bad requests to Prometheus.
 struct Shop {
@@ -43,7 +42,7 @@ impl Shop {
     }
 }
 
-fn resources(pager: &Pager) -> String {
+fn resources(pager: &Recorder) -> String {
     let indicator = ratio("bad", "requests_total{code=\"500\"}", "sum(requests_total)");
     format!(
         "{}---\napiVersion: probity/v1\nkind: BurnRatePolicy\nmetadata: {{name: quick}}\nspec: \
@@ -63,11 +62,11 @@ fn each_request_counts_once_through_outages_and_restarts() {
         return;
     }
     let (dir, shop, pager) =
-        (tempfile::tempdir().expect("a directory"), Shop::start(), Pager::start());
+        (tempfile::tempdir().expect("a directory"), Shop::start(), Recorder::start());
     let job = format!("{{job_name: shop, static_configs: [{{targets: ['{}']}}]}}", shop.address);
     let mut prometheus = Prometheus::new(dir.path(), &job);
-    let mut group = Group::start(dir.path(), 1, 1);
-    let client = group.client.clone();
+    let mut cluster = Cluster::start(dir.path(), 1);
+    let client = cluster.client.clone();
     let counted = |what: &str, expected: [f64; 2]| {
         wait_status(&client, "shop", what, |s| amounts(s) == expected && s["sourceError"].is_null())
     };
@@ -92,11 +91,11 @@ fn each_request_counts_once_through_outages_and_restarts() {
     shop.show([6_000, 700]);
     counted("the first errors", [1_000.0, 700.0]);
     let is_page = |page: &Value| page["data"]["labels"]["severity"] == "page";
-    wait_for("a page", || pager.pages().into_iter().find(is_page));
+    wait_for("a page", || pager.bodies().into_iter().find(is_page));
 
-    group.server(0).kill9();
+    cluster.server(0).kill9();
     shop.show([30, 0]);
-    group.run(0);
+    cluster.run(0);
     counted("a restart of the shop and of the coordinator", [1_030.0, 700.0]);
 
     prometheus.stop();

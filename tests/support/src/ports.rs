@@ -1,4 +1,4 @@
-//! Finds free ports for servers that start later. The benchmarks include this file too.
+//! Finds free ports for servers that start later.
 
 use std::net::TcpListener;
 

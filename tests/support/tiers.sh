@@ -1,0 +1,182 @@
+# shellcheck shell=bash disable=SC2034
+# The tiers of tests/run, and their steps. The step a-b is the function step_a_b.
+
+pure=(core replica resources seeds)
+basic_computing=(units "${pure[@]}")
+basic_waiting=(main-job stored-data)
+full_alone=(processes host-faults prober all-units stored-data)
+full_computing=("${pure[@]}" more-seeds parsers repository examples pages logins behind-nginx)
+full_waiting=(traces alertmanager alert-sources receivers blackbox toxiproxy odd-servers)
+system_alone=(deny put-back-bugs new-seeds fuzz upgrade game-day-kills differences vm packages
+    crates kubernetes)
+declare -A steps_of=(
+    [basic]="build ${basic_computing[*]} ${basic_waiting[*]}"
+    [full]="install full-build ${full_alone[*]} ${full_computing[*]} ${full_waiting[*]}"
+    [system]="install program ${system_alone[*]}"
+)
+
+# Every step builds one of these two sets. Any other, such as `-p probity-core`, changes the
+# features of dependencies, and so compiles them again.
+not_basic=(probity-bench probity-kubernetes probity-fuzz)
+basic_crates=(--workspace "${not_basic[@]/#/--exclude=}")
+all_crates=(--workspace --features full)
+# All other crates of the first set are built in the same way in both. .ci/run checks this.
+crates_with_features=(probity probity-coordinator probity-prober)
+
+built_program=$(realpath -m "${CARGO_TARGET_DIR:-target}/debug/probity")
+test_arguments=()
+
+cargo_test() {
+    if [ "$PROBITY_TIER" = basic ]; then
+        cargo test "${basic_crates[@]}" "$@"
+    else
+        cargo test "${all_crates[@]}" "$@"
+    fi
+}
+
+# rust CARGO_ARGUMENT... -- FILTER...: runs Rust tests. Fails if the filters match none.
+rust() {
+    local log
+    log=$(mktemp -p "$PROBITY_STEPS")
+    cargo_test --no-fail-fast "$@" "${test_arguments[@]}" | tee "$log"
+    if ! grep -qE '^running [1-9]|: test$' "$log"; then
+        echo "no test matches: $* ${test_arguments[*]}" >&2
+        return 1
+    fi
+}
+
+# Builds the program with all features, unless PROBITY names one.
+need_program() {
+    [ -n "${PROBITY-}" ] || step_program
+    export PROBITY=${PROBITY:-$built_program}
+}
+
+# with "PROGRAM..." COMMAND...: runs a script with $PROBITY, or reports that a program is missing.
+with() {
+    local program
+    for program in $1; do
+        if ! command -v "$program" >/dev/null; then
+            tests/support/skip "${*:2}" "$program is not installed"
+            return
+        fi
+    done
+    need_program
+    "${@:2}"
+}
+
+# Each commit tries other seeds, and a failure can be repeated. Without Git, each day does.
+seed_of_commit() {
+    local hash
+    hash=$(git rev-parse HEAD 2>/dev/null || date +%Y%m%d)
+    echo $((16#${hash:0:8}))
+}
+
+step_build() {
+    cargo_test --no-run --lib --test core --test replica --test resources --test seeds \
+        --test upgrade --test processes
+}
+step_units() {
+    local skips
+    mapfile -t skips < <(sed '/^#/d; s/^/--skip=/' tests/support/needs-host)
+    rust --lib -- "${skips[@]}"
+}
+step_core() { rust --test core --; }
+step_replica() { rust --test replica --; }
+step_resources() { rust --test resources --; }
+step_seeds() { PROBITY_SEEDS=${PROBITY_SEEDS:-30} rust --test seeds -- --skip put_back_bugs::; }
+step_stored_data() { rust --test upgrade --; }
+step_main_job() {
+    rust --test processes -- cluster::failover:: probes::kinds:: alerts::probe_alerts:: \
+        demo::demo_runs_a_game_day cluster::tracing::
+}
+
+step_install() { tests/support/install; }
+step_full_build() { cargo_test --no-run --quiet; }
+step_all_units() {
+    local runner=()
+    if has_ended units; then
+        export PROBITY_UNTESTED="${crates_with_features[*]} ${not_basic[*]}"
+        runner=(--config "target.'cfg(unix)'.runner = ['$PWD/tests/support/other-units']")
+    fi
+    rust "${runner[@]}" --lib --
+    cargo_test --quiet --bins
+    cargo_test --quiet --doc
+}
+step_processes() { rust --test processes --; }
+step_host_faults() { rust --test host_faults --; }
+step_prober() { rust --test prober --test hostile --; }
+step_parsers() { rust --test fuzz --; }
+step_repository() { rust --test repository --; }
+step_more_seeds() { PROBITY_FIRST_SEED=30 PROBITY_SEEDS=270 step_seeds; }
+step_examples() {
+    need_program
+    "$PROBITY" validate -f scenarios
+    with promtool promtool check rules deploy/dashboards/alerts.yaml
+}
+step_pages() { with chromedriver tests/pages/run; }
+step_logins() { with chromedriver tests/pages/secure; }
+step_behind_nginx() { with "chromedriver nginx" tests/pages/behind_nginx; }
+step_traces() {
+    export PYTHONPATH=$PWD/target/python
+    if python3 -c 'import opentelemetry.proto, grpc' 2>/dev/null; then
+        need_program
+        tests/otlp/run grpc
+        tests/otlp/run http
+        tests/otlp/exports.py
+    else
+        tests/support/skip tests/otlp/run "PyPI's opentelemetry-proto and grpcio are not installed"
+    fi
+}
+step_alertmanager() { with "prometheus-alertmanager curl" tests/alertmanager/run; }
+step_alert_sources() { with "prometheus-alertmanager amtool python3" tests/alertmanager/sources; }
+step_receivers() { with "prometheus-alertmanager postfix squid python3" tests/receivers/run; }
+step_blackbox() {
+    with python3 tests/blackbox/run
+    with python3 tests/blackbox/failures/run
+}
+step_toxiproxy() { with python3 tests/toxiproxy/run; }
+step_odd_servers() { with python3 tests/odd_servers/run; }
+
+# Cargo builds the program for any test of its package, and this test is the smallest.
+step_program() { cargo_test --no-run --quiet --test upgrade; }
+step_put_back_bugs() { rust --test seeds -- put_back_bugs::; }
+step_new_seeds() {
+    export PROBITY_FIRST_SEED=${PROBITY_FIRST_SEED:-$(seed_of_commit)}
+    echo "PROBITY_FIRST_SEED=$PROBITY_FIRST_SEED"
+    PROBITY_SEEDS=${PROBITY_SEEDS:-1000} step_seeds
+}
+step_fuzz() {
+    export PROBITY_FUZZ_SEED=${PROBITY_FUZZ_SEED:-$(seed_of_commit)}
+    echo "PROBITY_FUZZ_SEED=$PROBITY_FUZZ_SEED"
+    PROBITY_FUZZ_INPUTS=${PROBITY_FUZZ_INPUTS:-20000} rust --test fuzz -- bounded::
+}
+step_deny() {
+    export PATH=$PATH:$PWD/target/cargo-deny/bin
+    if ! command -v cargo-deny >/dev/null; then
+        tests/support/skip "cargo deny" "cargo-deny is not installed"
+        return
+    fi
+    cargo-deny --all-features check bans licenses sources
+    if [ "${CARGO_NET_OFFLINE-}" != true ] && timeout 120 cargo-deny fetch db; then
+        cargo-deny --all-features check advisories
+    else
+        # Many build hosts reach only a package cache, so this is not a failure in CI either.
+        CI='' tests/support/skip "cargo deny check advisories" "the advisories cannot be fetched"
+    fi
+}
+step_upgrade() { PROBITY_NEW=${PROBITY:-$built_program} with "python3 git" tests/upgrade/run; }
+step_game_day_kills() { with python3 tests/game_day_kills.py "${PROBITY:-$built_program}"; }
+step_differences() { with python3 tests/differences/run; }
+step_vm() {
+    if [ "$(uname -m)" = x86_64 ] && apt-cache show linux-image-cloud-amd64 >/dev/null 2>&1; then
+        with "qemu-system-x86_64 busybox cpio depmod systemctl mkfs.ext4 tc" \
+            tests/vm/run "${PROBITY:-$built_program}"
+    else
+        tests/support/skip tests/vm/run "Debian's kernel for x86_64 is not available"
+    fi
+}
+step_packages() {
+    with "mmdebstrap jq man containerd micromamba rpm qemu-system-x86_64" tests/packages/run
+}
+step_crates() { tests/packages/crates --features full; }
+step_kubernetes() { with "" tests/kubernetes/run; }
