@@ -456,6 +456,9 @@ impl Driver {
                 let now = self.now();
                 self.session.on_heartbeat(&reply, now);
             }
+            FromCoordinator::AskToVouch(asked) => {
+                crate::vouch::call(&asked, self.config.tls.as_ref())
+            }
             FromCoordinator::FaultAck(ack) => self.session.faults.on_ack(&ack),
             FromCoordinator::NotLeader(_) => {}
         }

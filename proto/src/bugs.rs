@@ -44,6 +44,12 @@ pub enum Bug {
     StepsShareEvidence,
     /// A silent prober that keeps a check counts as running it.
     SilentProberRunsChecks,
+    /// Only the leader sends notifications, even if it cannot reach their receiver.
+    OnlyLeaderSends,
+    /// A member without a quorum tells nobody.
+    SilentWithoutQuorum,
+    /// After a restart, a member has forgotten its page about the quorum, and never resolves it.
+    QuorumPageForgotten,
     /// A maintenance releases its pages when it ends, even if the service has recovered.
     HeldPageAlwaysSent,
     /// The silence of a job is a bad run, even if the cluster could not listen.
@@ -81,6 +87,9 @@ pub const BUGS: &[(&str, Bug)] = &[
     ("silence-is-evidence", Bug::SilenceIsEvidence),
     ("steps-share-evidence", Bug::StepsShareEvidence),
     ("silent-prober-runs-checks", Bug::SilentProberRunsChecks),
+    ("only-leader-sends", Bug::OnlyLeaderSends),
+    ("silent-without-quorum", Bug::SilentWithoutQuorum),
+    ("quorum-page-forgotten", Bug::QuorumPageForgotten),
     ("held-page-always-sent", Bug::HeldPageAlwaysSent),
     ("deafness-blames-job", Bug::DeafnessBlamesJob),
     ("outage-follows-clock", Bug::OutageFollowsClock),

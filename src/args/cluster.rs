@@ -5,6 +5,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
+use super::gameday::positive_duration;
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
     /// Write a folder for each host of a cluster, with its configuration files and certificates
@@ -61,6 +63,21 @@ pub(crate) enum ClusterCommand {
     Transfer {
         /// Name (or id) of the member
         member: Option<String>,
+    },
+    /// Announce a stop of the whole cluster, so that missing coordinators and probers page nobody
+    #[command(after_help = "Examples:\n  probity cluster announce-stop --for 30m --reason \
+            upgrade\n  probity cluster announce-stop --end")]
+    AnnounceStop {
+        /// How long the announcement lasts; at most 1h
+        #[arg(long = "for", value_name = "DURATION", default_value = "15m")]
+        #[arg(value_parser = positive_duration)]
+        length: u64,
+        /// Why the cluster stops, for the audit log
+        #[arg(long)]
+        reason: Option<String>,
+        /// End the announcement now
+        #[arg(long, conflicts_with_all = ["length", "reason"])]
+        end: bool,
     },
     /// Write a consistent backup of all committed data to a file; the cluster keeps running
     #[command(after_help = "Examples:\n  probity cluster backup probity-$(date +%F).backup\n  \

@@ -116,7 +116,7 @@ pub(crate) enum Expected {
     Up,
 }
 
-fn positive_duration(text: &str) -> Result<u64, String> {
+pub(super) fn positive_duration(text: &str) -> Result<u64, String> {
     match parse_duration(text)? {
         0 => Err("expected a duration above 0".to_owned()),
         us => Ok(us),

@@ -25,7 +25,7 @@ pub(crate) struct ProberArgs {
     pub(crate) server: ServerArgs,
     /// Get the prober's first certificate with the token in this file (- for standard input).
     /// Create the token with `probity ca token --prober NAME`. Ignored if the prober already has a
-    /// certificate
+    /// certificate that has not expired
     #[arg(long, value_name = "FILE")]
     pub(crate) token_file: Option<PathBuf>,
     /// In a pod: get the prober's certificate with its Kubernetes service account. The directory

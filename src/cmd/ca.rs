@@ -395,7 +395,7 @@ pub(super) async fn enrol_with(
 
 pub(super) async fn enrol_here(settings: &Settings, args: CaEnrolArgs) -> Outcome {
     let files = TlsFiles::new(&args.dir);
-    if files.has_own() {
+    if !files.needs_enrolment() {
         return Err(Fail::no(format!(
             "{} exists already; it was not changed (choose another --dir)",
             files.path("tls.crt").display()

@@ -10,9 +10,10 @@ use probity_coordinator::CoordinatorConfig;
 use probity_coordinator::backup::{self, Writer};
 use probity_coordinator::backup_rotation::Series;
 use probity_coordinator::restore::Restored;
+use probity_proto::v1::AnnounceStop;
 use probity_rpc::v1::{
-    BackupRequest, InitClusterRequest, JoinMemberRequest, MembershipReply, RemoveMemberRequest,
-    TransferLeaderRequest,
+    AnnounceStopRequest, BackupRequest, InitClusterRequest, JoinMemberRequest, MembershipReply,
+    RemoveMemberRequest, TransferLeaderRequest,
 };
 use serde_json::json;
 
@@ -62,6 +63,11 @@ pub(super) async fn run(
             add(api, address, member, no_wait, format).await
         }
         ClusterCommand::Remove { member } => remove(api, member, format).await,
+        ClusterCommand::AnnounceStop { length, reason, end } => {
+            let for_us = if end { 0 } else { length };
+            announce_stop(api, AnnounceStop { for_us, reason: reason.unwrap_or_default() }, format)
+                .await
+        }
         ClusterCommand::Transfer { member } => {
             transfer(api, member.unwrap_or_default(), format).await
         }
@@ -191,6 +197,22 @@ async fn remove(api: &mut Api, member: String, format: Format) -> Outcome {
     let request = RemoveMemberRequest { request_id: request_id(), member };
     let reply = api.call(async |mut c| c.remove_member(request.clone()).await).await?;
     print_change("is removed: its process ends, and its store is no longer needed", &reply, format);
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn announce_stop(api: &mut Api, stop: AnnounceStop, format: Format) -> Outcome {
+    let for_us = stop.for_us;
+    let request = AnnounceStopRequest { request_id: request_id(), stop: Some(stop) };
+    api.call(async |mut c| c.announce_stop(request.clone()).await).await?;
+    if format == Format::Json {
+        print_json(&json!({"durationSeconds": Duration::from_micros(for_us).as_secs_f64()}));
+    } else if for_us == 0 {
+        print_out!("no stop is announced: missing coordinators and probers page again");
+    } else {
+        let length = probity_proto::times::duration(for_us);
+        print_out!("for {length}, missing coordinators and probers page nobody");
+        print_out!("a heartbeat stops with the cluster: pause its alarm at the other service");
+    }
     Ok(ExitCode::SUCCESS)
 }
 

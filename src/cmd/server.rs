@@ -11,7 +11,7 @@ use probity_rpc::access::Role;
 use probity_rpc::enrol::has_unfinished_renewal;
 use probity_rpc::pki::PROBER_HOST;
 use probity_rpc::redact::{LogWriter, note_for_log};
-use probity_rpc::tls::{Certified, TlsFiles, format_time};
+use probity_rpc::tls::{Certified, TlsError, TlsFiles, format_time};
 use probity_server::preflight::{self, Report};
 use probity_server::{descriptors, panics};
 use tokio_util::sync::CancellationToken;
@@ -204,6 +204,18 @@ fn check_prober_certificate(files: &TlsFiles, config: &ProberConfig) -> Result<(
     files.client().map(drop).map_err(unusable)
 }
 
+/// Waits while the certificate is not valid yet. A host without a battery starts with an old date,
+/// until NTP sets its clock. Meanwhile the cluster reports the prober as silent.
+async fn wait_for_clock(files: &TlsFiles) {
+    for second in 0u64.. {
+        let Err(error @ TlsError::NotYet { .. }) = files.own() else { return };
+        if second.is_multiple_of(60) {
+            tracing::warn!(%error, "waiting until the certificate is valid");
+        }
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    }
+}
+
 /// `prober --check`. A join token is only read, because using it would spend it.
 fn check_prober(
     config: &ProberConfig,
@@ -217,7 +229,7 @@ fn check_prober(
                 super::service_account::read_token(dir)?;
                 check_writable(&files)?;
             }
-            (Some(token_file), _) if !files.has_own() => {
+            (Some(token_file), _) if files.needs_enrolment() => {
                 super::ca::read_join_token(token_file)?;
                 check_writable(&files)?;
             }
@@ -249,11 +261,14 @@ pub(super) async fn prober(args: ProberArgs) -> Outcome {
     complete_renewal(config.tls.as_ref())?;
     let stop = stop_on_signal();
     if let Some(files) = &config.tls {
+        if stop.run_until_cancelled(wait_for_clock(files)).await.is_none() {
+            return Ok(ExitCode::SUCCESS);
+        }
         if let Some(dir) = &service_account {
             super::service_account::keep_enrolled(&config.coordinators, dir, files, &stop).await?;
         }
         match token_file {
-            Some(token_file) if !files.has_own() => {
+            Some(token_file) if files.needs_enrolment() => {
                 let who = super::ca::enrol_with(&config.coordinators, &token_file, files).await?;
                 tracing::info!(who, "enrolled");
             }

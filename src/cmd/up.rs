@@ -70,7 +70,7 @@ pub(super) async fn run(args: UpArgs) -> Outcome {
         return restore(backup, &config);
     }
     server::begin("warn", &config.coordinator.otel);
-    let resources = Resources::new(&args.file, &config.data_dir)?;
+    let mut resources = Resources::new(&args.file, &config.data_dir)?;
     let stop = server::stop_on_signal();
     let reload = follow_hangups(&stop)?;
     // Nothing starts if a file has a mistake. But a server must monitor again after a reboot.
@@ -92,6 +92,7 @@ pub(super) async fn run(args: UpArgs) -> Outcome {
         return Err(removed);
     }
     let coordinator = coordinator.map_err(|e| Fail::of(exit::NO, &e))?;
+    resources.warnings = coordinator.node.warnings().clone();
     let system = System {
         args,
         name,

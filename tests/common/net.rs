@@ -3,6 +3,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use probity_test_support::skip;
 
@@ -32,7 +33,8 @@ impl Net {
     /// Creates a network with the given number of hosts, numbered from 0. The hosts and the test
     /// process can all reach each other.
     pub fn start(hosts: usize) -> Net {
-        let id = std::process::id() % 10_000;
+        static STARTED: AtomicU32 = AtomicU32::new(0);
+        let id = (std::process::id() + STARTED.fetch_add(1, Ordering::Relaxed)) % 10_000;
         let (bridge, subnet) = (format!("pb{id}"), (id % 250) as u8);
         let mut net = Net {
             names: (0..hosts).map(|h| Some(format!("pb{id}h{h}"))).collect(),

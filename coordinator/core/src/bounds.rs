@@ -41,6 +41,8 @@ pub const ACTOR_BYTES_MAX: usize = 1_024;
 pub const EPISODE_BYTES_MAX: usize = 4_096;
 /// Limit for text that people read: reasons, errors, details. Longer text is cut.
 pub const TEXT_BYTES_MAX: usize = 4_096;
+/// A member has one warning of each kind, and a newer build may know more kinds.
+const WARNINGS_MAX: usize = 32;
 /// Maximum number of capabilities of a prober. A prober has one capability per kind of probe or
 /// fault, and there are about 50 kinds.
 pub const CAPABILITIES_MAX: usize = 256;
@@ -148,6 +150,7 @@ impl FieldChecks {
             .actor("the address of a coordinator", &member.address)
             .actor("the HTTP address of a coordinator", &member.http_address)
             .id("the software version of a coordinator", &member.software_version)
+            .at_most("a coordinator", member.warnings.len(), WARNINGS_MAX, "warnings")
             .at_most(
                 "a coordinator",
                 member.unusable_receivers.len(),
@@ -376,6 +379,7 @@ impl FieldChecks {
         match op {
             Op::Tick(_)
             | Op::LeaderStarted(_)
+            | Op::AnnounceStop(_)
             | Op::SetHalt(_)
             | Op::LiftHalt(_)
             | Op::SetClusterVersion(_)

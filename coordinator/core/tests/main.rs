@@ -26,6 +26,7 @@ mod launches;
 mod maintenance;
 mod names;
 mod on_call;
+mod own_trouble;
 mod probe_alerts;
 mod push;
 mod reach;

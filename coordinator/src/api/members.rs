@@ -1,9 +1,12 @@
 //! The members of the cluster in the read API: their roles, their lag, and their problems.
 
 use probity_api::{Member, MemberRole, MemberState, Upgrade};
+use probity_core::alerting::stop;
+use probity_core::alerting::words::warning;
 use probity_core::state_differences::{self, is_unaligned};
 use probity_core::{Rule, State, number_key, silent_members};
-use probity_proto::v1::MemberRecord;
+use probity_proto::times::duration;
+use probity_proto::v1::{MemberRecord, MemberWarning, WarningKind};
 use probity_replica::{Comparison, Role};
 
 use super::convert::text;
@@ -153,11 +156,26 @@ pub(super) fn of_members(state: &State, live: &Live<'_>) -> Found {
         if let Some(problem) = Standing::of(state, live, m.id).problem() {
             found.add(format!("member {}: {problem}", m.name));
         }
-        if !m.backup_error.is_empty() {
+        for one in &m.warnings {
+            let problem = warning::problem(&m.name, one, live.now_us);
+            found.add(format!("{problem}; {}", warning::advice(&m.name, one)));
+        }
+        if !m.backup_error.is_empty() && m.warnings.is_empty() {
             found.add(format!("the last backup of member {} failed: {}", m.name, m.backup_error));
         }
     }
-    let mute = state.members.iter().filter(|m| !m.cannot_issue.is_empty());
+    if let Some(until_us) = stop::until_us(state) {
+        let left = duration(until_us.saturating_sub(live.now_us).max(0) as u64);
+        found.add(format!(
+            "a stop is announced, so missing coordinators and probers page nobody for {left}; \
+             `probity cluster announce-stop --end` ends that"
+        ));
+    }
+    let says_same = |one: &MemberWarning| one.kind() == WarningKind::IssuerEnds && one.urgent;
+    let mute = state
+        .members
+        .iter()
+        .filter(|m| !m.cannot_issue.is_empty() && !m.warnings.iter().any(says_same));
     found.some(mute, "members cannot issue certificates", |m| {
         format!("member {} {}", m.name, m.cannot_issue)
     });

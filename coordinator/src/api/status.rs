@@ -299,7 +299,7 @@ fn unusable_receivers(state: &State, scope: &Scope) -> Vec<String> {
     let line = |((namespace, receiver, error), members): ((_, _, _), Vec<&str>)| {
         let who = match members.len() == state.members.len() {
             true => String::new(),
-            false => format!(" while {} leads", members.join(" or ")),
+            false => format!(" by {}", members.join(" or ")),
         };
         format!("receiver {namespace}/{receiver} cannot be notified{who}: {error}")
     };

@@ -2,13 +2,49 @@
 
 use std::time::Duration;
 
+use probity_proto::v1::{MemberWarning, WarningKind};
 use probity_rpc::client::describe;
 use probity_rpc::pki::Authority;
 use probity_rpc::tls::TlsFiles;
 
-/// A coordinator starts to warn this long before its issuing certificate expires. The renewal takes
+use crate::node::Warnings;
+
+/// A ticket comes this long before the issuing certificate or the root ends.
+const TICKET_BEFORE: Duration = Duration::from_secs(30 * 86_400);
+/// A coordinator pages this long before its issuing certificate expires. The renewal takes
 /// time, because a person with the root key has to sign the new certificate.
 const ISSUER_ENDS_SOON: Duration = Duration::from_secs(7 * 86_400);
+
+/// Returns the end of the root. While a root is replaced, the new one counts.
+fn root_end_s(files: &TlsFiles) -> Option<i64> {
+    files.ends_s("ca.crt").into_iter().max()
+}
+
+/// Returns the end of the issuing certificate, unless the root ends with it.
+/// Signing cannot help then.
+fn issuer_end_s(files: &TlsFiles) -> Option<i64> {
+    let end_s = files.ends_s("issuer.crt").into_iter().min();
+    end_s.filter(|end_s| root_end_s(files).is_none_or(|root_s| *end_s < root_s))
+}
+
+/// Warns of the certificates that only a person can renew.
+pub(crate) fn warn_of_ends(files: Option<&TlsFiles>, warnings: &Warnings) {
+    let Some(files) = files else { return };
+    let now_s = jiff::Timestamp::now().as_second();
+    let is_within = |end_s: i64, time: Duration| end_s < now_s + time.as_secs() as i64;
+    for (kind, end_s) in
+        [(WarningKind::RootEnds, root_end_s(files)), (WarningKind::IssuerEnds, issuer_end_s(files))]
+    {
+        let soon = end_s.filter(|end_s| is_within(*end_s, TICKET_BEFORE));
+        let warning = soon.map(|end_s| MemberWarning {
+            kind: kind.into(),
+            detail: files.dir.display().to_string(),
+            urgent: is_within(end_s, ISSUER_ENDS_SOON),
+            ends_at_us: end_s * 1_000_000,
+        });
+        warnings.put(kind, "", warning);
+    }
+}
 
 /// Returns a warning if this coordinator could not issue certificates as the leader, or if its
 /// issuing certificate expires soon. The warning helps the operator to fix the problem.
@@ -43,8 +79,9 @@ pub(crate) fn cannot_issue(files: Option<&TlsFiles>, name: &str) -> String {
     match Authority::load(&certificate, &key) {
         Err(e) => format!("cannot issue certificates while it leads: {}", describe(&e)),
         Ok(authority)
-            if authority.not_after_s()
-                < jiff::Timestamp::now().as_second() + ISSUER_ENDS_SOON.as_secs() as i64 =>
+            if issuer_end_s(files).is_some()
+                && authority.not_after_s()
+                    < jiff::Timestamp::now().as_second() + ISSUER_ENDS_SOON.as_secs() as i64 =>
         {
             format!(
                 "can issue certificates until {} only: it needs another issuer.crt ({sign})",

@@ -7,6 +7,7 @@ use std::error::Error;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use probity_proto::v1::WarningKind;
 use probity_rpc::client::describe;
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
@@ -17,8 +18,6 @@ use crate::node::Node;
 
 /// The wait after a start, in which the member catches up, and after a failure.
 const PAUSE: Duration = Duration::from_secs(300);
-/// The state must hold an error whole. Otherwise the member would report it again and again.
-const ERROR_CHARS_MAX: usize = probity_core::bounds::TEXT_BYTES_MAX / size_of::<char>();
 
 type Failure = Box<dyn Error + Send + Sync>;
 
@@ -33,9 +32,9 @@ pub(crate) async fn run(node: Node, name: String, config: BackupsConfig, stop: C
             let problem = result.err().map(|error| {
                 let (dir, error) = (config.dir.display(), describe(&*error));
                 tracing::error!(%dir, error, "could not write a backup");
-                format!("{dir}: {error}").chars().take(ERROR_CHARS_MAX).collect()
+                format!("{dir}: {error}")
             });
-            node.shared.backup_error.send_replace(problem.unwrap_or_default());
+            node.warnings().set(WarningKind::BackupFails, "", problem);
         }
     };
     stop.run_until_cancelled(work).await;

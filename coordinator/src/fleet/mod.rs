@@ -287,6 +287,9 @@ impl FleetService {
                         halted: committed || self.node.halt_latched(),
                     };
                     let _ = tx.send(message(ToProber::Heartbeat(reply))).await;
+                    if let Some(request) = self.node.shared.leader_signs.request_for(prober) {
+                        let _ = tx.send(message(ToProber::AskToVouch(request))).await;
+                    }
                 }
                 // If the queue is full, this stream waits, and the prober buffers its reports in
                 // its spool.

@@ -23,6 +23,7 @@ mod reads;
 mod receiver_test;
 pub(crate) mod review;
 mod service;
+mod stop;
 mod unusable_targets;
 mod watch_body;
 mod watches;
@@ -286,6 +287,13 @@ impl Operator for OperatorService {
         let op = Op::RemoveProber(RemoveProber { name: asked.name });
         self.node.propose(admitted.command(&asked.request_id, op)).await.map_err(Status::from)?;
         Ok(Response::new(RemoveProberReply {}))
+    }
+
+    async fn announce_stop(
+        &self,
+        request: Request<AnnounceStopRequest>,
+    ) -> Result<Response<AnnounceStopReply>, Status> {
+        self.commit_stop(request).await.map(Response::new)
     }
 
     async fn transfer_leader(

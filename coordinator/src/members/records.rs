@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::CALL_TIMEOUT;
+use crate::auth::issuer;
 use crate::node::{Node, ProposeError};
 use crate::notify::endpoints::Endpoints;
 use crate::notify::reachability::Unreachable;
@@ -68,19 +69,13 @@ pub(crate) async fn keep_own_record(
         if let Ok(found) = endpoints.unusable(&node, &failed).await {
             unusable_receivers = found;
         }
-        let mut backup_error = node.shared.backup_error.borrow().clone();
-        // Members of the last release would drop this field.
-        if !backup_error.is_empty()
-            && !node.query(|s, _| s.follows(Rule::MembersReport)).await.unwrap_or(false)
-        {
-            backup_error.clear();
-        }
+        issuer::warn_of_ends(tls.as_ref(), node.warnings());
+        let Ok(own) = with_warnings(&node, own.clone()).await else { return };
         // Read the files each time, so that a newly signed issuer.crt needs no restart.
         let own = MemberRecord {
-            cannot_issue: crate::auth::issuer::cannot_issue(tls.as_ref(), &own.name),
+            cannot_issue: issuer::cannot_issue(tls.as_ref(), &own.name),
             unusable_receivers: unusable_receivers.clone(),
-            backup_error,
-            ..own.clone()
+            ..own
         };
         let up_to_date = if leader.leading {
             put_record(&node, own).await.is_ok()
@@ -97,6 +92,24 @@ pub(crate) async fn keep_own_record(
             () = tokio::time::sleep(pause) => {}
         }
     }
+}
+
+/// Adds the warnings to a record, as far as all members know their fields.
+async fn with_warnings(node: &Node, mut own: MemberRecord) -> Result<MemberRecord, ProposeError> {
+    let warnings = node.warnings().clone();
+    node.query(move |state, _| {
+        if let Some(stored) = state.members.get(&number_key(own.id)) {
+            warnings.inherit(&stored.warnings);
+        }
+        if state.follows(Rule::MembersReport) {
+            own.backup_error = warnings.detail(WarningKind::BackupFails).unwrap_or_default();
+        }
+        if state.follows(Rule::MembersWarn) {
+            own.warnings = warnings.all();
+        }
+        own
+    })
+    .await
 }
 
 async fn announce(node: &Node, own: &MemberRecord, leader: u64, tls: Option<&TlsFiles>) -> bool {

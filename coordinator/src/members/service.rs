@@ -10,7 +10,8 @@ use tonic::{Request as Rpc, Response, Status, Streaming};
 use super::records;
 use crate::auth::Admitted;
 use crate::node::{DISK_FULL, Event, Live, Node, Peers};
-use crate::notify::receiver_events;
+use crate::notify::endpoints::Endpoints;
+use crate::notify::{receiver_events, relay};
 
 /// The gRPC service for other members.
 #[derive(Debug, Clone)]
@@ -19,6 +20,9 @@ pub(crate) struct PeerService {
     pub(crate) peers: Peers,
     pub(crate) own: MemberRecord,
     pub(crate) cluster_name: String,
+    pub(crate) endpoints: Endpoints,
+    /// Runs the work that must not delay Raft's messages.
+    pub(crate) main_runtime: tokio::runtime::Handle,
 }
 
 impl PeerService {
@@ -159,6 +163,28 @@ impl Peer for PeerService {
         self.verify_sender(&admitted, member.id).await?;
         records::put_record(&self.node, member).await.map_err(Status::from)?;
         Ok(Response::new(AnnounceReply {}))
+    }
+
+    async fn relay(&self, request: Rpc<RelayRequest>) -> Result<Response<RelayReply>, Status> {
+        let caller = Admitted::of(&request)?;
+        let send =
+            relay::serve(self.node.clone(), self.endpoints.clone(), caller, request.into_inner());
+        // If the leader gives up, a late message could overtake its successor.
+        let task = tokio_util::task::AbortOnDropHandle::new(self.main_runtime.spawn(send));
+        task.await.map_err(|e| Status::unavailable(e.to_string()))?.map(Response::new)
+    }
+
+    async fn last_leader(
+        &self,
+        request: Rpc<LeaderSignRequest>,
+    ) -> Result<Response<LastLeaderReply>, Status> {
+        let age_us = self.node.shared.leader_signs.own_age_us(&request.get_ref().cluster_id);
+        Ok(Response::new(LastLeaderReply { age_us }))
+    }
+
+    async fn vouch(&self, request: Rpc<LeaderSignRequest>) -> Result<Response<VouchReply>, Status> {
+        self.node.shared.leader_signs.on_vouched(&request.get_ref().cluster_id);
+        Ok(Response::new(VouchReply {}))
     }
 
     async fn forward_push_report(

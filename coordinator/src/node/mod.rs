@@ -16,12 +16,14 @@ pub(crate) mod fleet_memory;
 pub(crate) mod format;
 pub(crate) mod halt_latch;
 pub(crate) mod history_files;
+pub(crate) mod leader_signs;
 mod outcome;
 pub(crate) mod peer_runtime;
 pub(crate) mod peers;
 mod propose_error;
 pub(crate) mod query_times;
 pub(crate) mod trial_file;
+mod warnings;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -44,6 +46,7 @@ pub use propose_error::ProposeError;
 use query_times::{QueryTimes, function_name};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tracing::Span;
+pub use warnings::Warnings;
 
 use crate::tasks::{Untyped, typed};
 
@@ -151,8 +154,8 @@ pub(crate) struct Shared {
     /// The problem that keeps a member from working in the cluster, such as a full disk. The key is
     /// the member's id. The leader fills this map by asking the inactive members.
     pub(crate) conditions: Mutex<BTreeMap<u64, String>>,
-    /// Why the last regular backup of this member failed. Empty: it did not fail.
-    pub(crate) backup_error: watch::Sender<String>,
+    pub(crate) warnings: Warnings,
+    pub(crate) leader_signs: leader_signs::LeaderSigns,
     /// Times each "look" (a read of the state on the replica's thread), and counts the slow ones.
     pub(crate) looks: QueryTimes,
     /// The current revision (version number) of each table in the state. A task compares these
@@ -395,6 +398,11 @@ impl Node {
     /// applied. Wait on the channel to learn when the state changes.
     pub fn changed(&self) -> watch::Receiver<u64> {
         self.applied.clone()
+    }
+
+    /// The warnings of this member.
+    pub fn warnings(&self) -> &Warnings {
+        &self.shared.warnings
     }
 
     /// Watches the leadership.

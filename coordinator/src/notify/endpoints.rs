@@ -6,10 +6,12 @@
 //! result affects the cluster status and the heartbeats to a dead man's switch.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use probity_core::State;
 use probity_core::bounds::UNUSABLE_RECEIVERS_MAX;
+use probity_otel::work::WORK;
 use probity_proto::ResourceKind;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
@@ -17,6 +19,8 @@ use probity_proto::v1::*;
 use probity_rpc::redact::Redactor;
 use serde_json::Value;
 use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tracing::{Instrument, Span, info_span};
 
 use super::failure::Failure;
 use super::http_endpoint::{self, HttpEndpoint, parse_url};
@@ -102,8 +106,54 @@ impl Endpoints {
         Ok(found)
     }
 
+    /// Sends a message to all endpoints of its receiver concurrently, because one endpoint may
+    /// hang.
+    pub(super) async fn send_to_all(
+        &self,
+        namespace: &str,
+        receiver: &Receiver,
+        message: Message,
+        settled: &BTreeSet<String>,
+        hidden: &Redactor,
+    ) -> Result<Accepted, Failure> {
+        let endpoints = self.resolve(namespace, receiver, hidden).await?;
+        let shared = Arc::new((receiver.clone(), message, settled.clone()));
+        let mut sent = JoinSet::new();
+        for endpoint in endpoints {
+            let replica = if kind(receiver).habits().needs_refresh {
+                let host = endpoint.host();
+                info_span!(target: WORK, "replica", otel.kind = "client", server.address = host)
+            } else {
+                Span::current()
+            };
+            let (endpoints, shared, hidden) = (self.clone(), shared.clone(), hidden.clone());
+            let send = async move {
+                let (receiver, message, settled) = &*shared;
+                endpoints.send((kind(receiver), &endpoint), message, settled, &hidden).await
+            };
+            sent.spawn(send.instrument(replica));
+        }
+        let (mut accepted, mut failed) = (None, None);
+        while let Some(one) = sent.join_next().await {
+            match one.unwrap_or_else(|e| Err(e.to_string().into())) {
+                Ok(answer) => accepted = Some(answer),
+                Err(failure) => failed = Some(failure),
+            }
+        }
+        // One replica that has the alert is enough to notify people. The alert is sent again soon
+        // for the replica that failed, because replicas do not pass alerts on.
+        match (accepted, failed) {
+            (Some(accepted), None) => Ok(accepted),
+            (Some(accepted), Some(failure)) => {
+                Ok(Accepted { partial_error: Some(failure.text), ..accepted })
+            }
+            (None, Some(failure)) => Err(failure),
+            (None, None) => Err("the receiver has no URL".to_owned().into()),
+        }
+    }
+
     /// Sends a message. The recipients of a mail that are in `settled` are left out.
-    pub(super) async fn send(
+    async fn send(
         &self,
         (kind, endpoint): (&dyn Kind, &Endpoint),
         message: &Message,

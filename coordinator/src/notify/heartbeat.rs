@@ -1,26 +1,29 @@
 //! Sends heartbeats to dead man's switches. A dead man's switch is an outside service that raises
 //! an alarm when the heartbeats stop. They stop if the cluster has no leader, loses its quorum,
-//! cannot notify its receivers, or has paged about checks that no working prober runs.
+//! cannot notify its receivers, or is blind in a way that `blindness::paged` names.
 //!
 //! Each dead man's switch has its own task and time-out, and monitors a set of receivers:
 //!
 //! - With a namespace, it monitors all receivers of that namespace, or one named receiver. One
 //!   broken receiver stops the heartbeats.
 //! - Without a namespace, it monitors every receiver that a route uses. One working receiver keeps
-//!   the heartbeats going, so a single team cannot set off the alarm for the whole cluster.
+//!   the heartbeats going, so a single team cannot set off the alarm for the whole cluster. If
+//!   urgent alerts have receivers, it must be one of these.
 //!
-//! A receiver is broken if deliveries to it are stuck, or if the leader cannot read one of its
-//! secrets or cannot connect to it.
+//! A receiver is broken if deliveries to it are stuck, or if no member can read its secrets and
+//! connect to it. A URL that keeps failing raises a warning.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use probity_core::alerting::senders;
+use probity_core::alerting::urgent::UrgentReceivers;
 use probity_core::{State, blindness, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::key;
-use probity_proto::v1::OutboxRecord;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
+use probity_proto::v1::{OutboxRecord, WarningKind};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -29,12 +32,24 @@ use crate::config::HeartbeatConfig;
 use crate::egress::cause;
 use crate::node::{Live, Node};
 use crate::notify::endpoints::Endpoints;
-use crate::secrets::Secrets;
+use crate::notify::urgent::Urgent;
 
 /// After this many failed attempts a delivery is stuck.
 const STUCK_ATTEMPTS: u32 = 5;
+/// After this many failed calls in a row, the member warns.
+const FAILED_CALLS: u32 = 3;
 /// The time-out of a call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Why a switch did not get its heartbeat.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+enum Missed {
+    /// Alerts cannot be delivered, so the switch should go off.
+    #[error("{0}")]
+    Withheld(String),
+    #[error("{0}")]
+    CallFailed(String),
+}
 
 /// When this member calls the URL of a dead man's switch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,7 +82,7 @@ impl NextCall {
 pub(crate) async fn run(
     node: Node,
     config: HeartbeatConfig,
-    secrets: Secrets,
+    urgent: Urgent,
     endpoints: Endpoints,
     stop: CancellationToken,
 ) {
@@ -79,8 +94,15 @@ pub(crate) async fn run(
     let mut leadership = node.leadership();
     let mut next = NextCall::Never;
     let mut problem = None;
+    let mut failed_calls = 0;
+    let secret = &config.url_secret_ref;
+    let warn = |detail| node.warnings().set(WarningKind::HeartbeatFails, secret, detail);
     loop {
         next = next.follow(leadership.borrow_and_update().leading, Instant::now());
+        if next == NextCall::Never {
+            failed_calls = 0;
+            warn(None);
+        }
         tokio::select! {
             () = stop.cancelled() => return,
             end = leadership.changed() => {
@@ -94,9 +116,18 @@ pub(crate) async fn run(
         next = NextCall::At(Instant::now() + config.every);
         let result = tokio::select! {
             () = stop.cancelled() => return,
-            result = send_heartbeat(&node, &client, &config, &secrets, &endpoints) => result,
+            result = send_heartbeat(&node, &client, &config, &urgent, &endpoints) => result,
         };
-        let before = std::mem::replace(&mut problem, result.err());
+        match &result {
+            Ok(()) => {
+                failed_calls = 0;
+                warn(None);
+            }
+            Err(Missed::CallFailed(_)) if failed_calls + 1 < FAILED_CALLS => failed_calls += 1,
+            Err(Missed::CallFailed(error)) => warn(Some(format!("secret {secret}: {error}"))),
+            Err(Missed::Withheld(_)) => {}
+        }
+        let before = std::mem::replace(&mut problem, result.err().map(|why| why.to_string()));
         if before != problem {
             log_change(&config, problem.as_deref());
         }
@@ -119,7 +150,17 @@ async fn send_heartbeat(
     node: &Node,
     client: &reqwest::Client,
     config: &HeartbeatConfig,
-    secrets: &Secrets,
+    urgent: &Urgent,
+    endpoints: &Endpoints,
+) -> Result<(), Missed> {
+    check_alerting(node, config, urgent, endpoints).await.map_err(Missed::Withheld)?;
+    call(client, &config.url_secret_ref, endpoints).await.map_err(Missed::CallFailed)
+}
+
+async fn check_alerting(
+    node: &Node,
+    config: &HeartbeatConfig,
+    urgent: &Urgent,
     endpoints: &Endpoints,
 ) -> Result<(), String> {
     node.read_index().await.map_err(|e| e.to_string())?;
@@ -130,15 +171,20 @@ async fn send_heartbeat(
         .await
         .map_err(|e| e.to_string())?;
     let switch = config.clone();
+    let urgent = urgent.borrow().clone();
     let covered = node
-        .query(move |state, _| {
-            check_probers(state, &switch).and_then(|()| covered_receivers(state, &switch))
+        .query(move |state, live| {
+            check_probers(state, &switch)?;
+            covered_receivers(state, &switch, &urgent, live.status.identity.id)
         })
         .await
         .map_err(|e| e.to_string())??;
-    check_receivers(&covered, config, &stuck, endpoints).await?;
-    let name = &config.url_secret_ref;
-    let url = probity_rpc::secrets::not_empty(name, secrets.read(name).await?)?;
+    check_receivers(&covered, config, &stuck, endpoints).await
+}
+
+/// Calls the URL in the secret `name`.
+async fn call(client: &reqwest::Client, name: &str, endpoints: &Endpoints) -> Result<(), String> {
+    let url = probity_rpc::secrets::not_empty(name, endpoints.secrets.read(name).await?)?;
     let sent = client.post(url.trim()).send().await.and_then(reqwest::Response::error_for_status);
     sent.map(|_| ()).map_err(|e| format!("the call failed: {}", cause(&e.without_url())))
 }
@@ -148,15 +194,20 @@ async fn send_heartbeat(
 fn check_probers(state: &State, switch: &HeartbeatConfig) -> Result<(), String> {
     let is_covered = |namespace: &str| switch.namespace.is_empty() || switch.namespace == namespace;
     match blindness::paged(state).find(|blind| is_covered(&blind.namespace)) {
-        Some(blind) => {
-            Err(format!("no working prober runs checks of namespace {}", blind.namespace))
-        }
+        Some(blind) => Err(format!("Probity is blind for checks of namespace {}", blind.namespace)),
         None => Ok(()),
     }
 }
 
 /// A receiver, by its namespace and its name.
 type ReceiverName = (String, String);
+
+/// A receiver that a switch monitors.
+struct Covered {
+    receiver: Receiver,
+    /// Whether another member reaches it in the leader's place.
+    is_relayed: bool,
+}
 
 fn exists(state: &State, namespace: &str, receiver: &str) -> bool {
     state.resources.get(&resource_key(ResourceKind::Receiver.name(), namespace, receiver)).is_some()
@@ -174,17 +225,21 @@ fn stuck_receiver(state: &State, row: &OutboxRecord) -> Option<ReceiverName> {
 /// Returns the alert receivers that a dead man's switch monitors. The leader sends heartbeats to
 /// the switch only while alerts can be delivered.
 ///
-/// By default, the switch monitors every receiver that a route uses. Its configuration can instead
-/// name one receiver or a whole namespace.
+/// By default, the switch monitors the receivers of urgent alerts, or else all that a route uses.
+/// Its configuration can instead name one receiver or a whole namespace.
 fn covered_receivers(
     state: &State,
     switch: &HeartbeatConfig,
-) -> Result<BTreeMap<ReceiverName, Receiver>, String> {
+    urgent: &UrgentReceivers,
+    leader: u64,
+) -> Result<BTreeMap<ReceiverName, Covered>, String> {
     let found = |namespace: &str, name: &str| {
         let resource =
             state.resources.get(&resource_key(ResourceKind::Receiver.name(), namespace, name))?;
         let Some(Spec::Receiver(spec)) = &resource.spec else { return None };
-        Some(((namespace.to_owned(), name.to_owned()), spec.receiver.clone()?))
+        let is_relayed = senders::choose(state, leader, (namespace, name), 0).is_some();
+        let covered = Covered { receiver: spec.receiver.clone()?, is_relayed };
+        Some(((namespace.to_owned(), name.to_owned()), covered))
     };
     let (namespace, receiver) = (switch.namespace.as_str(), switch.receiver.as_str());
     if !receiver.is_empty() {
@@ -196,7 +251,11 @@ fn covered_receivers(
         let all = state.resources.prefix(&key::prefix(&[ResourceKind::Receiver.name(), namespace]));
         return Ok(all.filter_map(|r| found(namespace, &r.name)).collect());
     }
-    let mut covered = BTreeMap::new();
+    let mut covered: BTreeMap<_, _> =
+        urgent.0.keys().filter_map(|(namespace, name)| found(namespace, name)).collect();
+    if !covered.is_empty() {
+        return Ok(covered);
+    }
     for resource in state.resources.prefix("Route/") {
         let Some(Spec::Route(route)) = &resource.spec else { continue };
         covered.extend(route.receivers.iter().filter_map(|r| found(&resource.namespace, r)));
@@ -211,16 +270,18 @@ fn covered_receivers(
 /// A dead man's switch for the whole cluster needs only one working receiver. A switch for one
 /// namespace needs every receiver in `covered` to work.
 async fn check_receivers(
-    covered: &BTreeMap<ReceiverName, Receiver>,
+    covered: &BTreeMap<ReceiverName, Covered>,
     switch: &HeartbeatConfig,
     stuck: &BTreeSet<ReceiverName>,
     endpoints: &Endpoints,
 ) -> Result<(), String> {
     let one_is_enough = switch.namespace.is_empty();
     let mut broken = None;
-    for (name, receiver) in covered {
+    for (name, Covered { receiver, is_relayed }) in covered {
         let problem = if stuck.contains(name) {
             Some("could not be notified: see `probity alert undelivered`".to_owned())
+        } else if *is_relayed {
+            None
         } else {
             let checked = endpoints.check_now(name, receiver).await;
             checked.err().map(|error| format!("cannot be notified: {error}"))
@@ -252,6 +313,7 @@ mod tests {
 
     use super::*;
     use crate::egress::Policy;
+    use crate::secrets::Secrets;
 
     fn switch(namespace: &str, receiver: &str) -> HeartbeatConfig {
         HeartbeatConfig {
@@ -298,7 +360,7 @@ mod tests {
         let stuck = state.outbox.iter().filter_map(|row| stuck_receiver(state, row)).collect();
         let endpoints =
             Endpoints::new(Secrets::default(), Policy(AddressPolicy::LoopbackToo).into());
-        let covered = covered_receivers(state, switch)?;
+        let covered = covered_receivers(state, switch, &UrgentReceivers::of(state), 0)?;
         let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
         runtime.block_on(check_receivers(&covered, switch, &stuck, &endpoints))
     }

@@ -6,19 +6,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use probity_core::alerting::outbox;
+use probity_core::alerting::{outbox, senders};
 use probity_core::{Rule, State};
 use probity_otel::Otel;
-use probity_otel::work::WORK;
 use probity_proto::receiver_kind::Audience;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_rpc::redact::Redactor;
+use probity_rpc::tls::TlsFiles;
 use probity_rpc::v1::TestReceiverReply;
-use tokio::task::JoinSet;
 use tokio_util::task::TaskTracker;
 use tonic::Status;
-use tracing::{Instrument, Span, info_span};
+use tracing::{Instrument, Span};
 
 use super::deliveries::{DeliveriesInProgress, InProgress};
 use super::endpoints::Endpoints;
@@ -28,9 +27,9 @@ use super::queue::{self, Batch, Due};
 use super::reachability::ReceiverName;
 use super::reached::{Progress, Reached};
 use super::receivers::{Accepted, Notification, kind, message};
-use super::{notifications, retries};
+use super::{notifications, relay, retries};
 use crate::api;
-use crate::config::LinkConfig;
+use crate::config::{CoordinatorConfig, LinkConfig};
 use crate::node::{Live, Node};
 
 /// The due notifications of one receiver.
@@ -46,20 +45,23 @@ pub(crate) struct Notifier {
     pub(crate) endpoints: Endpoints,
     pub(super) links: Arc<LinkConfig>,
     pub(super) in_progress: DeliveriesInProgress,
+    /// For calls to other members.
+    pub(super) tls: Option<TlsFiles>,
     reached: Reached,
     tasks: TaskTracker,
     otel: Otel,
 }
 
 impl Notifier {
-    pub(crate) fn new(endpoints: Endpoints, links: LinkConfig, otel: Otel) -> Notifier {
+    pub(crate) fn new(endpoints: Endpoints, config: &CoordinatorConfig) -> Notifier {
         Notifier {
             endpoints,
-            links: Arc::new(links),
+            links: Arc::new(config.links.clone()),
+            tls: config.tls.clone(),
             in_progress: DeliveriesInProgress::default(),
             reached: Reached::default(),
             tasks: TaskTracker::new(),
-            otel,
+            otel: config.otel.clone(),
         }
     }
 
@@ -208,8 +210,7 @@ impl Notifier {
         done
     }
 
-    /// Sends a message to all endpoints of its receiver concurrently, because one endpoint may
-    /// hang.
+    /// Sends a message from the member whose turn it is.
     async fn send(
         &self,
         node: &Node,
@@ -218,42 +219,21 @@ impl Notifier {
         hidden: &Redactor,
     ) -> Result<Accepted, Failure> {
         let lead = notification.lead();
-        let endpoints = self.endpoints.resolve(&lead.row.namespace, &lead.receiver, hidden).await?;
         let message = message(notification, node.now_us())?;
-        let shared = Arc::new((lead.receiver.clone(), message, progress.settled.clone()));
-        let mut sent = JoinSet::new();
-        for endpoint in endpoints {
-            let replica = if kind(&lead.receiver).habits().needs_refresh {
-                let host = endpoint.host();
-                info_span!(target: WORK, "replica", otel.kind = "client", server.address = host)
-            } else {
-                Span::current()
-            };
-            let (endpoints, shared, hidden) =
-                (self.endpoints.clone(), shared.clone(), hidden.clone());
-            let send = async move {
-                let (receiver, message, settled) = &*shared;
-                endpoints.send((kind(receiver), &endpoint), message, settled, &hidden).await
-            };
-            sent.spawn(send.instrument(replica));
+        let OutboxRecord { namespace, receiver, .. } = lead.row.clone();
+        // A new alert that joins a failing message must not begin the turns again.
+        let attempts = notification.alerts().map(|(row, _)| row.attempts).max().unwrap_or(0);
+        let choose = move |state: &State, live: &Live<'_>| {
+            senders::choose(state, live.status.identity.id, (&namespace, &receiver), attempts)
+                .cloned()
+        };
+        let settled = &progress.settled;
+        if let Ok(Some(member)) = node.query(choose).await {
+            return relay::ask(&member, self.tls.as_ref(), lead, message, settled).await;
         }
-        let (mut accepted, mut failed) = (None, None);
-        while let Some(one) = sent.join_next().await {
-            match one.unwrap_or_else(|e| Err(e.to_string().into())) {
-                Ok(answer) => accepted = Some(answer),
-                Err(failure) => failed = Some(failure),
-            }
-        }
-        // One replica that has the alert is enough to notify people. The alert is sent again soon
-        // for the replica that failed, because replicas do not pass alerts on.
-        match (accepted, failed) {
-            (Some(accepted), None) => Ok(accepted),
-            (Some(accepted), Some(failure)) => {
-                Ok(Accepted { partial_error: Some(failure.text), ..accepted })
-            }
-            (None, Some(failure)) => Err(failure),
-            (None, None) => Err("the receiver has no URL".to_owned().into()),
-        }
+        self.endpoints
+            .send_to_all(&lead.row.namespace, &lead.receiver, message, settled, hidden)
+            .await
     }
 
     /// Sends a test notification, and returns the answer of the receiver. `id` identifies the test.

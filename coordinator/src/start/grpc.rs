@@ -51,6 +51,8 @@ impl Member {
             peers: self.peers.clone(),
             own: self.own.clone(),
             cluster_name: config.cluster.clone(),
+            endpoints: operator.notifier.endpoints.clone(),
+            main_runtime: Handle::current(),
         };
         let access = AccessService { operator: operator.clone() };
         let fleet = FleetServer::new(fleet)

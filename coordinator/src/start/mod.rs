@@ -48,7 +48,7 @@ use crate::node::{Leadership, MESSAGES, Node, REQUESTS, Shared, trial_file};
 use crate::notify::endpoints::Endpoints;
 use crate::notify::notifier::Notifier;
 use crate::notify::receiver_checks::watch_receivers;
-use crate::notify::{alertmanager_silences, drill_notices, heartbeat};
+use crate::notify::{alertmanager_silences, drill_notices};
 use crate::parsing::Parsing;
 use crate::pods::departures;
 use crate::push::{self, tokens::Tokens};
@@ -161,6 +161,7 @@ async fn start_parts(
         member.spawn(public::serve(listener, page, member.node.clone(), member.stop.clone()));
     }
     member.spawn_leader_tasks(&config, &common);
+    member.spawn_watchers(&config, &common.notifier);
     member.spawn_member_tasks(&config, &common);
     let operator = member.serve(&config, listeners, common).await?;
     if config.auto_init {
@@ -248,7 +249,7 @@ impl Common {
             egress.proxy = Some(Arc::new(proxy));
         }
         let endpoints = Endpoints::new(secrets.clone(), egress.clone());
-        let notifier = Notifier::new(endpoints.clone(), config.links.clone(), config.otel.clone());
+        let notifier = Notifier::new(endpoints.clone(), config);
         let tokens = Tokens::new(secrets.clone());
         let prometheus = Client::new(secrets.clone(), egress.clone());
         let clients = SourceClients { endpoints: endpoints.clone(), prometheus };
@@ -291,7 +292,8 @@ impl Member {
             reported: tokio::sync::Semaphore::new(crate::node::REPORTED_BYTES as usize),
             stranger: Default::default(),
             conditions: Default::default(),
-            backup_error: Default::default(),
+            warnings: Default::default(),
+            leader_signs: Default::default(),
             looks: Default::default(),
             revisions: std::sync::Mutex::new(replica.state().revisions()),
             apply_times,
@@ -337,11 +339,6 @@ impl Member {
         self.spawn(alertmanager_silences::run(node.clone(), endpoints.clone(), stop.clone()));
         if let Some(pods) = &config.kubernetes {
             self.spawn(departures::run(node.clone(), pods.prober_labels.clone(), stop.clone()));
-        }
-        for switch in config.heartbeats.clone() {
-            let (secrets, endpoints) = (secrets.clone(), endpoints.clone());
-            let beat = heartbeat::run(node.clone(), switch, secrets, endpoints, stop.clone());
-            self.spawn(beat);
         }
     }
 
@@ -475,3 +472,4 @@ mod error;
 mod forming;
 mod grpc;
 pub mod restore;
+mod watchers;

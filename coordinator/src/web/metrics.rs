@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use probity_api::{Slo, SloUnit};
 use probity_core::account::AccountView;
 use probity_core::alerting::{AlertSource, HasSource};
+use probity_core::alerting::{names_of_warning, warning_kinds};
 use probity_core::{State, slo};
 use probity_proto::ResourceKind;
 use probity_proto::reason;
@@ -37,7 +38,9 @@ probity_server::metrics! {
     FAILED_HANDSHAKES: Counter "probity_handshakes_failed_total" []
         "TLS handshakes that failed or timed out.";
     BACKUP_FAILING: Gauge "probity_backup_failing" []
-        "Whether the last regular backup since this member's start failed.";
+        "Whether the last regular backup of this member failed.";
+    WARNING: Gauge "probity_member_warning" [kind]
+        "Whether this member has a warning of this kind; probity status gives advice.";
 }
 
 probity_server::metrics! {
@@ -85,7 +88,9 @@ pub(crate) async fn scrape(node: &Node, connections: &Connections) -> Result<Str
     let (status, violations, now_us) = node.query(look).await?;
     let mut out = Scrape::default();
     member(&status, &node.shared.looks, connections, &mut out);
-    out.set(&BACKUP_FAILING, f64::from(!node.shared.backup_error.borrow().is_empty()));
+    let warns = |kind| f64::from(node.warnings().detail(kind).is_some());
+    out.set(&BACKUP_FAILING, warns(probity_proto::v1::WarningKind::BackupFails));
+    out.add(&WARNING, warning_kinds().map(|kind| ([names_of_warning(kind).0], warns(kind))));
     if status.role == Role::Leader {
         out.set(&VIOLATIONS, violations as f64);
         cluster(node, &mut out).await?;

@@ -165,7 +165,9 @@ pub async fn enrol(
     )
     .await?;
     install(files, &reply)?;
-    if reply.grants.iter().any(|g| g == Role::Coordinator.as_str()) {
+    let is_coordinator = reply.grants.iter().any(|g| g == Role::Coordinator.as_str());
+    // A coordinator that enrols again keeps the key of its issuing certificate.
+    if is_coordinator && !files.path("issuer.key").exists() {
         // A coordinator can issue certificates once the operator with the root key has signed this
         // request with `probity ca sign`.
         let issuer = pki::request(&reply.name)?;

@@ -56,20 +56,30 @@ pub enum TlsError {
         /// The expected type of PEM block: "certificate" or "private key".
         what: &'static str,
     },
-    /// The certificate has expired, or is not valid yet.
-    #[error(
-        "the certificate of {name:?} in {} {when} (`probity ca token` makes a token to enrol \
-         again)",
-        path.display()
-    )]
-    NotNow {
+    /// The certificate has expired.
+    #[error("the certificate of {name:?} in {} has expired at {at} ({advice})", path.display())]
+    Expired {
         /// The path of the file.
         path: PathBuf,
         /// The common name (CN) in the certificate.
         name: String,
-        /// The part of the error message that says why the certificate is not valid now, such as
-        /// "has expired at ..." or "is not valid before ...".
-        when: String,
+        /// The end of the certificate.
+        at: String,
+        /// How its owner gets a new one.
+        advice: String,
+    },
+    /// The certificate is not valid yet.
+    #[error(
+        "the certificate of {name:?} in {} is not valid before {at}; is the clock right?",
+        path.display()
+    )]
+    NotYet {
+        /// The path of the file.
+        path: PathBuf,
+        /// The common name (CN) in the certificate.
+        name: String,
+        /// The start of the certificate.
+        at: String,
     },
     /// The certificate belongs to another host or person, or is not usable.
     #[error("{}: {message}", path.display())]
@@ -93,6 +103,25 @@ fn now_s() -> i64 {
 /// Formats a time, in seconds since the epoch, for people.
 pub fn format_time(at_s: i64) -> String {
     jiff::Timestamp::from_second(at_s).map(|t| t.to_string()).unwrap_or_else(|_| at_s.to_string())
+}
+
+/// A token needs a running cluster and an admin, so only the root key helps those two.
+fn advice_after_expiry(own: &Certified, dir: &Path) -> String {
+    let name = &own.name;
+    let dir = dir.display();
+    let has = |role| own.grants.contains(&Grant::everywhere(role));
+    let issue = |who: String| {
+        format!("with the root key, run `probity ca issue --dir DIR {who} --out {dir} --replace`")
+    };
+    if has(Role::Coordinator) {
+        issue(format!("--coordinator {name}={}", own.hosts.join(",")))
+    } else if has(Role::Admin) {
+        issue(format!("--client {name}=admin"))
+    } else if has(Role::Prober) {
+        format!("start with --token-file, and a new token from `probity ca token --prober {name}`")
+    } else {
+        format!("run `probity ca enrol --dir {dir}` with a new token from `probity ca token`")
+    }
 }
 
 impl TlsFiles {
@@ -160,23 +189,27 @@ impl TlsFiles {
             .map_err(|message| TlsError::Unfit { path: path.clone(), message })?;
         let now = now_s();
         if now > own.not_after_s {
-            return Err(TlsError::NotNow {
-                path,
-                name: own.name,
-                when: format!("has expired at {}", format_time(own.not_after_s)),
-            });
+            let advice = advice_after_expiry(&own, &self.dir);
+            let at = format_time(own.not_after_s);
+            return Err(TlsError::Expired { path, name: own.name, at, advice });
         }
         if now < own.not_before_s {
-            return Err(TlsError::NotNow {
-                path,
-                name: own.name,
-                when: format!(
-                    "is not valid before {}; is the clock right?",
-                    format_time(own.not_before_s)
-                ),
-            });
+            let at = format_time(own.not_before_s);
+            return Err(TlsError::NotYet { path, name: own.name, at });
         }
         Ok(own)
+    }
+
+    /// Whether a token should be used: there is no certificate, or it has expired.
+    pub fn needs_enrolment(&self) -> bool {
+        !self.has_own() || matches!(self.own(), Err(TlsError::Expired { .. }))
+    }
+
+    /// Returns the end of each certificate in a file, in seconds since the epoch.
+    pub fn ends_s(&self, name: &str) -> Vec<i64> {
+        let all = self.certificates(name).unwrap_or_default();
+        let parsed = all.iter().filter_map(|der| x509_parser::parse_x509_certificate(der).ok());
+        parsed.map(|(_, certificate)| certificate.validity().not_after.timestamp()).collect()
     }
 
     /// Returns our own identity from our certificate, like [`TlsFiles::own`]. Fails unless the

@@ -8,6 +8,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use probity_coordinator::node::Warnings;
+use probity_proto::v1::WarningKind;
 use probity_rpc::v1::{ApplyReply, ApplyRequest, SourceFile};
 use tokio::sync::Notify;
 
@@ -28,6 +30,8 @@ pub(super) struct Resources {
     pub(super) fixed: Vec<SourceFile>,
     paths: Vec<PathBuf>,
     pub(super) list: AppliedList,
+    /// Those of the coordinator, once it runs.
+    pub(super) warnings: Warnings,
     /// The hash of the last reading that was applied or refused.
     handled: Option<u64>,
 }
@@ -46,7 +50,7 @@ impl Resources {
         };
         let (streams, paths): (Vec<_>, _) = paths.iter().cloned().partition(is_stream);
         let (fixed, list) = (files::read_files(&streams)?, AppliedList::new(data_dir));
-        Ok(Resources { fixed, paths, list, handled: None })
+        Ok(Resources { fixed, paths, list, warnings: Warnings::default(), handled: None })
     }
 
     pub(super) fn read(&self) -> Reading {
@@ -65,6 +69,20 @@ impl Resources {
 
     /// Applies the files. If they are refused, all problems are printed.
     pub(super) async fn apply(&mut self, api: &mut Api, read: Reading) -> Result<ApplyReply, Fail> {
+        let sent = self.send(api, read).await;
+        let problem = match &sent {
+            Ok(reply) => {
+                reply.problems.first().map(|p| format!("{}:{}: {}", p.file, p.line, p.message))
+            }
+            Err(fail) => Some(fail.message.clone()),
+        };
+        self.warnings.set(WarningKind::FilesRefused, "", problem);
+        let reply = sent?;
+        apply::accepted(&reply)?;
+        Ok(reply)
+    }
+
+    async fn send(&mut self, api: &mut Api, read: Reading) -> Result<ApplyReply, Fail> {
         self.handled = Some(read.hash);
         let request = ApplyRequest {
             request_id: request_id(),
@@ -75,13 +93,11 @@ impl Resources {
         if request.files.is_empty() {
             return Ok(ApplyReply::default());
         }
-        let reply = apply::send(api, &request).await.inspect_err(|fail| {
+        apply::send(api, &request).await.inspect_err(|fail| {
             if fail.code == exit::UNREACHABLE {
                 self.handled = None;
             }
-        })?;
-        apply::accepted(&reply)?;
-        Ok(reply)
+        })
     }
 
     /// Prints the notes of an apply, and the resources that are no longer in the files.

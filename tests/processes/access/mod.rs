@@ -18,3 +18,4 @@ mod redated;
 mod renewal;
 mod roles;
 mod secrets;
+mod validity;

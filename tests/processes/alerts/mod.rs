@@ -2,6 +2,7 @@
 
 mod acknowledgements;
 mod annotations;
+mod any_member;
 mod heartbeat;
 mod incident_commands;
 mod incidents;
@@ -10,3 +11,4 @@ mod messages;
 mod probe_alerts;
 mod reach;
 mod receivers;
+mod warnings;

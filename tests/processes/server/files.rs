@@ -40,12 +40,18 @@ fn mistake_in_a_file_changes_nothing_and_does_not_stop_a_server() {
 
     wait_for_line(&server, "resources/a.yaml:10:");
     assert_eq!(up.admin().run(&["get", "probe", "new"]).code, 1);
+    let warns = |answer: &serde_json::Value| answer.to_string().contains("refused its files");
+    up.admin().wait_json("the ticket", &["alert", "list"], |all| {
+        all.to_string().contains("files-refused")
+    });
+    up.admin().wait_json("the warning", &["status"], warns);
     server.kill9();
     let server = up.start(&[]);
     wait_for_line(&server, "could not apply the files");
     good_runs(&up.admin(), "web");
     up.write("resources/a.yaml", &up.probe("new"));
     wait_for_line(&server, "probe/new created");
+    up.admin().wait_json("the end of the warning", &["status"], |status| !warns(status));
 }
 
 #[test]

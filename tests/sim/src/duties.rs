@@ -16,7 +16,7 @@ const LOOK_EVERY_US: u64 = 200_000;
 /// How long a prober must be silent before its checks move.
 const SILENT_US: u64 = 3_000_000;
 /// How long Alertmanager keeps a firing alert.
-const ENDS_US: i64 = 300_000_000;
+pub(crate) const ENDS_US: i64 = 300_000_000;
 
 /// A notification that was sent.
 #[derive(Debug, Clone)]
@@ -31,6 +31,9 @@ impl World {
             return;
         }
         self.after(LOOK_EVERY_US, Event::Duties { m, life });
+        if self.bad_day.is_some() {
+            self.watch_quorum(m);
+        }
         if self.members[m].node.as_ref().is_some_and(|n| n.leadership.leading) {
             self.report_silent_probers(m);
             self.announce(m);
@@ -109,7 +112,9 @@ impl World {
             if fresh {
                 let arrives = self.receivers_up
                     && (self.phase != crate::world::Phase::Chaos || self.rng.hosts.percent(75))
-                    && self.posted(m, &row).is_some_and(|posted| self.post(m, posted));
+                    && self.posted(m, &row).is_some_and(|posted| {
+                        self.sender(m, &row).is_some_and(|sender| self.post(sender, posted))
+                    });
                 let took = self.rng.hosts.skewed(1_000, 2_000_000);
                 if arrives {
                     self.checks.delivered(&row, self.now);

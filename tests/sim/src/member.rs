@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use probity_core::alerting::no_quorum::Watch;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_replica::{
@@ -108,6 +109,9 @@ pub(crate) struct Node {
     pub(crate) heard: BTreeMap<String, u64>,
     pub(crate) grace_from: u64,
     pub(crate) left_under_way: bool,
+    pub(crate) watch: Watch,
+    /// When this member last had a leader, in true time.
+    pub(crate) led_at: Option<u64>,
     pub(crate) deliveries: BTreeSet<(String, String, u32)>,
     pub(crate) sessions: BTreeMap<u64, Session>,
     pub(crate) asked: QueryState,
@@ -141,6 +145,8 @@ pub(crate) struct Member {
     /// Whether the pause comes from a sync that hangs. The process then still accepts connections.
     pub(crate) disk_hangs: bool,
     pub(crate) reaches_pager: bool,
+    /// The file with the pages about a lost quorum.
+    pub(crate) quorum_pages: QuorumPages,
     /// Whether the host is unused: it is not a member of the cluster, and runs no process. Only an
     /// unused host may be added to the cluster.
     pub(crate) gone: bool,
@@ -175,6 +181,7 @@ impl Member {
             accepts: true,
             disk_hangs: false,
             reaches_pager: true,
+            quorum_pages: QuorumPages::default(),
             gone: m >= plan.members,
             build: plan.first_build(),
             disks: 0,
@@ -367,6 +374,8 @@ impl World {
             heard: BTreeMap::new(),
             grace_from: now.mono_us,
             left_under_way: false,
+            watch: Watch::new(member.quorum_pages.clone()),
+            led_at: None,
             deliveries: BTreeSet::new(),
             sessions: BTreeMap::new(),
             asked: QueryState::default(),

@@ -326,6 +326,7 @@ impl World {
                 process.session.faults.set_clock_error(process.clock.error_us());
                 process.session.on_heartbeat(&reply, cluster);
             }
+            Some(FromCoordinator::AskToVouch(_)) => {}
             Some(FromCoordinator::FaultAck(ack)) => process.session.faults.on_ack(&ack),
             Some(FromCoordinator::NotLeader(not)) => {
                 let hint = not.leader_address.strip_prefix('c').and_then(|n| n.parse().ok());

@@ -15,7 +15,7 @@ use std::fmt;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
-use super::{after_maintenance, outbox, rehearsals, silences};
+use super::{after_maintenance, outbox, rehearsals, silences, stop};
 use crate::maintenance;
 use crate::state::State;
 use crate::table::Key;
@@ -36,6 +36,11 @@ pub enum Hold {
     AfterMaintenance,
     /// The game day with this name has caused the alert, and suppresses its notifications.
     GameDay(String),
+    /// An admin has announced a stop of the cluster.
+    Stop {
+        /// When the announcement ends.
+        until_us: i64,
+    },
     /// A person silenced the alert.
     Silence {
         /// The id of the silence. A person needs it to end the silence early.
@@ -58,7 +63,9 @@ impl Hold {
     /// When the hold expires. `None` if an event ends the hold, and not a time.
     pub fn until_us(&self) -> Option<i64> {
         match self {
-            Hold::Maintenance { until_us, .. } | Hold::Silence { until_us, .. } => Some(*until_us),
+            Hold::Maintenance { until_us, .. }
+            | Hold::Silence { until_us, .. }
+            | Hold::Stop { until_us } => Some(*until_us),
             Hold::AfterMaintenance | Hold::GameDay(_) | Hold::Page { .. } => None,
         }
     }
@@ -80,6 +87,7 @@ impl fmt::Display for Hold {
             Hold::Silence { id, actor, reason, .. } => {
                 write!(f, "silence {id} of {actor}: {reason}")
             }
+            Hold::Stop { .. } => f.write_str("the announced stop of the cluster"),
             Hold::GameDay(name) => write!(f, "game day {name}"),
             Hold::Page { rule } => write!(f, "{rule}, which fires too and is more urgent"),
         }
@@ -155,6 +163,7 @@ pub fn of_episode(state: &State, episode: &EpisodeRecord) -> Vec<Hold> {
     }
     holds.extend(rehearsals::suppressed_by(episode).cloned().map(Hold::GameDay));
     holds.extend(silences::matching(state, episode).map(silence));
+    holds.extend(stop::holds_until_us(state, episode).map(|until_us| Hold::Stop { until_us }));
     holds.extend(page(state, episode));
     holds
 }
@@ -166,12 +175,12 @@ pub fn in_effect(state: &State, episode: &EpisodeRecord) -> Vec<Hold> {
     if is_held { of_episode(state, episode) } else { Vec::new() }
 }
 
-/// Returns the earliest end time of any silence, or `None` if there are no silences. The holds must
+/// Returns the earliest end of any silence or announced stop, if there is one. The holds must
 /// be checked again at that time.
 ///
 /// Maintenance windows are left out, because their start and end already trigger `recheck_holds`.
 fn next_change_us(state: &State) -> Option<i64> {
-    silences::next_end_us(state)
+    silences::next_end_us(state).into_iter().chain(stop::until_us(state)).min()
 }
 
 /// Returns the time at which the next silence expires, or `None` if no expiry is scheduled. At that

@@ -18,6 +18,7 @@ pub mod matchable;
 pub(crate) mod migration;
 mod named;
 pub mod news;
+pub mod no_quorum;
 pub mod outage;
 pub mod outbox;
 pub(crate) mod outlasting;
@@ -26,12 +27,16 @@ pub mod reach;
 pub(crate) mod rehearsals;
 pub mod routes;
 pub(crate) mod routing;
+pub mod senders;
 pub mod silences;
 pub(crate) mod slo_alerts;
+pub mod stop;
 pub(crate) mod tickets;
 pub(crate) mod timeline;
 pub mod undelivered;
 mod unnotified;
+pub mod urgent;
+pub(crate) mod warnings;
 pub(crate) mod watched;
 pub mod words;
 
@@ -47,6 +52,7 @@ use crate::table::path_key;
 pub use labels::inherit_labels;
 pub use named::named;
 pub use slo_alerts::labels_of as slo_labels;
+pub use tickets::{names_of_warning, warning_kinds};
 pub use unnotified::{ADD_ALERT, Unnotified, is_unnotified};
 
 /// Records the test of a receiver. Each test takes two commands, and this function handles both.

@@ -1,6 +1,6 @@
 //! Tickets: built-in alerts that report a problem in Probity itself, such as a sick prober. They
-//! belong to no SLO. All have the severity `ticket`, except the pages about blind checks and about
-//! a member's state.
+//! belong to no SLO. All have the severity `ticket`, except the pages about blind checks, about a
+//! member's state, and about a certificate in its last week.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,9 @@ use crate::table::path_key;
 /// The namespace of alerts about probers. The probers themselves belong to no namespace.
 const PROBER_NAMESPACE: &str = "default";
 /// An alert about the whole cluster fires in at most this many namespaces.
-const PAGED_NAMESPACES_MAX: usize = 10;
+pub(super) const PAGED_NAMESPACES_MAX: usize = 10;
+/// The rule of the page that a member sends without a quorum.
+pub(super) const NO_QUORUM_RULE: &str = "no-quorum";
 
 /// A problem in Probity itself that raises a built-in alert, called a ticket. Each problem has at
 /// most one firing alert at a time.
@@ -32,6 +34,8 @@ pub(crate) enum Ticket<'a> {
     Blind { namespace: &'a str },
     /// A member has not answered the leader for some time.
     MemberSilent { namespace: &'a str, member: &'a str },
+    /// A member has found a problem on its host.
+    Warning { namespace: &'a str, member: &'a str, kind: WarningKind, is_urgent: bool },
     /// A new set of discovered targets is held back until a person accepts it.
     TargetsHeld { namespace: &'a str, probe: &'a str },
     /// A way to fail that paged in an earlier drill no longer does.
@@ -75,6 +79,10 @@ impl<'a> Ticket<'a> {
                 rule: "silent",
                 alert_name: "ProbityMemberSilent",
             },
+            Ticket::Warning { namespace, member, kind, .. } => {
+                let (rule, alert_name) = names_of_warning(kind);
+                Identity { namespace, source: AlertSource::Member(member), rule, alert_name }
+            }
             Ticket::TargetsHeld { namespace, probe } => Identity {
                 namespace,
                 source: AlertSource::Targets(probe),
@@ -98,7 +106,9 @@ impl<'a> Ticket<'a> {
 
     fn severity(self) -> &'static str {
         match self {
-            Ticket::ProberSick { .. }
+            Ticket::Warning { is_urgent: true, .. } => severity::PAGE,
+            Ticket::Warning { is_urgent: false, .. }
+            | Ticket::ProberSick { .. }
             | Ticket::ProberSilent { .. }
             | Ticket::MemberSilent { .. }
             | Ticket::DrillRegressed { .. }
@@ -106,6 +116,36 @@ impl<'a> Ticket<'a> {
             Ticket::Blind { .. } | Ticket::StateDiffers { .. } => severity::PAGE,
         }
     }
+}
+
+/// All kinds of warnings that this build raises.
+pub fn warning_kinds() -> impl Iterator<Item = WarningKind> {
+    (1..).map_while(|number| WarningKind::try_from(number).ok())
+}
+
+/// Returns the rule and the alert name of a member's warning.
+pub fn names_of_warning(kind: WarningKind) -> (&'static str, &'static str) {
+    match kind {
+        WarningKind::Unknown => ("warning", "ProbityMemberWarning"),
+        WarningKind::IssuerEnds => ("issuer-ends", "ProbityIssuerEnds"),
+        WarningKind::RootEnds => ("root-ends", "ProbityRootEnds"),
+        WarningKind::BackupFails => ("backup-fails", "ProbityBackupFails"),
+        WarningKind::HeartbeatFails => ("heartbeat-fails", "ProbityHeartbeatFails"),
+        WarningKind::FilesRefused => ("files-refused", "ProbityFilesRefused"),
+        WarningKind::ClocksDiffer => ("clocks-differ", "ProbityClocksDiffer"),
+    }
+}
+
+/// The labels of the page about a lost quorum. They are equal on all members.
+pub(super) fn no_quorum_labels(namespace: &str) -> BTreeMap<String, String> {
+    let mut labels = labels([("alertname", "ProbityNoQuorum"), ("rule", NO_QUORUM_RULE)]);
+    episodes::add_labels(&mut labels, namespace, severity::PAGE);
+    labels
+}
+
+/// Whether a route of any namespace would match the alert.
+pub(super) fn is_routed(state: &State, ticket: Ticket<'_>) -> bool {
+    !routed_namespaces(state, ticket, &key::prefix(&[ResourceKind::Route.name()])).is_empty()
 }
 
 /// Returns the namespace and the labels of a sample alert about a prober. The caller uses the
@@ -129,7 +169,13 @@ pub(super) fn can_have(namespace: &str, wanted: &BTreeMap<String, String>) -> bo
         Ticket::MemberSilent { namespace, member },
         Ticket::StateDiffers { namespace, member },
     ];
-    all.into_iter().any(|ticket| {
+    let is_urgent = name("severity") == severity::PAGE;
+    let warnings =
+        warning_kinds().map(|kind| Ticket::Warning { namespace, member, kind, is_urgent });
+    if has_all(&no_quorum_labels(namespace), wanted) {
+        return true;
+    }
+    all.into_iter().chain(warnings).any(|ticket| {
         ticket.identity().namespace == namespace && has_all(&labels_of(ticket), wanted)
     })
 }

@@ -98,6 +98,7 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::AbortGameDay(op) => abort_game_day(state, command, op)?,
         Op::FaultReports(op) => gameday::on_reports(state, &clamp_times(state, &op.reports)),
         Op::SetHalt(op) => halt(state, command, &op.reason),
+        Op::AnnounceStop(op) => alerting::stop::announce(state, command, op)?,
         Op::LiftHalt(_) => lift_halt(state, command),
         Op::EffectsDone(op) => effects_done(state, &op.done),
         Op::SetClusterVersion(op) => upgrade::set_version(state, command, op.version)?,

@@ -59,7 +59,9 @@ pub fn into_new_cluster(
         ));
     }
     for id in state.members.iter().map(|m| m.id).collect::<Vec<_>>() {
-        state.members.remove(&crate::number_key(id));
+        if let Some(gone) = state.members.remove(&crate::number_key(id)) {
+            crate::alerting::warnings::update(state, &gone.name, &gone.warnings, &[]);
+        }
         state_differences::end(state, id);
         silent_members::end(state, id);
     }

@@ -6,12 +6,14 @@ use probity_proto::v1::*;
 
 fn member_texts(member: &mut MemberRecord) -> impl Iterator<Item = &mut String> {
     let errors = member.unusable_receivers.iter_mut().map(|unusable| &mut unusable.error);
-    [&mut member.cannot_issue, &mut member.backup_error].into_iter().chain(errors)
+    let details = member.warnings.iter_mut().map(|warning| &mut warning.detail);
+    [&mut member.cannot_issue, &mut member.backup_error].into_iter().chain(errors).chain(details)
 }
 
 /// Returns the free-text fields of a command, such as reasons and errors. These fields may be cut.
 pub(super) fn texts(op: &mut Op) -> Vec<&mut String> {
     match op {
+        Op::AnnounceStop(op) => vec![&mut op.reason],
         Op::SetHalt(op) => vec![&mut op.reason],
         Op::AbortGameDay(op) => vec![&mut op.reason],
         Op::Revoke(op) => vec![&mut op.reason],
@@ -73,6 +75,7 @@ pub(super) fn has_text(op: &Op) -> bool {
         Op::TestReceiver(op) => op.answer.is_some(),
         Op::PutCounts(op) => op.objectives.iter().any(|counts| !counts.error.is_empty()),
         Op::SetHalt(_)
+        | Op::AnnounceStop(_)
         | Op::AbortGameDay(_)
         | Op::Revoke(_)
         | Op::FaultReports(_)

@@ -6,6 +6,7 @@
 use probity_proto::v1::*;
 
 use super::{silent_members, state_differences};
+use crate::alerting::warnings;
 use crate::refusal::refused;
 use crate::state::{State, audit, events};
 use crate::table::number_key;
@@ -27,6 +28,8 @@ pub(crate) fn put(state: &mut State, command: &Command, op: &PutMember) -> Resul
         return Err(refused(RefusalCode::NotFound, format!("{:x} is not a member", member.id)));
     };
     let replaces = known.replaces;
+    let old_name = known.name.clone();
+    let mut warned = known.warnings.clone();
     let certificate_event =
         (known.cannot_issue != member.cannot_issue).then(|| match member.cannot_issue.as_str() {
             "" => "can issue certificates again".to_owned(),
@@ -39,6 +42,10 @@ pub(crate) fn put(state: &mut State, command: &Command, op: &PutMember) -> Resul
         audit::record(state, command, "put", &format!("Member/{}", member.name), &before, &after);
     }
     state.members.put(MemberRecord { replaces, ..member.clone() });
+    if old_name != member.name {
+        warnings::update(state, &old_name, &std::mem::take(&mut warned), &[]);
+    }
+    warnings::update(state, &member.name, &warned, &member.warnings);
     if let Some(text) = certificate_event {
         events::record(state, "member", "", &format!("Member/{}", member.name), text);
     }
@@ -122,6 +129,9 @@ fn retire(state: &mut State, command: &Command, id: u64) {
     let Some(gone) = state.members.remove(&number_key(id)) else { return };
     state_differences::end(state, id);
     silent_members::end(state, id);
+    // A member that replaces this one can have its name, and so shares its alerts.
+    let heirs = by_name(state, &gone.name).map(|heir| heir.warnings.clone()).unwrap_or_default();
+    warnings::update(state, &gone.name, &gone.warnings, &heirs);
     let retired = &mut state.meta_mut().retired_members;
     retired.push(id);
     if retired.len() > RETIRED_KEPT {

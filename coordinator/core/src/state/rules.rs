@@ -76,6 +76,8 @@ rules! {
 
     // Version 2 also serves a cluster in which some members still run 0.2.0.
 
+    /// Members report warnings, and send notifications for the leader.
+    MembersWarn = 3;
     /// A check is blind if it has too few recent results, whatever the cause.
     BlindWithoutResults = 3;
 }

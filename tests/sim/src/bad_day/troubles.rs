@@ -19,6 +19,13 @@ impl World {
         match trouble {
             Trouble::Restarts => self.restart_in_turn(age_s),
             Trouble::ThinUplink => self.thin_uplink(age_s),
+            // The last member restarts, and must still end its page.
+            Trouble::QuorumLost if age_s == 110 => {
+                for m in self.working() {
+                    self.members[m].restart_us = Some(3 * SECOND_US);
+                    self.crash_member(m, false);
+                }
+            }
             _ if age_s > 0 => {}
             Trouble::ProberClocksAhead => {
                 for p in 0..self.probers.len() {

@@ -9,6 +9,7 @@ mod context;
 mod fact;
 mod mark;
 mod problem;
+pub mod warning;
 
 use std::collections::BTreeMap;
 

@@ -7,6 +7,7 @@ use probity_proto::v1::alert_evidence::{
 };
 use probity_proto::v1::*;
 
+use super::warning;
 use crate::alerting::{AlertSource, HasSource};
 use crate::checks::assign;
 use crate::slo;
@@ -96,6 +97,10 @@ pub(super) fn describe(
             "discovery found {found} targets for probe {name} instead of {kept}: the {kept} are \
              kept until `probity targets accept {name} -n {namespace}`"
         ),
+        Some(Problem::Warning(found)) => {
+            let present = warning::problem(name, found, now);
+            return Parts { present, next_step: warning::advice(name, found), ..Parts::default() };
+        }
         Some(Problem::DrillRegressed(found)) => format!(
             "a drill found failures of {name} that no longer paged ({}): see `probity describe \
              drill {name} -n {namespace}`",

@@ -1,0 +1,58 @@
+//! The words for a warning of a member. Its alert and `probity status` share them.
+
+use probity_proto::times::moment;
+use probity_proto::v1::{MemberWarning, WarningKind};
+
+/// Says what is wrong.
+pub fn problem(member: &str, warning: &MemberWarning, now_us: i64) -> String {
+    let detail = &warning.detail;
+    let ends = |what: &str| {
+        let end = moment(warning.ends_at_us, now_us);
+        format!("the {what} certificate of member {member} is valid only until {end}")
+    };
+    match warning.kind() {
+        WarningKind::IssuerEnds => {
+            format!("{}, and all servers that it has certified stop then", ends("issuing"))
+        }
+        WarningKind::RootEnds => format!("{}, and the whole cluster stops then", ends("root")),
+        WarningKind::BackupFails => format!("the last backup of member {member} failed: {detail}"),
+        WarningKind::HeartbeatFails => {
+            format!("member {member} cannot call a heartbeat URL: {detail}")
+        }
+        WarningKind::FilesRefused => {
+            format!("`up` has refused its files, so the stored resources run: {detail}")
+        }
+        WarningKind::ClocksDiffer => {
+            format!("the clock of member {member} differs from the others: {detail}")
+        }
+        WarningKind::Unknown => format!("member {member} warns: {detail}"),
+    }
+}
+
+/// Says what to do.
+pub fn advice(member: &str, warning: &MemberWarning) -> String {
+    let dir = &warning.detail;
+    match warning.kind() {
+        WarningKind::IssuerEnds => format!(
+            "where the root key is, run `probity ca sign --dir DIR --name {member} --csr \
+             issuer.crt --out new.crt` on a copy of {dir}/issuer.crt, and replace that file with \
+             new.crt"
+        ),
+        WarningKind::RootEnds => "a root cannot be extended: create a new one with `probity ca \
+             init`, and follow \"Replace the root\" in docs/how-to/certificates.md"
+            .to_owned(),
+        WarningKind::BackupFails => {
+            "make that directory writable, or free space in it; the member \
+             tries again within 5 minutes"
+                .to_owned()
+        }
+        WarningKind::HeartbeatFails => {
+            "correct the URL in that secret, or let this member reach its host".to_owned()
+        }
+        WarningKind::FilesRefused => {
+            "correct the files, and `up` applies them; its log lists all problems".to_owned()
+        }
+        WarningKind::ClocksDiffer => "run NTP on the host of each member".to_owned(),
+        WarningKind::Unknown => "see the log of that member".to_owned(),
+    }
+}

@@ -1,0 +1,147 @@
+//! Lets another member send a message of the leader. The core's `senders` chooses that member.
+//!
+//! The other member uses its own secrets, proxy and address policy. It sends only to a receiver
+//! that its own state has, so a request cannot direct a secret elsewhere.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use probity_proto::v1::receiver_spec::Receiver;
+use probity_proto::v1::{MemberRecord, OutboxRecord, ReceiverSpec};
+use probity_rpc::client::{cause, channel};
+use probity_rpc::redact::Redactor;
+use probity_rpc::tls::TlsFiles;
+use probity_rpc::v1::peer_client::PeerClient;
+use probity_rpc::v1::{RelayReply, RelayRequest};
+use tonic::Status;
+
+use super::endpoints::Endpoints;
+use super::failure::Failure;
+use super::notifications;
+use super::receivers::{Accepted, Body, Delivery, Message, kind};
+use crate::auth::Admitted;
+use crate::node::Node;
+
+/// How long the other member may take to read its state. Its disk may hang.
+const READ_TIMEOUT: Duration = Duration::from_secs(3);
+/// What a call may take beyond the time limit of its receiver, for example to read a receipt.
+const MARGIN: Duration = Duration::from_secs(15);
+/// A mail server may take minutes to accept a message.
+const MAIL_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Asks a member to send a message, and returns what the receiver answered.
+pub(super) async fn ask(
+    member: &MemberRecord,
+    tls: Option<&TlsFiles>,
+    delivery: &Delivery,
+    message: Message,
+    settled: &BTreeSet<String>,
+) -> Result<Accepted, Failure> {
+    let request = RelayRequest {
+        namespace: delivery.row.namespace.clone(),
+        receiver: delivery.row.receiver.clone(),
+        spec: Some(ReceiverSpec { receiver: Some(delivery.receiver.clone()), template: None }),
+        id: message.id,
+        path: message.path,
+        content_type: message.content_type,
+        is_json: matches!(message.body, Body::Json(_)),
+        body: match message.body {
+            Body::Json(json) => json.to_string(),
+            Body::Text(text) => text,
+        },
+        settled: settled.iter().cloned().collect(),
+    };
+    let is_mail = matches!(delivery.receiver, Receiver::Email(_));
+    let limit = if is_mail { MAIL_TIMEOUT } else { kind(&delivery.receiver).habits().timeout };
+    let failed = |why: String| format!("member {} could not be asked to send: {why}", member.name);
+    let channel = channel(&member.address, tls).map_err(|error| failed(error.to_string()))?;
+    let reply = tokio::time::timeout(limit + MARGIN, PeerClient::new(channel).relay(request))
+        .await
+        .map_err(|_| failed("it did not answer in time".to_owned()))?
+        .map_err(|status| failed(cause(&status)))?
+        .into_inner();
+    let status = u16::try_from(reply.status).unwrap_or_default();
+    let error = reply.error.map(|error| format!("{error} (sent by {})", member.name));
+    if !reply.accepted {
+        let retry_after = reply.retry_after_s.map(Duration::from_secs);
+        return Err(Failure {
+            status,
+            code: reply.code,
+            text: error.unwrap_or_default(),
+            retry_after,
+        });
+    }
+    let unfinished =
+        if reply.unfinished { Some(reply.settled.into_iter().collect()) } else { None };
+    Ok(Accepted { status, partial_error: error, unfinished })
+}
+
+/// Sends a message for the leader.
+pub(crate) async fn serve(
+    node: Node,
+    endpoints: Endpoints,
+    caller: Admitted,
+    request: RelayRequest,
+) -> Result<RelayReply, Status> {
+    let receiver = find_receiver(&node, caller, &request).await?;
+    let RelayRequest { namespace, id, path, content_type, body, settled, .. } = request;
+    // The path is appended to the URL, where any other text could change the host.
+    if !path.is_empty() && !path.starts_with('/') {
+        return Err(Status::invalid_argument("invalid path: expected a slash at its start"));
+    }
+    let body = if request.is_json {
+        let json: serde_json::Value = serde_json::from_str(&body).unwrap_or_default();
+        // A key may be added to the body, which only an object can take.
+        let is_list = json.is_array() && matches!(receiver, Receiver::Alertmanager(_));
+        if !json.is_object() && !is_list {
+            return Err(Status::invalid_argument("invalid body: expected a JSON object"));
+        }
+        Body::Json(json)
+    } else {
+        Body::Text(body)
+    };
+    let message = Message { id, path, content_type, body };
+    let hidden = Redactor::default();
+    let settled = settled.into_iter().collect();
+    Ok(match endpoints.send_to_all(&namespace, &receiver, message, &settled, &hidden).await {
+        Ok(accepted) => RelayReply {
+            accepted: true,
+            status: accepted.status.into(),
+            error: accepted.partial_error.map(|error| hidden.text(error)),
+            unfinished: accepted.unfinished.is_some(),
+            settled: accepted.unfinished.into_iter().flatten().collect(),
+            ..RelayReply::default()
+        },
+        Err(failure) => RelayReply {
+            status: failure.status.into(),
+            code: hidden.text(failure.code),
+            error: Some(hidden.text(failure.text)),
+            retry_after_s: failure.retry_after.map(|pause| pause.as_secs()),
+            ..RelayReply::default()
+        },
+    })
+}
+
+async fn find_receiver(
+    node: &Node,
+    caller: Admitted,
+    request: &RelayRequest,
+) -> Result<Receiver, Status> {
+    let row = OutboxRecord {
+        namespace: request.namespace.clone(),
+        receiver: request.receiver.clone(),
+        ..OutboxRecord::default()
+    };
+    let wanted = request.spec.clone().and_then(|spec| spec.receiver);
+    let found = node.query(move |state, _| {
+        if !state.members.iter().any(|member| caller.is(&member.name)) {
+            return Err(Status::permission_denied("the caller is not a member of this cluster"));
+        }
+        let own = notifications::receiver(state, &row).map(|(receiver, _)| receiver);
+        wanted.filter(|wanted| own == Some(wanted)).ok_or_else(|| {
+            Status::failed_precondition("its state does not have this version of the receiver")
+        })
+    });
+    let found = tokio::time::timeout(READ_TIMEOUT, found).await;
+    found.map_err(|_| Status::unavailable("it cannot read its state"))??
+}
