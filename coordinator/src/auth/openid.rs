@@ -24,7 +24,7 @@ use probity_rpc::access::Caller;
 use probity_rpc::redact::Redactor;
 use serde_json::Value;
 
-use crate::egress::{Egress, cause, encode};
+use crate::egress::{Egress, cause, encode, read_limited};
 use crate::secrets::Secrets;
 pub(crate) use attempt::Attempt;
 pub(crate) use config::{OpenIdConfig, OpenIdFile};
@@ -306,12 +306,9 @@ async fn read_json(
 }
 
 async fn read_body(url: &str, mut response: reqwest::Response) -> Result<Value, String> {
-    let mut bytes = Vec::new();
-    while let Some(chunk) = response.chunk().await.map_err(|e| cause(&e))? {
-        bytes.extend_from_slice(&chunk);
-        if bytes.len() > DOCUMENT_BYTES_MAX {
-            return Err(format!("{url} has more than {DOCUMENT_BYTES_MAX} bytes"));
-        }
-    }
+    let read = read_limited(&mut response, DOCUMENT_BYTES_MAX).await;
+    let Some(bytes) = read.map_err(|e| cause(&e))? else {
+        return Err(format!("{url} has more than {DOCUMENT_BYTES_MAX} bytes"));
+    };
     serde_json::from_slice(&bytes).map_err(|e| format!("{url}: {e}"))
 }

@@ -4,6 +4,7 @@
 //! redirect. So a name cannot pass the check with one address and then connect to another. A proxy
 //! resolves names itself, so there the policy sees only what this host can resolve.
 
+mod body;
 mod proxy;
 mod tls;
 
@@ -17,6 +18,7 @@ use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::{ClientBuilder, Url, redirect};
 use tokio::sync::OnceCell;
 
+pub(crate) use body::read_limited;
 pub(crate) use proxy::Proxy;
 pub(crate) use tls::TlsTexts;
 

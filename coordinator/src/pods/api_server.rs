@@ -1,11 +1,12 @@
-//! Calls the API server of the Kubernetes cluster in which this process runs.
+//! The client of a Kubernetes API server. Enrolment and departures call the cluster in which this
+//! process runs. Discovery may name another, and brings an HTTP client with the address policy.
 
 use std::time::Duration;
 
-use reqwest::{RequestBuilder, StatusCode};
+use reqwest::{Method, RequestBuilder, StatusCode};
 use serde_json::Value;
 
-use crate::egress::cause;
+use crate::egress::{cause, read_limited};
 
 /// The directory in which a pod finds its service account.
 const ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -14,30 +15,49 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// Limit for an answer. Kubernetes stores no object that is larger.
 const ANSWER_BYTES_MAX: usize = 3 << 20;
 
-/// A client with the rights of this pod's service account. Create one for each task, because the
-/// kubelet replaces the token every hour.
-pub(super) struct ApiServer {
+/// Where an API server is, and how a client proves its rights. Read it anew for each task, because
+/// the kubelet replaces a pod's token every hour.
+pub(crate) struct Account {
+    pub(crate) url: String,
+    /// Empty: requests have no token.
+    pub(crate) token: String,
+}
+
+impl Account {
+    /// The service account of this pod. Returns `None` outside of Kubernetes.
+    pub(crate) fn of_this_pod() -> Result<Option<Account>, String> {
+        let names = ["KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT"];
+        let [Ok(host), Ok(port)] = names.map(std::env::var) else { return Ok(None) };
+        let host = if host.contains(':') { format!("[{host}]") } else { host };
+        let url = format!("https://{host}:{port}");
+        Ok(Some(Account { url, token: read_account_file("token")? }))
+    }
+}
+
+/// Reads a file of this pod's service account. The kubelet keeps these files in memory.
+pub(crate) fn read_account_file(name: &str) -> Result<String, String> {
+    std::fs::read_to_string(format!("{ACCOUNT_DIR}/{name}"))
+        .map(|text| text.trim().to_owned())
+        .map_err(|e| format!("cannot read {ACCOUNT_DIR}/{name}: {e}"))
+}
+
+/// A client with the rights of one account.
+pub(crate) struct ApiServer {
     client: reqwest::Client,
-    url: String,
-    token: String,
-    /// The namespace of this pod.
+    account: Account,
+    /// The namespace of this pod. Only `of_this_pod` sets it.
     pub(super) namespace: String,
 }
 
 impl ApiServer {
+    pub(crate) fn new(client: reqwest::Client, account: Account) -> ApiServer {
+        ApiServer { client, account, namespace: String::new() }
+    }
+
     pub(super) fn of_this_pod() -> Result<ApiServer, String> {
-        let variable = |name: &str| {
-            std::env::var(name).map_err(|_| format!("{name} is not set: expected to run in a pod"))
-        };
-        let read = |name: &str| {
-            std::fs::read_to_string(format!("{ACCOUNT_DIR}/{name}"))
-                .map(|text| text.trim().to_owned())
-                .map_err(|e| format!("cannot read {ACCOUNT_DIR}/{name}: {e}"))
-        };
-        let host = variable("KUBERNETES_SERVICE_HOST")?;
-        let host = if host.contains(':') { format!("[{host}]") } else { host };
-        let url = format!("https://{host}:{}", variable("KUBERNETES_SERVICE_PORT")?);
-        let (token, namespace) = (read("token")?, read("namespace")?);
+        let account = Account::of_this_pod()?
+            .ok_or("KUBERNETES_SERVICE_HOST or its port is not set: expected to run in a pod")?;
+        let namespace = read_account_file("namespace")?;
         let roots =
             probity_rpc::tls::TlsFiles::new(ACCOUNT_DIR).roots().map_err(|e| e.to_string())?;
         let _ = rustls::crypto::ring::default_provider().install_default();
@@ -49,7 +69,18 @@ impl ApiServer {
             .redirect(reqwest::redirect::Policy::none())
             .build()
             .map_err(|e| cause(&e))?;
-        Ok(ApiServer { client, url, token, namespace })
+        Ok(ApiServer { namespace, ..ApiServer::new(client, account) })
+    }
+
+    /// Begins a request with the account's token. `path` starts with a slash, and may have a query.
+    pub(crate) fn request(&self, method: Method, path: &str) -> RequestBuilder {
+        let request = self.client.request(method, format!("{}{path}", self.account.url));
+        // `kubectl proxy` adds its own token only to a request without this header.
+        if self.account.token.is_empty() {
+            request
+        } else {
+            request.bearer_auth(&self.account.token)
+        }
     }
 
     /// The path of a core kind, such as `pods`, in this pod's namespace.
@@ -59,8 +90,8 @@ impl ApiServer {
 
     /// Reads an object of this pod's namespace. Returns `None` if it does not exist.
     pub(super) async fn get(&self, plural: &str, name: &str) -> Result<Option<Value>, String> {
-        let url = format!("{}{}/{name}", self.url, self.path_of(plural));
-        match self.send(self.client.get(url)).await? {
+        let path = format!("{}/{name}", self.path_of(plural));
+        match self.send(self.request(Method::GET, &path)).await? {
             (StatusCode::NOT_FOUND, status) if status["reason"] == "NotFound" => Ok(None),
             answer => accepted(answer).map(Some),
         }
@@ -68,19 +99,16 @@ impl ApiServer {
 
     /// Creates an object, and returns it as the server has completed it.
     pub(super) async fn create(&self, path: &str, object: &Value) -> Result<Value, String> {
-        accepted(self.send(self.client.post(format!("{}{path}", self.url)).json(object)).await?)
+        accepted(self.send(self.request(Method::POST, path).json(object)).await?)
     }
 
     async fn send(&self, request: RequestBuilder) -> Result<(StatusCode, Value), String> {
-        let failed = |e| format!("cannot reach Kubernetes at {}: {}", self.url, cause(&e));
-        let mut response = request.bearer_auth(&self.token).send().await.map_err(failed)?;
-        let mut body = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(failed)? {
-            body.extend_from_slice(&chunk);
-            if body.len() > ANSWER_BYTES_MAX {
-                return Err(format!("Kubernetes sent more than {ANSWER_BYTES_MAX} bytes"));
-            }
-        }
+        let failed = |e| format!("cannot reach Kubernetes at {}: {}", self.account.url, cause(&e));
+        let mut response = request.send().await.map_err(failed)?;
+        let read = read_limited(&mut response, ANSWER_BYTES_MAX).await;
+        let Some(body) = read.map_err(failed)? else {
+            return Err(format!("Kubernetes sent more than {ANSWER_BYTES_MAX} bytes"));
+        };
         let status = response.status();
         let object = serde_json::from_slice(&body)
             .map_err(|_| format!("Kubernetes answered {status}, but not in JSON"))?;

@@ -5,7 +5,7 @@
 //! renewal of certificates go on while it is down.
 
 pub(crate) mod accounts;
-mod api_server;
+pub(crate) mod api_server;
 pub mod authority;
 pub mod config;
 pub(crate) mod departures;

@@ -7,7 +7,7 @@ use probity_resources::discovery::{Inventory, read_groups};
 use reqwest::{RequestBuilder, Response};
 
 use super::sources::{BODY_BYTES_MAX, Sources};
-use crate::egress::{TlsTexts, cause};
+use crate::egress::{TlsTexts, cause, read_limited};
 
 const REDIRECTS_MAX: usize = 5;
 
@@ -68,13 +68,10 @@ pub(super) async fn send(sources: &Sources, request: RequestBuilder) -> Result<R
 
 /// Returns the body of any response, if it is not too large.
 pub(super) async fn read_body(mut response: Response) -> Result<String, String> {
-    let mut body = Vec::new();
-    while let Some(chunk) = response.chunk().await.map_err(|e| cause(&e))? {
-        if body.len() + chunk.len() > BODY_BYTES_MAX {
-            return Err(format!("the answer has more than {} MiB", BODY_BYTES_MAX >> 20));
-        }
-        body.extend_from_slice(&chunk);
-    }
+    let read = read_limited(&mut response, BODY_BYTES_MAX).await;
+    let Some(body) = read.map_err(|e| cause(&e))? else {
+        return Err(format!("the answer has more than {} MiB", BODY_BYTES_MAX >> 20));
+    };
     probity_input::text::decode(body).map_err(|_| "the answer is not UTF-8".to_owned())
 }
 

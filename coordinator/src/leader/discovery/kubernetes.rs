@@ -18,10 +18,10 @@ use serde_json::Value;
 
 use super::http::{client, read_body, send};
 use super::sources::Sources;
+use crate::egress::encode;
+use crate::pods::api_server::{Account, ApiServer, read_account_file};
 use ports::Ports;
 
-/// The directory in which a pod finds its service account.
-const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// Objects per page. A list has at most `PAGES_MAX` pages.
 const PAGE: usize = 500;
 const PAGES_MAX: usize = 100;
@@ -37,9 +37,9 @@ pub(super) async fn query(
     kubernetes: &KubernetesDiscovery,
     spec: &ProbeSpec,
 ) -> Result<Inventory, String> {
-    let (url, token, ca_pem) = account(sources, kubernetes).await?;
-    let client = client(sources, &ca_pem).await?;
-    let server = ApiServer { sources, client, url, token, namespaces: &kubernetes.namespaces };
+    let (account, ca_pem) = account(sources, kubernetes).await?;
+    let api = ApiServer::new(client(sources, &ca_pem).await?, account);
+    let server = Lister { sources, api, namespaces: &kubernetes.namespaces };
     let list = |collection, ports| {
         let reader = Reader { source: kubernetes.clone(), ports, found: Inventory::default() };
         server.list(collection, &kubernetes.selector, reader, Reader::add)
@@ -85,15 +85,13 @@ impl From<ListError> for String {
     }
 }
 
-struct ApiServer<'a> {
+struct Lister<'a> {
     sources: &'a Sources,
-    client: reqwest::Client,
-    url: String,
-    token: String,
+    api: ApiServer,
     namespaces: &'a [String],
 }
 
-impl ApiServer<'_> {
+impl Lister<'_> {
     async fn list<T: Send + 'static>(
         &self,
         (group, plural): Collection,
@@ -133,19 +131,13 @@ impl ApiServer<'_> {
         selector: &str,
         next: &str,
     ) -> Result<reqwest::Response, String> {
-        let mut url = reqwest::Url::parse(&format!("{}/{path}?limit={PAGE}", self.url))
-            .map_err(|e| format!("{}: {e}", self.url))?;
+        let mut path = format!("/{path}?limit={PAGE}");
         for (name, value) in [("labelSelector", selector), ("continue", next)] {
             if !value.is_empty() {
-                url.query_pairs_mut().append_pair(name, value);
+                path.push_str(&format!("&{name}={}", encode(value)));
             }
         }
-        let mut request = self.client.get(url);
-        // `kubectl proxy` adds its own token only to a request without this header.
-        if !self.token.is_empty() {
-            request = request.bearer_auth(&self.token);
-        }
-        send(self.sources, request).await
+        send(self.sources, self.api.request(reqwest::Method::GET, &path)).await
     }
 
     /// Quotes the API server, which names the account and the permission that it lacks.
@@ -199,30 +191,21 @@ impl Reader {
 async fn account(
     sources: &Sources,
     kubernetes: &KubernetesDiscovery,
-) -> Result<(String, String, String), String> {
+) -> Result<(Account, String), String> {
     if !kubernetes.api_server.is_empty() {
         let token = match kubernetes.token_secret_ref.as_str() {
             "" => String::new(),
             name => sources.token(name, &kubernetes.api_server).await?,
         };
-        return Ok((kubernetes.api_server.clone(), token, kubernetes.ca_pem.clone()));
+        return Ok((
+            Account { url: kubernetes.api_server.clone(), token },
+            kubernetes.ca_pem.clone(),
+        ));
     }
-    let var = |name: &str| {
-        std::env::var(name).map_err(|_| {
-            "this coordinator does not run in a Kubernetes cluster: set apiServer".to_owned()
-        })
-    };
-    let (host, port) = (var("KUBERNETES_SERVICE_HOST")?, var("KUBERNETES_SERVICE_PORT")?);
-    let host = if host.contains(':') { format!("[{host}]") } else { host };
-    // Kubernetes renews the token in place, so read it each time.
-    let read = async |name: &str| {
-        tokio::fs::read_to_string(format!("{ACCOUNT}/{name}"))
-            .await
-            .map_err(|e| format!("{ACCOUNT}/{name} cannot be read: {}", e.kind()))
-    };
-    let token = read("token").await?.trim().to_owned();
-    sources.hidden.add(&token);
-    Ok((format!("https://{host}:{port}"), token, read("ca.crt").await?))
+    let account = Account::of_this_pod()?
+        .ok_or("this coordinator does not run in a Kubernetes cluster: set apiServer")?;
+    sources.hidden.add(&account.token);
+    Ok((account, read_account_file("ca.crt")?))
 }
 
 fn text<'v>(value: &'v Value, path: &str) -> &'v str {

@@ -15,7 +15,7 @@ use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 
 use super::answer::{self, Failure, FailureKind, Series};
 use super::grid::{Grid, SECOND_US};
-use crate::egress::{Egress, cause, encode};
+use crate::egress::{Egress, cause, encode, read_limited};
 use crate::notify::http_endpoint::HttpEndpoint;
 use crate::notify::receiver_secrets::Reader;
 use crate::notify::receivers::{HttpAddress, Key, Url};
@@ -246,14 +246,11 @@ impl Server {
             cause(&error.without_url())
         };
         let mut response = request.body(form).send().await.map_err(describe)?;
-        let mut body = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(describe)? {
-            if body.len() + chunk.len() > ANSWER_BYTES_MAX {
-                let text = format!("the answer is larger than {} MiB", ANSWER_BYTES_MAX >> 20);
-                return Err(Failure { kind: FailureKind::TooLarge, text });
-            }
-            body.extend_from_slice(&chunk);
-        }
+        let read = read_limited(&mut response, ANSWER_BYTES_MAX).await;
+        let Some(body) = read.map_err(describe)? else {
+            let text = format!("the answer is larger than {} MiB", ANSWER_BYTES_MAX >> 20);
+            return Err(Failure { kind: FailureKind::TooLarge, text });
+        };
         let (status, hidden) = (response.status(), self.hidden.clone());
         let parse = move || answer::parse(status, &body, &|text| hidden.text(text));
         run_blocking(parse).await.map_err(|e| e.to_string())?
