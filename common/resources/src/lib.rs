@@ -11,7 +11,6 @@
 mod alert_sources;
 mod alerting;
 pub mod blackbox;
-pub mod chaostoolkit;
 mod credentials;
 mod define;
 pub mod discovery;
@@ -45,6 +44,7 @@ pub mod web_url;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use docs::{FieldDoc, explain, explain_in, json_schema, reference, structural_schema};
+pub use import::chaostoolkit;
 pub use probe::{
     BODY_BYTES_DEFAULT, BODY_BYTES_MAX, CODINGS, DECOMPRESSED_BYTES_DEFAULT, DEFAULT_INTERVAL,
     DEFAULT_TIMEOUT, FAMILIES, HTTP_VERSIONS, MIN_DAYS_MAX, REDIRECTS_MAX, RETRIES_MAX, STARTTLS,

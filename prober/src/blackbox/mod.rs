@@ -39,11 +39,11 @@ use module::ProbeRequest;
 pub use config::load;
 #[cfg(feature = "fuzz")]
 pub(crate) use fuzz_entries::{fuzz_cel, fuzz_texts};
+pub use probity_resources::blackbox::{grpc_address, http_url};
 #[cfg(feature = "fuzz")]
 pub(crate) use serve::fuzz;
 pub(crate) use serve::probe_router;
 pub use serve::router;
-pub use target::{grpc_address, http_url};
 pub use web::{Web, WebOptions};
 
 /// The target of the log lines about single probes.

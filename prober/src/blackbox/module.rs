@@ -9,7 +9,7 @@ use probity_proto::v1::*;
 use probity_resources::BODY_BYTES_DEFAULT;
 use probity_resources::blackbox::{
     Authorization, Body, Dns, Grpc, HeaderValue, Http, Icmp, Ip, Module, OAuth2, Prober, Secret,
-    Section, Tcp, Tls, Websocket,
+    Section, Tcp, Tls, Websocket, grpc_address, http_url,
 };
 use probity_rpc::redact::Redactor;
 use tokio::io::AsyncReadExt;
@@ -194,7 +194,7 @@ async fn http(
         _ => None,
     };
     Ok(HttpCheck {
-        url: target::http_url(asked.target, module.enable_http3),
+        url: http_url(asked.target, module.enable_http3),
         method: module.method.clone(),
         expect: Some(HttpExpect {
             // Every status passes here, because the metrics need the body of a wrong answer too.
@@ -402,7 +402,7 @@ async fn grpc(
     asked: &ProbeRequest<'_>,
 ) -> Result<GrpcCheck, String> {
     Ok(GrpcCheck {
-        address: target::grpc_address(asked.target, module.tls),
+        address: grpc_address(asked.target, module.tls),
         service: module.service.clone(),
         tls: if module.tls { Some(tls(secrets, &module.tls_config, "").await?) } else { None },
         metadata: module.metadata.iter().map(|(name, value)| header(name, value)).collect(),

@@ -128,7 +128,7 @@ entries! {
     blackbox_yml: "blackbox.yml, and Go's regular expressions in it: common/resources/src/blackbox",
         entries::blackbox, entries::blackbox_seeds, budget = Budget::PATTERNS;
     chaostoolkit: "experiments of Chaos Toolkit, and command lines: \
-        common/resources/src/chaostoolkit, proto/src/commands.rs", entries::chaostoolkit,
+        common/resources/src/import/chaostoolkit, proto/src/commands.rs", entries::chaostoolkit,
         entries::chaostoolkit_seeds, per_mille = 300, budget = Budget::PATTERNS;
     imports: "files of Sloth, Pyrra and Prometheus: common/resources/src/import", entries::imports,
         entries::import_seeds, per_mille = 100, budget = Budget::PATTERNS;

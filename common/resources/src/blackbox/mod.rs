@@ -10,6 +10,7 @@ mod http;
 mod net;
 mod regexp;
 mod report;
+mod target;
 mod values;
 
 use std::collections::BTreeMap;
@@ -26,6 +27,7 @@ pub use client::{Authorization, HeaderValue, OAuth2, Proxy, ProxySource, ProxyUr
 pub use http::{Body, Expression, HeaderMatch, Http, Websocket};
 pub use net::{Dns, Expect, Grpc, Icmp, QueryResponse, Section, Tcp};
 pub use regexp::from_go;
+pub use target::{grpc_address, host_and_port, http_url};
 pub use values::{Ip, Secret, Tls, duration};
 
 /// Limit for the modules of one file.

@@ -1,10 +1,13 @@
-//! Converts the files of Sloth, Pyrra and Prometheus to resources.
+//! Converts the files of Sloth, Pyrra, Prometheus, blackbox_exporter and Chaos Toolkit to resources.
 //!
 //! Each SLO and each job is converted alone, so one that cannot be kept does not stop the others.
 //! Notes name each part that is left out or that behaves differently. The parser of resources has
 //! accepted every document of the result.
 
 mod alert_texts;
+pub mod blackbox;
+pub mod chaostoolkit;
+mod known_modules;
 pub(crate) mod nodes;
 pub mod prometheus;
 pub mod pyrra;
@@ -13,6 +16,7 @@ mod secrets;
 mod slo;
 pub mod sloth;
 
+pub use known_modules::KnownModules;
 pub use report::Imported;
 pub use secrets::is_secret_name;
 pub use slo::{data_source_url, prometheus_duration};

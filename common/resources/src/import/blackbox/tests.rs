@@ -1,8 +1,12 @@
 //! Tests of the conversion of blackbox modules.
 
 use super::*;
-use probity_resources::blackbox::parse as parse_blackbox;
-use probity_resources::{SourceFile, parse};
+use crate::blackbox::parse as parse_blackbox;
+use crate::{SourceFile, parse};
+
+fn no_file(_: &str) -> std::io::Result<String> {
+    Err(std::io::ErrorKind::NotFound.into())
+}
 
 #[test]
 fn imported_resources_are_valid() {
@@ -24,13 +28,11 @@ fn imported_resources_are_valid() {
     let mut notes = Vec::new();
     let mut documents = Vec::new();
     for (name, module) in &config.modules {
-        let mut import = Import { name: resource_name(name, &mut taken), notes: Vec::new() };
+        let mut import = Import::new(resource_name(name, &mut taken), no_file);
         for targets in [&[][..], &["10.0.0.1:80"]] {
             let document = import.probe(module, targets, 30_000_000).expect("a probe");
             documents.push(
-                serde_saphyr::to_string(&document)
-                    .expect("it can be written")
-                    .replace("imported-from", &format!("t{}", targets.len())),
+                format!("{document}\n").replace("imported-from", &format!("t{}", targets.len())),
             );
         }
         notes.extend(import.notes);
@@ -49,7 +51,7 @@ fn imported_resources_are_valid() {
     assert!(
         documents
             .iter()
-            .any(|d| d.contains("lines:") && d.contains("HI ${1}") && d.contains("QUIT")),
+            .any(|d| d.contains("lines") && d.contains("HI ${1}") && d.contains("QUIT")),
         "{documents:#?}"
     );
     assert!(!documents.join("").contains("hush") && !notes.join("").contains("hush"));
@@ -78,11 +80,11 @@ fn what_a_probe_cannot_do_is_named() {
         ("cel", true, "not converted: proxy_from_environment"),
         ("ws", true, "expect skips messages"),
     ] {
-        let mut import = Import { name: name.to_owned(), notes: Vec::new() };
+        let mut import = Import::new(name.to_owned(), no_file);
         let document = import.probe(&config.modules[name], &[], 30_000_000);
         assert!(import.notes.iter().any(|n| n.starts_with(note)), "{name}: {:?}", import.notes);
         assert_eq!(document.is_some(), is_probe, "{name}");
-        let files: Vec<_> = document.iter().map(|d| file(yaml_text(d))).collect();
+        let files: Vec<_> = document.iter().map(|d| file(d.to_string())).collect();
         assert_eq!(parse(&files, "default").problems, [], "{name}");
     }
 }
@@ -92,7 +94,7 @@ fn header_host_names_the_server_for_tls() {
     let text = "modules: {a: {prober: http, http: {headers: {host: 'shop.test:8443'}}}}";
     let file = SourceFile { name: "a.yml".to_owned(), text: text.to_owned() };
     let config = parse_blackbox(&file).expect("valid");
-    let mut import = Import { name: "a".to_owned(), notes: Vec::new() };
+    let mut import = Import::new("a".to_owned(), no_file);
     let document = import.probe(&config.modules["a"], &[], 30_000_000).expect("a probe");
-    assert!(yaml_text(&document).contains("serverName: shop.test\n"), "{document}");
+    assert_eq!(document["spec"]["http"]["tls"]["serverName"], "shop.test", "{document}");
 }

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use http::uri::Authority;
-use probity_resources::blackbox::{
-    Authorization, Body, HeaderValue, Http, Proxy, ProxySource, Secret, Tls, proxy_url,
-};
-use probity_resources::import::is_secret_name;
 use serde_json::{Map, Value, json};
 
 use super::Import;
+use crate::blackbox::{
+    Authorization, Body, HeaderValue, Http, Proxy, ProxySource, Secret, Tls, proxy_url,
+};
+use crate::import::secrets::is_secret_name;
 
 impl Import {
     pub(super) fn http(&mut self, http: &Http) -> Value {
