@@ -4,6 +4,8 @@
 use std::fmt::Display;
 
 use jiff::Timestamp;
+use probity_proto::percent;
+pub(crate) use probity_proto::times::compact as seconds;
 use serde_json::Value;
 
 /// The text of a table cell: a dash if it is empty.
@@ -43,32 +45,7 @@ pub(crate) fn written(value: &Value) -> String {
 
 /// Converts parts per million to a percentage. For example, 999000 becomes `99.9%`.
 pub(crate) fn percent(ppm: impl Into<i64>) -> String {
-    let text = format!("{:.3}", ppm.into() as f64 / 10_000.0);
-    format!("{}%", text.trim_end_matches('0').trim_end_matches('.'))
-}
-
-/// A duration for people: 1.2 ms, 3.4 s, 14m24s, 2d3h.
-pub(crate) fn seconds(s: f64) -> String {
-    let magnitude = s.abs();
-    if magnitude < 0.0005 {
-        format!("{:.0} us", s * 1e6)
-    } else if magnitude < 1.0 {
-        format!("{:.1} ms", s * 1e3)
-    } else if magnitude < 100.0 {
-        let text = format!("{s:.1}");
-        format!("{} s", text.strip_suffix(".0").unwrap_or(&text))
-    } else {
-        let mut rest = magnitude.round() as u64;
-        let mut parts = Vec::new();
-        for (unit, size) in [("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1)] {
-            if rest >= size {
-                parts.push(format!("{}{unit}", rest / size));
-                rest %= size;
-            }
-        }
-        parts.truncate(2);
-        format!("{}{}", if s < 0.0 { "-" } else { "" }, parts.concat())
-    }
+    format!("{}%", percent::number(ppm.into(), 3))
 }
 
 /// The cell of a number of seconds.

@@ -9,6 +9,7 @@ pub mod v1 {
     include!(concat!(env!("OUT_DIR"), "/probity.v1.rs"));
 }
 
+pub mod alert_source;
 pub mod bugs;
 pub mod check;
 pub mod commands;
@@ -19,9 +20,11 @@ mod json_text;
 pub mod key;
 pub mod lower;
 pub mod names;
+pub mod percent;
 pub mod reason;
 pub mod receiver_kind;
 mod resource_kind;
+pub mod run_steps;
 pub mod severity;
 pub mod slots;
 pub mod text;

@@ -1,9 +1,20 @@
 //! Writes times and durations for people.
+//!
+//! The constants are signed, like times. [`units`] has them unsigned, like the lengths in a spec.
 
-const SECOND_US: u64 = 1_000_000;
-const DAY_US: u64 = 86_400 * SECOND_US;
+use crate::units;
+
+/// One second.
+pub const SECOND_US: i64 = 1_000_000;
+/// One minute.
+pub const MINUTE_US: i64 = 60 * SECOND_US;
+/// One hour.
+pub const HOUR_US: i64 = 60 * MINUTE_US;
+/// One day.
+pub const DAY_US: i64 = 24 * HOUR_US;
+
 /// A time that is at least this far from now is shown with its date.
-const DATE_AFTER_US: u64 = 2 * DAY_US;
+const DATE_AFTER_US: u64 = 2 * units::DAY_US;
 const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
@@ -11,12 +22,12 @@ const MONTHS: [&str; 12] =
 /// more from `now`.
 pub fn moment(at_us: i64, now: i64) -> String {
     let at = at_us.max(0) as u64;
-    let minutes = at / (60 * SECOND_US) % (24 * 60);
+    let minutes = at / (60 * units::SECOND_US) % (24 * 60);
     let time = format!("{:02}:{:02} UTC", minutes / 60, minutes % 60);
     if now.abs_diff(at_us) < DATE_AFTER_US {
         return time;
     }
-    let (month, day) = month_and_day(at / DAY_US);
+    let (month, day) = month_and_day(at / units::DAY_US);
     format!("{day} {} {time}", MONTHS[month])
 }
 
@@ -45,10 +56,10 @@ fn month_and_day(mut days: u64) -> (usize, u64) {
 /// less than 10, the next smaller unit is added, as in `3 h 20 min`. Seconds are never followed by
 /// a smaller unit.
 pub fn duration(us: u64) -> String {
-    if us < SECOND_US {
+    if us < units::SECOND_US {
         return format!("{} ms", us / 1_000);
     }
-    let seconds = us / SECOND_US;
+    let seconds = us / units::SECOND_US;
     let units = [("d", 86_400), ("h", 3_600), ("min", 60), ("s", 1)];
     let at = units.iter().position(|(_, size)| seconds >= *size).unwrap_or(3);
     let (unit, size) = units[at];
@@ -58,6 +69,52 @@ pub fn duration(us: u64) -> String {
             format!("{count} {unit} {} {smaller}", seconds % size / part)
         }
         _ => format!("{count} {unit}"),
+    }
+}
+
+/// Like [`duration`], from seconds, and with the fractions that a short measurement needs.
+pub fn measured(seconds: f64) -> String {
+    let us = (seconds.max(0.0) * 1e6) as u64;
+    match seconds {
+        s if s < 0.001 => format!("{us} µs"),
+        s if s < 0.01 => format!("{:.1} ms", s * 1e3),
+        s if (1.0..10.0).contains(&s) => format!("{s:.1} s").replace(".0", ""),
+        _ => duration(us),
+    }
+}
+
+/// A duration for a narrow column, from seconds: 1.2 ms, 3.4 s, 14m24s, 2d3h.
+pub fn compact(s: f64) -> String {
+    let magnitude = s.abs();
+    if magnitude < 0.0005 {
+        format!("{:.0} us", s * 1e6)
+    } else if magnitude < 1.0 {
+        format!("{:.1} ms", s * 1e3)
+    } else if magnitude < 100.0 {
+        let text = format!("{s:.1}");
+        format!("{} s", text.strip_suffix(".0").unwrap_or(&text))
+    } else {
+        let mut rest = magnitude.round() as u64;
+        let mut parts = Vec::new();
+        for (unit, size) in [("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1)] {
+            if rest >= size {
+                parts.push(format!("{}{unit}", rest / size));
+                rest %= size;
+            }
+        }
+        parts.truncate(2);
+        format!("{}{}", if s < 0.0 { "-" } else { "" }, parts.concat())
+    }
+}
+
+/// A duration that a person has set, with all its digits: `100 ms`, `1m30s`.
+pub fn exact(us: u64) -> String {
+    let text = units::format_duration(us);
+    match text.find(|c: char| c.is_ascii_alphabetic()) {
+        Some(unit) if text[unit..].chars().all(char::is_alphabetic) => {
+            format!("{} {}", &text[..unit], &text[unit..])
+        }
+        _ => text,
     }
 }
 
@@ -76,14 +133,14 @@ mod tests {
             (9_000, "2 h 30 min"),
             (30 * 86_400, "30 d"),
         ] {
-            assert_eq!(duration(seconds * SECOND_US), text);
+            assert_eq!(duration(seconds * units::SECOND_US), text);
         }
         assert_eq!(duration(800_000), "800 ms");
     }
 
     #[test]
     fn time_has_a_date_after_two_days() {
-        let day = DAY_US as i64;
+        let day = DAY_US;
         let at = 3 * 3_600_000_000 + 120_000_000;
         for (days, later, text) in [
             (0, 0, "03:02 UTC"),

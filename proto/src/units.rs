@@ -3,15 +3,24 @@
 //!
 //! The crate humantime is not used: it has only durations, and prints `1h30m` with a space.
 
+/// One second.
+pub const SECOND_US: u64 = 1_000_000;
+/// One minute.
+pub const MINUTE_US: u64 = 60 * SECOND_US;
+/// One hour.
+pub const HOUR_US: u64 = 60 * MINUTE_US;
+/// One day.
+pub const DAY_US: u64 = 24 * HOUR_US;
+
 const UNITS: &[(&str, u64)] = &[
     ("us", 1),
     ("µs", 1),
     ("ms", 1_000),
-    ("s", 1_000_000),
-    ("m", 60_000_000),
-    ("h", 3_600_000_000),
-    ("d", 86_400_000_000),
-    ("w", 7 * 86_400_000_000),
+    ("s", SECOND_US),
+    ("m", MINUTE_US),
+    ("h", HOUR_US),
+    ("d", DAY_US),
+    ("w", 7 * DAY_US),
 ];
 
 /// Parses a duration such as `300ms`, `1h30m`, `1.5s` or `30d` into microseconds. Units: us, ms, s,
@@ -63,9 +72,9 @@ pub fn format_duration(us: u64) -> String {
     if us == 0 {
         return "0s".to_owned();
     }
-    if us < 60_000_000 {
+    if us < MINUTE_US {
         let (unit, scale) = if us >= 1_000_000 {
-            ("s", 1_000_000)
+            ("s", SECOND_US)
         } else if us >= 1_000 {
             ("ms", 1_000)
         } else {
@@ -75,7 +84,7 @@ pub fn format_duration(us: u64) -> String {
     }
     let mut text = String::new();
     let mut rest = us;
-    for (unit, scale) in [("d", 86_400_000_000), ("h", 3_600_000_000), ("m", 60_000_000)] {
+    for (unit, scale) in [("d", DAY_US), ("h", HOUR_US), ("m", MINUTE_US)] {
         if rest >= scale {
             text.push_str(&format!("{}{unit}", rest / scale));
             rest %= scale;

@@ -182,7 +182,7 @@ const PROBES: Layout<Probe> = Layout {
 
 const SLOS: Layout<Slo> = Layout::of(&[
     ("SLO", name),
-    ("MEASURES", |s| slo::words::measures(&s.status)),
+    ("MEASURES", |s| s.status.measures()),
     ("OBJECTIVE", |s| slo::words::target(s.status.target_ppm)),
     ("WINDOW", |s| slo::words::short_window(&s.status)),
     ("BUDGET LEFT", |s| slo::words::left(&s.status)),

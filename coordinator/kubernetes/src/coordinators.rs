@@ -12,7 +12,9 @@ use probity_api::{Metadata, Page, Slo};
 use probity_proto::ResourceKind;
 use probity_proto::v1::ResourceKey;
 use probity_rpc::client::{Operator, cause, request_id};
-use probity_rpc::v1::{ApplyReply, ApplyRequest, DeleteRequest, ReadRequest, SourceFile};
+use probity_rpc::v1::{
+    ApplyReply, ApplyRequest, DeleteRequest, ProblemMessage, ReadRequest, SourceFile,
+};
 use serde::Deserialize;
 use serde_json::{Value, from_value};
 use tokio::time::timeout;
@@ -111,12 +113,12 @@ pub(crate) async fn carry_out(
 ) -> Result<HashMap<Key, Failure>, String> {
     let mut failures = HashMap::new();
     for (key, problems) in change_all(client, plan, plan.puts.keys().collect()).await? {
-        failures.insert(key.clone(), Failure::Refused(problems.join("; ")));
+        failures.insert(key.clone(), Failure::Refused(describe(&problems)));
     }
     for (key, problems) in change_all(client, plan, plan.deletes.iter().collect()).await? {
-        let why = problems.join("; ");
+        let why = describe(&problems);
         tracing::warn!(namespace = key.namespace, resource = %key, why, "could not delete");
-        for user in problems.iter().filter_map(|problem| user_in(problem, &key.namespace)) {
+        for user in problems.into_iter().filter_map(referrer) {
             let message = format!("{key} was deleted, but stays in effect while this refers to it");
             failures.entry(user).or_insert(Failure::ReferenceDeleted(message));
         }
@@ -124,12 +126,15 @@ pub(crate) async fn carry_out(
     Ok(failures)
 }
 
-/// The resource that prevents a deletion, from `metadata.name: SLO "web" still refers to it`.
-fn user_in(problem: &str, namespace: &str) -> Option<Key> {
-    let (user, _) = problem.strip_prefix("metadata.name: ")?.split_once("\" still refers")?;
-    let (kind, name) = user.split_once(" \"")?;
-    let kind = ResourceKind::from_name(kind)?;
-    Some(Key { namespace: namespace.to_owned(), kind, name: name.to_owned() })
+/// The resource that prevents a deletion.
+fn referrer(problem: ProblemMessage) -> Option<Key> {
+    let ResourceKey { kind, namespace, name } = problem.referrer?;
+    Some(Key { namespace, kind: ResourceKind::from_name(&kind)?, name })
+}
+
+fn describe(problems: &[ProblemMessage]) -> String {
+    let texts = problems.iter().map(|p| describe_problem(&p.path, &p.message, &p.hint));
+    texts.collect::<Vec<_>>().join("; ")
 }
 
 /// Applies or deletes resources, and returns the problems of each refused one.
@@ -137,7 +142,7 @@ async fn change_all<'p>(
     client: &mut Operator,
     plan: &Plan,
     mut keys: Vec<&'p Key>,
-) -> Result<Vec<(&'p Key, Vec<String>)>, String> {
+) -> Result<Vec<(&'p Key, Vec<ProblemMessage>)>, String> {
     keys.sort_by_key(|&key| (key.kind as usize, &key.name));
     let (mut batches, mut refused) = (vec![keys], Vec::new());
     while let Some(mut batch) = batches.pop() {
@@ -150,8 +155,8 @@ async fn change_all<'p>(
             }
             batch.retain(|&key| {
                 let name = key.to_string();
-                let own = problems.iter().filter(|(file, _)| count == 1 || *file == name);
-                let own: Vec<String> = own.map(|(_, problem)| problem.clone()).collect();
+                let own = problems.iter().filter(|problem| count == 1 || problem.file == name);
+                let own: Vec<_> = own.cloned().collect();
                 if own.is_empty() {
                     return true;
                 }
@@ -170,16 +175,18 @@ async fn change_all<'p>(
     Ok(refused)
 }
 
-/// Sends one request. Returns each problem after the name of its resource, which can be empty.
+/// Sends one request. The `file` of a problem is the name of its resource, or empty.
 async fn change(
     client: &mut Operator,
     plan: &Plan,
     keys: &[&Key],
-) -> Result<Vec<(String, String)>, String> {
+) -> Result<Vec<ProblemMessage>, String> {
     let reply = timeout(CHANGE_TIMEOUT, send(client, plan, keys)).await;
     let reply = match reply.map_err(|e| e.to_string())? {
         Ok(reply) => reply,
-        Err(status) if is_final(&status) => return Ok(vec![(String::new(), cause(&status))]),
+        Err(status) if is_final(&status) => {
+            return Ok(vec![ProblemMessage { message: cause(&status), ..Default::default() }]);
+        }
         Err(status) => return Err(cause(&status)),
     };
     for change in reply.changes {
@@ -187,8 +194,7 @@ async fn change(
         tracing::info!(namespace, kind, name, action = change.action, "changed a resource");
     }
     reply.notes.iter().for_each(|note| tracing::info!(note, "the coordinators sent a note"));
-    let problems = reply.problems.into_iter();
-    Ok(problems.map(|p| (p.file, describe_problem(&p.path, &p.message, &p.hint))).collect())
+    Ok(reply.problems)
 }
 
 /// Whether the same request would fail again.

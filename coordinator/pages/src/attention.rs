@@ -9,7 +9,7 @@ use probity_api::{
     Acknowledged, Alert, AlertState, Delivery, Fact, FactKind, Hold, Incident, MaintenanceProbing,
     Metadata, Object, Probe, RunningMaintenance, Verdict,
 };
-use probity_core::alerting::AlertSource;
+use probity_proto::alert_source::AlertSource;
 use probity_proto::severity::is_urgent;
 
 use crate::controls::Permissions;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use probity_api::{Episode, GameDay, GameDayPhase, Incident, Object};
-use probity_core::alerting::AlertSource;
+use probity_proto::alert_source::AlertSource;
 
 use crate::words::text;
 

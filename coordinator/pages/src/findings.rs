@@ -9,7 +9,7 @@ use probity_api::{
     Alert, AlertState, Annotation, GameDay, Incident, List, Maintenance, Object, Outage,
     OutageState, Probe, Slo, Verdict,
 };
-use probity_core::alerting::AlertSource;
+use probity_proto::alert_source::AlertSource;
 use probity_proto::severity::is_urgent;
 
 use crate::attention::{Handling, knows, outage, source, subject, summary};

@@ -9,7 +9,7 @@ mod view;
 
 use maud::{Markup, html};
 use probity_api::{AlertState, FactKind, Object};
-use probity_core::alerting::AlertSource;
+use probity_proto::alert_source::AlertSource;
 
 use self::advice::advice;
 use self::head::head;

@@ -5,7 +5,7 @@ mod past;
 
 use maud::{Markup, html};
 use probity_api::{Alert, Check, History, List, Object, Outcome, Probe, Slo, Verdict};
-use probity_core::alerting::AlertSource;
+use probity_proto::alert_source::AlertSource;
 use probity_proto::text::printable_lines;
 
 use crate::attention::{Handling, is_job, outage, pause, place, source};

@@ -2,8 +2,9 @@
 //! and how the run spent its time.
 
 use maud::{Markup, html};
-use probity_api::{Check, Run, Voter};
+use probity_api::{Check, Outcome, Run, Voter};
 use probity_proto::reason::Class;
+use probity_proto::run_steps::RunStep;
 
 use crate::marks::{Mark, mark};
 use crate::times::{Now, clock, date};
@@ -12,32 +13,30 @@ use crate::words::{duration, text};
 /// The step in which a run failed, and what happened there: `("TCP", "refused")` or
 /// `("HTTP", "502")`.
 pub(crate) fn failure(kind: &str, run: &Run) -> (&'static str, String) {
-    const STEPS: [(&str, &str); 13] = [
-        ("job_", "Job"),
-        ("dnssec_", "DNS"),
-        ("dns_", "DNS"),
-        ("connect_", "TCP"),
-        ("starttls_", "STARTTLS"),
-        ("tls_", "TLS"),
-        ("icmp_", "ping"),
-        ("grpc_", "gRPC"),
-        ("websocket_", "WebSocket"),
-        ("request_", "request"),
-        ("response_", "answer"),
-        ("transfer_", "body"),
-        ("body_", "body"),
-    ];
-    let reason = &*run.reason.to_string();
-    let found = STEPS.iter().find_map(|(prefix, step)| Some((*step, reason.strip_prefix(prefix)?)));
-    let answer = if kind.starts_with("http") { "HTTP" } else { "answer" };
-    let (step, rest) = found.unwrap_or_else(|| {
+    let step = match run.reason {
+        Outcome::Known(reason) => reason.step(),
+        Outcome::Other(_) => None,
+    };
+    let label = &*run.reason.to_string();
+    let detail = label.split_once('_').map_or(label, |(_, detail)| detail);
+    let has = |phase: &str| run.phases.iter().any(|p| p.name == phase);
+    let (step, rest) = match step {
+        Some(RunStep::Job) => ("Job", detail),
+        Some(RunStep::Dns) => ("DNS", detail),
+        Some(RunStep::Connect) => ("TCP", detail),
+        Some(RunStep::StartTls) => ("STARTTLS", detail),
+        Some(RunStep::Tls) => ("TLS", detail),
+        Some(RunStep::Ping) => ("ping", detail),
+        Some(RunStep::Grpc) => ("gRPC", detail),
+        Some(RunStep::WebSocket) => ("WebSocket", detail),
+        Some(RunStep::Request) => ("request", detail),
+        Some(RunStep::Response) => ("answer", detail),
+        Some(RunStep::Body) => ("body", detail),
         // A connection can break in any step. Blame the step after the last complete one.
-        let has = |phase: &str| run.phases.iter().any(|p| p.name == phase);
-        match reason.starts_with("connection_") && !has("request") && !has("first_byte") {
-            true => ("TCP", reason),
-            false => (answer, reason),
-        }
-    });
+        Some(RunStep::Connection) if !has("request") && !has("first_byte") => ("TCP", label),
+        Some(RunStep::Connection) | None if kind.starts_with("http") => ("HTTP", label),
+        Some(RunStep::Connection) | None => ("answer", label),
+    };
     match run.http_status {
         Some(status) => (step, status.to_string()),
         None => (step, text(&rest.replace('_', " "))),
@@ -165,7 +164,7 @@ fn bar(run: &Run, longest: f64) -> Markup {
 
 /// The CSS class of a phase, which gives the phase the same colour in all drawings.
 fn phase_class(name: &str) -> String {
-    let known = probity_core::history::PHASES.iter().position(|phase| *phase == name);
+    let known = probity_proto::run_steps::PHASES.iter().position(|phase| *phase == name);
     format!("ph{}", known.unwrap_or(3))
 }
 

@@ -9,7 +9,7 @@ use maud::{Markup, html};
 use probity_api::{
     Alert, AlertState, Compliance, List, Metadata, Object, OutageState, Rule, Slo, SloUnit,
 };
-use probity_core::alerting::AlertSource;
+use probity_proto::alert_source::AlertSource;
 
 pub use self::periods::slo_report;
 use self::words::{counted, exact_percent, goal, measures, window};

@@ -3,12 +3,12 @@
 use jiff::Timestamp;
 use probity_api::Series;
 use probity_proto::text::printable;
-use probity_proto::times;
+use probity_proto::times::SECOND_US;
 use probity_proto::v1::Reason;
+use probity_proto::{percent, times};
 
 /// A non-breaking space. It prevents a line break between a number and its unit.
 const NO_BREAK: &str = "\u{a0}";
-const SECOND_US: i64 = 1_000_000;
 const UNITS: [&str; 9] = ["ms", "s", "min", "h", "d", "%", "µs", "probers", "zones"];
 
 /// Prepares an external text for display. Escapes control characters, joins a number and its unit
@@ -45,13 +45,7 @@ fn reason(label: &str) -> Option<Reason> {
 
 /// A duration: `52 s`, `8 min`, `2 h 51 min`.
 pub(crate) fn duration(seconds: f64) -> String {
-    let us = (seconds.max(0.0) * 1e6) as u64;
-    match seconds {
-        s if s < 0.001 => text(&format!("{us} µs")),
-        s if s < 0.01 => text(&format!("{:.1} ms", s * 1e3)),
-        s if (1.0..10.0).contains(&s) => text(&format!("{s:.1} s").replace(".0", "")),
-        _ => text(&times::duration(us)),
-    }
+    text(&times::measured(seconds))
 }
 
 /// Formats the time between two moments. The minimum is 1 s, even if `from` is after `to`.
@@ -99,18 +93,12 @@ pub(crate) fn thousands(number: u64) -> String {
 
 /// Formats a share: `97 %`, `99.19 %`. A share below 1 is never shown as 100 %.
 pub(crate) fn percent(share: f64) -> String {
-    let percent = share * 100.0;
-    let digits = match percent {
+    let digits = match share * 100.0 {
         p if p >= 100.0 || (10.0..99.0).contains(&p) || p <= 0.0 => 0,
         p if p >= 99.0 => 2,
         _ => 1,
     };
-    // Rounding must not turn 99.999 % into 100 %.
-    let shown = if percent < 100.0 { percent.min(99.99) } else { percent };
-    let number = format!("{shown:.digits$}");
-    let number =
-        if digits > 0 { number.trim_end_matches('0').trim_end_matches('.') } else { &number };
-    format!("{number}{NO_BREAK}%")
+    format!("{}{NO_BREAK}%", percent::number((share * 1e6) as i64, digits))
 }
 
 /// Makes the first letter upper case, so that a name can begin a sentence.

@@ -11,11 +11,10 @@ use std::collections::BTreeMap;
 use probity_api::History;
 use probity_core::{State, path_key, slo};
 use probity_pages::surroundings::Spending;
+use probity_proto::units::HOUR_US;
 
 use super::convert::timestamp;
 use super::slos::status;
-
-const HOUR_US: u64 = 3_600_000_000;
 
 /// Returns how an objective has spent its error budget: the bad counts per hour. The result covers
 /// its current time window, for example the last 30 days.

@@ -32,9 +32,12 @@ pub(super) fn to_applied_change(change: ResourceChange) -> AppliedChange {
 
 /// Adds the file, line and column of the resource to a problem. If the resource is not in one of
 /// the applied files, `KIND/NAME` takes the place of the file name.
-pub(super) fn placed(found: AdmissionProblem, places: &BTreeMap<Key, &ParsedResource>) -> Problem {
+pub(super) fn placed(
+    found: AdmissionProblem,
+    places: &BTreeMap<Key, &ParsedResource>,
+) -> ProblemMessage {
     let key = &found.key;
-    match places.get(&resource_key(&key.kind, &key.namespace, &key.name)) {
+    let problem = match places.get(&resource_key(&key.kind, &key.namespace, &key.name)) {
         Some(resource) => resource.problem(&found.path, found.message, found.hint),
         None => Problem {
             file: format!("{}/{}", key.kind, key.name),
@@ -44,7 +47,8 @@ pub(super) fn placed(found: AdmissionProblem, places: &BTreeMap<Key, &ParsedReso
             message: found.message,
             hint: found.hint,
         },
-    }
+    };
+    ProblemMessage { referrer: found.referrer, ..problem_message(&problem) }
 }
 
 pub(super) fn problem_message(p: &Problem) -> ProblemMessage {
@@ -55,6 +59,7 @@ pub(super) fn problem_message(p: &Problem) -> ProblemMessage {
         path: p.path.clone(),
         message: p.message.clone(),
         hint: p.hint.clone(),
+        referrer: None,
     }
 }
 

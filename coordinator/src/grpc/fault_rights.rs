@@ -29,6 +29,7 @@ pub(super) fn of_put(state: &State, caller: &Caller, new: &Resource) -> Option<A
         path: "spec.schedule".to_owned(),
         message: format!("{} may not start game days, as this scenario would", caller.described()),
         hint: format!("it also needs chaos or admin in namespace {:?}", new.namespace),
+        referrer: None,
     })
 }
 
@@ -41,5 +42,6 @@ pub(super) fn of_policy(caller: &Caller, key: &ResourceKey) -> Option<AdmissionP
         path: "kind".to_owned(),
         message: format!("{} may not change or delete a GameDayPolicy", caller.described()),
         hint: format!("it needs admin in namespace {:?}", key.namespace),
+        referrer: None,
     })
 }

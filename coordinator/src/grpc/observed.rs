@@ -8,6 +8,7 @@ use probity_core::{State, path_key, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::commands::{self, Commands};
 use probity_proto::text::shorten;
+use probity_proto::units::SECOND_US;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::resource::Spec;
@@ -20,7 +21,6 @@ use crate::api;
 use crate::auth::Admitted;
 use crate::node::Live;
 
-const SECOND_US: u64 = 1_000_000;
 /// The shortest duration that is derived from the probes.
 const DEFAULT_US_MIN: u64 = 30 * SECOND_US;
 /// The time that a service has to start again, unless the caller sets a limit.

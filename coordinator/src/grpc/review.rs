@@ -434,7 +434,7 @@ impl Review {
         if self.applied {
             return ApplyReply { changes: self.changes, problems: Vec::new(), notes };
         }
-        let mut problems = self.file_problems;
+        let mut problems: Vec<_> = self.file_problems.iter().map(problem_message).collect();
         let places: BTreeMap<Key, &ParsedResource> =
             self.change.puts.iter().map(Record::key).zip(&self.sources).collect();
         problems.extend(self.found.into_iter().map(|found| placed(found, &places)));
@@ -454,7 +454,7 @@ impl Review {
                 ..AppliedChange::default()
             }));
         }
-        ApplyReply { changes, problems: problems.iter().map(problem_message).collect(), notes }
+        ApplyReply { changes, problems, notes }
     }
 }
 

@@ -63,6 +63,7 @@ impl UnusableTargets {
             path: problem.path.clone(),
             message: problem.message.clone(),
             hint: problem.hint.clone(),
+            referrer: None,
         };
         reported.iter().map(refusal).collect()
     }

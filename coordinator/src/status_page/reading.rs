@@ -11,6 +11,7 @@ use probity_core::verdict::{self, Finding};
 use probity_core::{State, checks, maintenance, news, pair_prefix, resource_key};
 use probity_pages::public::{News, NewsEditor, PlannedWork, PublicStatus, Service, ServiceState};
 use probity_proto::ResourceKind;
+use probity_proto::times::MINUTE_US;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
@@ -27,7 +28,6 @@ const PLANNED_MAX: usize = 5;
 /// The page checks which zones cannot reach a target, but only for this many targets of each probe.
 /// The limit keeps the read of the state short.
 const TARGETS_IN_DETAIL: usize = 100;
-const MINUTE_US: i64 = 60_000_000;
 
 fn time(us: i64) -> Timestamp {
     Timestamp::from_microsecond(us).unwrap_or_default()

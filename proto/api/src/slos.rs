@@ -109,6 +109,24 @@ impl Slo {
         (!self.budget.unknown).then(|| self.budget.left_ppm as f64 / 1e6)
     }
 
+    /// What the SLO measures: `probe web`, `events in metrics` or `3 objectives`.
+    pub fn measures(&self) -> String {
+        match self.unit == SloUnit::Composite {
+            true if self.objectives.len() == 1 => "1 objective".to_owned(),
+            true => format!("{} objectives", self.objectives.len()),
+            false if self.probe.is_empty() => format!("{} in metrics", self.unit),
+            false => format!("probe {}", self.probe),
+        }
+    }
+
+    /// The window: `over 30 d`, or `in 2026-11 (Europe/London)`. `duration` formats seconds.
+    pub fn window_words(&self, duration: fn(f64) -> String) -> String {
+        match &self.period {
+            Some(period) => format!("in {} ({})", period.name, period.time_zone),
+            None => format!("over {}", duration(self.window_seconds)),
+        }
+    }
+
     /// Whether the budget is known to be spent.
     pub fn is_spent(&self) -> bool {
         self.left().is_some_and(|left| left <= 0.0)

@@ -3,9 +3,10 @@
 use std::process::ExitCode;
 
 use probity_api::{Answer, BudgetPart, BudgetPartKind, BudgetUse, List, Object, Slo, SloUnit};
+use probity_proto::percent;
 use serde_json::Value;
 
-use super::words::{amount, data_note, exact_percent, window};
+use super::words::{amount, data_note, window};
 use crate::api::parse;
 use crate::args::Format;
 use crate::cells::{date_time, duration, optional, percent};
@@ -71,9 +72,9 @@ fn lines(Object { metadata, status, .. }: &Object<BudgetUse>) -> Vec<Line> {
     }
     let mut lines = vec![Line::from(format!(
         "{name} has spent {} of its budget {}, and {} is left.",
-        exact_percent(slo.budget.spent_ppm),
+        percent::exact(slo.budget.spent_ppm),
         window(slo),
-        exact_percent(u64::try_from(slo.budget.left_ppm).unwrap_or(0)),
+        percent::exact(u64::try_from(slo.budget.left_ppm).unwrap_or(0)),
     ))];
     lines.extend(data_note(slo).map(|note| Line::from(note).indented()));
     let is_shown = |part: &&BudgetPart| part.bad.is_none_or(|bad| bad > 0.0);
@@ -85,7 +86,7 @@ fn lines(Object { metadata, status, .. }: &Object<BudgetUse>) -> Vec<Line> {
     let bad = format!("BAD {}", bad.to_uppercase());
     let mut table = Table::new(&["SPENT ON", "BUDGET", &bad, "BEGAN (UTC)", "LASTED"]);
     for part in parts {
-        table.row(row(part, exact_percent(part.spent_ppm), &slo.unit));
+        table.row(row(part, percent::exact(part.spent_ppm), &slo.unit));
     }
     for part in &status.excluded {
         table.row(row(part, "excluded".to_owned(), &slo.unit));

@@ -3,10 +3,11 @@
 use std::process::ExitCode;
 
 use probity_api::{Compliance, List, Object, PeriodResult, compliance_summary};
+use probity_proto::percent;
 use probity_proto::units::decimal;
 use serde_json::Value;
 
-use super::words::{amount, exact_percent, target};
+use super::words::{amount, target};
 use crate::Outcome;
 use crate::api::{parse, print_answer};
 use crate::args::{Format, Output};
@@ -22,8 +23,8 @@ const COLUMNS: [Column; 6] = [
     ("PERIOD", |_, p| cell(&p.period.name)),
     ("RESULT", |_, p| p.verdict()),
     ("OBJECTIVE", |_, p| target(p.target_ppm)),
-    ("ACHIEVED", |_, p| optional(&p.achieved_ppm.map(|ppm| exact_percent(ppm.into())))),
-    ("BUDGET SPENT", |_, p| optional(&p.spent_ppm.map(exact_percent))),
+    ("ACHIEVED", |_, p| optional(&p.achieved_ppm.map(|ppm| percent::exact(ppm.into())))),
+    ("BUDGET SPENT", |_, p| optional(&p.spent_ppm.map(percent::exact))),
 ];
 const WIDE: [Column; 5] = [
     ("TIME ZONE", |_, p| cell(&p.period.time_zone)),

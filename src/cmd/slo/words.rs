@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use probity_api::{Object, Slo, SloUnit};
+use probity_proto::percent;
 use probity_proto::units::decimal;
 
 use crate::cells::{duration, percent};
@@ -12,22 +13,9 @@ use crate::output::Line;
 /// How many notes about missing data follow a table.
 const NOTES_MAX: usize = 5;
 
-/// What an SLO measures, for a table.
-pub(crate) fn measures(slo: &Slo) -> String {
-    match slo.unit == SloUnit::Composite {
-        true => format!("{} objectives", slo.objectives.len()),
-        false if slo.probe.is_empty() => format!("{} in metrics", slo.unit),
-        false => format!("probe {}", slo.probe),
-    }
-}
-
 /// A share with all its digits. A composite has the target 0, which becomes a dash.
 pub(crate) fn target(ppm: u32) -> String {
-    if ppm == 0 { "-".to_owned() } else { exact_percent(ppm.into()) }
-}
-
-pub(super) fn exact_percent(ppm: u64) -> String {
-    format!("{}%", decimal(ppm, 10_000))
+    if ppm == 0 { "-".to_owned() } else { percent::exact(ppm.into()) }
 }
 
 /// A number of runs or events, or a duration.
@@ -44,10 +32,7 @@ pub(super) fn amount(unit: &SloUnit, amount: f64) -> String {
 
 /// The window: `over 30d`, or `in 2026-11 (Europe/London)`.
 pub(super) fn window(slo: &Slo) -> String {
-    match &slo.period {
-        Some(period) => format!("in {} ({})", period.name, period.time_zone),
-        None => format!("over {}", duration(slo.window_seconds)),
-    }
+    slo.window_words(duration)
 }
 
 /// The window for a table: `30d` or `2026-11`.

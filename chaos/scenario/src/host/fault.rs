@@ -4,6 +4,7 @@
 use std::fmt;
 use std::net::IpAddr;
 
+use probity_proto::times;
 use probity_proto::units::{self, decimal};
 use serde::{Deserialize, Serialize};
 
@@ -225,17 +226,6 @@ pub enum Fault {
     },
 }
 
-/// A duration for people: `100 ms`, `1m30s`.
-fn format_duration(us: u64) -> String {
-    let text = units::format_duration(us);
-    match text.find(|c: char| c.is_ascii_alphabetic()) {
-        Some(unit) if text[unit..].chars().all(char::is_alphabetic) => {
-            format!("{} {}", &text[..unit], &text[unit..])
-        }
-        _ => text,
-    }
-}
-
 impl fmt::Display for Traffic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let protocol = match self.protocol {
@@ -266,18 +256,18 @@ impl fmt::Display for Effect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Effect::Latency { delay_us, jitter_us: 0 } => {
-                write!(f, "wait {}", format_duration(*delay_us))
+                write!(f, "wait {}", times::exact(*delay_us))
             }
             Effect::Latency { delay_us, jitter_us } => {
                 let [from, to] = [delay_us - jitter_us, delay_us + jitter_us];
-                write!(f, "wait {} to {}", format_duration(from), format_duration(to))
+                write!(f, "wait {} to {}", times::exact(from), times::exact(to))
             }
             Effect::Loss { ppm } => {
                 write!(f, "are lost with a chance of {} %", decimal(u64::from(*ppm), 10_000))
             }
             Effect::Reorder { ppm, delay_us } => {
                 let percent = decimal(u64::from(*ppm), 10_000);
-                write!(f, "wait {} with a chance of {percent} %", format_duration(*delay_us))
+                write!(f, "wait {} with a chance of {percent} %", times::exact(*delay_us))
             }
             Effect::Corrupt { ppm } => {
                 let percent = decimal(u64::from(*ppm), 10_000);
@@ -300,7 +290,7 @@ impl fmt::Display for Effect {
                     DnsEffect::ServerFailure => write!(f, "server failure"),
                     DnsEffect::NoAnswer => write!(f, "they are lost"),
                     DnsEffect::Delay { delay_us } => {
-                        write!(f, "they wait {}", format_duration(*delay_us))
+                        write!(f, "they wait {}", times::exact(*delay_us))
                     }
                     DnsEffect::Address(address) => write!(f, "the address is {address}"),
                 }

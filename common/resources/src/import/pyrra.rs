@@ -7,13 +7,12 @@ use std::sync::LazyLock;
 
 use probity_input::{Node, Value};
 use probity_proto::units;
+use probity_proto::units::{DAY_US, MINUTE_US};
 use regex::Regex;
 
 use super::nodes::{self, Labels, Refusal, given, mapping, required, text, text_of};
 use super::report::{Imported, Report, documents};
-use super::slo::{
-    DAY_US, MINUTE_US, Metric, NoData, Ratio, Rule, Slo, Writer, prometheus_duration, target_ppm,
-};
+use super::slo::{Metric, NoData, Ratio, Rule, Slo, Writer, prometheus_duration, target_ppm};
 use crate::{Problem, SourceFile};
 
 const PREFIX: &str = "pyrra.dev/";

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use probity_input::Node;
 use probity_proto::ResourceKind;
-use probity_proto::units::{decimal, format_duration};
+use probity_proto::units::{DAY_US, MINUTE_US, decimal, format_duration};
 use serde::Serialize;
 
 use super::alert_texts::{expanded, without_own};
@@ -15,8 +15,6 @@ use super::secrets::has_secret;
 /// The name of the DataSource.
 const SOURCE: &str = "prometheus";
 const MILLION: u64 = 1_000_000;
-pub(super) const MINUTE_US: u64 = 60 * MILLION;
-pub(super) const DAY_US: u64 = 24 * 60 * MINUTE_US;
 
 /// An SLO of another tool.
 pub(super) struct Slo<'n> {

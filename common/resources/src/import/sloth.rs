@@ -8,15 +8,14 @@ use std::sync::LazyLock;
 
 use probity_input::Node;
 use probity_proto::severity::{PAGE, TICKET};
-use probity_proto::units::{self, format_duration};
+use probity_proto::units::{self, DAY_US, HOUR_US, MINUTE_US, format_duration};
 use regex::Regex;
 
 use super::nodes::{self, Labels, Refusal, given, mapping, required, text, text_of};
 use super::report::{Imported, Report, documents};
-use super::slo::{DAY_US, MINUTE_US, Metric, NoData, Ratio, Rule, Slo, Writer, target_ppm};
+use super::slo::{Metric, NoData, Ratio, Rule, Slo, Writer, target_ppm};
 use crate::{Problem, SourceFile};
 
-const HOUR_US: u64 = 60 * MINUTE_US;
 /// The windows that Sloth has for 28 and 30 days.
 const USUAL_WINDOWS: Windows = [
     [Pair(2_000, HOUR_US, 5 * MINUTE_US), Pair(5_000, 6 * HOUR_US, 30 * MINUTE_US)],

@@ -4,11 +4,11 @@
 //! method, and whether it is a composite. A field that does not fit gets a warning, and is dropped.
 
 use probity_proto::units;
+use probity_proto::units::{DAY_US, HOUR_US, MINUTE_US};
 use probity_proto::v1::indicator_spec::Kind;
 use probity_proto::v1::*;
 
 use super::indicator::{self, IndicatorUse};
-use super::window::{DAY_US, HOUR_US, MINUTE_US};
 use crate::define::shape::{Format, Shape, TextShape};
 use crate::define::*;
 

@@ -4,14 +4,12 @@ use std::ops::RangeInclusive;
 
 use jiff::civil::DateTime;
 use probity_proto::units;
+use probity_proto::units::DAY_US;
 use probity_proto::v1::Calendar;
 
 use crate::define::shape::{Format, Shape, TextShape};
 use crate::define::*;
 
-pub(super) const MINUTE_US: u64 = 60_000_000;
-pub(super) const HOUR_US: u64 = 60 * MINUTE_US;
-pub(super) const DAY_US: u64 = 24 * HOUR_US;
 /// OpenSLO's units that are longer than a week, with their months and their usual days.
 const LONG_UNITS: [(char, u64, u64); 3] = [('M', 1, 30), ('Q', 3, 90), ('Y', 12, 365)];
 /// The years in which a calendar can start. Earlier zone data is not reliable.

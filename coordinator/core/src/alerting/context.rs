@@ -7,6 +7,7 @@
 use std::cmp::Reverse;
 
 use probity_proto::ResourceKind;
+use probity_proto::times::MINUTE_US;
 use probity_proto::v1::alert_context::{Change, GameDay, Maintenance};
 use probity_proto::v1::*;
 
@@ -16,7 +17,6 @@ use crate::state::{State, resource_key, slos};
 use crate::table::path_key;
 use crate::{maintenance, slo};
 
-const MINUTE_US: i64 = 60 * 1_000_000;
 /// An alert mentions an earlier change, such as a deploy, if it happened at most this long before
 /// the failure.
 const CHANGED_BEFORE_US: i64 = 30 * MINUTE_US;

@@ -2,13 +2,14 @@
 
 use std::ops::RangeInclusive;
 
+use probity_proto::times::SECOND_US;
 use probity_proto::v1::drill_doubt::Cause;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key, lower, severity};
 
 use super::ending;
-use super::records::{self, SECOND_US, doubt};
+use super::records::{self, doubt};
 use crate::alerting::{HasSource, holds};
 use crate::refusal::refused;
 use crate::state::{Rule, State, audit, resource_key};

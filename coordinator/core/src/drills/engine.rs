@@ -4,12 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::drill_mode;
+use probity_proto::times::SECOND_US;
 use probity_proto::v1::drill_copy::Stage;
 use probity_proto::v1::drill_doubt::Cause;
 use probity_proto::v1::drill_finding::Outcome;
 use probity_proto::v1::*;
 
-use super::records::{self, SECOND_US, doubt};
+use super::records::{self, doubt};
 use super::stages::Turn;
 use super::{commands, ending};
 use crate::checks::{self, assign, verdict};

@@ -6,10 +6,11 @@
 
 use probity_proto::ResourceKind;
 use probity_proto::receiver_kind::Audience;
+use probity_proto::times::SECOND_US;
 use probity_proto::v1::drill_told::Status;
 use probity_proto::v1::*;
 
-use super::records::{SECOND_US, mode_name};
+use super::records::mode_name;
 use crate::alerting::routes;
 use crate::state::{State, resource_key};
 use crate::table::{Key, Record, pair_key, path_key};

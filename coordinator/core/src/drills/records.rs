@@ -8,8 +8,6 @@ use probity_proto::{ResourceKind, key};
 use crate::state::{State, resource_key, slos};
 use crate::table::path_key;
 
-pub(super) const SECOND_US: i64 = 1_000_000;
-
 pub(super) fn doubt(cause: Cause, subject: &str) -> DrillDoubt {
     DrillDoubt { cause: cause as i32, subject: subject.to_owned(), reason: None }
 }

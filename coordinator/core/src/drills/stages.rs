@@ -8,6 +8,7 @@
 
 use probity_proto::drill_mode;
 use probity_proto::reason::Class;
+use probity_proto::times::SECOND_US;
 use probity_proto::v1::drill_copy::Stage;
 use probity_proto::v1::drill_doubt::Cause;
 use probity_proto::v1::drill_finding::Outcome;
@@ -15,7 +16,7 @@ use probity_proto::v1::drill_told::Status;
 use probity_proto::v1::*;
 
 use super::assignments::{self, is_sampled};
-use super::records::{SECOND_US, doubt};
+use super::records::doubt;
 use super::sandbox::Sandbox;
 use super::{forecast, notices, paging};
 use crate::pair_prefix;

@@ -1,5 +1,6 @@
 //! Evaluates the conditions of `steadyState` and `abortIf` against the present state.
 
+use probity_proto::percent;
 use probity_proto::v1::*;
 
 use super::metrics::Metric;
@@ -19,13 +20,6 @@ pub(crate) fn verdict_of_probe(state: &State, namespace: &str, probe: &str) -> V
         .into_iter()
         .find(|v| verdicts.contains(v))
         .unwrap_or(if verdicts.is_empty() { Verdict::Unknown } else { Verdict::Up })
-}
-
-/// Formats parts per million as a percentage with up to four decimals.
-pub(crate) fn percent(ppm: u64) -> String {
-    let text = format!("{}.{:04}", ppm / 10_000, ppm % 10_000);
-    let text = text.trim_end_matches('0').trim_end_matches('.');
-    format!("{text}%")
 }
 
 /// Returns whether a condition holds, and a text that describes the present value. The answer is
@@ -67,11 +61,11 @@ pub(super) fn read(
     if let Some(left) = condition.budget_left_ppm {
         let spent = slo::budget_spent_ppm(state, namespace, name).unwrap_or(0);
         let now = 1_000_000u64.saturating_sub(spent);
-        let what = format!("slo {name} has {} of its budget left", percent(now));
+        let what = format!("slo {name} has {} of its budget left", percent::exact(now));
         return (Some(now >= u64::from(left)), what);
     }
     let here = spent_ppm(state, day, name);
-    let what = format!("slo {name} spent {} of its budget in this game day", percent(here));
+    let what = format!("slo {name} spent {} of its budget in this game day", percent::exact(here));
     (Some(here >= u64::from(condition.budget_spent_ppm.unwrap_or(0))), what)
 }
 

@@ -5,10 +5,11 @@
 
 use std::ops::Range;
 
+use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
 
 use crate::alerting::watched;
-use crate::slo::buckets::{self, HOUR_US};
+use crate::slo::buckets::{self};
 use crate::slo::{self, burn};
 use crate::state::State;
 use crate::table::path_key;

@@ -73,6 +73,7 @@ pub fn unknown_alerts(
             } else {
                 format!("known: {}", known.join(", "))
             },
+            referrer: None,
         })
     };
     let ambiguous = spec.alert_sources.iter().enumerate().filter_map(|(i, source)| {
@@ -82,6 +83,7 @@ pub fn unknown_alerts(
             path: format!("spec.alertSources[{i}].name"),
             message: format!("{:?} is also the name of a probe or an SLO", source.name),
             hint: "give the source another name".to_owned(),
+            referrer: None,
         })
     });
     ambiguous.chain(named.into_iter().filter_map(problem)).collect()

@@ -1,6 +1,7 @@
 //! Looks at a plan before it runs: which expectations cannot be measured or met, and what the game
 //! day can cost. Only `gameday plan` and `gameday run` show this; it decides nothing.
 
+use probity_proto::percent;
 use probity_proto::units::format_duration;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
@@ -191,7 +192,7 @@ fn of_budgets(state: &State, plan: &GameDayPlan) -> Vec<String> {
         let mut outages = plan.expect.iter().filter(|e| judge::expects_outage(e));
         outages.find(|e| judge::probe_of(state, plan, e) == Some(&spec.probe))?;
         let cost = costs.iter().find(|c| c.slo == *name && c.full_outage_ppm > limit_ppm.into())?;
-        let [limit, cost] = [limit_ppm.into(), cost.full_outage_ppm].map(conditions::percent);
+        let [limit, cost] = [limit_ppm.into(), cost.full_outage_ppm].map(percent::exact);
         Some(format!(
             "{list} allows {limit} of the budget of {name}, but a full outage costs {cost}"
         ))

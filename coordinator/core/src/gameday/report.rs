@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use probity_proto::units::SECOND_US;
 use probity_proto::v1::*;
 
 use super::sightings::SIGHTINGS_MAX;
@@ -12,7 +13,6 @@ use crate::checks::account;
 use crate::slo;
 use crate::state::State;
 
-const SECOND_US: u64 = 1_000_000;
 /// A fault may end this much earlier than planned and still count as complete. The prober's clock
 /// error is allowed on top, because the prober's clock may differ from the leader's.
 const EARLY_TOLERANCE_US: u64 = SECOND_US / 2;

@@ -3,10 +3,11 @@
 //! They pass expectations without evidence, so no new game day uses them. But a member must decide
 //! as the older release does while it follows an older leader, or replays an older log (rule R3).
 
+use probity_proto::percent;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
-use super::conditions::{percent, verdict_of_probe};
+use super::conditions::verdict_of_probe;
 use super::judge;
 use crate::checks::verdict::verdict_label;
 use crate::state::State;
@@ -108,9 +109,9 @@ pub(super) fn measure(state: &State, day: &GameDayRecord, plan: &GameDayPlan) ->
                 let line = day.budgets.iter().find(|b| b.slo == e.slo).map(|spent| {
                     let ppm = spent.end_ppm.saturating_sub(spent.start_ppm);
                     let (limit_ppm, text) =
-                        (u64::from(e.at_most_ppm), percent(ppm / 1_000 * 1_000));
+                        (u64::from(e.at_most_ppm), percent::exact(ppm / 1_000 * 1_000));
                     let line = fact("budget spent".to_owned(), ppm <= limit_ppm, &text);
-                    Measured { limit: percent(limit_ppm), ..line }
+                    Measured { limit: percent::exact(limit_ppm), ..line }
                 });
                 lines.push((5, Some(line.unwrap_or_default())));
             }

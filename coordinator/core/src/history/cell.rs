@@ -2,12 +2,10 @@
 //! percentiles, and the mean duration of each phase of a run. The percentiles and means are rounded
 //! to a logarithmic scale with steps of 3 to 6 %. A packed cell takes about 5 bytes.
 
+pub use probity_proto::run_steps::PHASES;
+
 use super::coding::{BitReader, BitWriter};
 
-/// The phases of a run for which the history stores a duration. The phase `starttls` counts as
-/// `tls`. The history adds the time of all other phases, such as `request` and `rtt`, to
-/// `first_byte`.
-pub const PHASES: [&str; 5] = ["resolve", "connect", "tls", "first_byte", "transfer"];
 /// The history stores each duration as a small integer, called a code. This is the largest code,
 /// and it stands for about 38 hours.
 pub(super) const CODE_MAX: i64 = 16 * 37;

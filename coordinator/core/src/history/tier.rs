@@ -1,10 +1,7 @@
 //! The two resolutions of the history, with their limits.
 
+use probity_proto::times::{DAY_US, HOUR_US, MINUTE_US};
 use probity_proto::v1::HistoryTier;
-
-const MINUTE_US: i64 = 60_000_000;
-const HOUR_US: i64 = 60 * MINUTE_US;
-const DAY_US: i64 = 24 * HOUR_US;
 
 /// A resolution of the history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -56,7 +56,7 @@ pub fn put_problems(
     let found = found.into_iter().map(|f| f.problem);
     let cycle = dependencies::problem(&After { state, change }, resource).map(|(message, hint)| {
         let (key, path) = (resource_key_of(resource), "spec.dependsOn".to_owned());
-        AdmissionProblem { key, path, message, hint }
+        AdmissionProblem { key, path, message, hint, referrer: None }
     });
     found.chain(policy_problems(change, resource)).chain(cycle).collect()
 }
@@ -83,6 +83,7 @@ fn policy_problems(change: &Change<'_>, slo: &Resource) -> Vec<AdmissionProblem>
             path: format!("spec.rules[{i}].burnRate"),
             message: format!("SLO {:?}: {message}", slo.name),
             hint,
+            referrer: None,
         })
     };
     rules.rules.iter().enumerate().filter_map(never_fires).collect()
@@ -128,6 +129,11 @@ pub fn stay_problems(
                 "delete or change {} {:?} first, or in the same apply",
                 resource.kind, resource.name
             ),
+            referrer: Some(ResourceKey {
+                kind: resource.kind.clone(),
+                namespace: resource.namespace.clone(),
+                name: resource.name.clone(),
+            }),
         })
     };
     problems.extend(broken.into_iter().filter_map(lost));
@@ -154,6 +160,7 @@ fn shared_problems(state: &State, change: &Change<'_>, slo: &Resource) -> Vec<Ad
         path: "spec".to_owned(),
         message: format!("SLO {:?}: {}", slo.name, found.message),
         hint: found.hint,
+        referrer: None,
     };
     problems.into_iter().map(problem).collect()
 }
@@ -168,7 +175,8 @@ struct Found {
 fn check(after: &After<'_>, resource: &Resource, found: &mut Vec<Found>) {
     let mut add = |path: &str, message: String, hint: String, missing: Option<Key>| {
         let key = resource_key_of(resource);
-        let problem = AdmissionProblem { key, path: path.to_owned(), message, hint };
+        let problem =
+            AdmissionProblem { key, path: path.to_owned(), message, hint, referrer: None };
         found.push(Found { problem, missing });
     };
     let namespace = &resource.namespace;

@@ -98,6 +98,7 @@ fn too_many_objectives(state: &State, change: &Change<'_>) -> Option<AdmissionPr
             "the cluster would have {count} objectives, at most {OBJECTIVES_MAX} are allowed"
         ),
         hint: "delete SLOs that are no longer needed".to_owned(),
+        referrer: None,
     })
 }
 
@@ -133,5 +134,6 @@ fn exceeded(
         message,
         hint: "delete resources that are no longer needed, or use one probe with many targets"
             .to_owned(),
+        referrer: None,
     })
 }

@@ -10,7 +10,7 @@
 
 use probity_proto::ResourceKind;
 use probity_proto::key;
-use probity_proto::times::duration;
+use probity_proto::times::{HOUR_US, duration};
 use probity_proto::v1::*;
 
 use crate::bounds::PLANNED_MAX;
@@ -28,7 +28,6 @@ use crate::table::{Record, path_key};
 /// The leader also stops planning once a maintenance has more than `PLANNED_MAX / 2` future
 /// windows. So a frequent maintenance may be planned less far ahead.
 const PLANNED_AHEAD_US: i64 = 24 * HOUR_US;
-const HOUR_US: i64 = 3_600 * 1_000_000;
 /// How long to keep an ended window of a recurring maintenance. This applies only to windows that
 /// exclude runs from the error budget. A disconnected prober reports its runs late, and the window
 /// is needed to exclude those runs too.

@@ -6,9 +6,10 @@
 
 use std::ops::Range;
 
+use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
 
-use super::buckets::{self, HOUR_US, ceil, scaled, step_us};
+use super::buckets::{self, ceil, scaled, step_us};
 use super::{bad_runs, budget, detection_time, feed};
 
 /// An outage is over after this many good steps.

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
+use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
 
-pub(crate) const HOUR_US: u64 = 3_600 * 1_000_000;
 /// All time zones are a multiple of this away from UTC, so each calendar period begins at the start
 /// of such a bucket.
 pub(crate) const QUARTER_US: u64 = HOUR_US / 4;

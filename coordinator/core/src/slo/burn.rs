@@ -14,9 +14,10 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
 
-use super::buckets::{self, HOUR_US, scaled};
+use super::buckets::{self, scaled};
 use super::{budget, counts_runs, feed, find, ledger, unit};
 use crate::checks::{self, assign};
 use crate::state::{Rule, State};

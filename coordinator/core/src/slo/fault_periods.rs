@@ -8,9 +8,10 @@ use std::ops::Range;
 
 use probity_proto::footprint::{self, Failing};
 use probity_proto::key;
+use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
 
-use super::buckets::{HOUR_US, ceil, floor, step_us};
+use super::buckets::{ceil, floor, step_us};
 use crate::checks::assign::{self, SlotSpan};
 use crate::state::{Rule, State, slos};
 use crate::table::path_key;

@@ -8,12 +8,13 @@
 use std::hash::Hasher;
 
 use probity_proto::ResourceKind;
+use probity_proto::units::{HOUR_US, SECOND_US};
 use probity_proto::v1::indicator_spec::Kind;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use prost::Message;
 
-use super::buckets::{self, HOUR_US, QUARTER_US, ceil, floor, index_of, step_us};
+use super::buckets::{self, QUARTER_US, ceil, floor, index_of, step_us};
 use super::{fault_periods, policy, slice_us, unit};
 use crate::maintenance;
 use crate::state::{State, resource_key, slos};
@@ -26,7 +27,6 @@ pub const REPAIR_US: i64 = HOUR_US as i64;
 /// The `DataSource` of a query that names none.
 pub const DEFAULT_SOURCE: &str = "prometheus";
 
-const SECOND_US: u64 = 1_000_000;
 /// The possible steps, in seconds. Each divides the wider series.
 const STEPS_S: [u64; 5] = [1, 5, 10, 30, 60];
 /// The width of the second series, and for how many hours it is kept: the workbook's 6 h, and the

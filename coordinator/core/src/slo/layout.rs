@@ -3,9 +3,10 @@
 //! A ledger keeps its counts if their meaning stays the same: after a new target, window or policy.
 //! After a new indicator or budgeting method, the counts start again, and past periods stay.
 
+use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
 
-use super::buckets::{self, HOUR_US, QUARTER_US};
+use super::buckets::{self, QUARTER_US};
 use super::{feed, periods, policy};
 use crate::state::{Rule, State, slos};
 use crate::table::path_key;

@@ -19,9 +19,10 @@ use std::ops::Range;
 
 use probity_proto::reason::Class;
 use probity_proto::slots::Schedule;
+use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
 
-use super::buckets::{self, HOUR_US};
+use super::buckets::{self};
 pub(crate) use super::buckets::{sum, trim};
 use super::{bad_runs, counts_runs, fault_periods, of_probe, slices};
 use crate::checks;

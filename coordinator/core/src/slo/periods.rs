@@ -6,15 +6,16 @@
 
 use std::ops::Range;
 
+use probity_proto::times::DAY_US;
+use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
 
-use super::buckets::{self, HOUR_US, scaled};
+use super::buckets::{self, scaled};
 use super::{budget, burn, find, ledger, unit};
 use crate::checks::assign::SPOOL_AGE_US;
 use crate::state::{State, slos};
 use crate::table::path_key;
 
-const DAY_US: i64 = 24 * HOUR_US as i64;
 /// How long a period stays open after its end.
 pub(super) const SETTLE_US: i64 = SPOOL_AGE_US + HOUR_US as i64;
 /// The length of the longest month.

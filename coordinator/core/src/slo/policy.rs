@@ -3,13 +3,11 @@
 
 use probity_proto::ResourceKind;
 use probity_proto::severity;
+use probity_proto::units::{HOUR_US, MINUTE_US};
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use crate::state::{State, slos};
-
-const MINUTE: u64 = 60 * 1_000_000;
-const HOUR: u64 = 60 * MINUTE;
 
 /// Name of the rule that fires when too many runs are missing.
 pub const NO_DATA: &str = "no-data";
@@ -27,15 +25,15 @@ pub fn workbook() -> BurnRatePolicySpec {
     };
     BurnRatePolicySpec {
         rules: vec![
-            rule("page-1h", severity::PAGE, 14_400, HOUR, 5 * MINUTE),
-            rule("page-6h", severity::PAGE, 6_000, 6 * HOUR, 30 * MINUTE),
-            rule("ticket-3d", severity::TICKET, 1_000, 72 * HOUR, 6 * HOUR),
+            rule("page-1h", severity::PAGE, 14_400, HOUR_US, 5 * MINUTE_US),
+            rule("page-6h", severity::PAGE, 6_000, 6 * HOUR_US, 30 * MINUTE_US),
+            rule("ticket-3d", severity::TICKET, 1_000, 72 * HOUR_US, 6 * HOUR_US),
         ],
         evidence: Some(Evidence { bad_runs: 2, probers: 2 }),
         no_data: Some(NoDataRule {
             severity_text: severity::TICKET.to_owned(),
             missing_ppm: 500_000,
-            for_us: 5 * MINUTE,
+            for_us: 5 * MINUTE_US,
             ..NoDataRule::default()
         }),
         ..BurnRatePolicySpec::default()

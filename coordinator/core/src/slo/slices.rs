@@ -2,9 +2,10 @@
 //! bad time in a fed ledger. A late run judges its slice again.
 
 use probity_proto::reason::Class;
+use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
 
-use super::buckets::{HOUR_US, ceil, floor, index_of, scaled, step_us};
+use super::buckets::{ceil, floor, index_of, scaled, step_us};
 use super::{feed, find};
 use crate::checks::assign::{self, SlotSpan};
 use crate::state::State;

@@ -1,6 +1,5 @@
 //! The replicated state, which is the same on every coordinator at the same index of the log.
 
-pub(crate) mod alert_source;
 pub mod audit;
 mod audit_shares;
 pub(crate) mod desired_changes;
@@ -19,6 +18,7 @@ mod window_index;
 
 use std::collections::BTreeSet;
 
+pub(crate) use probity_proto::alert_source;
 use probity_proto::v1::*;
 
 use crate::table::{Change, Key, Record, Table, number_key, pair_key, path_key};

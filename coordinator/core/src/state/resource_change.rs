@@ -25,6 +25,8 @@ pub struct AdmissionProblem {
     pub message: String,
     /// How to fix it.
     pub hint: String,
+    /// If a deletion is refused: the resource that still refers to the deleted one.
+    pub referrer: Option<ResourceKey>,
 }
 
 /// One change of resources: the resources to create or replace, and the resources to delete. Both

@@ -4,7 +4,7 @@
 
 use maud::{Markup, html};
 use probity_api::{Durations, History, Series};
-use probity_core::history::PHASES;
+use probity_proto::run_steps::PHASES;
 
 use crate::charts::{Axis, Plot, lane, readout, round_top, strip};
 use crate::downtime::{Downtime, Timing};

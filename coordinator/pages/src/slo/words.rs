@@ -3,7 +3,7 @@
 
 use maud::{Markup, html};
 use probity_api::{Object, Slo, SloUnit};
-use probity_proto::units::decimal;
+use probity_proto::{percent, times};
 
 use crate::shell::probe_path;
 use crate::words::{count, duration, text, thousands};
@@ -31,15 +31,12 @@ pub(crate) fn bad_amount(unit: &SloUnit, bad: f64) -> String {
 
 /// A share with all its digits, because 99.995 % is another objective than 99.99 %.
 pub(crate) fn exact_percent(ppm: u32) -> String {
-    format!("{}\u{a0}%", decimal(ppm.into(), 10_000))
+    format!("{}\u{a0}%", percent::number(ppm.into(), 4))
 }
 
 /// The window: `over 30 d`, or `in 2026-11 (Europe/London)`.
 pub(crate) fn window(slo: &Slo) -> String {
-    match &slo.period {
-        Some(period) => text(&format!("in {} ({})", period.name, period.time_zone)),
-        None => format!("over {}", duration(slo.window_seconds)),
-    }
+    text(&slo.window_words(times::measured))
 }
 
 /// The target and the window.
@@ -53,10 +50,8 @@ pub(crate) fn goal(slo: &Slo) -> String {
 /// A link to the SLO's probe, or else what it measures.
 pub(crate) fn measures(Object { metadata, status, .. }: &Object<Slo>) -> Markup {
     html! {
-        @if status.unit == SloUnit::Composite {
-            (count(status.objectives.len() as u64, "objective"))
-        } @else if status.probe.is_empty() {
-            (counted(&status.unit)) " in metrics"
+        @if status.unit == SloUnit::Composite || status.probe.is_empty() {
+            (text(&status.measures()))
         } @else {
             a href=(probe_path(&metadata.namespace, &status.probe)) { (text(&status.probe)) }
         }

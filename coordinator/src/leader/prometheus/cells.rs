@@ -1,9 +1,10 @@
 //! Makes the good and bad amounts of each step from counts or values, judges time slices, and
 //! rounds the result to the points of a ledger.
 
+use probity_proto::times::MINUTE_US;
 use probity_proto::v1::{Comparison, CountPoint};
 
-use super::grid::{Grid, MINUTE_US};
+use super::grid::Grid;
 
 /// For how long good events that are ahead of the total offset later bad events. A process often
 /// counts a request in one counter when it begins, and in another when it ends. Without the offset,

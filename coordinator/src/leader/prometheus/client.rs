@@ -8,13 +8,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use probity_proto::text::printable;
+use probity_proto::times::SECOND_US;
 use probity_proto::v1::DataSourceSpec;
 use probity_rpc::redact::Redactor;
 use prost::Message;
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 
 use super::answer::{self, Failure, FailureKind, Series};
-use super::grid::{Grid, SECOND_US};
+use super::grid::Grid;
 use crate::egress::{Egress, cause, encode, read_limited};
 use crate::notify::http_endpoint::HttpEndpoint;
 use crate::notify::receiver_secrets::Reader;

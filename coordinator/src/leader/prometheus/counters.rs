@@ -7,8 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use probity_proto::times::MINUTE_US;
+
 use super::answer::{Sample, Series};
-use super::grid::{Grid, MINUTE_US};
+use super::grid::Grid;
 
 /// A series has data for at most this long after a sample, as in Prometheus. Callers pass the
 /// samples of this time before the range too.

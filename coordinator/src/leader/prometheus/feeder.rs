@@ -10,13 +10,14 @@ use std::time::Duration;
 use probity_core::State;
 use probity_core::bounds::{OBJECTIVES_MAX, POINTS_MAX};
 use probity_core::slo::feed;
+use probity_proto::times::SECOND_US;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{ObjectiveCounts, PutCounts};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::client::{Client, Purpose};
-use super::grid::{Grid, SECOND_US};
+use super::grid::Grid;
 use super::plan::Objective;
 use super::reading::{Reading, read};
 use super::schedule::{Pace, Progress};

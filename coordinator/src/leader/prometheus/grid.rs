@@ -1,10 +1,5 @@
 //! A range of time that is divided into equal steps.
 
-pub(super) const SECOND_US: i64 = 1_000_000;
-pub(super) const MINUTE_US: i64 = 60 * SECOND_US;
-pub(super) const HOUR_US: i64 = 60 * MINUTE_US;
-pub(super) const DAY_US: i64 = 24 * HOUR_US;
-
 /// Both ends are multiples of the step. A step includes its end and not its start, because a sample
 /// describes the time before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -15,13 +15,16 @@ pub(crate) mod plan;
 pub(crate) mod reading;
 pub(crate) mod review;
 mod schedule;
+
+use probity_proto::times::{HOUR_US, MINUTE_US};
+
 #[cfg(test)]
 mod tests;
 
 /// Parses any bytes as an answer, and counts the growth of its series.
 #[cfg(feature = "fuzz")]
 pub(crate) fn fuzz(bytes: &[u8]) {
-    let range = grid::Grid { from_us: 0, until_us: grid::HOUR_US, step_us: grid::MINUTE_US };
+    let range = grid::Grid { from_us: 0, until_us: HOUR_US, step_us: MINUTE_US };
     for status in [reqwest::StatusCode::OK, reqwest::StatusCode::BAD_REQUEST] {
         if let Ok(found) = answer::parse(status, bytes, &|text| text) {
             counters::growth(&[counters::clean(found)], range);

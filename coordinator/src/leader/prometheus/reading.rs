@@ -9,6 +9,7 @@ use std::fmt::Display;
 
 use probity_core::slo::feed::COARSE_STEP_US;
 use probity_proto::text::{printable, shorten};
+use probity_proto::times::{DAY_US, HOUR_US, SECOND_US};
 use probity_proto::v1::CountPoint;
 use probity_resources::promql::{Counter, Selector};
 
@@ -16,7 +17,7 @@ use super::answer::{Failure, FailureKind, Series};
 use super::cells::{self, Cell, Meaning, OFFSET_US};
 use super::client::{Client, Purpose};
 use super::counters::{self, LOOKBACK_US};
-use super::grid::{DAY_US, Grid, HOUR_US, SECOND_US, ceil, floor};
+use super::grid::{Grid, ceil, floor};
 use super::plan::{self, Input, Objective, Plan};
 use crate::tasks::run_blocking;
 

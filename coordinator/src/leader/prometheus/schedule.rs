@@ -5,8 +5,9 @@
 //! repairs them if samples came late.
 
 use probity_core::slo::feed::{COARSE_STEP_US, REPAIR_US, Wanted};
+use probity_proto::times::{DAY_US, HOUR_US, MINUTE_US, SECOND_US};
 
-use super::grid::{DAY_US, Grid, HOUR_US, MINUTE_US, SECOND_US, floor};
+use super::grid::{Grid, floor};
 
 /// A step is read this long after its end, so that the scrapes that began in it are stored.
 const DELAY_US: i64 = 5 * SECOND_US;

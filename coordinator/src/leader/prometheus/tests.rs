@@ -1,13 +1,14 @@
 //! Tests the parts that need no server. tests/processes/slos/prometheus uses a real one.
 
 use probity_core::slo::feed::{COARSE_STEP_US, REPAIR_US};
+use probity_proto::times::{DAY_US, HOUR_US, MINUTE_US, SECOND_US};
 use probity_proto::v1::Comparison;
 use reqwest::StatusCode;
 
 use super::answer::{self, FailureKind, Sample, Series};
 use super::cells::{self, Cell, Events, Meaning, Slices};
 use super::counters;
-use super::grid::{DAY_US, Grid, HOUR_US, MINUTE_US, SECOND_US, floor};
+use super::grid::{Grid, floor};
 use super::schedule::{Pace, Progress};
 
 /// Four steps of 30 s.

@@ -17,7 +17,7 @@ use crate::web::errors::error;
 
 pub(super) fn of_reply(reply: ApplyReply, dry_run: bool) -> Response {
     if !reply.problems.is_empty() {
-        let problem = |ProblemMessage { file, line, column, path, message, hint }| Problem {
+        let problem = |ProblemMessage { file, line, column, path, message, hint, .. }| Problem {
             file,
             line,
             column,

@@ -7,9 +7,10 @@ mod rules;
 use std::collections::BTreeSet;
 
 use probity_proto::ResourceKind;
+use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
 
-use crate::slo::buckets::{HOUR_US, floor};
+use crate::slo::buckets::floor;
 use crate::slo::{feed, find, layout, ledger, objectives_of, periods, slices, slo_name};
 use crate::state::{Rule, State};
 use crate::table::path_key;

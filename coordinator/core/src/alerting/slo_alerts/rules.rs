@@ -18,6 +18,7 @@
 use std::collections::BTreeMap;
 
 use probity_proto::key;
+use probity_proto::units::HOUR_US;
 use probity_proto::v1::alert_evidence::{NoData, Problem};
 use probity_proto::v1::*;
 
@@ -25,7 +26,7 @@ use super::outages;
 use crate::alerting::evidence::{self, Found};
 use crate::alerting::{AlertSource, episodes, labels};
 use crate::checks::{self, assign};
-use crate::slo::buckets::{self, HOUR_US};
+use crate::slo::buckets::{self};
 use crate::slo::{self, bad_runs, burn, counts_runs, find, ledger, policy};
 use crate::state::{Rule, State, events};
 use crate::table::{Key, path_key};

@@ -1,13 +1,12 @@
 //! Words for the events around a problem. They stay true when they are read later.
 
 use probity_proto::text::printable;
-use probity_proto::times::duration;
+use probity_proto::times::{SECOND_US, duration};
 use probity_proto::v1::AlertContext;
 use probity_proto::v1::alert_context::Change;
 
 use super::fact::{Fact, FactKind};
 
-const SECOND_US: i64 = 1_000_000;
 /// A change can be the cause although it was announced this long after the first bad run: a job
 /// announces its deploy when that is done.
 const ANNOUNCED_LATE_US: i64 = 30 * SECOND_US;

@@ -1,11 +1,12 @@
 //! Judges the expectations that something does not happen. Each needs runs as evidence, because
 //! nothing happens to a probe that does not run.
 
+use probity_proto::percent;
 use probity_proto::units::format_duration;
 use probity_proto::v1::*;
 
 use super::case::{Case, Line};
-use crate::gameday::conditions::{self, percent};
+use crate::gameday::conditions;
 use crate::gameday::{external, readings, step_runs};
 use crate::{alerting, slo};
 
@@ -83,7 +84,7 @@ pub(super) fn undisturbed(case: &Case<'_>) -> Line {
 pub(super) fn budget(cases: &[Case<'_>], e: &BudgetExpectation) -> Option<Line> {
     let Case { state, day, plan, .. } = cases.first()?;
     let mut line = Line::new(MeasuredKind::Budget, &e.slo, "budget spent".to_owned());
-    line.measured.limit = percent(u64::from(e.at_most_ppm));
+    line.measured.limit = percent::exact(u64::from(e.at_most_ppm));
     let Some((_, spec)) = slo::find(state, &plan.namespace, &e.slo) else {
         return Some(line.unknown(format!("SLO {} does not exist", e.slo)));
     };
@@ -101,5 +102,5 @@ pub(super) fn budget(cases: &[Case<'_>], e: &BudgetExpectation) -> Option<Line> 
         true => String::new(),
         false => format!("{spent} of {}", format_duration(whole_us)),
     };
-    Some(line.judged(ok, &percent(shown_ppm), note))
+    Some(line.judged(ok, &percent::exact(shown_ppm), note))
 }

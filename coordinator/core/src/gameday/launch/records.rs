@@ -1,9 +1,9 @@
 //! Keeps the record of a scenario in step with its resource, and notes what became of each attempt
 //! to start a game day.
 
-use probity_proto::ResourceKind;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
+use probity_proto::{ResourceKind, percent};
 
 use crate::state::{State, events, resource_key};
 use crate::table::path_key;
@@ -79,7 +79,7 @@ pub(super) fn note(state: &mut State, key: &str, attempt: LaunchAttempt) {
 /// Says what became of an attempt.
 pub fn describe(attempt: &LaunchAttempt) -> String {
     let LaunchAttempt { subject, request, .. } = attempt;
-    let percent = |ppm: u32| format!("{}.{}%", ppm / 10_000, ppm / 1_000 % 10).replace(".0", "");
+    let percent = |ppm: u32| percent::exact(u64::from(ppm / 1_000 * 1_000));
     match attempt.outcome() {
         LaunchOutcome::Started => format!("started {subject}"),
         LaunchOutcome::IncidentOpen => format!("skipped: incident {subject} was open"),

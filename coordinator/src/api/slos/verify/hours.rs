@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use probity_api::{Difference, Tally, Verification, VerificationResult};
 use probity_core::history::Tier;
+use probity_proto::times::HOUR_US;
 use probity_proto::v1::{CountUnit, LedgerRecord};
 
 use crate::api::convert::timestamp;
 use crate::api::slos::status;
 
-pub(super) const HOUR_US: i64 = Tier::HOURS.width_us;
 /// How many differing hours an answer lists.
 const DIFFERENCES_MAX: usize = 20;
 

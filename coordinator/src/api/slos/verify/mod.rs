@@ -11,12 +11,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use probity_api::{SloUnit, Verification, VerificationResult};
 use probity_core::history::{Selection, Tier};
 use probity_core::{State, checks, path_key, resource_key, slo};
+use probity_proto::times::HOUR_US;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key};
 use probity_replica::SegmentFiles;
 use tokio::time::Instant;
 
-use self::hours::{HOUR_US, Hours, add, hours_of};
+use self::hours::{Hours, add, hours_of};
 use self::source::{MetricSources, OfSource};
 use super::status;
 use crate::api::incremental::StateReader;

@@ -8,13 +8,12 @@ use std::pin::Pin;
 
 use probity_api::Verification;
 use probity_core::slo::feed::{COARSE_STEP_US, REPAIR_US};
-use probity_proto::times::duration;
+use probity_proto::times::{DAY_US, HOUR_US, duration};
 use probity_proto::v1::{CountPoint, CountUnit, Feed};
 use tokio::time::{Instant, timeout_at};
 
-use super::hours::{HOUR_US, Hours, add};
+use super::hours::{Hours, add};
 
-const DAY_US: i64 = 24 * HOUR_US;
 /// The first read is a day, so that a slow source still gives a result. The others are this long.
 const READ_US: i64 = 7 * DAY_US;
 

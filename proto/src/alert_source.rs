@@ -4,9 +4,10 @@
 
 use std::fmt;
 
-use probity_proto::v1::{AlertRecord, AlertState, EpisodeRecord, Origin, SourceKind, SourceRecord};
+use compact_str::CompactString;
 
-use crate::table::{Key, path_key};
+use crate::key;
+use crate::v1::{AlertRecord, AlertState, EpisodeRecord, Origin, SourceKind, SourceRecord};
 
 const PROBER: &str = "prober";
 const MEMBER: &str = "member";
@@ -117,7 +118,7 @@ impl<'a> AlertSource<'a> {
 
     /// Returns the kind and name of the object that the alert is about, such as `SLO/shop`. Events
     /// and the audit log use this form.
-    pub(crate) fn subject(self) -> String {
+    pub fn subject(self) -> String {
         match self {
             AlertSource::Slo(name) => format!("SLO/{name}"),
             AlertSource::Prober(name) => format!("Prober/{name}"),
@@ -132,7 +133,7 @@ impl<'a> AlertSource<'a> {
     }
 
     /// The key and the value of the alert label that names this source, such as `slo` and `shop`.
-    pub(crate) fn label(self) -> (&'static str, &'a str) {
+    pub fn label(self) -> (&'static str, &'a str) {
         match self {
             AlertSource::Slo(name) => ("slo", name),
             AlertSource::Prober(name) => ("prober", name),
@@ -146,15 +147,15 @@ impl<'a> AlertSource<'a> {
 
     /// The name by which people and scenarios refer to an alert: `SLO/RULE` or `PROBE/RULE`. The
     /// alerts of all targets of a probe have the same name.
-    pub fn alert_name(self, rule: &str) -> Key {
+    pub fn alert_name(self, rule: &str) -> CompactString {
         match self {
-            AlertSource::Probe { probe, .. } => path_key([probe, rule]),
+            AlertSource::Probe { probe, .. } => key::joined(&[probe, rule]).into(),
             AlertSource::Slo(_)
             | AlertSource::Prober(_)
             | AlertSource::Fleet
             | AlertSource::Member(_)
             | AlertSource::Drills(_)
-            | AlertSource::Targets(_) => path_key([&self.to_string(), rule]),
+            | AlertSource::Targets(_) => key::joined(&[&self.to_string(), rule]).into(),
         }
     }
 }
