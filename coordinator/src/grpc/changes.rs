@@ -30,6 +30,7 @@ impl OperatorService {
     ) -> Result<ApplyReply, Status> {
         let admitted = Admitted::take(&mut request)?;
         self.must_lead_or_hint().await?;
+        self.must_know_what_members_store().await?;
         let asked = request.into_inner();
         let caller = admitted.caller.name.clone();
         let (files, bytes) = (asked.files.len(), asked.files.iter().map(|f| f.text.len()).sum());
@@ -44,6 +45,22 @@ impl OperatorService {
             return Ok(answer.in_scope(|| reviewed.reply()));
         }
         run_blocking(move || reviewed.reply()).instrument(answer).await
+    }
+
+    /// A member from before the last release may return, and drop fields of a resource. This build
+    /// cannot tell which, so it applies nothing until that member is upgraded or removed.
+    async fn must_know_what_members_store(&self) -> Result<(), Status> {
+        let too_old = self.node.query(|state, _| {
+            let earlier = 1..probity_core::LAST_RELEASE_VERSION;
+            let old = state.members.iter().filter(|m| earlier.contains(&m.max_command_version));
+            old.map(|m| m.name.clone()).collect::<Vec<_>>().join(", ")
+        });
+        let names = too_old.await?;
+        if names.is_empty() {
+            return Ok(());
+        }
+        let message = format!("finish the upgrade first: upgrade or remove {names}");
+        Err(Status::failed_precondition(message))
     }
 
     /// Handles `delete`.

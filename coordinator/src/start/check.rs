@@ -9,7 +9,10 @@ use probity_replica::Replica;
 use probity_server::panics;
 use probity_server::preflight::{self, Addresses, Report};
 
-use super::{StartError, issuer_warning, load_tls, refusal_of_store, replica_config};
+use super::{
+    StartError, command_version, issuer_warning, load_tls, other_releases, refusal_of_store,
+    replica_config,
+};
 use crate::auth::openid::OpenId;
 use crate::config::CoordinatorConfig;
 use crate::egress::Policy;
@@ -34,6 +37,9 @@ pub async fn check(config: &CoordinatorConfig) -> Result<Report, StartError> {
     openid.transpose().map_err(StartError::Client)?;
     let mut warnings = Secrets::of(config).check_own().await;
     warnings.extend(issuer_warning(config));
+    // Only a warning, because the check also precedes an upgrade with a full stop.
+    let beside = other_releases::check(config, command_version()).await;
+    warnings.extend(beside.err().map(|error| error.to_string()));
     Ok(Report { is_running, warnings })
 }
 

@@ -57,6 +57,20 @@ pub enum StartError {
     /// A newer release has written the store.
     #[error("a newer release of Probity wrote this store; keep the data, and start that release")]
     Newer(#[source] OpenError),
+    /// A running member is more than one release away from this build.
+    #[error(
+        "cannot join {member}: its release has command version {theirs}, and this build has \
+         {ours}; no file was changed. Stop all coordinators and start the newer release on each, \
+         or upgrade by one release at a time"
+    )]
+    OtherRelease {
+        /// The name of that member.
+        member: String,
+        /// The newest command version that it understands.
+        theirs: u32,
+        /// The newest one that this build understands.
+        ours: u32,
+    },
     /// The data directory cannot be brought to the format of this build.
     #[error(transparent)]
     Format(#[from] FormatError),

@@ -150,6 +150,8 @@ async fn start_parts(
 ) -> Result<Running, StartError> {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let common = Common::new(&config).await.map_err(StartError::Client)?;
+    // The ports are still closed, so members that start together do not wait for each other.
+    other_releases::check(&config, command_version()).await?;
     let listeners = Listeners::open(&config).await?;
     let (http_addr, grpc_addr) = (listeners.http_addr, listeners.grpc_addr);
     let public = match &config.status_page {
@@ -471,5 +473,6 @@ mod error;
 #[cfg(test)]
 mod forming;
 mod grpc;
+mod other_releases;
 pub mod restore;
 mod watchers;

@@ -8,7 +8,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[3]
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 # Members of earlier commits cannot run beside newer ones.
-FIRST_ROLLING_RELEASE = "46b040b8"
+FIRST_ROLLING_RELEASE = "1382bee7"
 
 
 def git(*arguments: str) -> subprocess.CompletedProcess[bytes]:

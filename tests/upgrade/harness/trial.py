@@ -13,7 +13,7 @@ from .workload import Workload
 from .writer import Writer
 
 # The working tree has at least this command version.
-COMMAND_VERSION_MIN = 2
+COMMAND_VERSION_MIN = 3
 RESOURCE_KINDS = ("probes", "slos", "receivers", "routes", "scenarios")
 
 

@@ -36,7 +36,7 @@ def run_scenario(name: str, old: Path, new: Path) -> bool:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument(
-        "commit", nargs="?", default="46b040b8", help="the old build (default: %(default)s)"
+        "commit", nargs="?", default="1382bee7", help="the old build (default: %(default)s)"
     )
     parser.add_argument(
         "--only", action="append", choices=SCENARIOS, help="run this scenario; repeatable"
