@@ -1,6 +1,6 @@
 //! Members compare their states, and a member that differs repairs itself.
 
-use probity_core::{number_key, state_differences};
+use probity_core::{COMMAND_VERSION, number_key, state_differences};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_replica::{Comparison, HandoverReason};
@@ -8,11 +8,15 @@ use probity_replica::{Comparison, HandoverReason};
 use crate::common::*;
 
 fn upgrade(net: &mut Net) {
+    raise_to(net, COMMAND_VERSION);
+}
+
+fn raise_to(net: &mut Net, version: u32) {
     for id in net.members.keys().copied().collect::<Vec<_>>() {
-        let member = MemberRecord { max_command_version: 2, ..record(id, &format!("c{id}")) };
+        let member = MemberRecord { max_command_version: version, ..record(id, &format!("c{id}")) };
         net.change(Op::PutMember(PutMember { member: Some(member) })).expect("stored");
     }
-    net.change(Op::SetClusterVersion(SetClusterVersion { version: 2 })).expect("raised");
+    net.change(Op::SetClusterVersion(SetClusterVersion { version })).expect("raised");
 }
 
 /// Lets a busy cluster work, and commits the leader's findings as its driver would.
@@ -132,4 +136,13 @@ fn upgrade_gives_every_member_the_state_of_the_leader_without_a_page() {
     assert_eq!(net.member(leader).state().meta().unaligned_members, [0; 0]);
     assert_eq!(paged_about(&net), [""; 0]);
     net.assert_equal();
+}
+
+#[test]
+fn states_are_not_compared_while_the_last_release_may_run() {
+    let (mut net, version) = (Net::formed(&[1, 2, 3]), probity_core::LAST_RELEASE_VERSION);
+    raise_to(&mut net, version);
+    work(&mut net, 12);
+    let comparisons = net.member(1).status().comparisons;
+    assert!(comparisons.is_empty(), "{comparisons:?}");
 }

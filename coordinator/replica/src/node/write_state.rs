@@ -113,8 +113,8 @@ impl Replica {
     /// Does the same as `on_state_replaced`, for a state that is on this member's disk.
     pub(super) fn on_state_loaded(&mut self) {
         self.on_state_replaced();
-        if let Some(store) =
-            raft_store(&mut self.raft).filter(|_| self.state.follows(Rule::StatesCompared))
+        if self.is_comparable()
+            && let Some(store) = raft_store(&mut self.raft)
         {
             self.comparer.add_own(store.flushed, store.state_hash());
         }
@@ -125,7 +125,15 @@ impl Replica {
         self.whole_due = true;
     }
 
+    /// Whether this member's state must equal the others'. During an upgrade, it may differ from
+    /// that of an older member in texts and added fields, which must not page.
+    fn is_comparable(&self) -> bool {
+        self.state.follows(Rule::StatesCompared)
+            && self.state.meta().version >= self.config.command_version
+    }
+
     fn begin_round(&mut self) {
+        let compared = self.is_comparable();
         let Some(store) = raft_store(&mut self.raft) else { return };
         let round = Round {
             index: self.applied,
@@ -133,7 +141,7 @@ impl Replica {
             conf_state: store.conf_state.clone(),
             whole: std::mem::take(&mut self.whole_due)
                 || store.pieces.outgrown(self.config.changes_bytes_min),
-            compared: self.state.follows(Rule::StatesCompared),
+            compared,
             snapshot: std::mem::take(&mut self.snapshot_due),
         };
         self.state.freeze(round.whole);

@@ -47,7 +47,7 @@ impl World {
     /// Describes what the cluster still has to do about its members' states. `state` is the
     /// leader's.
     pub(super) fn unmet_about_states(&self, state: &State) -> Option<String> {
-        if state.meta().version < 2 {
+        if state.meta().version < probity_core::COMMAND_VERSION {
             return None;
         }
         if let Some(id) = state.meta().unaligned_members.first() {
