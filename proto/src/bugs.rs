@@ -33,6 +33,10 @@ pub enum Bug {
     /// A new leader uses its own wall clock as cluster time, without comparing it with the clocks
     /// of the other members.
     WallClockUnchecked,
+    /// The leader ignores a step of the wall clocks.
+    ClockStepIgnored,
+    /// A leader does nothing while the wall clocks of a quorum disagree.
+    ClocksMustAgree,
     /// A repeated request is executed again.
     RequestForgotten,
     /// Discovery finds far fewer targets than before, and the smaller set is accepted without a
@@ -82,6 +86,8 @@ pub const BUGS: &[(&str, Bug)] = &[
     ("read-without-quorum", Bug::ReadWithoutQuorum),
     ("log-not-synced", Bug::LogNotSynced),
     ("wall-clock-unchecked", Bug::WallClockUnchecked),
+    ("clock-step-ignored", Bug::ClockStepIgnored),
+    ("clocks-must-agree", Bug::ClocksMustAgree),
     ("request-forgotten", Bug::RequestForgotten),
     ("small-set-taken", Bug::SmallSetTaken),
     ("silence-is-evidence", Bug::SilenceIsEvidence),

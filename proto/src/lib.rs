@@ -11,6 +11,7 @@ pub mod v1 {
 
 pub mod alert_source;
 pub mod bugs;
+pub mod calendar_time;
 pub mod check;
 pub mod commands;
 pub mod docs;

@@ -378,6 +378,7 @@ impl FieldChecks {
     fn op(&mut self, op: &Op) {
         match op {
             Op::Tick(_)
+            | Op::SetClock(_)
             | Op::LeaderStarted(_)
             | Op::AnnounceStop(_)
             | Op::SetHalt(_)

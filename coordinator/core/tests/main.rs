@@ -9,6 +9,7 @@ mod alert_truth;
 mod blindness;
 mod bounds;
 mod budget;
+mod clocks;
 mod commands;
 mod common;
 mod desired;

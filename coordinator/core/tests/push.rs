@@ -333,3 +333,24 @@ fn probe_can_change_between_a_push_check_and_one_of_probers() {
     let verdicts: Vec<_> = world.state.events.iter().filter(|e| e.kind == "verdict").collect();
     assert!(verdicts.first().is_some_and(|e| !e.message.contains("prober")), "{verdicts:?}");
 }
+
+fn deadline(world: &World) -> Option<i64> {
+    probity_core::push::deadline_us(world.state.push_checks.get(JOB).expect("a job"))
+}
+
+#[test]
+fn step_of_the_clocks_does_not_shorten_the_wait_for_a_job() {
+    let mut world = world(1, every_minute());
+    world.time_us += 30 * S;
+    world.apply(Op::SetClock(SetClock { ahead_us: 0, skipped_us: 30 * S }));
+    assert_eq!(deadline(&world), Some(world.time_us + 80 * S));
+}
+
+#[test]
+fn cron_times_are_planned_again_as_dates_after_a_step_back() {
+    let mut world = with_cron(1, &[600]);
+    world.apply(Op::SetClock(SetClock { ahead_us: HOUR, skipped_us: 0 }));
+    assert_eq!(deadline(&world), None);
+    plan(&mut world, &[-3_300], "");
+    assert_eq!(deadline(&world), Some(START + 320 * S));
+}

@@ -1,10 +1,9 @@
-//! Checks that a new leader's wall clock agrees with the clocks of a quorum.
+//! Compares the wall clocks of the voters.
 //!
-//! Every proposal contains a time, so the leader proposes nothing before this check has passed. The
-//! leader asks all voters for their wall clocks and ignores slow answers. If a quorum agrees on a
-//! different time, the leader transfers leadership to a member of that quorum.
-//!
-//! The check is made once per term. Afterwards, log time follows only the leader's monotonic clock.
+//! The leader asks for them every second, ignores slow answers, and tells each voter how far its
+//! clock is off. Every proposal contains a time, so a new leader first waits for a quorum that
+//! agrees with its clock, or hands over to a member of another such quorum. After a few seconds it
+//! leads anyway, because pages matter more than exact dates.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,6 +12,7 @@ use probity_proto::v1::peer_message::Message as Peer;
 use probity_proto::v1::*;
 use raft::StateRole;
 
+use crate::clock::MostClocks;
 use crate::interface::{HandoverReason, Outputs};
 use crate::node::Replica;
 
@@ -23,6 +23,12 @@ const AGREE_US: u64 = 1_000_000;
 const ROUND_TRIP_MAX_US: u64 = 1_000_000;
 /// The number of ticks after which the leader asks the voters for their clocks again.
 const ASK_TICKS: u64 = 2;
+/// The same, once the leader has started.
+const WATCH_TICKS: u64 = 20;
+/// How long an answer counts.
+const ANSWER_AGE_US_MAX: u64 = 3_000_000;
+/// How long a new leader waits for a quorum of clocks that agree.
+const PATIENCE_US: u64 = 3_000_000;
 
 /// The clocks of this host at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,14 +57,15 @@ pub(crate) struct ClockQuorum {
     /// The leader sets the cluster's clock from these saved readings. So a later jump of its wall
     /// clock has no effect.
     agreed: Option<HostTime>,
+    /// When the term began, on the monotonic clock.
+    since_us: u64,
+    /// Whether the leader has stopped waiting for an agreement.
+    has_waited: bool,
+    /// How far this member's own wall clock is ahead of most others, as a leader has last measured.
+    pub(crate) own_off_us: i64,
     asked_at: u64,
-    /// What each voter's wall clock showed when this machine's monotonic clock was at zero. The key
-    /// is the member id.
-    ///
-    /// The leader calculates these values from the voters' replies. The replies arrive at different
-    /// moments, so comparing them needs a common reference point. The monotonic clock provides that
-    /// point, because the wall clock may jump between two replies.
-    wall_at_0_us: BTreeMap<u64, i64>,
+    /// The last answer of each voter: its wall clock, at a time of this host's monotonic clock.
+    answers: BTreeMap<u64, HostTime>,
 }
 
 impl Replica {
@@ -69,6 +76,38 @@ impl Replica {
         let Some(raft) = &self.raft else { return true };
         let settled = self.council.agreed.is_some() && self.council.term == raft.raft.term;
         self.host.is_none() || settled || bugs::is_active(Bug::WallClockUnchecked)
+    }
+
+    /// Whether this leader may propose commands: the clocks agree, or it has waited long enough.
+    pub(crate) fn clocks_are_checked(&self) -> bool {
+        self.clocks_agree() || self.council.has_waited && self.council.term == self.term()
+    }
+
+    /// What the wall clocks of the voters show at `now`. `None` unless a majority has answered.
+    pub(crate) fn most_clocks(&self, now: HostTime) -> Option<MostClocks> {
+        let voters = &self.raft.as_ref()?.store().conf_state.voters;
+        let mut walls: Vec<i64> = voters.iter().filter_map(|id| self.wall_of(*id, now)).collect();
+        walls.sort_unstable();
+        let quorum = voters.len() / 2 + 1;
+        let wall_us = walls[walls.len().checked_sub(quorum)?];
+        let near = walls.iter().filter(|us| us.abs_diff(wall_us) <= AGREE_US);
+        Some(MostClocks { wall_us, agree: near.count() >= quorum })
+    }
+
+    fn wall_of(&self, id: u64, now: HostTime) -> Option<i64> {
+        if id == self.raft.as_ref()?.raft.id {
+            return Some(now.wall_us);
+        }
+        let then = self.council.answers.get(&id)?;
+        let is_recent = now.mono_us.saturating_sub(then.mono_us) <= ANSWER_AGE_US_MAX;
+        is_recent.then(|| then.wall_at(now.mono_us))
+    }
+
+    /// How far the wall clock of a voter is ahead of most others. 0 if it agrees, or is not known.
+    fn off_us(&self, id: u64, now: HostTime) -> i64 {
+        let both = self.wall_of(id, now).zip(self.most_clocks(now));
+        let off_us = both.map_or(0, |(wall_us, most)| wall_us.saturating_sub(most.wall_us));
+        if off_us.unsigned_abs() > AGREE_US { off_us } else { 0 }
     }
 
     /// Converts the monotonic time `mono_us` to wall-clock time. Returns `None` if this member has
@@ -92,17 +131,20 @@ impl Replica {
         }
         let new_term = self.council.term != term;
         if new_term {
-            self.council = ClockQuorum { term, ..ClockQuorum::default() };
+            self.council = ClockQuorum { term, since_us: host.mono_us, ..ClockQuorum::default() };
         }
-        if self.council.agreed.is_some() {
-            return;
-        }
-        if self.quorum_agrees_with_clock_of(own_id) {
+        let is_waiting = self.council.agreed.is_none() && !self.council.has_waited;
+        if is_waiting && self.quorum_agrees_with_clock_of(own_id) {
             self.council.agreed = Some(host);
-            return;
+        } else if is_waiting {
+            self.hand_over(HandoverReason::Clock, out);
+            self.council.has_waited = host.mono_us.saturating_sub(self.council.since_us)
+                > PATIENCE_US
+                && !bugs::is_active(Bug::ClocksMustAgree);
         }
-        self.hand_over(HandoverReason::Clock, out);
-        if new_term || self.ticks.saturating_sub(self.council.asked_at) >= ASK_TICKS {
+        let pause = if is_waiting { ASK_TICKS } else { WATCH_TICKS };
+        if new_term || self.ticks.saturating_sub(self.council.asked_at) >= pause {
+            self.council.own_off_us = self.off_us(own_id, host);
             self.council.asked_at = self.ticks;
             self.ask_for_clocks(term, host, out);
         }
@@ -111,16 +153,9 @@ impl Replica {
     /// Whether the wall clocks of a quorum agree with the wall clock of voter `id`.
     pub(crate) fn quorum_agrees_with_clock_of(&self, id: u64) -> bool {
         let (Some(raft), Some(host)) = (&self.raft, self.host) else { return false };
-        // How far the wall clock of a voter is ahead of ours.
-        let offset_of = |id: u64| {
-            if id == raft.raft.id {
-                Some(0)
-            } else {
-                self.council.wall_at_0_us.get(&id).map(|at_0| at_0.saturating_sub(host.wall_at(0)))
-            }
-        };
-        let Some(wanted) = offset_of(id) else { return false };
-        let agrees = |id: u64| offset_of(id).is_some_and(|us| us.abs_diff(wanted) <= AGREE_US);
+        let Some(wanted) = self.wall_of(id, host) else { return false };
+        let agrees =
+            |id: u64| self.wall_of(id, host).is_some_and(|us| us.abs_diff(wanted) <= AGREE_US);
         let majority_agrees = |ids: &[u64]| {
             ids.is_empty() || 2 * ids.iter().filter(|id| agrees(**id)).count() > ids.len()
         };
@@ -135,7 +170,8 @@ impl Replica {
         let voters: BTreeSet<u64> =
             conf.voters.iter().chain(&conf.voters_outgoing).copied().collect();
         out.messages.extend(voters.into_iter().filter(|id| *id != identity.id).map(|to| {
-            let request = ClockRequest { term, sent_us: host.mono_us };
+            let request =
+                ClockRequest { term, sent_us: host.mono_us, off_us: self.off_us(to, host) };
             PeerMessage {
                 cluster_id: identity.cluster_id.clone(),
                 from: identity.id,
@@ -146,7 +182,8 @@ impl Replica {
     }
 
     /// Answers a leader that asks for this host's wall clock.
-    pub(crate) fn on_clock_request(&self, to: u64, ask: &ClockRequest, out: &mut Outputs) {
+    pub(crate) fn on_clock_request(&mut self, to: u64, ask: &ClockRequest, out: &mut Outputs) {
+        self.council.own_off_us = ask.off_us;
         if let Some(host) = self.host {
             let reply = ClockReply { term: ask.term, sent_us: ask.sent_us, wall_us: host.wall_us };
             let identity = self.identity();
@@ -171,7 +208,7 @@ impl Replica {
         };
         if member && tell.term == raft.raft.term && tell.term == self.council.term {
             let then = HostTime { mono_us: tell.sent_us + round_trip / 2, wall_us: tell.wall_us };
-            self.council.wall_at_0_us.insert(from, then.wall_at(0));
+            self.council.answers.insert(from, then);
         }
     }
 }

@@ -5,7 +5,7 @@
 //! [`DriverEvent`]s, pass them to `Driver::step` with the current time, and carry out the returned
 //! [`Actions`]. A coordinator runs this loop on a thread, and the simulator in simulated time.
 //!
-//! An elected member does not lead at once. It waits until its wall clock agrees with a quorum's,
+//! An elected member does not lead at once. It waits until it has compared the wall clocks,
 //! sets the cluster's time, and commits `LeaderStarted`. From then on it proposes a `Tick` whenever
 //! a deadline in the state has passed.
 //!
@@ -15,7 +15,8 @@ mod interface;
 
 use std::collections::BTreeMap;
 
-use probity_core::next_deadline;
+use probity_core::{Rule, next_deadline};
+use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 
@@ -31,9 +32,6 @@ pub use interface::{Actions, DriverEvent, Leadership, Notice, Proposal};
 /// The maximum number of events to pass to one call of `Driver::step`. Events pile up during a slow
 /// disk write, and this limit keeps the next step short.
 pub const EVENTS_MAX: usize = 512;
-/// A new leader cannot propose commands until a quorum has confirmed its wall clock. If the
-/// confirmation takes longer than this, the driver reports that the clocks disagree.
-const CLOCKS_PATIENCE_US: u64 = 5_000_000;
 
 /// The recipient of a reply from the replica: a caller, or the driver itself for its own proposals.
 #[derive(Debug)]
@@ -43,6 +41,7 @@ enum Waiter<C> {
     LeaderStarted,
     Tick,
     Comparison,
+    Clock,
 }
 
 /// This member's phase on the way from follower to active leader.
@@ -50,9 +49,8 @@ enum Waiter<C> {
 enum Phase {
     /// Another member leads, or none does.
     Following,
-    /// This member was elected at the monotonic time `since_us`. It waits until its wall clock
-    /// agrees with a quorum's.
-    Elected { since_us: u64, reported: bool },
+    /// This member was elected, and compares the wall clocks.
+    Elected,
     /// This member has proposed `LeaderStarted`, and waits for the result.
     Starting,
     /// This member acts as the leader.
@@ -133,7 +131,7 @@ impl<C> Driver<C> {
     pub fn forget_callers(&mut self, still_waits: impl Fn(&C) -> bool) {
         self.waiting.retain(|_, waiter| match waiter {
             Waiter::Change(caller) | Waiter::Read(caller) => still_waits(caller),
-            Waiter::LeaderStarted | Waiter::Tick | Waiter::Comparison => true,
+            Waiter::LeaderStarted | Waiter::Tick | Waiter::Comparison | Waiter::Clock => true,
         });
     }
 
@@ -150,6 +148,7 @@ impl<C> Driver<C> {
         let (clock, leadership) = (self.clock, self.leadership());
         let mut batch = self.collect(now, events);
         self.start_leading(&mut batch);
+        self.propose_clock(&mut batch);
         self.propose_tick(&mut batch);
         self.propose_comparison(&mut batch);
         self.propose_for_callers(&mut batch, has_time);
@@ -158,7 +157,7 @@ impl<C> Driver<C> {
         if outputs.applied && self.replica.role() != Role::Leader {
             self.clock.follow(self.replica.state().now(), now.mono_us);
         }
-        self.follow_leader(now);
+        self.follow_leader();
         let mut actions = Actions {
             notices,
             clock: None,
@@ -180,7 +179,7 @@ impl<C> Driver<C> {
         );
         self.check_disk(&mut actions);
         for (tag, reply) in outputs.replies {
-            self.take_reply(now, tag, reply, &mut actions);
+            self.take_reply(tag, reply, &mut actions);
         }
         let has_work = self.phase == Phase::Leading(TickCommand::Due)
             || self.proposals.is_due(self.in_progress());
@@ -257,37 +256,66 @@ impl<C> Driver<C> {
         self.propose(&Draft::of(command), waiter, batch);
     }
 
-    /// Whether this member may now start to act as the leader. It must have won the election, and a
-    /// quorum must have confirmed its wall clock. It also waits until any slow command has been
+    /// Whether this member may now start to act as the leader. It must have won the election, and
+    /// have compared the wall clocks. It also waits until any slow command has been
     /// applied.
     fn may_start(&self) -> bool {
-        matches!(self.phase, Phase::Elected { .. })
+        matches!(self.phase, Phase::Elected)
             && !self.replica.is_applying()
-            && self.replica.clocks_agree()
+            && self.replica.clocks_are_checked()
     }
 
-    /// Starts this member's leadership, once it has won the election and a quorum has confirmed its
-    /// wall clock. Sets the cluster's clock and proposes the `LeaderStarted` command.
+    /// Starts this member's leadership, once it has won the election and has compared the
+    /// wall clocks. Sets the cluster's clock and proposes the `LeaderStarted` command.
     fn start_leading(&mut self, batch: &mut Batch<C>) {
-        let Phase::Elected { since_us, reported } = self.phase else { return };
-        if self.replica.is_applying() {
+        if !self.may_start() {
             return;
         }
         let now = batch.now;
-        if self.may_start() {
+        let wall_us = if self.replica.clocks_agree() {
             let wall_us = self.replica.agreed_wall_us(now.mono_us).unwrap_or(now.wall_us);
-            self.clock.lead_from(self.replica.state().now(), wall_us, now.mono_us);
             batch.notices.push(Notice::StartsToLead { wall_us });
-            self.phase = Phase::Starting;
-            let started = LeaderStarted {
-                member: self.replica.identity().id,
-                term: self.term,
-                command_version: self.replica.command_version(),
-            };
-            self.propose_own(Op::LeaderStarted(started), Waiter::LeaderStarted, batch);
-        } else if !reported && now.mono_us.saturating_sub(since_us) > CLOCKS_PATIENCE_US {
+            wall_us
+        } else {
             batch.notices.push(Notice::ClocksDisagree);
-            self.phase = Phase::Elected { since_us, reported: true };
+            self.replica.most_clocks(now).map_or(0, |most| most.wall_us)
+        };
+        let state = self.replica.state();
+        self.clock.lead_from(state.now(), state.calendar().ahead_us(), wall_us, now.mono_us);
+        self.phase = Phase::Starting;
+        let started = LeaderStarted {
+            member: self.replica.identity().id,
+            term: self.term,
+            command_version: self.replica.command_version(),
+        };
+        self.propose_own(Op::LeaderStarted(started), Waiter::LeaderStarted, batch);
+    }
+
+    /// Commits a step of the wall clocks, if this member leads. During an upgrade, it can only
+    /// follow a step forward.
+    fn propose_clock(&mut self, batch: &mut Batch<C>) {
+        let looks = match self.phase {
+            Phase::Starting => true,
+            Phase::Leading(_) => batch.ticked,
+            Phase::Following | Phase::Elected => false,
+        };
+        if !looks
+            || self.replica.is_applying()
+            || bugs::is_active(Bug::ClockStepIgnored)
+            || self.waiting.values().any(|waiter| matches!(waiter, Waiter::Clock))
+        {
+            return;
+        }
+        let Some(most) = self.replica.most_clocks(batch.now) else { return };
+        let state = self.replica.state();
+        match self.clock.follow_step(most, state.calendar().ahead_us(), batch.now.mono_us) {
+            Some(step) if state.follows(Rule::TwoKindsOfTime) => {
+                self.propose_own(Op::SetClock(step), Waiter::Clock, batch)
+            }
+            Some(step) if step.skipped_us > 0 => {
+                self.propose_own(Op::Tick(Tick {}), Waiter::Clock, batch)
+            }
+            Some(_) | None => {}
         }
     }
 
@@ -299,7 +327,7 @@ impl<C> Driver<C> {
             Phase::Leading(TickCommand::Idle) => batch.ticked,
             Phase::Leading(TickCommand::Proposed)
             | Phase::Following
-            | Phase::Elected { .. }
+            | Phase::Elected
             | Phase::Starting => false,
         };
         if !looks || self.replica.is_applying() {
@@ -362,14 +390,14 @@ impl<C> Driver<C> {
 
     /// Reacts to a new Raft term or a new leader. Sets `self.phase` to `Elected` if this member is
     /// now the leader, and to `Following` otherwise.
-    fn follow_leader(&mut self, now: HostTime) {
+    fn follow_leader(&mut self) {
         let (term, leader) = (self.replica.term(), self.replica.leader());
         if (self.term, self.leader) == (term, leader) {
             return;
         }
         (self.term, self.leader) = (term, leader);
         self.phase = match self.replica.role() {
-            Role::Leader => Phase::Elected { since_us: now.mono_us, reported: false },
+            Role::Leader => Phase::Elected,
             Role::Unformed | Role::Follower | Role::Candidate => Phase::Following,
         };
         // The driver's own proposals from an earlier leadership may never be answered, and no
@@ -386,7 +414,7 @@ impl<C> Driver<C> {
         }
     }
 
-    fn take_reply(&mut self, now: HostTime, tag: u64, reply: Reply, actions: &mut Actions<C>) {
+    fn take_reply(&mut self, tag: u64, reply: Reply, actions: &mut Actions<C>) {
         match self.waiting.remove(&tag) {
             Some(Waiter::Change(caller) | Waiter::Read(caller)) => {
                 actions.replies.push((caller, reply));
@@ -396,9 +424,7 @@ impl<C> Driver<C> {
                     Reply::Applied { .. } => Phase::Leading(TickCommand::Idle),
                     // raft accepts no proposals during a transfer of leadership. If the transfer
                     // fails, this member still has to start.
-                    Reply::NotLeader { .. } | Reply::Busy | Reply::ReadReady => {
-                        Phase::Elected { since_us: now.mono_us, reported: false }
-                    }
+                    Reply::NotLeader { .. } | Reply::Busy | Reply::ReadReady => Phase::Elected,
                 };
             }
             Some(Waiter::Tick) => {
@@ -408,7 +434,7 @@ impl<C> Driver<C> {
                 let tick = if unfinished { TickCommand::Due } else { TickCommand::Idle };
                 self.phase = Phase::Leading(tick);
             }
-            Some(Waiter::Comparison) | None => {}
+            Some(Waiter::Comparison | Waiter::Clock) | None => {}
         }
     }
 }

@@ -332,6 +332,8 @@ pub struct Status {
     /// All members have the same hash at the same index. To compare members, use this field:
     /// `State::hash` may already include later changes.
     pub state_hash: u64,
+    /// How far this member's wall clock is ahead of most members'. 0 while they agree within 1 s.
+    pub clock_off_us: i64,
     /// The newest comparison of each member's state hash. A member is absent if it has not been
     /// compared lately, as at command version 1.
     pub comparisons: BTreeMap<u64, Comparison>,

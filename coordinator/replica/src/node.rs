@@ -359,7 +359,7 @@ impl Replica {
         if let Input::Applied(job) = input {
             return self.finish_job(*job, out);
         }
-        let (incarnation, clocks_agree) = (self.incarnation, self.clocks_agree());
+        let (incarnation, clocks_are_checked) = (self.incarnation, self.clocks_are_checked());
         let Some(raft) = &mut self.raft else {
             if let Input::Read { tag }
             | Input::Configure { tag, .. }
@@ -371,9 +371,9 @@ impl Replica {
         };
         match input {
             Input::Clock { .. } | Input::Propose { .. } | Input::Applied(_) => {}
-            // Every proposal of a leader contains a time, so the clocks must agree.
+            // Every proposal of a leader contains a time, so the clocks are compared first.
             Input::Configure { tag, .. }
-                if raft.raft.state == StateRole::Leader && !clocks_agree =>
+                if raft.raft.state == StateRole::Leader && !clocks_are_checked =>
             {
                 out.replies.push((tag, Reply::Busy));
             }

@@ -88,8 +88,8 @@ impl Replica {
     /// Proposes the commands to raft. If raft does not accept a command, its caller gets a reply at
     /// once.
     pub(crate) fn propose(&mut self, proposals: Vec<Proposal>, out: &mut Outputs) {
-        // Every proposal of a leader contains a time, so the clocks must agree.
-        let clocks_agree = self.clocks_agree();
+        // Every proposal of a leader contains a time, so the clocks are compared first.
+        let clocks_are_checked = self.clocks_are_checked();
         let Some(raft) = self.raft.as_mut().filter(|raft| raft.raft.state == StateRole::Leader)
         else {
             let leader = self.raft.as_ref().map(|raft| raft.raft.leader_id).filter(|id| *id != 0);
@@ -97,7 +97,7 @@ impl Replica {
                 .extend(proposals.into_iter().map(|(tag, _)| (tag, Reply::NotLeader { leader })));
             return;
         };
-        if !clocks_agree {
+        if !clocks_are_checked {
             out.replies.extend(proposals.into_iter().map(|(tag, _)| (tag, Reply::Busy)));
             return;
         }

@@ -132,14 +132,32 @@ fn leader_without_a_quorum_stops_leading() {
 }
 
 #[test]
-fn leader_with_a_wrong_clock_is_reported_once_and_does_not_lead() {
-    let mut group = Group::with_clocks([0, 20_000_000, -20_000_000]);
-    group.ticks(90);
-    assert!(!group.notices.iter().any(|(_, notice)| *notice == Notice::ClocksDisagree));
-    group.ticks(200);
+fn clocks_that_disagree_are_reported_once_and_the_middle_one_leads_the_time() {
+    let mut group = Group::with_clocks([20_000_000, 0, -20_000_000]);
+    group.ticks(290);
     let reports = group.notices.iter().filter(|(_, notice)| *notice == Notice::ClocksDisagree);
     assert_eq!(reports.count(), 1, "{:?}", group.notices);
-    assert_eq!(group.leader(), None);
+    assert_eq!(log_time(&mut group), group.host_time(2).wall_us);
+    let found = [1, 2, 3].map(|id| group.drivers[&id].replica().status().clock_off_us);
+    assert_eq!(found, group.off_us);
+}
+
+/// The time of a command that the leader commits now.
+fn log_time(group: &mut Group) -> i64 {
+    let leader = group.leader().expect("a leader");
+    group.step(leader, change("now"));
+    group.drivers[&leader].replica().state().now()
+}
+
+#[test]
+fn log_time_follows_a_step_of_most_clocks_but_not_of_the_leader_alone() {
+    let (mut group, leader) = Group::led();
+    let other = leader % 3 + 1;
+    for stepped in [leader, other] {
+        group.off_us[stepped as usize - 1] = 600_000_000;
+        group.ticks(40);
+        assert_eq!(log_time(&mut group), group.host_time(other).wall_us, "member {stepped}");
+    }
 }
 
 #[test]

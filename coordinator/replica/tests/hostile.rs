@@ -227,6 +227,7 @@ fn message(dice: &mut Dice, victim: u64, status: &Status) -> PeerMessage {
         }
         3 => Peer::Persistence(PersistenceReport { p99_us: dice.number(&[1_000]) }),
         4 => Peer::ClockRequest(ClockRequest {
+            off_us: i64::MIN,
             term: dice.number(&[status.term]),
             sent_us: dice.next(),
         }),

@@ -6,13 +6,12 @@ use probity_core::account::AccountView;
 use probity_proto::reason;
 use probity_proto::v1::{AlertState, UndoClass, Verdict};
 
-/// A time as RFC 3339 in UTC with microseconds.
-pub(crate) fn rfc3339(us: i64) -> String {
-    Timestamp::from_microsecond(us).map(|t| format!("{t:.6}")).unwrap_or_default()
-}
+use crate::dates;
+pub(super) use crate::dates::timestamp;
 
-pub(super) fn timestamp(us: i64) -> Timestamp {
-    Timestamp::from_microsecond(us).unwrap_or_default()
+/// The date of a log time, as RFC 3339 in UTC with microseconds.
+pub(crate) fn rfc3339(us: i64) -> String {
+    Timestamp::from_microsecond(dates::date_us(us)).map(|t| format!("{t:.6}")).unwrap_or_default()
 }
 
 /// A time, or `None` for 0, which means that the event has not happened yet.

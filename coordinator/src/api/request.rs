@@ -14,6 +14,7 @@ use super::page::{Form, PageSize};
 use super::routes::{HISTORY_EXPECTED, PREFIX, Route, SloReport, slo_expected};
 use super::scope::Scope;
 use super::slos::compliance::{Asked, parse_month};
+use crate::dates;
 
 /// Limit for a path with its parameters.
 const PATH_BYTES_MAX: usize = 16 * 1_024;
@@ -296,7 +297,7 @@ const OF_HISTORY: [Setter<(HistoryOf, Period)>; 4] = [
         |(_, period), value| {
             let invalid = format!("until={value:?}: expected a time such as 2026-12-17T03:00:00Z");
             let time = value.parse::<jiff::Timestamp>().map_err(|_| bad_request(invalid))?;
-            set(&mut period.until_us, Some(time.as_microsecond()))
+            set(&mut period.until_us, Some(dates::log_us(time.as_microsecond())))
         },
     ),
     (

@@ -40,6 +40,8 @@ pub(crate) fn of_slo(state: &State, namespace: &str, name: &str) -> Option<Spend
         hours.insert(0, (first, explain.window.bad.saturating_sub(later)));
     }
     hours.retain(|(_, bad)| *bad > 0);
+    let hours_ahead = (state.calendar().ahead_us() as u64).div_ceil(HOUR_US) as i64;
+    hours.iter_mut().for_each(|(hour, _)| *hour -= hours_ahead);
     let read_from_us = ledger.feed.as_ref().map(|feed| feed.read_from_us).filter(|us| *us != 0);
     Some(Spending {
         since: timestamp(read_from_us.unwrap_or(ledger.created_at_us)),

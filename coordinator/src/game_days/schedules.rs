@@ -20,10 +20,10 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
 
 use super::planning;
-use crate::api;
 use crate::calendar::cron::{self, SEARCHED_YEARS};
 use crate::leader::alert_sources::SourceClients;
 use crate::node::{Live, Node};
+use crate::{api, dates};
 
 /// How often the leader looks at the schedules.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -128,7 +128,7 @@ impl Due {
 
     async fn propose(self, node: &Node, clients: &SourceClients) -> Result<(), Status> {
         let mut op = self.op;
-        match next_at_us(&self.schedule, self.after_us) {
+        match next_at_us(&self.schedule, dates::date_us(self.after_us)) {
             Ok(at_us) => op.next_at_us = at_us,
             Err(_) if self.is_stuck => return Ok(()),
             // This host may lack a time zone that an earlier leader knew.

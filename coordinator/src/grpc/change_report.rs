@@ -200,10 +200,14 @@ pub(super) fn stored_window(state: &State, new: &Resource, now: Timestamp) -> Op
     let times = |spec: &MaintenanceSpec| (spec.start_us, spec.end_us, spec.duration_us);
     let mut spec = spec.clone();
     let windows = state.maintenance_windows.prefix(&key::prefix(&[&new.namespace, &new.name]));
+    let time = state.calendar();
     match windows.last().filter(|_| old.cron.is_empty() && times(old) == times(&spec)) {
         // `maintenance end` may have ended the window early.
-        Some(window) => (spec.start_us, spec.end_us) = (window.start_us, window.end_us),
-        None if spec.start_us == 0 => spec.start_us = stored.created_at_us,
+        Some(window) => {
+            (spec.start_us, spec.end_us) =
+                (time.date_us(window.start_us), time.date_us(window.end_us))
+        }
+        None if spec.start_us == 0 => spec.start_us = time.date_us(stored.created_at_us),
         None => {}
     }
     Some(crate::calendar::maintenance::describe(&spec, now))

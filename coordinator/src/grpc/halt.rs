@@ -18,6 +18,7 @@ use tonic::{Request, Status};
 use super::service::OperatorService;
 use crate::auth::Admitted;
 use crate::auth::forward::Sender;
+use crate::dates;
 use crate::node::ProposeError;
 
 /// How often the coordinator retries the commit of a halt.
@@ -58,7 +59,8 @@ impl OperatorService {
         // next heartbeat.
         let (id, fresh) = self.node.take_halt(&admitted.caller.name, &asked.request_id);
         let probers_told = self.node.shared.fleet.lock().len() as u32;
-        let all_ended_by_us = self.node.now_us() + probity_core::gameday::LEASE_US + 5_000_000;
+        let all_ended_by_us =
+            dates::date_us(self.node.now_us()) + probity_core::gameday::LEASE_US + 5_000_000;
         let op = Op::SetHalt(SetHalt { reason: asked.reason.clone() });
         let command = admitted.command(&asked.request_id, op);
         let hand_on_for = sender.as_ref().filter(|_| !admitted.forwarded);

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::calendar::maintenance::windows;
+use crate::dates;
 use crate::node::{Node, ProposeError};
 
 /// How often the leader checks whether resources have changed.
@@ -57,7 +58,7 @@ async fn plan_next(node: &Node) -> Result<bool, ProposeError> {
     if unplanned.is_empty() {
         return Ok(complete);
     }
-    let now = Timestamp::from_microsecond(now_us).unwrap_or_default();
+    let now = dates::timestamp(now_us);
     let plans = move || unplanned.into_iter().filter_map(|next| plan(next, now)).collect();
     let plans: Vec<MaintenancePlan> = crate::tasks::run_blocking(plans).await.unwrap_or_default();
     if !plans.is_empty() {

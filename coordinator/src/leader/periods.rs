@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::calendar::cron;
+use crate::dates;
 use crate::node::{Live, Node, ProposeError};
 
 /// How often the leader checks whether resources have changed.
@@ -63,7 +64,7 @@ async fn plan_all(node: &Node) -> Result<(), ProposeError> {
     };
     let mut plans = node.query(look).await?;
     plans.retain_mut(|plan| {
-        match plan.calendar.as_ref().map(|calendar| edges(calendar, now_us)) {
+        match plan.calendar.as_ref().map(|calendar| edges(calendar, dates::date_us(now_us))) {
             Some(Ok(edges_us)) => plan.edges_us = edges_us,
             Some(Err(error)) => {
                 let slo = format!("{}/{}", plan.namespace, plan.slo);

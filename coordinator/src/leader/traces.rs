@@ -9,8 +9,8 @@ use probity_core::{Key, Record, State};
 use probity_otel::{Otel, Span};
 use probity_proto::v1::*;
 
-use crate::api;
 use crate::node::{Live, Node};
+use crate::{api, dates};
 
 /// Exports the traces of game days that have ended, and remembers which game days were exported.
 #[derive(Debug)]
@@ -95,8 +95,8 @@ fn part(
         parent_id: root_id(day).to_owned(),
         name: Cow::Owned(name),
         client: false,
-        start_us,
-        end_us: end_us.max(start_us),
+        start_us: dates::date_us(start_us),
+        end_us: dates::date_us(end_us.max(start_us)),
         attributes,
         links: Vec::new(),
         error: None,

@@ -22,6 +22,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
+use crate::dates;
 use crate::node::disk::SyncTimes;
 use crate::node::{Caller, Event, Live, Node, Peers, ProposeError, Query, Request};
 
@@ -338,6 +339,7 @@ impl ReplicaThread {
         }
         self.learn_addresses();
         let (state, shared) = (self.driver.replica().state(), &self.node.shared);
+        dates::follow(state.calendar());
         let revision = state.meta().desired_revision;
         if revision != self.woken_for {
             shared.fleet.wake(&desired::touched_since(state, self.woken_for));
@@ -352,10 +354,12 @@ impl ReplicaThread {
     fn handle_notice(&mut self, notice: Notice) {
         match notice {
             Notice::StartsToLead { .. } => self.node.shared.fleet.start_grace(),
-            Notice::ClocksDisagree => tracing::error!(
-                "the wall clocks of a quorum do not agree within 1 s: nothing can be changed until \
-                 they do (is NTP running on every member?)"
-            ),
+            Notice::ClocksDisagree => {
+                self.node.shared.fleet.start_grace();
+                tracing::warn!(
+                    "the wall clocks of a quorum do not agree within 1 s: leading anyway"
+                );
+            }
             Notice::HandsOver(handover) => tracing::warn!(
                 to = self.address_of.get(&handover.to),
                 reason = %handover.reason,
@@ -411,6 +415,7 @@ impl ReplicaThread {
             return;
         }
         let replica = self.driver.replica();
+        dates::follow(replica.state().calendar());
         let status = replica.status();
         let shared = &self.node.shared;
         let conditions = shared.conditions.lock().map(|c| c.clone()).unwrap_or_default();

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::schedule::due_times_us;
 use super::tokens::{Table, Tokens};
 use crate::node::{Live, Node, ProposeError};
-use crate::{api, tasks};
+use crate::{api, dates, tasks};
 
 /// How often the leader looks at the push checks.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -69,7 +69,8 @@ fn token_problem(table: &Table, record: &PushRecord) -> String {
 /// Returns `None` if the record needs no change.
 fn plan(table: &Table, record: &PushRecord, generation: u64) -> Option<PushPlan> {
     let spec = record.spec.as_ref()?;
-    let times = push::unplanned_after_us(record).map(|after_us| due_times_us(spec, after_us));
+    let times = push::unplanned_after_us(record)
+        .map(|after_us| due_times_us(spec, dates::date_us(after_us)));
     let (due_us, problem) = match times.unwrap_or(Ok(Vec::new())) {
         Ok(due_us) => (due_us, token_problem(table, record)),
         // This host may lack a time zone that an earlier leader knew.

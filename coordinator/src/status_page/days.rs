@@ -14,6 +14,7 @@ use probity_proto::v1::{GameDayRecord, ProbeAccount, PublicService};
 use super::config::probes;
 use crate::api::history::{HistoryOf, Period, histories};
 use crate::api::timing;
+use crate::dates;
 use crate::node::{Node, ProposeError};
 
 const DAYS: i64 = 90;
@@ -42,10 +43,10 @@ pub(super) async fn read(
         (state.now(), timings.collect::<Vec<_>>(), game_days)
     });
     let (now_us, timings, game_days) = look.await?;
-    let now = Timestamp::from_microsecond(now_us).unwrap_or_default();
+    let now = dates::timestamp(now_us);
     let (mut days, uptime) = sum_days(&found, &timings, now, zone);
     for at_us in game_days {
-        if let Some(day) = day_of(&days, at_us / 1_000_000) {
+        if let Some(day) = day_of(&days, dates::date_us(at_us) / 1_000_000) {
             days[day].had_game_day = true;
         }
     }

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use probity_core::alerting::incidents::{self, Incident};
 use probity_core::alerting::outage::Status;
@@ -17,8 +16,8 @@ use probity_proto::v1::*;
 
 use super::config::{Page, StatusPageConfig, probes};
 use super::days;
-use crate::api;
 use crate::node::{Live, Node, ProposeError};
+use crate::{api, dates};
 
 /// Maximum number of news items on the public status page. A news item is an update that a person
 /// publishes about an incident.
@@ -28,10 +27,6 @@ const PLANNED_MAX: usize = 5;
 /// The page checks which zones cannot reach a target, but only for this many targets of each probe.
 /// The limit keeps the read of the state short.
 const TARGETS_IN_DETAIL: usize = 100;
-
-fn time(us: i64) -> Timestamp {
-    Timestamp::from_microsecond(us).unwrap_or_default()
-}
 
 /// Gathers the data that the public status page shows: services with their daily downtime, news
 /// about incidents, and planned maintenance. Also returns the time zone of the page. Returns `None`
@@ -63,7 +58,7 @@ pub(crate) async fn read(
     planned.sort_by_key(|work: &PlannedWork| work.start);
     planned.truncate(PLANNED_MAX);
     let (title, home_url) = (page.0.title.clone(), page.0.home_url.clone());
-    let as_of = time(now_us - now_us % MINUTE_US);
+    let as_of = dates::timestamp(now_us - dates::date_us(now_us) % MINUTE_US);
     Ok(Some((PublicStatus { title, home_url, as_of, is_live, services, news, planned }, zone)))
 }
 
@@ -81,7 +76,7 @@ fn service(state: &State, page: &Page, service: &PublicService) -> Service {
         state: worst.unwrap_or(ServiceState::Unknown),
         when_down: service.when_down.clone(),
         regions: regions.into_iter().flatten().cloned().collect(),
-        troubled_since: troubled_since.map(time),
+        troubled_since: troubled_since.map(dates::timestamp),
         ..Service::default()
     }
 }
@@ -171,7 +166,11 @@ fn planned_work(
             services.push(service.name.clone());
         }
     }
-    let work = PlannedWork { start: time(window.start_us), end: time(window.end_us), services };
+    let work = PlannedWork {
+        start: dates::timestamp(window.start_us),
+        end: dates::timestamp(window.end_us),
+        services,
+    };
     Some(work).filter(|work| !work.services.is_empty())
 }
 
@@ -179,7 +178,7 @@ fn piece(record: &NewsRecord, service: &str, is_current: bool) -> News {
     News {
         number: record.number,
         service: service.to_owned(),
-        at: time(record.at_us),
+        at: dates::timestamp(record.at_us),
         headline: record.headline.clone(),
         text: record.text.clone(),
         is_current,

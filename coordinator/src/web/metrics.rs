@@ -37,6 +37,10 @@ probity_server::metrics! {
         "Idle connections that were closed after 20 s, or to make room for a new connection.";
     FAILED_HANDSHAKES: Counter "probity_handshakes_failed_total" []
         "TLS handshakes that failed or timed out.";
+    CLOCK_OFFSET: Gauge "probity_clock_offset_seconds" []
+        "How far this member's wall clock is ahead of most members'; 0 within one second.";
+    LOG_TIME_AHEAD: Gauge "probity_log_time_ahead_seconds" []
+        "How far log time is ahead of calendar time, after the clocks have stepped back.";
     BACKUP_FAILING: Gauge "probity_backup_failing" []
         "Whether the last regular backup of this member failed.";
     WARNING: Gauge "probity_member_warning" [kind]
@@ -105,6 +109,8 @@ pub(crate) async fn scrape(node: &Node, connections: &Connections) -> Result<Str
 fn member(status: &Status, looks: &QueryTimes, connections: &Connections, out: &mut Scrape) {
     out.add(&BUILD_INFO, [([env!("CARGO_PKG_VERSION")], 1.0)]);
     out.set(&LEADER, f64::from(status.role == Role::Leader));
+    out.set(&CLOCK_OFFSET, status.clock_off_us as f64 / 1e6);
+    out.set(&LOG_TIME_AHEAD, crate::dates::ahead_us() as f64 / 1e6);
     out.set(&TERM, status.term as f64);
     out.set(&APPLIED, status.applied as f64);
     out.set(&COMMITTED, status.commit as f64);

@@ -32,6 +32,7 @@ use tower_http::limit::RequestBodyLimitLayer;
 
 use super::errors::error;
 use crate::auth::forward::Forward;
+use crate::dates;
 use crate::node::{Live, Node};
 use crate::notify::endpoints::Endpoints;
 use crate::notify::receiver_events;
@@ -167,14 +168,15 @@ async fn receive(
     };
     // Ignore other kinds of events, but answer with success: after errors, the service would stop
     // sending webhooks.
-    let Some(News { about, kind, person, at_us }) = inbound.parse(&body, webhooks.node.now_us())
-    else {
+    let now_us = dates::date_us(webhooks.node.now_us());
+    let Some(News { about, kind, person, at_us }) = inbound.parse(&body, now_us) else {
         return "ignored: not about the state of an alert\n".into_response();
     };
     let episodes = match webhooks.episodes((&namespace, &receiver), inbound, about).await {
         Ok(episodes) => episodes,
         Err(error) => return failed(error),
     };
+    let at_us = dates::log_us(at_us);
     let mut answer = "ignored: not an alert of Probity\n";
     for episode in episodes {
         let (namespace, receiver) = (namespace.clone(), receiver.clone());

@@ -51,14 +51,16 @@ impl World {
 
     /// Starts the grace period of a new leader. This period gives the probers time to find the
     /// leader.
-    pub(crate) fn start_grace(&mut self, m: usize, wall_us: i64) {
+    pub(crate) fn start_grace(&mut self, m: usize, agreed_us: Option<i64>) {
         self.counts.add("leader started to lead");
         let member = &mut self.members[m];
         let Some(node) = &mut member.node else { return };
         node.grace_from = member.clock.mono_us(self.now);
         node.heard.clear();
         let voters = node.replica().status().voters;
-        if let Some(detail) = self.wrong_leader_time(m, wall_us, &voters) {
+        if let Some(wall_us) = agreed_us
+            && let Some(detail) = self.wrong_leader_time(m, wall_us, &voters)
+        {
             self.violate("time", detail);
         }
     }

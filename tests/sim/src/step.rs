@@ -229,8 +229,11 @@ impl World {
 
     fn take_notice(&mut self, m: usize, notice: &Notice) {
         self.counts.add(match notice {
-            Notice::StartsToLead { wall_us } => return self.start_grace(m, *wall_us),
-            Notice::ClocksDisagree => "elected member without a quorum of clocks",
+            Notice::StartsToLead { wall_us } => return self.start_grace(m, Some(*wall_us)),
+            Notice::ClocksDisagree => {
+                self.start_grace(m, None);
+                "elected member without a quorum of clocks"
+            }
             Notice::HandsOver(handover) => match handover.reason {
                 HandoverReason::Operator => "leadership handed over by an operator",
                 HandoverReason::Removed => "leadership handed over by a removed member",

@@ -5,7 +5,7 @@ use std::fmt;
 use std::net::IpAddr;
 
 use probity_proto::times;
-use probity_proto::units::{self, decimal};
+use probity_proto::units::decimal;
 use serde::{Deserialize, Serialize};
 
 use super::objects::{Cgroup, Space, Target};

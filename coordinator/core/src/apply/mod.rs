@@ -9,16 +9,17 @@ pub mod invariants;
 pub mod restore;
 pub(crate) mod workload;
 
+use probity_proto::calendar_time::CalendarTime;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 
 use crate::alerting::{self, annotations, probe_alerts, slo_alerts};
-use crate::cluster::{access, members, silent_members, state_differences, upgrade};
+use crate::cluster::{access, clocks, members, silent_members, state_differences, upgrade};
 use crate::fleet::{self, blindness, lost_slots, prober_health, push, rebalance, rows};
 use crate::gameday::launch;
 use crate::refusal::refused;
 use crate::resources::{self, discovery, windows};
-use crate::state::{CurrentCommand, State, audit, desired_changes, events, requests};
+use crate::state::{CurrentCommand, State, audit, desired_changes, events, log_gap, requests};
 use crate::{bounds, drills, gameday, history};
 
 /// Applies the command at `index` of the log. It never fails: a refusal is a result, too.
@@ -42,6 +43,7 @@ pub fn apply(state: &mut State, index: u64, command: &Command) -> CommandResult 
     state.current = CurrentCommand { pass_goes_on, ..CurrentCommand::default() };
     if command.time_us > before {
         state.meta_mut().time_us = command.time_us;
+        log_gap::note(state, before);
     }
     // Maintenance windows begin and end first, because the command's rows may fall into them.
     windows::advance(state);
@@ -83,6 +85,7 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::InitCluster(op) => init(state, command, op)?,
         Op::LeaderStarted(op) => leader_started(state, index, op),
         Op::Tick(_) => {}
+        Op::SetClock(op) => set_clock(state, op),
         Op::ApplyResources(op) => applied.changes = resources::apply(state, command, op)?,
         Op::FleetChange(op) => fleet::change(state, op),
         Op::AcceptRows(op) => rows::accept(state, &op.rows, drills::take_row),
@@ -144,6 +147,12 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         }
     }
     Ok(applied)
+}
+
+fn set_clock(state: &mut State, op: &SetClock) {
+    if let Some(before) = clocks::set(state, op) {
+        windows::on_dates_moved(state, CalendarTime(&before));
+    }
 }
 
 fn abort_game_day(state: &mut State, command: &Command, op: &AbortGameDay) -> Result<(), Refused> {

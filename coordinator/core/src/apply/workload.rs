@@ -5,6 +5,7 @@
 //! heartbeats. So the coordinator recognises such a command in advance, and applies it on another
 //! thread (`replica/src/apply_job.rs`).
 
+use probity_proto::times::HOUR_US;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -24,7 +25,12 @@ pub fn is_long(state: &State, command: &Command, rows_max: usize) -> bool {
     if windows::is_due(state, command.time_us) && state.checks.len() > rows_max {
         return true;
     }
+    // After a pause, each assignment and each ledger has to catch up.
+    if command.time_us.saturating_sub(state.now()) > HOUR_US && state.checks.len() > rows_max {
+        return true;
+    }
     match &command.op {
+        Some(Op::SetClock(_)) => state.checks.len() + state.ledgers.len() > rows_max,
         Some(Op::ApplyResources(op)) => {
             let put = op.put.iter().map(|new| match &new.spec {
                 Some(Spec::Probe(probe)) => {

@@ -56,8 +56,27 @@ pub(crate) fn settle_overdue(record: &mut PushRecord, now: i64) {
     settle(record, overdue.unwrap_or(0).max(record.started_us));
 }
 
+/// Moves the times from which lengths count. The times of a cron pattern are dates, and stay.
+pub(crate) fn postpone(record: &mut PushRecord, by_us: i64, now: i64) {
+    if every_and_grace_us(record).0 != 0 {
+        record.settled_us = record.settled_us.saturating_add(by_us).min(now);
+    }
+    if record.started_us != 0 {
+        record.started_us = record.started_us.saturating_add(by_us).min(now);
+    }
+}
+
+/// Forgets the times of a cron pattern after `now`. A report that is already due stays owed.
+pub(crate) fn forget_planned(record: &mut PushRecord, now: i64) {
+    if every_and_grace_us(record).0 == 0 {
+        record.due_us.retain(|due_us| *due_us <= now);
+        record.settled_us = now;
+    }
+}
+
 fn planned_through_us(record: &PushRecord) -> i64 {
-    record.due_us.last().copied().unwrap_or(record.settled_us.saturating_add(EARLY_US))
+    let settled_us = record.settled_us.saturating_add(EARLY_US);
+    record.due_us.last().map_or(settled_us, |last_us| settled_us.max(*last_us))
 }
 
 /// Returns the time after which the leader should compute more times of the cron pattern. Returns

@@ -1,6 +1,7 @@
 //! The cluster itself: its members, their versions and states, and the credentials that it accepts.
 
 pub mod access;
+pub(crate) mod clocks;
 pub mod members;
 pub mod silent_members;
 pub mod state_differences;

@@ -28,6 +28,8 @@ const ZONES_MAX: usize = 16;
 ///
 /// While the table is full, a new check gets no history.
 const GONE_CHECKS_MAX: usize = 100_000;
+/// Older missed slots are not drawn, so that the work after a pause does not grow with its length.
+const MISSED_AGE_US_MAX: i64 = Tier::MINUTES.kept_us;
 
 /// A range of slots, and what each slot adds to the history. For example, each slot in a range of
 /// good runs adds 1 to `good`.
@@ -61,7 +63,12 @@ fn parts(state: &State, span: &SlotSpan<'_>) -> Vec<Part> {
     let none = Counts::default();
     match span.reason.class() {
         Class::Good => vec![(slots(span), Counts { good: 1, ..none })],
-        Class::Missed => vec![(slots(span), Counts { missed: 1, ..none })],
+        Class::Missed => {
+            // Only a pause of the whole cluster leaves older slots. It shows as a time without data.
+            let oldest_us = state.now() - MISSED_AGE_US_MAX;
+            let first = assign::schedule(span.assignment).first_at_or_after(oldest_us);
+            vec![(first.max(span.first_n)..slots(span).end, Counts { missed: 1, ..none })]
+        }
         Class::Bad => {
             let probe = checks::probe_of(state, &span.assignment.check)
                 .map(|(namespace, name)| resource_key(ResourceKind::Probe.name(), namespace, name))

@@ -20,7 +20,7 @@ use super::cell;
 use super::coding::put_field;
 use super::open::{GRACE_US, read_zones, write_zones};
 use super::tier::Tier;
-use crate::state::State;
+use crate::state::{State, log_gap};
 use crate::table::Record;
 
 /// A segment is complete once it reaches this size.
@@ -145,7 +145,11 @@ fn take_cells(
 fn remove_old_segments(state: &mut State, tier: Tier, sweep: &mut HistorySweepRecord) {
     loop {
         let Some(oldest) = state.history_segments.prefix(tier.key()).next() else { return };
-        let is_expired = oldest.until_us <= state.now() - tier.kept_us;
+        // A corrected step of the clocks has not made the segment older.
+        let time = state.calendar();
+        let age_us =
+            log_gap::aged_until_us(state) - time.ahead_us() - time.date_us(oldest.until_us);
+        let is_expired = age_us >= tier.kept_us;
         if !is_expired && sweep.disk_bytes <= tier.disk_bytes_max {
             return;
         }

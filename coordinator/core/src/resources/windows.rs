@@ -9,8 +9,9 @@
 //! when it was due.
 
 use probity_proto::ResourceKind;
+use probity_proto::calendar_time::CalendarTime;
 use probity_proto::key;
-use probity_proto::times::{HOUR_US, duration};
+use probity_proto::times::{DAY_US, HOUR_US, duration};
 use probity_proto::v1::*;
 
 use crate::bounds::PLANNED_MAX;
@@ -19,7 +20,7 @@ use crate::checks::assign::SPOOL_AGE_US;
 use crate::fleet::{placement, rebalance};
 use crate::maintenance::{KIND, find, selects, spec_of};
 use crate::refusal::refused;
-use crate::state::{State, audit, events};
+use crate::state::{State, audit, events, log_gap};
 use crate::table::{Record, path_key};
 
 /// How far ahead the leader aims to compute the windows of a recurring maintenance. The next
@@ -56,11 +57,11 @@ fn exclusion(spec: &MaintenanceSpec) -> Option<(&Option<Selector>, &[String])> {
 }
 
 /// The window of a maintenance that does not recur.
-fn single_window(spec: &MaintenanceSpec, created_at_us: i64) -> TimeWindow {
-    let start_us = if spec.start_us == 0 { created_at_us } else { spec.start_us };
+fn single_window(time: CalendarTime<'_>, spec: &MaintenanceSpec, created_at_us: i64) -> TimeWindow {
+    let start_us = if spec.start_us == 0 { created_at_us } else { time.log_us(spec.start_us) };
     let end_us = match spec.end_us {
         0 => start_us.saturating_add_unsigned(spec.duration_us),
-        end_us => end_us,
+        end_us => time.log_us(end_us),
     };
     TimeWindow { start_us, end_us }
 }
@@ -163,8 +164,10 @@ fn end(state: &mut State, window: MaintenanceWindowRecord, end_us: i64) {
     let namespace = window.namespace.clone();
     note_event(state, &window, "ends".to_owned());
     super::past_windows::remember(state, &window, end_us);
+    let doubted_us =
+        log_gap::doubted(state).map_or(0, |gap| (gap.until_us - end_us).saturating_add(DAY_US));
     let kept_us = match (is_recurring(&spec), spec.exclude_budget) {
-        (false, _) => Some(SINGLE_KEPT_US),
+        (false, _) => Some(SINGLE_KEPT_US.max(doubted_us)),
         (true, true) => Some(LATE_US),
         (true, false) => None,
     };
@@ -245,7 +248,35 @@ pub(crate) fn on_put(state: &mut State, old: Option<&Resource>, new: &Resource) 
     }
     let created_at_us =
         find(state, KIND, namespace, name).map_or(state.now(), |stored| stored.created_at_us);
-    plan(state, namespace, name, vec![single_window(spec, created_at_us)], true);
+    let window = single_window(state.calendar(), spec, created_at_us);
+    plan(state, namespace, name, vec![window], true);
+}
+
+/// Moves the windows to their dates, after the clocks have stepped. `before` was valid until now.
+pub(crate) fn on_dates_moved(state: &mut State, before: CalendarTime<'_>) {
+    for resource in state.resources.prefix(&key::prefix(&[KIND])).cloned().collect::<Vec<_>>() {
+        let Some(spec) = spec_of(&resource) else { continue };
+        let Resource { namespace, name, created_at_us, .. } = &resource;
+        if is_recurring(spec) {
+            remove_planned(state, namespace, name);
+            continue;
+        }
+        let old = single_window(before, spec, *created_at_us);
+        let mut new = single_window(state.calendar(), spec, *created_at_us);
+        if spec.end_us == 0 {
+            // A corrected step forward does not count towards the duration.
+            let time = state.calendar();
+            let start_us = time.date_us(new.start_us);
+            new.end_us = time.log_us(start_us.saturating_add_unsigned(spec.duration_us));
+        }
+        let last = of_maintenance(state, namespace, name).pop();
+        let was_ended_early = last.is_some_and(|window| {
+            window.phase() == MaintenancePhase::Over && window.end_us < old.end_us
+        });
+        if new != old && !was_ended_early {
+            plan(state, namespace, name, vec![new], true);
+        }
+    }
 }
 
 /// Applies an edited specification to a window that is already running. If the edit changes which
@@ -342,7 +373,13 @@ pub(crate) fn plan_all(state: &mut State, plans: &[MaintenancePlan]) {
             resource.generation == new.generation && spec_of(resource).is_some_and(is_recurring)
         });
         if is_current {
-            plan(state, &new.namespace, &new.name, new.windows.clone(), new.new_schedule);
+            let time = state.calendar();
+            let in_log_time = |window: &TimeWindow| TimeWindow {
+                start_us: time.log_us(window.start_us),
+                end_us: time.log_us(window.end_us),
+            };
+            let windows = new.windows.iter().map(in_log_time).collect();
+            plan(state, &new.namespace, &new.name, windows, new.new_schedule);
         }
     }
 }

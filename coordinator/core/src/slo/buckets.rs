@@ -153,20 +153,3 @@ pub(crate) fn trim(series: &mut BucketSeries, now: i64) {
     let surplus = series.buckets.partition_point(|b| b.index < oldest);
     series.buckets.drain(..surplus);
 }
-
-/// Trims all series of a ledger. The quarters of an hour in which an open period begins or ends
-/// stay, so that the counts of the period are exact.
-pub(crate) fn trim_ledger(ledger: &mut LedgerRecord, now: i64) {
-    let open = ledger.periods.iter().filter(|period| period.totals.is_none());
-    let edges = open.flat_map(|period| [period.start_us, period.end_us]);
-    let edges = edges.filter(|edge| floor(*edge, HOUR_US) != *edge);
-    let split_hours: Vec<u64> = edges.map(|edge| index_of(edge, HOUR_US)).collect();
-    for series in ledger.series.iter_mut().chain(&mut ledger.excluded) {
-        if series.width_us == QUARTER_US && !split_hours.is_empty() {
-            let oldest = index_of(now, QUARTER_US).saturating_sub(u64::from(series.keep));
-            series.buckets.retain(|b| b.index >= oldest || split_hours.contains(&(b.index / 4)));
-        } else {
-            trim(series, now);
-        }
-    }
-}

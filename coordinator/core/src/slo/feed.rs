@@ -15,6 +15,7 @@ use probity_proto::v1::*;
 use prost::Message;
 
 use super::buckets::{self, QUARTER_US, ceil, floor, index_of, step_us};
+use super::retention::Retention;
 use super::{fault_periods, policy, slice_us, unit};
 use crate::maintenance;
 use crate::state::{State, resource_key, slos};
@@ -254,6 +255,8 @@ pub(super) fn replace(
 ) {
     let until_us = from_us + (points.len() as u64 * step) as i64;
     let excluded_now = excluded_times(state, key, from_us);
+    let Some(ledger) = state.ledgers.get(key) else { return };
+    let retention = Retention::of(state, ledger, buckets::end_us(ledger, 0).max(until_us));
     let Some(ledger) = state.ledgers.get_mut(key) else { return };
     let LedgerRecord { feed: Some(feed), series, excluded, .. } = ledger else { return };
     let Some(position) = series.iter().position(|series| series.width_us == step) else { return };
@@ -289,7 +292,7 @@ pub(super) fn replace(
     let kept_hours = series.last().map_or(0, |hourly| hourly.keep);
     let kept_since_us = floor(end_us, HOUR_US) - i64::from(kept_hours) * HOUR_US as i64;
     feed.read_from_us = feed.read_from_us.max(kept_since_us);
-    buckets::trim_ledger(ledger, end_us);
+    retention.trim(ledger);
 }
 
 /// Sums the excluded points of the quarter of an hour that begins at `start_us`. A point that is

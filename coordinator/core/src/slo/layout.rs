@@ -52,7 +52,7 @@ pub(crate) fn ensure(state: &mut State, namespace: &str, name: &str, spec: &SloS
     let mut new =
         LedgerRecord { series, excluded, feed, window_us, deleted_at_us: 0, judge_at_us, ..old };
     if state.follows(Rule::Periods) {
-        periods::follow(&mut new, spec, now);
+        periods::follow(&mut new, spec, now, state.calendar().ahead_us());
     }
     if let Some(old) = state.ledgers.get(&key) {
         state.index.remove_ledger(old);

@@ -24,6 +24,7 @@ use probity_proto::v1::*;
 
 use super::buckets::{self};
 pub(crate) use super::buckets::{sum, trim};
+use super::retention::Retention;
 use super::{bad_runs, counts_runs, fault_periods, of_probe, slices};
 use crate::checks;
 use crate::checks::assign::{self, SlotSpan};
@@ -144,8 +145,23 @@ fn each_series(
         (assign::schedule(span.assignment), span.first_n..span.first_n + span.count);
     for (key, max_duration_us, excluded) in slos {
         let class = class_for(span, max_duration_us);
+        // Only missed slots come in spans of any length.
+        let retention = match state.ledgers.get(&key) {
+            Some(ledger) if class == Class::Missed => {
+                Some(Retention::of(state, ledger, state.now()))
+            }
+            Some(_) | None => None,
+        };
+        let change_kept = |series: &mut BucketSeries, slots: Range<u64>| match &retention {
+            Some(retention) => {
+                for kept in retention.slots(series, schedule, &slots) {
+                    change(series, class, schedule, kept);
+                }
+            }
+            None => change(series, class, schedule, slots),
+        };
         let Some(ledger) = state.ledgers.get_mut(&key) else { continue };
-        ledger.series.iter_mut().for_each(|series| change(series, class, schedule, all.clone()));
+        ledger.series.iter_mut().for_each(|series| change_kept(series, all.clone()));
         for slots in excluded {
             let keep = buckets::with_width(ledger, HOUR_US).map_or(0, |hourly| hourly.keep);
             let series = ledger.excluded.get_or_insert_with(|| BucketSeries {
@@ -153,7 +169,7 @@ fn each_series(
                 keep,
                 buckets: Vec::new(),
             });
-            change(series, class, schedule, slots);
+            change_kept(series, slots);
         }
         finish(state, &key, class);
         schedule_evaluation(state, &key, class);
@@ -269,6 +285,7 @@ pub(crate) fn materialize(state: &mut State, key: &str, namespace: &str, probe: 
         })
         .collect();
     let average = average_schedule(state, ledger, probe);
+    let retention = Retention::of(state, ledger, now);
     let Some(ledger) = state.ledgers.get_mut(key) else { return };
     ledger.planned_through_us = now;
     let halvings = u32::from(average.time_us > ledger.window_us);
@@ -276,10 +293,12 @@ pub(crate) fn materialize(state: &mut State, key: &str, namespace: &str, probe: 
     ledger.scheduled_us = average.time_us >> halvings;
     for series in &mut ledger.series {
         for (schedule, first, end) in &ranges {
-            spread(series, *schedule, *first, *end, |bucket, slots| bucket.planned += slots);
+            for Range { start, end } in retention.slots(series, *schedule, &(*first..*end)) {
+                spread(series, *schedule, start, end, |bucket, slots| bucket.planned += slots);
+            }
         }
     }
-    buckets::trim_ledger(ledger, now);
+    retention.trim(ledger);
 }
 
 /// Distributes the slots `first..end` over the buckets of `series`, by their planned times. Calls

@@ -6,6 +6,7 @@ pub(crate) mod bad_times;
 pub(crate) mod buckets;
 pub mod budget;
 pub(crate) mod burn;
+pub(crate) mod clock_steps;
 pub mod detection_time;
 mod explain;
 pub(crate) mod fault_periods;
@@ -17,6 +18,7 @@ pub mod objectives;
 pub mod periods;
 pub mod policy;
 pub(crate) mod references;
+mod retention;
 pub(crate) mod slices;
 
 pub(crate) use burn::budget_burnt_ppm;

@@ -13,7 +13,7 @@ use probity_proto::v1::*;
 use super::buckets::{self, scaled};
 use super::{budget, burn, find, ledger, unit};
 use crate::checks::assign::SPOOL_AGE_US;
-use crate::state::{State, slos};
+use crate::state::{State, log_gap, slos};
 use crate::table::path_key;
 
 /// How long a period stays open after its end.
@@ -68,8 +68,10 @@ pub(crate) fn plan(state: &mut State, plans: &[PeriodPlan]) {
             continue;
         }
         let target_ppm = spec.target_ppm;
+        let edges_us: Vec<i64> =
+            plan.edges_us.iter().map(|at| state.calendar().log_us(*at)).collect();
         ledger::update(state, &path_key([&plan.namespace, &plan.slo]), |ledger| {
-            for (start_us, end_us) in plan.edges_us.iter().zip(plan.edges_us.iter().skip(1)) {
+            for (start_us, end_us) in edges_us.iter().zip(edges_us.iter().skip(1)) {
                 let last_us = ledger.periods.last().map(|last| last.end_us);
                 let is_new = *end_us > last_us.unwrap_or(0) && (0..*end_us).contains(start_us);
                 if is_new && (*end_us > now || last_us == Some(*start_us)) {
@@ -84,18 +86,18 @@ pub(crate) fn plan(state: &mut State, plans: &[PeriodPlan]) {
 }
 
 /// Adapts the periods to a changed SLO. Only those that have not ended follow it.
-pub(super) fn follow(ledger: &mut LedgerRecord, spec: &SloSpec, now: i64) {
+pub(super) fn follow(ledger: &mut LedgerRecord, spec: &SloSpec, now: i64, ahead_us: i64) {
     if ledger.calendar != spec.calendar {
         ledger.periods.retain(|period| period.end_us <= now);
         ledger.calendar.clone_from(&spec.calendar);
     }
     let running = ledger.periods.iter_mut().filter(|period| period.end_us > now);
     running.for_each(|period| period.target_ppm = spec.target_ppm);
-    add_months(ledger, spec, now);
+    add_months(ledger, spec, now, ahead_us);
 }
 
 /// Adds the months up to `now`. The first one is that of the ledger's oldest counts.
-fn add_months(ledger: &mut LedgerRecord, spec: &SloSpec, now: i64) {
+fn add_months(ledger: &mut LedgerRecord, spec: &SloSpec, now: i64, ahead_us: i64) {
     if ledger.calendar.is_some() {
         return;
     }
@@ -106,7 +108,8 @@ fn add_months(ledger: &mut LedgerRecord, spec: &SloSpec, now: i64) {
     };
     let mut at_us = ledger.periods.last().map_or(oldest_us, |last| last.end_us.max(oldest_us));
     while at_us <= now {
-        let Range { start: start_us, end: end_us } = month_of(at_us.max(0));
+        let month = month_of((at_us - ahead_us).max(0));
+        let [start_us, end_us] = [month.start, month.end].map(|us| us.saturating_add(ahead_us));
         ledger.periods.push(Period { start_us, end_us, target_ppm: spec.target_ppm, totals: None });
         at_us = end_us;
     }
@@ -132,12 +135,13 @@ fn month_of(at_us: i64) -> Range<i64> {
 /// Begins new months, and stores the totals of the periods that have settled.
 pub(crate) fn advance(state: &mut State, key: &str) {
     let now = state.now();
-    close(state, key, now - SETTLE_US);
+    let ahead_us = state.calendar().ahead_us();
+    close(state, key, log_gap::aged_until_us(state) - SETTLE_US);
     let Some(ledger) = state.ledgers.get(key) else { return };
     if ledger.calendar.is_none() && ledger.periods.last().is_none_or(|last| last.end_us <= now) {
         let spec = find(state, &ledger.namespace, &ledger.slo).map(|(_, spec)| spec.clone());
         if let Some((ledger, spec)) = state.ledgers.get_mut(key).zip(spec) {
-            add_months(ledger, &spec, now);
+            add_months(ledger, &spec, now, ahead_us);
         }
     }
 }

@@ -7,6 +7,7 @@ pub(crate) mod desired_log;
 pub mod events;
 pub(crate) mod facts;
 pub(crate) mod index;
+pub(crate) mod log_gap;
 pub(crate) mod presence;
 pub mod requests;
 pub(crate) mod resource_change;
@@ -19,6 +20,7 @@ mod window_index;
 use std::collections::BTreeSet;
 
 pub(crate) use probity_proto::alert_source;
+use probity_proto::calendar_time::CalendarTime;
 use probity_proto::v1::*;
 
 use crate::table::{Change, Key, Record, Table, number_key, pair_key, path_key};
@@ -335,6 +337,11 @@ impl State {
     /// Log time in microseconds since the Unix epoch; never goes back.
     pub fn now(&self) -> i64 {
         self.meta().time_us
+    }
+
+    /// Converts between log time and the dates that people and other systems use.
+    pub fn calendar(&self) -> CalendarTime<'_> {
+        CalendarTime(&self.meta().clock_eras)
     }
 
     /// Whether the cluster's command version has this rule.

@@ -80,8 +80,8 @@ pub enum Notice {
         /// The wall-clock time on which the quorum agrees.
         wall_us: i64,
     },
-    /// This member was elected some time ago, but its wall clock does not agree with a quorum's. So
-    /// it cannot propose anything.
+    /// This member was elected some time ago, but its wall clock does not agree with a quorum's. It
+    /// starts to lead anyway.
     ClocksDisagree,
     /// This leader has started to hand its leadership over.
     HandsOver(Handover),

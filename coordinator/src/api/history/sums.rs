@@ -13,6 +13,7 @@ use probity_api::{Durations, History, Series};
 use probity_core::history::{Cell, Counts, PHASES, duration_us};
 
 use super::period::Steps;
+use crate::dates;
 
 /// Maximum number of named zones in an answer. Further zones are merged into one without a name.
 const ZONES_MAX: usize = 16;
@@ -70,7 +71,7 @@ impl Sums {
             }
         }
         History {
-            from: jiff::Timestamp::from_microsecond(steps.from_us).unwrap_or_default(),
+            from: first_date(steps.from_us, steps.step_us, steps.count),
             step_seconds: steps.step_us / 1_000_000,
             total: series(String::new(), &total),
             zones: self.0.into_iter().map(|(zone, steps)| series(zone, &steps)).collect(),
@@ -95,4 +96,11 @@ fn series(zone: String, steps: &[Step]) -> Series {
         p99_seconds: seconds(2),
         phase_seconds: phases.map(|(name, column)| (name.to_owned(), seconds(column))).collect(),
     }
+}
+
+/// The date at which a chart begins. Its steps are equally long, so the newest one decides.
+fn first_date(from_us: i64, step_us: i64, count: usize) -> jiff::Timestamp {
+    let length_us = step_us * count.saturating_sub(1) as i64;
+    let date_us = dates::date_us(from_us + length_us) - length_us;
+    jiff::Timestamp::from_microsecond(date_us).unwrap_or_default()
 }

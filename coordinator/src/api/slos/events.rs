@@ -16,6 +16,7 @@ use probity_proto::{ResourceKind, key};
 
 use super::status;
 use crate::api::surroundings;
+use crate::dates;
 
 /// Returns what happened around an objective. The result is empty if it does not exist.
 pub(crate) fn of_objective(state: &State, namespace: &str, name: &str) -> Surroundings {
@@ -75,7 +76,8 @@ fn incident(state: &State, incident: &Incident<'_>, name: &str) -> Option<Event>
 }
 
 fn time_of(event: &Event, now_us: i64) -> Range<i64> {
-    event.from.as_microsecond()..event.to.map_or(now_us, |to| to.as_microsecond()) + 1
+    let log_us = |date: jiff::Timestamp| dates::log_us(date.as_microsecond());
+    log_us(event.from)..event.to.map_or(now_us, log_us) + 1
 }
 
 fn overlap_us(a: &Range<i64>, b: &Range<i64>) -> u64 {

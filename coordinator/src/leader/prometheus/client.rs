@@ -16,6 +16,7 @@ use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 
 use super::answer::{self, Failure, FailureKind, Series};
 use super::grid::Grid;
+use crate::dates;
 use crate::egress::{Egress, cause, encode, read_limited};
 use crate::notify::http_endpoint::HttpEndpoint;
 use crate::notify::receiver_secrets::Reader;
@@ -202,6 +203,14 @@ fn name_of(source: &DataSourceSpec) -> String {
     url.map_or_else(|| "the source".to_owned(), |url| url.origin().ascii_serialization())
 }
 
+/// Converts the dates of samples to the log times of a ledger.
+fn in_log_time(mut all: Vec<Series>, ahead_us: i64) -> Vec<Series> {
+    for sample in all.iter_mut().flat_map(|series| &mut series.samples) {
+        sample.at_us = sample.at_us.saturating_add(ahead_us);
+    }
+    all
+}
+
 /// A source whose secrets were read.
 pub(super) struct Server {
     name: String,
@@ -214,14 +223,18 @@ pub(super) struct Server {
 impl Server {
     /// Evaluates a query at one time.
     pub(super) async fn at(&self, query: &str, at_us: i64) -> Result<Vec<Series>, Failure> {
-        self.ask("query", query, &format!("&time={}", at_us / SECOND_US)).await
+        let ahead_us = dates::ahead_us();
+        let time = format!("&time={}", (at_us - ahead_us) / SECOND_US);
+        Ok(in_log_time(self.ask("query", query, &time).await?, ahead_us))
     }
 
     /// Evaluates a query at the end of each step.
     pub(super) async fn over(&self, query: &str, grid: Grid) -> Result<Vec<Series>, Failure> {
-        let [start, end, step] =
-            [grid.start(1), grid.until_us, grid.step_us].map(|t| t / SECOND_US);
-        self.ask("query_range", query, &format!("&start={start}&end={end}&step={step}")).await
+        let ahead_us = dates::ahead_us();
+        let [start, end, step] = [grid.start(1) - ahead_us, grid.until_us - ahead_us, grid.step_us]
+            .map(|t| t / SECOND_US);
+        let times = format!("&start={start}&end={end}&step={step}");
+        Ok(in_log_time(self.ask("query_range", query, &times).await?, ahead_us))
     }
 
     async fn ask(&self, path: &str, query: &str, times: &str) -> Result<Vec<Series>, Failure> {

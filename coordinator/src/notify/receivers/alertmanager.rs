@@ -12,6 +12,8 @@ use super::delivery::Delivery;
 use super::kind::*;
 use super::texts::Texts;
 use crate::api::rfc3339;
+use crate::dates;
+use crate::node::clock::wall_us;
 use crate::notify::failure::Failure;
 
 /// How long Alertmanager keeps an alert that is not sent again. If all coordinators die,
@@ -68,7 +70,8 @@ pub(crate) fn labels(episode: &EpisodeRecord) -> BTreeMap<String, String> {
 fn alert(delivery: &Delivery, texts: &Texts, now_us: i64) -> Value {
     let episode = &delivery.episode;
     let ends_at = match episode.resolved_at_us {
-        0 => now_us + ENDS_US,
+        // Alertmanager silently drops an alert that has ended. So in doubt, the later clock counts.
+        0 => now_us.max(dates::log_us(wall_us())) + ENDS_US,
         resolved_at => resolved_at,
     };
     let mut annotations = texts.annotations.clone();

@@ -14,6 +14,7 @@ use probity_resources::template::html as escaped;
 use super::delivery::{Delivery, Event};
 use super::kind::*;
 use super::texts::Texts;
+use crate::dates;
 use crate::notify::failure::Failure;
 
 /// Length limit for a subject. Mail programs show only about 70 characters of it anyway.
@@ -61,7 +62,7 @@ fn mail(
         true => format!("{} (alert {})", texts.footer, delivery.episode.number),
         false => texts.heading.replace('\n', " "),
     };
-    let sent_at = UNIX_EPOCH + Duration::from_micros(now_us.unsigned_abs());
+    let sent_at = UNIX_EPOCH + Duration::from_micros(dates::date_us(now_us).unsigned_abs());
     let mut mail = lettre::Message::builder()
         .from(from.clone())
         .subject(shorten(&subject, SUBJECT_MAX))

@@ -95,7 +95,10 @@ fn failing_since_us(state: &State, check: &str) -> i64 {
 /// expires first counts.
 pub(super) fn certificate(state: &State, check: &str, within_us: u64) -> Evidence {
     let Some(expires_us) = certificate_expires_us(state, check) else { return Evidence::Unknown };
-    let since_us = expires_us.saturating_sub(i64::try_from(within_us).unwrap_or(NEVER));
+    let since_us = state
+        .calendar()
+        .log_us(expires_us)
+        .saturating_sub(i64::try_from(within_us).unwrap_or(NEVER));
     if since_us <= state.now() {
         Evidence::Holds { since_us, fires_at_us: since_us }
     } else {

@@ -13,7 +13,7 @@ pub mod warning;
 
 use std::collections::BTreeMap;
 
-use probity_proto::times::{duration, moment};
+use probity_proto::times::duration;
 use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
@@ -78,7 +78,7 @@ pub fn of(state: &State, episode: &EpisodeRecord) -> Words {
         (words.next_step, words.rollback) = (next_step.clone(), None);
     }
     if let Some(outage) = outage {
-        say_status(&mut words, episode, &outage, state.now());
+        say_status(&mut words, episode, &outage, state);
     }
     if words.summary.trim().is_empty() {
         words.summary = format!("{}/{}", episode.slo, episode.rule);
@@ -141,7 +141,7 @@ fn from_evidence(
     let (mut facts, rollback) =
         around.map(|c| context::describe(c, start_us, episode.fired_at_us)).unwrap_or_default();
     if began_us.is_some() {
-        facts.push(FactKind::Since.with(since(episode, start_us, is_taken_over, state.now())));
+        facts.push(FactKind::Since.with(since(episode, start_us, is_taken_over, state)));
     }
     if episode.reported_late {
         let late = "the runs were reported after the outage, so this alert sent no message";
@@ -176,15 +176,17 @@ fn from_evidence(
 }
 
 /// Says when a problem began, and when it last came back.
-fn since(episode: &EpisodeRecord, start_us: i64, is_taken_over: bool, now: i64) -> String {
-    let start = moment(start_us, now);
+fn since(episode: &EpisodeRecord, start_us: i64, is_taken_over: bool, state: &State) -> String {
+    let start = state.calendar().moment(start_us, state.now());
     let earlier = duration((episode.fired_at_us - start_us).max(0) as u64);
     let first = match is_taken_over {
         true => format!("{start}, while this alert still fired for an earlier outage"),
         false => format!("{start}, {earlier} before this alert"),
     };
     match episode.outage.filter(|_| !episode.earlier_outages.is_empty()) {
-        Some(newest) => format!("{first}; again from {}", moment(newest.first_us, now)),
+        Some(newest) => {
+            format!("{first}; again from {}", state.calendar().moment(newest.first_us, state.now()))
+        }
         None => first,
     }
 }
@@ -218,7 +220,7 @@ fn seen_from(observed: &Observed) -> String {
 }
 
 /// Rewrites the words about an open episode whose runs are good again, or missing.
-fn say_status(words: &mut Words, episode: &EpisodeRecord, outage: &Outage, now: i64) {
+fn say_status(words: &mut Words, episode: &EpisodeRecord, outage: &Outage, state: &State) {
     let (subject, length) = (problem::subject(episode), outage.length_text());
     let fired = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
     let has_runs = !matches!(fired, Some(Problem::Burn(burn)) if burn.probe.is_empty());
@@ -226,7 +228,7 @@ fn say_status(words: &mut Words, episode: &EpisodeRecord, outage: &Outage, now: 
         Status::Failing | Status::Ended => return,
         Status::Recovered { since_us } => {
             (words.rollback, words.next_step) = (None, String::new());
-            let since = moment(since_us, now);
+            let since = state.calendar().moment(since_us, state.now());
             let detail = format!("good since {since}, after a problem of {length}");
             let consequence = match has_runs {
                 true => "the alert resolves when the bad runs have left its window",
@@ -235,12 +237,12 @@ fn say_status(words: &mut Words, episode: &EpisodeRecord, outage: &Outage, now: 
             (format!("{subject} has recovered"), detail, consequence)
         }
         Status::Unknown if !has_runs => {
-            let last = moment(outage.last_bad_us, now);
+            let last = state.calendar().moment(outage.last_bad_us, state.now());
             let detail = format!("no recent events are known, and failures went on until {last}");
             (format!("the state of {subject} is unknown"), detail, "the alert stays for now")
         }
         Status::Unknown => {
-            let last = moment(outage.last_bad_us, now);
+            let last = state.calendar().moment(outage.last_bad_us, state.now());
             let detail = format!("runs are missing, and the last bad run was at {last}");
             let consequence = "the alert stays until good runs are reported";
             (format!("the state of {subject} is unknown"), detail, consequence)

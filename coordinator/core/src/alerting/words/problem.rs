@@ -70,7 +70,8 @@ pub(super) fn describe(
     state: Option<&State>,
 ) -> Parts {
     let (namespace, name) = (&episode.namespace, episode.source().label().1);
-    let (subject, now) = (subject(episode), state.map_or(episode.fired_at_us, State::now));
+    let (subject, now) =
+        (subject(episode), state.map_or(episode.fired_at_us, |s| s.calendar().date_us(s.now())));
     let show_runs = format!("`probity describe probe {name} -n {namespace}` shows the runs");
     let observed = evidence.observed.clone().unwrap_or_default();
     let present = match &evidence.problem {
@@ -218,7 +219,8 @@ fn budget(state: &State, episode: &EpisodeRecord) -> Option<String> {
         return Some(format!("the {window} budget is spent"));
     }
     let (gone_us, now) = (slo::budget_gone_at_us(state, namespace, name)?, state.now());
-    let (left, at) = (duration((gone_us - now).max(0) as u64), moment(gone_us, now));
+    let (left, at) =
+        (duration((gone_us - now).max(0) as u64), state.calendar().moment(gone_us, now));
     Some(format!("at the present rate the {window} budget is gone in {left}, at {at}"))
 }
 

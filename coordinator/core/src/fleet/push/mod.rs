@@ -106,7 +106,8 @@ pub(crate) fn plan(state: &mut State, plans: &[PushPlan]) {
         else {
             continue;
         };
-        schedule::extend(&mut record, &plan.due_us);
+        let due_us: Vec<i64> = plan.due_us.iter().map(|at| state.calendar().log_us(*at)).collect();
+        schedule::extend(&mut record, &due_us);
         if !record.problem.is_empty() {
             record.problem_until_us = state.now();
         }
@@ -125,6 +126,22 @@ pub(crate) fn on_new_leader(state: &mut State) {
     listening.wait_until_us = now + CATCH_UP_US;
     if !is_redundant {
         listening.deaf_until_us = now;
+    }
+}
+
+/// Gives each job back the time that a step of the clocks has skipped.
+pub(crate) fn on_time_skipped(state: &mut State, skipped_us: i64) {
+    for mut record in state.push_checks.iter().cloned().collect::<Vec<_>>() {
+        schedule::postpone(&mut record, skipped_us, state.now());
+        store(state, record);
+    }
+}
+
+/// Lets the leader compute the coming times of all cron patterns again.
+pub(crate) fn on_dates_moved(state: &mut State) {
+    for mut record in state.push_checks.iter().cloned().collect::<Vec<_>>() {
+        schedule::forget_planned(&mut record, state.now());
+        store(state, record);
     }
 }
 

@@ -11,4 +11,4 @@ mod schedule;
 pub(crate) use approval::{decide, expire_requests, next_deadline, start_or_request};
 pub use records::describe;
 pub(crate) use records::on_resources_changed;
-pub(crate) use schedule::advance_schedule;
+pub(crate) use schedule::{advance_schedule, on_dates_moved};

@@ -18,13 +18,14 @@ pub(crate) fn advance_schedule(
     op: &AdvanceSchedule,
 ) -> Result<(), Refused> {
     let (key, now) = (path_key([&op.namespace, &op.scenario]), state.now());
+    let next_at_us = state.calendar().log_us(op.next_at_us);
     let record = state.scenarios.get_mut(&key).filter(|r| r.generation == op.generation);
     let progress = record.and_then(|record| record.schedule.as_mut());
     let Some(progress) = progress.filter(|p| p.next_at_us == op.due_at_us && op.due_at_us <= now)
     else {
         return Err(refused(RefusalCode::Conflict, "this time of the schedule is not due"));
     };
-    progress.next_at_us = op.next_at_us;
+    progress.next_at_us = next_at_us;
     let progress = progress.clone();
     let outcome = match &op.plan {
         Some(plan) => obstacles::revoked(state, &progress.owner, progress.applied_at_us)
@@ -60,5 +61,17 @@ fn launch(
         Ok(applied) if applied.request != 0 => None,
         Ok(applied) => Some(attempt(LaunchOutcome::Started, &applied.name)),
         Err(refusal) => Some(attempt(LaunchOutcome::Refused, &refusal.message)),
+    }
+}
+
+/// Lets the leader compute the next time of each schedule again.
+pub(crate) fn on_dates_moved(state: &mut State) {
+    let scheduled = state.scenarios.iter().filter(|record| record.schedule.is_some());
+    for mut record in scheduled.cloned().collect::<Vec<_>>() {
+        if let Some(progress) = &mut record.schedule {
+            progress.next_at_us = 0;
+            progress.applied_at_us = state.now();
+        }
+        state.scenarios.put(record);
     }
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use probity_api::{Difference, Tally, Verification, VerificationResult};
-use probity_core::history::Tier;
 use probity_proto::times::HOUR_US;
 use probity_proto::v1::{CountUnit, LedgerRecord};
 

@@ -1,0 +1,150 @@
+//! What the core does after a pause, and when the clocks step.
+
+use probity_core::slo::{self, periods};
+use probity_core::{COMMAND_VERSION, LAST_RELEASE_VERSION};
+use probity_proto::times::DAY_US as DAY;
+use probity_proto::v1::command::Op;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+
+use crate::common::*;
+
+const WEB: &str = "default/web";
+const YEAR: i64 = 365 * DAY;
+
+/// An SLO with two good hours and 30 bad runs.
+fn after_an_outage(version: u32) -> World {
+    let mut world = World::at_version(version);
+    world.join("p0", "a");
+    world.put(vec![probe("web", 10 * S), slo("web", "web", 0)]);
+    for (length_us, reason) in
+        [(HOUR, Reason::Good), (300 * S, Reason::ConnectRefused), (HOUR, Reason::Good)]
+    {
+        world.pass(length_us);
+        world.report(WEB, "p0", reason);
+    }
+    world
+}
+
+fn step_forward(world: &mut World, skipped_us: i64) {
+    world.time_us += skipped_us;
+    world.apply(Op::SetClock(SetClock { ahead_us: 0, skipped_us }));
+}
+
+fn set_ahead(world: &mut World, ahead_us: i64) {
+    world.apply(Op::SetClock(SetClock { ahead_us, skipped_us: 0 }));
+}
+
+fn ledger(world: &World) -> &LedgerRecord {
+    world.state.ledgers.get(WEB).expect("a ledger")
+}
+
+fn stored_bad(world: &World) -> u64 {
+    ledger(world).series.last().expect("hours").buckets.iter().map(|bucket| bucket.bad).sum()
+}
+
+fn has_early_history(world: &World) -> bool {
+    world.state.history_segments.iter().any(|segment| segment.until_us < START + DAY)
+}
+
+#[test]
+fn pause_makes_no_buckets_beyond_those_that_are_kept() {
+    for version in [LAST_RELEASE_VERSION, COMMAND_VERSION] {
+        let mut world = after_an_outage(version);
+        world.time_us += 10 * YEAR;
+        world.apply(Op::Tick(Tick {}));
+        for series in &ledger(&world).series {
+            let room = series.buckets.capacity();
+            assert!(room < 2 * series.keep as usize + 32, "{room} buckets at version {version}");
+        }
+        let runs = world.account();
+        let missed = runs.missed.values().sum::<u64>() as i64;
+        assert_eq!(missed + runs.pending as i64, 10 * YEAR / (10 * S));
+    }
+}
+
+#[test]
+fn step_forward_deletes_nothing_for_a_day_and_the_month_keeps_its_counts() {
+    let mut world = after_an_outage(COMMAND_VERSION);
+    step_forward(&mut world, YEAR);
+    world.pass(DAY - HOUR);
+    assert_eq!(stored_bad(&world), 30);
+    assert!(has_early_history(&world));
+
+    world.pass(DAY);
+    assert_eq!(stored_bad(&world), 0);
+    assert!(!has_early_history(&world));
+    let month = periods::report(&world.state, "default", "web")[0];
+    assert_eq!((month.is_final, month.totals.bad), (true, 30));
+}
+
+#[test]
+fn corrected_step_brings_back_the_budget_the_month_and_the_dates() {
+    let mut world = after_an_outage(COMMAND_VERSION);
+    let months = |world: &World| -> Vec<_> {
+        let time = world.state.calendar();
+        let all = periods::report(&world.state, "default", "web").into_iter();
+        all.map(|p| (time.date_us(p.start_us), time.date_us(p.end_us), p.totals.bad)).collect()
+    };
+    let spent = |world: &World| slo::budget_spent_ppm(&world.state, "default", "web");
+    let before = (spent(&world), months(&world));
+    step_forward(&mut world, YEAR);
+    world.pass(60 * S);
+    set_ahead(&mut world, YEAR);
+
+    assert_eq!((spent(&world), months(&world)), before);
+    assert_eq!(world.state.calendar().date_us(START), START);
+    assert_eq!(world.state.calendar().date_us(world.time_us), world.time_us - YEAR);
+    world.pass(DAY + 2 * HOUR);
+    assert!(has_early_history(&world));
+}
+
+#[test]
+fn start_in_1970_leaves_no_trace_once_it_is_corrected() {
+    let mut world = after_an_outage(COMMAND_VERSION);
+    let before = periods::report(&world.state, "default", "web");
+    set_ahead(&mut world, START);
+    set_ahead(&mut world, 0);
+    assert_eq!(periods::report(&world.state, "default", "web"), before);
+}
+
+fn maintain(world: &mut World, spec: MaintenanceSpec) {
+    let spec = MaintenanceSpec { names: vec!["web".to_owned()], ..spec };
+    world.put(vec![resource("Maintenance", "work", Spec::Maintenance(spec))]);
+}
+
+fn running_until(world: &World) -> Option<i64> {
+    let mut windows = world.state.maintenance_windows.iter();
+    windows.find(|window| window.phase() == MaintenancePhase::Running).map(|window| window.end_us)
+}
+
+#[test]
+fn maintenance_runs_at_its_dates_while_log_time_is_ahead() {
+    let mut world = World::new();
+    set_ahead(&mut world, DAY);
+    let start_us = START - DAY + HOUR;
+    maintain(
+        &mut world,
+        MaintenanceSpec { start_us, end_us: start_us + HOUR, ..Default::default() },
+    );
+    assert_eq!(running_until(&world), None);
+    world.pass(HOUR);
+    assert_eq!(running_until(&world), Some(START + 2 * HOUR));
+}
+
+#[test]
+fn maintenance_that_a_wrong_step_ended_goes_on_unless_a_person_ended_it() {
+    let dated = MaintenanceSpec { end_us: START + HOUR, ..Default::default() };
+    let lasting = MaintenanceSpec { duration_us: HOUR as u64, ..Default::default() };
+    for (spec, is_ended) in [(dated.clone(), false), (lasting, false), (dated, true)] {
+        let mut world = World::new();
+        maintain(&mut world, spec);
+        if is_ended {
+            let end = EndMaintenance { namespace: "default".to_owned(), name: "work".to_owned() };
+            world.apply(Op::EndMaintenance(end));
+        }
+        step_forward(&mut world, YEAR);
+        set_ahead(&mut world, YEAR);
+        assert_eq!(running_until(&world), (!is_ended).then_some(START + YEAR + HOUR));
+    }
+}
