@@ -41,7 +41,9 @@ impl Fixture {
         lzma_rs::xz_decompress(&mut packed.as_slice(), &mut unpacked).expect("xz");
         tar::Archive::new(unpacked.as_slice()).unpack(&dir).expect("tar");
         let compile = ["-shared", "-fPIC", "-o", "clock.so"];
-        succeed(Command::new("cc").args(compile).arg(here.join("clock.c")).current_dir(&dir));
+        succeed(
+            Command::new("cc").args(compile).arg(here.join("../support/clock.c")).current_dir(&dir),
+        );
         let mut recorded = read_json(&dir.path().join(capture).join("answers.json"));
         let now_s = SystemTime::now().duration_since(UNIX_EPOCH).expect("a time").as_secs();
         let ports = free_ports(2);

@@ -36,6 +36,7 @@ pub(super) fn follower() -> Status {
         applied: 1,
         hashed: 1,
         state_hash: 1,
+        clock_off_us: 0,
         comparisons: Default::default(),
         last: 1,
         voters: Vec::new(),

@@ -6,6 +6,7 @@ use std::time::Duration;
 pub(crate) mod find;
 pub(crate) mod form;
 pub(crate) mod group;
+pub(crate) mod own_clock;
 pub(crate) mod records;
 pub(crate) mod service;
 pub(crate) mod upkeep;

@@ -26,6 +26,7 @@ use super::page_file::PageFile;
 use super::receivers::{Accepted, Delivery, Notification, Part, message};
 use super::retries;
 use super::urgent::Urgent;
+use crate::dates;
 use crate::node::clock::wall_us;
 use crate::node::{Live, Node};
 
@@ -113,7 +114,8 @@ pub(crate) async fn run(node: Node, notifier: Notifier, mut urgent: Urgent, data
             mono_us: time.mono_us,
             wall_us: time.wall_us,
             leader_age_us: ages_us.into_iter().min(),
-            is_stop_announced: node.now_us() < memory.view.stop_until_us,
+            is_stop_announced: node.now_us() < memory.view.stop_until_us
+                && time.wall_us < dates::date_us(memory.view.stop_until_us),
         };
         let due = watch.look(look, &memory.pages);
         was_lost = log_change(&node, &memory.view, &watch, was_lost);
@@ -189,7 +191,11 @@ async fn send(
     let spec = page.spec.clone().unwrap_or_default();
     let receiver =
         spec.receiver.ok_or_else(|| "this build does not know the receiver".to_owned())?;
-    let episode = no_quorum::episode(page);
+    let mut episode = no_quorum::episode(page);
+    let words = words::of(&State::default(), &episode);
+    // The page has dates, and a message is made from log times.
+    episode.fired_at_us = dates::log_us(episode.fired_at_us);
+    episode.resolved_at_us = dates::log_us(episode.resolved_at_us);
     let resolved = page.resolved_at_us != 0;
     let lead = Delivery {
         row: OutboxRecord {
@@ -200,7 +206,7 @@ async fn send(
             resolved,
             ..OutboxRecord::default()
         },
-        words: words::of(&State::default(), &episode),
+        words,
         links: Links::of(&notifier.links, &episode),
         episode,
         receiver: receiver.clone(),
@@ -210,7 +216,7 @@ async fn send(
         has_successor: false,
     };
     let first = Part { name: String::new(), lead, others: Vec::new() };
-    let message = message(&Notification { first, more: Vec::new() }, wall_us())?;
+    let message = message(&Notification { first, more: Vec::new() }, dates::log_us(wall_us()))?;
     let settled = BTreeSet::new();
     notifier.endpoints.send_to_all(&page.namespace, &receiver, message, &settled, hidden).await
 }

@@ -362,6 +362,7 @@ impl Member {
         let endpoints = common.endpoints.clone();
         let unreachable = endpoints.unreachable.subscribe();
         self.spawn(watch_receivers(node.clone(), endpoints.clone(), stop.clone()));
+        self.spawn(crate::members::own_clock::watch(node.clone(), stop.clone()));
         self.spawn(upkeep::look_after(node.clone(), tls(), stop.clone()));
         let (own, stop) = (own.clone(), stop.clone());
         self.spawn(keep_own_record(node.clone(), own, tls(), endpoints, unreachable, stop));

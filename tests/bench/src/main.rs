@@ -17,6 +17,7 @@ mod everyday;
 mod failover;
 mod notify;
 mod pages;
+mod pause;
 mod prober;
 mod proxy;
 mod rows;
@@ -96,6 +97,8 @@ enum Benchmark {
     },
     /// The cost of many SLOs on probes and on Prometheus, and the time to read 30 days for one
     Slos(slos::Options),
+    /// Time to the first change, and memory, when `up` starts with many SLOs after a long pause
+    Pause(pause::Options),
     /// First paint and size of the web pages, and the cost of their updates
     Pages {
         /// Number of probes
@@ -205,6 +208,7 @@ impl Benchmark {
             | Benchmark::Notify { .. }
             | Benchmark::Drill { .. }
             | Benchmark::Slos(_)
+            | Benchmark::Pause(_)
             | Benchmark::Everyday(_)
             | Benchmark::Pages { .. }
             | Benchmark::Connections { .. }
@@ -265,6 +269,7 @@ async fn bench(cli: Cli) -> ExitCode {
         Benchmark::Notify { alerts, only_storm } => notify(&probity, alerts, only_storm).await,
         Benchmark::Drill { probes, rounds } => drill::run(&probity, probes.max(1), rounds).await,
         Benchmark::Slos(options) => slos::run(&probity, options).await,
+        Benchmark::Pause(options) => pause::run(&probity, &options),
         Benchmark::Everyday(options) => everyday::run(&probity, options).await,
         Benchmark::Pages { probes, viewers } => pages::run(&probity, probes, viewers).await,
         Benchmark::Connections { connections, rounds, compare } => {

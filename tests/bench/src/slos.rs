@@ -75,6 +75,16 @@ fn slo(name: &str, namespace: &str, part: &str, total: &str) -> String {
     )
 }
 
+pub(crate) fn probe_with_slo(i: usize, address: std::net::SocketAddr) -> String {
+    let (name, namespace) = (format!("web-{i}"), format!("team-{}", i % 20));
+    let runs = format!("{{metricSource: {{type: probity, spec: {{probe: {name}}}}}}}");
+    format!(
+        "---\napiVersion: probity/v1\nkind: Probe\nmetadata: {{name: {name}, namespace: \
+         {namespace}}}\nspec: {{interval: 30s, target: '{address}', tcp: {{}}}}\n{}",
+        slo(&name, &namespace, &format!("good: {runs}"), &runs)
+    )
+}
+
 fn row(cells: &[&str]) -> Vec<String> {
     cells.iter().map(|cell| (*cell).to_owned()).collect()
 }
@@ -85,15 +95,7 @@ async fn on_probes(probity: &Path, count: usize) -> Result<(), Error> {
     tokio::spawn(async move { while target.accept().await.is_ok() {} });
     let (cluster, dir) = (Cluster::start(probity).await?, tempfile::tempdir()?);
     let _prober = start_prober(probity, dir.path(), &cluster, "fra", "")?;
-    let both = |i: usize| {
-        let (name, namespace) = (format!("web-{i}"), format!("team-{}", i % 20));
-        let runs = format!("{{metricSource: {{type: probity, spec: {{probe: {name}}}}}}}");
-        format!(
-            "---\napiVersion: probity/v1\nkind: Probe\nmetadata: {{name: {name}, namespace: \
-             {namespace}}}\nspec: {{interval: 30s, target: '{address}', tcp: {{}}}}\n{}",
-            slo(&name, &namespace, &format!("good: {runs}"), &runs)
-        )
-    };
+    let both = |i| probe_with_slo(i, address);
     for first in (0..count).step_by(PROBES_PER_APPLY) {
         apply(&cluster, (first..count.min(first + PROBES_PER_APPLY)).map(both).collect()).await?;
     }

@@ -16,7 +16,7 @@ fn files(up: &Up, dir: &str, suffix: &str) -> BTreeSet<String> {
 /// Runs the probe `web` with a clock that is two days behind. The next start moves these runs into
 /// history files.
 fn probe_in_the_past(up: &Up) {
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/upgrade/clock.c");
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/support/clock.c");
     let built =
         Command::new("cc").args(["-shared", "-fPIC", source, "-o", &up.text("clock.so")]).status();
     assert!(built.expect("cc runs").success());

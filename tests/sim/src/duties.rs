@@ -71,8 +71,8 @@ impl World {
 
     /// Puts a row of the outbox into the form that goes over the wire.
     fn posted(&self, m: usize, row: &OutboxRecord) -> Option<Posted> {
-        let episode =
-            self.members[m].node.as_ref()?.replica().state().episodes.get(&row.episode)?;
+        let state = self.members[m].node.as_ref()?.replica().state();
+        let episode = state.episodes.get(&row.episode)?;
         let ends_at_us =
             if row.resolved { episode.resolved_at_us } else { self.cluster_us(m) + ENDS_US };
         Some(Posted {
@@ -80,7 +80,7 @@ impl World {
             alert_name: episode.labels.get("alertname")?.clone(),
             is_urgent: severity::is_urgent(episode.severity_text()),
             is_resolved: row.resolved,
-            ends_at_us,
+            ends_at_us: state.calendar().date_us(ends_at_us),
         })
     }
 

@@ -6,6 +6,7 @@ mod host;
 mod ports;
 mod process;
 mod recorder;
+mod wall_clock;
 
 pub use cluster::{Cluster, ClusterBuilder, NO_SELF_CHECK};
 pub use host::{in_own_network, skip, skip_without};
@@ -14,3 +15,4 @@ pub use process::{
     Client, CommandOutput, PATIENCE, Server, inside, probity, run, wait_for, with_open_files,
 };
 pub use recorder::{Recorder, Request, Response};
+pub use wall_clock::WallClock;

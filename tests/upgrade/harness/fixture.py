@@ -40,7 +40,8 @@ class Maker:
         self.out = directory / "out"
         self.out.mkdir()
         library = directory / "clock.so"
-        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, HERE / "clock.c"], check=True)
+        source = HERE.parent / "support/clock.c"
+        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True)
         self.cluster = Cluster(directory, HOST, program)
         self.cluster.environment["LD_PRELOAD"] = str(library)
         self.behind_seconds = int(time.time() - FIRST_DAY.timestamp())
