@@ -5,6 +5,7 @@ mod announced;
 mod farewell;
 mod hello;
 mod inbox;
+mod messages;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,7 +14,6 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use futures_util::future::BoxFuture;
 use probity_chaos::{Engine, EngineConfig, FaultEvent};
 use probity_proto::reason::Class;
-use probity_proto::v1::coordinator_message::Message as FromCoordinator;
 use probity_proto::v1::prober_message::Message as ToCoordinator;
 use probity_proto::v1::*;
 use probity_server::connections::Connections;
@@ -68,6 +68,8 @@ struct Driver {
     fault_orders: FaultOrders,
     announced: Announced,
     outgoing: Option<mpsc::Sender<ProberMessage>>,
+    /// Ends the present stream. `None` between two streams.
+    leave: Option<CancellationToken>,
     /// Whether the coordinator has sent its welcome. Rows are sent only after it.
     welcomed: bool,
     heartbeat: Duration,
@@ -150,6 +152,7 @@ async fn drive(
         engine,
         fault_orders: FaultOrders::default(),
         outgoing: None,
+        leave: None,
         welcomed: false,
         heartbeat: HEARTBEAT,
         next_heartbeat: tokio::time::Instant::now(),
@@ -339,6 +342,11 @@ impl Driver {
     /// Sends fault reports and then rows to the coordinator, until the send queue is full. The
     /// session keeps the rest for later.
     fn send(&mut self) {
+        if let Some(leave) = &self.leave
+            && self.session.tend_stream(self.mono_us())
+        {
+            leave.cancel();
+        }
         let Some(outgoing) = self.outgoing.clone().filter(|_| self.welcomed) else { return };
         while let Ok(permit) = outgoing.try_reserve() {
             if let Some(report) = self.session.next_fault_report() {
@@ -378,90 +386,6 @@ impl Driver {
             pods: self.announced.take_changed_pods(),
         };
         permit.send(ProberMessage { message: Some(ToCoordinator::Heartbeat(heartbeat)) });
-    }
-
-    fn on_stream(&mut self, event: StreamEvent) {
-        match event {
-            StreamEvent::Connected(outgoing) => {
-                let hello = ProberMessage { message: Some(ToCoordinator::Hello(self.hello())) };
-                let _ = outgoing.try_send(hello);
-                self.outgoing = Some(outgoing);
-                self.welcomed = false;
-                self.session.on_connected();
-            }
-            StreamEvent::Disconnected(why) => {
-                if self.welcomed {
-                    tracing::warn!(
-                        prober = self.config.name,
-                        why,
-                        "lost the connection to the coordinator; probes continue"
-                    );
-                }
-                self.outgoing = None;
-                self.welcomed = false;
-            }
-            StreamEvent::Message(message) => {
-                if let Some(message) = message.message {
-                    self.on_message(message);
-                }
-            }
-        }
-    }
-
-    fn on_message(&mut self, message: FromCoordinator) {
-        match message {
-            FromCoordinator::Welcome(welcome) => {
-                tracing::info!(prober = self.config.name, member = welcome.member, "connected");
-                self.welcomed = true;
-                if self.session.on_welcome(&welcome.cluster_id) {
-                    tracing::warn!(
-                        prober = self.config.name,
-                        cluster = welcome.cluster_id,
-                        "joined another cluster; dropped the assignments and results of the old one"
-                    );
-                    // Reconnect: the new hello names the new spool.
-                    (self.outgoing, self.welcomed) = (None, false);
-                    return;
-                }
-                self.session.set_flush(welcome.flush_us, welcome.unsteady_flush_us);
-                self.session.set_sends_unwritten(welcome.takes_unwritten_rows);
-                self.heartbeat =
-                    Duration::from_micros(welcome.heartbeat_us.clamp(100_000, 60_000_000));
-                self.send_heartbeat();
-            }
-            // A stopping prober ignores the set. It receives the set again after its restart.
-            FromCoordinator::Desired(_) if self.stopping => {}
-            FromCoordinator::Desired(set) => {
-                let now = self.now();
-                self.fault_orders.on_desired(&set.faults);
-                self.session.on_desired(set, now);
-                if self.session.revision() == 0 {
-                    // The set contains changes to a revision that this prober does not have.
-                    // Reconnect: the new hello asks for the whole set.
-                    self.outgoing = None;
-                    self.welcomed = false;
-                }
-            }
-            FromCoordinator::Ack(ack) => {
-                if let Some(old_copy) = self.session.on_ack(&ack) {
-                    crate::store_file::log_old_copy(&old_copy);
-                    // Reconnect: the new hello names the new spool.
-                    (self.outgoing, self.welcomed) = (None, false);
-                }
-            }
-            FromCoordinator::Heartbeat(reply) => {
-                let received = self.mono_us();
-                self.clock.on_sample(reply.echo_us, received, reply.cluster_time_us);
-                self.session.faults.set_clock_error(self.clock.error_us());
-                let now = self.now();
-                self.session.on_heartbeat(&reply, now);
-            }
-            FromCoordinator::AskToVouch(asked) => {
-                crate::vouch::call(&asked, self.config.tls.as_ref())
-            }
-            FromCoordinator::FaultAck(ack) => self.session.faults.on_ack(&ack),
-            FromCoordinator::NotLeader(_) => {}
-        }
     }
 
     fn on_self_check(&mut self, checked: SelfCheckResult) {

@@ -63,8 +63,9 @@ impl RejectionLog {
 /// Events of the stream, for the driver.
 #[derive(Debug)]
 pub(crate) enum StreamEvent {
-    /// A stream was opened. Use the sender to send messages to the coordinator.
-    Connected(mpsc::Sender<ProberMessage>),
+    /// A stream was opened. Use the sender to send messages to the coordinator, and the token to
+    /// leave it for another one.
+    Connected(mpsc::Sender<ProberMessage>, CancellationToken),
     /// The coordinator sent a message.
     Message(Box<CoordinatorMessage>),
     /// The stream ended. The string says why, and is used in a log message.
@@ -89,9 +90,14 @@ pub(crate) async fn run(
             turn += 1;
             addresses[(turn - 1) % addresses.len()].clone()
         });
+        let leave = CancellationToken::new();
         let end = tokio::select! {
             () = stop.cancelled() => return,
-            end = run_once(&address, tls.as_ref(), &events) => end,
+            end = run_once(&address, tls.as_ref(), &events, &leave) => end,
+            () = leave.cancelled() => {
+                turn += usize::from(addresses[turn % addresses.len()] == address);
+                End::Gone("it acknowledges nothing".to_owned(), false)
+            }
         };
         match end {
             End::NotLeader(leader, served) => {
@@ -146,6 +152,7 @@ async fn run_once(
     address: &str,
     tls: Option<&TlsFiles>,
     events: &mpsc::Sender<StreamEvent>,
+    leave: &CancellationToken,
 ) -> End {
     let channel = match channel(address, tls) {
         Ok(channel) => channel,
@@ -157,7 +164,7 @@ async fn run_once(
     let (tx, rx) = mpsc::channel(OUTGOING_MAX);
     // The driver must queue its hello before the call below, because the coordinator answers only
     // after it has received the hello.
-    if events.send(StreamEvent::Connected(tx)).await.is_err() {
+    if events.send(StreamEvent::Connected(tx, leave.clone())).await.is_err() {
         return End::Gone("the prober is shutting down".to_owned(), false);
     }
     let mut incoming = match client.session(ReceiverStream::new(rx)).await {

@@ -54,6 +54,18 @@ pub enum Bug {
     SilentWithoutQuorum,
     /// After a restart, a member has forgotten its page about the quorum, and never resolves it.
     QuorumPageForgotten,
+    /// A check keeps its verdict for as long as its probers are connected.
+    VotesNeverAge,
+    /// Sick probers count for the quorum, so the healthy ones cannot reach it.
+    SickProbersBlockQuorum,
+    /// The page about blind checks goes only to the routes that match its own labels.
+    BlindPageUnrouted,
+    /// A prober that has started with its clock ahead runs nothing until that time.
+    HostClockKept,
+    /// A prober stays with a coordinator that acknowledges nothing.
+    StuckCoordinatorKept,
+    /// A prober sends its whole backlog at once, however thin its uplink is.
+    BacklogAtOnce,
     /// A maintenance releases its pages when it ends, even if the service has recovered.
     HeldPageAlwaysSent,
     /// The silence of a job is a bad run, even if the cluster could not listen.
@@ -96,6 +108,12 @@ pub const BUGS: &[(&str, Bug)] = &[
     ("only-leader-sends", Bug::OnlyLeaderSends),
     ("silent-without-quorum", Bug::SilentWithoutQuorum),
     ("quorum-page-forgotten", Bug::QuorumPageForgotten),
+    ("votes-never-age", Bug::VotesNeverAge),
+    ("sick-probers-block-quorum", Bug::SickProbersBlockQuorum),
+    ("blind-page-unrouted", Bug::BlindPageUnrouted),
+    ("host-clock-kept", Bug::HostClockKept),
+    ("stuck-coordinator-kept", Bug::StuckCoordinatorKept),
+    ("backlog-at-once", Bug::BacklogAtOnce),
     ("held-page-always-sent", Bug::HeldPageAlwaysSent),
     ("deafness-blames-job", Bug::DeafnessBlamesJob),
     ("outage-follows-clock", Bug::OutageFollowsClock),

@@ -16,6 +16,8 @@ use crate::run::{RunDone, SlotStart};
 /// How late a slot may start. A slot that is delayed for longer counts as missed. So after a pause,
 /// the prober only catches up on runs that are overdue by at most this time.
 const LATENESS_MAX_US: i64 = 1_000_000;
+/// The coordinators accept the outcomes of slots that are at most this far in the future.
+const AHEAD_MAX_US: i64 = 10_000_000;
 
 /// An outcome that is not in a row yet, because it waits for a self-check or for the outcomes of
 /// earlier slots. It can cover several consecutive slots.
@@ -194,6 +196,30 @@ impl Assignment {
         if !self.finished.is_empty() {
             self.move_outcomes_into_row(now_us);
         }
+    }
+
+    /// Converts the times of what waits to a clock that has stepped.
+    pub(crate) fn shift_times(&mut self, step_us: i64, now_us: i64) {
+        self.not_before.0 = self.not_before.0.saturating_add(step_us).min(now_us);
+        self.row.shift_time(step_us);
+        for (from_us, until_us) in self.finished.values_mut().filter_map(|p| p.held_back.as_mut()) {
+            *from_us += step_us;
+            *until_us += step_us;
+        }
+    }
+
+    /// Whether slots of the future were started or given up.
+    pub(crate) fn is_ahead(&self, now_us: i64) -> bool {
+        self.next_n > self.schedule.first_at_or_after(now_us.saturating_add(AHEAD_MAX_US))
+    }
+
+    /// Goes on with the slots from `now_us`. The earlier slots of this process are reported as
+    /// missed, and the coordinators skip those that they have counted.
+    pub(crate) fn go_back(&mut self, now_us: i64) {
+        self.next_n = self.first_n.min(self.schedule.first_at_or_after(now_us));
+        self.row_n = self.next_n;
+        self.finished.clear();
+        self.not_before = (now_us, Reason::ProberOff);
     }
 
     /// Records a missed outcome for each slot before `n` that has not started.

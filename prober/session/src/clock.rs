@@ -4,6 +4,8 @@
 /// How many recent samples the clock keeps. The sample with the shortest round trip gives the
 /// estimate of cluster time.
 const SAMPLES_MAX: usize = 8;
+/// The clocks of two leaders can differ by less than this.
+const STEP_MIN_US: u64 = 2_000_000;
 
 /// An estimate of cluster time, with its uncertainty.
 #[derive(Debug, Clone)]
@@ -26,18 +28,27 @@ impl Clock {
 
     /// Adds a round trip. `sent_us` and `received_us` are times on the prober's monotonic clock;
     /// `cluster_us` is the cluster time at which the coordinator answered.
-    pub fn on_sample(&mut self, sent_us: u64, received_us: u64, cluster_us: i64) {
+    ///
+    /// Returns how far the clock has stepped, if this is the first sample or contradicts the
+    /// others. Pass that to [`crate::Session::on_clock_step`].
+    pub fn on_sample(&mut self, sent_us: u64, received_us: u64, cluster_us: i64) -> Option<i64> {
         let round_trip = received_us.saturating_sub(sent_us);
-        let middle = sent_us + round_trip / 2;
-        if self.samples.len() == SAMPLES_MAX {
+        let offset_us = cluster_us - (sent_us + round_trip / 2) as i64;
+        let step_us = offset_us - self.offset_us;
+        let is_step = self.samples.is_empty()
+            || step_us.unsigned_abs() > round_trip / 2 + self.error_us + STEP_MIN_US;
+        if is_step {
+            self.samples.clear();
+        } else if self.samples.len() == SAMPLES_MAX {
             self.samples.remove(0);
         }
-        self.samples.push((round_trip, cluster_us - middle as i64));
+        self.samples.push((round_trip, offset_us));
         // The shortest round trip has the smallest error.
         if let Some((round_trip, offset)) = self.samples.iter().min_by_key(|(r, _)| *r) {
             self.offset_us = *offset;
             self.error_us = round_trip / 2 + 1;
         }
+        is_step.then_some(step_us)
     }
 
     /// Converts a time on the prober's monotonic clock to cluster time.

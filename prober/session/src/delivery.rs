@@ -103,6 +103,22 @@ impl Session {
         self.delivery.sends_unwritten = Some(is_allowed);
     }
 
+    /// Call this regularly while a stream is open, before [`Session::rows_to_send`]. Returns true if
+    /// the coordinator acknowledges nothing: the caller must then connect to another one.
+    pub fn tend_stream(&mut self, mono_us: u64) -> bool {
+        // No row is on its way, and the coordinator has promised that no earlier stream adds one.
+        // So the waiting rows can get other numbers.
+        let is_drained = self.delivery.is_open() && self.spool.sent_bytes() == 0;
+        if is_drained
+            && self.link.on_drained(self.spooled().1, mono_us)
+            && self.delivery.sends_unwritten == Some(true)
+            && self.spool.merge()
+        {
+            self.renumber(self.acknowledged());
+        }
+        self.link.gives_up(mono_us)
+    }
+
     /// The next rows to send on the current stream. A row is sent only if it is on disk, or if the
     /// reservation of its number is.
     pub fn rows_to_send(&mut self) -> Vec<ReportRow> {
@@ -112,7 +128,9 @@ impl Session {
         let written = self.writes.written_numbers();
         let may_be_unwritten = self.delivery.sends_unwritten == Some(true);
         let reserved = if may_be_unwritten { written.reserved } else { 0 };
-        let rows = self.spool.next(written.newest.max(reserved), ROWS_PER_MESSAGE);
+        let rows =
+            self.spool.next(written.newest.max(reserved), ROWS_PER_MESSAGE, self.link.window());
+        self.link.on_sent(self.spool.sent_bytes());
         if let Some(last) = rows.last() {
             self.delivery.newest_sent = self.delivery.newest_sent.max(last.sequence);
         }
@@ -136,6 +154,9 @@ impl Session {
             return None;
         }
         let known = (self.acknowledged(), self.delivery.newest_sent);
+        if ack.sequence > known.0 {
+            self.link.on_progress();
+        }
         let unsent_from = self.delivery.numbers.unsent_from.take();
         let last_shared = unsent_from.map_or(known.1, |from| from - 1);
         self.spool.on_ack(ack.sequence.min(last_shared));

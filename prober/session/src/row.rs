@@ -18,6 +18,9 @@ const PATH_BYTES_MAX: usize = 768;
 const STEADY_AFTER: u32 = 5;
 /// A new assignment is steady sooner, because two good runs give a vote by default.
 const NEW_STEADY_AFTER: u32 = 2;
+/// Limits of a merged row, well below those of the coordinators.
+const MERGED_SLOTS_MAX: u64 = 100_000;
+const MERGED_OUTCOMES_MAX: usize = 200;
 
 #[derive(Debug)]
 pub(crate) struct OpenRow {
@@ -108,6 +111,12 @@ impl OpenRow {
         *newest_good = Some((n, run));
     }
 
+    pub(crate) fn shift_time(&mut self, step_us: i64) {
+        if let Some(open) = &mut self.open {
+            open.opened_at_us += step_us;
+        }
+    }
+
     /// The first slot of the open row.
     pub(crate) fn first_n(&self) -> Option<u64> {
         self.open.as_ref().map(|open| open.row.first_n)
@@ -183,13 +192,46 @@ fn add_to_sketch(sketch: &mut LatencySketch, us: u64) {
     let us = us.max(1);
     let exponent = us.ilog2();
     let fraction = if exponent >= 4 { us >> (exponent - 4) } else { us << (4 - exponent) } & 15;
-    let index = 16 * exponent + fraction as u32;
+    add_to_bucket(sketch, 16 * exponent + fraction as u32, 1);
+}
+
+fn add_to_bucket(sketch: &mut LatencySketch, index: u32, count: u64) {
     match sketch.index.binary_search(&index) {
-        Ok(i) => sketch.count[i] += 1,
+        Ok(i) => sketch.count[i] += count,
         Err(i) => {
             sketch.index.insert(i, index);
-            sketch.count.insert(i, 1);
+            sketch.count.insert(i, count);
         }
+    }
+}
+
+/// Whether `next` continues `row`, and both fit into one row.
+pub(crate) fn can_merge(row: &ReportRow, next: &ReportRow) -> bool {
+    row.first_n + slots(row) == next.first_n
+        && slots(row) + slots(next) <= MERGED_SLOTS_MAX
+        && row.outcomes.len() + next.outcomes.len() <= MERGED_OUTCOMES_MAX
+}
+
+/// Appends `next` to `row`. All outcomes and latencies stay, and the details of the newest good run
+/// and of the newest other one.
+pub(crate) fn merge(row: &mut ReportRow, next: &ReportRow) {
+    for run in &next.outcomes {
+        match row.outcomes.last_mut() {
+            Some(last) if (last.reason, last.slower_than) == (run.reason, run.slower_than) => {
+                last.count += run.count;
+            }
+            _ => row.outcomes.push(*run),
+        }
+    }
+    for (index, count) in next.latency.iter().flat_map(|s| s.index.iter().zip(&s.count)) {
+        add_to_bucket(row.latency.get_or_insert_default(), *index, *count);
+    }
+    row.retried += next.retried;
+    row.clock_error_us = row.clock_error_us.max(next.clock_error_us);
+    let is_good = |detail: &RunDetail| detail.reason() == Reason::Good;
+    for detail in &next.details {
+        row.details.retain(|older| is_good(older) != is_good(detail));
+        row.details.push(detail.clone());
     }
 }
 

@@ -47,6 +47,12 @@ impl Trust {
         }
     }
 
+    pub(crate) fn shift_time(&mut self, step_us: i64) {
+        if let Some((since_us, _)) = &mut self.sick {
+            *since_us += step_us;
+        }
+    }
+
     /// Records that an assignment has a bad outcome, which must wait until the prober has tested
     /// its own network.
     pub(crate) fn hold_back(&mut self, assignment: u64) {

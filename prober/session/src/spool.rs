@@ -3,7 +3,7 @@
 //! (outcomes, latencies and details). These rows stay in the spool, and their slots count as
 //! missed.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use probity_proto::v1::ReportRow;
@@ -30,6 +30,7 @@ pub(crate) struct Spool {
     emptied_rows: usize,
     /// The number of rows at the front of the queue that were sent on the current stream.
     sent_rows: usize,
+    sent_bytes: u64,
     dropped_slots: u64,
 }
 
@@ -84,7 +85,7 @@ impl Spool {
             self.bytes = self.bytes - spooled.bytes + bytes;
             spooled.bytes = bytes;
         }
-        self.sent_rows = 0;
+        self.on_connected();
         after + self.rows.len() as u64
     }
 
@@ -129,18 +130,57 @@ impl Spool {
     /// Call this for each new stream: all rows are sent again.
     pub(crate) fn on_connected(&mut self) {
         self.sent_rows = 0;
+        self.sent_bytes = 0;
     }
 
-    /// The next rows to send, at most `count`, with sequence numbers up to `up_to`.
-    pub(crate) fn next(&mut self, up_to: u64, count: usize) -> Vec<ReportRow> {
-        let waiting = self.rows.range(self.sent_rows.min(self.rows.len())..);
-        let rows: Vec<ReportRow> = waiting
-            .take(count)
-            .take_while(|s| s.row.sequence <= up_to)
-            .map(|s| ReportRow::clone(&s.row))
-            .collect();
+    /// The next rows to send, at most `count`, with sequence numbers up to `up_to`. The last of them
+    /// may exceed `window`, the limit for the bytes without an acknowledgement.
+    pub(crate) fn next(&mut self, up_to: u64, count: usize, window: u64) -> Vec<ReportRow> {
+        let mut rows = Vec::new();
+        for spooled in self.rows.range(self.sent_rows.min(self.rows.len())..).take(count) {
+            if spooled.row.sequence > up_to || self.sent_bytes >= window {
+                break;
+            }
+            self.sent_bytes += spooled.bytes;
+            rows.push(ReportRow::clone(&spooled.row));
+        }
         self.sent_rows += rows.len();
         rows
+    }
+
+    /// The bytes that were sent since all sent rows were last acknowledged.
+    pub(crate) fn sent_bytes(&self) -> u64 {
+        self.sent_bytes
+    }
+
+    pub(crate) fn shift_times(&mut self, step_us: i64) {
+        for spooled in &mut self.rows {
+            spooled.opened_at_us += step_us;
+            spooled.closed_at_us += step_us;
+        }
+    }
+
+    /// Merges the rows of each assignment. If this returns true, the rows need new numbers.
+    pub(crate) fn merge(&mut self) -> bool {
+        let count = self.rows.len();
+        let mut newest: BTreeMap<u64, usize> = BTreeMap::new();
+        for next in self.rows.split_off(self.emptied_rows) {
+            let place = newest.get(&next.row.assignment).copied();
+            match place.filter(|place| row::can_merge(&self.rows[*place].row, &next.row)) {
+                Some(place) => {
+                    let merged = &mut self.rows[place];
+                    row::merge(Arc::make_mut(&mut merged.row), &next.row);
+                    // The age limit must not take the newer outcomes with the older ones.
+                    merged.opened_at_us = next.opened_at_us;
+                    self.bytes -= next.bytes;
+                }
+                None => {
+                    newest.insert(next.row.assignment, self.rows.len());
+                    self.rows.push_back(next);
+                }
+            }
+        }
+        self.rows.len() < count
     }
 
     /// The sequence number of the oldest row.
@@ -155,6 +195,9 @@ impl Spool {
             self.rows.pop_front();
             self.sent_rows = self.sent_rows.saturating_sub(1);
             self.emptied_rows = self.emptied_rows.saturating_sub(1);
+        }
+        if self.sent_rows == 0 {
+            self.sent_bytes = 0;
         }
     }
 }

@@ -314,7 +314,13 @@ impl World {
             }
             Some(FromCoordinator::Heartbeat(reply)) => {
                 let before = process.clock.cluster_us(received);
-                process.clock.on_sample(reply.echo_us, received, reply.cluster_time_us);
+                let step_us =
+                    process.clock.on_sample(reply.echo_us, received, reply.cluster_time_us);
+                let cluster = process.clock.cluster_us(received);
+                if step_us.is_some_and(|step_us| process.session.on_clock_step(step_us, cluster)) {
+                    self.counts.add("prober went back to the cluster's time");
+                    self.checks.rows.went_back(p);
+                }
                 // The cluster time can jump ahead after a change of leader. Slots that all become
                 // due at once are skipped.
                 let step = process.clock.cluster_us(received) - before;
@@ -381,6 +387,15 @@ impl World {
     }
 
     fn report(&mut self, p: usize) {
+        let mono = self.probers[p].mono_us(self.now);
+        if let Some(process) = &mut self.probers[p].process
+            && let Some(stream) = process.stream
+            && process.session.tend_stream(mono)
+        {
+            self.counts.add("prober left a coordinator that acknowledged nothing");
+            process.next_member = self.streams.get(&stream).map_or(0, |s| s.m);
+            return self.prober_loses(stream, None);
+        }
         loop {
             let Some(process) = &mut self.probers[p].process else { return };
             let Some(stream) = process.stream.filter(|_| process.welcomed) else { return };

@@ -1,6 +1,7 @@
 //! Tests of the session. A test that restarts the prober keeps its database in a file. The other
 //! tests keep it in memory.
 
+mod bad_days;
 mod clusters;
 mod faults;
 mod restarts;

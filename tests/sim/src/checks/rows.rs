@@ -41,6 +41,11 @@ impl Rows {
         (!fresh).then(|| format!("prober {p} ran slot {n} of assignment {assignment} twice"))
     }
 
+    /// A prober has left slots that were in the future. It runs them again when their time comes.
+    pub(crate) fn went_back(&mut self, p: usize) {
+        self.ran_in_life.retain(|(prober, ..)| *prober != p);
+    }
+
     pub(crate) fn sent(&mut self, rows: &[ReportRow]) {
         for row in rows {
             let mut n = row.first_n;

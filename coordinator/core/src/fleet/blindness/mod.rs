@@ -1,0 +1,221 @@
+//! Finds the blind checks (rule R17). A check is blind if no working prober has a recent result of
+//! it: an outage of its target would alert nobody.
+//!
+//! Every 10 s a round examines all checks, and has `alerting/blind/` tell people. A round needs no
+//! event, so it also finds a blindness of which nothing else in the cluster knows.
+
+mod causes;
+pub(crate) mod version_2;
+
+use std::collections::BTreeSet;
+
+use probity_proto::bugs;
+use probity_proto::v1::*;
+
+use crate::alerting::{blind, past_outages};
+use crate::checks::recency::{self, RECENT_MIN_US};
+use crate::checks::{assign, verdict, votes};
+use crate::maintenance;
+use crate::state::{Rule, State};
+
+/// Rounds begin at multiples of this time, together with the evaluation of quiet SLOs.
+const ROUND_US: i64 = 10 * 1_000_000;
+/// Maximum number of checks that one command examines.
+const EXAMINED_PER_COMMAND: usize = 1_000;
+/// The time that probers get to find a new leader. They could not connect while there was none.
+const RECONNECT_US: i64 = 30 * 1_000_000;
+
+/// Whether no working prober has a recent result of `check`.
+pub fn is_blind(state: &State, check: &str) -> bool {
+    state.blind_checks.holds(check)
+}
+
+/// Returns the namespaces whose blindness stops the heartbeat: checks have been without a working
+/// prober for a minute, or a page about blind checks cannot be delivered.
+pub fn paged(state: &State) -> impl Iterator<Item = &BlindnessRecord> {
+    let undelivered = blind::undelivered(state);
+    let stops = |blind: &&BlindCheckRecord| {
+        let is_due = (1..=recency::now(state)).contains(&blind.tell_at_us);
+        is_due && blind.cause() == BlindCause::NoProber
+            || blind.alerts.iter().any(|key| undelivered.contains(key.as_str()))
+    };
+    let checks = state.blind_checks.iter().filter(stops).filter_map(|b| state.checks.get(&b.check));
+    let namespaces: BTreeSet<&String> = checks.map(|check| &check.namespace).collect();
+    let all = state.blindness.iter();
+    all.filter(move |b| !b.paged_in.is_empty() || namespaces.contains(&b.namespace))
+}
+
+/// Decides again whether a check is blind. Call this after a change of its assignments, or of the
+/// health of its probers.
+pub(crate) fn update(state: &mut State, check: &str) {
+    if state.follows(Rule::BlindWithoutResults) {
+        return examine(state, check);
+    }
+    if state.follows(Rule::BlindWithoutProbers)
+        && let Some(record) = state.checks.get(check)
+    {
+        if !causes::lacks_probers(state, record) {
+            forget(state, check);
+        } else if !is_blind(state, check) {
+            put(state, BlindCheckRecord { check: check.to_owned(), ..Default::default() });
+        }
+    }
+}
+
+/// Decides again for a blind check that has got a good or a bad run.
+pub(crate) fn on_result(state: &mut State, check: &str) {
+    if state.follows(Rule::BlindWithoutResults) {
+        examine(state, check);
+    }
+}
+
+/// Decides again for the checks of a prober that has come back.
+pub(crate) fn on_return(state: &mut State, prober: &str) {
+    if state.blind_checks.is_empty() {
+        return;
+    }
+    let checks: Vec<String> = assign::of_prober(state, prober).map(|a| a.check.clone()).collect();
+    checks.iter().for_each(|check| update(state, check));
+}
+
+fn examine(state: &mut State, check: &str) {
+    let Some(record) = state.checks.get(check) else { return };
+    let is_paused = maintenance::pause_of(state, &record.namespace, &record.probe).is_some();
+    let from_us = if is_paused { 0 } else { recency::now(state) };
+    if is_paused != (record.awaited_from_us == 0)
+        && let Some(record) = state.checks.get_mut(check)
+    {
+        record.awaited_from_us = from_us;
+    }
+    if is_paused {
+        return forget(state, check);
+    }
+    let found = state.checks.get(check).and_then(|record| causes::find(state, record));
+    if found.as_ref() == state.blind_checks.get(check) {
+        return;
+    }
+    match found {
+        Some(blind) => put(state, blind),
+        None => forget(state, check),
+    }
+    verdict::update(state, check, state.now(), 0);
+}
+
+fn put(state: &mut State, blind: BlindCheckRecord) {
+    let Some(check) = state.checks.get(&blind.check) else { return };
+    let namespace = check.namespace.clone();
+    let since_us = state.now() - (recency::now(state) - blind.since_us);
+    if state.blind_checks.put(blind).is_some() {
+        return;
+    }
+    if let Some(blindness) = state.blindness.get_mut(&namespace) {
+        blindness.checks += 1;
+        return;
+    }
+    state.blindness.put(BlindnessRecord {
+        namespace,
+        checks: 1,
+        since_us,
+        page_at_us: since_us.saturating_add(RECENT_MIN_US),
+        paged_in: String::new(),
+    });
+}
+
+/// Records that a check is not blind any more. Call this before the check is removed.
+pub(crate) fn forget(state: &mut State, check: &str) {
+    let Some(record) = state.blind_checks.remove(check) else { return };
+    blind::leave(state, &record);
+    let Some(namespace) = state.checks.get(check).map(|c| c.namespace.clone()) else { return };
+    let Some(blindness) = state.blindness.get_mut(&namespace) else { return };
+    blindness.checks = blindness.checks.saturating_sub(1);
+    if blindness.checks > 0 {
+        return;
+    }
+    let paged_in = std::mem::take(&mut blindness.paged_in);
+    state.blindness.remove(&namespace);
+    version_2::resolve(state, &paged_in);
+}
+
+/// Puts off the next round, so that the probers can connect to the new leader first. A round is put
+/// off only once, however often the leader changes.
+pub(crate) fn on_new_leader(state: &mut State) {
+    let earliest = state.now().saturating_add(RECONNECT_US);
+    if !state.follows(Rule::BlindWithoutResults) {
+        return version_2::put_off(state, earliest);
+    }
+    let watch = state.meta_mut().watch.get_or_insert_default();
+    if !watch.is_put_off {
+        watch.is_put_off = true;
+        watch.round_at_us = earliest;
+    }
+}
+
+/// Returns the time of the next round, or of the next command that keeps the watch time going.
+pub(crate) fn next_deadline(state: &State) -> Option<i64> {
+    if !state.follows(Rule::BlindWithoutResults) {
+        return version_2::next_deadline(state);
+    }
+    if state.checks.is_empty() && past_outages::open(state).next().is_none() {
+        return None;
+    }
+    Some(round_at_us(state).clamp(state.now(), next_round_us(state)))
+}
+
+fn round_at_us(state: &State) -> i64 {
+    state.meta().watch.as_ref().map_or(0, |watch| watch.round_at_us)
+}
+
+fn next_round_us(state: &State) -> i64 {
+    (state.now() / ROUND_US + 1) * ROUND_US
+}
+
+/// Examines the next checks of a round that is due. As with placement, only some commands do this.
+pub(crate) fn continue_round(state: &mut State) {
+    let is_due = state.current.pass_goes_on && round_at_us(state) <= state.now();
+    if !is_due || !state.follows(Rule::BlindWithoutResults) {
+        return;
+    }
+    let mut watch = state.meta().watch.clone().unwrap_or_default();
+    let batch_size = bugs::batch_size(EXAMINED_PER_COMMAND);
+    let batch = state.checks.after(&watch.after).take(batch_size);
+    let batch: Vec<String> = batch.map(|check| check.check.clone()).collect();
+    for check in &batch {
+        // A new check that still waits for its placement has no probers yet.
+        if state.checks.get(check).is_some_and(|c| c.unsettled && c.awaited_from_us == 0) {
+            continue;
+        }
+        examine(state, check);
+        votes::withdraw_stale(state, check);
+        blind::tell(state, check, watch.round_at_us);
+    }
+    watch.after = batch.last().cloned().unwrap_or_default();
+    if state.checks.after(&watch.after).next().is_none() || batch.is_empty() {
+        watch.after.clear();
+        watch.round_at_us = next_round_us(state);
+        watch.is_put_off = false;
+        blind::forget_ended(state);
+        past_outages::resolve_due(state);
+    }
+    state.meta_mut().watch = Some(watch);
+}
+
+/// Takes over the blind checks and the pages of command version 2.
+pub(crate) fn migrate(state: &mut State) {
+    if !state.follows(Rule::BlindWithoutResults) {
+        return;
+    }
+    let old = state.blind_checks.iter().filter(|blind| blind.tell_at_us == 0);
+    for mut record in old.cloned().collect::<Vec<_>>() {
+        let check = state.checks.get(&record.check);
+        let Some(old) = check.and_then(|c| state.blindness.get(&c.namespace)).cloned() else {
+            continue;
+        };
+        record.since_us = old.since_us;
+        record.tell_at_us = old.page_at_us;
+        blind::adopt(state, &old.paged_in, &mut record);
+        state.blind_checks.put(record);
+    }
+    for old in state.blindness.iter().cloned().collect::<Vec<_>>() {
+        state.blindness.put(BlindnessRecord { paged_in: String::new(), ..old });
+    }
+}
