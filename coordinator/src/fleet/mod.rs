@@ -28,6 +28,7 @@ use tracing::{Span, info_span};
 
 use crate::api::TimeSlice;
 use crate::auth::Admitted;
+use crate::node::pulse::STUCK;
 use crate::node::{Live, Node, ProposeError};
 pub(crate) use hellos::HelloBatcher;
 use spool_turns::SpoolTurns;
@@ -114,6 +115,9 @@ impl Fleet for FleetService {
         request: Request<Streaming<ProberMessage>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
         let admitted = Admitted::of(&request)?;
+        if self.node.shared.pulse.is_stuck() {
+            return Err(Status::unavailable(STUCK));
+        }
         let incoming = request.into_inner();
         let (tx, rx) = mpsc::channel(OUTGOING);
         let service = self.clone();
@@ -294,6 +298,8 @@ impl FleetService {
                 // If the queue is full, this stream waits, and the prober buffers its reports in
                 // its spool.
                 Some(other @ (FromProber::Rows(_) | FromProber::Fault(_))) => {
+                    // On a thin uplink, the heartbeats wait behind the reports.
+                    self.node.shared.fleet.mark_alive(prober);
                     if self.present(prober, rows.send(other)).await.is_err() {
                         return Ok(());
                     }

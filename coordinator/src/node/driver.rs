@@ -186,6 +186,7 @@ impl ReplicaThread {
         self.learn_addresses();
         while let Some(events) = self.gather(&stop, &mut ticks, more).await? {
             more = self.step(events)?;
+            self.node.shared.pulse.beat();
             let is_applying = self.driver.replica().is_applying();
             self.node.shared.applying.send_if_modified(|applying| {
                 std::mem::replace(applying, is_applying) != is_applying

@@ -21,6 +21,7 @@ mod outcome;
 pub(crate) mod peer_runtime;
 pub(crate) mod peers;
 mod propose_error;
+pub(crate) mod pulse;
 pub(crate) mod query_times;
 pub(crate) mod trial_file;
 mod warnings;
@@ -141,6 +142,7 @@ pub(crate) enum Request {
 pub(crate) struct Shared {
     pub(crate) clock: ClusterClock,
     pub(crate) fleet: FleetMemory,
+    pub(crate) pulse: pulse::Pulse,
     pub(crate) history_files: history_files::HistoryFiles,
     /// The halts (requests to end all faults) that are already in effect on this member, but are
     /// not committed yet.

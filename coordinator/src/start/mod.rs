@@ -289,6 +289,7 @@ impl Member {
         let shared = Arc::new(Shared {
             clock: ClusterClock::new(),
             fleet: FleetMemory::default(),
+            pulse: Default::default(),
             history_files,
             halt_latch: Default::default(),
             reported: tokio::sync::Semaphore::new(crate::node::REPORTED_BYTES as usize),

@@ -113,7 +113,7 @@ pub(crate) fn router(
         .layer(middleware::from_fn_with_state(shared.clone(), admit))
         // `/healthz` and `/readyz` need no credential. They reveal only that a coordinator is here,
         // and whether it is ready.
-        .route("/healthz", get(|| async { "ok\n" }))
+        .route("/healthz", get(readiness::health))
         .route("/readyz", get(readiness::answer))
         .merge(assets::router())
         .layer(RequestBodyLimitLayer::new(BODY_BYTES_MAX))

@@ -1,5 +1,5 @@
-//! Answers `/readyz`. A rollout stops the next member when this one is ready, so "ready" means that
-//! this member can take that member's part in a quorum.
+//! Answers `/healthz` and `/readyz`. A rollout stops the next member when this one is ready, so
+//! "ready" means that this member can take that member's part in a quorum.
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
@@ -8,6 +8,15 @@ use probity_api::ErrorCode;
 use super::errors::error;
 use super::shared::Shared;
 use crate::node::Node;
+use crate::node::pulse::STUCK;
+
+/// A member without a quorum is healthy, because a restart would not help it.
+pub(super) async fn health(State(shared): State<Shared>) -> Response {
+    if shared.node.shared.pulse.is_stuck() {
+        return error(ErrorCode::Unavailable, STUCK.to_owned());
+    }
+    "ok\n".into_response()
+}
 
 pub(super) async fn answer(State(shared): State<Shared>) -> Response {
     match check(&shared.node).await {
@@ -19,6 +28,9 @@ pub(super) async fn answer(State(shared): State<Shared>) -> Response {
 async fn check(node: &Node) -> Result<(), (ErrorCode, &'static str)> {
     // The caller has no credential, so only one check at a time may load the replica.
     static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+    if node.shared.pulse.is_stuck() {
+        return Err((ErrorCode::Unavailable, STUCK));
+    }
     if node.leadership.borrow().leader.is_none() {
         return Err(match node.membership_error() {
             Some(_) => (ErrorCode::Unavailable, "this member has lost its data: see its log"),
