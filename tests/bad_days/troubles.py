@@ -1,0 +1,135 @@
+"""Each function gives a cluster one trouble of its own, and then expects a page for an outage."""
+
+import itertools
+import signal
+import time
+
+import uplink
+from day import ALERTMANAGER_PORT, GATEWAY_PORT, PROBERS, Host
+from harness import builds
+from harness.cluster import MEMBERS, http_port
+from harness.waiting import require_equal, wait_for
+
+DOWN = "ProbityProbeDown"
+BLIND = "ProbityBlind"
+
+
+def prober_clocks_ahead(day):
+    day.begin()
+    day.trouble(Host(clock_seconds=7200), *PROBERS)
+    day.restart(*PROBERS)
+    return day.fail_until_paged(DOWN)
+
+
+def two_probers_sick(day):
+    day.begin()
+    day.trouble(Host(unreachable_port=GATEWAY_PORT), *PROBERS[:2])
+    wait_for("two sick probers", lambda: day.ask("status")["probers"]["sick"] == 2)
+    return day.fail_until_paged(DOWN)
+
+
+def all_probers_sick(day):
+    day.begin()
+    day.trouble(Host(unreachable_port=GATEWAY_PORT), *PROBERS)
+    return day.fail_until_paged(BLIND)
+
+
+def secret_gone(day):
+    day.begin()
+    (day.directory / "secrets/key").unlink()
+    day.restart(*PROBERS)
+    return day.fail_until_paged(BLIND)
+
+
+def thin_uplink(day):
+    day.begin()
+    for number in range(20):
+        day.services.down.add(f"broken-{number}")
+        day.add_probe(f"broken-{number}", [])
+    ports = [http_port(member) + 1 for member in MEMBERS]
+    day.trouble(Host(detour_from=ports[0], detour_to=ports[-1] + 1), *PROBERS)
+    day.restart(*PROBERS)
+    wait_for("the page about the lost probers", lambda: BLIND in day.paged())
+    uplink.serve(day.host, ports)
+    return day.fail_until_paged(DOWN)
+
+
+def leader_cut_from_pager(day):
+    day.begin()
+    day.trouble(Host(unreachable_port=ALERTMANAGER_PORT), day.leader())
+    return day.fail_until_paged(DOWN)
+
+
+def leader_disk_hangs(day):
+    day.begin()
+    leader = day.leader()
+    day.trouble(Host(disk_hangs=True), leader)
+    said = day.fail_until_paged(DOWN)
+    wait_for("/healthz to fail", lambda: day.health(leader) == 503)
+    return said
+
+
+def clocks_step(day, wrong_by_seconds):
+    day.trouble(Host(clock_seconds=wrong_by_seconds), *MEMBERS)
+    day.begin()
+    day.trouble(Host(), *MEMBERS)
+    said = day.fail_until_paged(DOWN)
+    day.services.down.clear()
+    wait_for("the resolve", lambda: DOWN in day.paged("resolved"))
+    return said
+
+
+def clocks_step_forward(day):
+    return clocks_step(day, -1800)
+
+
+def clocks_step_back(day):
+    return clocks_step(day, 6 * 3600)
+
+
+def skew_and_death(day):
+    day.begin()
+    day.trouble(Host(clock_seconds=3), day.followers()[0])
+    day.stop(signal.SIGKILL, day.leader())
+    return day.fail_until_paged(DOWN)
+
+
+def quorum_lost(day):
+    day.begin()
+    lost = [day.leader(), day.followers()[0]]
+    day.stop(signal.SIGKILL, *lost)
+    said = day.fail_until_paged("ProbityNoQuorum")
+    day.start(day.client, *lost)
+    wait_for("its resolve", lambda: "ProbityNoQuorum" in day.paged("resolved"))
+    wait_for("the page of the outage", lambda: DOWN in day.paged())
+    return said
+
+
+def quiet_hour(day):
+    """A rolling upgrade, and then a restart each minute, must page nobody."""
+    new = day.client
+    day.client = builds.old_program(builds.FIRST_ROLLING_RELEASE)
+    day.begin(pager_matches=['severity="page"'])
+    day.apply("Route", "all", {"receivers": ["am"]})
+    day.client = new
+    servers = itertools.cycle([*MEMBERS, *PROBERS])
+    for minute in range(60):
+        time.sleep(60)
+        day.restart(next(servers), how=signal.SIGKILL if minute % 5 == 4 else signal.SIGTERM)
+        require_equal("the pages", day.paged(), [])
+    return f"no page in an hour; then {day.fail_until_paged(DOWN)}"
+
+
+TROUBLES = [
+    thin_uplink,
+    quorum_lost,
+    all_probers_sick,
+    secret_gone,
+    prober_clocks_ahead,
+    two_probers_sick,
+    leader_cut_from_pager,
+    leader_disk_hangs,
+    clocks_step_forward,
+    clocks_step_back,
+    skew_and_death,
+]
