@@ -96,7 +96,7 @@ fn alerts_line(alerts: &AlertCounts) -> String {
 fn checks_line(CheckCounts { up, down, unknown, paused, blind, .. }: &CheckCounts) -> String {
     let blind = match blind {
         0 => String::new(),
-        count => format!(" ({count} without a working prober)"),
+        count => format!(" ({count} blind)"),
     };
     let paused = match paused {
         0 => String::new(),

@@ -42,6 +42,14 @@ fn in_zone(name: &str, zone: &str) -> Resource {
     probe_with(name, 5 * S, placement, &[("", "127.0.0.1:1")])
 }
 
+/// Lets time pass while `prober` reports good runs of `web`.
+fn work(world: &mut World, prober: &str, seconds: i64) {
+    for _ in 0..seconds / 5 {
+        world.pass(5 * S);
+        world.report("default/web", prober, Reason::Good);
+    }
+}
+
 fn elect(world: &mut World, member: u64) {
     world.apply(Op::LeaderStarted(LeaderStarted { member, term: 2, command_version: 0 }));
 }
@@ -56,13 +64,15 @@ fn death_of_all_probers_pages_once_until_one_is_back() {
 
     assert_eq!(firing(&world), [BLIND]);
     let text = summary(&world, "fleet:probers");
-    assert_eq!(text, "Probity is blind: 2 checks without a working prober");
+    assert_eq!(text, "Probity is blind: 2 checks without results (no working prober)");
     world.delete("Probe", "shop");
     let text = summary(&world, "fleet:probers");
-    assert_eq!(text, "Probity is blind: 1 check without a working prober");
+    assert_eq!(text, "Probity is blind: 1 check without results (no working prober)");
     world.join("p1", "b");
+    assert_eq!(firing(&world), [BLIND], "a connection is not a result");
+    work(&mut world, "p1", 5);
     let text = summary(&world, "fleet:probers");
-    assert!(text.starts_with("resolved after 1 min 40 s: Probity was blind"), "{text}");
+    assert!(text.starts_with("resolved after 1 min 50 s: Probity was blind"), "{text}");
     assert_eq!(firing(&world), NOTHING);
     assert_eq!(blindness::paged(&world.state).count(), 0);
 }
@@ -73,7 +83,7 @@ fn check_is_blind_only_if_none_of_its_probers_works() {
     world.put(vec![in_zone("near", "a")]);
 
     world.leave(&["p0"]);
-    world.pass(100 * S);
+    work(&mut world, "p1", 100);
 
     assert!(blindness::is_blind(&world.state, "default/near"));
     assert!(!blindness::is_blind(&world.state, "default/web"));
@@ -92,6 +102,7 @@ fn sick_probers_leave_their_checks_blind() {
 
     assert!(firing(&world).contains(&BLIND.to_owned()), "{:?}", firing(&world));
     world.sick("p0", false);
+    work(&mut world, "p0", 10);
     assert_eq!(firing(&world), ["default ProbityProberSick ticket"]);
 }
 
@@ -109,17 +120,19 @@ fn removing_dead_probers_or_changing_the_probe_does_not_end_the_page() {
     assert!(world.state.probers.is_empty());
     assert_eq!(firing(&world), [BLIND]);
     world.join("p2", "a");
+    work(&mut world, "p2", 10);
     assert_eq!(firing(&world), NOTHING);
 }
 
 #[test]
 fn restart_of_the_probers_does_not_page() {
     let mut world = world();
+    work(&mut world, "p0", 5);
     world.leave(&["p0", "p1"]);
     world.pass(45 * S);
     world.join("p0", "a");
 
-    world.pass(200 * S);
+    work(&mut world, "p0", 200);
 
     assert!(world.state.episodes.is_empty());
 }
@@ -133,13 +146,13 @@ fn start_after_a_long_stop_does_not_page() {
     elect(&mut world, 1);
     world.pass(10 * S);
     world.join("p0", "a");
-    world.pass(100 * S);
+    work(&mut world, "p0", 100);
 
     assert!(world.state.episodes.is_empty());
 }
 
 #[test]
-fn paused_probe_and_misspelt_selector_are_not_blind() {
+fn paused_probe_is_not_blind_and_misspelt_selector_gives_a_ticket() {
     let mut world = world();
     let pause = MaintenanceSpec {
         names: vec!["web".to_owned()],
@@ -152,10 +165,11 @@ fn paused_probe_and_misspelt_selector_are_not_blind() {
 
     world.pass(190 * S);
 
-    assert_eq!(firing(&world), NOTHING);
+    let ticket = "default ProbityBlind ticket";
+    assert_eq!(firing(&world), [ticket]);
+    assert_eq!(blindness::paged(&world.state).count(), 0, "a typo does not stop the heartbeat");
     world.pass(100 * S);
-    assert_eq!(firing(&world), [BLIND], "the pause is over");
-    assert_eq!(world.state.blind_checks.len(), 1);
+    assert_eq!(firing(&world), [BLIND, ticket], "the pause is over");
 }
 
 #[test]
@@ -172,6 +186,10 @@ fn namespace_without_a_route_pages_in_default() {
 
     assert_eq!(firing(&world), [BLIND, "routed ProbityBlind page"]);
     world.join("p0", "a");
+    world.pass(10 * S);
+    for check in ["routed/web", "one/web", "two/web"] {
+        world.report(check, "p0", Reason::Good);
+    }
     assert_eq!(firing(&world), NOTHING);
 }
 
@@ -186,6 +204,22 @@ fn blindness_pages_only_after_the_upgrade() {
     world.pass(100 * S);
 
     assert_eq!(firing(&world), [BLIND]);
+}
+
+#[test]
+fn page_of_the_last_release_lasts_through_the_upgrade() {
+    let mut world = world_at(2);
+    world.leave(&["p0", "p1"]);
+    world.pass(100 * S);
+
+    world.apply(Op::SetClusterVersion(SetClusterVersion { version: 3 }));
+    world.pass(400 * S);
+
+    assert_eq!((firing(&world), world.state.episodes.len()), (vec![BLIND.to_owned()], 1));
+    assert_eq!(blindness::paged(&world.state).count(), 1);
+    world.join("p0", "a");
+    work(&mut world, "p0", 10);
+    assert_eq!(firing(&world), NOTHING);
 }
 
 #[test]

@@ -6,6 +6,7 @@ mod admission;
 mod alert_sources;
 mod alert_texts;
 mod alert_truth;
+mod blind_audiences;
 mod blindness;
 mod bounds;
 mod budget;

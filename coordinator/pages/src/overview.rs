@@ -7,7 +7,7 @@ use crate::attention::{is_job, outage, pause};
 use crate::findings::{Condition, Findings, Firing, Overview};
 use crate::healthy::{TRENDS_MAX, healthy};
 use crate::marks::with_commands;
-use crate::own_health::{BLIND, blindness, silent_coordinators};
+use crate::own_health::{BLIND, NOT_LIVE, blindness, silent_coordinators};
 use crate::recent::{last_hours, what_changed};
 use crate::shell::{Head, Section, Site, Tone, document};
 use crate::times::{Now, moment};
@@ -35,7 +35,7 @@ pub fn overview(site: &Site, view: &Overview) -> String {
             @if view.up() == 0 { div {} } @else {
                 (healthy(view.up(), &view.groups, &view.trends, &view.search))
             }
-            @if is_few && view.up() == view.total { (coverage(&view.trends, &view.game_days, now)) }
+            @if is_few && view.up() == view.total { (coverage(&view.trends, &view.game_days, site)) }
             (what_changed(now, view))
         }
     };
@@ -59,6 +59,7 @@ pub(crate) fn head(site: &Site, view: &Overview, found: &Findings<'_>) -> Head {
         }
         (None, []) => match silent.take_if(|_| view.down == 0) {
             Some(sentence) => (Tone::Finding, "a coordinator is silent".to_owned(), sentence),
+            None if !site.is_live => (Tone::Finding, "not live".to_owned(), NOT_LIVE.to_owned()),
             None => calm(now, view, found),
         },
         (None, [one]) => (one.handling().tone(), one.title(), one.sentence(now)),

@@ -8,10 +8,14 @@ use crate::words::{count, names};
 /// The title of a page while checks are blind.
 pub(crate) const BLIND: &str = "Probity is blind";
 
-/// Says how many checks have only silent or sick probers, if any has.
+/// The headline of a coordinator that cannot confirm its state, in place of "all up".
+pub(crate) const NOT_LIVE: &str =
+    "This coordinator reaches no majority, so it does not know what is up now.";
+
+/// Says how many checks are blind, if any is.
 pub(crate) fn blindness(status: &Status) -> Option<String> {
     let blind = Some(status.checks.blind as u64).filter(|blind| *blind > 0)?;
-    Some(format!("{BLIND}: no working prober runs {}.", count(blind, "check")))
+    Some(format!("{BLIND}: it gets no results of {}.", count(blind, "check")))
 }
 
 /// Names the coordinators that are known not to answer, if there are any.

@@ -11,8 +11,8 @@ use crate::charts::strip;
 use crate::downtime::Timing;
 use crate::marks::{Mark, mark};
 use crate::search::Grouping;
-use crate::shell::{game_day_path, probe_path};
-use crate::times::{Now, ago};
+use crate::shell::{Site, game_day_path, probe_path};
+use crate::times::ago;
 use crate::words::{duration, names, optional, percent, text};
 
 /// The overview shows each probe's uptime and alert coverage only if there are at most this many
@@ -126,7 +126,8 @@ pub(crate) fn folded(trends: &[Trend], by: Grouping) -> Markup {
 }
 
 /// Shows which probes can page a person, and whether a game day has tested the alerts.
-pub(crate) fn coverage(trends: &[Trend], game_days: &List<GameDay>, now: Now<'_>) -> Markup {
+pub(crate) fn coverage(trends: &[Trend], game_days: &List<GameDay>, site: &Site) -> Markup {
+    let now = site.now();
     let (with, without): (Vec<_>, Vec<_>) = trends.iter().partition(|probe| probe.can_page);
     let named = |probes: &[&Trend]| names(probes.iter().map(|probe| probe.name.as_str()));
     let newest = game_days.items.iter().find(|day| day.status.phase == GameDayPhase::Ended);
@@ -134,7 +135,8 @@ pub(crate) fn coverage(trends: &[Trend], game_days: &List<GameDay>, now: Now<'_>
         section {
             h2 { "Would somebody be paged?" }
             p.prose {
-                @if !with.is_empty() { "Yes for " b { (named(&with)) } ". " }
+                @if !site.is_live { "Not known: this coordinator reaches no majority. " }
+                @else if !with.is_empty() { "Yes for " b { (named(&with)) } ". " }
                 @if !without.is_empty() { "Not for " b { (named(&without)) } ". " }
                 @if let Some(day) = newest {
                     "The newest " a href=(game_day_path(&day.metadata)) { "game day" } ", "

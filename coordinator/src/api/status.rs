@@ -319,7 +319,7 @@ pub(super) fn combine(head: Head, overview: Overview, seen: Seen, survey: Survey
     let (o, total) = (overview, &survey.runs);
     if status.checks.blind > 0 {
         let checks = count_checks(status.checks.blind);
-        found.0.insert(0, format!("Probity is blind: no working prober runs {checks}").into());
+        found.0.insert(0, format!("Probity is blind: it gets no results of {checks}").into());
     }
     if total.unexplained != 0 {
         found.add(format!("{} runs are unexplained: a bug, please report it", total.unexplained));

@@ -5,6 +5,7 @@
 //! Only one membership change is in progress at a time. The operator retries that change until it
 //! is complete, as a person would.
 
+use probity_core::{COMMAND_VERSION, LAST_RELEASE_VERSION};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_replica::Status;
@@ -232,7 +233,7 @@ impl World {
             .members
             .iter()
             .filter_map(|m| m.node.as_ref())
-            .any(|n| n.replica().state().meta().version >= 2);
+            .any(|n| n.replica().state().meta().version >= COMMAND_VERSION);
         match turn / 8 % 5 {
             0 | 1 if !raised => {
                 if let Some((leader, _)) = self.group() {
@@ -240,18 +241,24 @@ impl World {
                     self.request(
                         leader,
                         Request::Propose(
-                            command(Op::SetClusterVersion(SetClusterVersion { version: 2 })),
+                            command(Op::SetClusterVersion(SetClusterVersion {
+                                version: COMMAND_VERSION,
+                            })),
                             Waiter::Operator,
                         ),
                     );
                 }
             }
             step => {
-                let build = if step == 4 || raised && step < 3 { 1 } else { 2 };
+                let build = if step == 4 || raised && step < 3 {
+                    LAST_RELEASE_VERSION
+                } else {
+                    COMMAND_VERSION
+                };
                 let member = &mut self.members[m];
                 if member.node.is_some() && member.build != build {
                     member.build = build;
-                    self.counts.add(if build == 2 {
+                    self.counts.add(if build == COMMAND_VERSION {
                         "member started with a newer build"
                     } else {
                         "member started with an older build"

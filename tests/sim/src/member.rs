@@ -324,7 +324,7 @@ impl World {
         match failure {
             Some(OpenFailure::Version) => {
                 self.counts.add("downgrade refused");
-                member.build = 2;
+                member.build = probity_core::COMMAND_VERSION;
                 self.after(100_000, Event::StartMember { m });
             }
             Some(OpenFailure::Removed) => self.retire(m),

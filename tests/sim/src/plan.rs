@@ -1,6 +1,8 @@
 //! The plan of one run, drawn from its seed: how many hosts, which faults, and how often. Each run
 //! leaves some kinds of faults out, because one fault can hide the effect of another.
 
+use probity_core::{COMMAND_VERSION, LAST_RELEASE_VERSION};
+
 use crate::net::LinkQuality;
 use crate::rng::Rng;
 
@@ -188,8 +190,7 @@ impl Plan {
         };
         plan.faults.extend(LIMITS.iter().filter(|_| rng.percent(40)));
         plan.faults.extend(rng.percent(40).then_some(Fault::StateDamage));
-        // A cluster at command version 1 refuses such a route.
-        plan.has_timed_route = !plan.has(Fault::Upgrade) && rng.percent(50);
+        plan.has_timed_route = rng.percent(50);
         plan
     }
 
@@ -216,7 +217,7 @@ impl Plan {
 
     /// The command version that the members understand at first.
     pub(crate) fn first_build(&self) -> u32 {
-        if self.has(Fault::Upgrade) { 1 } else { probity_core::COMMAND_VERSION }
+        if self.has(Fault::Upgrade) { LAST_RELEASE_VERSION } else { COMMAND_VERSION }
     }
 
     pub(crate) fn has(&self, fault: Fault) -> bool {

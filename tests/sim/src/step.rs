@@ -172,7 +172,7 @@ impl World {
         match error {
             Some(Fatal::Version { .. }) => {
                 self.counts.add("older build stopped by the cluster's version");
-                member.build = 2;
+                member.build = probity_core::COMMAND_VERSION;
                 self.crash_member(m, false);
             }
             Some(Fatal::Removed { .. }) => self.retire(m),

@@ -3,20 +3,47 @@
 //! Another test switches on deliberate bugs, one at a time. Each bug must make a seed fail, which
 //! shows that the simulation can find bugs.
 
-use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use probity_sim::{BUGS, Bug, Counts, Report, run};
+use probity_sim::{BUGS, Bug, Counts, Report, run, run_bad_day};
 
-/// The number of seeds in one test run.
+/// The usual number of seeds. These are enough to meet everything in `WANTED`.
 const SEEDS: u64 = 300;
+/// The usual number of bad days: each trouble alone, and each pair once.
+const BAD_DAYS: u64 = 91;
 
-/// Runs one simulation for each seed in `0..seeds`, in parallel. Stops early if a simulation breaks
+type Simulation = fn(u64, Option<Bug>) -> Report;
+
+/// `PROBITY_SEEDS` seeds, or else `usual`, from `PROBITY_FIRST_SEED`.
+fn chosen_seeds(usual: u64) -> Range<u64> {
+    let number = |name| Some(std::env::var(name).ok()?.parse::<u64>().expect(name));
+    let first = number("PROBITY_FIRST_SEED").unwrap_or(0);
+    first..first + number("PROBITY_SEEDS").unwrap_or(usual)
+}
+
+/// Returns the summed event counts. `flags` select the simulation on the command line.
+fn assert_no_violation(simulation: Simulation, seeds: Range<u64>, flags: &str) -> Counts {
+    let (counts, failure) = run_seeds(simulation, seeds, None);
+    if let Some(Report { seed, violation: Some(v), .. }) = failure {
+        panic!(
+            "seed {seed} broke {} at {} us: {}\nagain: cargo run --release -p probity-sim -- \
+             --from {seed} --seeds 1 {flags}",
+            v.rule, v.at_us, v.detail
+        );
+    }
+    for (what, n) in counts.iter() {
+        println!("{n:>12}  {what}");
+    }
+    counts
+}
+
+/// Runs one simulation for each of `seeds`, in parallel. Stops early if a simulation breaks
 /// a rule. Returns the summed event counts of all simulations, and the report of the failed
 /// simulation, if any.
-fn run_seeds(seeds: u64, bug: Option<Bug>) -> (Counts, Option<Report>) {
-    let next = AtomicU64::new(0);
+fn run_seeds(run: Simulation, seeds: Range<u64>, bug: Option<Bug>) -> (Counts, Option<Report>) {
+    let next = AtomicU64::new(seeds.start);
     let all: Mutex<(Counts, Option<Report>)> = Mutex::default();
     let threads = std::thread::available_parallelism().map_or(1, |n| n.get());
     std::thread::scope(|scope| {
@@ -24,14 +51,14 @@ fn run_seeds(seeds: u64, bug: Option<Bug>) -> (Counts, Option<Report>) {
             scope.spawn(|| {
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= seeds {
+                    if seed >= seeds.end {
                         break;
                     }
                     let report = run(seed, bug);
                     let mut all = all.lock().expect("no panic");
                     all.0.merge(&report.counts);
                     if report.violation.is_some() {
-                        next.store(seeds, Ordering::Relaxed);
+                        next.store(seeds.end, Ordering::Relaxed);
                         all.1.get_or_insert(report);
                     }
                 }
@@ -126,17 +153,10 @@ const WANTED: &[&str] = &[
 
 #[test]
 fn every_rule_holds_under_faults_and_the_cluster_recovers() {
-    let (counts, failure) = run_seeds(SEEDS, None);
-    if let Some(report) = failure {
-        let v = report.violation.expect("a failure");
-        panic!(
-            "seed {} broke {} at {} us: {}\nagain: cargo run --release -p probity-sim -- --from {} \
-             --seeds 1",
-            report.seed, v.rule, v.at_us, v.detail, report.seed
-        );
-    }
-    for (what, n) in counts.iter() {
-        println!("{n:>12}  {what}");
+    let seeds = chosen_seeds(SEEDS);
+    let counts = assert_no_violation(run, seeds.clone(), "");
+    if seeds != (0..SEEDS) {
+        return;
     }
     let never: Vec<&str> = WANTED.iter().copied().filter(|what| counts.get(what) == 0).collect();
     assert_eq!(never, [""; 0], "these faults were never injected");
@@ -179,15 +199,46 @@ const WITHIN: &[(Bug, u64)] = &[
     (Bug::RowNumbersReused, 30),
 ];
 
-#[test]
-fn known_bugs_are_found() {
-    let listed: BTreeMap<Bug, &str> = BUGS.iter().map(|(name, bug)| (*bug, *name)).collect();
-    assert_eq!(WITHIN.len(), listed.len(), "every bug needs a number of seeds");
-    for (bug, seeds) in WITHIN {
-        let (_, failure) = run_seeds(*seeds, Some(*bug));
-        let report =
-            failure.unwrap_or_else(|| panic!("{} was not found within {seeds} seeds", listed[bug]));
-        let v = report.violation.expect("a failure");
-        println!("{}: seed {} broke {}: {}", listed[bug], report.seed, v.rule, v.detail);
+/// The deliberate bugs that lose a page. The judge of rule R17 must find each within `BAD_DAYS`.
+const ON_BAD_DAYS: &[Bug] = &[
+    Bug::VotesNeverAge,
+    Bug::SickProbersBlockQuorum,
+    Bug::BlindPageUnrouted,
+    Bug::HostClockKept,
+    Bug::StuckCoordinatorKept,
+    Bug::BacklogAtOnce,
+];
+
+mod bad_days {
+    use super::*;
+
+    #[test]
+    fn no_outage_goes_untold() {
+        assert_no_violation(run_bad_day, chosen_seeds(BAD_DAYS), "--bad-days");
+    }
+}
+
+mod put_back_bugs {
+    use super::*;
+
+    #[test]
+    fn known_bugs_are_found() {
+        let mut hidden = Vec::new();
+        for (name, bug) in BUGS {
+            let (_, failure) = match WITHIN.iter().find(|(known, _)| known == bug) {
+                Some((_, seeds)) => run_seeds(run, 0..*seeds, Some(*bug)),
+                None if ON_BAD_DAYS.contains(bug) => {
+                    run_seeds(run_bad_day, 0..BAD_DAYS, Some(*bug))
+                }
+                None => panic!("{name} is neither in WITHIN nor in ON_BAD_DAYS"),
+            };
+            match failure {
+                Some(Report { seed, violation: Some(v), .. }) => {
+                    println!("{name}: seed {seed} broke {}: {}", v.rule, v.detail);
+                }
+                _ => hidden.push(*name),
+            }
+        }
+        assert_eq!(hidden, [""; 0], "these bugs were not found");
     }
 }

@@ -100,6 +100,7 @@ pub(crate) fn of_blindness(state: &State, namespace: &str) -> Blind {
     Blind {
         since_us: paged().map(|blindness| blindness.since_us).min().unwrap_or(state.now()),
         checks: paged().map(|blindness| blindness.checks).sum(),
+        examples: Vec::new(),
     }
 }
 
@@ -117,6 +118,14 @@ fn gather(state: &State, alert: &AlertRecord, problem: Problem, outage: Option<B
 /// Returns the evidence of an open episode as it is now.
 pub(super) fn present(state: &State, episode: &EpisodeRecord) -> Option<AlertEvidence> {
     let mut evidence = episode.evidence.clone()?;
+    if let Some(Problem::Blind(blind)) = &mut evidence.problem {
+        blind.checks = match state.blind_alerts.iter().find(|alert| alert.episode == episode.id) {
+            Some(alert) => alert.checks,
+            None => of_blindness(state, &episode.namespace).checks,
+        };
+        let still_blind = blind.examples.iter().filter_map(|e| state.blind_checks.get(&e.check));
+        blind.examples = still_blind.cloned().collect();
+    }
     measure(state, &episode.namespace, episode, episode.outage.as_ref(), &mut evidence);
     Some(evidence)
 }
@@ -129,9 +138,6 @@ fn measure(
     outage: Option<&BadRuns>,
     evidence: &mut AlertEvidence,
 ) {
-    if let Some(Problem::Blind(blind)) = &mut evidence.problem {
-        blind.checks = of_blindness(state, namespace).checks;
-    }
     if let Some(Problem::Burn(burn)) = &mut evidence.problem {
         measure_burn(state, namespace, alert.source().label().1, outage, burn);
     }

@@ -8,6 +8,7 @@
 pub(crate) mod acknowledgements;
 mod after_maintenance;
 pub mod annotations;
+pub(crate) mod blind;
 pub mod context;
 pub(crate) mod episodes;
 pub(crate) mod evidence;
@@ -22,6 +23,7 @@ pub mod no_quorum;
 pub mod outage;
 pub mod outbox;
 pub(crate) mod outlasting;
+pub(crate) mod past_outages;
 pub mod probe_alerts;
 pub mod reach;
 pub(crate) mod rehearsals;

@@ -16,6 +16,17 @@ pub(super) fn matches(route: &RouteSpec, labels: &Labels) -> bool {
     labels::has_all(labels, &route.r#match)
 }
 
+/// Whether the reminders and the escalation of a route apply to an episode.
+pub(super) fn follows(episode: &EpisodeRecord, route: &TimedRoute) -> bool {
+    episode.inheritance.as_ref().is_some_and(|inherited| inherited.routes.contains(&route.name))
+        || only_receiver(episode).is_none() && matches(&route.spec, &episode.labels)
+}
+
+/// The receiver of an episode that is meant for that one alone, whatever its labels are.
+pub(super) fn only_receiver(episode: &EpisodeRecord) -> Option<&String> {
+    Some(&episode.inheritance.as_ref()?.receiver).filter(|receiver| !receiver.is_empty())
+}
+
 /// All receivers that a route names, including those of its escalation.
 pub fn receivers(route: &RouteSpec) -> impl Iterator<Item = &String> {
     route.receivers.iter().chain(route.escalate.iter().flat_map(|step| &step.receivers))

@@ -10,7 +10,8 @@ use probity_proto::key;
 use probity_proto::times::duration;
 use probity_proto::v1::*;
 
-use super::{AlertSource, labels, probe_alerts};
+use super::named::named;
+use super::{AlertSource, labels, probe_alerts, routes};
 use crate::checks;
 use crate::refusal::refused;
 use crate::slo::{self, policy};
@@ -127,6 +128,12 @@ fn labels_of_alert(
     namespace: &str,
     alert: &str,
 ) -> Result<BTreeMap<String, String>, Refused> {
+    // The silence of one receiver's alert about blind checks must not mute those of other teams.
+    let firing =
+        named(state, namespace, alert).first().and_then(|a| state.episodes.get(&a.episode));
+    if let Some(episode) = firing.filter(|episode| routes::only_receiver(episode).is_some()) {
+        return Ok(episode.labels.clone());
+    }
     let (source, rule) = match alert.rsplit_once('/') {
         Some((source, rule)) => (source, Some(rule)),
         None => (alert, None),

@@ -15,6 +15,7 @@ use probity_proto::v1::*;
 
 use crate::alerting::{self, annotations, probe_alerts, slo_alerts};
 use crate::cluster::{access, clocks, members, silent_members, state_differences, upgrade};
+use crate::checks::recency;
 use crate::fleet::{self, blindness, lost_slots, prober_health, push, rebalance, rows};
 use crate::gameday::launch;
 use crate::refusal::refused;
@@ -45,6 +46,7 @@ pub fn apply(state: &mut State, index: u64, command: &Command) -> CommandResult 
         state.meta_mut().time_us = command.time_us;
         log_gap::note(state, before);
     }
+    recency::note_gap(state, before);
     // Maintenance windows begin and end first, because the command's rows may fall into them.
     windows::advance(state);
     if let Some(answered) = requests::find(state, &command.actor, &command.request_id) {
@@ -169,6 +171,7 @@ fn follow_up(state: &mut State, before: i64) {
     rebalance::continue_rebalance(state);
     lost_slots::apply_deadlines(state);
     push::apply_deadlines(state, before);
+    blindness::continue_round(state);
     let turned = std::mem::take(&mut state.current.turned);
     prober_health::compare_suspects(state, &turned);
     slo_alerts::evaluate(state);
@@ -176,7 +179,7 @@ fn follow_up(state: &mut State, before: i64) {
     probe_alerts::late::record_outages(state);
     state_differences::resolve_due(state);
     silent_members::alert_due(state);
-    blindness::page_due(state);
+    blindness::version_2::page_due(state);
     drills::advance(state);
     alerting::incidents::joining::update(state);
     alerting::outlasting::update(state);

@@ -8,6 +8,7 @@ use probity_proto::slots::Schedule;
 use probity_proto::v1::*;
 use prost::Message;
 
+use super::recency;
 use crate::state::facts::{Fact, LateSlots};
 pub(crate) use crate::state::slots::{GIVEN_UP_AFTER_US, SlotSpan, is_complete, next_action_at};
 pub use crate::state::slots::{SPOOL_AGE_US, end_n, last_end_n, schedule};
@@ -51,6 +52,9 @@ pub(crate) fn outline(a: &AssignmentRecord) -> AssignmentRecord {
         next_n,
         first_n,
         thresholds_us,
+        stale,
+        awaited_from_us: _,
+        result_us: _,
         good: _,
         bad: _,
         missed: _,
@@ -71,6 +75,7 @@ pub(crate) fn outline(a: &AssignmentRecord) -> AssignmentRecord {
         until_us: *until_us,
         first_n: *first_n,
         next_n: *next_n,
+        stale: *stale,
         thresholds_us: thresholds_us.clone(),
         ..AssignmentRecord::default()
     }
@@ -152,6 +157,7 @@ pub(crate) fn start(state: &mut State, check: &CheckRecord, prober: &str) {
         from_us,
         first_n,
         next_n: first_n,
+        awaited_from_us: recency::now(state),
         spec: check.spec.as_ref().map(|s| s.encode_to_vec().into()).unwrap_or_default(),
         timeout_us: check.spec.as_ref().map_or(0, |s| s.timeout_us),
         thresholds_us: check.thresholds_us.clone(),

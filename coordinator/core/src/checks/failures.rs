@@ -61,7 +61,7 @@ pub(super) fn note_end(
 pub(crate) fn find(state: &State, check: &str, during: &Range<i64>) -> Vec<Failure> {
     let rule = verdict::rule(state, check);
     let (mut streaks, mut probers) = (Vec::new(), 0);
-    for a in assign::of_check(state, check).filter(|a| a.until_us == 0) {
+    for a in verdict::deciding(state, check) {
         probers += 1;
         let voter = state.voters.get(&pair_key(check, &a.prober));
         if let Some((voter, prober)) = voter.zip(state.probers.get(&a.prober)) {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
 use super::assign;
@@ -36,18 +37,31 @@ pub fn from_votes(quorum: u32, voices: &[Verdict]) -> Verdict {
     }
 }
 
+/// The assignments that count for the quorum of a check. Probers that are sick or have no recent
+/// result are left out, so that the others decide without them.
+pub(crate) fn deciding<'a>(
+    state: &'a State,
+    check: &str,
+) -> impl Iterator<Item = &'a AssignmentRecord> {
+    let all_count =
+        !state.follows(Rule::HealthyProbersDecide) || bugs::is_active(Bug::SickProbersBlockQuorum);
+    let open = assign::of_check(state, check).filter(|a| a.until_us == 0);
+    open.filter(move |a| all_count || !a.stale && is_witness(state, &a.prober))
+}
+
 /// Updates the verdict of a check after a change that was observed at `seen_at_us`.
 pub(crate) fn update(state: &mut State, check: &str, seen_at_us: i64, clock_error_us: u64) {
     let Some(record) = state.checks.get(check) else { return };
     let (rule, old) = (rule(state, check), record.verdict());
-    let open = || assign::of_check(state, check).filter(|a| a.until_us == 0);
+    let open = || deciding(state, check);
     // A move to another prober says nothing about the target, so it must not change the verdict.
     let voice = |a: &AssignmentRecord| match effective_vote(state, check, &a.prober) {
         Verdict::Unknown if is_newcomer(state, a, &rule) => old,
         vote => vote,
     };
     let voices: Vec<Verdict> = open().map(voice).collect();
-    let new = from_votes(rule.quorum, &voices);
+    let is_blind = state.follows(Rule::BlindWithoutResults) && state.blind_checks.holds(check);
+    let new = if is_blind { Verdict::Unknown } else { from_votes(rule.quorum, &voices) };
     if old == new {
         return;
     }

@@ -9,12 +9,11 @@ use probity_proto::v1::*;
 use prost::Message;
 
 use super::assign::{self, SlotSpan};
-use super::{failures, verdict};
+pub(crate) use super::recency::LATE_US;
+use super::{failures, recency, verdict};
 use crate::state::{Rule, State};
-use crate::{pair_key, pair_prefix};
+use crate::{number_key, pair_key, pair_prefix};
 
-/// Outcomes older than this still count for the error budget, but never change a verdict.
-pub(crate) const LATE_US: i64 = 120 * 1_000_000;
 /// A prober abstains from voting on a check after it misses this many consecutive runs.
 const MISSED_ABSTAINS: u32 = 3;
 /// How many outcomes are kept per check and prober.
@@ -37,6 +36,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     let first_timely = schedule.first_at_or_after(state.now() - LATE_US);
     let key = pair_key(&a.check, &a.prober);
     let notes_failures = state.follows(Rule::DownForNeedsRuns);
+    let is_stale = a.stale && state.assignments.get(&number_key(a.id)).is_some_and(|a| a.stale);
     if state.voters.get(&key).is_none() {
         state.voters.put(VoterRecord {
             check: a.check.clone(),
@@ -64,7 +64,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     }
     let before = voter.voice();
     let (next, after) = count_streak(voter, span, &rule, schedule.due(last_n));
-    if next == before || last_n < first_timely {
+    if next == before || last_n < first_timely || is_stale {
         if state.follows(Rule::NewcomerUpholdsVerdict) && before == Verdict::Unknown {
             // The time in which a new prober upholds the verdict may be over.
             verdict::update(state, &a.check, state.now(), 0);
@@ -127,6 +127,32 @@ pub(crate) fn abstain(state: &mut State, prober: &str) {
             (voter.good_streak, voter.bad_streak, voter.failing_since_us) = (0, 0, 0);
         }
     }
+}
+
+/// Withdraws the votes on a check whose probers have no recent result. A sick prober keeps its
+/// vote, which does not count, but shows when the prober recovers.
+pub(crate) fn withdraw_stale(state: &mut State, check: &str) {
+    let Some(record) = state.checks.get(check) else { return };
+    let has_aged = |a: &&AssignmentRecord| {
+        let from_us =
+            if a.awaited_from_us == 0 { record.awaited_from_us } else { a.awaited_from_us };
+        recency::expiry_us(record, from_us.max(a.result_us)) <= recency::now(state)
+            && state.probers.get(&a.prober).is_some_and(|prober| !prober.sick)
+    };
+    let voting = assign::of_check(state, check).filter(|a| a.until_us == 0 && !a.stale);
+    let aged: Vec<_> =
+        voting.filter(has_aged).map(|a| (a.id, pair_key(check, &a.prober))).collect();
+    if aged.is_empty() {
+        return;
+    }
+    for (id, key) in aged {
+        assign::update(state, id, |a| a.stale = true);
+        if let Some(voter) = state.voters.get_mut(&key) {
+            voter.voice = Verdict::Unknown as i32;
+        }
+    }
+    state.current.turned.insert(check.to_owned());
+    verdict::update(state, check, state.now(), 0);
 }
 
 /// Drops the votes of probers that no longer run the check.

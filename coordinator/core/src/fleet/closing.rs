@@ -5,7 +5,7 @@
 use probity_proto::v1::*;
 
 use crate::checks::account::merge_counts;
-use crate::checks::assign;
+use crate::checks::{assign, recency};
 use crate::state::{State, desired_changes};
 use crate::{number_key, slo};
 
@@ -15,9 +15,11 @@ use crate::{number_key, slo};
 /// In that case, the assignment ends just after that slot.
 pub(crate) fn end(state: &mut State, id: u64) {
     let now = state.now();
-    let Some(prober) = state.assignments.get(&number_key(id)).map(|a| a.prober.clone()) else {
-        return;
-    };
+    let Some(a) = state.assignments.get(&number_key(id)) else { return };
+    let prober = a.prober.clone();
+    let check = a.check.clone();
+    let result_us = a.result_us;
+    recency::keep_result(state, &check, result_us);
     desired_changes::changed(state, &prober, id);
     assign::update(state, id, |a| {
         if a.until_us == 0 {

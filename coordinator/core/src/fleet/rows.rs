@@ -13,10 +13,10 @@ use probity_proto::reason::{self, Class};
 use probity_proto::v1::*;
 use prost::Message;
 
-use super::{closing, prober_health};
+use super::{blindness, closing, prober_health};
 use crate::alerting::probe_alerts;
 use crate::checks::assign::{self, SlotSpan};
-use crate::checks::votes;
+use crate::checks::{recency, votes};
 use crate::gameday::{lanes, step_runs};
 use crate::state::State;
 use crate::state::facts::{Fact, Moment};
@@ -287,6 +287,7 @@ fn count_as(
     });
     let span =
         SlotSpan { assignment: a, first_n, count, reason, slower_than: reported.slower_than };
+    recency::on_slots(state, &span);
     slo::ledger::on_slots(state, &span);
     history::on_slots(state, &span, reported.row);
     lanes::on_slots(state, &span);
@@ -307,4 +308,7 @@ fn count_as(
     // The vote uses the reported reason even while the prober is sick. This is how a recovery is
     // noticed.
     votes::on_slots(state, &SlotSpan { reason: reported.reason, ..span }, reported.row);
+    if reason.class() != Class::Missed && blindness::is_blind(state, &a.check) {
+        blindness::on_result(state, &a.check);
+    }
 }

@@ -69,7 +69,11 @@ fn put(state: &mut State, fleet: &placement::Fleet, mut new: CheckRecord) {
     }
     match state.checks.get(&new.check) {
         Some(old) => {
+            // A shorter interval must not make the newest result too old at once.
+            let waits_anew =
+                new.interval_us < old.interval_us && !blindness::is_blind(state, &new.check);
             new = CheckRecord {
+                awaited_from_us: if waits_anew { 0 } else { old.awaited_from_us },
                 generation: old.generation + u64::from(changed),
                 created_at_us: old.created_at_us,
                 verdict: old.verdict,

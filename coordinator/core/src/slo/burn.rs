@@ -19,7 +19,7 @@ use probity_proto::v1::*;
 
 use super::buckets::{self, scaled};
 use super::{budget, counts_runs, feed, find, ledger, unit};
-use crate::checks::{self, assign};
+use crate::checks::{self, assign, verdict};
 use crate::state::{Rule, State};
 use crate::table::path_key;
 
@@ -103,8 +103,21 @@ pub(crate) fn over(
     let planned = sum.planned + slots_milli(state, record, slo, before) / 1_000;
     let mut burn =
         Burn { planned, bad: sum.bad, missed: sum.missed, good: sum.good, burn_milli: 0 };
-    burn.burn_milli = rate_milli(sum.bad, burn.known(), slo);
+    if sum.bad > 0 {
+        let awaited = burn.known().saturating_sub(stale_slots(state, record, slo, start as i64));
+        burn.burn_milli = rate_milli(sum.bad, awaited.max(sum.bad + sum.good), slo);
+    }
     burn
+}
+
+/// Counts the unreported slots since `from_us` of probers without a recent result. If they counted
+/// as good, they would hide the bad runs of the other probers.
+fn stale_slots(state: &State, record: &LedgerRecord, slo: &SloSpec, from_us: i64) -> u64 {
+    let unreported = |a: &AssignmentRecord| {
+        let first_n = assign::schedule(a).first_at_or_after(from_us).max(a.next_n);
+        assign::end_n(a, state.now()).saturating_sub(first_n)
+    };
+    assign::of_probe(state, &record.namespace, &slo.probe).filter(|a| a.stale).map(unreported).sum()
 }
 
 /// Returns the burn rate, in thousandths, if `bad` of `all` runs are bad.
@@ -350,7 +363,7 @@ pub(crate) struct Witnesses {
 pub(crate) fn witnesses(state: &State, namespace: &str, slo: &SloSpec, since: i64) -> Witnesses {
     let mut found = Witnesses::default();
     for check in checks::of_probe(state, namespace, &slo.probe) {
-        for a in assign::of_check(state, &check).filter(|a| a.until_us == 0) {
+        for a in verdict::deciding(state, &check) {
             found.assigned.insert(a.prober.clone());
             let voter = state.voters.get(&crate::pair_key(&check, &a.prober));
             let was_slow =

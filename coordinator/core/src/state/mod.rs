@@ -222,7 +222,7 @@ state! {
     /// The alerts. There are four kinds:
     ///
     /// - Alerts from rules. A rule has one record for each SLO or check that it watches.
-    /// - Alerts about a sick or silent prober, and about checks that no working prober runs.
+    /// - Alerts about a sick or silent prober, and about blind checks.
     /// - Alerts about a discovery that lost many targets and needs an operator's approval.
     /// - Alerts about a member that is silent, or whose state differs.
     ///
@@ -299,7 +299,9 @@ state! {
     /// burn rates of one alert.
     game_day_lanes: GameDayLaneRecord = 124,
         key |r| path_key([&r.namespace, &r.subject, &r.game_day]);
-    /// The checks that no working prober runs.
+    /// The alerts about blind checks.
+    blind_alerts: BlindAlertRecord = 240, key |r| pair_key(&r.audience, &r.wave.to_string());
+    /// The checks without recent results.
     blind_checks: BlindCheckRecord = 140, key |r| Key::from(&r.check);
     /// The namespaces that have blind checks.
     blindness: BlindnessRecord = 141, key |r| Key::from(&r.namespace);

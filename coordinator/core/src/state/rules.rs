@@ -82,4 +82,8 @@ rules! {
     TwoKindsOfTime = 3;
     /// A check is blind if it has too few recent results, whatever the cause.
     BlindWithoutResults = 3;
+    /// Probers that are sick or have no recent result do not count for a quorum.
+    HealthyProbersDecide = 3;
+    /// An outage that was over when its runs were reported gets a ticket.
+    PastOutageTicket = 3;
 }

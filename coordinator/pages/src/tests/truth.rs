@@ -199,10 +199,7 @@ fn blindness_is_the_headline_and_cannot_wait() {
         let page = overview(&site, &view(&[(20, "unknown")], alerts));
 
         let [class, _, sentence, more] = head(&page);
-        assert_eq!(
-            [class, sentence],
-            [tone, "Probity is blind: no working prober runs 20 checks."]
-        );
+        assert_eq!([class, sentence], [tone, "Probity is blind: it gets no results of 20 checks."]);
         assert!(more.ends_with("since 03:10. 0 of 20 probes are known to be up."), "{more}");
         assert!(!more.contains("can wait") && !page.contains("Not paging"), "{page}");
     }
@@ -217,7 +214,7 @@ fn outage_that_a_prober_sees_comes_before_blind_checks() {
     let [_, _, sentence, more] = head(&overview(&site, &shown));
 
     assert_eq!(sentence, "Checkout has been down for 8 min in all 2 zones.");
-    assert!(more.contains("Probity is blind: no working prober runs 1 check."), "{more}");
+    assert!(more.contains("Probity is blind: it gets no results of 1 check."), "{more}");
 
     let mut shown = shown;
     shown.troubled[0].status.kind = "push".to_owned();

@@ -77,7 +77,7 @@ impl World {
         self.counts.add_n("paged for a damaged state", u64::from(has_paged));
         let is_repaired = self.counts.get("state repaired") > 0;
         // During an upgrade, a member takes the leader's state without a page.
-        let is_upgraded = self.plan.first_build() == 1;
+        let is_upgraded = self.plan.first_build() < probity_core::COMMAND_VERSION;
         match self.checks.damage.is_done {
             false if has_paged || is_repaired => {
                 Some("no state was damaged, but one was reported or replaced".to_owned())

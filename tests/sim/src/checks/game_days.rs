@@ -18,6 +18,10 @@ const LATE_START_US: i64 = 1_000_000;
 impl Checks {
     /// Judges the game days that have passed since the last call.
     pub(super) fn false_pass(&mut self, state: &State) -> Option<String> {
+        let is_covered = has_page_covered_by_earlier_step(state);
+        self.truth
+            .counts
+            .add_n("rare: only an earlier step's message covers a page", is_covered.into());
         for day in state.game_days.iter().filter(|day| day.result() == GameDayResult::Passed) {
             // The rules of command version 1 are known to pass without evidence.
             let (Some(plan), Some(_)) = (&day.plan, &day.evidence) else { continue };
@@ -34,6 +38,8 @@ impl Checks {
                 let fault = faults().map(|f| f.active_at_us).min()?
                     ..faults().map(|f| f.ended_at_us).max()?;
                 let first_undo_us = faults().map(|f| f.ended_at_us).min()?;
+                let is_late = fault.end - first_undo_us > LATE_START_US;
+                self.truth.counts.add_n("rare: an undo is late on one prober", is_late.into());
                 let mut own =
                     plan.expect.iter().filter(|e| e.step.is_empty() || e.step == step.name);
                 if let Some(why) =
@@ -91,6 +97,17 @@ impl Checks {
             Expect::Budget(_) => (good + bad == 0).then_some("no run was made"),
         }
     }
+}
+
+/// Whether an alert fired during a fault, and only a message from before that fault tells of it.
+fn has_page_covered_by_earlier_step(state: &State) -> bool {
+    state.outbox.iter().filter(|row| row.covered).any(|row| {
+        let fired_us = state.episodes.get(&row.episode).map_or(0, |episode| episode.fired_at_us);
+        state.faults.iter().any(|fault| {
+            (fault.active_at_us..fault.ended_at_us).contains(&fired_us)
+                && (1..fault.active_at_us).contains(&row.first_delivered_at_us)
+        })
+    })
 }
 
 fn episodes<'a>(state: &'a State, alert: &'a str) -> impl Iterator<Item = &'a EpisodeRecord> {

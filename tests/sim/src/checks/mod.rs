@@ -343,15 +343,17 @@ impl Checks {
             .push(row.resolved);
     }
 
+    fn has_arrived(&self, row: &OutboxRecord) -> bool {
+        let delivered = self.delivered.get(&(row.episode.clone(), row.receiver.clone()));
+        delivered.is_some_and(|d| d.contains(&row.resolved))
+    }
+
     /// R4: every notification arrives at least once, and no resolve is lost. Suppressed
     /// notifications are exempt, because they are not sent. So is an alert that the message of its
     /// group covers. Its resolve needs a message of its own, or that of another alert of the group.
     fn missing_notification(&self, state: &State) -> Option<String> {
         let is_sent = |row: &&OutboxRecord| !row.suppressed && (!row.covered || row.resolved);
-        let has_arrived = |row: &OutboxRecord| {
-            let delivered = self.delivered.get(&(row.episode.clone(), row.receiver.clone()));
-            delivered.is_some_and(|d| d.contains(&row.resolved))
-        };
+        let has_arrived = |row: &OutboxRecord| self.has_arrived(row);
         state.outbox.iter().filter(is_sent).find_map(|row| {
             let stands_for_row = |other: &OutboxRecord| {
                 (&other.receiver, other.group, other.resolved, other.delivered_at_us)

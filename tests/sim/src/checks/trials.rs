@@ -4,7 +4,7 @@
 //! then, so the simulation knows which pages must arrive, and which must not.
 
 use probity_core::alerting::{AlertSource, HasSource};
-use probity_core::{Rule, State, account, silent_members};
+use probity_core::{COMMAND_VERSION, State, account, silent_members};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 
@@ -183,7 +183,8 @@ impl World {
     }
 
     fn calm(&mut self, trial: &mut Trial, kind: Kind) -> Outcome {
-        let Some(state) = self.leader_state().filter(|state| state.follows(Rule::DownForNeedsRuns))
+        let Some(state) =
+            self.leader_state().filter(|state| state.meta().version == COMMAND_VERSION)
         else {
             self.continue_upgrade();
             return within(*trial, PATIENCE_S, false, Outcome::Waits, "the upgrade does not end");
@@ -210,11 +211,13 @@ impl World {
 
     /// Restarts one member that has the older build. If none has, raises the command version.
     fn continue_upgrade(&mut self) {
-        if let Some(m) = self.members.iter().position(|m| m.node.is_some() && m.build < 2) {
-            self.members[m].build = 2;
+        if let Some(m) =
+            self.members.iter().position(|m| m.node.is_some() && m.build < COMMAND_VERSION)
+        {
+            self.members[m].build = COMMAND_VERSION;
             self.crash_member(m, false);
         } else if let Some(leader) = self.leader() {
-            let op = Op::SetClusterVersion(SetClusterVersion { version: 2 });
+            let op = Op::SetClusterVersion(SetClusterVersion { version: COMMAND_VERSION });
             self.request(leader, Request::Propose(command(op), Waiter::Operator));
         }
     }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use probity_core::alerting::outage::{self, Outage, Status};
 use probity_core::alerting::{AlertSource, HasSource, incidents};
-use probity_core::{Rule, State, assign, checks, slo};
+use probity_core::{State, assign, checks, slo};
 use probity_proto::check::CheckName;
 use probity_proto::reason::{Class, from_number};
 use probity_proto::v1::command::Op;
@@ -48,9 +48,6 @@ pub(crate) struct Truth {
     /// For each assignment and slot: whether its committed report says that the run was bad. A
     /// prober that restarts can run a slot again, with another result.
     reported: BTreeMap<(u64, u64), bool>,
-    /// For each SLO: the average time per run that command version 1 left. That version counts the
-    /// time between two assignments too, so the average can exceed the interval.
-    old_run_us: BTreeMap<String, i64>,
     pub(crate) counts: Counts,
 }
 
@@ -137,10 +134,6 @@ impl Truth {
     /// Judges "the budget is gone at". A budget is a time of full outage, and each bad run spends
     /// at most one interval of it. While all runs fail, the rest goes by with the clock.
     fn false_forecast(&mut self, state: &State, ledger: &LedgerRecord) -> Option<String> {
-        if !state.follows(Rule::BudgetIgnoresGaps) {
-            let run_us = (ledger.scheduled_us * 1_000_000).checked_div(ledger.scheduled_micro);
-            self.old_run_us.insert(ledger.slo.clone(), run_us.unwrap_or(0) as i64);
-        }
         let gone_us = slo::budget_gone_at_us(state, &ledger.namespace, &ledger.slo)?;
         let (_, spec) = slo::find(state, &ledger.namespace, &ledger.slo)?;
         let (name, outage) = (&ledger.slo, ledger.outages.last()?);
@@ -148,8 +141,10 @@ impl Truth {
         let runs: Vec<&Run> = runs.flat_map(|(_, runs)| runs).collect();
         let interval_us = tolerance_us(&runs);
         let budget_us = spec.window_us as i64 / 1_000_000 * i64::from(1_000_000 - spec.target_ppm);
-        let run_us = interval_us.max(self.old_run_us.get(name).copied().unwrap_or(0));
-        let spent_us = runs.iter().filter(|run| run.is_bad).count() as i64 * run_us;
+        let has_gap = runs.windows(2).any(|two| two[1].due_us - two[0].due_us > 5 * interval_us);
+        self.counts
+            .add_n("rare: a forecast for a probe that had no runs for a while", has_gap.into());
+        let spent_us = runs.iter().filter(|run| run.is_bad).count() as i64 * interval_us;
         if !has_run_near(&runs, true, outage.last_us) {
             return Some(format!("the forecast of {name} counts from a run that did not fail"));
         }

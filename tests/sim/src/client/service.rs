@@ -128,7 +128,7 @@ impl World {
             && !ask.is_base()
             && op.is_multiple_of(4);
         let command = Command {
-            version: if is_new { 2 } else { 1 },
+            version: if is_new { probity_core::COMMAND_VERSION } else { 1 },
             request_id: request_id(client, op),
             actor: format!("client-{client}"),
             ..*command(wanted)

@@ -35,6 +35,9 @@ pub(super) fn of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Vec<Topic<
     if let Some(rehearsal) = &episode.rehearsal {
         return vec![Topic::GameDay { namespace, name: &rehearsal.game_day }];
     }
+    if let Some(inheritance) = &episode.inheritance {
+        return vec![Topic::Other { namespace, name: &inheritance.round, alert_name }];
+    }
     let probe = news::probe_of(state, episode);
     if ![labels::PROBE_DOWN, labels::PROBE_SLOW, labels::BUDGET_BURN].contains(&alert_name) {
         return vec![Topic::Other { namespace, name: probe.unwrap_or(&episode.slo), alert_name }];

@@ -137,7 +137,7 @@ pub(crate) fn count_slow(state: &State, check: &str, slow: &SlowerThan) -> Count
 /// firing alert resolves only when the share drops to 3/4 of what the rule allows.
 pub(super) fn slower(state: &State, check: &str, slow: &SlowerThan, fires: bool) -> Evidence {
     let counted = count_slow(state, check, slow);
-    let open = assign::of_check(state, check).filter(|a| a.until_us == 0);
+    let open = verdict::deciding(state, check);
     let expected: u64 = open.map(|a| slow.window_us / a.interval_us.max(1)).sum();
     if counted.all == 0 || counted.all * 2 < expected {
         return Evidence::Unknown;

@@ -2,20 +2,25 @@
 //! coordinator ran.
 //!
 //! Each `downFor` rule that would have fired gets an episode that is resolved at once, so the
-//! outage has an incident. No receiver is notified, because nothing is left to do.
+//! outage has an incident. That episode notifies no receiver: `past_outages.rs` sends a ticket.
 
 use std::collections::BTreeMap;
 
 use probity_proto::check::CheckName;
+use probity_proto::key;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
 use super::evidence::rules_of;
 use super::rules::labels_of;
-use crate::alerting::{AlertSource, episodes, evidence, outbox};
+use crate::alerting::{AlertSource, episodes, evidence, outbox, past_outages};
 use crate::checks::failures::{self, Failure};
+use crate::slo;
 use crate::state::State;
 use crate::table::path_key;
+
+/// A decision is overdue after this time and one interval. Earlier, the outage was just too short.
+const OVERDUE_US: i64 = 10 * 1_000_000;
 
 /// Examines the streaks of bad runs that have ended during this command.
 pub(crate) fn record_outages(state: &mut State) {
@@ -30,7 +35,25 @@ pub(crate) fn record_outages(state: &mut State) {
             for rule in rules_of(state, &check).to_vec() {
                 record(state, &check, &rule, &failure);
             }
+            report_for_slos(state, &check, &failure);
         }
+    }
+}
+
+fn is_overdue(state: &State, due_us: i64, failure: &Failure) -> bool {
+    state.now() - due_us > OVERDUE_US.saturating_add_unsigned(failure.runs.interval_us)
+}
+
+/// Reports a failure that the SLOs of its probe have learnt of too late for an alert.
+fn report_for_slos(state: &mut State, check: &str, failure: &Failure) {
+    let Some(CheckName { namespace, probe, .. }) = CheckName::parse(check) else { return };
+    let alerting = || slo::of_probe(state, namespace, probe).filter(|(_, slo)| !slo.no_alerts);
+    let episodes = |slo: &Resource| state.episodes.prefix(&key::prefix(&[namespace, &slo.name]));
+    let is_told = alerting().flat_map(|(slo, _)| episodes(slo)).any(|e| {
+        e.outage.is_some() && (e.resolved_at_us == 0 || e.resolved_at_us > failure.since_us)
+    });
+    if !is_told && alerting().next().is_some() && is_overdue(state, failure.until_us, failure) {
+        past_outages::report(state, namespace, probe, &failure.runs);
     }
 }
 
@@ -82,5 +105,8 @@ fn record(state: &mut State, check: &str, rule: &ProbeAlert, failure: &Failure) 
     if let Some(episode) = state.episodes.get_mut(&id) {
         episode.reported_late = true;
         (episode.outage, episode.evidence) = (found.outage, Some(found.evidence));
+    }
+    if is_overdue(state, failure.since_us.saturating_add_unsigned(*for_us), failure) {
+        past_outages::report(state, namespace, probe, &failure.runs);
     }
 }

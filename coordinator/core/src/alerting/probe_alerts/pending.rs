@@ -10,7 +10,7 @@ use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
 use crate::checks::votes::LATE_US;
-use crate::checks::{assign, job_schedule, verdict};
+use crate::checks::{job_schedule, verdict};
 use crate::pair_key;
 use crate::state::State;
 
@@ -43,7 +43,7 @@ pub(super) fn is_confirmed(state: &State, check: &str, until_us: i64) -> bool {
 /// moment, and the verdict misses the recovery.
 pub(super) fn relapsed_at_us(state: &State, check: &str) -> Option<i64> {
     let rule = verdict::rule(state, check);
-    let open: Vec<_> = assign::of_check(state, check).filter(|a| a.until_us == 0).collect();
+    let open: Vec<_> = verdict::deciding(state, check).collect();
     let of_prober = |a: &&AssignmentRecord| {
         let voter = state.voters.get(&pair_key(check, &a.prober))?;
         newest_recovery(voter, a.interval_us as i64, rule.recover_after)

@@ -41,7 +41,9 @@ fn due_rows(
         e.routed_at_us != 0
             && rehearsals::diverted_to(e).is_none()
             && e.acknowledgement.is_none()
-            && routes::matches(&route.spec, &e.labels)
+            && routes::follows(e, route)
+            // If each receiver of the route has its own alert, only the first one's escalates.
+            && routes::only_receiver(e).is_none_or(|only| route.spec.receivers.first() == Some(only))
     });
     let episodes: Vec<&EpisodeRecord> = episodes.collect();
     // An incident has one clock: a later alert does not start it again.

@@ -14,8 +14,8 @@ use crate::table::pair_key;
 /// Queues the reminders that are due. The time counts from a receiver's last delivery, so a broken
 /// receiver collects no reminders. The alerts of a group share one reminder.
 pub(super) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], timers: &mut Timers) {
-    let repeating = all.iter().map(|route| &route.spec).filter(|spec| spec.repeat_every_us != 0);
-    let repeating: Vec<&RouteSpec> = repeating.collect();
+    let repeating = all.iter().filter(|route| route.spec.repeat_every_us != 0);
+    let repeating: Vec<&TimedRoute> = repeating.collect();
     if repeating.is_empty() {
         return;
     }
@@ -51,7 +51,7 @@ pub(super) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], tim
 }
 
 /// The shortest `repeatEvery` that applies to a notification. `None` if it needs no reminder now.
-fn interval_us(state: &State, repeating: &[&RouteSpec], row: &OutboxRecord) -> Option<u64> {
+fn interval_us(state: &State, repeating: &[&TimedRoute], row: &OutboxRecord) -> Option<u64> {
     if row.resolved || row.delivered_revision != row.revision {
         return None;
     }
@@ -61,8 +61,8 @@ fn interval_us(state: &State, repeating: &[&RouteSpec], row: &OutboxRecord) -> O
         return None;
     }
     let own = repeating.iter().filter(|route| {
-        routes::matches(route, &episode.labels)
-            && routes::receivers(route).any(|name| *name == row.receiver)
+        routes::follows(episode, route)
+            && routes::receivers(&route.spec).any(|name| *name == row.receiver)
     });
-    own.map(|route| route.repeat_every_us).min()
+    own.map(|route| route.spec.repeat_every_us).min()
 }

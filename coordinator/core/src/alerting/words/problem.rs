@@ -1,5 +1,6 @@
 //! Words for each kind of problem: what is broken, how badly, why, and what to do.
 
+use probity_proto::check::CheckName;
 use probity_proto::times::{duration, moment};
 use probity_proto::units;
 use probity_proto::v1::alert_evidence::{
@@ -108,7 +109,12 @@ pub(super) fn describe(
             found.modes.join(", ")
         ),
         Some(Problem::StateDiffers(difference)) => state_differs(name, difference),
-        Some(Problem::Blind(counted)) => return blind(counted.checks),
+        Some(Problem::Blind(counted)) => return blind(namespace, counted),
+        Some(Problem::PastOutage(outage)) => format!(
+            "{subject} was down for {} from {}, and has recovered; Probity could not tell in time",
+            duration(outage.until_us.abs_diff(outage.from_us)),
+            moment(outage.from_us, now)
+        ),
         Some(Problem::MemberSilent(_)) => return member_silent(name, state),
         // A newer release knows more kinds of problems.
         None => format!("{} of {subject} fires", episode.rule),
@@ -224,13 +230,39 @@ fn budget(state: &State, episode: &EpisodeRecord) -> Option<String> {
     Some(format!("at the present rate the {window} budget is gone in {left}, at {at}"))
 }
 
-fn blind(checks: u64) -> Parts {
-    let noun = if checks == 1 { "check" } else { "checks" };
-    Parts {
-        extent: format!("{checks} {noun} without a working prober"),
+fn blind(namespace: &str, Blind { checks, examples, .. }: &Blind) -> Parts {
+    let noun = if *checks == 1 { "check" } else { "checks" };
+    let mut parts = Parts {
+        extent: format!("{checks} {noun} without results"),
         outlook: "an outage there would not alert".to_owned(),
         next_step: "`probity get probers` shows which probers are silent or sick".to_owned(),
         ..Parts::of_state("Probity", "blind")
+    };
+    let mut causes: Vec<String> = examples.iter().map(blind_cause).collect();
+    causes.sort_unstable();
+    causes.dedup();
+    parts.why = causes.join("; ");
+    // The readers of one namespace must not learn the names of another.
+    let names = examples.iter().filter_map(|example| CheckName::parse(&example.check));
+    let mut probes: Vec<&str> =
+        names.filter(|n| n.namespace == namespace).map(|n| n.probe).collect();
+    probes.dedup();
+    let Some(first) = probes.first() else { return parts };
+    let more = if *checks > examples.len() as u64 { " or the others" } else { "" };
+    parts.outlook = format!("an outage of {}{more} would not alert", probes.join(", "));
+    if examples.iter().any(|example| example.cause() != BlindCause::NoProber) {
+        parts.next_step =
+            format!("`probity describe probe {first} -n {namespace}` shows its probers and runs");
+    }
+    parts
+}
+
+fn blind_cause(blind: &BlindCheckRecord) -> String {
+    match blind.cause() {
+        BlindCause::NoProber => "no working prober".to_owned(),
+        BlindCause::Unplaceable => "no prober suits the probe".to_owned(),
+        BlindCause::Missed => format!("runs are missed: {}", blind.reason().label()),
+        BlindCause::Unreported => "reports are late or missing".to_owned(),
     }
 }
 

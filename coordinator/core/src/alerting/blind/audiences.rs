@@ -1,0 +1,199 @@
+//! Finds who must hear that a check is blind: the routes that match `ProbityBlind` itself, and each
+//! other receiver that an alert of the check would reach.
+
+use std::collections::BTreeSet;
+
+use probity_proto::bugs::{self, Bug};
+use probity_proto::severity::{self, PAGE, TICKET};
+use probity_proto::v1::*;
+use probity_proto::{ResourceKind, key};
+
+use crate::alerting::labels::Labels;
+use crate::alerting::tickets::{self, Ticket};
+use crate::alerting::{AlertSource, matchable, routes, silences};
+use crate::checks::account;
+use crate::state::State;
+use crate::state::resource_change::{After, Change};
+use crate::{maintenance, ranking, slo};
+
+/// The labels that differ between the alerts of one team.
+const NOT_INHERITED: [&str; 7] =
+    ["alertname", "namespace", "probe", "rule", "severity", "slo", "target"];
+
+/// Those who get one alert for all their blind checks.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Audience {
+    pub(super) namespace: String,
+    /// Empty: the receivers of the routes that match the alert.
+    pub(super) receiver: String,
+    pub(super) severity: String,
+    /// An Alertmanager finds the team by itself, so it needs the labels of the check's alerts.
+    pub(super) inherited: Labels,
+    /// The routes that lead from the check's alerts to this audience.
+    pub(super) routes: BTreeSet<String>,
+}
+
+impl Audience {
+    /// The audience of the routes of `namespace` that match `ProbityBlind`.
+    pub(super) fn general(namespace: &str, is_urgent: bool) -> Audience {
+        let severity = if is_urgent { PAGE } else { TICKET }.to_owned();
+        Audience { namespace: namespace.to_owned(), severity, ..Audience::default() }
+    }
+
+    pub(super) fn is_urgent(&self) -> bool {
+        severity::is_urgent(&self.severity)
+    }
+
+    /// The source in the name of the alert, such as `fleet:to-pager`.
+    pub(super) fn source(&self) -> String {
+        if self.receiver.is_empty() {
+            return AlertSource::Fleet.to_string();
+        }
+        if self.inherited.is_empty() {
+            return format!("fleet:to-{}", self.receiver);
+        }
+        let pairs = self.inherited.iter().map(|(name, value)| ranking::score(name, value));
+        format!("fleet:to-{}:{:x}", self.receiver, pairs.fold(0, u64::wrapping_add))
+    }
+
+    /// A ticket has a name of its own, so that it never stands in for a page.
+    pub(super) fn rule(&self) -> &'static str {
+        if self.is_urgent() { "blind" } else { "blind-ticket" }
+    }
+
+    pub(super) fn name(&self) -> String {
+        key::joined(&[&self.namespace, &self.source(), self.rule()])
+    }
+
+    pub(super) fn labels(&self) -> Labels {
+        let mut labels = self.inherited.clone();
+        labels.extend(tickets::labels_of(Ticket::Blind { namespace: &self.namespace }));
+        labels.insert("severity".to_owned(), self.severity.clone());
+        labels.insert("rule".to_owned(), self.rule().to_owned());
+        if !self.receiver.is_empty() {
+            labels.insert("receiver".to_owned(), self.receiver.clone());
+        }
+        labels
+    }
+}
+
+/// The audiences of one blind check.
+#[derive(Default)]
+pub(super) struct Found {
+    pub(super) audiences: Vec<Audience>,
+    /// Whether a silence or a maintenance holds some back.
+    pub(super) is_held: bool,
+}
+
+pub(super) fn find(state: &State, check: &CheckRecord, blind: &BlindCheckRecord) -> Found {
+    let namespace = check.namespace.as_str();
+    let source = AlertSource::Probe { probe: &check.probe, target: &check.target_key };
+    let is_muted = |alert: &EpisodeRecord| {
+        maintenance::hold(state, alert).is_some()
+            || silences::matching(state, alert).next().is_some()
+    };
+    let (held, free): (Vec<_>, Vec<_>) = own_alerts(state, check).into_iter().partition(is_muted);
+    let is_maintained = maintenance::hold(state, &alert(check, source, Labels::new())).is_some();
+    let is_held = is_maintained || !held.is_empty();
+    if is_held && free.is_empty() {
+        return Found { audiences: Vec::new(), is_held };
+    }
+    let mut alerts: Vec<Labels> = free.into_iter().map(|alert| alert.labels).collect();
+    if is_new_mistake(state, blind) {
+        for labels in &mut alerts {
+            labels.insert("severity".to_owned(), TICKET.to_owned());
+        }
+    }
+    alerts.sort_by_key(|labels| rank(&labels["severity"]));
+    let is_urgent = alerts.first().is_some_and(|labels| severity::is_urgent(&labels["severity"]))
+        || blind.cause() == BlindCause::NoProber && !is_held;
+    let paged_in = tickets::namespace_to_page(state, Ticket::Blind { namespace }, namespace);
+    let general = Audience::general(if is_urgent { paged_in } else { namespace }, is_urgent);
+    let mut audiences = vec![general];
+    if !bugs::is_active(Bug::BlindPageUnrouted) {
+        alerts.iter().for_each(|labels| add_receivers(state, namespace, labels, &mut audiences));
+    }
+    Found { audiences, is_held }
+}
+
+/// The highest severity has the lowest rank.
+fn rank(severity: &str) -> Option<usize> {
+    let level = severity::for_pagerduty(severity);
+    ["critical", "error", "warning", "info"].iter().position(|known| *known == level)
+}
+
+/// Whether a check has never run, because of a mistake that `apply` or `status` names.
+fn is_new_mistake(state: &State, blind: &BlindCheckRecord) -> bool {
+    use Reason::{AddressForbidden, NoPermission, SecretMissing, Unsupported};
+    let is_mistake = blind.cause() == BlindCause::Unplaceable
+        || [AddressForbidden, NoPermission, SecretMissing, Unsupported].contains(&blind.reason());
+    let runs = account::of_check(state, &blind.check, state.now());
+    is_mistake && runs.good + runs.bad == 0
+}
+
+/// Adds the receivers that an alert with these labels would reach. The first of `audiences` is the
+/// general one.
+fn add_receivers(state: &State, namespace: &str, labels: &Labels, audiences: &mut Vec<Audience>) {
+    let matching = |labels: Labels| {
+        routes::of_namespace(state, namespace).filter(move |(_, r)| routes::matches(r, &labels))
+    };
+    let mut told_anyway = BTreeSet::new();
+    if audiences[0].namespace == namespace {
+        told_anyway.extend(matching(audiences[0].labels()).flat_map(|(_, route)| &route.receivers));
+    }
+    for (resource, route) in matching(labels.clone()) {
+        for receiver in &route.receivers {
+            let mut own = Audience {
+                namespace: namespace.to_owned(),
+                receiver: receiver.clone(),
+                severity: labels["severity"].clone(),
+                ..Audience::default()
+            };
+            let mut is_told = told_anyway.contains(receiver);
+            if routes::audience(state, namespace, receiver) == Some(routes::Audience::Alertmanager)
+            {
+                own.inherited = labels.clone();
+                own.inherited.retain(|name, _| !NOT_INHERITED.contains(&name.as_str()));
+                let is_alike = own.inherited.is_empty() && own.severity == audiences[0].severity;
+                is_told &= is_alike || !own.is_urgent();
+            }
+            let known = audiences.iter().position(|other| other.source() == own.source());
+            let place = if is_told { 0 } else { known.unwrap_or(audiences.len()) };
+            if place == audiences.len() {
+                audiences.push(own);
+            }
+            audiences[place].routes.insert(resource.name.clone());
+        }
+    }
+}
+
+fn alert(check: &CheckRecord, source: AlertSource<'_>, labels: Labels) -> EpisodeRecord {
+    let namespace = check.namespace.clone();
+    EpisodeRecord { namespace, source: Some(source.record()), labels, ..EpisodeRecord::default() }
+}
+
+/// The alerts that the results of a check could fire: those of its probe, and of that probe's SLOs.
+fn own_alerts(state: &State, check: &CheckRecord) -> Vec<EpisodeRecord> {
+    let CheckRecord { namespace, probe, target_key: target, .. } = check;
+    let after = After { state, change: &Change::default() };
+    let mut alerts = Vec::new();
+    let resource = after.get(ResourceKind::Probe.name(), namespace, probe);
+    for (_, mut labels) in resource.iter().flat_map(|probe| matchable::rules_of(&after, probe)) {
+        if !target.is_empty() {
+            labels.insert("target".to_owned(), target.clone());
+        }
+        alerts.push(alert(check, AlertSource::Probe { probe, target }, labels));
+    }
+    for (objective, _) in slo::of_probe(state, namespace, probe) {
+        let whole = slo::find(state, namespace, slo::slo_name(&objective.name));
+        let composite = whole.filter(|(_, spec)| !spec.parts.is_empty()).map(|(slo, _)| slo);
+        for slo in [objective].into_iter().chain(composite) {
+            let rules = matchable::rules_of(&after, slo).into_iter();
+            let burning = rules.filter(|(rule, _)| rule != slo::policy::NO_DATA);
+            alerts.extend(
+                burning.map(|(_, labels)| alert(check, AlertSource::Slo(&slo.name), labels)),
+            );
+        }
+    }
+    alerts
+}

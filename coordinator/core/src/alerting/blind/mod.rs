@@ -1,0 +1,201 @@
+//! The alert `ProbityBlind`. Each audience gets one alert for all its blind checks, which resolves
+//! with the last of them.
+//!
+//! A check that goes blind later gets a further alert, called a wave. A pager would drop an update
+//! of an alert that a person has acknowledged.
+
+mod audiences;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use probity_proto::v1::alert_evidence::{Blind, Problem};
+use probity_proto::v1::*;
+use probity_proto::{key, severity};
+
+use super::{AlertSource, episodes, outbox};
+use crate::checks::recency;
+use crate::state::State;
+use crate::table::{Key, Record, pair_prefix, path_key};
+use audiences::Audience;
+
+/// The shortest time between two alerts for one audience.
+const PAUSE_US: i64 = 300 * 1_000_000;
+/// An alert names this many of its checks.
+const EXAMPLES_MAX: usize = 3;
+/// An Alertmanager gets at most this many alerts with the labels of their checks. The other checks
+/// share an alert without them.
+const LABEL_SETS_MAX: usize = 50;
+/// An alert follows the reminders and the escalation of at most this many routes.
+const ROUTES_MAX: usize = 100;
+
+/// Tells the audiences of a check that it is blind, if that is due. `round_us` names the round.
+pub(crate) fn tell(state: &mut State, check: &str, round_us: i64) {
+    let revision = state.meta().resource_revision;
+    let Some(known) = state.blind_checks.get(check) else { return };
+    if known.told_revision == revision || recency::now(state) < known.tell_at_us {
+        return;
+    }
+    let Some(record) = state.checks.get(check) else { return };
+    let found = audiences::find(state, record, known);
+    let mut blind = known.clone();
+    let mut waits = found.is_held;
+    for mut audience in found.audiences {
+        limit_labels(state, &mut audience);
+        let prefix = pair_prefix(&audience.name());
+        if blind.alerts.iter().any(|key| key.starts_with(&*prefix)) {
+            continue;
+        }
+        match alert_for(state, &audience, &blind, round_us) {
+            Some(key) => join(state, &key, &audience, &mut blind),
+            None => waits = true,
+        }
+    }
+    blind.told_revision = if waits { 0 } else { revision };
+    if state.blind_checks.get(check) != Some(&blind) {
+        state.blind_checks.put(blind);
+    }
+}
+
+fn limit_labels(state: &State, audience: &mut Audience) {
+    let plain = Audience { inherited: BTreeMap::new(), ..audience.clone() };
+    let labelled = format!("{}:", key::joined(&[&plain.namespace, &plain.source()]));
+    let is_known = state.blind_alerts.prefix(&pair_prefix(&audience.name())).next().is_some();
+    if !is_known && state.blind_alerts.prefix(&labelled).count() >= LABEL_SETS_MAX {
+        *audience = plain;
+    }
+}
+
+/// Finds or fires the alert that stands for a blind check. `None`: the audience's pause still lasts.
+fn alert_for(
+    state: &mut State,
+    audience: &Audience,
+    blind: &BlindCheckRecord,
+    round_us: i64,
+) -> Option<Key> {
+    let now = recency::now(state);
+    let known: Vec<_> = state.blind_alerts.prefix(&pair_prefix(&audience.name())).collect();
+    let open = || known.iter().filter(|alert| alert.checks > 0);
+    // The check lacked results when this alert fired, so it is a part of the same news.
+    if let Some(alert) = open().find(|alert| blind.since_us <= alert.fired_at_us) {
+        return Some(alert.key());
+    }
+    if known.iter().any(|alert| now < alert.fired_at_us + PAUSE_US) {
+        return None;
+    }
+    let wave = (1..=known.len() as u32 + 1).find(|wave| open().all(|alert| alert.wave != *wave))?;
+    let since_us = state.now() - (now - blind.since_us);
+    let episode = fire(state, audience, wave, since_us, round_us);
+    Some(put(state, audience, wave, episode))
+}
+
+fn put(state: &mut State, audience: &Audience, wave: u32, episode: String) -> Key {
+    let fired_at_us = recency::now(state);
+    let alert =
+        BlindAlertRecord { audience: audience.name(), wave, episode, checks: 0, fired_at_us };
+    let key = alert.key();
+    if state.blind_alerts.get(&key).is_none_or(|known| known.checks == 0) {
+        state.blind_alerts.put(alert);
+    }
+    key
+}
+
+fn fire(state: &mut State, audience: &Audience, wave: u32, since_us: i64, round_us: i64) -> String {
+    let mut labels = audience.labels();
+    let mut source = audience.source();
+    if wave > 1 {
+        source = format!("{source}:{wave}");
+        labels.insert("wave".to_owned(), wave.to_string());
+    }
+    let mut alert = AlertRecord {
+        namespace: audience.namespace.clone(),
+        slo: source,
+        source: Some(AlertSource::Fleet.record()),
+        rule: audience.rule().to_owned(),
+        severity_text: audience.severity.clone(),
+        state: AlertState::Firing as i32,
+        since_us: state.now(),
+        ..AlertRecord::default()
+    };
+    let problem = Problem::Blind(Blind { since_us, ..Blind::default() });
+    let id = episodes::open(state, &alert, labels, BTreeMap::new(), problem.into());
+    alert.episode.clone_from(&id);
+    state.alerts.put(alert);
+    let Some(episode) = state.episodes.get_mut(&id) else { return id };
+    episode.inherited_labels = audience.inherited.keys().cloned().collect();
+    episode.inheritance = Some(Inheritance {
+        receiver: audience.receiver.clone(),
+        routes: Vec::new(),
+        round: round_us.to_string(),
+    });
+    // The receivers follow from the inheritance, which the episode lacked when it was opened.
+    let episode = episode.clone();
+    outbox::forget(state, &id);
+    outbox::open(state, &episode);
+    id
+}
+
+fn join(state: &mut State, key: &str, audience: &Audience, blind: &mut BlindCheckRecord) {
+    let Some(alert) = state.blind_alerts.get_mut(key) else { return };
+    alert.checks += 1;
+    blind.alerts.push(key.to_owned());
+    let Some(episode) = state.episodes.get_mut(&alert.episode) else { return };
+    let routes = &mut episode.inheritance.get_or_insert_default().routes;
+    for route in &audience.routes {
+        if routes.len() < ROUTES_MAX && !routes.contains(route) {
+            routes.push(route.clone());
+            state.current.routed.insert(audience.namespace.clone());
+        }
+    }
+    if let Some(Problem::Blind(told)) = episode.evidence.as_mut().and_then(|e| e.problem.as_mut()) {
+        told.checks = told.checks.max(alert.checks);
+        if told.examples.len() < EXAMPLES_MAX {
+            told.examples.push(BlindCheckRecord { alerts: Vec::new(), ..blind.clone() });
+        }
+    }
+}
+
+/// Lets the page that command version 2 has fired in `namespace` stand for a blind check.
+pub(crate) fn adopt(state: &mut State, namespace: &str, blind: &mut BlindCheckRecord) {
+    let audience = Audience::general(namespace, true);
+    let Some(episode) = state.alerts.get(&audience.name()).map(|a| a.episode.clone()) else {
+        return;
+    };
+    let key = put(state, &audience, 1, episode);
+    join(state, &key, &audience, blind);
+}
+
+/// Takes a check out of its alerts, and resolves those that have no other.
+pub(crate) fn leave(state: &mut State, blind: &BlindCheckRecord) {
+    for key in &blind.alerts {
+        let Some(alert) = state.blind_alerts.get_mut(key) else { continue };
+        alert.checks = alert.checks.saturating_sub(1);
+        if alert.checks == 0
+            && let Some(episode) = state.episodes.get(&alert.episode)
+        {
+            let id = episode.id.clone();
+            state.alerts.remove(&path_key([&episode.namespace, &episode.slo, &episode.rule]));
+            episodes::resolve(state, &id);
+        }
+    }
+}
+
+/// Drops the records of resolved alerts whose pause is over.
+pub(crate) fn forget_ended(state: &mut State) {
+    let now = recency::now(state);
+    let ended =
+        state.blind_alerts.iter().filter(|a| a.checks == 0 && a.fired_at_us + PAUSE_US <= now);
+    for key in ended.map(Record::key).collect::<Vec<_>>() {
+        state.blind_alerts.remove(&key);
+    }
+}
+
+/// The keys of the pages that a receiver has not accepted, although it was tried.
+pub(crate) fn undelivered(state: &State) -> BTreeSet<Key> {
+    let fails = |alert: &&BlindAlertRecord| {
+        let episode = state.episodes.get(&alert.episode);
+        let mut rows = state.outbox.prefix(&pair_prefix(&alert.episode));
+        episode.is_some_and(|episode| severity::is_urgent(episode.severity_text()))
+            && rows.any(|row| !row.suppressed && row.attempts > 0 && row.delivered_revision == 0)
+    };
+    state.blind_alerts.iter().filter(fails).map(Record::key).collect()
+}

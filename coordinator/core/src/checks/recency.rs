@@ -1,0 +1,76 @@
+//! Whether the results of a check are recent (rule R17). A result is a good or a bad run that was
+//! reported in time for a vote.
+//!
+//! Ages are measured in watch time, which stands still while the cluster can take no results. So a
+//! full stop or a step of the clock makes no result old, and restarts never begin the wait again.
+
+use probity_proto::reason::Class;
+use probity_proto::v1::*;
+
+use crate::number_key;
+use crate::state::slots::{SlotSpan, schedule};
+use crate::state::{Rule, State};
+
+/// Outcomes older than this still count for the error budget, but never change a verdict.
+pub(crate) const LATE_US: i64 = 120 * 1_000_000;
+/// A result is recent for three intervals, and for at least this long. A restart or an upgrade of a
+/// prober takes less time.
+pub(crate) const RECENT_MIN_US: i64 = 60 * 1_000_000;
+/// A cluster with checks commits a command every 10 s, so a longer time without one is a gap.
+const GAP_US: i64 = 15 * 1_000_000;
+/// A gap counts as this much watch time, so that a cluster that hardly commits still gets on.
+const GAP_COUNTS_US: i64 = 5 * 1_000_000;
+
+/// Takes the time since the command at `before` out of the watch time, if it is a gap.
+pub(crate) fn note_gap(state: &mut State, before: i64) {
+    let passed_us = state.now() - before;
+    if passed_us > GAP_US && state.follows(Rule::BlindWithoutResults) {
+        state.meta_mut().watch.get_or_insert_default().unwatched_us += passed_us - GAP_COUNTS_US;
+    }
+}
+
+/// The present watch time. It is 0 under an earlier command version.
+pub(crate) fn now(state: &State) -> i64 {
+    if !state.follows(Rule::BlindWithoutResults) {
+        return 0;
+    }
+    state.now() - state.meta().watch.as_ref().map_or(0, |watch| watch.unwatched_us)
+}
+
+/// When a result of `check` from the watch time `at_us` stops being recent.
+pub(crate) fn expiry_us(check: &CheckRecord, at_us: i64) -> i64 {
+    let timeout_us = check.spec.as_ref().map_or(0, |spec| spec.timeout_us);
+    let runs_us = check.interval_us.saturating_mul(3).saturating_add(timeout_us);
+    at_us.saturating_add_unsigned(runs_us.max(RECENT_MIN_US as u64))
+}
+
+/// Notes the newest run of `span`, if it is a result.
+pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
+    let a = span.assignment;
+    let age_us = state.now() - schedule(a).due(span.first_n + span.count - 1);
+    let is_result = span.reason.class() != Class::Missed && age_us <= LATE_US;
+    if !is_result || !state.follows(Rule::BlindWithoutResults) {
+        return;
+    }
+    let now = now(state);
+    let result_us = now - age_us;
+    if a.until_us != 0 {
+        return keep_result(state, &a.check, result_us);
+    }
+    let stays_stale =
+        a.stale && state.checks.get(&a.check).is_none_or(|c| expiry_us(c, result_us) <= now);
+    if let Some(stored) = state.assignments.get_mut(&number_key(a.id)) {
+        stored.result_us = stored.result_us.max(result_us);
+        stored.stale = stays_stale;
+    }
+}
+
+/// Keeps the newest result of an assignment that has ended. So a check that keeps moving between
+/// probers still grows old.
+pub(crate) fn keep_result(state: &mut State, check: &str, result_us: i64) {
+    if state.checks.get(check).is_some_and(|c| (1..result_us).contains(&c.awaited_from_us))
+        && let Some(check) = state.checks.get_mut(check)
+    {
+        check.awaited_from_us = result_us;
+    }
+}

@@ -1,0 +1,71 @@
+//! Decides whether one check is blind. The cause is only a detail for the message, so a cause that
+//! this file does not know still makes a check blind.
+
+use probity_proto::bugs::{self, Bug};
+use probity_proto::v1::*;
+
+use crate::checks::recency::{self, RECENT_MIN_US};
+use crate::checks::{self, assign, verdict};
+use crate::fleet::placement;
+use crate::state::State;
+use crate::{maintenance, pair_key};
+
+/// Returns the record of a check that is blind now.
+pub(super) fn find(state: &State, check: &CheckRecord) -> Option<BlindCheckRecord> {
+    let now = recency::now(state);
+    let open = assign::of_check(state, &check.check).filter(|a| a.until_us == 0);
+    let result_us = open.map(|a| a.result_us).fold(check.awaited_from_us, i64::max);
+    let expiry_us = recency::expiry_us(check, result_us);
+    let (cause, reason) = if lacks_probers(state, check) {
+        (BlindCause::NoProber, Reason::Good)
+    } else if now < expiry_us || bugs::is_active(Bug::VotesNeverAge) {
+        return None;
+    } else {
+        cause_of_age(state, check)?
+    };
+    let known = state.blind_checks.get(&check.check).cloned();
+    let record = known.unwrap_or_else(|| BlindCheckRecord {
+        check: check.check.clone(),
+        since_us: result_us.saturating_add_unsigned(check.interval_us).min(now),
+        tell_at_us: expiry_us.min(now + RECENT_MIN_US),
+        ..BlindCheckRecord::default()
+    });
+    // Another cause can have another audience.
+    let is_same = (record.cause(), record.reason()) == (cause, reason);
+    let told_revision = if is_same { record.told_revision } else { 0 };
+    Some(BlindCheckRecord { cause: cause as i32, reason: reason as i32, told_revision, ..record })
+}
+
+/// Why a check has no recent result. `None` for a job that is not due yet: its schedule can have
+/// long pauses, and its silence after that is a bad run.
+fn cause_of_age(state: &State, check: &CheckRecord) -> Option<(BlindCause, Reason)> {
+    let open = || assign::of_check(state, &check.check).filter(|a| a.until_us == 0);
+    let trusted = open().filter(|a| verdict::is_trusted(state, &a.prober));
+    let mut voters = trusted.filter_map(|a| state.voters.get(&pair_key(&a.check, &a.prober)));
+    if let Some(voter) = voters.find(|voter| voter.missed_streak > 0) {
+        return Some((BlindCause::Missed, voter.last_reason()));
+    }
+    if checks::push_spec(check).is_some() {
+        return None;
+    }
+    let cause =
+        if open().next().is_some() { BlindCause::Unreported } else { BlindCause::Unplaceable };
+    Some((cause, Reason::Good))
+}
+
+/// Whether the probers that could run a check are all silent or sick. No result can come then, so
+/// the check is blind at once, however long its interval is.
+pub(super) fn lacks_probers(state: &State, check: &CheckRecord) -> bool {
+    let mut open = assign::of_check(state, &check.check).filter(|a| a.until_us == 0).peekable();
+    if open.peek().is_some() {
+        return !open.any(|a| verdict::is_trusted(state, &a.prober))
+            && !bugs::is_active(Bug::SilentProberRunsChecks);
+    }
+    if maintenance::pause_of(state, &check.namespace, &check.probe).is_some() {
+        return false;
+    }
+    // The removal of its dead probers does not end the blindness of a check.
+    let is_placeable = |wanted| placement::explain_unplaceable(state, wanted).is_none();
+    state.blind_checks.get(&check.check).is_some_and(|blind| blind.cause() == BlindCause::NoProber)
+        || check.placement.as_ref().is_some_and(is_placeable)
+}
