@@ -179,7 +179,8 @@ fn certificate_alert_ends_when_all_probers_saw_a_new_one() {
     see_certificate(&mut world, first);
     assert_eq!(firing(&world), [""; 0]);
     // The alert fires as time passes, without a new run.
-    world.pass(6 * DAY);
+    world.time_us += 6 * DAY - 2 * HOUR;
+    world.pass(2 * HOUR);
     assert_eq!(firing(&world), ["probe:web"]);
     let episode = world.state.episodes.iter().next().expect("an episode").clone();
     assert_eq!(episode.fired_at_us, first - 14 * DAY);

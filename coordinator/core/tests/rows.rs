@@ -88,7 +88,7 @@ fn late_rows_change_the_account_but_no_verdict() {
         world.rows(vec![row]);
     }
     assert_eq!(account::of_check(&world.state, WEB, world.time_us).bad, 300);
-    assert_eq!(world.verdict(WEB), Verdict::Up);
+    assert_eq!(world.verdict(WEB), Verdict::Unknown);
     // The same outage, reported up to now, changes the verdict. The change is dated from the oldest
     // run that was not late.
     for prober in ALL {
@@ -125,12 +125,14 @@ fn runs_of_a_sick_prober_count_as_missed() {
 }
 
 #[test]
-fn two_sick_probers_of_three_leave_no_quorum() {
+fn verdict_lasts_until_all_probers_are_sick() {
     let mut world = three();
     seconds(&mut world, 4, &ALL, Reason::Good);
     world.sick("p0", true);
     assert_eq!(world.verdict(WEB), Verdict::Up);
     world.sick("p1", true);
+    assert_eq!(world.verdict(WEB), Verdict::Up);
+    world.sick("p2", true);
     assert_eq!(world.verdict(WEB), Verdict::Unknown);
 }
 

@@ -207,6 +207,9 @@ const ON_BAD_DAYS: &[Bug] = &[
     Bug::HostClockKept,
     Bug::StuckCoordinatorKept,
     Bug::BacklogAtOnce,
+    Bug::OnlyLeaderSends,
+    Bug::SilentWithoutQuorum,
+    Bug::QuorumPageForgotten,
 ];
 
 mod bad_days {

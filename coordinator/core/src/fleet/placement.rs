@@ -91,11 +91,12 @@ impl Fleet {
     }
 }
 
-/// Starts and ends assignments until the check runs on the probers that placement chooses.
-pub(crate) fn place(state: &mut State, fleet: &Fleet, check: &str) {
+/// Starts and ends assignments until the check runs on the probers that placement chooses. Returns
+/// whether the check has moved.
+pub(crate) fn place(state: &mut State, fleet: &Fleet, check: &str) -> bool {
     let Some(record) = state.checks.get(check) else {
         state.placed.remove(check);
-        return;
+        return false;
     };
     let placement = record.placement.clone().unwrap_or_default();
     let open: Vec<(u64, String)> = assign::of_check(state, check)
@@ -120,9 +121,9 @@ pub(crate) fn place(state: &mut State, fleet: &Fleet, check: &str) {
     let started: Vec<&String> =
         chosen.iter().filter(|p| !open.iter().any(|(_, o)| o == *p)).collect();
     if ended.is_empty() && started.is_empty() {
-        return;
+        return false;
     }
-    let Some(record) = state.checks.get(check).cloned() else { return };
+    let Some(record) = state.checks.get(check).cloned() else { return false };
     for id in ended {
         closing::end(state, id);
     }
@@ -131,6 +132,7 @@ pub(crate) fn place(state: &mut State, fleet: &Fleet, check: &str) {
     }
     votes::drop_unassigned(state, check);
     verdict::update(state, check, state.now(), 0);
+    true
 }
 
 /// Chooses the probers that should run a check. Uses the first of these groups that has a suitable

@@ -20,7 +20,7 @@ use super::placement::{self, Fleet};
 use super::push;
 use crate::checks::verdict;
 use crate::ranking::Candidate;
-use crate::state::State;
+use crate::state::{Rule, State};
 
 /// Maximum number of checks that one command places: about 50 ms of work.
 const PLACED_PER_COMMAND: usize = 1_000;
@@ -40,7 +40,7 @@ const PLACE_ALL_SHARE: usize = 8;
 pub(crate) fn place_or_defer(state: &mut State, fleet: &Fleet, check: &str) {
     if state.current.placed_now < bugs::batch_size(PLACED_PER_COMMAND) {
         state.current.placed_now += 1;
-        place_now(state, fleet, check);
+        place_now(state, fleet, check, true);
         return;
     }
     // The mark must be replicated state, because the assignments do not show which checks wait.
@@ -111,7 +111,7 @@ pub(crate) fn continue_rebalance(state: &mut State) {
         let due = all || pass.owed && record.unsettled;
         placements_left -= usize::from(due);
         if due || !pass.newcomers.is_empty() && scores.may_want(check, &new) {
-            to_place.push(check.clone());
+            to_place.push((check.clone(), due));
         }
         pass.after.clone_from(check);
     }
@@ -124,12 +124,13 @@ pub(crate) fn continue_rebalance(state: &mut State) {
         pass.wrapped = true;
         state.passes.put(pass);
     }
-    for check in to_place {
-        place_now(state, &fleet, &check);
+    for (check, is_due) in to_place {
+        place_now(state, &fleet, &check, is_due);
     }
 }
 
-fn place_now(state: &mut State, fleet: &Fleet, check: &str) {
+/// Unless the placement `is_due`, a member with the cache may skip this call.
+fn place_now(state: &mut State, fleet: &Fleet, check: &str, is_due: bool) {
     if state.checks.get(check).is_some_and(|c| c.unsettled)
         && let Some(check) = state.checks.get_mut(check)
     {
@@ -137,7 +138,13 @@ fn place_now(state: &mut State, fleet: &Fleet, check: &str) {
     }
     match state.checks.get(check).and_then(push::spec_of) {
         Some(_) => push::follow_check(state, check),
-        None => placement::place(state, fleet, check),
+        None => {
+            let has_moved = placement::place(state, fleet, check);
+            // Blindness depends on the time, so all members must examine the same checks.
+            if !has_moved && !is_due && state.follows(Rule::BlindWithoutResults) {
+                return;
+            }
+        }
     }
     // A prober that left must lose its vote, even if no other prober can run the check.
     verdict::update(state, check, state.now(), 0);

@@ -299,8 +299,6 @@ state! {
     /// burn rates of one alert.
     game_day_lanes: GameDayLaneRecord = 124,
         key |r| path_key([&r.namespace, &r.subject, &r.game_day]);
-    /// The alerts about blind checks.
-    blind_alerts: BlindAlertRecord = 240, key |r| pair_key(&r.audience, &r.wave.to_string());
     /// The checks without recent results.
     blind_checks: BlindCheckRecord = 140, key |r| Key::from(&r.check);
     /// The namespaces that have blind checks.
@@ -310,6 +308,8 @@ state! {
     /// The objectives of the SLOs that are not plain, with their references resolved.
     objectives: ObjectiveRecord = 150,
         key |r| r.slo.as_ref().map(|slo| path_key([&slo.namespace, &slo.name])).unwrap_or_default();
+    /// The alerts about blind checks.
+    blind_alerts: BlindAlertRecord = 240, key |r| pair_key(&r.audience, &r.wave.to_string());
 }
 
 /// The key of a resource.

@@ -16,6 +16,7 @@ pub(super) struct Bench {
     pub(super) probers: Vec<&'static str>,
     /// How the real target fails.
     pub(super) real: DrillMode,
+    pub(super) runs_copies: bool,
 }
 
 /// An HTTP probe that runs every 10 s, and reads no body.
@@ -57,7 +58,7 @@ impl Bench {
         resources.push(resource("Receiver", "chat", receiver));
         resources.push(resource("Route", "all", Spec::Route(route)));
         world.put(resources);
-        let mut bench = Bench { world, probers, real: DrillMode::None };
+        let mut bench = Bench { world, probers, real: DrillMode::None, runs_copies: true };
         bench.run(70);
         bench
     }
@@ -83,6 +84,9 @@ impl Bench {
             return None;
         }
         let mode = a.spec.as_ref()?.drill_mode();
+        if mode != DrillMode::None && !self.runs_copies {
+            return None;
+        }
         let is_real = matches!(mode, DrillMode::None | DrillMode::Baseline);
         let mode = if is_real { self.real } else { mode };
         let fails = matches!(mode, DrillMode::Refused | DrillMode::Hangs)

@@ -144,7 +144,7 @@ fn drill_that_loses_its_footing_ends_without_a_verdict_or_copies() {
     };
     let halt: Harm = |bench| drop(bench.world.apply(Op::SetHalt(SetHalt::default())));
     let cases: [(i64, Harm, Cause, GameDayResult); 9] = [
-        (0, |b| b.probers.clear(), Cause::RunsMissing, Inconclusive),
+        (0, |b| b.runs_copies = false, Cause::RunsMissing, Inconclusive),
         (0, |b| b.real = DrillMode::Slow, Cause::BaselineFailed, Inconclusive),
         (0, |b| b.world.join("a", "a"), Cause::OldProber, Inconclusive),
         (20, |b| b.world.leave(&["a"]), Cause::ProberLost, Inconclusive),

@@ -28,7 +28,7 @@ fn prober_silent_for_10_minutes_raises_one_alert() {
     assert_eq!(silent_alerts(&world), [], "a reboot raises no alert");
     world.pass(2 * S);
     assert_eq!(silent_alerts(&world), [("p2".to_owned(), true)]);
-    let episode = world.state.episodes.iter().next().expect("one");
+    let episode = world.state.episodes.prefix("default/prober:").next().expect("one");
     assert_eq!(episode.labels["alertname"], "ProbityProberSilent");
     let summary = probity_core::alerting::words::summary_at_firing(episode);
     assert!(summary.contains("prober p2 has been silent for 10 min"), "{summary}");

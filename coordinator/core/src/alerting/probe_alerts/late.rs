@@ -44,9 +44,14 @@ fn is_overdue(state: &State, due_us: i64, failure: &Failure) -> bool {
     state.now() - due_us > OVERDUE_US.saturating_add_unsigned(failure.runs.interval_us)
 }
 
-/// Reports a failure that the SLOs of its probe have learnt of too late for an alert.
+/// Reports a failure that the SLOs of its probe have learnt of too late for an alert. If the
+/// probe has `downFor`, that rule says which failures matter.
 fn report_for_slos(state: &mut State, check: &str, failure: &Failure) {
     let Some(CheckName { namespace, probe, .. }) = CheckName::parse(check) else { return };
+    let is_down_for = |rule: &ProbeAlert| matches!(rule.condition, Some(Condition::DownForUs(_)));
+    if rules_of(state, check).iter().any(is_down_for) {
+        return;
+    }
     let alerting = || slo::of_probe(state, namespace, probe).filter(|(_, slo)| !slo.no_alerts);
     let episodes = |slo: &Resource| state.episodes.prefix(&key::prefix(&[namespace, &slo.name]));
     let is_told = alerting().flat_map(|(slo, _)| episodes(slo)).any(|e| {
