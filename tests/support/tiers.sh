@@ -7,8 +7,8 @@ basic_waiting=(main-job stored-data)
 full_alone=(processes host-faults prober all-units stored-data)
 full_computing=("${pure[@]}" more-seeds parsers repository examples pages logins behind-nginx)
 full_waiting=(traces alertmanager alert-sources receivers blackbox toxiproxy odd-servers)
-system_alone=(deny put-back-bugs new-seeds fuzz upgrade game-day-kills differences vm packages
-    crates kubernetes)
+system_alone=(deny put-back-bugs new-seeds fuzz upgrade bad-days game-day-kills differences vm
+    packages crates kubernetes)
 declare -A steps_of=(
     [basic]="build ${basic_computing[*]} ${basic_waiting[*]}"
     [full]="install full-build ${full_alone[*]} ${full_computing[*]} ${full_waiting[*]}"
@@ -107,7 +107,7 @@ step_host_faults() { rust --test host_faults --; }
 step_prober() { rust --test prober --test hostile --; }
 step_parsers() { rust --test fuzz --; }
 step_repository() { rust --test repository --; }
-step_more_seeds() { PROBITY_FIRST_SEED=30 PROBITY_SEEDS=270 step_seeds; }
+step_more_seeds() { rust --test seeds -- --skip put_back_bugs::; }
 step_examples() {
     need_program
     "$PROBITY" validate -f scenarios
@@ -165,6 +165,7 @@ step_deny() {
     fi
 }
 step_upgrade() { PROBITY_NEW=${PROBITY:-$built_program} with "python3 git" tests/upgrade/run; }
+step_bad_days() { with "prometheus-alertmanager python3" tests/bad_days/run; }
 step_game_day_kills() { with python3 tests/game_day_kills.py "${PROBITY:-$built_program}"; }
 step_differences() { with python3 tests/differences/run; }
 step_vm() {

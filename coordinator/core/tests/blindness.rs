@@ -241,7 +241,12 @@ fn with_three_members() -> World {
     let mut world = World::new();
     for id in 1..=3 {
         let name = format!("c{id}");
-        let member = MemberRecord { id, name, max_command_version: 2, ..MemberRecord::default() };
+        let member = MemberRecord {
+            id,
+            name,
+            max_command_version: probity_core::COMMAND_VERSION,
+            ..MemberRecord::default()
+        };
         world.apply(Op::AddMember(AddMember { member: Some(member) }));
     }
     world

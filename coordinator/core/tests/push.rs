@@ -41,7 +41,12 @@ fn world(members: u64, probe: Resource) -> World {
     let mut world = World::new();
     for id in 1..=members {
         let name = format!("c{id}");
-        let member = MemberRecord { id, name, max_command_version: 2, ..MemberRecord::default() };
+        let member = MemberRecord {
+            id,
+            name,
+            max_command_version: probity_core::COMMAND_VERSION,
+            ..MemberRecord::default()
+        };
         world.apply(Op::AddMember(AddMember { member: Some(member) }));
     }
     world.put(vec![probe]);

@@ -311,7 +311,12 @@ fn group_keeps_its_cluster_after_a_restore() {
     let world = &mut on_call.world;
     let old = world.state.meta().cluster_id.clone();
     let name = "c1".to_owned();
-    let member = MemberRecord { id: 1, name, max_command_version: 2, ..MemberRecord::default() };
+    let member = MemberRecord {
+        id: 1,
+        name,
+        max_command_version: probity_core::COMMAND_VERSION,
+        ..MemberRecord::default()
+    };
     into_new_cluster(&mut world.state, world.index, "new", member, world.time_us)
         .expect("restored");
     world.index += INDEX_JUMP;

@@ -207,6 +207,8 @@ const ON_BAD_DAYS: &[Bug] = &[
     Bug::HostClockKept,
     Bug::StuckCoordinatorKept,
     Bug::BacklogAtOnce,
+    Bug::ClockStepIgnored,
+    Bug::ClocksMustAgree,
     Bug::OnlyLeaderSends,
     Bug::SilentWithoutQuorum,
     Bug::QuorumPageForgotten,

@@ -28,7 +28,8 @@ fn outage_of(episode: &EpisodeRecord) -> Option<&PastOutage> {
 pub(super) fn report(state: &mut State, namespace: &str, probe: &str, runs: &BadRuns) {
     let source = AlertSource::Probe { probe, target: "" };
     let prefix = format!("{}#", &*path_key([namespace, &source.to_string(), RULE]));
-    let outage = PastOutage { from_us: runs.first_us, until_us: runs.first_good_us };
+    let from_us = state.calendar().date_us(runs.first_us);
+    let outage = PastOutage { from_us, until_us: from_us + runs.first_good_us - runs.first_us };
     let overlaps = |o: &PastOutage| o.from_us < outage.until_us && outage.from_us < o.until_us;
     let is_told = state.episodes.prefix(&prefix).filter_map(outage_of).any(overlaps);
     if is_told || !state.follows(Rule::PastOutageTicket) {

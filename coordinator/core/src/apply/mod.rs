@@ -14,8 +14,8 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 
 use crate::alerting::{self, annotations, probe_alerts, slo_alerts};
-use crate::cluster::{access, clocks, members, silent_members, state_differences, upgrade};
 use crate::checks::recency;
+use crate::cluster::{access, clocks, members, silent_members, state_differences, upgrade};
 use crate::fleet::{self, blindness, lost_slots, prober_health, push, rebalance, rows};
 use crate::gameday::launch;
 use crate::refusal::refused;
