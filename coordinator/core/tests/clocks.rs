@@ -86,7 +86,9 @@ fn corrected_step_brings_back_the_budget_the_month_and_the_dates() {
         let all = periods::report(&world.state, "default", "web").into_iter();
         all.map(|p| (time.date_us(p.start_us), time.date_us(p.end_us), p.totals.bad)).collect()
     };
-    let spent = |world: &World| slo::budget_spent_ppm(&world.state, "default", "web");
+    let spent = |world: &World| {
+        slo::budget_spent_ppm(&world.state, "default", "web").expect("an SLO") / 100
+    };
     let before = (spent(&world), months(&world));
     step_forward(&mut world, YEAR);
     world.pass(60 * S);

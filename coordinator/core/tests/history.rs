@@ -170,7 +170,8 @@ fn each_tier_is_forgotten_after_its_time() {
     for (hours, expected) in
         [(2, [true, true]), (45, [true, true]), (4, [false, true]), (92 * 24, [false, false])]
     {
-        world.pass(hours * HOUR);
+        // A long gap in the log would delete nothing for a day.
+        (0..2 * hours).for_each(|_| world.pass(HOUR / 2));
         store(&mut world.state, &mut files);
         let kept = Tier::ALL.map(|tier| !cells(&world, &files, tier, "a").is_empty());
         assert_eq!(kept, expected, "after {hours} more hours");

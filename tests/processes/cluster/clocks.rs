@@ -142,7 +142,8 @@ fn up_with_a_store_that_is_ahead_uses_the_right_dates() {
     outside.assert_outage_pages_and_resolves();
     let in_an_hour = (Timestamp::now() + jiff::SignedDuration::from_hours(1)).strftime("%-M %-H");
     let spec = format!(
-        "names: [web], schedule: {{cron: '{in_an_hour} * * *', timeZone: UTC, duration: 10m}}"
+        "selector: {{names: [web]}}, schedule: {{cron: '{in_an_hour} * * *', \
+         timeZone: UTC, duration: 10m}}"
     );
     client.apply(dir.path(), &document("Maintenance", &spec));
     client.wait_json("today's window", &["get", "maintenances"], |all| {

@@ -1,4 +1,5 @@
-//! Converts the files of Sloth, Pyrra, Prometheus, blackbox_exporter and Chaos Toolkit to resources.
+//! Converts the files of other programs to resources:
+//! Sloth, Pyrra, Prometheus, blackbox_exporter and Chaos Toolkit.
 //!
 //! Each SLO and each job is converted alone, so one that cannot be kept does not stop the others.
 //! Notes name each part that is left out or that behaves differently. The parser of resources has

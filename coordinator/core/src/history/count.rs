@@ -64,7 +64,7 @@ fn parts(state: &State, span: &SlotSpan<'_>) -> Vec<Part> {
     match span.reason.class() {
         Class::Good => vec![(slots(span), Counts { good: 1, ..none })],
         Class::Missed => {
-            // Only a pause of the whole cluster leaves older slots. It shows as a time without data.
+            // Only a pause of the cluster leaves older slots. It shows as a time without data.
             let oldest_us = state.now() - MISSED_AGE_US_MAX;
             let first = assign::schedule(span.assignment).first_at_or_after(oldest_us);
             vec![(first.max(span.first_n)..slots(span).end, Counts { missed: 1, ..none })]

@@ -163,7 +163,7 @@ fn calendar_period_ends_at_the_half_hour_and_keeps_its_objective() {
     assert_eq!(spent_ppm(&world), Some(347_222), "30 s of the 86.4 s of a day");
 
     world.put(vec![named("web", daily(SloSpec { target_ppm: 990_000, ..spec() }))]);
-    world.time_us += 27 * HOUR;
+    world.pass(27 * HOUR);
     read_new(&mut world, "web", &traffic);
 
     let all = periods::report(&world.state, "default", "web");
