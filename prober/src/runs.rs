@@ -3,6 +3,7 @@
 //! A good outcome does not wake the driver, which collects it when it wakes up anyway.
 
 use std::io;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -86,6 +87,8 @@ struct Shared {
     config: ContextConfig,
     health: Health,
     prober: String,
+    /// How far cluster time is ahead of the dates in traces.
+    ahead_us: AtomicI64,
     /// Outcomes that the driver has not collected yet. A run counts as active until its outcome is
     /// collected.
     outcomes: Mutex<Vec<Done>>,
@@ -165,6 +168,7 @@ impl Runs {
             copies: OnceLock::new(),
             config: context_config(config),
             prober: config.name.clone(),
+            ahead_us: AtomicI64::new(0),
             outcomes: Mutex::default(),
             trouble: Notify::new(),
             prepared: Cache::new(KEPT_MAX),
@@ -180,6 +184,11 @@ impl Runs {
                 .min(probity_server::descriptors::limit() as usize / DESCRIPTORS_PER_COPY),
             followed: None,
         })
+    }
+
+    /// Sets how far cluster time is ahead of calendar time.
+    pub(crate) fn set_ahead(&self, ahead_us: i64) {
+        self.shared.ahead_us.store(ahead_us, Ordering::Relaxed);
     }
 
     /// Tells the exported metrics about changed assignments, so that removed checks leave them.
@@ -332,7 +341,7 @@ async fn run(
         n: slot.n,
         game_day_trace: &spec.game_day_trace,
         trace_ppm: spec.trace_ppm,
-        started_at_us,
+        started_at_us: started_at_us.saturating_sub(shared.ahead_us.load(Ordering::Relaxed)),
         lag_us,
         assignment: Some(spec.id),
         hidden: None,

@@ -150,3 +150,19 @@ fn maintenance_that_a_wrong_step_ended_goes_on_unless_a_person_ended_it() {
         assert_eq!(running_until(&world), (!is_ended).then_some(START + YEAR + HOUR));
     }
 }
+
+#[test]
+fn revocation_covers_each_date_that_the_clocks_have_shown_and_no_later_one() {
+    let mut world = World::new();
+    set_ahead(&mut world, HOUR);
+    for (later_us, until_us) in [(S, START), (3 * HOUR, START + 2 * HOUR)] {
+        world.time_us = START + later_us;
+        world.apply(Op::Revoke(Revoke {
+            what: "e1".to_owned(),
+            kind: "name".to_owned(),
+            ..Revoke::default()
+        }));
+        let revocation = world.state.revocations.get("name/e1").expect("revoked");
+        assert_eq!(probity_core::access::revoked_until_us(revocation), until_us);
+    }
+}

@@ -9,6 +9,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use probity_core::access::revoked_until_us;
 use probity_core::{State, access};
 use probity_proto::v1::{RevocationRecord, TokenRecord, TokenUse};
 use probity_rpc::access::{Caller, Credential, Grant, READ, Role};
@@ -32,9 +33,8 @@ const COALESCE: Duration = Duration::from_millis(20);
 #[derive(Debug, Default)]
 pub(super) struct AccessList {
     revision: u64,
-    /// The names whose certificates were revoked, each with the time of the revocation in Unix
-    /// microseconds.
-    names: HashMap<String, i64>,
+    /// The revocations of names.
+    names: HashMap<String, RevocationRecord>,
     serials: HashSet<String>,
     /// The bearer tokens, which clients send with each request.
     bearers: HashMap<String, TokenRecord>,
@@ -73,7 +73,7 @@ impl AccessList {
             .split_once('/')
         {
             Some(("name", name)) => {
-                list.names.insert(name.to_owned(), r.at_us);
+                list.names.insert(name.to_owned(), r.clone());
             }
             Some(("serial", serial)) => {
                 list.serials.insert(serial.to_owned());
@@ -91,8 +91,9 @@ impl AccessList {
 
     /// The reason to reject a certificate now, if there is one.
     pub(super) fn refuses(&self, certified: &Certified, now_s: i64) -> Option<String> {
-        let revoked_us = self.names.get(&certified.name);
-        let named = revoked_us.is_some_and(|at| certified.not_before_s <= *at / 1_000_000);
+        let revoked = self.names.get(&certified.name);
+        let named =
+            revoked.is_some_and(|r| certified.not_before_s <= revoked_until_us(r) / 1_000_000);
         if named || self.serials.contains(&certified.serial) {
             return Some(format!(
                 "the certificate of {:?} ({}) was revoked",
@@ -131,7 +132,8 @@ impl AccessList {
             return Err(why);
         }
         let is_login = record.r#use() == TokenUse::Login;
-        if is_login && self.names.get(&record.name).is_some_and(|at| record.created_at_us <= *at) {
+        if is_login && self.names.get(&record.name).is_some_and(|r| record.created_at_us <= r.at_us)
+        {
             return Err(format!("the access of {:?} was revoked", record.name));
         }
         // A read token of an earlier release can list a role such as operator, but only reads.
@@ -220,7 +222,10 @@ mod tests {
             list.refuses(&certified("e1", "5f", 100), 1_101)
                 .is_some_and(|why| why.contains("has expired at 1970-01-01T00:18:20Z"))
         );
-        list.names.insert("e1".to_owned(), 150_000_000);
+        list.names.insert(
+            "e1".to_owned(),
+            RevocationRecord { at_us: 950_000_000, ahead_us: 800_000_000, ..Default::default() },
+        );
         assert!(
             list.refuses(&certified("e1", "5f", 100), 200)
                 .is_some_and(|why| why.contains("was revoked"))

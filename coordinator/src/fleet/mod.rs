@@ -286,6 +286,7 @@ impl FleetService {
                     let reply = HeartbeatReply {
                         echo_us: sent_us,
                         cluster_time_us: self.node.now_us(),
+                        ahead_us: crate::dates::ahead_us(),
                         fence,
                         lease_us: LEASE_US as u64,
                         halted: committed || self.node.halt_latched(),

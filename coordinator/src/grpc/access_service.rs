@@ -198,6 +198,14 @@ impl AccessService {
         subject: &Subject,
         serial: &str,
     ) -> Result<EnrolReply, Status> {
+        if subject.after_s > jiff::Timestamp::now().as_second() + 60 {
+            let (name, until) =
+                (&subject.name, jiff::Timestamp::from_second(subject.after_s).unwrap_or_default());
+            return Err(Status::failed_precondition(format!(
+                "{name:?} is revoked until {until}, a date that the clocks have shown before: \
+                 enrol under another name"
+            )));
+        }
         if subject.after_s >= subject.valid_from_s {
             // Certificates have times in whole seconds. A certificate of this second would count as
             // issued before the revocation.
@@ -227,7 +235,7 @@ impl AccessService {
 /// is when the client's request was committed. The second is when an operator last revoked the
 /// client's certificates by name, or 0 for never.
 fn commit_and_revocation_s(applied: &Applied) -> (i64, i64) {
-    (applied.owed_since_us / 1_000_000, applied.name_revoked_us / 1_000_000)
+    (crate::dates::date_us(applied.owed_since_us) / 1_000_000, applied.name_revoked_us / 1_000_000)
 }
 
 /// Whether renewing the client's certificate `own` would gain almost no time, because the issuer's

@@ -92,6 +92,7 @@ impl Driver {
                         "the clock of this host was ahead; the schedule follows the cluster's time"
                     );
                 }
+                self.runs.set_ahead(reply.ahead_us);
                 self.session.on_heartbeat(&reply, now);
             }
             FromCoordinator::AskToVouch(asked) => {

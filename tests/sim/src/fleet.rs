@@ -242,6 +242,7 @@ impl World {
         let prober = session.prober.clone();
         let is_news = state.probers.get(&prober).is_some_and(|p| p.self_sick != heartbeat.sick);
         let reply = HeartbeatReply {
+            ahead_us: 0,
             echo_us: heartbeat.sent_us,
             cluster_time_us: now_us,
             fence: meta.fence,

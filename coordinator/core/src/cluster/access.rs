@@ -228,8 +228,10 @@ pub(crate) fn revoke(
             ),
         ));
     }
+    let ahead_us = now - latest_date_us(state);
     state.revocations.put(RevocationRecord {
         subject,
+        ahead_us,
         at_us: now,
         actor: command.actor.clone(),
         reason: op.reason.clone(),
@@ -246,11 +248,21 @@ pub(crate) fn revoke(
     Ok(kind)
 }
 
-/// Returns the last time at which all certificates with this name were revoked, or 0 if that never
+/// The latest date that the clocks have shown, which a certificate may therefore have.
+pub(super) fn latest_date_us(state: &State) -> i64 {
+    state.calendar().date_us(state.now()).max(state.meta().latest_date_us)
+}
+
+/// The date up to which the revocation of a name covers its certificates.
+pub fn revoked_until_us(revocation: &RevocationRecord) -> i64 {
+    revocation.at_us - revocation.ahead_us
+}
+
+/// Returns the last date at which all certificates with this name were revoked, or 0 if that never
 /// happened. A revocation covers every certificate issued up to and including the second of the
 /// revocation.
 pub(crate) fn name_revoked_us(state: &State, name: &str) -> i64 {
-    state.revocations.get(&format!("name/{name}")).map_or(0, |r| r.at_us)
+    state.revocations.get(&format!("name/{name}")).map_or(0, revoked_until_us)
 }
 
 /// Records the renewal of a certificate. Refuses the renewal if the client's current certificate is
@@ -264,7 +276,7 @@ pub(crate) fn record_issue(
     let by_name = state
         .revocations
         .get(&format!("name/{}", op.name))
-        .is_some_and(|r| op.shown_not_before_s <= r.at_us / 1_000_000);
+        .is_some_and(|r| op.shown_not_before_s <= revoked_until_us(r) / 1_000_000);
     let by_serial = |serial: &String| state.revocations.get(&format!("serial/{serial}")).is_some();
     if by_name || by_serial(&op.shown_serial) || op.shown_issuers.iter().any(by_serial) {
         return Err(refused(

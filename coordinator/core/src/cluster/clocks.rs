@@ -10,7 +10,7 @@ use probity_proto::calendar_time::CalendarTime;
 use probity_proto::times::{MINUTE_US, duration};
 use probity_proto::v1::*;
 
-use super::silent_members;
+use super::{access, silent_members};
 use crate::fleet::push;
 use crate::gameday::launch;
 use crate::slo::clock_steps;
@@ -32,6 +32,7 @@ pub(crate) fn set(state: &mut State, op: &SetClock) -> Option<Vec<ClockEra>> {
     if back_us == 0 {
         return None;
     }
+    state.meta_mut().latest_date_us = access::latest_date_us(state);
     let before = state.meta().clock_eras.clone();
     let corrected = store_difference(state.meta_mut(), ahead_us, back_us);
     clock_steps::follow(state, CalendarTime(&before), corrected);

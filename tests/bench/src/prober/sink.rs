@@ -90,44 +90,45 @@ impl Sink {
         let mut welcomed = false;
         loop {
             tokio::select! {
-                message = incoming.message() => match message.ok()??.message? {
-                    FromProber::Hello(hello) => {
-                        let welcome = Welcome {
-                            cluster_id: "bench".to_owned(),
-                            member: "sink".to_owned(),
-                            heartbeat_us: 1_000_000,
-                            flush_us: self.flush_us,
-                            unsteady_flush_us: 200_000,
-                            takes_unwritten_rows: true,
-                        };
-                        send(&tx, ToProber::Welcome(welcome)).await?;
-                        let (spool_id, sequence) = (hello.spool_id, hello.acknowledged);
-                        send(&tx, ToProber::Ack(RowsAck { spool_id, sequence })).await?;
-                        welcomed = true;
-                    }
-                    FromProber::Heartbeat(heartbeat) => {
-                        let reply = HeartbeatReply {
-                            echo_us: heartbeat.sent_us,
-                            cluster_time_us: now_us(),
-                            fence: 1,
-                            lease_us: 15_000_000,
-                            halted: false,
-                        };
-                        send(&tx, ToProber::Heartbeat(reply)).await?;
-                    }
-                    FromProber::Rows(rows) => {
-                        if let Some(ack) = self.count(&rows) {
-                            send(&tx, ToProber::Ack(ack)).await?;
+                            message = incoming.message() => match message.ok()??.message? {
+                                FromProber::Hello(hello) => {
+                                    let welcome = Welcome {
+                                        cluster_id: "bench".to_owned(),
+                                        member: "sink".to_owned(),
+                                        heartbeat_us: 1_000_000,
+                                        flush_us: self.flush_us,
+                                        unsteady_flush_us: 200_000,
+                                        takes_unwritten_rows: true,
+                                    };
+                                    send(&tx, ToProber::Welcome(welcome)).await?;
+                                    let (spool_id, sequence) = (hello.spool_id, hello.acknowledged);
+                                    send(&tx, ToProber::Ack(RowsAck { spool_id, sequence })).await?;
+                                    welcomed = true;
+                                }
+                                FromProber::Heartbeat(heartbeat) => {
+                                    let reply = HeartbeatReply {
+            ahead_us: 0,
+                                        echo_us: heartbeat.sent_us,
+                                        cluster_time_us: now_us(),
+                                        fence: 1,
+                                        lease_us: 15_000_000,
+                                        halted: false,
+                                    };
+                                    send(&tx, ToProber::Heartbeat(reply)).await?;
+                                }
+                                FromProber::Rows(rows) => {
+                                    if let Some(ack) = self.count(&rows) {
+                                        send(&tx, ToProber::Ack(ack)).await?;
+                                    }
+                                }
+                                FromProber::Fault(_) => {}
+                            },
+                            changed = desired.changed(), if welcomed => {
+                                changed.ok()?;
+                                let (revision, wanted) = desired.borrow_and_update().clone();
+                                send_desired(&tx, revision, &wanted).await?;
+                            }
                         }
-                    }
-                    FromProber::Fault(_) => {}
-                },
-                changed = desired.changed(), if welcomed => {
-                    changed.ok()?;
-                    let (revision, wanted) = desired.borrow_and_update().clone();
-                    send_desired(&tx, revision, &wanted).await?;
-                }
-            }
         }
     }
 }
