@@ -82,9 +82,9 @@ fn step_forward_deletes_nothing_for_a_day_and_the_month_keeps_its_counts() {
 fn corrected_step_brings_back_the_budget_the_month_and_the_dates() {
     let mut world = after_an_outage(COMMAND_VERSION);
     let months = |world: &World| -> Vec<_> {
-        let time = world.state.calendar();
+        let ahead_us = world.state.calendar().ahead_us();
         let all = periods::report(&world.state, "default", "web").into_iter();
-        all.map(|p| (time.date_us(p.start_us), time.date_us(p.end_us), p.totals.bad)).collect()
+        all.map(|p| (p.start_us - ahead_us, p.end_us - ahead_us, p.totals.bad)).collect()
     };
     let spent = |world: &World| {
         slo::budget_spent_ppm(&world.state, "default", "web").expect("an SLO") / 100

@@ -15,6 +15,7 @@ use probity_proto::units::HOUR_US;
 
 use super::convert::timestamp;
 use super::slos::status;
+use crate::dates;
 
 /// Returns how an objective has spent its error budget: the bad counts per hour. The result covers
 /// its current time window, for example the last 30 days.
@@ -49,7 +50,7 @@ pub(crate) fn of_slo(state: &State, namespace: &str, name: &str) -> Option<Spend
         amount_of_count: status::amount(explain.unit, 1),
         hours,
         window_hours: spec.window_us.div_ceil(HOUR_US) as i64,
-        period_start: explain.end_us.map(|_| timestamp(explain.start_us)),
+        period_start: explain.end_us.map(|_| dates::of_ledger(explain.start_us)),
         limits_duration: spec.max_duration_us > 0,
     })
 }

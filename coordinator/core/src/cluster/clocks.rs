@@ -6,7 +6,6 @@
 //! A step back often corrects an earlier step forward, which left a gap in the log. The new
 //! difference then holds from that gap on, and earlier events keep their dates.
 
-use probity_proto::calendar_time::CalendarTime;
 use probity_proto::times::{MINUTE_US, duration};
 use probity_proto::v1::*;
 
@@ -35,7 +34,7 @@ pub(crate) fn set(state: &mut State, op: &SetClock) -> Option<Vec<ClockEra>> {
     state.meta_mut().latest_date_us = access::latest_date_us(state);
     let before = state.meta().clock_eras.clone();
     let corrected = store_difference(state.meta_mut(), ahead_us, back_us);
-    clock_steps::follow(state, CalendarTime(&before), corrected);
+    clock_steps::follow(state, back_us, corrected);
     push::on_dates_moved(state);
     launch::on_dates_moved(state);
     // The leader plans windows and periods when this number changes.

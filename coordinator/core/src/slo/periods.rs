@@ -69,7 +69,7 @@ pub(crate) fn plan(state: &mut State, plans: &[PeriodPlan]) {
         }
         let target_ppm = spec.target_ppm;
         let edges_us: Vec<i64> =
-            plan.edges_us.iter().map(|at| state.calendar().log_us(*at)).collect();
+            plan.edges_us.iter().map(|at| at.saturating_add(state.calendar().ahead_us())).collect();
         ledger::update(state, &path_key([&plan.namespace, &plan.slo]), |ledger| {
             for (start_us, end_us) in edges_us.iter().zip(edges_us.iter().skip(1)) {
                 let last_us = ledger.periods.last().map(|last| last.end_us);

@@ -13,7 +13,7 @@ use crate::state::State;
 /// A slice is judged this long after its end, when its last runs are usually reported.
 const REPORT_US: i64 = 15 * 1_000_000;
 
-fn slice_of(state: &State, key: &str) -> Option<(u64, Option<u32>)> {
+pub(super) fn slice_of(state: &State, key: &str) -> Option<(u64, Option<u32>)> {
     let ledger = state.ledgers.get(key)?;
     let (_, spec) = find(state, &ledger.namespace, &ledger.slo)?;
     let is_judged = spec.method() == BudgetingMethod::Timeslices;

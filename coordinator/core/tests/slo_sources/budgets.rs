@@ -262,3 +262,19 @@ fn quiet_ledger_drops_its_old_buckets() {
     let finest = &world.state.ledgers.get("default/web").expect("a ledger").series[0];
     assert!(finest.buckets.len() <= 2 * finest.keep as usize, "{}", finest.buckets.len());
 }
+
+#[test]
+fn events_that_are_read_again_after_a_step_back_count_once() {
+    let mut world = world_with(spec());
+    let hour_us = floor(START, HOUR) - DAY;
+    let read = |world: &mut World, from_us| {
+        let objectives =
+            vec![counts(world, "web", from_us, floor(world.time_us, HOUR), 15 * MINUTE, &broken)];
+        world.apply(Op::PutCounts(PutCounts { objectives }));
+        explain(world, "web").window.bad
+    };
+    assert_eq!(read(&mut world, hour_us), 86_400 * 100_000);
+    world.time_us += 6 * HOUR;
+    world.apply(Op::SetClock(SetClock { ahead_us: 6 * HOUR, skipped_us: 0 }));
+    assert_eq!(read(&mut world, hour_us + 6 * HOUR), 86_400 * 100_000);
+}

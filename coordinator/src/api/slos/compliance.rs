@@ -12,10 +12,11 @@ use probity_proto::{ResourceKind, key};
 
 use super::status;
 use crate::api::as_of::as_of;
-use crate::api::convert::{text, timestamp};
+use crate::api::convert::text;
 use crate::api::error::{ViewError, bad_request};
 use crate::api::incremental::{IncrementalRead, StateReader, TimeSlice, run};
 use crate::api::scope::Scope;
+use crate::dates;
 use crate::node::{Live, ProposeError};
 
 /// A page of the list ends after the SLO that reaches this many periods: about 1 MiB of JSON.
@@ -133,8 +134,8 @@ fn of(
 ) -> Object<Compliance> {
     let zone = status::zone_of_ledger(state, namespace, name);
     let is_wanted = |report: &Report| {
-        let [first, last] =
-            [report.start_us, report.end_us - 1].map(|us| zone.to_datetime(timestamp(us)).date());
+        let [first, last] = [report.start_us, report.end_us - 1]
+            .map(|us| zone.to_datetime(dates::of_ledger(us)).date());
         month.is_none_or(|month| last >= month && first < month.saturating_add(1.month()))
     };
     let reports = periods::report(state, namespace, name).into_iter().filter(is_wanted);

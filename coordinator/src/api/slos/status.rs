@@ -16,6 +16,7 @@ use crate::api::convert::{alert_state, milli, seconds_u, text, time, timestamp};
 use crate::api::error::{ViewError, not_found};
 use crate::api::item::named;
 use crate::api::maintenance;
+use crate::dates;
 
 pub(super) fn no_slo(namespace: &str, name: &str) -> ViewError {
     not_found(format!("no {} {name:?} in namespace {namespace:?}", ResourceKind::Slo.singular()))
@@ -197,7 +198,8 @@ fn zone(calendar: Option<&Calendar>) -> TimeZone {
 
 /// A period, named after its local days.
 pub(super) fn period_in(zone: &TimeZone, start_us: i64, end_us: i64) -> wire::CalendarPeriod {
-    let [first, last] = [start_us, end_us - 1].map(|us| zone.to_datetime(timestamp(us)).date());
+    let [first, last] =
+        [start_us, end_us - 1].map(|us| zone.to_datetime(dates::of_ledger(us)).date());
     let name = if first.day() == 1 && last == first.last_of_month() {
         first.strftime("%Y-%m").to_string()
     } else if first == last {
@@ -206,8 +208,8 @@ pub(super) fn period_in(zone: &TimeZone, start_us: i64, end_us: i64) -> wire::Ca
         format!("{first} to {last}")
     };
     wire::CalendarPeriod {
-        start: timestamp(start_us),
-        end: timestamp(end_us),
+        start: dates::of_ledger(start_us),
+        end: dates::of_ledger(end_us),
         time_zone: zone.iana_name().unwrap_or("UTC").to_owned(),
         name,
     }

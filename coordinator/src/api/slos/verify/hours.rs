@@ -6,8 +6,8 @@ use probity_api::{Difference, Tally, Verification, VerificationResult};
 use probity_proto::times::HOUR_US;
 use probity_proto::v1::{CountUnit, LedgerRecord};
 
-use crate::api::convert::timestamp;
 use crate::api::slos::status;
+use crate::dates;
 
 /// How many differing hours an answer lists.
 const DIFFERENCES_MAX: usize = 20;
@@ -41,7 +41,11 @@ pub(super) fn add(
     found.compared += 1;
     if !is_equal {
         found.different += 1;
-        found.differences.push(Difference { start: timestamp(hour * HOUR_US), stored, recomputed });
+        found.differences.push(Difference {
+            start: dates::of_ledger(hour * HOUR_US),
+            stored,
+            recomputed,
+        });
         found.differences.drain(..found.differences.len().saturating_sub(DIFFERENCES_MAX));
     }
     found.result = match found.different {
