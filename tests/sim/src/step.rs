@@ -228,7 +228,7 @@ impl World {
     }
 
     fn take_notice(&mut self, m: usize, notice: &Notice) {
-        self.counts.add(match notice {
+        let name = match notice {
             Notice::StartsToLead { wall_us } => return self.start_grace(m, Some(*wall_us)),
             Notice::ClocksDisagree => {
                 self.start_grace(m, None);
@@ -253,7 +253,8 @@ impl World {
                 "member back after a full disk"
             }
             Notice::InvalidMessage { .. } => "invalid message dropped",
-        });
+        };
+        self.counts.add(name);
     }
 
     fn send_to_peers(&mut self, m: usize, messages: Vec<PeerMessage>) {
