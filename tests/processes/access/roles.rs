@@ -97,7 +97,7 @@ fn check_audit(cluster: &Secured) -> String {
         (Some("10s"), Some("20s"))
     );
     let table = admin.run(&["audit"]);
-    for word in ["anna", "spec.interval", "halt", "lift halt", "Secured/cluster"] {
+    for word in ["anna", "spec.interval", "halt", "lift halt", "Cluster/cluster"] {
         assert!(table.out.contains(word), "{word}: {}", table.out);
     }
     assert!(
