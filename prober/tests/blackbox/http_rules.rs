@@ -104,6 +104,7 @@ async fn compression_describes_the_body_and_is_not_requested() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "cel"), ignore = "needs the feature cel")]
 async fn cel_judges_a_json_body() {
     let wanted = "fail_if_body_json_not_matches_cel: body.state == 'ok' && body.load < 3";
     let with_pattern = format!("{wanted}, fail_if_body_matches_regexp: [ok]");

@@ -76,6 +76,7 @@ async fn invalid_configuration_is_not_loaded() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "cel"), ignore = "needs the feature cel")]
 async fn module_that_cannot_run_fails_alone_and_says_why() {
     let text = "modules:\n  fine: {prober: http}\n  \
         late: {prober: http, http: {fail_if_body_json_matches_cel: duration(body.t) == null}}\n";

@@ -68,6 +68,7 @@ async fn expectations_on_the_head_can_hold_and_fail() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "json-schema"), ignore = "needs the feature json-schema")]
 async fn expectations_on_the_body_can_hold_and_fail() {
     let expect = start_status_server().await;
     let mut cases = Vec::new();
@@ -109,6 +110,7 @@ async fn expectations_on_the_body_can_hold_and_fail() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "json-schema"), ignore = "needs the feature json-schema")]
 async fn large_bodies_are_checked_like_small_ones() {
     let a = start_server(|_| {
         let rows: Vec<String> =
