@@ -2,7 +2,7 @@
 """Runs a game day with two steps on a real cluster, and kills one process in each of its phases.
 
 A result of "passed" is compared with what the service and the receiver saw. This takes about ten
-minutes, so CI runs the simulator's trial instead. Usage: tests/game_day_kills.py PROGRAM [VICTIM...]
+minutes, so only `tests/run system` runs it. Usage: tests/game_day_kills.py PROGRAM [VICTIM...]
 """
 
 import json

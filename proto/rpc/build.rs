@@ -5,7 +5,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo:rerun-if-changed=messages");
     let descriptors = protox::compile(["schema/api.proto"], ["schema", "messages"])?;
     let own =
-        descriptors.file.iter().filter(|f| matches!(f.name(), "api.proto" | "experiments.proto"));
+        descriptors.file.iter().filter(|f| std::path::Path::new("schema").join(f.name()).exists());
     let declared_here: std::collections::BTreeSet<_> =
         own.flat_map(|file| &file.message_type).map(|m| m.name().to_owned()).collect();
     let mut build =

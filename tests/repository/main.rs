@@ -1,6 +1,7 @@
 //! Checks the repository itself: its style, its documents, and the files that tests generate.
 
 mod configuration;
+#[cfg(feature = "kubernetes")]
 mod custom_resources;
 mod dashboards;
 mod dependencies;

@@ -157,7 +157,7 @@ pub(super) fn of_members(state: &State, live: &Live<'_>) -> Found {
             found.add(format!("member {}: {problem}", m.name));
         }
         for one in &m.warnings {
-            let problem = warning::problem(&m.name, one, live.now_us);
+            let problem = warning::problem(&m.name, one);
             found.add(format!("{problem}; {}", warning::advice(&m.name, one)));
         }
         if !m.backup_error.is_empty() && m.warnings.is_empty() {

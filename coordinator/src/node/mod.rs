@@ -34,7 +34,7 @@ use clock::ClusterClock;
 use commit_trace::{ApplyTimes, Committing};
 use fleet_memory::FleetMemory;
 use halt_latch::HaltLatch;
-use outcome::outcome_in_time;
+use outcome::{applied, outcome_in_time};
 pub(crate) use peers::Peers;
 use probity_core::desired::Touched;
 use probity_core::{Revisions, State, bounds};
@@ -489,17 +489,4 @@ fn part_of(work: &Span) -> Span {
 /// Prepares a command for the log. Rejects a command with a field that is too long.
 fn draft(command: Command) -> Result<Draft, ProposeError> {
     bounds::fit(command).map(Draft::of).map_err(ProposeError::Refused)
-}
-
-fn applied(outcome: Result<CommandResult, ProposeError>) -> Result<Applied, ProposeError> {
-    match outcome?.result {
-        Some(command_result::Result::Applied(applied)) => Ok(applied),
-        Some(command_result::Result::Refused(refused))
-            if refused.code() == RefusalCode::NotInitialized =>
-        {
-            Err(Refusal::NotInitialized.into())
-        }
-        Some(command_result::Result::Refused(refused)) => Err(ProposeError::Refused(refused)),
-        None => Err(Refusal::Unknown.into()),
-    }
 }

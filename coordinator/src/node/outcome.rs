@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use probity_proto::v1::{Applied, CommandResult, RefusalCode, command_result};
 use probity_rpc::refusal::Refusal;
 use tokio::sync::watch;
 
@@ -28,6 +29,22 @@ pub(super) async fn outcome_in_time<T>(
             }
             Ok(()) = applying.changed() => {}
         }
+    }
+}
+
+/// Turns a refusal of the core into an error.
+pub(super) fn applied(
+    outcome: Result<CommandResult, ProposeError>,
+) -> Result<Applied, ProposeError> {
+    match outcome?.result {
+        Some(command_result::Result::Applied(applied)) => Ok(applied),
+        Some(command_result::Result::Refused(refused))
+            if refused.code() == RefusalCode::NotInitialized =>
+        {
+            Err(Refusal::NotInitialized.into())
+        }
+        Some(command_result::Result::Refused(refused)) => Err(ProposeError::Refused(refused)),
+        None => Err(Refusal::Unknown.into()),
     }
 }
 

@@ -167,7 +167,8 @@ pub async fn enrol(
     install(files, &reply)?;
     let is_coordinator = reply.grants.iter().any(|g| g == Role::Coordinator.as_str());
     // A coordinator that enrols again keeps the key of its issuing certificate.
-    if is_coordinator && !files.path("issuer.key").exists() {
+    if is_coordinator && !["issuer.key", "issuer.crt"].iter().all(|name| files.path(name).exists())
+    {
         // A coordinator can issue certificates once the operator with the root key has signed this
         // request with `probity ca sign`.
         let issuer = pki::request(&reply.name)?;

@@ -100,7 +100,7 @@ pub(super) fn describe(
              kept until `probity targets accept {name} -n {namespace}`"
         ),
         Some(Problem::Warning(found)) => {
-            let present = warning::problem(name, found, now);
+            let present = warning::problem(name, found);
             return Parts { present, next_step: warning::advice(name, found), ..Parts::default() };
         }
         Some(Problem::DrillRegressed(found)) => format!(

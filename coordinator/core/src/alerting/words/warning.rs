@@ -4,10 +4,11 @@ use probity_proto::times::moment;
 use probity_proto::v1::{MemberWarning, WarningKind};
 
 /// Says what is wrong.
-pub fn problem(member: &str, warning: &MemberWarning, now_us: i64) -> String {
+pub fn problem(member: &str, warning: &MemberWarning) -> String {
     let detail = &warning.detail;
     let ends = |what: &str| {
-        let end = moment(warning.ends_at_us, now_us);
+        // Seen from 1970, each time has its date: a ticket may be read days later.
+        let end = moment(warning.ends_at_us, 0);
         format!("the {what} certificate of member {member} is valid only until {end}")
     };
     match warning.kind() {
