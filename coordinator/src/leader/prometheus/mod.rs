@@ -16,14 +16,14 @@ pub(crate) mod reading;
 pub(crate) mod review;
 mod schedule;
 
-use probity_proto::times::{HOUR_US, MINUTE_US};
-
 #[cfg(test)]
 mod tests;
 
 /// Parses any bytes as an answer, and counts the growth of its series.
 #[cfg(feature = "fuzz")]
 pub(crate) fn fuzz(bytes: &[u8]) {
+    use probity_proto::times::{HOUR_US, MINUTE_US};
+
     let range = grid::Grid { from_us: 0, until_us: HOUR_US, step_us: MINUTE_US };
     for status in [reqwest::StatusCode::OK, reqwest::StatusCode::BAD_REQUEST] {
         if let Ok(found) = answer::parse(status, bytes, &|text| text) {
