@@ -35,7 +35,9 @@ pub fn overview(site: &Site, view: &Overview) -> String {
             @if view.up() == 0 { div {} } @else {
                 (healthy(view.up(), &view.groups, &view.trends, &view.search))
             }
-            @if is_few && view.up() == view.total { (coverage(&view.trends, &view.game_days, site)) }
+            @if is_few && view.up() == view.total {
+                (coverage(&view.trends, &view.game_days, site))
+            }
             (what_changed(now, view))
         }
     };

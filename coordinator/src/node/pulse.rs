@@ -1,5 +1,5 @@
-//! Notices when the replica's thread hangs, for example in a sync that never returns. The servers of
-//! such a member still accept requests, but answer none that needs the state.
+//! Notices when the replica's thread hangs, for example in a sync that never returns. The servers
+//! of such a member still accept requests, but answer none that needs the state.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};

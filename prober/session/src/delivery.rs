@@ -103,8 +103,8 @@ impl Session {
         self.delivery.sends_unwritten = Some(is_allowed);
     }
 
-    /// Call this regularly while a stream is open, before [`Session::rows_to_send`]. Returns true if
-    /// the coordinator acknowledges nothing: the caller must then connect to another one.
+    /// Call this regularly while a stream is open, before [`Session::rows_to_send`]. Returns true
+    /// if the coordinator acknowledges nothing: the caller must then connect to another one.
     pub fn tend_stream(&mut self, mono_us: u64) -> bool {
         // No row is on its way, and the coordinator has promised that no earlier stream adds one.
         // So the waiting rows can get other numbers.

@@ -133,8 +133,8 @@ impl Spool {
         self.sent_bytes = 0;
     }
 
-    /// The next rows to send, at most `count`, with sequence numbers up to `up_to`. The last of them
-    /// may exceed `window`, the limit for the bytes without an acknowledgement.
+    /// The next rows to send, at most `count`, with sequence numbers up to `up_to`. The last of
+    /// them may exceed `window`, the limit for the bytes without an acknowledgement.
     pub(crate) fn next(&mut self, up_to: u64, count: usize, window: u64) -> Vec<ReportRow> {
         let mut rows = Vec::new();
         for spooled in self.rows.range(self.sent_rows.min(self.rows.len())..).take(count) {

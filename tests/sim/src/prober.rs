@@ -276,7 +276,7 @@ impl World {
         if prober.life != life || prober.process.as_ref().is_none_or(|q| q.stream != Some(stream)) {
             return;
         }
-        let (received, cluster) = (prober.mono_us(now), prober.cluster_us(now));
+        let cluster = prober.cluster_us(now);
         let Some(process) = &mut prober.process else { return };
         match message.message {
             Some(FromCoordinator::Welcome(welcome)) => {
@@ -312,26 +312,7 @@ impl World {
                     return self.violate("R9", format!("prober {p} takes its store for {old:?}"));
                 }
             }
-            Some(FromCoordinator::Heartbeat(reply)) => {
-                let before = process.clock.cluster_us(received);
-                let step_us =
-                    process.clock.on_sample(reply.echo_us, received, reply.cluster_time_us);
-                let cluster = process.clock.cluster_us(received);
-                if step_us.is_some_and(|step_us| process.session.on_clock_step(step_us, cluster)) {
-                    self.counts.add("prober went back to the cluster's time");
-                    self.checks.rows.went_back(p);
-                }
-                // The cluster time can jump ahead after a change of leader. Slots that all become
-                // due at once are skipped.
-                let step = process.clock.cluster_us(received) - before;
-                if step > CLOCK_STEP_US {
-                    let of_each = 1 + step as u64 / INTERVAL_MIN_US;
-                    prober.skipped_max += of_each * process.session.assignments() as u64;
-                    self.counts.add("prober's clock stepped forward");
-                }
-                process.session.faults.set_clock_error(process.clock.error_us());
-                process.session.on_heartbeat(&reply, cluster);
-            }
+            Some(FromCoordinator::Heartbeat(reply)) => self.prober_hears_time(p, &reply),
             Some(FromCoordinator::AskToVouch(_)) => {}
             Some(FromCoordinator::FaultAck(ack)) => process.session.faults.on_ack(&ack),
             Some(FromCoordinator::NotLeader(not)) => {
@@ -341,6 +322,29 @@ impl World {
             None => {}
         }
         self.prober_turn(p);
+    }
+
+    fn prober_hears_time(&mut self, p: usize, reply: &HeartbeatReply) {
+        let prober = &mut self.probers[p];
+        let received = prober.mono_us(self.now);
+        let Some(process) = &mut prober.process else { return };
+        let before = process.clock.cluster_us(received);
+        let step_us = process.clock.on_sample(reply.echo_us, received, reply.cluster_time_us);
+        let cluster = process.clock.cluster_us(received);
+        if step_us.is_some_and(|step_us| process.session.on_clock_step(step_us, cluster)) {
+            self.counts.add("prober went back to the cluster's time");
+            self.checks.rows.went_back(p);
+        }
+        // The cluster time can jump ahead after a change of leader. Slots that all become
+        // due at once are skipped.
+        let step = process.clock.cluster_us(received) - before;
+        if step > CLOCK_STEP_US {
+            let of_each = 1 + step as u64 / INTERVAL_MIN_US;
+            prober.skipped_max += of_each * process.session.assignments() as u64;
+            self.counts.add("prober's clock stepped forward");
+        }
+        process.session.faults.set_clock_error(process.clock.error_us());
+        process.session.on_heartbeat(reply, cluster);
     }
 
     /// Checks the result of a write to the prober's store. If the store has failed, the prober

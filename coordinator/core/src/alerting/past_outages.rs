@@ -1,5 +1,5 @@
-//! The ticket `ProbityPastOutage`: an outage began and ended while nobody could be told, for example
-//! without a quorum. Nothing is left to repair, so it wakes nobody.
+//! The ticket `ProbityPastOutage`: an outage began and ended while nobody could be told, for
+//! example without a quorum. Nothing is left to repair, so it wakes nobody.
 //!
 //! The ticket is an episode without an alert, because no problem lasts. It stays open for a while:
 //! Alertmanager drops an alert that has resolved before its group is sent.

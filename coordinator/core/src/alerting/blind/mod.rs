@@ -65,7 +65,8 @@ fn limit_labels(state: &State, audience: &mut Audience) {
     }
 }
 
-/// Finds or fires the alert that stands for a blind check. `None`: the audience's pause still lasts.
+/// Finds or fires the alert that stands for a blind check. `None`: the audience's pause still
+/// lasts.
 fn alert_for(
     state: &mut State,
     audience: &Audience,

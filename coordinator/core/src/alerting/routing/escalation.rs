@@ -43,7 +43,7 @@ fn due_rows(
             && e.acknowledgement.is_none()
             && routes::follows(e, route)
             // If each receiver of the route has its own alert, only the first one's escalates.
-            && routes::only_receiver(e).is_none_or(|only| route.spec.receivers.first() == Some(only))
+            && routes::only_receiver(e).is_none_or(|to| route.spec.receivers.first() == Some(to))
     });
     let episodes: Vec<&EpisodeRecord> = episodes.collect();
     // An incident has one clock: a later alert does not start it again.
