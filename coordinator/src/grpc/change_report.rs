@@ -239,7 +239,7 @@ mod tests {
             (21, 60, "its window ended 10 min ago: Thu 1970-01-01 00:01 to 00:21 UTC"),
             (61, 5, "its window ended 25 min ago: Thu 1970-01-01 00:01 to 00:06 UTC"),
         ] {
-            let mut state = State::default();
+            let mut state = State::new();
             state.resources.put(lasting(60));
             state.maintenance_windows.put(MaintenanceWindowRecord {
                 namespace: "shop".to_owned(),

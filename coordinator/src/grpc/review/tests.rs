@@ -71,7 +71,7 @@ fn a_change_is_reviewed_in_pieces() {
     let (_, proposed, reply) = delete("r7");
     assert!(!proposed && reply.problems[0].message.contains("still refers to it"), "{reply:?}");
     let referrer = reply.problems[0].referrer.as_ref().map(|key| key.kind.as_str());
-    assert_eq!(referrer, Some("SLO"));
+    assert_eq!(referrer, Some("Route"));
     assert!(!delete("r99").1);
 }
 
