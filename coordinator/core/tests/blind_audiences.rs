@@ -275,3 +275,122 @@ fn outage_during_a_time_without_a_quorum_gets_one_ticket() {
     run(&mut world, 920, all_but(&[]));
     assert_eq!(told(&world), NOTHING);
 }
+
+#[test]
+fn bad_runs_that_never_make_a_vote_leave_a_check_blind() {
+    let mut world = world();
+
+    for _ in 0..4 {
+        world.leave(&PROBERS);
+        world.pass(15 * S);
+        world.join("p0", "p0");
+        let a = world.open("default/web", "p0").expect("assigned");
+        world.pass(10 * S);
+        let row = world.next_row("p0", a.id, a.next_n, &[(1, Reason::ConnectRefused)]);
+        world.rows(vec![row]);
+    }
+
+    assert!(blindness::is_blind(&world.state, "default/web"));
+    assert!(told(&world).contains(&SHOP_IS_BLIND.to_owned()));
+}
+
+#[test]
+fn blindness_after_a_resolve_is_told_as_soon_as_the_first() {
+    let mut world = world();
+    run(&mut world, 75, all_but(&["web"]));
+    run(&mut world, 10, all_but(&["cart"]));
+    assert_eq!(told(&world), NOTHING);
+
+    run(&mut world, 60, all_but(&["cart"]));
+
+    assert_eq!(told(&world), [SHOP_IS_BLIND]);
+}
+
+#[test]
+fn held_check_does_not_hide_in_the_page_of_another() {
+    let mut world = world();
+    world.apply(Op::AddSilence(AddSilence {
+        namespace: "default".into(),
+        alert: "web".into(),
+        duration_us: 400 * S as u64,
+        ..Default::default()
+    }));
+
+    run(&mut world, 415, all_but(&["web", "cart"]));
+
+    assert_eq!(told(&world), [SHOP_IS_BLIND; 2]);
+}
+
+#[test]
+fn new_target_of_an_old_probe_pages_without_its_secret() {
+    let mut world = world();
+    let mut moved = probe_with("web", 5 * S, Placement::default(), &[("new", "127.0.0.1:2")]);
+    let old = team_probe("web", "shop");
+    moved.labels = old.labels;
+    if let (Some(Spec::Probe(moved)), Some(Spec::Probe(old))) = (&mut moved.spec, old.spec) {
+        moved.alerts = old.alerts;
+    }
+    world.put(vec![moved]);
+
+    run(&mut world, 75, only("web", Reason::SecretMissing));
+
+    assert_eq!(told(&world), [SHOP_IS_BLIND]);
+}
+
+#[test]
+fn outage_that_alertmanager_has_missed_gets_a_ticket_that_waits_for_it() {
+    let mut world = world();
+    world.put(vec![receiver("shop", Receiver::Alertmanager(Default::default()))]);
+    let refuse_all = |world: &mut World| {
+        let refusal = |row: &OutboxRecord| EffectDone {
+            episode: row.episode.clone(),
+            receiver: row.receiver.clone(),
+            revision: row.revision,
+            at_us: world.time_us,
+            ..Default::default()
+        };
+        let done = world.state.outbox.iter().map(refusal).collect();
+        world.apply(Op::EffectsDone(EffectsDone { done }));
+    };
+    run(&mut world, 30, only("web", Reason::ConnectRefused));
+    refuse_all(&mut world);
+    run(&mut world, 30, all_but(&[]));
+    refuse_all(&mut world);
+
+    run(&mut world, 1_000, all_but(&[]));
+
+    assert_eq!(told(&world), ["shop ProbityPastOutage ticket"]);
+}
+
+#[test]
+fn last_prober_to_see_a_recovery_is_not_sick() {
+    let mut world = world();
+    run(&mut world, 30, |_, _| Some(Reason::ConnectRefused));
+    run(&mut world, 5, all_but(&[]));
+
+    run(&mut world, 5, |_, prober| (prober != "p2").then_some(Reason::Good));
+
+    assert_eq!(world.verdict("default/web"), Verdict::Up);
+    assert!(world.state.probers.iter().all(|prober| !prober.sick));
+}
+
+#[test]
+fn relapse_after_missed_runs_begins_with_its_first_bad_run() {
+    let mut world = world();
+    let bad = Reason::ConnectRefused;
+    run(&mut world, 10, only("web", bad));
+    assert_eq!(told(&world), NOTHING);
+    world.time_us += 60 * S;
+
+    for prober in PROBERS {
+        let a = world.open("default/web", prober).expect("assigned");
+        let outcomes = [(3, Reason::Good), (5, Reason::ProberOff), (4, bad)];
+        let row = world.next_row(prober, a.id, a.next_n, &outcomes);
+        world.rows(vec![row]);
+    }
+    run(&mut world, 5, only("web", bad));
+
+    let mut episodes = world.state.episodes.prefix("default/probe:web/down");
+    let page = episodes.find(|episode| episode.resolved_at_us == 0).expect("a page");
+    assert!(world.time_us - page.began_at_us <= 26 * S, "{page:?}");
+}

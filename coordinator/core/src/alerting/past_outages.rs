@@ -7,15 +7,19 @@
 use std::collections::BTreeMap;
 
 use probity_proto::severity;
+use probity_proto::times::DAY_US;
 use probity_proto::v1::alert_evidence::{PastOutage, Problem};
 use probity_proto::v1::*;
 
-use super::{AlertSource, episodes};
+use super::routes::{self, Audience};
+use super::{AlertSource, HasSource, episodes};
+use crate::slo;
 use crate::state::{Rule, State};
-use crate::table::path_key;
+use crate::table::{pair_prefix, path_key};
 
 const RULE: &str = "past-outage";
 const OPEN_US: i64 = 15 * 60 * 1_000_000;
+const OPEN_MAX_US: i64 = 3 * DAY_US;
 
 fn outage_of(episode: &EpisodeRecord) -> Option<&PastOutage> {
     let Problem::PastOutage(outage) = episode.evidence.as_ref()?.problem.as_ref()? else {
@@ -48,6 +52,44 @@ pub(super) fn report(state: &mut State, namespace: &str, probe: &str, runs: &Bad
     episodes::open(state, &alert, labels, BTreeMap::new(), Problem::PastOutage(outage).into());
 }
 
+/// Opens a ticket about an alert that ends before an Alertmanager has accepted it. Other receivers
+/// learn of the outage from its resolve, but Alertmanager drops that.
+pub(super) fn report_undelivered(state: &mut State, id: &str) {
+    let is_lost = |row: &OutboxRecord| {
+        is_failing(row)
+            && routes::audience(state, &row.namespace, &row.receiver)
+                == Some(Audience::Alertmanager)
+    };
+    if !state.outbox.prefix(&pair_prefix(id)).any(is_lost) {
+        return;
+    }
+    let Some(episode) = state.episodes.get(id).filter(|e| e.rehearsal.is_none()) else { return };
+    let probe = match episode.source() {
+        AlertSource::Probe { probe, .. } => Some(probe.to_owned()),
+        AlertSource::Slo(name) => {
+            slo::find(state, &episode.namespace, name).map(|(_, spec)| spec.probe.clone())
+        }
+        _ => None,
+    };
+    let runs = episode.outage.filter(|runs| runs.first_good_us > runs.first_us);
+    if let Some((probe, runs)) = probe.filter(|probe| !probe.is_empty()).zip(runs) {
+        let namespace = episode.namespace.clone();
+        report(state, &namespace, &probe, &runs);
+    }
+}
+
+fn is_failing(row: &OutboxRecord) -> bool {
+    row.delivered_revision == 0 && row.attempts > 0 && !row.given_up
+}
+
+/// When a ticket resolves: its time counts from its delivery.
+fn end_us(state: &State, ticket: &EpisodeRecord) -> i64 {
+    let rows = state.outbox.prefix(&pair_prefix(&ticket.id));
+    let delivered =
+        rows.map(|row| if is_failing(row) { state.now() } else { row.first_delivered_at_us });
+    (delivered.fold(ticket.fired_at_us, i64::max) + OPEN_US).min(ticket.fired_at_us + OPEN_MAX_US)
+}
+
 /// The tickets that are open.
 pub(crate) fn open(state: &State) -> impl Iterator<Item = &EpisodeRecord> {
     state.episodes.iter().filter(|e| e.resolved_at_us == 0 && outage_of(e).is_some())
@@ -55,7 +97,7 @@ pub(crate) fn open(state: &State) -> impl Iterator<Item = &EpisodeRecord> {
 
 /// Resolves the tickets that have been open for long enough.
 pub(crate) fn resolve_due(state: &mut State) {
-    let due = open(state).filter(|episode| episode.fired_at_us + OPEN_US <= state.now());
+    let due = open(state).filter(|episode| end_us(state, episode) <= state.now());
     for id in due.map(|episode| episode.id.clone()).collect::<Vec<_>>() {
         episodes::resolve(state, &id);
     }

@@ -1,5 +1,5 @@
-//! Whether the results of a check are recent (rule R17). A result is a good or a bad run that was
-//! reported in time for a vote.
+//! Whether the results of a check are recent (rule R17). A result is a run that was reported in
+//! time, and that is good or counts in a vote.
 //!
 //! Ages are measured in watch time, which stands still while the cluster can take no results. So a
 //! full stop or a step of the clock makes no result old, and restarts never begin the wait again.
@@ -7,9 +7,10 @@
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
-use crate::number_key;
+use super::verdict;
 use crate::state::slots::{SlotSpan, schedule};
 use crate::state::{Rule, State};
+use crate::{number_key, pair_key};
 
 /// Outcomes older than this still count for the error budget, but never change a verdict.
 pub(crate) const LATE_US: i64 = 120 * 1_000_000;
@@ -40,16 +41,29 @@ pub(crate) fn now(state: &State) -> i64 {
 /// When a result of `check` from the watch time `at_us` stops being recent.
 pub(crate) fn expiry_us(check: &CheckRecord, at_us: i64) -> i64 {
     let timeout_us = check.spec.as_ref().map_or(0, |spec| spec.timeout_us);
-    let runs_us = check.interval_us.saturating_mul(3).saturating_add(timeout_us);
+    // A new prober must have the time to vote "down".
+    let runs = check.rule.map_or(0, |rule| u64::from(rule.down_after) + 1).max(3);
+    let runs_us = check.interval_us.saturating_mul(runs).saturating_add(timeout_us);
     at_us.saturating_add_unsigned(runs_us.max(RECENT_MIN_US as u64))
+}
+
+/// Bad runs that never add up to a vote, as on a prober that keeps dying, would hide an outage.
+fn is_result(state: &State, span: &SlotSpan<'_>) -> bool {
+    let a = span.assignment;
+    if span.reason.class() != Class::Bad {
+        return span.reason.class() == Class::Good;
+    }
+    let voter = state.voters.get(&pair_key(&a.check, &a.prober));
+    let streak = span.count + voter.map_or(0, |voter| u64::from(voter.bad_streak));
+    voter.is_some_and(|voter| voter.voice() != Verdict::Unknown)
+        || a.until_us == 0 && streak >= verdict::rule(state, &a.check).down_after.into()
 }
 
 /// Notes the newest run of `span`, if it is a result.
 pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     let a = span.assignment;
     let age_us = state.now() - schedule(a).due(span.first_n + span.count - 1);
-    let is_result = span.reason.class() != Class::Missed && age_us <= LATE_US;
-    if !is_result || !state.follows(Rule::BlindWithoutResults) {
+    if !state.follows(Rule::BlindWithoutResults) || age_us > LATE_US || !is_result(state, span) {
         return;
     }
     let now = now(state);

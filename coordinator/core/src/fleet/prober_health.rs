@@ -28,7 +28,7 @@ use crate::alerting::probe_alerts;
 use crate::alerting::tickets::{self, Ticket};
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::verdict;
-use crate::state::{State, events};
+use crate::state::{Rule, State, events};
 use crate::{history, pair_key, slo};
 
 /// Minimum number of checks that must fail on one prober, while they are up elsewhere, to mark that
@@ -168,8 +168,10 @@ pub(crate) fn compare_suspects(state: &mut State, turned: &BTreeSet<String>) {
     for name in suspects {
         let Some(prober) = state.probers.get(&name).filter(|p| p.alive).cloned() else { continue };
         let compared = compare_votes(state, &name);
-        let lonely =
-            if prober.lonely { !compared.has_recovered() } else { compared.most_fail_alone() };
+        let is_recovering =
+            state.follows(Rule::SicknessNeedsBadRuns) && compared.failing_since.len() < ALONE_MIN;
+        let falls_sick = compared.most_fail_alone() && !is_recovering;
+        let lonely = if prober.lonely { !compared.has_recovered() } else { falls_sick };
         let lonely = lonely && !whole_zone_fails(state, &prober);
         if lonely != prober.lonely {
             let reason = format!(

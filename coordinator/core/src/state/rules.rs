@@ -86,4 +86,8 @@ rules! {
     HealthyProbersDecide = 3;
     /// An outage that was over when its runs were reported gets a ticket.
     PastOutageTicket = 3;
+    /// After a recovery, `downFor` counts from a bad run, and not from missed runs before it.
+    RelapseNeedsBadRun = 3;
+    /// A prober that is only the last to see a recovery is not sick.
+    SicknessNeedsBadRuns = 3;
 }

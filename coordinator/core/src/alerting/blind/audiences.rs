@@ -1,7 +1,7 @@
 //! Finds who must hear that a check is blind: the routes that match `ProbityBlind` itself, and each
 //! other receiver that an alert of the check would reach.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::bugs::{self, Bug};
 use probity_proto::severity::{self, PAGE, TICKET};
@@ -85,7 +85,12 @@ pub(super) struct Found {
     pub(super) is_held: bool,
 }
 
-pub(super) fn find(state: &State, check: &CheckRecord, blind: &BlindCheckRecord) -> Found {
+pub(super) fn find(
+    state: &State,
+    check: &CheckRecord,
+    blind: &BlindCheckRecord,
+    probes: &mut NewProbes,
+) -> Found {
     let namespace = check.namespace.as_str();
     let source = AlertSource::Probe { probe: &check.probe, target: &check.target_key };
     let is_muted = |alert: &EpisodeRecord| {
@@ -99,7 +104,7 @@ pub(super) fn find(state: &State, check: &CheckRecord, blind: &BlindCheckRecord)
         return Found { audiences: Vec::new(), is_held };
     }
     let mut alerts: Vec<Labels> = free.into_iter().map(|alert| alert.labels).collect();
-    if is_new_mistake(state, blind) {
+    if is_mistake(blind) && probes.has_never_run(state, check) {
         for labels in &mut alerts {
             labels.insert("severity".to_owned(), TICKET.to_owned());
         }
@@ -122,13 +127,25 @@ fn rank(severity: &str) -> Option<usize> {
     ["critical", "error", "warning", "info"].iter().position(|known| *known == level)
 }
 
-/// Whether a check has never run, because of a mistake that `apply` or `status` names.
-fn is_new_mistake(state: &State, blind: &BlindCheckRecord) -> bool {
+/// Whether the cause is a mistake that `apply` or `status` names.
+fn is_mistake(blind: &BlindCheckRecord) -> bool {
     use Reason::{AddressForbidden, NoPermission, SecretMissing, Unsupported};
-    let is_mistake = blind.cause() == BlindCause::Unplaceable
-        || [AddressForbidden, NoPermission, SecretMissing, Unsupported].contains(&blind.reason());
-    let runs = account::of_check(state, &blind.check, state.now());
-    is_mistake && runs.good + runs.bad == 0
+    blind.cause() == BlindCause::Unplaceable
+        || [AddressForbidden, NoPermission, SecretMissing, Unsupported].contains(&blind.reason())
+}
+
+/// Remembers during one command which probes are new, because a probe can have many checks.
+#[derive(Default)]
+pub(crate) struct NewProbes(BTreeMap<(String, String), bool>);
+
+impl NewProbes {
+    /// A new target of an old probe is not new: discovery replaces targets with each deployment.
+    fn has_never_run(&mut self, state: &State, check: &CheckRecord) -> bool {
+        *self.0.entry((check.namespace.clone(), check.probe.clone())).or_insert_with(|| {
+            let runs = account::of_probe(state, &check.namespace, &check.probe, state.now());
+            runs.good + runs.bad == 0
+        })
+    }
 }
 
 /// Adds the receivers that an alert with these labels would reach. The first of `audiences` is the

@@ -17,9 +17,14 @@ use crate::checks::recency;
 use crate::state::State;
 use crate::table::{Key, Record, pair_prefix, path_key};
 use audiences::Audience;
+pub(crate) use audiences::NewProbes;
 
-/// The shortest time between two alerts for one audience.
+/// The shortest time between two alerts for one audience, while the first is open.
 const PAUSE_US: i64 = 300 * 1_000_000;
+/// The same, once the first has resolved: its audience then believes that Probity can see.
+const RESOLVED_PAUSE_US: i64 = 60 * 1_000_000;
+/// A check that has been due for longer was held back, so it is news of its own.
+const ON_TIME_US: i64 = 20 * 1_000_000;
 /// An alert names this many of its checks.
 const EXAMPLES_MAX: usize = 3;
 /// An Alertmanager gets at most this many alerts with the labels of their checks. The other checks
@@ -29,14 +34,14 @@ const LABEL_SETS_MAX: usize = 50;
 const ROUTES_MAX: usize = 100;
 
 /// Tells the audiences of a check that it is blind, if that is due. `round_us` names the round.
-pub(crate) fn tell(state: &mut State, check: &str, round_us: i64) {
+pub(crate) fn tell(state: &mut State, check: &str, round_us: i64, probes: &mut NewProbes) {
     let revision = state.meta().resource_revision;
     let Some(known) = state.blind_checks.get(check) else { return };
     if known.told_revision == revision || recency::now(state) < known.tell_at_us {
         return;
     }
     let Some(record) = state.checks.get(check) else { return };
-    let found = audiences::find(state, record, known);
+    let found = audiences::find(state, record, known, probes);
     let mut blind = known.clone();
     let mut waits = found.is_held;
     for mut audience in found.audiences {
@@ -76,17 +81,25 @@ fn alert_for(
     let now = recency::now(state);
     let known: Vec<_> = state.blind_alerts.prefix(&pair_prefix(&audience.name())).collect();
     let open = || known.iter().filter(|alert| alert.checks > 0);
-    // The check lacked results when this alert fired, so it is a part of the same news.
-    if let Some(alert) = open().find(|alert| blind.since_us <= alert.fired_at_us) {
+    let is_same_news = |alert: &BlindAlertRecord| {
+        let fired = state.episodes.get(&alert.episode).and_then(|e| e.inheritance.as_ref());
+        fired.is_some_and(|fired| fired.round == round_us.to_string())
+            || blind.since_us <= alert.fired_at_us && now < blind.tell_at_us + ON_TIME_US
+    };
+    if let Some(alert) = open().find(|alert| is_same_news(alert)) {
         return Some(alert.key());
     }
-    if known.iter().any(|alert| now < alert.fired_at_us + PAUSE_US) {
+    if known.iter().any(|alert| now < pause_end_us(alert)) {
         return None;
     }
     let wave = (1..=known.len() as u32 + 1).find(|wave| open().all(|alert| alert.wave != *wave))?;
     let since_us = state.now() - (now - blind.since_us);
     let episode = fire(state, audience, wave, since_us, round_us);
     Some(put(state, audience, wave, episode))
+}
+
+fn pause_end_us(alert: &BlindAlertRecord) -> i64 {
+    alert.fired_at_us + if alert.checks > 0 { PAUSE_US } else { RESOLVED_PAUSE_US }
 }
 
 fn put(state: &mut State, audience: &Audience, wave: u32, episode: String) -> Key {
@@ -183,8 +196,7 @@ pub(crate) fn leave(state: &mut State, blind: &BlindCheckRecord) {
 /// Drops the records of resolved alerts whose pause is over.
 pub(crate) fn forget_ended(state: &mut State) {
     let now = recency::now(state);
-    let ended =
-        state.blind_alerts.iter().filter(|a| a.checks == 0 && a.fired_at_us + PAUSE_US <= now);
+    let ended = state.blind_alerts.iter().filter(|a| a.checks == 0 && pause_end_us(a) <= now);
     for key in ended.map(Record::key).collect::<Vec<_>>() {
         state.blind_alerts.remove(&key);
     }

@@ -12,7 +12,7 @@ use probity_proto::v1::*;
 use crate::checks::votes::LATE_US;
 use crate::checks::{job_schedule, verdict};
 use crate::pair_key;
-use crate::state::State;
+use crate::state::{Rule, State};
 
 /// The time that a prober normally needs to report a bad run.
 const REPORT_US: i64 = 1_000_000;
@@ -46,7 +46,11 @@ pub(super) fn relapsed_at_us(state: &State, check: &str) -> Option<i64> {
     let open: Vec<_> = verdict::deciding(state, check).collect();
     let of_prober = |a: &&AssignmentRecord| {
         let voter = state.voters.get(&pair_key(check, &a.prober))?;
-        newest_recovery(voter, a.interval_us as i64, rule.recover_after)
+        let mut recovery = newest_recovery(voter, a.interval_us as i64, rule.recover_after)?;
+        if state.follows(Rule::RelapseNeedsBadRun) {
+            recovery.end = first_bad_us(voter, a.interval_us as i64, recovery.end);
+        }
+        Some(recovery)
     };
     let witnesses = open.iter().filter(|a| verdict::is_trusted(state, &a.prober));
     let recoveries: Vec<_> = witnesses.filter_map(of_prober).collect();
@@ -55,6 +59,19 @@ pub(super) fn relapsed_at_us(state: &State, check: &str) -> Option<i64> {
         open.len() - up < (rule.quorum as usize).min(open.len())
     };
     recoveries.iter().map(|up| up.end).filter(lacked_quorum).max()
+}
+
+/// Returns the time of a prober's first bad run since `from_us`, or else `from_us`.
+fn first_bad_us(voter: &VoterRecord, interval_us: i64, from_us: i64) -> i64 {
+    let mut start_us = voter.last_at_us.saturating_add(interval_us);
+    let mut first_us = from_us;
+    for run in voter.recent.iter().rev() {
+        start_us -= i64::from(run.count) * interval_us;
+        if start_us >= from_us && run.reason().class() == Class::Bad {
+            first_us = start_us;
+        }
+    }
+    first_us
 }
 
 /// Returns the newest time in which a prober had enough good runs for the vote "up". It ends with

@@ -243,7 +243,7 @@ fn say_status(words: &mut Words, episode: &EpisodeRecord, outage: &Outage, state
         }
         Status::Unknown => {
             let last = state.calendar().moment(outage.last_bad_us, state.now());
-            let detail = format!("runs are missing, and the last bad run was at {last}");
+            let detail = format!("runs are missing or late, and the last bad run was at {last}");
             let consequence = "the alert stays until good runs are reported";
             (format!("the state of {subject} is unknown"), detail, consequence)
         }

@@ -179,6 +179,7 @@ pub(crate) fn continue_round(state: &mut State) {
     let batch_size = bugs::batch_size(EXAMINED_PER_COMMAND);
     let batch = state.checks.after(&watch.after).take(batch_size);
     let batch: Vec<String> = batch.map(|check| check.check.clone()).collect();
+    let mut probes = blind::NewProbes::default();
     for check in &batch {
         // A new check that still waits for its placement has no probers yet.
         if state.checks.get(check).is_some_and(|c| c.unsettled && c.awaited_from_us == 0) {
@@ -186,7 +187,7 @@ pub(crate) fn continue_round(state: &mut State) {
         }
         examine(state, check);
         votes::withdraw_stale(state, check);
-        blind::tell(state, check, watch.round_at_us);
+        blind::tell(state, check, watch.round_at_us, &mut probes);
     }
     watch.after = batch.last().cloned().unwrap_or_default();
     if state.checks.after(&watch.after).next().is_none() || batch.is_empty() {
