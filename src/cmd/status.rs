@@ -32,7 +32,10 @@ fn lines(Answer { as_of, body: status }: &Answer<Status>) -> Vec<Line> {
     lines.extend(Table::of(MEMBER_COLUMNS, &status.members).lines());
     lines.push(Line::default());
     let age = duration(as_of.age_seconds);
-    if status.degraded.is_empty() {
+    if status.degraded.is_empty() && status.checks.unknown > 0 {
+        lines
+            .push(format!("not degraded, but some checks have no verdict, as of {age} ago").into());
+    } else if status.degraded.is_empty() {
         lines.push(format!("all well, as of {age} ago").into());
     } else {
         lines.push(format!("degraded, as of {age} ago:").into());

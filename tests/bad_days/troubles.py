@@ -87,6 +87,33 @@ def clocks_step_back(day):
     return clocks_step(day, 6 * 3600)
 
 
+def clocks_wrong(day, seconds):
+    day.begin()
+    day.trouble(Host(clock_seconds=seconds), *MEMBERS)
+    said = day.fail_until_paged(DOWN)
+    day.services.down.clear()
+    wait_for("the resolve", lambda: DOWN in day.paged("resolved"))
+    return said
+
+
+def clocks_behind_alertmanager(day):
+    return clocks_wrong(day, -3600)
+
+
+def clocks_ahead_of_alertmanager(day):
+    return clocks_wrong(day, 3600)
+
+
+def quorum_lost_during_outage(day):
+    """Alertmanager resolves an alert that nobody has repeated for five minutes."""
+    day.begin()
+    said = day.fail_until_paged(DOWN)
+    day.stop(signal.SIGKILL, day.leader(), day.followers()[0])
+    time.sleep(320)
+    require_equal("the resolves", day.paged("resolved"), [])
+    return said
+
+
 def skew_and_death(day):
     day.begin()
     day.trouble(Host(clock_seconds=3), day.followers()[0])
@@ -121,6 +148,7 @@ def quiet_hour(day):
 
 
 TROUBLES = [
+    quorum_lost_during_outage,
     thin_uplink,
     quorum_lost,
     all_probers_sick,
@@ -131,5 +159,7 @@ TROUBLES = [
     leader_disk_hangs,
     clocks_step_forward,
     clocks_step_back,
+    clocks_behind_alertmanager,
+    clocks_ahead_of_alertmanager,
     skew_and_death,
 ]

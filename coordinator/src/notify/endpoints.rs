@@ -26,6 +26,7 @@ use super::failure::Failure;
 use super::http_endpoint::{self, HttpEndpoint, parse_url};
 use super::mail_token::Tokens;
 use super::reachability::{self, ReceiverName, Unreachable};
+use super::receiver_clocks::ReceiverClocks;
 use super::receiver_secrets::Reader;
 use super::receivers::{Accepted, Address, Body, HttpAddress, Kind, Message, kind};
 use super::smtp::{MailServer, Proof};
@@ -64,6 +65,7 @@ pub(crate) struct Endpoints {
     /// The receivers that failed their last connection test.
     pub(crate) unreachable: watch::Sender<Unreachable>,
     tokens: Tokens,
+    clocks: ReceiverClocks,
 }
 
 /// Reads all receivers.
@@ -79,8 +81,8 @@ pub(super) async fn receivers(node: &Node) -> Result<Vec<(ReceiverName, Receiver
 
 impl Endpoints {
     pub(crate) fn new(secrets: Secrets, egress: Egress) -> Endpoints {
-        let (unreachable, tokens) = Default::default();
-        Endpoints { secrets, egress, unreachable, tokens }
+        let (unreachable, tokens, clocks) = Default::default();
+        Endpoints { secrets, egress, unreachable, tokens, clocks }
     }
 
     fn reader<'a>(&'a self, namespace: &'a str, hidden: &'a Redactor) -> Reader<'a> {
@@ -161,7 +163,7 @@ impl Endpoints {
         hidden: &Redactor,
     ) -> Result<Accepted, Failure> {
         let (server, mail) = match (endpoint, &message.body) {
-            (Endpoint::Http(http), _) => return post(kind, http, message).await,
+            (Endpoint::Http(http), _) => return post(&self.clocks, kind, http, message).await,
             (Endpoint::Mail(server), Body::Text(mail)) => (server, mail.as_bytes()),
             (Endpoint::Mail(_), Body::Json(_)) => {
                 return Err("a bug: the message does not suit its receiver".to_owned().into());
@@ -255,11 +257,12 @@ impl Endpoints {
 /// Posts a message. If the receiver processes it later, waits briefly for the outcome. A message
 /// whose outcome stays unknown counts as accepted.
 async fn post(
+    clocks: &ReceiverClocks,
     kind: &dyn Kind,
     http: &HttpEndpoint,
     message: &Message,
 ) -> Result<Accepted, Failure> {
-    let response = http.post(message, kind.habits().timeout).await?;
+    let response = clocks.post(kind, http, message).await?;
     let accepted = Accepted { status: response.status().as_u16(), ..Accepted::default() };
     let Some(receipt) = kind.receipt(message) else { return Ok(accepted) };
     let answer = http_endpoint::json(response).await.unwrap_or_default();

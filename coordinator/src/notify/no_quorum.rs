@@ -24,8 +24,8 @@ use super::links::Links;
 use super::notifier::Notifier;
 use super::page_file::PageFile;
 use super::receivers::{Accepted, Delivery, Notification, Part, message};
-use super::retries;
 use super::urgent::Urgent;
+use super::{kept_firing, retries};
 use crate::dates;
 use crate::node::clock::wall_us;
 use crate::node::{Live, Node};
@@ -101,6 +101,7 @@ pub(crate) async fn run(node: Node, notifier: Notifier, mut urgent: Urgent, data
     let mut watch = Watch::new(file.content.clone());
     let mut memory = Memory::default();
     let mut sending = JoinSet::new();
+    let mut repeating = JoinSet::new();
     let mut was_lost = false;
     loop {
         let _ = timeout(ANSWER_TIMEOUT, memory.refresh(&node, &mut urgent)).await;
@@ -120,6 +121,11 @@ pub(crate) async fn run(node: Node, notifier: Notifier, mut urgent: Urgent, data
         let due = watch.look(look, &memory.pages);
         was_lost = log_change(&node, &memory.view, &watch, was_lost);
         file.store(watch.stored()).await;
+        if watch.stored().pages.iter().all(|page| page.resolved_at_us != 0) {
+            repeating.shutdown().await;
+        } else if repeating.is_empty() {
+            repeating.spawn(kept_firing::run(node.clone(), notifier.clone()));
+        }
         for page in due {
             sending.spawn(attempt(notifier.clone(), page));
         }

@@ -42,6 +42,7 @@ pub(super) async fn ask(
         receiver: delivery.row.receiver.clone(),
         spec: Some(ReceiverSpec { receiver: Some(delivery.receiver.clone()), template: None }),
         id: message.id,
+        is_firing: message.is_firing,
         path: message.path,
         content_type: message.content_type,
         is_json: matches!(message.body, Body::Json(_)),
@@ -100,7 +101,7 @@ pub(crate) async fn serve(
     } else {
         Body::Text(body)
     };
-    let message = Message { id, path, content_type, body };
+    let message = Message { id, path, content_type, body, is_firing: request.is_firing };
     let hidden = Redactor::default();
     let settled = settled.into_iter().collect();
     Ok(match endpoints.send_to_all(&namespace, &receiver, message, &settled, &hidden).await {

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use jiff::Timestamp;
 use probity_proto::text::printable_lines;
 use probity_proto::v1::{AlertmanagerReceiver, EpisodeRecord};
 use serde_json::{Value, json};
@@ -19,6 +20,8 @@ use crate::notify::failure::Failure;
 /// How long Alertmanager keeps an alert that is not sent again. If all coordinators die,
 /// Alertmanager resolves the alert after this time.
 const ENDS_US: i64 = 300 * 1_000_000;
+/// A resolve may take effect this much later. The header `Date` has only whole seconds.
+const LATE_END_US: i64 = 5 * 1_000_000;
 
 impl Kind for AlertmanagerReceiver {
     fn addresses(&self) -> Vec<Address<'_>> {
@@ -36,7 +39,28 @@ impl Kind for AlertmanagerReceiver {
     }
 
     fn message(&self, delivery: &Delivery, texts: &Texts, now_us: i64) -> Result<Message, String> {
-        Ok(Message::json(texts, alert(delivery, texts, now_us)))
+        let is_firing = delivery.episode.resolved_at_us == 0;
+        Ok(Message { is_firing, ..Message::json(texts, alert(delivery, texts, now_us)) })
+    }
+
+    /// Alertmanager compares `endsAt` with its own clock, whoever is right.
+    fn for_clock(&self, message: &Message, now: Timestamp) -> Option<Message> {
+        let mut message = message.clone();
+        let Body::Json(alerts) = &mut message.body else { return None };
+        let alert = alerts.get_mut(0)?.as_object_mut()?;
+        let date = |name: &str| alert.get(name)?.as_str()?.parse::<Timestamp>().ok();
+        let starts = date("startsAt")?.min(now);
+        let left_us = date("endsAt")?.as_microsecond() - now.as_microsecond();
+        let ends = match message.is_firing {
+            true if left_us < ENDS_US / 2 => {
+                Timestamp::from_microsecond(now.as_microsecond() + ENDS_US).ok()?
+            }
+            false if left_us > LATE_END_US => now,
+            _ => return None,
+        };
+        alert.insert("startsAt".to_owned(), starts.to_string().into());
+        alert.insert("endsAt".to_owned(), ends.to_string().into());
+        Some(message)
     }
 
     /// Even 400 can end: Alertmanager answers so while the clocks differ.

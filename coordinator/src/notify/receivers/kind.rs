@@ -31,6 +31,11 @@ pub(crate) trait Kind: Sync {
     /// How the receiver wants to be called.
     fn habits(&self) -> Habits;
 
+    /// Returns a corrected message, if a receiver whose clock shows `_now` would misread this one.
+    fn for_clock(&self, _message: &Message, _now: jiff::Timestamp) -> Option<Message> {
+        None
+    }
+
     /// How to learn the outcome of a message that the receiver accepts before it processes it.
     fn receipt(&self, _message: &Message) -> Option<Receipt> {
         None
@@ -129,6 +134,8 @@ pub(crate) struct Message {
     pub(crate) path: String,
     pub(crate) content_type: String,
     pub(crate) body: Body,
+    /// For a receiver that knows the state of an alert only from its dates.
+    pub(crate) is_firing: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -141,7 +148,7 @@ pub(crate) enum Body {
 impl Message {
     pub(super) fn new(texts: &Texts, content_type: &str, body: Body) -> Message {
         let (id, content_type) = (texts.id.clone(), content_type.to_owned());
-        Message { id, path: String::new(), content_type, body }
+        Message { id, path: String::new(), content_type, body, is_firing: false }
     }
 
     pub(super) fn json(texts: &Texts, body: Value) -> Message {
