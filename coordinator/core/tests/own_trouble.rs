@@ -220,3 +220,14 @@ fn announced_stop_holds_alerts_until_it_expires_or_is_ended() {
         assert_eq!(told(&world), ["ProbityMemberSilent ticket ops"]);
     }
 }
+
+#[test]
+fn restarts_do_not_begin_the_wait_for_a_leader_again() {
+    let pages = prepared(&world(), 2);
+    let mut watch = Watch::default();
+    assert_eq!(watch_for(&mut watch, &pages, 0..40, ALONE), []);
+
+    let mut watch = Watch::new(watch.stored());
+
+    assert_eq!(watch_for(&mut watch, &pages, 0..40, ALONE), [(30, false)]);
+}

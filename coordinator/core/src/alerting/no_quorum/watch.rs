@@ -16,6 +16,9 @@ const ASK_AFTER_US: u64 = 10_000_000;
 /// The time between two looks counts at most this much. A member that was suspended has not
 /// listened, and must not page before it has.
 const LOOK_GAP_MAX_US: u64 = 15_000_000;
+/// The wait is stored in steps of this length, so that restarts do not begin it again. After a
+/// restart, a member still listens for one step.
+const STORED_STEP_US: u64 = 15_000_000;
 /// The longest wait between two attempts, and the interval at which Alertmanager needs a repeat.
 const REPEAT_US: u64 = 60_000_000;
 /// A resolve is given up after about three days, as in the outbox.
@@ -96,7 +99,8 @@ impl Watch {
     /// Continues with the pages that an earlier process has stored.
     pub fn new(stored: QuorumPages) -> Watch {
         let entry = |page| (audience_of(&page), Entry { page, ..Entry::default() });
-        Watch { entries: stored.pages.into_iter().map(entry).collect(), ..Watch::default() }
+        let entries = stored.pages.into_iter().map(entry).collect();
+        Watch { entries, looked_at_us: None, unled_us: stored.unled_us }
     }
 
     /// What must survive a restart. The caller stores it before it sends.
@@ -104,7 +108,9 @@ impl Watch {
         if bugs::is_active(Bug::QuorumPageForgotten) {
             return QuorumPages::default();
         }
-        QuorumPages { pages: self.entries.values().map(|entry| entry.page.clone()).collect() }
+        let pages = self.entries.values().map(|entry| entry.page.clone()).collect();
+        let unled_us = self.unled_us.min(PAGE_AFTER_US - STORED_STEP_US);
+        QuorumPages { pages, unled_us: unled_us - unled_us % STORED_STEP_US }
     }
 
     /// Whether the member should ask the others before its next look.
