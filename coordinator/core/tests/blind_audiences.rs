@@ -377,6 +377,12 @@ fn last_prober_to_see_a_recovery_is_not_sick() {
 #[test]
 fn relapse_after_missed_runs_begins_with_its_first_bad_run() {
     let mut world = world();
+    // The first failure must be too short for the alert.
+    let mut web = team_probe("web", "shop");
+    if let Some(Spec::Probe(spec)) = &mut web.spec {
+        spec.alerts[0].condition = Some(probe_alert::Condition::DownForUs(20 * S as u64));
+    }
+    world.put(vec![web]);
     let bad = Reason::ConnectRefused;
     run(&mut world, 10, only("web", bad));
     assert_eq!(told(&world), NOTHING);
@@ -393,4 +399,19 @@ fn relapse_after_missed_runs_begins_with_its_first_bad_run() {
     let mut episodes = world.state.episodes.prefix("default/probe:web/down");
     let page = episodes.find(|episode| episode.resolved_at_us == 0).expect("a page");
     assert!(world.time_us - page.began_at_us <= 26 * S, "{page:?}");
+}
+
+#[test]
+fn new_probers_that_only_miss_runs_do_not_hold_up_a_page() {
+    let mut world = world();
+    world.leave(&PROBERS[1..]);
+    PROBERS[1..].iter().for_each(|name| world.join(name, name));
+    run(&mut world, 50, |probe, prober| match (probe, prober) {
+        ("web", "p0") => Some(Reason::ConnectRefused),
+        ("web", _) => Some(Reason::SecretMissing),
+        _ => Some(Reason::Good),
+    });
+
+    assert_eq!(world.verdict("default/web"), Verdict::Down);
+    assert_eq!(told(&world).len(), 1);
 }

@@ -136,7 +136,8 @@ pub(crate) fn withdraw_stale(state: &mut State, check: &str) {
     let has_aged = |a: &&AssignmentRecord| {
         let from_us =
             if a.awaited_from_us == 0 { record.awaited_from_us } else { a.awaited_from_us };
-        recency::expiry_us(record, from_us.max(a.result_us)) <= recency::now(state)
+        let is_old = recency::expiry_us(record, from_us.max(a.result_us)) <= recency::now(state);
+        (is_old || has_only_missed(state, a))
             && state.probers.get(&a.prober).is_some_and(|prober| !prober.sick)
     };
     let voting = assign::of_check(state, check).filter(|a| a.until_us == 0 && !a.stale);
@@ -153,6 +154,13 @@ pub(crate) fn withdraw_stale(state: &mut State, check: &str) {
     }
     state.current.turned.insert(check.to_owned());
     verdict::update(state, check, state.now(), 0);
+}
+
+/// Whether a prober abstains without ever having run its assignment. If it got the usual time, each
+/// move of the check would hold up the verdict of the working probers again.
+fn has_only_missed(state: &State, a: &AssignmentRecord) -> bool {
+    let voter = || state.voters.get(&pair_key(&a.check, &a.prober));
+    a.good + a.bad == 0 && voter().is_some_and(|voter| voter.missed_streak >= MISSED_ABSTAINS)
 }
 
 /// Drops the votes of probers that no longer run the check.
