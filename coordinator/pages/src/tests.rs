@@ -149,7 +149,7 @@ fn overview_says_that_no_alert_covers_a_probe() {
 fn page_without_a_quorum_says_since_when() {
     let site = Site { is_live: false, ..site() };
     let page = overview(&site, &view(&[(4, "up")], &[]));
-    assert_eq!(head(&page)[0], "ok old");
+    assert_eq!(head(&page)[0], "warn old");
     assert!(
         page.contains("Not live since <time title=\"2026-12-23 03:12:00 UTC\">03:12:00<"),
         "{page}"

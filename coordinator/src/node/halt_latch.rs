@@ -9,10 +9,6 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use probity_core::desired::Touched;
-
-use super::Node;
-
 /// Maximum number of pending halts. A halt is a request to end all faults, and is pending until it
 /// is committed.
 ///
@@ -110,35 +106,6 @@ impl HaltLatch {
     /// Whether at least one halt (a request to end all faults) waits to be committed.
     pub(crate) fn is_on(&self) -> bool {
         !self.lock().waiting.is_empty()
-    }
-}
-
-impl Node {
-    /// Whether this member has a pending halt (a request to end all faults). A halt is pending
-    /// until the leader commits or refuses it. A pending halt is already in effect.
-    pub(crate) fn halt_latched(&self) -> bool {
-        self.shared.halt_latch.is_on()
-    }
-
-    /// Puts a halt (a request to end all faults) into effect on this member, without waiting for
-    /// the commit. Returns the halt's sequence number, and `false` if the request is a repeat.
-    ///
-    /// This member forgets the halt when the leader commits or refuses it, or when an operator
-    /// cancels all halts.
-    pub(crate) fn take_halt(&self, caller: &str, request_id: &str) -> (u64, bool) {
-        let taken = self.shared.halt_latch.take(caller, request_id);
-        self.shared.fleet.wake(&Touched::Everybody);
-        taken
-    }
-
-    pub(crate) fn settle_halt(&self, id: u64) {
-        self.shared.halt_latch.settle(id);
-        self.shared.fleet.wake(&Touched::Everybody);
-    }
-
-    pub(crate) fn lift_halts(&self, up_to: u64) {
-        self.shared.halt_latch.lift(up_to);
-        self.shared.fleet.wake(&Touched::Everybody);
     }
 }
 

@@ -15,6 +15,7 @@ pub(crate) mod driver;
 pub(crate) mod fleet_memory;
 pub(crate) mod format;
 pub(crate) mod halt_latch;
+mod halts;
 pub(crate) mod history_files;
 pub(crate) mod leader_signs;
 mod outcome;

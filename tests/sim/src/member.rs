@@ -323,7 +323,7 @@ impl World {
         }
         match failure {
             Some(OpenFailure::Version) => {
-                self.counts.add("downgrade refused");
+                self.counts.add("rare: downgrade refused");
                 member.build = probity_core::COMMAND_VERSION;
                 self.after(100_000, Event::StartMember { m });
             }

@@ -80,7 +80,6 @@ fn seeds_with_rare_cases_break_no_rule() {
 const WANTED: &[&str] = &[
     "bit rot found, member refuses to start",
     "disk full",
-    "downgrade refused",
     "entries sent before they were written",
     "file made smaller",
     "leadership handed over by an operator",

@@ -134,7 +134,6 @@ pub(crate) fn resolve(state: &mut State, id: &str) {
     let (namespace, source) = (episode.namespace.clone(), episode.slo.clone());
     timeline::note(state, id, timeline::event(now, EpisodeEventKind::Resolved));
     migration::write_for_older_members(state, id);
-    super::past_outages::report_undelivered(state, id);
     outbox::resolve(state, id);
     state.current.recheck_holds(&[&namespace, &source]);
 }

@@ -7,7 +7,6 @@
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
-use super::verdict;
 use crate::state::slots::{SlotSpan, schedule};
 use crate::state::{Rule, State};
 use crate::{number_key, pair_key};
@@ -55,8 +54,9 @@ fn is_result(state: &State, span: &SlotSpan<'_>) -> bool {
     }
     let voter = state.voters.get(&pair_key(&a.check, &a.prober));
     let streak = span.count + voter.map_or(0, |voter| u64::from(voter.bad_streak));
+    let rule = state.checks.get(&a.check).and_then(|check| check.rule).unwrap_or_default();
     voter.is_some_and(|voter| voter.voice() != Verdict::Unknown)
-        || a.until_us == 0 && streak >= verdict::rule(state, &a.check).down_after.into()
+        || a.until_us == 0 && streak >= rule.down_after.into()
 }
 
 /// Notes the newest run of `span`, if it is a result.

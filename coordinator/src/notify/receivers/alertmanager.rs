@@ -43,7 +43,7 @@ impl Kind for AlertmanagerReceiver {
         Ok(Message { is_firing, ..Message::json(texts, alert(delivery, texts, now_us)) })
     }
 
-    /// Alertmanager compares `endsAt` with its own clock, whoever is right.
+    /// Alertmanager compares `endsAt` with its own clock, even if that clock is wrong.
     fn for_clock(&self, message: &Message, now: Timestamp) -> Option<Message> {
         let mut message = message.clone();
         let Body::Json(alerts) = &mut message.body else { return None };

@@ -16,7 +16,7 @@ use probity_proto::v1::*;
 use super::evidence::{self, Evidence, Subject, rules_of};
 use crate::Record;
 use crate::alerting::evidence as found;
-use crate::alerting::{AlertSource, HasSource, episodes, labels};
+use crate::alerting::{AlertSource, HasSource, episodes, labels, past_outages};
 use crate::checks::assign::SlotSpan;
 use crate::slo::bad_runs;
 use crate::slo::ledger::{self, NEVER};
@@ -158,6 +158,7 @@ fn end(state: &mut State, key: &Key) {
     if alert.episode.is_empty() {
         return;
     }
+    past_outages::report_undelivered(state, &alert.episode);
     episodes::resolve(state, &alert.episode);
     if let AlertSource::Probe { probe, .. } = alert.source() {
         let (subject, message) = (format!("Probe/{probe}"), format!("{} resolved", alert.rule));

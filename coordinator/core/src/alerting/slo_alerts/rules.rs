@@ -24,7 +24,7 @@ use probity_proto::v1::*;
 
 use super::outages;
 use crate::alerting::evidence::{self, Found};
-use crate::alerting::{AlertSource, episodes, labels};
+use crate::alerting::{AlertSource, episodes, labels, past_outages};
 use crate::checks::{self, assign};
 use crate::slo::buckets::{self};
 use crate::slo::{self, bad_runs, burn, counts_runs, find, ledger, policy};
@@ -378,6 +378,7 @@ fn set_state(
 
 /// Ends the alert's episode. The receivers are then told that the alert is resolved.
 fn end_episode(state: &mut State, slo: &SloRules, alert: &mut AlertRecord) {
+    past_outages::report_undelivered(state, &alert.episode);
     episodes::resolve(state, &std::mem::take(&mut alert.episode));
     record_event(state, slo, format!("{} resolved", alert.rule));
 }

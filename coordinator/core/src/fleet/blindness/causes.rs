@@ -18,7 +18,10 @@ pub(super) fn find(state: &State, check: &CheckRecord) -> Option<BlindCheckRecor
     let expiry_us = recency::expiry_us(check, result_us);
     let (cause, reason) = if lacks_probers(state, check) {
         (BlindCause::NoProber, Reason::Good)
-    } else if now < expiry_us || bugs::is_active(Bug::VotesNeverAge) {
+    } else if now < expiry_us
+        || bugs::is_active(Bug::VotesNeverAge)
+        || bugs::is_active(Bug::SilentProberRunsChecks)
+    {
         return None;
     } else {
         cause_of_age(state, check)?
