@@ -68,11 +68,20 @@ fn run_seeds(run: Simulation, seeds: Range<u64>, bug: Option<Bug>) -> (Counts, O
     all.into_inner().expect("no panic")
 }
 
-/// Seeds that have found rare cases. A change of timing can make a seed miss its case.
+/// A change of timing can make a seed miss its case. `probity-sim --verbose` then finds another.
 #[test]
-fn seeds_with_rare_cases_break_no_rule() {
-    for seed in [367, 457, 481, 555, 611, 651] {
-        assert!(run(seed, None).violation.is_none(), "seed {seed}");
+fn seeds_meet_their_rare_cases_and_break_no_rule() {
+    for (seed, case) in [
+        (2, "rare: a forecast for a probe that had no runs for a while"),
+        (4, "rare: a forecast for a probe that had no runs for a while"),
+        (12, "rare: only an earlier step's message covers a page"),
+        (195, "rare: another alert's resolve covers a resolve"),
+        (377, "rare: downgrade refused"),
+        (441, "rare: downgrade refused"),
+    ] {
+        let report = run(seed, None);
+        assert_eq!(report.violation, None, "seed {seed}");
+        assert_ne!(report.counts.get(case), 0, "seed {seed} misses its case, {case}");
     }
 }
 

@@ -14,8 +14,6 @@ use super::Checks;
 
 /// A run can meet a fault although it was due this much earlier.
 const LATE_START_US: i64 = 1_000_000;
-/// Between undos that are this far apart, some probers see the fault and others do not.
-const LATE_UNDO_US: i64 = 500_000;
 
 impl Checks {
     /// Judges the game days that have passed since the last call.
@@ -40,8 +38,8 @@ impl Checks {
                 let fault = faults().map(|f| f.active_at_us).min()?
                     ..faults().map(|f| f.ended_at_us).max()?;
                 let first_undo_us = faults().map(|f| f.ended_at_us).min()?;
-                let is_late = fault.end - first_undo_us > LATE_UNDO_US;
-                self.truth.counts.add_n("rare: an undo is late on one prober", is_late.into());
+                let (early, _) = self.truth.count_runs("steady", first_undo_us..fault.end);
+                self.truth.counts.add_n("rare: a run is good before the last undo", early as u64);
                 let mut own =
                     plan.expect.iter().filter(|e| e.step.is_empty() || e.step == step.name);
                 if let Some(why) =
