@@ -69,14 +69,18 @@ def leader_disk_hangs(day):
     return said
 
 
-def clocks_step(day, wrong_by_seconds):
-    day.trouble(Host(clock_seconds=wrong_by_seconds), *MEMBERS)
-    day.begin()
-    day.trouble(Host(), *MEMBERS)
+def page_and_resolve(day):
     said = day.fail_until_paged(DOWN)
     day.services.down.clear()
     wait_for("the resolve", lambda: DOWN in day.paged("resolved"))
     return said
+
+
+def clocks_step(day, wrong_by_seconds):
+    day.trouble(Host(clock_seconds=wrong_by_seconds), *MEMBERS)
+    day.begin()
+    day.trouble(Host(), *MEMBERS)
+    return page_and_resolve(day)
 
 
 def clocks_step_forward(day):
@@ -90,10 +94,7 @@ def clocks_step_back(day):
 def clocks_wrong(day, seconds):
     day.begin()
     day.trouble(Host(clock_seconds=seconds), *MEMBERS)
-    said = day.fail_until_paged(DOWN)
-    day.services.down.clear()
-    wait_for("the resolve", lambda: DOWN in day.paged("resolved"))
-    return said
+    return page_and_resolve(day)
 
 
 def clocks_behind_alertmanager(day):
