@@ -133,6 +133,31 @@ def quorum_lost(day):
     return said
 
 
+def overrun_stop(day, names, alert_name):
+    """An announced stop pages nobody, but only for as long as it was announced."""
+    day.must("cluster", "announce-stop", "--for", "110s")
+    day.stop(signal.SIGKILL, *names)
+    time.sleep(90)
+    require_equal("the pages", day.paged(), [])
+    return day.fail_until_paged(alert_name)
+
+
+def members_overrun_stop(day):
+    day.begin()
+    return overrun_stop(day, day.followers(), "ProbityNoQuorum")
+
+
+def probers_overrun_stop(day):
+    day.begin()
+    return overrun_stop(day, PROBERS, BLIND)
+
+
+def outage_during_announced_stop(day):
+    day.begin()
+    day.must("cluster", "announce-stop", "--for", "1h")
+    return day.fail_until_paged(DOWN)
+
+
 def quiet_hour(day):
     """A rolling upgrade, and then a restart each minute, must page nobody."""
     new = day.client
@@ -150,6 +175,9 @@ def quiet_hour(day):
 
 TROUBLES = [
     quorum_lost_during_outage,
+    members_overrun_stop,
+    probers_overrun_stop,
+    outage_during_announced_stop,
     thin_uplink,
     quorum_lost,
     all_probers_sick,
