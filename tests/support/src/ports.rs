@@ -1,6 +1,18 @@
 //! Finds free ports for servers that start later.
 
-use std::net::TcpListener;
+use std::net::{SocketAddr, UdpSocket};
+
+use socket2::{Domain, Socket, Type};
+
+/// Tries a port without listening on it. A process that another test starts at this moment holds a
+/// copy of the socket for a while, and the copy of a listener would block the port.
+fn try_port(port: u16) -> std::io::Result<()> {
+    let address = SocketAddr::from(([127, 0, 0, 1], port));
+    let tcp = Socket::new(Domain::IPV4, Type::STREAM, None)?;
+    tcp.set_reuse_address(true)?;
+    tcp.bind(&address.into())?;
+    UdpSocket::bind(address).map(drop)
+}
 
 /// Free ports on loopback. A process never gets the same port twice.
 ///
@@ -17,11 +29,7 @@ pub fn free_ports(count: usize) -> Vec<u16> {
     let mut found = Vec::new();
     while found.len() < count {
         *next = if *next >= 32_000 { 20_000 } else { *next + 1 };
-        let free = |port: u16| {
-            TcpListener::bind(("127.0.0.1", port)).is_ok()
-                && std::net::UdpSocket::bind(("127.0.0.1", port)).is_ok()
-        };
-        if free(*next) {
+        if try_port(*next).is_ok() {
             found.push(*next);
         }
     }
