@@ -82,6 +82,16 @@ pub enum Bug {
     FirstDeliveryMoves,
     /// After a crash, a prober uses the numbers of rows again that it had sent but not written.
     RowNumbersReused,
+    /// An acknowledgement covers the failures that begin after it.
+    AcknowledgementCoversAll,
+    /// A burn alert that still fires hides new failures.
+    BurnNeverRenewed,
+    /// A new failure joins a key that a pager has long had.
+    OldKeyTakesAll,
+    /// A burn alert adds later outages to its closed incident.
+    ClosedIncidentGrows,
+    /// Each relapse of a flapping service is a new incident.
+    NoTimeToCalm,
 }
 
 /// All deliberate bugs that the simulator must find. Each has a name, which switches the bug on
@@ -122,6 +132,11 @@ pub const BUGS: &[(&str, Bug)] = &[
     ("forecast-from-window", Bug::ForecastFromWindow),
     ("first-delivery-moves", Bug::FirstDeliveryMoves),
     ("row-numbers-reused", Bug::RowNumbersReused),
+    ("acknowledgement-covers-all", Bug::AcknowledgementCoversAll),
+    ("burn-never-renewed", Bug::BurnNeverRenewed),
+    ("old-key-takes-all", Bug::OldKeyTakesAll),
+    ("closed-incident-grows", Bug::ClosedIncidentGrows),
+    ("no-time-to-calm", Bug::NoTimeToCalm),
 ];
 
 #[cfg(feature = "sim-bugs")]

@@ -35,6 +35,9 @@ pub(crate) struct MaintenanceStartArgs {
     /// Do not charge bad runs to the error budget
     #[arg(long)]
     pub(crate) exclude_budget: bool,
+    /// Also hold back the alerts of probes that depend on these, while these are down
+    #[arg(long, conflicts_with = "pause_probing")]
+    pub(crate) dependents: bool,
     /// Do not run the selected probes
     #[arg(long)]
     pub(crate) pause_probing: bool,

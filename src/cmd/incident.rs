@@ -1,4 +1,4 @@
-//! The command `incident`: lists, shows and acknowledges incidents, and adds notes to them.
+//! The command `incident`: lists, shows, acknowledges and silences incidents, and adds notes.
 
 use std::process::ExitCode;
 
@@ -7,9 +7,9 @@ use probity_rpc::v1::{AcknowledgeAlertRequest, AnnotateRequest};
 use serde_json::{Value, json};
 
 use super::alert_cells::{held_by, outage_length};
-use super::get;
+use super::{get, silence};
 use crate::api::{Api, print_answer, request_id};
-use crate::args::{Format, IncidentCommand};
+use crate::args::{Format, IncidentCommand, SilenceArgs};
 use crate::cells::{ago, cell, date_time, joined};
 use crate::kind::Kind;
 use crate::output::{Column, Line, Table, print_result};
@@ -19,7 +19,7 @@ const ALERT_COLUMNS: &[Column<Object<Episode>>] = &[
     ("ALERT", |e| format!("{}/{}", e.status.slo, e.status.rule)),
     ("NAMESPACE", |e| cell(&e.metadata.namespace)),
     ("SEVERITY", |e| cell(&e.status.severity)),
-    ("STATE", |e| cell(&e.status.state)),
+    ("STATE", |e| cell(e.status.shown_state())),
     ("FIRED", |e| ago(e.status.fired_at)),
     ("NOTIFIED", |e| {
         let notified = e.status.receivers.iter().filter(|d| d.delivered_at.is_some());
@@ -48,6 +48,10 @@ pub(super) async fn run(api: &mut Api, command: IncidentCommand, format: Format)
             api.call(async |mut c| c.acknowledge_alert(request.clone()).await).await?;
             let say = |incident: &Object<Incident>| vec![after_ack(&request, incident).into()];
             print_answer(format, &read(api, number).await?, say)?;
+        }
+        IncidentCommand::Silence { number, duration, reason } => {
+            let args = SilenceArgs { alert: None, labels: None, duration, reason };
+            return silence::add_for(api, number, args, format).await;
         }
         IncidentCommand::Note { number, text } => {
             let request = AnnotateRequest {
@@ -108,7 +112,7 @@ fn lines(incident: &Object<Incident>) -> Vec<Line> {
     facts.extend(status.probe_outages.iter().map(|(of, own)| format!("  {of}: {}", period(own))));
     match &status.acknowledged {
         Some(a) => facts.push(format!("acknowledged: by {}, {}", a.by, ago(a.at))),
-        None if status.resolved_at.is_some() => {}
+        None if status.open_alert_count == 0 => {}
         None => {
             facts.push(format!("not acknowledged: `probity incident ack {number} -n {namespace}`"))
         }

@@ -65,7 +65,7 @@ async fn start(api: &mut Api, args: MaintenanceStartArgs) -> Outcome {
     if let Some(zone) = zone.filter(|name| !name.starts_with("Etc/")) {
         schedule["timeZone"] = zone.into();
     }
-    let document = json!({
+    let mut document = json!({
         "apiVersion": ResourceKind::Maintenance.api_version(),
         "kind": ResourceKind::Maintenance.name(),
         "metadata": {"name": name},
@@ -77,6 +77,10 @@ async fn start(api: &mut Api, args: MaintenanceStartArgs) -> Outcome {
             "reason": args.reason,
         },
     });
+    // An older coordinator does not know this field.
+    if args.dependents {
+        document["spec"]["dependents"] = "suppress".into();
+    }
     let file = SourceFile { name: "maintenance".to_owned(), text: document.to_string() };
     let request = ApplyRequest {
         request_id: request_id(),

@@ -16,6 +16,16 @@ use crate::output::{print_error, print_out};
 use crate::{Fail, Outcome};
 
 pub(super) async fn add(api: &mut Api, args: SilenceArgs, format: Format) -> Outcome {
+    add_for(api, 0, args, format).await
+}
+
+/// Silences the incident with this number, or with 0 the alerts that `args` select.
+pub(super) async fn add_for(
+    api: &mut Api,
+    incident: u64,
+    args: SilenceArgs,
+    format: Format,
+) -> Outcome {
     let duration_us = units::parse_duration(&args.duration)
         .map_err(|message| Fail::misuse(format!("--for: {message}")))?;
     let labels = args.labels.as_deref().map(super::apply::selector).transpose()?;
@@ -26,6 +36,7 @@ pub(super) async fn add(api: &mut Api, args: SilenceArgs, format: Format) -> Out
         r#match: labels.unwrap_or_default(),
         duration_us,
         reason: args.reason,
+        incident,
     };
     let SilenceAlertsReply { id, warning } =
         api.call(async |mut c| c.silence_alerts(request.clone()).await).await?;

@@ -24,6 +24,9 @@ fields! {
         /// suppress holds back notifications until the window ends, then sends them if the alert
         /// still fires.
         notifications: bool = words(&[("suppress", true), ("deliver", false)]).or("suppress"),
+        /// suppress also holds back the alerts of the namespace's probes that depend on a selected
+        /// one, while that one is down.
+        dependents: bool = words(&[("deliver", false), ("suppress", true)]).or("deliver"),
         /// With exclude, bad runs do not spend the error budget, but alert rules still see them.
         budget: bool = words(&[("count", false), ("exclude", true)]).or("count"),
         /// With pause, the selected probes do not run.
@@ -45,11 +48,18 @@ fn maintenance(f: MaintenanceFields, mistakes: &mut Mistakes) -> MaintenanceSpec
             "expected at least one of notifications: suppress, budget: exclude, probing: pause";
         f.here.mistake(mistakes, "notifications", "this maintenance changes nothing", hint);
     }
+    if f.dependents && (f.probing || !f.notifications) {
+        let problem = "dependents are covered only while a selected probe is down and held back";
+        let hint = "expected probing: continue and notifications: suppress, or the dependents in \
+                    the selector";
+        f.here.mistake(mistakes, "dependents", problem, hint);
+    }
     let (match_labels, names) = f.selector;
     MaintenanceSpec {
         selector: Some(Selector { match_labels }).filter(|s| !s.match_labels.is_empty()),
         names,
         suppress_notifications: f.notifications,
+        suppress_dependents: f.dependents,
         exclude_budget: f.budget,
         pause_probing: f.probing,
         reason: f.reason,

@@ -117,7 +117,7 @@ pub(crate) fn limit_problem(after: &After<'_>, new: &Resource) -> Option<(String
 }
 
 /// Returns the running windows of a namespace.
-fn running<'a>(
+pub(crate) fn running<'a>(
     state: &'a State,
     namespace: &str,
 ) -> impl Iterator<Item = (&'a MaintenanceWindowRecord, &'a MaintenanceSpec)> {

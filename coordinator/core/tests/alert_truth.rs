@@ -1,6 +1,7 @@
 //! What alerts say about an outage agrees with what really happened (rule R15). Three probers run a
 //! probe every 5 s, which has an alert with `downFor: 20s` and an SLO of 99.9 % over 30 days.
 
+mod closed;
 mod interruptions;
 
 use probity_core::alerting::outage::{self, Outage, Status};
@@ -112,7 +113,7 @@ fn burn_alert_that_still_fires_says_since_when_the_service_has_recovered() {
     run(&mut world, 4 * MINUTE, BAD);
     assert_eq!(said(&world, "page-6h").headline, "shop is failing");
     let first_good = next_run(&world);
-    run(&mut world, 16 * MINUTE, Reason::Good);
+    run(&mut world, 4 * MINUTE, Reason::Good);
 
     assert_eq!(episode(&world, "page-6h").cooling_since_us, 0, "it still fires");
     assert_eq!(outage(&world, "page-6h").status, Status::Recovered { since_us: first_good });
@@ -397,7 +398,7 @@ fn alert_names_the_status_and_the_target_without_its_credentials() {
 fn slow_alert_that_counts_two_outages_does_not_lengthen_the_second_incident() {
     let mut world = world();
     run(&mut world, 150 * S, BAD);
-    run(&mut world, 3 * MINUTE, Reason::Good);
+    run(&mut world, 6 * MINUTE, Reason::Good);
     let second = next_run(&world);
     run(&mut world, 130 * S, BAD);
     run(&mut world, MINUTE, Reason::Good);

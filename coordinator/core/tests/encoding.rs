@@ -74,6 +74,7 @@ fn filled(descriptor: &MessageDescriptor, variant: usize, seed: &mut u64) -> Dyn
             let key = match single(&entry.map_entry_key_field(), variant, seed) {
                 Value::String(s) => MapKey::String(s),
                 Value::U32(n) => MapKey::U32(n),
+                Value::U64(n) => MapKey::U64(n),
                 other => panic!("unsupported map key {other:?}"),
             };
             Value::Map([(key, single(&entry.map_entry_value_field(), variant, seed))].into())

@@ -26,7 +26,7 @@ fn length_s(on_call: &OnCall, number: u64) -> i64 {
 fn one_outage_is_one_incident_and_each_episode_finds_it() {
     let mut on_call = shop(World::new(), "pager", "page");
     on_call.break_(&["web"]);
-    assert_eq!(on_call.run(20), ["pager firing web", "pager firing shop"]);
+    assert_eq!(on_call.run(20), ["pager firing web"]);
     on_call.break_(&["web", "cart"]);
     on_call.run(10);
     assert_eq!(on_call.incidents(), ["web,shop", "cart"]);
@@ -40,7 +40,7 @@ fn one_outage_is_one_incident_and_each_episode_finds_it() {
 
 #[test]
 fn acknowledging_one_alert_in_the_pager_acknowledges_the_others_there() {
-    let mut on_call = shop(World::new(), "pager", "page");
+    let mut on_call = shop(World::at_version(2), "pager", "page");
     on_call.break_(&["web"]);
     on_call.run(20);
     on_call.acknowledge_in("pager", "default/burn#2");
@@ -67,10 +67,7 @@ fn later_alert_takes_the_acknowledgement_unless_it_is_the_first_page() {
     on_call.run(6);
     on_call.acknowledge("default", 1, false);
     let messages = on_call.run(14);
-    assert_eq!(
-        messages,
-        ["pager acknowledged web", "pager firing shop", "pager acknowledged shop"]
-    );
+    assert_eq!(messages, ["pager acknowledged web"]);
     assert_eq!(on_call.incidents(), ["web,shop acknowledged"]);
 
     let resources = [vec![watched("web", "a", 20, &[])], burning("web", "ticket")].concat();
@@ -84,8 +81,8 @@ fn later_alert_takes_the_acknowledgement_unless_it_is_the_first_page() {
 }
 
 #[test]
-fn next_outage_is_a_new_incident_although_a_burn_alert_still_fires() {
-    let mut on_call = shop(World::new(), "pager", "page");
+fn version_2_hands_a_burn_alert_to_the_incident_of_the_next_outage() {
+    let mut on_call = shop(World::at_version(2), "pager", "page");
     on_call.break_(&["web"]);
     on_call.run(20);
     on_call.acknowledge("default", 1, false);
@@ -117,9 +114,10 @@ fn probe_joins_the_incident_of_what_it_depends_on_in_any_order() {
         on_call.break_(&["db", "web"]);
         on_call.run(12);
         assert_eq!(on_call.incidents(), ["db,web"], "db after {db_after} s");
+        assert!(on_call.world.state.episodes.iter().all(|episode| episode.incident == 1));
 
         on_call.break_(&[]);
-        on_call.run(5);
+        on_call.run(35);
         on_call.break_(&["web"]);
         on_call.run(12);
         assert_eq!(on_call.incidents(), ["db,web resolved", "web"]);
@@ -132,8 +130,8 @@ fn namespace_that_only_joined_an_incident_cannot_acknowledge_the_rest() {
     let mut on_call = OnCall::new(to(&["chat"]), probes);
     on_call.break_(&["edge/lb", "web"]);
     on_call.run(10);
-    assert!(matches!(on_call.acknowledge("default", 1, false), Answer::Refused(_)));
-    assert!(matches!(on_call.acknowledge("default", 2, false), Answer::Applied(_)));
+    assert!(matches!(on_call.acknowledge("other", 1, false), Answer::Refused(_)));
+    assert!(matches!(on_call.acknowledge("default", 1, false), Answer::Applied(_)));
     assert_eq!(on_call.incidents(), ["lb,web"]);
     let whole = incidents::find(&on_call.world.state, "default", 2).expect("an incident");
     let own = whole.within(|namespace| namespace == "default").expect("a part");

@@ -28,6 +28,7 @@ mod launches;
 mod maintenance;
 mod names;
 mod on_call;
+mod outages;
 mod own_trouble;
 mod probe_alerts;
 mod push;

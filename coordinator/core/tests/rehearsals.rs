@@ -102,7 +102,7 @@ fn mode_decides_who_hears_of_the_expected_outage() {
         shop.break_(&[]);
 
         let resolve = |m: &&str| m.replace("firing", "resolved").replace("escalated", "resolved");
-        assert_eq!(shop.run(30), firing.iter().map(resolve).collect::<Vec<_>>());
+        assert_eq!(shop.run(35), firing.iter().map(resolve).collect::<Vec<_>>());
         assert_eq!(marks(&shop), [is_marked]);
     }
 }
@@ -168,7 +168,7 @@ fn outage_that_outlasts_the_fault_pages_anew_despite_an_acknowledgement() {
         assert!(titles(&shop)[0].ends_with("a new alert replaces this one"), "{:?}", titles(&shop));
         assert_eq!(shop.incidents(), ["web resolved", "web"]);
         shop.break_(&[]);
-        assert_eq!(shop.run(30), ["pager resolved web"]);
+        assert_eq!(shop.run(35), ["pager resolved web"]);
     }
 }
 
@@ -205,7 +205,7 @@ fn burn_alert_that_fades_pages_only_if_the_service_fails_again() {
 
     shop.break_(&["web"]);
 
-    assert_eq!(shop.run(10), ["pager firing shop", "pager firing web"]);
+    assert_eq!(shop.run(10), ["pager firing shop"]);
 }
 
 /// The bad runs of an SLO, and how many of them are excluded.
@@ -219,7 +219,7 @@ fn bad_runs(shop: &OnCall, name: &str) -> (u64, u64) {
 fn only_the_expected_failures_are_excluded_from_the_budget() {
     for (exclude_budget, excluded) in [(true, 30), (false, 0)] {
         let slos = [burning("web", "page"), vec![slo("carts", "cart", 0)]].concat();
-        let mut shop = shop(to(&["pager"]), slos);
+        let mut shop = shop(to(&["hook"]), slos);
         inject(&mut shop, GameDayPlan { exclude_budget, ..plan() });
         shop.break_(&["web", "cart"]);
 
@@ -227,7 +227,7 @@ fn only_the_expected_failures_are_excluded_from_the_budget() {
         report_fault(&mut shop, FaultState::Undone);
         shop.run(10);
 
-        assert!(messages.contains(&"pager firing shop".to_owned()), "{messages:?}");
+        assert!(messages.contains(&"hook firing shop".to_owned()), "{messages:?}");
         assert_eq!(bad_runs(&shop, "shop"), (40, excluded));
         assert_eq!(bad_runs(&shop, "carts"), (40, 0));
     }

@@ -15,9 +15,13 @@ const NOTHING: [&str; 0] = [];
 
 /// `web` (with an SLO) and `cart` of the team `shop`, and `db` of the team `data`.
 fn teams(route: RouteSpec) -> OnCall {
+    teams_in(World::new(), route)
+}
+
+fn teams_in(world: World, route: RouteSpec) -> OnCall {
     let probes = [("web", "shop"), ("cart", "shop"), ("db", "data")];
     let probes = probes.map(|(name, team)| watched(name, team, 3, &[]));
-    OnCall::new(route, [probes.into(), burning("web", "page")].concat())
+    OnCall::in_world(world, route, [probes.into(), burning("web", "page")].concat())
 }
 
 fn grouped(by: &str, receivers: &[&str]) -> RouteSpec {
@@ -60,13 +64,15 @@ fn pager_gets_the_resolve_of_a_group_last_and_chat_gets_one_for_each_incident() 
     on_call.break_(&["web", "cart"]);
     assert_eq!(on_call.run(20), ["chat firing cart,web", "pager firing cart,web"]);
     on_call.break_(&[]);
-    assert_eq!(on_call.run(15), ["chat resolved cart,web"]);
-    assert_eq!(on_call.run(90), ["pager resolved cart,web,shop"]);
+    assert_eq!(on_call.run(25), NOTHING);
+    let resolves = on_call.run(90);
+    assert_eq!(resolves.last().map(String::as_str), Some("pager resolved cart,web,shop"));
+    assert_eq!(resolves.len(), 3, "{resolves:?}");
 }
 
 #[test]
-fn chat_learns_of_the_end_of_each_outage_while_one_burn_alert_spans_both() {
-    let mut on_call = teams(grouped("team", &["chat"]));
+fn version_2_tells_chat_of_the_end_of_each_outage_while_one_burn_alert_spans_both() {
+    let mut on_call = teams_in(World::at_version(2), grouped("team", &["chat"]));
     for _ in 0..2 {
         on_call.break_(&["web"]);
         assert_eq!(on_call.run(20), ["chat firing web"]);
@@ -79,8 +85,8 @@ fn chat_learns_of_the_end_of_each_outage_while_one_burn_alert_spans_both() {
 }
 
 #[test]
-fn chat_learns_of_a_relapse_that_fires_no_new_alert() {
-    let mut on_call = teams(grouped("team", &["chat"]));
+fn version_2_tells_chat_of_a_relapse_that_fires_no_new_alert() {
+    let mut on_call = teams_in(World::at_version(2), grouped("team", &["chat"]));
     on_call.break_(&["web"]);
     on_call.run(20);
     on_call.break_(&[]);
@@ -137,7 +143,7 @@ fn each_incident_can_be_its_own_group_and_a_short_alert_sends_nothing() {
     on_call.break_(&["db"]);
     assert_eq!(on_call.run(6), NOTHING);
     on_call.break_(&[]);
-    assert_eq!(on_call.run(20), NOTHING);
+    assert_eq!(on_call.run(35), NOTHING);
     assert_eq!(on_call.incidents(), ["db resolved"]);
 
     on_call.break_(&["web", "cart"]);
@@ -197,7 +203,7 @@ fn reminders_go_on_until_a_person_acknowledges() {
     assert_eq!(on_call.run(5), ["chat reminder web,shop"]);
 
     on_call.break_(&[]);
-    assert_eq!(on_call.run(30), ["am resolved web", "chat resolved web"], "all is well");
+    assert_eq!(on_call.run(45), ["am resolved web", "chat resolved web,shop"], "all is well");
 }
 
 #[test]
@@ -211,11 +217,14 @@ fn escalation_counts_from_the_first_alert_and_survives_a_restart() {
     }
     on_call.world.state = loaded;
     assert_eq!(on_call.run(10), NOTHING);
-    assert_eq!(on_call.run(6), ["second escalated web", "second escalated shop"]);
+    assert_eq!(on_call.run(6), ["second escalated web,shop"]);
     assert_eq!(on_call.run(60), NOTHING);
 
     on_call.break_(&[]);
-    assert_eq!(on_call.run(5), ["chat resolved web", "second resolved web"]);
+    assert_eq!(
+        on_call.run(45),
+        ["chat resolved web", "chat resolved shop", "second resolved web,shop"]
+    );
 }
 
 #[test]
@@ -253,7 +262,7 @@ fn pager_that_was_unreachable_gets_the_alert_before_its_resolve() {
         on_call.break_(&["db"]);
         on_call.run(10);
         on_call.break_(&[]);
-        on_call.run(10);
+        on_call.run(35);
         on_call.is_unreachable = false;
         assert_eq!(on_call.run(5), ["chat resolved db", "pager firing db", "pager resolved db"]);
         assert!(on_call.world.state.outbox.iter().all(|row| row.undelivered_since_us == 0));

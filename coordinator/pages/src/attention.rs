@@ -160,11 +160,16 @@ impl<'a> Handling<'a> {
 
     /// Says which person acknowledged the alert, or else how far its notification got.
     pub(crate) fn sentence(&self, now: Now<'_>) -> Markup {
-        if let Some(taken) = self.acknowledged {
-            return html! { (text(&taken.by)) " acknowledged it at " (moment(taken.at, now)) "." };
+        let held = html! {
+            @if let Some(Hold { what, until: Some(until) }) = self.held_by.first() {
+                " Until " (moment(*until, now)) " it is held back by " (text(what)) "."
+            }
+        };
+        if let Some(Acknowledged { by, at, .. }) = self.acknowledged {
+            return html! { (text(by)) " acknowledged it at " (moment(*at, now)) "." (held) };
         }
         match self.held_by.first() {
-            _ if self.is_accepted() => html! { "Nobody has acknowledged it." },
+            _ if self.is_accepted() => html! { "Nobody has acknowledged it." (held) },
             Some(hold) => html! { "Notifications are held back by " (text(&hold.what)) "." },
             None if self.has_ended_untold() => html! { "No receiver was notified." },
             None if self.receivers.is_empty() => html! { "No receiver gets it." },

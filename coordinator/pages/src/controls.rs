@@ -6,8 +6,7 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
-use probity_api::{Episode, GameDay, GameDayPhase, Incident, Object};
-use probity_proto::alert_source::AlertSource;
+use probity_api::{GameDay, GameDayPhase, Incident, Object};
 
 use crate::words::text;
 
@@ -73,21 +72,16 @@ pub(crate) fn end_faults_buttons(may: &Permissions, day: &Object<GameDay>) -> Ma
     }
 }
 
-/// The form that silences one alert of an incident. It is also useful after the incident, if the
-/// alert is flapping.
-pub(crate) fn silence_form(may: &Permissions, incident: &Object<Episode>) -> Markup {
-    let Object { metadata, status, .. } = incident;
-    let source = AlertSource::parse(&status.slo);
-    let alert = source.alert_name(&status.rule);
+/// The form that silences an incident, as far as it lies in one namespace of the viewer. It is also
+/// useful after the incident, if its alerts are flapping.
+pub(crate) fn silence_form(may: &Permissions, incident: &Incident) -> Markup {
+    let mut namespaces = incident.alerts.iter().map(|alert| &alert.metadata.namespace);
     html! {
-        @if may.publish.contains(&metadata.namespace) {
+        @if let Some(namespace) = namespaces.find(|namespace| may.publish.contains(namespace)) {
             form #silence .line data-post="/api/v1/silences" method="post" {
-                input type="hidden" name="namespace" value=(metadata.namespace);
-                input type="hidden" name="alert" value=(alert.as_str());
-                @if let AlertSource::Probe { target, .. } = source {
-                    input type="hidden" name="target" value=(target);
-                }
-                input name="reason" required placeholder={ "Why silence " (text(&alert)) "?" }
+                input type="hidden" name="namespace" value=(namespace);
+                input type="number" hidden name="incident" value=(incident.number);
+                input name="reason" required placeholder="Why silence this incident?"
                     aria-label="Reason of a silence";
                 button.btn name="for" value="1h" { "Silence for 1\u{a0}h" }
                 button.btn name="for" value="8h" { "for 8\u{a0}h" }

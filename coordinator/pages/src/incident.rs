@@ -46,7 +46,7 @@ pub fn incident(site: &Site, view: &Incident) -> String {
             }
             div {
                 @if view.probe.is_some() { (for_whom(view, now)) } @else { section hidden {} }
-                (who_knows(&handling, &silence_form(&site.may, &view.episode), now))
+                (who_knows(&handling, &silence_form(&site.may, &view.whole.status), now))
                 (cost(view, now))
                 (alerts(&view.whole.status))
                 @if let Some(probe) = view.present() {
@@ -81,7 +81,7 @@ fn for_whom(view: &Incident, now: Now<'_>) -> Markup {
                 (reports(probe, now))
             } @else if let Some(probe) = view.present() {
                 h2 { "For whom" small { (place(probe)) } }
-                (runs_by_prober(failing_check(probe.checks())))
+                (runs_by_prober(failing_check(view.checks(probe))))
                 @let interval = duration(view.around.timing.interval_seconds);
                 p.note { "A run every " (interval) ", newest last." }
             } @else {
@@ -123,7 +123,7 @@ fn alerts(incident: &probity_api::Incident) -> Markup {
                 @for Object { status, .. } in shown {
                     li {
                         (text(&status.slo)) "/" (text(&status.rule)) " "
-                        small { (text(&status.severity)) ", " (text(status.state.as_str())) }
+                        small { (text(&status.severity)) ", " (text(status.shown_state())) }
                     }
                 }
             }
@@ -139,6 +139,7 @@ fn buttons(site: &Site, view: &Incident) -> Markup {
     // The viewer may have a role in only one of the incident's namespaces.
     let unhandled = incident.alerts.iter().find(|Object { metadata, status, .. }| {
         status.state != AlertState::Resolved
+            && !status.budget_recovering
             && status.acknowledged.is_none()
             && site.may.publish.contains(&metadata.namespace)
     });
@@ -162,7 +163,8 @@ fn why(view: &Incident, now: Now<'_>) -> Markup {
     /// The newest runs show this.
     const IN_THE_RUNS: [FactKind; 3] = [FactKind::HowBad, FactKind::SeenFrom, FactKind::Why];
     let (began, fine) = (view.began(), &view.around.fine_neighbours);
-    let bad = view.present().and_then(|probe| Some((&probe.kind, newest_bad(probe.checks())?.1)));
+    let bad =
+        view.present().and_then(|probe| Some((&probe.kind, newest_bad(view.checks(probe))?.1)));
     let bad = bad.filter(|(_, run)| run.at >= began);
     let mut ended = view.around.failures().filter_map(|event| Some((event, event.to?)));
     let facts = view.episode.status.explanation.iter().flat_map(|words| &words.facts);

@@ -2,8 +2,10 @@
 
 use probity_api::{self as wire, Object};
 use probity_core::admission::Change;
+use probity_core::alerting::course::Course;
 use probity_core::alerting::holds::{self, Hold};
 use probity_core::alerting::reach::{self, Answers, ReceiverReach, RuleReach};
+use probity_core::alerting::routes::BY_OUTAGE;
 use probity_core::alerting::{AlertSource, incidents, shown_state, words};
 use probity_core::{State, pair_prefix};
 use probity_proto::ResourceKind;
@@ -53,6 +55,7 @@ pub(super) fn episode(state: &State, e: &EpisodeRecord) -> Object<wire::Episode>
         began_at: words.outage.map(|o| o.start_us).or(words::since_us(e)).map(timestamp),
         fired_at: timestamp(e.fired_at_us),
         cooling_since: time(e.cooling_since_us),
+        budget_recovering: e.is_budget_recovering(),
         resolved_at: time(e.resolved_at_us),
         labels: e.labels.clone(),
         outage: words.outage.map(|outage| evidence::outage_of(e, outage)),
@@ -88,7 +91,7 @@ fn deliveries(state: &State, episode: &str) -> Vec<wire::Delivery> {
         last_status: row.last_status,
         last_error: text(&row.last_error),
         suppressed: row.suppressed,
-        grouped_by: text(&row.route),
+        grouped_by: text(&row.route).filter(|route| route != BY_OUTAGE),
         covered: row.covered,
     };
     state.outbox.prefix(&pair_prefix(episode)).map(delivery).collect()
@@ -103,6 +106,26 @@ pub(super) fn held_by(state: &State, episode: &EpisodeRecord) -> Vec<wire::Hold>
         return holds::of_episode(state, episode).iter().map(hold).collect();
     }
     holds::in_effect(state, episode).iter().map(hold).collect()
+}
+
+/// Returns the holds of an incident. A silence also stops reminders, so it counts even after all
+/// deliveries, if no open alert is left without one.
+pub(super) fn incident_held_by(
+    state: &State,
+    incident: &incidents::Incident<'_>,
+) -> Vec<wire::Hold> {
+    let silences = |episode| {
+        let all = holds::of_episode(state, episode).into_iter();
+        all.filter(|hold| matches!(hold, Hold::Silence { .. }))
+    };
+    if incident.resolved_at_us().is_some() {
+        return Vec::new();
+    }
+    let delaying = held_by(state, incident.worst());
+    if !delaying.is_empty() || incident.open().any(|episode| silences(episode).next().is_none()) {
+        return delaying;
+    }
+    silences(incident.worst()).map(|silence| hold(&silence)).collect()
 }
 
 /// The holds that would delay the alert of this rule if it fired now.
@@ -230,6 +253,9 @@ impl AlertSum {
             }
         }
         let message = match episode.and_then(|episode| episode.acknowledgement.as_ref()) {
+            _ if episode.is_some_and(Course::is_budget_recovering) => {
+                format!("alert {name} fires for a past outage: budget recovering")
+            }
             None => format!("alert {name} fires"),
             Some(acknowledgement) => {
                 self.counts.acknowledged += 1;

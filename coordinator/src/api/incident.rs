@@ -3,6 +3,7 @@
 
 use probity_api::{self as wire, Episode, Object};
 use probity_core::State;
+use probity_core::alerting::course::Course;
 use probity_core::alerting::outage::{self, Status};
 use probity_core::alerting::{incidents, news};
 use probity_proto::v1::EpisodeRecord;
@@ -50,13 +51,14 @@ pub(crate) async fn incident(
 
 fn find(state: &State, namespace: &str, number: u64, scope: &Scope) -> Option<Incident> {
     let incident = incidents::find(state, namespace, number)?.within(|of| scope.may_read(of))?;
-    let asked = incident.own().find(|episode| episode.number == number)?.clone();
+    let asked = incident.own().filter(|episode| episode.namespace == namespace);
+    let asked = asked.min_by_key(|episode| episode.number != number)?.clone();
     let is_failing =
         |e: &&EpisodeRecord| outage::of(state, e).is_some_and(|o| o.status == Status::Failing);
     // The stored evidence of an alert that was taken over is about another outage.
     let own = || incident.current().filter(|episode| episode.continued_in == 0);
     let main = incident.open().find(is_failing);
-    let main = main.or_else(|| own().min_by_key(|episode| episode.resolved_at_us != 0));
+    let main = main.or_else(|| own().min_by_key(|episode| !episode.is_acute()));
     let main = main.unwrap_or(incident.lead());
     let probe = news::probe_of(state, main);
     let others = incident.current().filter(|e| {

@@ -8,7 +8,7 @@ use probity_core::State;
 use probity_core::alerting::incidents::Incident;
 use probity_core::annotations::is_note;
 use probity_proto::times::duration;
-use probity_proto::v1::{AnnotationRecord, EpisodeEvent, EpisodeEventKind, EpisodeRecord};
+use probity_proto::v1::{AnnotationRecord, Ending, EpisodeEvent, EpisodeEventKind, EpisodeRecord};
 
 use super::convert::{text, timestamp};
 use super::evidence::counts_runs;
@@ -18,8 +18,9 @@ const END_MAX: usize = 100;
 
 /// The notes on any episode of an incident, oldest first.
 pub(super) fn notes<'a>(state: &'a State, incident: &Incident<'_>) -> Vec<&'a AnnotationRecord> {
+    let numbers = incident.own().flat_map(|e| [(e, e.number), (e, incident.number())]);
     let subjects: BTreeSet<(&str, String)> =
-        incident.own().map(|e| (e.namespace.as_str(), format!("Incident/{}", e.number))).collect();
+        numbers.map(|(e, number)| (e.namespace.as_str(), format!("Incident/{number}"))).collect();
     let notes = state.annotations.iter().filter(|annotation| is_note(&annotation.subject));
     notes.filter(|a| subjects.contains(&(a.namespace.as_str(), a.subject.clone()))).collect()
 }
@@ -48,10 +49,10 @@ pub(super) fn of(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
     let (from_us, until_us) = (incident.opened_at_us(), incident.resolved_at_us());
     let mut seen = BTreeSet::new();
     for episode in incident.episodes() {
-        // An alert that outlasts its outage belongs to two incidents, one after the other.
+        // An alert can outlast its incident, and under command version 2 go on in the next.
         let is_within = |event: &&EpisodeEvent| {
-            episode.continued_in == 0
-                || event.at_us >= from_us && until_us.is_none_or(|until| event.at_us <= until)
+            let is_inside = |at_us| at_us >= from_us && until_us.is_none_or(|until| at_us <= until);
+            episode.continued_in == 0 && is_inside(episode.resolved_at_us) || is_inside(event.at_us)
         };
         for event in episode.timeline.iter().filter(is_within) {
             let entry = of_event(episode, event);
@@ -90,7 +91,14 @@ fn of_event(episode: &EpisodeRecord, event: &EpisodeEvent) -> IncidentEvent {
         EpisodeEventKind::Fired => (Kind::Fired, format!("{alert} fired")),
         EpisodeEventKind::FiredAgain => (Kind::Fired, format!("{alert} fired again")),
         EpisodeEventKind::Cooling => (Kind::CoolingDown, format!("{alert} began to cool down")),
-        EpisodeEventKind::Resolved => (Kind::Resolved, format!("{alert} resolved")),
+        EpisodeEventKind::Resolved => {
+            let how = match episode.ending() {
+                Ending::Recovered => "resolved",
+                Ending::Deleted => "was deleted while it fired",
+                Ending::Replaced => "was replaced, because of new failures",
+            };
+            (Kind::Resolved, format!("{alert} {how}"))
+        }
         EpisodeEventKind::Acknowledged => {
             (Kind::Acknowledged, format!("{actor} acknowledged{place}{why}"))
         }

@@ -65,8 +65,8 @@ fn object(state: &State, incident: &Incident<'_>, alerts_max: usize) -> Object<w
         (format!("{namespace}/{name}"), outage)
     };
     let outage = incident.outage(state).map(|outage| evidence::in_runs(state, outage, all, all));
-    named("Incident", &lead.namespace, &lead.number.to_string()).with(wire::Incident {
-        number: lead.number,
+    named("Incident", &lead.namespace, &incident.number().to_string()).with(wire::Incident {
+        number: incident.number(),
         state: match resolved_at_us {
             Some(_) => wire::AlertState::Resolved,
             None if incident.open().any(|e| e.cooling_since_us == 0) => wire::AlertState::Firing,
@@ -85,7 +85,7 @@ fn object(state: &State, incident: &Incident<'_>, alerts_max: usize) -> Object<w
         opened_at: timestamp(incident.opened_at_us()),
         resolved_at: resolved_at_us.map(timestamp),
         acknowledged: incident.acknowledgement().map(alerts::acknowledgement),
-        held_by: alerts::held_by(state, incident.worst()),
+        held_by: alerts::incident_held_by(state, incident),
         alert_count: incident.episodes().len(),
         open_alert_count: incident.open().count(),
         alerts: shown.into_iter().map(|episode| alerts::episode(state, episode)).collect(),

@@ -134,7 +134,7 @@ pub(super) fn incident_event(
         incidents: vec![incidents::own_number(own[0])],
         outage: outage.map(evidence::outage),
         name,
-        path: format!("/incidents/{}/{}", lead.namespace, lead.number),
+        path: format!("/incidents/{}/{}", lead.namespace, incident.number()),
         fired_at: own.iter().map(|episode| episode.fired_at_us).min().and_then(time),
         acknowledged_at: incident.acknowledgement().map(|taken| timestamp(taken.at_us)),
         ..Event::default()

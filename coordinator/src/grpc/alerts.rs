@@ -23,13 +23,14 @@ impl OperatorService {
             alert: asked.alert,
             r#match: asked.r#match,
             duration_us: asked.duration_us,
+            incident: asked.incident,
             reason: asked.reason,
         });
         let applied = self.change_alerts(&admitted, &asked.namespace, &asked.request_id, op);
         let id = applied.await?.name;
         let key = path_key([&asked.namespace, &id]);
         let unmatched = self.node.query(move |state, _| {
-            let silence = state.silences.get(&key)?;
+            let silence = state.silences.get(&key).filter(|silence| silence.incident.is_none())?;
             matchable::unmatched(state, &Change::default(), &silence.namespace, &silence.r#match)
         });
         // The silence is in force, so a failed query must not turn the reply into an error.

@@ -1,6 +1,7 @@
 //! Handles annotations. An annotation announces a change to a monitored system, such as a deploy.
 //! People and CI jobs send annotations over gRPC, or over HTTP if they have only `curl`.
 
+use probity_core::alerting::incidents;
 use probity_core::annotations::{SUBJECT_KINDS, is_note};
 use probity_proto::key;
 use probity_proto::v1::Annotate;
@@ -41,7 +42,8 @@ impl OperatorService {
             state
                 .episodes
                 .prefix(&key::prefix(&[&namespace]))
-                .any(|episode| subject == format!("Incident/{}", episode.number))
+                .flat_map(|episode| [episode.number, incidents::own_number(episode)])
+                .any(|number| subject == format!("Incident/{number}"))
         });
         if exists.await? { Ok(()) } else { Err(Status::not_found(missing)) }
     }

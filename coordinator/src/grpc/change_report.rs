@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use probity_core::admission::{AdmissionProblem, Change};
+use probity_core::alerting::dependents;
 use probity_core::maintenance::{self, Selected};
 use probity_core::notes::Note;
 use probity_core::slo::{detection_time, objectives, policy};
@@ -183,7 +184,37 @@ pub(super) fn maintenance_note(
         true => format!("NOTHING: no probe or SLO of namespace {} matches", resource.namespace),
         false => counts.join(" and "),
     };
-    format!("maintenance {}: {window}; selects {selects}", resource.name)
+    let dependents = dependents_note(state, resource);
+    format!("maintenance {}: {window}; selects {selects}{dependents}", resource.name)
+}
+
+/// Says what becomes of the probes that depend on those of a maintenance. It only counts the probes
+/// of other namespaces, which the author may not be allowed to see.
+fn dependents_note(state: &State, resource: &Resource) -> String {
+    const NAMED_MAX: usize = 10;
+    let spec = match &resource.spec {
+        Some(Spec::Maintenance(spec)) if spec.suppress_notifications => spec,
+        _ => return String::new(),
+    };
+    let all = dependents::of_maintenance(state, resource).into_iter();
+    let (own, foreign): (Vec<_>, Vec<_>) = all.partition(|p| p.namespace == resource.namespace);
+    let names: Vec<&str> = own.iter().take(NAMED_MAX).map(|probe| probe.name.as_str()).collect();
+    let mut names = names.join(", ");
+    if own.len() > NAMED_MAX {
+        names += &format!(" and {} more", own.len() - NAMED_MAX);
+    }
+    let mut note = match (own.is_empty(), spec.suppress_dependents) {
+        (true, _) => String::new(),
+        (false, true) => format!("; also covers {names} while a selected probe is down"),
+        (false, false) => format!(
+            "; these dependents will still page: {names} (to cover them: --dependents, or \
+             `dependents: suppress`)"
+        ),
+    };
+    if !foreign.is_empty() {
+        note += &format!("; dependents in other namespaces will still page ({})", foreign.len());
+    }
+    note
 }
 
 /// Describes the window of a one-off maintenance that is stored already. Without a `start`, that

@@ -1,6 +1,7 @@
 //! The links of a notification: to the page of its incident, to the runbook, and to the trace of a
 //! failed run. `externalUrl` and `traceUrl` in coordinator.yaml set where they lead.
 
+use probity_core::alerting::incidents;
 use probity_proto::text::printable;
 use probity_proto::v1::EpisodeRecord;
 use probity_rpc::config::{TRACE_ID_MARK, check_web_url};
@@ -22,7 +23,7 @@ pub(crate) struct Links {
 impl Links {
     /// Returns the links for an episode. A resolved episode has only the link to its incident.
     pub(crate) fn of(config: &LinkConfig, episode: &EpisodeRecord) -> Links {
-        let incident = match (config.external_url.as_str(), episode.number) {
+        let incident = match (config.external_url.as_str(), incidents::own_number(episode)) {
             ("", _) => String::new(),
             // A test notification has no incident. Its link still shows whether the address works.
             (base, 0) => format!("{base}/"),

@@ -121,7 +121,7 @@ pub(crate) async fn run(node: Node, notifier: Notifier, mut urgent: Urgent, data
         let due = watch.look(look, &memory.pages);
         was_lost = log_change(&node, &memory.view, &watch, was_lost);
         file.store(watch.stored()).await;
-        if watch.stored().pages.iter().all(|page| page.resolved_at_us != 0) {
+        if !watch.is_unled() && watch.stored().pages.iter().all(|page| page.resolved_at_us != 0) {
             repeating.shutdown().await;
         } else if repeating.is_empty() {
             repeating.spawn(kept_firing::run(node.clone(), notifier.clone()));

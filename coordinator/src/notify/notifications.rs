@@ -32,7 +32,8 @@ pub(super) fn due(state: &State, row: &OutboxRecord) -> Option<Due> {
         row: row.clone(),
         source: words::marked(episode, probe.unwrap_or(&episode.slo)),
         number: episode.number,
-        leads_incident: episode.incident == episode.number,
+        leads_incident: !episode.is_consequence && episode.ending() != Ending::Replaced,
+        is_deleted: episode.ending() == Ending::Deleted,
         is_urgent: severity::is_urgent(episode.severity_text()),
     })
 }
@@ -47,8 +48,12 @@ pub(super) fn of_batch(state: &State, batch: Batch, links: &LinkConfig) -> Optio
                 let episode = state.episodes.get(&row.episode)?.clone();
                 Some((row, episode))
             });
-        let (row, episode) = alerts.next()?;
-        Some(Part { name, lead: delivery(state, row, episode, links)?, others: alerts.collect() })
+        let (row, mut episode) = alerts.next()?;
+        let others: Vec<_> = alerts.collect();
+        // The resolve of an alert that has flapped gives the length of all its outages.
+        let relapses = others.iter().filter(|(other, _)| alert_of(other) == alert_of(&row));
+        episode.earlier_outages.extend(relapses.filter_map(|(_, relapse)| relapse.outage));
+        Some(Part { name, lead: delivery(state, row, episode, links)?, others })
     };
     let mut parts = batch.into_iter().filter_map(part);
     Some(Notification { first: parts.next()?, more: parts.collect() })
@@ -62,6 +67,10 @@ pub(super) fn delivery(
 ) -> Option<Delivery> {
     let (receiver, template) = receiver(state, &row)?;
     let habits = kind(receiver).habits();
+    // For people, a burn alert ends with its outage.
+    if row.resolved && episode.resolved_at_us == 0 {
+        episode.resolved_at_us = episode.over_at_us;
+    }
     let mut successor = successor(state, &row, &episode);
     // For this receiver, both episodes are one alert, and the old end would end the new firing. So
     // it gets the newest state instead.

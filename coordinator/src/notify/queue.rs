@@ -31,6 +31,8 @@ pub(super) struct Due {
     pub(super) is_urgent: bool,
     /// Whether the episode stands for its incident, as the alert of the cause does.
     pub(super) leads_incident: bool,
+    /// Whether the alert has ended without a recovery.
+    pub(super) is_deleted: bool,
 }
 
 /// The notifications of one message, by their sources.
@@ -49,12 +51,19 @@ impl Due {
 
     /// Only notifications that say the same can share a message.
     fn says(&self) -> Statement {
-        (self.is_repeat(), self.row.resolved, self.row.notice, self.row.escalated_after_us)
+        (
+            self.is_repeat(),
+            self.row.resolved,
+            self.is_deleted,
+            self.row.notice,
+            self.row.escalated_after_us,
+        )
     }
 }
 
-/// Whether a notification is a repeat, whether it resolves, its notice, and its escalation step.
-type Statement = (bool, bool, i32, u64);
+/// Whether a notification is a repeat, whether it resolves, whether its alert was deleted, its
+/// notice, and its escalation step.
+type Statement = (bool, bool, bool, i32, u64);
 
 /// Notifications that stay together: one alert, or the alerts of a group with their lead first.
 type Unit = Vec<Due>;
@@ -149,7 +158,14 @@ mod tests {
     fn due(source: &str, target: u64, number: u64) -> Due {
         let episode = format!("shop/{source}/{target}#{number}");
         let row = OutboxRecord { episode, revision: 1, ..OutboxRecord::default() };
-        Due { row, source: source.to_owned(), number, is_urgent: true, leads_incident: false }
+        Due {
+            row,
+            source: source.to_owned(),
+            number,
+            is_urgent: true,
+            leads_incident: false,
+            is_deleted: false,
+        }
     }
 
     /// The numbers of the episodes in each message.

@@ -177,14 +177,18 @@ impl Change for NewSilence {
         ("silence", r#"{"namespace": "shop", "alert": "SLO", "for": "1h", "reason": "known"}"#);
 
     async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
-        let NewSilence { namespace, alert, target, length, reason } = self;
+        let NewSilence { namespace, alert, incident, target, length, reason } = self;
         let duration_us =
             parse_duration(&length).map_err(|e| Status::invalid_argument(format!("for: {e}")))?;
-        let message = format!("{alert} is silenced for {length}.");
+        let message = match incident {
+            0 => format!("{alert} is silenced for {length}."),
+            number => format!("Incident {number} is silenced for {length}."),
+        };
         let mut asked = SilenceAlertsRequest {
             request_id: request_id(),
             namespace,
             alert,
+            incident,
             duration_us,
             reason,
             ..Default::default()

@@ -104,6 +104,9 @@ pub struct Episode {
     /// When the problem seemed to be over.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub cooling_since: Option<Timestamp>,
+    /// Whether the outage is over, and the alert is open only because its windows still hold it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub budget_recovering: bool,
     /// When the alert resolved.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub resolved_at: Option<Timestamp>,
@@ -125,6 +128,13 @@ pub struct Episode {
     pub acknowledged: Option<Acknowledged>,
     /// The delivery to each receiver.
     pub receivers: Vec<Delivery>,
+}
+
+impl Episode {
+    /// The state for people.
+    pub fn shown_state(&self) -> &str {
+        if self.budget_recovering { "budget recovering" } else { self.state.as_str() }
+    }
 }
 
 /// A person's acknowledgement of an alert.

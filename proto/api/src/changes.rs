@@ -44,7 +44,11 @@ pub struct NewSilence {
     /// The namespace of the alerts.
     pub namespace: String,
     /// The name of an alert. The name of an SLO or a probe stands for all its alerts.
+    #[serde(default)]
     pub alert: String,
+    /// The number of an incident, instead of `alert`. Failures that begin later still notify.
+    #[serde(default)]
+    pub incident: u64,
     /// One target of the probe. Default: all targets.
     #[serde(default)]
     pub target: String,

@@ -12,16 +12,16 @@ use crate::objects::Object;
 use crate::time::{OptionalTime, Time};
 use crate::words::words;
 
-/// The status of an incident: the alerts of one service or probe that overlap in time, with the
-/// alerts of the probes that depend on it. Its name is its number. A reader sees only the alerts of
-/// the namespaces that the reader may read.
+/// The status of an incident: one outage of a service or a probe, with the alerts of the probes
+/// that depend on it. Its name is its number. A reader sees only the alerts of the namespaces that
+/// the reader may read.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Incident {
-    /// The number of the leading alert's episode. The number of any other episode of the incident
-    /// finds the incident too.
+    /// The number of the incident. The number of any of its episodes finds it too.
     pub number: u64,
-    /// `firing` while an alert fires, `resolved` when all have resolved, otherwise `cooling down`.
+    /// `firing` while an alert fires for the outage, `resolved` when the outage is over, otherwise
+    /// `cooling down`.
     pub state: AlertState,
     /// What is wrong, in one line, such as `checkout is down`.
     pub headline: String,
@@ -41,7 +41,7 @@ pub struct Incident {
     /// When the first alert fired.
     #[serde(with = "Time")]
     pub opened_at: Timestamp,
-    /// When the last alert resolved. This can be long after the end of the outage.
+    /// When the incident closed, some minutes after the repair. A burn alert can fire for longer.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub resolved_at: Option<Timestamp>,
     /// Present if a person is handling the incident, or was when it resolved.
@@ -52,7 +52,7 @@ pub struct Incident {
     pub held_by: Vec<Hold>,
     /// The number of alerts, including those that `alerts` leaves out.
     pub alert_count: usize,
-    /// The number of alerts that have not resolved.
+    /// The number of alerts that have not resolved, without those whose budget only recovers.
     pub open_alert_count: usize,
     /// The episodes of the alerts: the leading one, then the open ones, then the others. A list has
     /// at most 5 for each incident, and a single incident at most 100.

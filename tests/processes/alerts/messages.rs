@@ -129,13 +129,16 @@ fn storm_reaches_people_as_digests() {
     cluster.client.apply(dir.path(), &resources.concat());
 
     let count = |path: &str| inbox.all().iter().filter(|one| one.path == path).count();
-    wait_for("each alert at the pager", || (count(PAGERDUTY) >= 40).then_some(()));
-    cluster.client.wait_json("each alert in Slack", &["alert", "list"], |list| {
+    cluster.client.wait_json("each alert at both receivers", &["alert", "list"], |list| {
         list.to_string().matches("\"firstDeliveredAt\":\"").count() == 80
     });
 
     message(&inbox, SLACK, " more alerts)");
     assert!(count(SLACK) < 20, "{} messages", count(SLACK));
+    let events = inbox.all().into_iter().filter(|one| one.path == PAGERDUTY);
+    let mut keys: Vec<_> = events.map(|one| one.json()["dedup_key"].to_string()).collect();
+    keys.dedup();
+    assert_eq!(keys.len(), 1, "{keys:?}");
 }
 
 /// The receivers of docs/how-to/receivers-chat.md.

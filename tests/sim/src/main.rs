@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use clap::Parser;
-use probity_sim::{BUGS, Bug, Counts, Report, run, run_bad_day};
+use probity_sim::{BUGS, Bug, Counts, Report, run, run_bad_day, run_shift};
 
 /// Simulates clusters of coordinators, probers and operators under faults, and checks that every
 /// rule holds
@@ -30,6 +30,9 @@ struct Arguments {
     /// Simulate long troubles of Probity itself during an outage, and judge who is told
     #[arg(long)]
     bad_days: bool,
+    /// Simulate overlapping outages and the people on call, and judge their pages
+    #[arg(long, conflicts_with = "bad_days")]
+    shifts: bool,
     /// Number of seeds that run at the same time
     #[arg(
         long,
@@ -74,7 +77,13 @@ fn main() -> ExitCode {
         if let Some(v) = &report.violation {
             let flag =
                 arguments.bug.as_ref().map_or_else(String::new, |bug| format!(" --bug {bug}"));
-            let mode = if arguments.bad_days { " --bad-days" } else { "" };
+            let mode = if arguments.bad_days {
+                " --bad-days"
+            } else if arguments.shifts {
+                " --shifts"
+            } else {
+                ""
+            };
             println!(
                 "seed {} broke {} at {:.3} s: {}",
                 report.seed,
@@ -105,7 +114,13 @@ fn run_all(arguments: &Arguments, bug: Option<Bug>) -> (Counts, Vec<Report>, u64
                         break;
                     }
                     let start = Instant::now();
-                    let run = if arguments.bad_days { run_bad_day } else { run };
+                    let run = if arguments.bad_days {
+                        run_bad_day
+                    } else if arguments.shifts {
+                        run_shift
+                    } else {
+                        run
+                    };
                     let report = run(arguments.from + n, bug);
                     if arguments.verbose {
                         let rule = report.violation.as_ref().map_or("ok", |v| v.rule);

@@ -7,12 +7,14 @@ use std::ops::Range;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use probity_sim::{BUGS, Bug, Counts, Report, run, run_bad_day};
+use probity_sim::{BUGS, Bug, Counts, Report, run, run_bad_day, run_shift};
 
 /// The usual number of seeds. These are enough to meet everything in `WANTED`.
 const SEEDS: u64 = 300;
 /// The usual number of bad days: each trouble alone, and each pair once.
 const BAD_DAYS: u64 = 91;
+/// The usual number of shifts on call.
+const SHIFTS: u64 = 30;
 
 type Simulation = fn(u64, Option<Bug>) -> Report;
 
@@ -222,6 +224,20 @@ const ON_BAD_DAYS: &[Bug] = &[
     Bug::QuorumPageForgotten,
 ];
 
+/// The deliberate bugs in incidents. Each must be found within `SHIFTS`.
+const ON_SHIFTS: &[Bug] = &[
+    Bug::AcknowledgementCoversAll,
+    Bug::BurnNeverRenewed,
+    Bug::OldKeyTakesAll,
+    Bug::ClosedIncidentGrows,
+    Bug::NoTimeToCalm,
+];
+
+#[test]
+fn each_outage_of_a_shift_wakes_a_person_once() {
+    assert_no_violation(run_shift, chosen_seeds(SHIFTS), "--shifts");
+}
+
 mod bad_days {
     use super::*;
 
@@ -243,7 +259,8 @@ mod put_back_bugs {
                 None if ON_BAD_DAYS.contains(bug) => {
                     run_seeds(run_bad_day, 0..BAD_DAYS, Some(*bug))
                 }
-                None => panic!("{name} is neither in WITHIN nor in ON_BAD_DAYS"),
+                None if ON_SHIFTS.contains(bug) => run_seeds(run_shift, 0..SHIFTS, Some(*bug)),
+                None => panic!("{name} is not in WITHIN, ON_BAD_DAYS or ON_SHIFTS"),
             };
             match failure {
                 Some(Report { seed, violation: Some(v), .. }) => {

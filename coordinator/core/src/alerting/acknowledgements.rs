@@ -3,7 +3,7 @@
 //! Acknowledging any alert acknowledges all open alerts of its incident. They keep firing, but
 //! routes no longer remind or escalate. Probity forwards each acknowledgement to the receivers that
 //! support acknowledgements. A person can also acknowledge in a receiver, such as PagerDuty. That
-//! acknowledgement reaches this module as an event.
+//! acknowledgement reaches this module as an event, and covers only what the person saw there.
 //!
 //! Roles are per namespace. So a namespace whose alerts only joined the incident of another
 //! acknowledges just its own alerts.
@@ -13,6 +13,8 @@ use std::collections::BTreeSet;
 use probity_proto::key;
 use probity_proto::v1::*;
 
+use super::course::{self, Course};
+use super::incidents::coverage::Coverage;
 use super::routes::{self, Audience};
 use super::{HasSource, incidents, named, outbox, timeline};
 use crate::refusal::refused;
@@ -70,13 +72,19 @@ fn of_incident<'a>(state: &'a State, op: &Acknowledge) -> Result<Vec<&'a Episode
         let message = "finish the upgrade first; until then, use `probity alert ack`";
         return Err(refused(RefusalCode::Version, message));
     }
-    let Some(incident) = incidents::find(state, namespace, *number) else {
+    let found = incidents::find(state, namespace, *number).filter(|incident| {
+        state.follows(Rule::IncidentIsOutage)
+            || incident.own().any(|e| e.number == *number && e.namespace == *namespace)
+    });
+    let Some(incident) = found else {
         let message =
             format!("namespace {namespace} has no incident {number} (see `probity incident list`)");
         return Err(refused(RefusalCode::NotFound, message));
     };
-    let episodes: Vec<_> =
-        incident.open().filter(|e| may_change(namespace, &incident, e)).collect();
+    let episodes: Vec<_> = incident
+        .current()
+        .filter(|e| e.resolved_at_us == 0 && may_change(namespace, &incident, e))
+        .collect();
     if episodes.is_empty() {
         let message = format!("incident {number} has no open alert in namespace {namespace}");
         return Err(refused(RefusalCode::Invalid, message));
@@ -108,6 +116,18 @@ fn with_their_incidents<'a>(
     named
 }
 
+/// Adds the other open episodes that an acknowledgement of `named` covers.
+fn with_covered<'a>(state: &'a State, mut named: Vec<&'a EpisodeRecord>) -> Vec<&'a EpisodeRecord> {
+    let numbers: BTreeSet<u64> = named.iter().map(|episode| episode.number).collect();
+    let is_named = |episode: &EpisodeRecord| numbers.contains(&episode.number);
+    for incident in incidents::all(state).values() {
+        let seen = |e: &EpisodeRecord| is_named(e).then(|| course::seen_until_us(e, state.now()));
+        let coverage = Coverage::of(incident, seen);
+        named.extend(incident.open().filter(|e| !is_named(e) && coverage.covering(e).is_some()));
+    }
+    named
+}
+
 /// Applies an event from a receiver: a person acknowledged, unacknowledged or closed an alert or a
 /// group there. An event that arrives twice, or after a newer one, changes nothing.
 pub(crate) fn on_event(
@@ -123,7 +143,8 @@ pub(crate) fn on_event(
     if rows.iter().any(|row| op.at_us <= row.event_at_us) {
         return Ok(());
     }
-    let open = || rows.iter().filter(|row| !row.resolved);
+    // A person can act on a key while its resolve waits. A relapse then needs another key.
+    let open = || rows.iter().filter(|row| !row.resolved || state.follows(Rule::IncidentIsOutage));
     let keys: BTreeSet<Key> = open().map(|row| row.key()).collect();
     let episodes = open().filter_map(|row| state.episodes.get(&row.episode));
     let episodes: Vec<_> = episodes.filter(|episode| episode.resolved_at_us == 0).collect();
@@ -139,6 +160,7 @@ pub(crate) fn on_event(
     // Alertmanager reports silences, and a silence is about one alert only.
     let changed = match routes::audience(state, &op.namespace, &op.receiver) {
         Some(Audience::Alertmanager) => episodes,
+        _ if state.follows(Rule::IncidentIsOutage) => with_covered(state, episodes),
         _ => with_their_incidents(state, episodes),
     };
     let changed = changed.into_iter().filter(changes);
@@ -196,14 +218,21 @@ fn set(
     known: &BTreeSet<Key>,
 ) {
     let now = state.now();
+    let has_limit = state.follows(Rule::IncidentIsOutage);
     let mut recorded = BTreeSet::new();
     for id in ids {
         let Some(episode) = state.episodes.get_mut(id) else { continue };
+        // The history keeps who has handled an outage.
+        if episode.is_over() && course::acknowledged_in_time(episode).is_some() {
+            continue;
+        }
+        let covers_until_us = if has_limit { course::seen_until_us(episode, now) } else { 0 };
         episode.acknowledgement = reason.map(|reason| Acknowledgement {
             actor: command.actor.clone(),
             reason: reason.to_owned(),
             at_us: now,
             receiver: receiver.to_owned(),
+            covers_until_us,
         });
         if recorded.insert((episode.namespace.clone(), incidents::current_number(episode))) {
             record(state, command, id, reason, receiver);

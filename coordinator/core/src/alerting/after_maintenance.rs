@@ -14,7 +14,7 @@ use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use super::{AlertSource, HasSource, outbox};
+use super::{AlertSource, HasSource, dependents, outbox};
 use crate::checks::{self, assign, verdict};
 use crate::slo::{bad_runs, fault_periods};
 use crate::state::{Rule, State};
@@ -27,7 +27,7 @@ pub(super) fn update_mark(state: &mut State, id: &str) {
     else {
         return;
     };
-    let is_marked = match maintenance::hold(state, episode) {
+    let is_marked = match dependents::hold(state, episode) {
         Some(_) => outbox::is_held(state, id),
         None if bugs::is_active(Bug::HeldPageAlwaysSent) => false,
         None => {

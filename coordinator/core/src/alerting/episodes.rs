@@ -3,10 +3,11 @@
 //! An episode keeps the labels and the evidence that its alert had when it fired. Opening or
 //! resolving one also notifies the receivers. The newest [`EPISODES_KEPT`] episodes are kept.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::v1::*;
 
+use super::course::Course;
 use super::evidence::Found;
 use super::{HasSource, labels, migration, outbox, rehearsals, timeline, words};
 use crate::state::facts::Fact;
@@ -138,21 +139,65 @@ pub(crate) fn resolve(state: &mut State, id: &str) {
     state.current.recheck_holds(&[&namespace, &source]);
 }
 
+/// Ends an episode whose problem may go on, and records why.
+pub(super) fn end(state: &mut State, id: &str, ending: Ending) {
+    if state.follows(Rule::IncidentIsOutage)
+        && let Some(episode) = state.episodes.get_mut(id).filter(|episode| !episode.is_over())
+    {
+        episode.ending = ending as i32;
+    }
+    resolve(state, id);
+}
+
+/// Gives a firing alert a new episode. An update of the old one would wake nobody: a pager knows
+/// its key already, and a person may have acknowledged it.
+pub(super) fn replace(
+    state: &mut State,
+    mut alert: AlertRecord,
+    ending: Ending,
+    found: Found,
+) -> String {
+    let old = state.episodes.get(&alert.episode).cloned().unwrap_or_default();
+    let mut labels = old.labels;
+    labels.retain(|name, _| name != rehearsals::LABEL && !old.inherited_labels.contains(name));
+
+    // The alert itself fires without a break, so game days must not learn of a resolve.
+    let facts = std::mem::take(&mut state.current.facts);
+    end(state, &old.id, ending);
+    let id = open(state, &alert, labels, old.annotations, found);
+    state.current.facts = facts;
+    state.current.has_quiet_episodes = true;
+    record_firing(state, &id);
+    alert.episode.clone_from(&id);
+    state.alerts.put(alert);
+    id
+}
+
 /// Removes the oldest episodes beyond [`EPISODES_KEPT`]. Episodes that fire, or that a receiver
-/// still has to be told about, stay.
+/// still has to be told about, stay. A closed incident goes as a whole, or it would shrink.
 fn trim(state: &mut State) {
     let surplus = state.episodes.len().saturating_sub(EPISODES_KEPT);
     if surplus == 0 {
         return;
     }
-    let mut old: Vec<(u64, String)> = state
-        .episodes
-        .iter()
-        .filter(|e| e.resolved_at_us != 0 && outbox::settled(state, &e.id))
-        .map(|e| (e.number, e.id.clone()))
-        .collect();
-    old.sort();
-    for (_, id) in old.into_iter().take(surplus) {
+    let is_done =
+        |e: &&EpisodeRecord| e.resolved_at_us != 0 && !e.calming && outbox::settled(state, &e.id);
+    let (mut old, kept): (Vec<_>, Vec<_>) = state.episodes.iter().partition(is_done);
+    old.sort_unstable_by_key(|episode| episode.number);
+    let mut whole = BTreeSet::new();
+    if state.follows(Rule::IncidentIsOutage) && !old.is_empty() {
+        // For each incident with an episode that stays: whether the incident is open.
+        let mut staying: BTreeMap<u64, bool> = BTreeMap::new();
+        for episode in kept {
+            *staying.entry(episode.incident).or_default() |= !episode.is_over();
+        }
+        old.retain(|episode| staying.get(&episode.incident) != Some(&false));
+        whole.extend(old.iter().take(surplus).map(|episode| episode.incident));
+        whole.retain(|incident| !staying.contains_key(incident));
+    }
+    let gone =
+        old.iter().enumerate().filter(|(at, e)| *at < surplus || whole.contains(&e.incident));
+    for id in gone.map(|(_, episode)| episode.id.clone()).collect::<Vec<_>>() {
         outbox::forget(state, &id);
         state.episodes.remove(&id);
     }

@@ -15,7 +15,7 @@ use std::fmt;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
-use super::{after_maintenance, outbox, rehearsals, silences, stop};
+use super::{after_maintenance, dependents, outbox, rehearsals, silences, stop};
 use crate::maintenance;
 use crate::state::State;
 use crate::table::Key;
@@ -157,7 +157,7 @@ fn maintenance_hold(window: &MaintenanceWindowRecord) -> Hold {
 /// because the result depends only on its labels, severity and names.
 pub fn of_episode(state: &State, episode: &EpisodeRecord) -> Vec<Hold> {
     let mut holds: Vec<Hold> =
-        maintenance::hold(state, episode).map(maintenance_hold).into_iter().collect();
+        dependents::hold(state, episode).map(maintenance_hold).into_iter().collect();
     if holds.is_empty() && episode.held_by_maintenance {
         holds.push(Hold::AfterMaintenance);
     }
@@ -196,6 +196,7 @@ pub(crate) fn next_deadline(state: &State) -> Option<i64> {
 /// firing alerts are examined.
 pub(crate) fn update(state: &mut State) {
     after_maintenance::recheck_failed(state);
+    dependents::recheck(state);
     let mut changed = std::mem::take(&mut state.current.held_alerts);
     if next_deadline(state).is_some_and(|at| at <= state.now()) {
         silences::drop_ended(state);
@@ -234,14 +235,16 @@ fn is_urgent(episode: &EpisodeRecord) -> bool {
 /// is the case if all of these are true:
 ///
 /// - `episode` is not urgent.
-/// - An urgent alert is firing for the same SLO or probe target.
+/// - An urgent alert is firing for the same SLO or probe target, and not for an earlier outage.
 /// - A receiver has accepted the urgent alert, or probably will soon.
 fn page(state: &State, episode: &EpisodeRecord) -> Option<Hold> {
     if is_urgent(episode) {
         return None;
     }
     let prefix = key::prefix(&[&episode.namespace, &episode.slo]);
-    let mut firing = state.episodes.prefix(&prefix).filter(|e| e.resolved_at_us == 0);
+    let mut firing = state.episodes.prefix(&prefix).filter(|e| {
+        e.resolved_at_us == 0 && (e.over_at_us == 0 || episode.fired_at_us <= e.over_at_us)
+    });
     let is_alike = |e: &EpisodeRecord| e.rehearsal.is_none() || episode.rehearsal.is_some();
     let page = firing.find(|e| is_urgent(e) && is_alike(e) && outbox::is_heard(state, &e.id))?;
     Some(Hold::Page { rule: page.rule.clone() })

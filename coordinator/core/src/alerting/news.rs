@@ -4,12 +4,14 @@
 //! kept longer than its incident, so each item stores the name of its probe itself.
 
 use probity_proto::key;
+use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
+use super::course::Course;
 use super::{AlertSource, HasSource};
 use crate::refusal::refused;
 use crate::slo;
-use crate::state::{State, audit};
+use crate::state::{Rule, State, audit};
 use crate::table::Record;
 
 /// Maximum number of news items in the cluster. At the limit, a new item replaces the oldest item
@@ -29,7 +31,16 @@ pub fn of_namespace<'a>(state: &'a State, namespace: &str) -> Vec<&'a NewsRecord
 pub fn probe_of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Option<&'a str> {
     match episode.source() {
         AlertSource::Slo(name) => {
-            Some(&*slo::find(state, &episode.namespace, name)?.1.probe).filter(|p| !p.is_empty())
+            let probe = match episode.evidence.as_ref().and_then(|e| e.problem.as_ref()) {
+                // A past incident keeps its probe when the SLO changes.
+                Some(Problem::Burn(burn))
+                    if episode.is_over() && state.follows(Rule::IncidentIsOutage) =>
+                {
+                    &burn.probe
+                }
+                _ => &slo::find(state, &episode.namespace, name)?.1.probe,
+            };
+            Some(probe.as_str()).filter(|probe| !probe.is_empty())
         }
         AlertSource::Probe { probe, .. } => Some(probe),
         AlertSource::Prober(_)

@@ -11,6 +11,7 @@ use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
+use super::course::Course;
 use super::probe_alerts::evidence::rules_of;
 use super::{AlertSource, HasSource, labels};
 use crate::checks::{self, verdict};
@@ -30,7 +31,7 @@ pub enum Status {
     },
     /// Too few runs are reported to tell (rule R15).
     Unknown,
-    /// The alert has resolved.
+    /// The alert has resolved, or only its budget still recovers.
     Ended,
 }
 
@@ -155,11 +156,10 @@ pub fn periods(state: &State, episode: &EpisodeRecord) -> Vec<Outage> {
 /// Returns the newest period of failure of an episode.
 pub fn newest(state: &State, episode: &EpisodeRecord) -> Option<Outage> {
     let runs = episode.outage.or_else(|| reconstruct(state, episode))?;
-    let status = match episode.resolved_at_us {
-        0 => status(state, episode, &runs),
-        _ => Status::Ended,
-    };
-    Some(period(state, episode, runs, status))
+    let status = if episode.is_acute() { status(state, episode, &runs) } else { Status::Ended };
+    let mut newest = period(state, episode, runs, status);
+    newest.is_end_seen &= episode.ending() != Ending::Deleted || runs.good_after > 0;
+    Some(newest)
 }
 
 /// Whether the runs have failed again after a recovery, but too briefly to call a person. Blips

@@ -6,7 +6,7 @@
 //!
 //! A new entry is held back until the end of the command that added it. [`super::holds`] then
 //! releases the entry, or keeps it back while a hold applies. If a route groups the entry,
-//! `routing/groups.rs` decides when it is sent.
+//! `routing/groups/` decides when it is sent. `stage.rs` has the stages of an entry.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +16,9 @@ use probity_proto::key;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
+use super::course::Course;
 use super::routes::{self, Audience};
+use super::stage::{Stage, Transition};
 use super::{HasSource, rehearsals, timeline, undelivered};
 use crate::state::facts::Fact;
 use crate::state::{Rule, State, resource_key};
@@ -65,8 +67,12 @@ fn missing_rows(
     grouped_by.retain(|receiver, _| {
         only.is_none_or(|route| route.receivers.contains(receiver))
             && state.outbox.get(&pair_key(&episode.id, receiver)).is_none()
+            && !(episode.is_over() && routes::is_for_people(state, &episode.namespace, receiver))
     });
-    grouped_by.into_iter().map(|(receiver, route)| new_row(episode, receiver, route)).collect()
+    grouped_by
+        .into_iter()
+        .map(|(receiver, route)| new_row(state, episode, receiver, route))
+        .collect()
 }
 
 /// Adds the receivers of a new or changed route to the alerts that are already firing. Otherwise
@@ -87,17 +93,22 @@ pub(super) fn follow_route(state: &mut State, namespace: &str, name: &str) {
 
 /// A notification that is still held back. `route` is the route that groups it.
 pub(super) fn new_row(
+    state: &State,
     episode: &EpisodeRecord,
     receiver: &str,
     route: Option<&String>,
 ) -> OutboxRecord {
+    let is_outage_at_pager = state.follows(Rule::IncidentIsOutage)
+        && episode.outage.is_some()
+        && routes::audience(state, &episode.namespace, receiver) == Some(Audience::Pager);
+    let by_default = if is_outage_at_pager { routes::BY_OUTAGE } else { "" };
     OutboxRecord {
         episode: episode.id.clone(),
         namespace: episode.namespace.clone(),
         receiver: receiver.to_owned(),
         revision: 1,
         suppressed: true,
-        route: route.cloned().unwrap_or_default(),
+        route: route.map_or(by_default, String::as_str).to_owned(),
         ..OutboxRecord::default()
     }
 }
@@ -115,14 +126,19 @@ pub(super) fn hold_or_release(state: &mut State, episode: &str, is_held: bool) {
     for key in of_episode(state, episode) {
         let Some(row) = state.outbox.get(&key) else { continue };
         let hold = is_held && row.delivered_revision == 0;
-        if hold == row.suppressed || waits_for_group(row) {
-            continue;
+        match Stage::of(row) {
+            Stage::Waiting | Stage::Held if !hold && !waits_for_group(row) => release(state, &key),
+            Stage::Firing if hold => advance(state, &key, Transition::Hold),
+            _ => {}
         }
-        if !hold {
-            release(state, &key);
-        } else if let Some(row) = state.outbox.get_mut(&key) {
-            row.suppressed = true;
-        }
+    }
+}
+
+/// Takes a notification to its next stage.
+pub(super) fn advance(state: &mut State, key: &str, transition: Transition) {
+    let now = state.now();
+    if let Some(row) = state.outbox.get_mut(key) {
+        transition.apply(row, now);
     }
 }
 
@@ -142,42 +158,31 @@ fn note_hold(state: &mut State, id: &str, is_held: bool) {
 
 /// Whether a notification belongs to a route that groups, and has not been due yet.
 pub fn waits_for_group(row: &OutboxRecord) -> bool {
-    !row.route.is_empty() && !row.offered && !row.resolved
+    !row.route.is_empty() && Stage::of(row) == Stage::Waiting
 }
 
 /// Makes a notification due at once.
 pub(super) fn release(state: &mut State, key: &str) {
-    let now = state.now();
-    let Some(row) = state.outbox.get_mut(key) else { return };
-    row.suppressed = false;
-    row.offered = true;
-    row.attempts = 0;
-    row.next_attempt_at_us = now;
+    advance(state, key, Transition::Release);
     undelivered::replace_earlier(state, key);
 }
 
 /// Counts a notification as delivered, because the message of `by` has told the receiver of the
 /// same incident.
-pub(super) fn cover(state: &mut State, key: &str, by: OutboxRecord) {
-    let now = state.now();
-    let Some(row) = state.outbox.get_mut(key) else { return };
-    (row.covered, row.offered, row.suppressed) = (true, true, false);
-    (row.group, row.group_labels) = (by.group, by.group_labels);
-    row.group_cluster_id = by.group_cluster_id;
-    row.next_attempt_at_us = 0;
-    row.delivered_revision = row.revision;
-    if !row.resolved {
-        row.first_delivered_at_us = by.first_delivered_at_us;
+pub(super) fn cover(state: &mut State, key: &str, by: Box<OutboxRecord>) {
+    advance(state, key, Transition::Cover(by));
+    if let Some(row) = state.outbox.get(key).cloned() {
+        record_notified(state, &row, state.now());
     }
-    row.delivered_at_us = by.delivered_at_us;
-    row.last_status = by.last_status;
-    let row = row.clone();
-    record_notified(state, &row, now);
 }
 
 /// Whether a notification of an episode is held back.
 pub(super) fn is_held(state: &State, episode: &str) -> bool {
-    state.outbox.prefix(&pair_prefix(episode)).any(|row| row.suppressed)
+    state
+        .outbox
+        .prefix(&pair_prefix(episode))
+        .map(Stage::of)
+        .any(|stage| matches!(stage, Stage::Waiting | Stage::Held))
 }
 
 /// Whether at least one receiver knows of this episode, or probably will soon. A receiver counts if
@@ -204,35 +209,28 @@ fn is_accepted_or_promising(row: &OutboxRecord) -> bool {
 ///
 /// A pager drops the resolve of an alert that it does not have, so the outage would leave no trace
 /// there. It gets the "firing" notification first.
-pub(crate) fn resolve(state: &mut State, episode: &str) {
-    for key in of_episode(state, episode) {
-        let Some(row) = state.outbox.get(&key) else { continue };
+///
+/// While the budget recovers, this ends the alert only for people.
+pub(crate) fn resolve(state: &mut State, id: &str) {
+    for key in of_episode(state, id) {
+        let Some((row, episode)) = state.outbox.get(&key).zip(state.episodes.get(id)) else {
+            continue;
+        };
         state.current.routed.insert(row.namespace.clone());
+        let stage = Stage::of(row);
         let fires_first = state.follows(Rule::PagerGetsFiringFirst)
+            && stage == Stage::Firing
             && row.delivered_revision == 0
-            && !row.suppressed
-            && !row.given_up
-            && routes::audience(state, &row.namespace, &row.receiver) == Some(Audience::Pager);
-        if !fires_first {
-            resolve_row(state, &key);
-        } else if let Some(row) = state.outbox.get_mut(&key) {
-            row.resolve_follows = true;
-        }
-    }
-}
-
-fn resolve_row(state: &mut State, key: &str) {
-    let now = state.now();
-    let Some(row) = state.outbox.get_mut(key) else { return };
-    row.resolved = true;
-    row.resolve_follows = false;
-    row.notice = Notice::State as i32;
-    row.revision += 1;
-    row.attempts = 0;
-    row.given_up = false;
-    if row.offered || !row.suppressed {
-        row.suppressed = false;
-        row.next_attempt_at_us = now;
+            && !row.given_up;
+        let transition = match routes::audience(state, &row.namespace, &row.receiver) {
+            _ if stage.has_ended() => continue,
+            Some(Audience::Pager) if fires_first => Transition::EndUnconfirmed,
+            Some(Audience::Readers) if episode.ending() == Ending::Replaced => Transition::HandOver,
+            Some(Audience::Pager | Audience::Readers) => Transition::End,
+            _ if episode.is_budget_recovering() => continue,
+            _ => Transition::End,
+        };
+        advance(state, &key, transition);
     }
 }
 
@@ -274,19 +272,17 @@ pub(super) fn tell_acknowledged(
     let keys: Vec<Key> = episodes.iter().flat_map(|episode| of_episode(state, episode)).collect();
     for key in keys {
         let Some(row) = state.outbox.get(&key) else { continue };
+        if Stage::of(row).has_ended() {
+            continue;
+        }
         state.current.routed.insert(row.namespace.clone());
         let is_partial = notice == Notice::Acknowledged
             && unhandled.contains(&(row.receiver.clone(), row.group));
         let is_told = row.delivered_revision != 0 && understands(state, row, notice);
         if is_told && !is_partial && !known.contains(&key) {
             send_notice(state, &key, notice);
-        } else if row.notice() == Notice::Reminder
-            && let Some(row) = state.outbox.get_mut(&key)
-        {
-            // A reminder that is still on its way is outdated.
-            row.delivered_revision = row.revision;
-            (row.attempts, row.next_attempt_at_us) = (0, 0);
-            (row.undelivered_since_us, row.given_up) = (0, false);
+        } else if row.notice() == Notice::Reminder {
+            advance(state, &key, Transition::WithdrawNotice);
         }
     }
 }
@@ -302,13 +298,7 @@ fn unacknowledged_groups(state: &State) -> BTreeSet<(String, u64)> {
 
 /// Queues a further notification about an alert that the receiver knows.
 pub(super) fn send_notice(state: &mut State, key: &str, notice: Notice) {
-    let now = state.now();
-    if let Some(row) = state.outbox.get_mut(key) {
-        row.notice = notice as i32;
-        row.revision += 1;
-        row.attempts = 0;
-        row.next_attempt_at_us = now;
-    }
+    advance(state, key, Transition::Notify(notice));
 }
 
 /// Whether the receiver of this outbox entry supports `notice`. A notice tells a receiver that an
@@ -349,8 +339,7 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
             if is_news || !effect.partly {
                 row.delivered_at_us = effect.at_us;
             }
-            // The receiver knows of the alert now, so a hold that began meanwhile has no effect.
-            row.suppressed = false;
+            Transition::Accept.apply(row, effect.at_us);
         } else {
             row.attempts = row.attempts.saturating_add(1);
         }
@@ -361,8 +350,10 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
         if row.given_up {
             undelivered::record_given_up(state, &row);
         }
-        if row.resolve_follows && (effect.delivered || row.given_up || is_too_late(state, &row)) {
-            resolve_row(state, &key);
+        if Stage::of(&row) == Stage::FiringLate
+            && (effect.delivered || row.given_up || is_too_late(state, &row))
+        {
+            advance(state, &key, Transition::End);
         }
         state.current.routed.insert(row.namespace.clone());
         // An urgent alert holds back other alerts only while it reaches a receiver. If that has
@@ -419,5 +410,7 @@ fn record_notified(state: &mut State, row: &OutboxRecord, at_us: i64) {
 
 fn is_too_late(state: &State, row: &OutboxRecord) -> bool {
     let episode = state.episodes.get(&row.episode);
-    episode.is_none_or(|episode| state.now() - episode.resolved_at_us > LATE_FIRING_US)
+    episode.is_none_or(|episode| {
+        state.now() - episode.resolved_at_us.max(episode.over_at_us) > LATE_FIRING_US
+    })
 }

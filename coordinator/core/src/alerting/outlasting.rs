@@ -1,10 +1,10 @@
 //! Turns a rehearsal into a real alert when its game day no longer explains the failures.
 //!
-//! The rehearsal ends, and the alert gets a new episode. An update of the old one would wake
-//! nobody: a pager knows its key already, and a person may have acknowledged it as an exercise.
+//! The rehearsal ends, and the alert gets a new episode.
 
 use probity_proto::v1::*;
 
+use super::course::Course;
 use super::evidence::Found;
 use super::incidents::joining;
 use super::{context, episodes, rehearsals};
@@ -17,7 +17,7 @@ pub(crate) fn update(state: &mut State) {
         return;
     }
     let (mut is_any_open, mut explained, mut outlasted) = (false, Vec::new(), Vec::new());
-    for episode in state.episodes.iter().filter(|episode| episode.resolved_at_us == 0) {
+    for episode in state.episodes.iter().filter(|episode| episode.is_acute()) {
         let (Some(rehearsal), Some(runs)) = (&episode.rehearsal, &episode.outage) else { continue };
         is_any_open = true;
         let day = state.game_days.get(&path_key([&episode.namespace, &rehearsal.game_day]));
@@ -53,7 +53,7 @@ fn rehearsal_mut<'a>(state: &'a mut State, id: &str) -> Option<&'a mut Rehearsal
 /// Replaces an episode by a new one. A later game day can claim the new episode in turn.
 fn reopen(state: &mut State, old: EpisodeRecord) {
     let alert = state.alerts.get(&path_key([&old.namespace, &old.slo, &old.rule])).cloned();
-    let (Some(mut alert), Some(rehearsal)) = (alert, rehearsal_mut(state, &old.id)) else { return };
+    let (Some(alert), Some(rehearsal)) = (alert, rehearsal_mut(state, &old.id)) else { return };
     rehearsal.outlasted = true;
     let subject = format!("GameDay/{}", rehearsal.game_day);
     let message = format!("its faults no longer explain the alert {}/{}", old.slo, old.rule);
@@ -62,15 +62,6 @@ fn reopen(state: &mut State, old: EpisodeRecord) {
     let outage = old.outage;
     let context = outage.map(|runs| context::around(state, &alert, runs.first_us));
     let evidence = AlertEvidence { context, ..old.evidence.unwrap_or_default() };
-    let mut labels = old.labels;
-    labels.retain(|name, _| name != rehearsals::LABEL && !old.inherited_labels.contains(name));
-
-    // The alert itself fires without a break, so game days must not learn of a resolve.
-    let facts = std::mem::take(&mut state.current.facts);
-    episodes::resolve(state, &old.id);
-    let found = Found { evidence, outage };
-    alert.episode = episodes::open(state, &alert, labels, old.annotations, found);
-    state.current.facts = facts;
-    episodes::record_firing(state, &alert.episode);
-    state.alerts.put(alert);
+    // Readers get this end too, because its words say that the exercise has become real.
+    episodes::replace(state, alert, Ending::Recovered, Found { evidence, outage });
 }

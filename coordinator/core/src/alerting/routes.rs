@@ -11,6 +11,9 @@ use crate::state::{State, resource_key};
 /// In `groupBy`, this name stands for the number of an alert's incident.
 pub const BY_INCIDENT: &str = "incident";
 
+/// Stands in a row for its route, if the row is grouped only because its receiver is a pager.
+pub const BY_OUTAGE: &str = "*";
+
 /// Whether a route applies to an alert with these labels.
 pub(super) fn matches(route: &RouteSpec, labels: &Labels) -> bool {
     labels::has_all(labels, &route.r#match)
@@ -77,6 +80,10 @@ pub(super) fn groups_for(
     route: &RouteSpec,
     receiver: &str,
 ) -> bool {
-    !route.group_by.is_empty()
-        && matches!(audience(state, namespace, receiver), Some(Audience::Pager | Audience::Readers))
+    !route.group_by.is_empty() && is_for_people(state, namespace, receiver)
+}
+
+/// Whether people get the messages of a receiver, and not a program.
+pub(super) fn is_for_people(state: &State, namespace: &str, receiver: &str) -> bool {
+    matches!(audience(state, namespace, receiver), Some(Audience::Pager | Audience::Readers))
 }

@@ -1,17 +1,18 @@
 //! Silences: a person holds back the notifications of some alerts for some time.
 //!
-//! A silence matches alerts by their labels, like a route. It always expires, so a forgotten
-//! silence cannot mute an alert for ever. The state has only the active silences. Past silences
-//! appear in the audit log and the events.
+//! A silence matches alerts by their labels, like a route, or covers an incident as it is now. It
+//! always expires, so a forgotten silence cannot mute an alert for ever. The state has only the
+//! active silences. Past silences appear in the audit log and the events.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::key;
 use probity_proto::times::duration;
 use probity_proto::v1::*;
 
+use super::course::{self, Course};
 use super::named::named;
-use super::{AlertSource, labels, probe_alerts, routes};
+use super::{AlertSource, incidents, labels, probe_alerts, routes};
 use crate::checks;
 use crate::refusal::refused;
 use crate::slo::{self, policy};
@@ -35,6 +36,10 @@ pub(crate) fn add(
     let mut labels = op.r#match.clone();
     if !op.alert.is_empty() {
         labels.extend(labels_of_alert(state, &op.namespace, &op.alert)?);
+    }
+    let incident = of_incident(state, op)?;
+    if let Some(incident) = &incident {
+        labels.insert(routes::BY_INCIDENT.to_owned(), incident.number.to_string());
     }
     if labels.is_empty() {
         return invalid(
@@ -62,6 +67,7 @@ pub(crate) fn add(
         id: format!("s-{}", meta.next_silence),
         namespace: op.namespace.clone(),
         r#match: labels,
+        incident,
         from_us: now,
         until_us: now + op.duration_us as i64,
         actor: command.actor.clone(),
@@ -116,7 +122,52 @@ pub(super) fn matching<'a>(
     episode: &'a EpisodeRecord,
 ) -> impl Iterator<Item = &'a SilenceRecord> {
     let silences = state.silences.prefix(&key::prefix(&[&episode.namespace]));
-    silences.filter(|s| labels::has_all(&episode.labels, &s.r#match))
+    silences.filter(|silence| match &silence.incident {
+        None => labels::has_all(&episode.labels, &silence.r#match),
+        Some(incident) => {
+            let has_spread = course::has_spread(episode) && episode.onset() > silence.from_us;
+            incident.alerts.contains(&alert_of(episode)) && !has_spread
+                || incidents::current_number(episode) == incident.number
+                    && episode.onset() <= silence.from_us
+                    && (incident.is_urgent || !episode.is_urgent())
+        }
+    })
+}
+
+fn alert_of(episode: &EpisodeRecord) -> String {
+    format!("{}/{}", episode.slo, episode.rule)
+}
+
+/// Describes the incident that a silence asks for, as far as it lies in the silence's namespace.
+fn of_incident(
+    state: &State,
+    op: &AddSilence,
+) -> Result<Option<silence_record::Incident>, Refused> {
+    /// This many alerts of an incident stay silenced if they resolve and fire again.
+    const ALERTS_MAX: usize = 100;
+    let AddSilence { namespace, incident: number, .. } = op;
+    if *number == 0 {
+        return Ok(None);
+    }
+    if !op.alert.is_empty() || !op.r#match.is_empty() {
+        let message = "a silence of an incident takes no alert, target or label";
+        return Err(refused(RefusalCode::Invalid, message));
+    }
+    let Some(incident) = incidents::find(state, namespace, *number) else {
+        let message =
+            format!("namespace {namespace} has no incident {number} (see `probity incident list`)");
+        return Err(refused(RefusalCode::NotFound, message));
+    };
+    // A part that has long recovered is not what the person is looking at.
+    let is_closed = incident.resolved_at_us().is_some();
+    let own =
+        || incident.current().filter(|e| e.namespace == *namespace && (is_closed || !e.is_over()));
+    let alerts: BTreeSet<String> = own().map(alert_of).collect();
+    Ok(Some(silence_record::Incident {
+        number: incident.number(),
+        alerts: alerts.into_iter().take(ALERTS_MAX).collect(),
+        is_urgent: own().any(Course::is_urgent),
+    }))
 }
 
 /// Returns the labels that select the alerts with a given name.

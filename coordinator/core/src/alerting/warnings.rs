@@ -57,7 +57,7 @@ fn open(state: &mut State, member: &str, warning: &MemberWarning) {
             && let Some(episode) = state.episodes.get(&alert.episode)
             && state.outbox.get(&pair_key(&episode.id, &receiver)).is_none()
         {
-            let row = outbox::new_row(episode, &receiver, None);
+            let row = outbox::new_row(state, episode, &receiver, None);
             state.outbox.put(row);
         }
     }

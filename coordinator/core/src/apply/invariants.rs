@@ -330,7 +330,7 @@ fn probe_alerts(state: &State, found: &mut Found) {
 /// R4: only a hold or a group's wait may suppress the notifications of a firing alert, and each
 /// hold ends.
 fn held_notifications(state: &State, found: &mut Found) {
-    for row in state.outbox.iter().filter(|row| row.suppressed) {
+    for row in state.outbox.iter().filter(|row| row.suppressed && !row.resolved) {
         let Some(episode) = state.episodes.get(&row.episode) else { continue };
         let fires = episode.resolved_at_us == 0 && episode.cooling_since_us == 0;
         let waits_for_group = !row.route.is_empty() && state.meta().routes_due_at_us != 0;

@@ -182,6 +182,7 @@ fn follow_up(state: &mut State, before: i64) {
     blindness::version_2::page_due(state);
     drills::advance(state);
     alerting::incidents::joining::update(state);
+    alerting::incidents::closing::update(state);
     alerting::outlasting::update(state);
     alerting::holds::update(state);
     alerting::routing::update(state);

@@ -7,7 +7,7 @@
 use probity_proto::bugs::{self, Bug};
 use probity_proto::reason::Class;
 use probity_proto::slots::Schedule;
-use probity_proto::v1::BadRuns;
+use probity_proto::v1::{BadRuns, CheckRecord, Verdict};
 
 use crate::checks::assign::{self, SlotSpan};
 use crate::state::State;
@@ -34,10 +34,20 @@ pub(crate) fn is_over(outage: &BadRuns) -> bool {
     is_calm(outage, CALM_FACTOR)
 }
 
+/// Whether the newest runs are good, although they are still too few to end the outage.
+pub(crate) fn seems_over(outage: &BadRuns) -> bool {
+    let is_full_round = outage.newest_good_us - outage.last_us >= outage.interval_us as i64;
+    outage.good_after > 0
+        && (outage.good_between == 0 || is_full_round && is_beyond_chance(outage, CALM_FACTOR))
+}
+
 fn is_calm(outage: &BadRuns, factor: u64) -> bool {
-    outage.newest_good_us - outage.last_us >= calm_us(outage)
-        && outage.good_after.saturating_mul(outage.bad.max(1))
-            >= outage.good_between.saturating_mul(factor)
+    outage.newest_good_us - outage.last_us >= calm_us(outage) && is_beyond_chance(outage, factor)
+}
+
+fn is_beyond_chance(outage: &BadRuns, factor: u64) -> bool {
+    outage.good_after.saturating_mul(outage.bad.max(1))
+        >= outage.good_between.saturating_mul(factor)
 }
 
 /// Whether runs are missing between the last bad run and the first good one.
@@ -163,6 +173,10 @@ fn count(outages: &mut Vec<BadRuns>, runs: Runs, class: Class, calm_factor: u64)
 /// another outage, so that the good time between them counts for neither.
 pub(crate) fn count_in_episode(state: &mut State, id: &str, span: &SlotSpan<'_>, class: Class) {
     let Some(runs) = Runs::of(span).filter(|_| class != Class::Missed) else { return };
+    let is_closed = state.episodes.get(id).is_some_and(|episode| episode.over_at_us != 0);
+    if is_closed && !bugs::is_active(Bug::ClosedIncidentGrows) {
+        return;
+    }
     let Some(episode) = state.episodes.get_mut(id) else { return };
     let Some(newest) = episode.outage else { return };
     let outages = &mut episode.earlier_outages;
@@ -174,6 +188,24 @@ pub(crate) fn count_in_episode(state: &mut State, id: &str, span: &SlotSpan<'_>,
     count(outages, runs, class, RELAPSE_FACTOR);
     episode.outage = outages.pop();
     limit(outages);
+}
+
+/// Counts the runs of `span` in the present failure of their check, and forgets it when it is over.
+pub(super) fn count_in_check(
+    check: &mut CheckRecord,
+    limit_us: u64,
+    span: &SlotSpan<'_>,
+    class: Class,
+) {
+    let Some(runs) = Runs::of(span) else { return };
+    let mut failures = Vec::from_iter(check.failures.remove(&limit_us));
+    count(&mut failures, runs, class, RELAPSE_FACTOR);
+    let Some(mut failure) = failures.pop().filter(|f| !is_calm(f, RELAPSE_FACTOR)) else { return };
+    // The target may have failed before its runs were followed.
+    if check.verdict() == Verdict::Down && check.failing_since_us != 0 {
+        failure.first_us = failure.first_us.min(check.failing_since_us);
+    }
+    check.failures.insert(limit_us, failure);
 }
 
 /// Limits the past outages of an episode. The first one and the largest ones stay.

@@ -62,8 +62,8 @@ pub(crate) struct CurrentCommand {
     pub(crate) failed: BTreeSet<String>,
     /// The checks and the times of the streaks of bad runs that ended during this command.
     pub(crate) ended_failures: Vec<(String, std::ops::Range<i64>)>,
-    /// Whether this command has recorded an outage that was reported late.
-    pub(crate) has_late_episodes: bool,
+    /// Whether this command has opened an episode without the fact that its alert fired.
+    pub(crate) has_quiet_episodes: bool,
     /// The events that this command has caused, such as a fired alert. A later step passes them to
     /// the game days in progress.
     pub(crate) facts: Vec<Fact>,

@@ -78,6 +78,8 @@ rules! {
 
     /// Members report warnings, and send notifications for the leader.
     MembersWarn = 3;
+    /// An incident ends with its outage, and an acknowledgement covers only what had failed.
+    IncidentIsOutage = 3;
     /// Log time can be ahead of calendar time, and a gap in it deletes nothing for a day.
     TwoKindsOfTime = 3;
     /// A check is blind if it has too few recent results, whatever the cause.

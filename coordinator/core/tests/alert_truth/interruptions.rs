@@ -26,7 +26,7 @@ fn blips_add_only_their_own_time_to_an_outage() {
 
 #[test]
 fn alert_that_is_taken_over_tells_only_of_the_new_outage() {
-    let mut world = world();
+    let mut world = world_at(2);
     announce(&mut world, "Service/shop", "v2");
     for bad_us in [5 * MINUTE, INTERVAL] {
         run(&mut world, bad_us, BAD);
@@ -46,7 +46,7 @@ fn alert_that_is_taken_over_tells_only_of_the_new_outage() {
 
 #[test]
 fn blip_does_not_date_the_alert_of_the_next_outage() {
-    let mut world = world();
+    let mut world = world_at(2);
     for bad_us in [4 * MINUTE, INTERVAL, MINUTE] {
         run(&mut world, bad_us, BAD);
         run(&mut world, MINUTE, Reason::Good);

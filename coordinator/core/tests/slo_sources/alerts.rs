@@ -74,8 +74,15 @@ fn outage_is_dated_by_its_points_despite_background_errors() {
         let outage = outage::of(&world.state, episode(&world, rule).expect(rule)).expect(rule);
         assert_eq!((outage.start_us, outage.length_us()), (start_us, 10 * MINUTE as u64), "{rule}");
     }
-    assert!(summary(&world, "ticket-3d").starts_with("shop has recovered: good since"));
+    assert!(summary(&world, "ticket-3d").starts_with("shop, budget recovering"));
     assert_eq!(incidents::all(&world.state).len(), 1);
+
+    let second_us = floor(world.time_us, STEP);
+    live(&mut world, 10 * MINUTE, &broken);
+    let renewed = world.state.episodes.iter().filter(|e| e.rule == "ticket-3d");
+    let mut starts: Vec<_> = renewed.filter_map(|e| Some(e.outage?.first_us)).collect();
+    starts.sort_unstable();
+    assert_eq!(starts, [start_us, second_us]);
 }
 
 #[test]

@@ -37,10 +37,11 @@ pub(super) fn head(view: &Incident, handling: &Handling<'_>, now: Now<'_>) -> He
     };
     let mut head = Head::new(Section::Incidents, handling.tone(), &incident.headline, sentence);
     head.more = html! {
-        @if let Some(probe) = down && let Some((_, run)) = newest_bad(probe.status.checks()) {
+        @if let Some(probe) = down && let Some((_, run)) = newest_bad(view.checks(&probe.status)) {
             @let (step, what) = failure(&probe.status.kind, run);
             @let began = probe.status.outage.as_ref().map_or(view.began(), |o| o.started_at);
-            (step) " " (what) " since " (clock(began, now))
+            // The error can have changed since the outage began.
+            (step) " " (what) " now; failing since " (clock(began, now))
             @if let Some(change) = view.around.change_before(began) {
                 ", " (between(change.from, began)) " after a change"
             }
@@ -74,6 +75,6 @@ fn state(incident: &probity_api::Incident, handling: &Handling<'_>, now: Now<'_>
             html! { "An alert fires until the failures have left its window." }
         }
         None if incident.state == AlertState::Firing => html! { "Firing since " (fired) "." },
-        None => html! { "It opened at " (fired) ", and its alerts are cooling down." },
+        None => html! { "It opened at " (fired) ", and closes if the results stay good." },
     }
 }

@@ -1,7 +1,9 @@
 //! The data of an incident's page, which all its sections read.
 
 use jiff::Timestamp;
-use probity_api::{Episode, History, Object, Outage, Probe, Slo};
+use probity_api::{Check, Episode, History, Object, Outage, Probe, Slo};
+use probity_proto::alert_source::AlertSource;
+use probity_proto::check::CheckName;
 
 use crate::outages::{began, is_over};
 use crate::surroundings::{Spending, Surroundings};
@@ -56,6 +58,15 @@ impl Incident {
 
     pub(super) fn began(&self) -> Timestamp {
         began(&self.whole.status)
+    }
+
+    /// The checks that the page's alert is about. Other targets can fail in other ways.
+    pub(super) fn checks<'a>(&self, probe: &'a Probe) -> &'a [Check] {
+        let AlertSource::Probe { target, .. } = AlertSource::parse(&self.episode.status.slo) else {
+            return probe.checks();
+        };
+        let is_own = |c: &&Check| CheckName::parse(&c.check).is_some_and(|c| c.target == target);
+        probe.checks().iter().find(is_own).map_or(probe.checks(), std::slice::from_ref)
     }
 
     pub(super) fn is_over(&self) -> bool {

@@ -103,6 +103,7 @@ pub(super) fn hash(text: &str) -> String {
 pub(crate) fn name_at_pager(row: &OutboxRecord) -> String {
     match row.group {
         0 => row.episode.clone(),
+        _ if !row.key_episode.is_empty() => row.key_episode.clone(),
         group => format!("{}/{}#{group}", row.namespace, row.route),
     }
 }
@@ -117,6 +118,10 @@ pub(crate) fn key(row: &OutboxRecord, episode: &EpisodeRecord, bytes_max: usize)
     let EpisodeRecord { namespace, rule, number, .. } = episode;
     let (cluster_id, short) = match row.group {
         0 => (&episode.cluster_id, format!("{namespace}/{rule}#{number}")),
+        _ if !row.key_episode.is_empty() => {
+            let rule_and_number = row.key_episode.rsplit('/').next().unwrap_or_default();
+            (&row.group_cluster_id, format!("{namespace}/{rule_and_number}"))
+        }
         group => (&row.group_cluster_id, format!("{namespace}#{group}")),
     };
     let slash = if cluster_id.is_empty() { "" } else { "/" };

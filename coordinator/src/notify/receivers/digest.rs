@@ -4,8 +4,10 @@
 //! line each, and names the others. A digest takes only as many parts as it can name. If all alerts
 //! belong to one part or one incident, the message keeps all details of the first.
 
+use probity_core::alerting::incidents;
+use probity_core::alerting::routes::BY_INCIDENT;
 use probity_proto::text::{printable, shorten};
-use probity_proto::v1::{EpisodeRecord, OutboxRecord};
+use probity_proto::v1::{Ending, EpisodeRecord, OutboxRecord};
 
 use super::delivery::{Delivery, Event, hash};
 use super::texts::{STILL_FIRING, Texts, join_lines, late_note, route_notes};
@@ -83,7 +85,11 @@ impl Notification {
     fn group(&self) -> Option<String> {
         let first = &self.lead().row;
         let is_one = self.alerts().all(|(row, _)| row.group == first.group);
-        let labels = first.group_labels.iter().map(|(name, value)| format!("{name}={value}"));
+        let labels = first.group_labels.iter().map(|(name, value)| match name.as_str() {
+            // The incident may have merged with an older one since the group began.
+            BY_INCIDENT => format!("{name}={}", incidents::own_number(&self.lead().episode)),
+            _ => format!("{name}={value}"),
+        });
         let labels = shorten(&printable(&labels.collect::<Vec<_>>().join(" ")), LINE_CHARS_MAX);
         (is_one && !labels.is_empty()).then_some(labels)
     }
@@ -98,6 +104,7 @@ impl Notification {
             texts.heading += &more;
             let mut names = self.first.other_names();
             names.extend(self.more.iter().map(|part| part.name.as_str()));
+            names.dedup();
             texts.text = join_lines(&[texts.text.clone(), format!("Also: {}", list(&names))]);
         } else {
             self.describe_parts(texts, count, now_us);
@@ -127,6 +134,7 @@ impl Notification {
         lines.extend(route_notes(self.lead()));
         lines.extend(self.alerts().find_map(|(row, _)| late_note(row, now_us)));
         let word = match self.lead().event() {
+            Event::Resolved if self.lead().episode.ending() == Ending::Deleted => "DELETED",
             Event::Resolved => "RESOLVED",
             Event::Reminder => STILL_FIRING,
             Event::Firing | Event::Acknowledged | Event::Unacknowledged => "FIRING",

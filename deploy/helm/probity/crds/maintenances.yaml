@@ -39,6 +39,10 @@ spec:
                 description: "With exclude, bad runs do not spend the error budget, but alert rules still see them. Values: count, exclude. Default: count."
                 nullable: true
                 type: string
+              dependents:
+                description: "suppress also holds back the alerts of the namespace's probes that depend on a selected one, while that one is down. Values: deliver, suppress. Default: deliver."
+                nullable: true
+                type: string
               notifications:
                 description: "suppress holds back notifications until the window ends, then sends them if the alert still fires. Values: suppress, deliver. Default: suppress."
                 nullable: true

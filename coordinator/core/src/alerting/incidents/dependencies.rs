@@ -37,7 +37,7 @@ pub(super) fn has_any(state: &State, namespace: &str, name: &str) -> bool {
 }
 
 /// All probes that a stored probe depends on, the nearest first.
-pub(super) fn of_probe<'a>(state: &'a State, namespace: &str, name: &str) -> Vec<Probe<'a>> {
+pub(crate) fn of_probe<'a>(state: &'a State, namespace: &str, name: &str) -> Vec<Probe<'a>> {
     let first = stored(state, (namespace, name));
     first.map(|first| walk(first, |probe| stored(state, probe)).order).unwrap_or_default()
 }

@@ -1,14 +1,14 @@
 //! Reads incidents from their episodes.
 //!
-//! A burn-rate alert can fire for hours after its outage. If the next outage begins meanwhile, the
-//! new incident takes that alert over. The episode stays in the history of its own incident, but no
-//! longer keeps it open, and tells only of the new outage.
+//! Under command version 2, a new incident took over the burn alerts that still fired. Such a
+//! stored episode is in the history of its own incident, but tells only of the later outage.
 
 use std::collections::BTreeMap;
 
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
+use crate::alerting::course::{self, Course};
 use crate::alerting::news;
 use crate::alerting::outage::{self, Outage};
 use crate::state::State;
@@ -52,15 +52,18 @@ pub fn of_episode<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Incident<
     Incident::of(number, others.chain([episode]).collect())
 }
 
-/// Finds an incident by the namespace and the number of any of its episodes.
+/// Finds an incident that has an episode in `namespace`, by its number or that of this episode.
 pub fn find<'a>(state: &'a State, namespace: &str, number: u64) -> Option<Incident<'a>> {
     let mut episodes = state.episodes.prefix(&key::prefix(&[namespace]));
-    episodes.find(|episode| episode.number == number).map(|episode| of_episode(state, episode))
+    let is_meant = |e: &&EpisodeRecord| e.number == number || own_number(e) == number;
+    episodes.find(is_meant).map(|episode| of_episode(state, episode))
 }
 
 impl<'a> Incident<'a> {
     fn of(number: u64, mut episodes: Vec<&'a EpisodeRecord>) -> Incident<'a> {
-        episodes.sort_unstable_by_key(|e| (e.number != number, own_number(e) != number, e.number));
+        episodes.sort_unstable_by_key(|e| {
+            (own_number(e) != number, e.is_consequence, e.number != number, e.number)
+        });
         Incident { number, episodes }
     }
 
@@ -71,8 +74,13 @@ impl<'a> Incident<'a> {
         (!episodes.is_empty()).then_some(Incident { number: self.number, episodes })
     }
 
-    /// The episode that gives the incident its namespace, its number and its name: the first alert
-    /// of the probe that the others depend on.
+    /// The number that all surfaces show.
+    pub fn number(&self) -> u64 {
+        self.number
+    }
+
+    /// The episode that gives the incident its namespace and its name: the first alert of the probe
+    /// that the others depend on.
     pub fn lead(&self) -> &'a EpisodeRecord {
         self.episodes[0]
     }
@@ -92,9 +100,9 @@ impl<'a> Incident<'a> {
         self.episodes.iter().copied().filter(|e| current_number(e) == self.number)
     }
 
-    /// The episodes that keep the incident open.
+    /// The episodes whose alerts are open, and whose failures are not over.
     pub fn open(&self) -> impl Iterator<Item = &'a EpisodeRecord> + use<'a, '_> {
-        self.current().filter(|episode| episode.resolved_at_us == 0)
+        self.current().filter(|episode| episode.is_acute())
     }
 
     /// The episode that shows best how bad the incident is: an open one before a resolved one, and
@@ -110,12 +118,12 @@ impl<'a> Incident<'a> {
         self.own().map(|episode| episode.fired_at_us).min().unwrap_or(self.lead().fired_at_us)
     }
 
-    /// When the last alert resolved. `None` while the incident is open.
+    /// When the last failure was over. `None` while the incident is open.
     pub fn resolved_at_us(&self) -> Option<i64> {
         // An alert that was taken over kept the incident open at least during its outages.
         let left = self.current().flat_map(|e| &e.left_outages).map(|runs| runs.first_good_us);
-        let last = self.current().map(|episode| episode.resolved_at_us).chain(left).max();
-        self.open().next().is_none().then(|| last.unwrap_or(self.opened_at_us()))
+        let ends: Vec<i64> = self.current().map(Course::over_since).collect::<Option<_>>()?;
+        Some(ends.into_iter().chain(left).max().unwrap_or(self.opened_at_us()))
     }
 
     /// The time in which runs of any probe failed. `None` if no alert is about failed runs.
@@ -146,7 +154,7 @@ impl<'a> Incident<'a> {
             return None;
         }
         let newest = |episodes: &mut dyn Iterator<Item = &'a EpisodeRecord>| {
-            episodes.filter_map(|e| e.acknowledgement.as_ref()).max_by_key(|a| a.at_us)
+            episodes.filter_map(course::acknowledged_in_time).max_by_key(|a| a.at_us)
         };
         newest(&mut self.open()).or_else(|| newest(&mut self.current()))
     }

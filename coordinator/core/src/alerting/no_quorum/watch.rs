@@ -118,6 +118,11 @@ impl Watch {
         self.unled_us >= ASK_AFTER_US
     }
 
+    /// Whether no member has had a leader for long, even if a stop excuses that.
+    pub fn is_unled(&self) -> bool {
+        self.unled_us >= PAGE_AFTER_US
+    }
+
     /// Returns the messages to send now. `prepared` comes from the last state that could be read.
     pub fn look(&mut self, look: Look, prepared: &[QuorumPage]) -> Vec<QuorumPage> {
         let before_us = self.looked_at_us.replace(look.mono_us).unwrap_or(look.mono_us);
@@ -127,7 +132,7 @@ impl Watch {
         if let Some(age_us) = look.leader_age_us.filter(|age_us| *age_us < PAGE_AFTER_US) {
             self.unled_us = self.unled_us.min(age_us);
             self.resolve(look.wall_us, prepared);
-        } else if self.unled_us >= PAGE_AFTER_US && !is_excused {
+        } else if self.is_unled() && !is_excused {
             self.fire(look.wall_us, prepared);
         }
         let room = SENDING_MAX - self.entries.values().filter(|entry| entry.is_sending).count();

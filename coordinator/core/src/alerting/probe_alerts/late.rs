@@ -103,7 +103,7 @@ fn record(state: &mut State, check: &str, rule: &ProbeAlert, failure: &Failure) 
         outbox::forget(state, &id);
         episodes::resolve(state, &id);
         state.current.facts.truncate(facts);
-        state.current.has_late_episodes = true;
+        state.current.has_quiet_episodes = true;
         id
     });
     // Each further prober adds its runs.

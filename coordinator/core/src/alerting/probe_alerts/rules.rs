@@ -16,6 +16,7 @@ use probity_proto::v1::*;
 use super::evidence::{self, Evidence, Subject, rules_of};
 use crate::Record;
 use crate::alerting::evidence as found;
+use crate::alerting::incidents::closing;
 use crate::alerting::{AlertSource, HasSource, episodes, labels, past_outages};
 use crate::checks::assign::SlotSpan;
 use crate::slo::bad_runs;
@@ -89,7 +90,7 @@ fn evaluate_rule(state: &mut State, subject: &Subject<'_>, rule: &ProbeAlert) ->
         };
         match next {
             // Only alerts of SLOs cool down.
-            AlertState::Inactive | AlertState::CoolingDown => end(state, &key),
+            AlertState::Inactive | AlertState::CoolingDown => end(state, &key, Ending::Recovered),
             AlertState::Pending => {
                 state.alerts.put(alert);
             }
@@ -153,15 +154,19 @@ fn fire(state: &mut State, subject: &Subject<'_>, condition: &Condition, mut ale
 }
 
 /// Removes an alert, and resolves it if it fires.
-fn end(state: &mut State, key: &Key) {
+fn end(state: &mut State, key: &Key, ending: Ending) {
     let Some(alert) = state.alerts.remove(key) else { return };
     if alert.episode.is_empty() {
         return;
     }
     past_outages::report_undelivered(state, &alert.episode);
-    episodes::resolve(state, &alert.episode);
+    episodes::end(state, &alert.episode, ending);
+    closing::await_calm(state, &alert.episode);
     if let AlertSource::Probe { probe, .. } = alert.source() {
-        let (subject, message) = (format!("Probe/{probe}"), format!("{} resolved", alert.rule));
+        let is_deleted =
+            state.episodes.get(&alert.episode).is_some_and(|e| e.ending() == Ending::Deleted);
+        let verb = if is_deleted { "was deleted" } else { "resolved" };
+        let (subject, message) = (format!("Probe/{probe}"), format!("{} {verb}", alert.rule));
         events::record(state, "alert", &alert.namespace, &subject, message);
     }
 }
@@ -173,7 +178,7 @@ pub(super) fn drop_orphans(state: &mut State, check: &str, rules: &[ProbeAlert])
     let is_orphan = |alert: &&AlertRecord| !rules.iter().any(|rule| rule.name == alert.rule);
     let orphans: Vec<Key> =
         state.alerts.prefix(&prefix).filter(is_orphan).map(Record::key).collect();
-    orphans.iter().for_each(|key| end(state, key));
+    orphans.iter().for_each(|key| end(state, key, Ending::Deleted));
 }
 
 /// Returns the labels that are specific to a probe's alert. Common labels, such as the namespace,

@@ -6,9 +6,10 @@ use probity_proto::key;
 use probity_proto::v1::*;
 
 use super::timers::Timers;
+use crate::alerting::course::Course;
 use crate::alerting::routes::{self, TimedRoute};
 use crate::alerting::{incidents, outbox, rehearsals, timeline};
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::pair_key;
 
 /// Adds the receivers of each step that is due. An alert that is held back or cools down waits.
@@ -38,9 +39,11 @@ fn due_rows(
     timers: &mut Timers,
 ) -> Vec<OutboxRecord> {
     let episodes = state.episodes.prefix(&key::prefix(&[namespace])).filter(|e| {
+        let goes_on = !e.is_over() || e.ending() == Ending::Replaced;
         e.routed_at_us != 0
             && rehearsals::diverted_to(e).is_none()
             && e.acknowledgement.is_none()
+            && (goes_on || !state.follows(Rule::IncidentIsOutage))
             && routes::follows(e, route)
             // If each receiver of the route has its own alert, only the first one's escalates.
             && routes::only_receiver(e).is_none_or(|to| route.spec.receivers.first() == Some(to))
@@ -64,7 +67,7 @@ fn due_rows(
                     break;
                 }
                 let groups = routes::groups_for(state, namespace, &route.spec, receiver);
-                let row = outbox::new_row(episode, receiver, groups.then_some(&route.name));
+                let row = outbox::new_row(state, episode, receiver, groups.then_some(&route.name));
                 rows.push(OutboxRecord { escalated_after_us: step.after_us, ..row });
             }
         }

@@ -6,6 +6,7 @@ use probity_proto::key;
 use probity_proto::v1::*;
 
 use super::timers::Timers;
+use crate::alerting::course::Course;
 use crate::alerting::routes::{self, Audience, TimedRoute};
 use crate::alerting::{outbox, timeline};
 use crate::state::State;
@@ -57,7 +58,11 @@ fn interval_us(state: &State, repeating: &[&TimedRoute], row: &OutboxRecord) -> 
     }
     let episode = state.episodes.get(&row.episode)?;
     let audience = routes::audience(state, &row.namespace, &row.receiver)?;
-    if episode.held || episode.acknowledgement.is_some() || audience == Audience::Alertmanager {
+    if episode.held
+        || episode.is_over()
+        || episode.acknowledgement.is_some()
+        || audience == Audience::Alertmanager
+    {
         return None;
     }
     let own = repeating.iter().filter(|route| {

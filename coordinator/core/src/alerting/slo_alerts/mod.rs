@@ -2,6 +2,7 @@
 //! their policies. The rules are in `rules.rs`.
 
 mod outages;
+mod renewal;
 mod rules;
 
 use std::collections::BTreeSet;

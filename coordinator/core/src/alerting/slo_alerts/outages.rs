@@ -38,6 +38,9 @@ pub(super) fn newest(
 pub(super) fn follow(state: &mut State, alert: &AlertRecord, spec: &SloSpec, rule: &BurnRateRule) {
     let ledger = state.ledgers.get(&path_key([&alert.namespace, &alert.slo]));
     let Some((ledger, episode)) = ledger.zip(state.episodes.get(&alert.episode)) else { return };
+    if episode.over_at_us != 0 {
+        return;
+    }
     let mut found = match (episode.outage, Points::of(ledger, spec, rule, 1_000)) {
         (Some(known), Some(points)) => points.after(known),
         (Some(known), None) => of_composite(known, newest(state, ledger, spec, rule)),

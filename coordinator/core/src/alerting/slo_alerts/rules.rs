@@ -23,11 +23,12 @@ use probity_proto::v1::alert_evidence::{NoData, Problem};
 use probity_proto::v1::*;
 
 use super::outages;
+use super::renewal::{self, Judged};
 use crate::alerting::evidence::{self, Found};
 use crate::alerting::{AlertSource, episodes, labels, past_outages};
 use crate::checks::{self, assign};
 use crate::slo::buckets::{self};
-use crate::slo::{self, bad_runs, burn, counts_runs, find, ledger, policy};
+use crate::slo::{self, burn, counts_runs, find, ledger, policy};
 use crate::state::{Rule, State, events};
 use crate::table::{Key, path_key};
 use crate::{Record, maintenance};
@@ -284,12 +285,14 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
     set_state(state, slo, alert, next, |state, alert| {
         let outage = state.ledgers.get(&path_key([&slo.namespace, &slo.name])).and_then(|ledger| {
             match is_runs {
-                true => bad_runs::explaining(&ledger.outages, short.bad),
+                true => renewal::explaining(state, ledger, &slo.spec, short.bad),
                 false => outages::newest(state, ledger, &slo.spec, rule),
             }
         });
         evidence::of_burn(state, alert, &slo.spec, rule.short_us, outage)
     });
+    let judged = Judged { spec: &slo.spec, policy: &slo.policy, rule, long, short };
+    renewal::follow(state, &path_key([&slo.namespace, &slo.name, &rule.name]), &judged);
 }
 
 /// Whether both windows have been over the limit for as long as the rule's delay demands.
@@ -426,7 +429,7 @@ pub(crate) fn drop_orphans(state: &mut State, namespace: &str, name: &str) {
         if let Some(alert) = state.alerts.remove(&key)
             && !alert.episode.is_empty()
         {
-            episodes::resolve(state, &alert.episode);
+            episodes::end(state, &alert.episode, Ending::Deleted);
         }
     }
 }

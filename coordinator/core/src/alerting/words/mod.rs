@@ -17,8 +17,10 @@ use probity_proto::times::duration;
 use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
+use super::course::Course;
 use super::outage::{self, Outage, Status};
 use super::{HasSource, evidence};
+use crate::slo::bad_runs;
 use crate::state::State;
 pub use fact::{Fact, FactKind};
 pub use mark::marked;
@@ -88,6 +90,9 @@ pub fn of(state: &State, episode: &EpisodeRecord) -> Words {
     if is_resolved {
         own.remove(NEXT_STEP);
         say_resolved(&mut words, episode, outage, own.contains_key(SUMMARY));
+        if let Some(title) = say_unrepaired(&mut words, episode) {
+            own.entry(SUMMARY.to_owned()).and_modify(|summary| *summary = title);
+        }
     }
     if episode.rehearsal.is_some() {
         own.remove(SUMMARY);
@@ -123,8 +128,9 @@ fn from_evidence(
     outage: Option<Outage>,
     own: &BTreeMap<String, String>,
 ) -> Words {
-    let is_present =
-        episode.resolved_at_us == 0 && outage.is_none_or(|o| o.status == Status::Failing);
+    let is_present = episode.resolved_at_us == 0
+        && outage.is_none_or(|o| o.status == Status::Failing)
+        && !seems_over(episode);
     let present = if is_present { evidence::present(state, episode) } else { None };
     let evidence = present.as_ref().unwrap_or(stored);
     let mut parts = problem::describe(episode, evidence, Some(state).filter(|_| is_present));
@@ -225,6 +231,20 @@ fn say_status(words: &mut Words, episode: &EpisodeRecord, outage: &Outage, state
     let fired = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
     let has_runs = !matches!(fired, Some(Problem::Burn(burn)) if burn.probe.is_empty());
     let (headline, detail, consequence) = match outage.status {
+        Status::Failing if seems_over(episode) => {
+            let last = state.calendar().moment(outage.last_bad_us, state.now());
+            let detail =
+                format!("the newest runs are good, after a problem of {length} until {last}");
+            (format!("{subject} seems to have recovered"), detail, "further runs must confirm it")
+        }
+        Status::Ended if episode.is_budget_recovering() => {
+            (words.rollback, words.next_step) = (None, String::new());
+            let end = state.calendar().moment(outage.end_us, state.now());
+            let detail = format!("the problem of {length} ended at {end}");
+            words.summary = format!("{subject}, budget recovering: {detail}");
+            let consequence = "the alert resolves when the failures have left its window";
+            return words.facts.push(FactKind::Now.with(format!("{detail}; {consequence}")));
+        }
         Status::Failing | Status::Ended => return,
         Status::Recovered { since_us } => {
             (words.rollback, words.next_step) = (None, String::new());
@@ -273,6 +293,32 @@ fn say_resolved(words: &mut Words, episode: &EpisodeRecord, outage: Option<Outag
         words.summary = format!("{} after {lasted}; {was}", words.headline);
         words.heading = format!("RESOLVED: {}", words.summary);
     }
+}
+
+/// Whether the newest runs of a burn alert are good, but too few to prove a recovery.
+fn seems_over(episode: &EpisodeRecord) -> bool {
+    let fired = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
+    matches!(fired, Some(Problem::Burn(burn)) if burn.unit() == CountUnit::Runs)
+        && episode.outage.as_ref().is_some_and(bad_runs::seems_over)
+}
+
+/// Rewrites the words about an episode that has ended without a recovery, and returns their title.
+fn say_unrepaired(words: &mut Words, episode: &EpisodeRecord) -> Option<String> {
+    let subject = problem::subject(episode);
+    let word = match episode.ending() {
+        Ending::Recovered => return None,
+        Ending::Deleted => {
+            words.headline = format!("the alert of {subject} was deleted while it fired");
+            words.summary = format!("{}, so the problem may go on", words.headline);
+            "DELETED"
+        }
+        Ending::Replaced => {
+            words.summary = format!("{subject} has new failures: a new alert replaces this one");
+            "REPLACED"
+        }
+    };
+    words.heading = format!("{word}: {}", words.summary);
+    Some(words.summary.clone())
 }
 
 /// Marks the titles of an episode that a game day has caused on purpose.

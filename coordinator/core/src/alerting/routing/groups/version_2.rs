@@ -1,7 +1,4 @@
-//! Groups: a route with `groupBy` sends one message for the incidents that share some labels.
-//!
-//! The outbox keeps one row for each alert. This module decides when the rows of a route become
-//! due, and the leader sends the due rows of one group as one message:
+//! How command version 2 sends groups. A cluster needs this while a member runs 0.2.0.
 //!
 //! - A new alert waits `groupWait` for others. If it resolves meanwhile, nothing is sent.
 //! - A later alert of an incident that the receiver knows is *covered*, and needs no message,
@@ -11,117 +8,26 @@
 //!   fails again for a minute, it gets a message of its own.
 //! - At a pager, a resolved alert waits for the whole group, which has only one key there.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use probity_proto::v1::*;
-use probity_proto::{key, severity};
 
-use super::timers::{Timers, has_recovered};
+use super::member::{Member, Step, group_labels};
+use crate::alerting::incidents;
 use crate::alerting::labels::Labels;
-use crate::alerting::routes::{self, Audience, BY_INCIDENT, TimedRoute};
-use crate::alerting::{incidents, outbox, rehearsals};
+use crate::alerting::routing::timers::{Timers, has_recovered};
 use crate::state::State;
 use crate::table::{Key, Record};
 
 /// How long a relapse must last to be announced. Most fire a new alert before then.
 const RELAPSE_US: i64 = 60 * 1_000_000;
 
-/// A grouped notification, and its alert.
-#[derive(Clone, Copy)]
-struct Member<'a> {
-    row: &'a OutboxRecord,
-    episode: &'a EpisodeRecord,
+/// Whether no message has named the alert.
+fn is_untold(member: &Member<'_>) -> bool {
+    member.row.covered && member.row.reminders == 0
 }
 
-impl Member<'_> {
-    fn incident(self) -> u64 {
-        incidents::own_number(self.episode)
-    }
-
-    fn is_urgent(self) -> bool {
-        severity::is_urgent(self.episode.severity_text())
-    }
-
-    /// Whether the receiver may have the alert, and will get its resolve.
-    fn is_live(self) -> bool {
-        self.row.offered && !self.row.resolved
-    }
-
-    fn owes_resolve(self) -> bool {
-        self.row.resolved && self.row.offered && self.row.delivered_revision != self.row.revision
-    }
-
-    /// Whether no message has named the alert.
-    fn is_untold(self) -> bool {
-        self.row.covered && self.row.reminders == 0
-    }
-
-    /// The step that delays or sends the resolve, unless the row is in that state.
-    fn resolve(self, waits: bool) -> Option<(Key, Step)> {
-        let step = if waits { Step::DelayResolve } else { Step::SendResolve };
-        (waits != self.row.suppressed).then(|| (self.row.key(), step))
-    }
-
-    fn is_waiting(self) -> bool {
-        outbox::waits_for_group(self.row) && !self.episode.held
-    }
-}
-
-/// A change of one row.
-enum Step {
-    Send {
-        group: u64,
-        labels: Labels,
-        /// The cluster in which the group began. `None`: it begins now.
-        cluster_id: Option<String>,
-    },
-    /// The route no longer groups.
-    SendAlone,
-    /// The message of this other row stands for the alert too.
-    Cover(Box<OutboxRecord>),
-    /// The readers were told of the end, but the runs of this alert fail again.
-    SendAgain,
-    DelayResolve,
-    SendResolve,
-}
-
-/// Updates the grouped notifications of a namespace.
-pub(super) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], timers: &mut Timers) {
-    let mut by_route: BTreeMap<(&str, &str), Vec<Member<'_>>> = BTreeMap::new();
-    for row in state.outbox.prefix(&key::prefix(&[namespace])).filter(|r| !r.route.is_empty()) {
-        if let Some(episode) = state.episodes.get(&row.episode) {
-            by_route.entry((&row.route, &row.receiver)).or_default().push(Member { row, episode });
-        }
-    }
-    let mut steps = Vec::new();
-    for ((name, receiver), mut members) in by_route {
-        members.sort_unstable_by_key(|member| member.episode.number);
-        if routes::audience(state, namespace, receiver) == Some(Audience::Pager) {
-            plan_pager_resolves(&members, &mut steps);
-        } else {
-            plan_reader_resolves(state, &members, timers, &mut steps);
-        }
-        let route = all.iter().find(|route| route.name == name).map(|route| &route.spec);
-        match route.filter(|route| routes::groups_for(state, namespace, route, receiver)) {
-            Some(route) => plan_messages(&members, route, timers, &mut steps),
-            None => {
-                let waiting = members.iter().filter(|member| member.is_waiting());
-                steps.extend(waiting.map(|member| (member.row.key(), Step::SendAlone)));
-            }
-        }
-    }
-    for (key, step) in steps {
-        take(state, &key, step);
-    }
-}
-
-fn plan_pager_resolves(members: &[Member<'_>], steps: &mut Vec<(Key, Step)>) {
-    let live: BTreeSet<u64> = members.iter().filter(|m| m.is_live()).map(|m| m.row.group).collect();
-    let owed = members.iter().filter(|member| member.owes_resolve());
-    steps.extend(owed.filter_map(|member| member.resolve(live.contains(&member.row.group))));
-}
-
-fn plan_reader_resolves(
+pub(super) fn plan_reader_resolves(
     state: &State,
     members: &[Member<'_>],
     timers: &mut Timers,
@@ -143,7 +49,7 @@ fn plan_reader_resolves(
         for member in members.iter().filter(|member| member.owes_resolve()) {
             // The readers know of the end, unless runs have failed since that message.
             let last_bad_us = member.episode.outage.map_or(i64::MAX, |runs| runs.last_us);
-            match told.filter(|told| member.is_untold() && last_bad_us < told.row.delivered_at_us) {
+            match told.filter(|told| is_untold(member) && last_bad_us < told.row.delivered_at_us) {
                 Some(told) => {
                     steps.push((member.row.key(), Step::Cover(Box::new(told.row.clone()))));
                 }
@@ -172,7 +78,7 @@ fn plan_relapse(state: &State, members: &[Member<'_>], timers: &mut Timers) -> O
     Some((failing.min_by_key(|member| !member.is_urgent())?.row.key(), Step::SendAgain))
 }
 
-fn plan_messages(
+pub(super) fn plan_messages(
     members: &[Member<'_>],
     route: &RouteSpec,
     timers: &mut Timers,
@@ -224,49 +130,15 @@ fn plan_messages(
                 Some(_) | None => *shared.get_or_insert(member.episode.number),
             };
             let cluster_id = clusters.get(&group).map(|id| (*id).clone());
-            steps
-                .push((member.row.key(), Step::Send { group, labels: labels.clone(), cluster_id }));
-        }
-    }
-}
-
-/// The values of the route's `groupBy` for an alert. Alerts that lack a label share a group.
-fn group_labels(route: &RouteSpec, member: Member<'_>) -> Labels {
-    let value = |name: &String| match name.as_str() {
-        BY_INCIDENT => Some(member.incident().to_string()),
-        name => member.episode.labels.get(name).cloned(),
-    };
-    let apart = member.episode.rehearsal.as_ref().map(|_| rehearsals::LABEL.to_owned());
-    route
-        .group_by
-        .iter()
-        .chain(&apart)
-        .filter_map(|name| Some((name.clone(), value(name)?)))
-        .collect()
-}
-
-fn take(state: &mut State, key: &str, step: Step) {
-    let (now, own_id) = (state.now(), state.meta().cluster_id.clone());
-    let Some(row) = state.outbox.get_mut(key) else { return };
-    match step {
-        Step::Send { group, labels, cluster_id } => {
-            row.group_cluster_id = cluster_id.unwrap_or(own_id);
-            (row.group, row.group_labels) = (group, labels);
-            outbox::release(state, key);
-        }
-        Step::SendAlone => {
-            row.route.clear();
-            outbox::release(state, key);
-        }
-        Step::Cover(by) => outbox::cover(state, key, *by),
-        Step::SendAgain => {
-            row.covered = false;
-            outbox::send_notice(state, key, Notice::State);
-        }
-        Step::DelayResolve => row.suppressed = true,
-        Step::SendResolve => {
-            row.suppressed = false;
-            row.next_attempt_at_us = now;
+            steps.push((
+                member.row.key(),
+                Step::Send {
+                    group,
+                    labels: labels.clone(),
+                    cluster_id,
+                    key_episode: String::new(),
+                },
+            ));
         }
     }
 }

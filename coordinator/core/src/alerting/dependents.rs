@@ -1,0 +1,82 @@
+//! A maintenance with `dependents: suppress` also holds back the alerts of the probes that depend
+//! on its own, in its namespace. It excuses only the failures that its probes explain: those during
+//! which one of them is down.
+
+use probity_proto::v1::*;
+use probity_proto::{ResourceKind, key};
+
+use super::course::Course;
+use super::incidents::dependencies;
+use super::news;
+use crate::state::State;
+use crate::{checks, maintenance};
+
+/// The probes that `probe` depends on, and that a maintenance of `namespace` selects.
+fn selected_by<'a>(
+    state: &'a State,
+    spec: &MaintenanceSpec,
+    namespace: &str,
+    probe: (&str, &str),
+) -> Vec<&'a Resource> {
+    let needed = dependencies::of_probe(state, probe.0, probe.1).into_iter();
+    let needed = needed.filter(|(of, _)| *of == namespace);
+    let kind = ResourceKind::Probe.name();
+    let needed = needed.filter_map(|(of, name)| maintenance::find(state, kind, of, name));
+    needed.filter(|needed| maintenance::selects(spec, needed)).collect()
+}
+
+/// Returns the running window that holds back an episode: its own, or that of a dependency.
+pub(super) fn hold<'a>(
+    state: &'a State,
+    episode: &EpisodeRecord,
+) -> Option<&'a MaintenanceWindowRecord> {
+    if let Some(own) = maintenance::hold(state, episode) {
+        return Some(own);
+    }
+    let namespace = episode.namespace.as_str();
+    let last_bad_us = episode.outage?.last_us;
+    let probe = news::probe_of(state, episode)?;
+    let windows = maintenance::running(state, namespace).filter(|(window, spec)| {
+        if !spec.suppress_dependents || episode.onset() < window.start_us {
+            return false;
+        }
+        let needed = selected_by(state, spec, namespace, (namespace, probe));
+        let mut checks =
+            needed.iter().flat_map(|p| checks::records_of_probe(state, namespace, &p.name));
+        // After the repair, only a further bad run shows that the dependent has a fault of its own.
+        checks
+            .any(|check| check.verdict() == Verdict::Down || last_bad_us <= check.verdict_since_us)
+    });
+    windows.map(|(window, _)| window).max_by_key(|window| window.end_us)
+}
+
+/// Any run can end such a hold, so each command examines the namespaces that can have one.
+pub(super) fn recheck(state: &mut State) {
+    let covering = maintenance::all_running(state)
+        .filter(|window| window.spec.as_ref().is_some_and(|spec| spec.suppress_dependents));
+    let prefixes: Vec<String> = covering.map(|window| key::prefix(&[&window.namespace])).collect();
+    state.current.held_alerts.extend(prefixes);
+}
+
+/// Returns a running window of a probe that `probe` depends on, for the text of its alerts.
+pub(super) fn window_of_dependency<'a>(
+    state: &'a State,
+    namespace: &str,
+    probe: &str,
+) -> Option<&'a MaintenanceWindowRecord> {
+    let found = maintenance::running(state, namespace)
+        .find(|(_, spec)| !selected_by(state, spec, namespace, (namespace, probe)).is_empty());
+    found.map(|(window, _)| window)
+}
+
+/// The stored probes of all namespaces that depend on those of a maintenance, and are not in it.
+pub fn of_maintenance<'a>(state: &'a State, planned: &Resource) -> Vec<&'a Resource> {
+    let Some(spec) = maintenance::spec_of(planned) else { return Vec::new() };
+    let namespace = &planned.namespace;
+    let probes = state.resources.prefix(&key::prefix(&[ResourceKind::Probe.name()]));
+    probes
+        .filter(|probe| dependencies::listed(probe).next().is_some())
+        .filter(|probe| probe.namespace != *namespace || !maintenance::selects(spec, probe))
+        .filter(|p| !selected_by(state, spec, namespace, (&p.namespace, &p.name)).is_empty())
+        .collect()
+}

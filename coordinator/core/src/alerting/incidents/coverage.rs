@@ -1,0 +1,69 @@
+//! How far the acknowledgement of an alert reaches in its incident.
+//!
+//! It covers another alert if that failure had begun when the person looked, and is neither more
+//! urgent nor the cause. A failure that ends and returns has a new beginning, so it is not covered.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use probity_proto::bugs::{self, Bug};
+use probity_proto::v1::*;
+
+use super::view::{self, Incident};
+use crate::alerting::course::{self, Course};
+use crate::state::State;
+use crate::table::Record;
+
+/// Some acknowledged alerts of one incident.
+pub(crate) struct Coverage<'a> {
+    /// The namespace that may acknowledge for all.
+    owner: &'a str,
+    /// Each alert, with the time by which a covered failure must have begun.
+    alerts: Vec<(&'a EpisodeRecord, i64)>,
+}
+
+impl<'a> Coverage<'a> {
+    /// `until_us` gives that time for each alert that counts.
+    pub(crate) fn of(
+        incident: &Incident<'a>,
+        until_us: impl Fn(&EpisodeRecord) -> Option<i64>,
+    ) -> Coverage<'a> {
+        let present = incident.current().filter(|episode| !episode.is_over());
+        let mut alerts: Vec<_> = present.filter_map(|e| Some((e, until_us(e)?))).collect();
+        alerts.sort_by_key(|(_, until_us)| *until_us);
+        // Of alerts that are alike, the latest covers most.
+        let kind = |e: &'a EpisodeRecord| (&e.namespace, e.is_urgent(), e.is_consequence);
+        let widest: BTreeMap<_, _> = alerts.into_iter().map(|one| (kind(one.0), one)).collect();
+        Coverage { owner: &incident.lead().namespace, alerts: widest.into_values().collect() }
+    }
+
+    /// Finds an alert that covers `other`.
+    pub(crate) fn covering(&self, other: &EpisodeRecord) -> Option<&'a EpisodeRecord> {
+        let found = self.alerts.iter().find(|(own, until_us)| {
+            (other.onset() <= *until_us || bugs::is_active(Bug::AcknowledgementCoversAll))
+                && (own.is_urgent() || !other.is_urgent())
+                && (!own.is_consequence || other.is_consequence)
+                && (own.namespace == other.namespace || own.namespace == self.owner)
+        });
+        found.map(|(own, _)| *own)
+    }
+}
+
+/// Copies acknowledgements to those of the `new` episodes that they cover.
+pub(super) fn pass_on(state: &mut State, new: &BTreeSet<u64>) {
+    if state.episodes.iter().all(|episode| episode.acknowledgement.is_none() || episode.is_over()) {
+        return;
+    }
+    let mut covered = Vec::new();
+    for incident in view::all(state).values() {
+        let coverage = Coverage::of(incident, course::acknowledged_until_us);
+        for episode in incident.open().filter(|episode| new.contains(&episode.number)) {
+            let by = coverage.covering(episode);
+            covered.extend(by.map(|by| (episode.key(), by.acknowledgement.clone())));
+        }
+    }
+    for (key, acknowledgement) in covered {
+        if let Some(episode) = state.episodes.get_mut(&key) {
+            episode.acknowledgement = acknowledgement;
+        }
+    }
+}

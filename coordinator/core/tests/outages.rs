@@ -1,0 +1,172 @@
+//! An incident is an outage: what wakes a person, and how far acknowledgements, silences and the
+//! maintenance of a dependency reach.
+
+use std::collections::BTreeSet;
+
+use probity_proto::v1::command::Op;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+
+use crate::common::*;
+use crate::on_call::*;
+
+const NOTHING: [&str; 0] = [];
+const JOBS: &str = "default/pages/jobs";
+const HOME: &str = "default/pages/home";
+
+fn by_incident(wait_s: i64) -> RouteSpec {
+    let group_wait_us = (wait_s * S) as u64;
+    RouteSpec { group_by: names(&["incident"]), group_wait_us, ..to(&["chat", "pager"]) }
+}
+
+/// How often the pager has woken a person.
+fn keys(on_call: &OnCall) -> usize {
+    let rows = on_call.world.state.outbox.iter().filter(|r| r.receiver == "pager" && r.offered);
+    rows.map(|row| row.group).collect::<BTreeSet<_>>().len()
+}
+
+/// A list of two targets, watched by `downFor` or only by an SLO.
+fn list(has_down_for: bool) -> Vec<Resource> {
+    let mut pages = watched("pages", "a", 3, &[]);
+    if let Some(Spec::Probe(spec)) = &mut pages.spec {
+        let target = |key: &str| Target { key: key.to_owned(), ..spec.targets[0].clone() };
+        spec.targets = vec![target("jobs"), target("home")];
+        spec.alerts.truncate(usize::from(has_down_for));
+    }
+    [vec![pages], burning("pages", "page")].concat()
+}
+
+fn silence(on_call: &mut OnCall, incident: u64) {
+    let namespace = "default".to_owned();
+    let op = AddSilence { namespace, incident, duration_us: HOUR as u64, ..AddSilence::default() };
+    on_call.world.apply(Op::AddSilence(op));
+}
+
+#[test]
+fn further_target_pages_despite_an_acknowledgement_or_a_silence() {
+    for (has_down_for, silences) in [(true, false), (false, false), (true, true), (false, true)] {
+        let route = RouteSpec { repeat_every_us: 50 * S as u64, ..by_incident(1) };
+        let mut on_call = OnCall::new(route, list(has_down_for));
+        on_call.break_(&[JOBS]);
+        on_call.run(30);
+        match silences {
+            true => silence(&mut on_call, 1),
+            false => _ = on_call.acknowledge("default", 1, false),
+        }
+        on_call.run(1);
+        assert_eq!(on_call.run(70), NOTHING);
+
+        on_call.break_(&[JOBS, HOME]);
+        let messages = on_call.run(30);
+
+        let firing = messages.iter().filter(|message| message.contains("firing"));
+        assert_eq!((firing.count(), keys(&on_call)), (2, 2), "{messages:?}");
+        assert_eq!(on_call.incidents().len(), 1);
+    }
+}
+
+#[test]
+fn acknowledging_an_old_page_does_not_cover_a_newer_one() {
+    let mut on_call = OnCall::new(to(&["pager"]), list(true));
+    on_call.break_(&[JOBS]);
+    on_call.run(100);
+    on_call.break_(&[JOBS, HOME]);
+    on_call.run(6);
+
+    on_call.acknowledge_in("pager", "default/down#1");
+
+    assert_eq!(on_call.run(2), NOTHING);
+    assert_eq!(on_call.incidents(), ["pages/jobs,shop,pages/home"]);
+}
+
+fn flap(on_call: &mut OnCall, times: usize) -> Vec<String> {
+    let mut messages = Vec::new();
+    for _ in 0..times {
+        on_call.break_(&["web"]);
+        messages.extend(on_call.run(8));
+        on_call.break_(&[]);
+        messages.extend(on_call.run(10));
+    }
+    messages
+}
+
+#[test]
+fn flapping_service_is_one_page_even_if_no_alert_outlasts_the_wait() {
+    let mut on_call = OnCall::new(by_incident(10), vec![watched("web", "a", 3, &[])]);
+
+    let mut messages = [flap(&mut on_call, 8), on_call.run(30)].concat();
+
+    messages.retain(|message| message.starts_with("chat"));
+    assert_eq!((messages.len(), keys(&on_call)), (2, 1), "{messages:?}");
+    assert_eq!(on_call.incidents(), [format!("{} resolved", ["web"; 8].join(","))]);
+}
+
+#[test]
+fn relapse_pages_anew_if_its_key_was_acknowledged_between_two_failures() {
+    let mut on_call = OnCall::new(to(&["pager"]), vec![watched("web", "a", 3, &[])]);
+    flap(&mut on_call, 1);
+    on_call.acknowledge_in("pager", "default/down#1");
+    flap(&mut on_call, 3);
+    assert_eq!(keys(&on_call), 2);
+}
+
+#[test]
+fn acknowledgement_from_before_the_upgrade_ends_with_its_outage() {
+    let resources = [vec![probe("web", S)], burning("web", "page")].concat();
+    let mut on_call = OnCall::in_world(World::at_version(2), to(&["chat"]), resources);
+    on_call.break_(&["web"]);
+    on_call.run(20);
+    on_call.acknowledge("default", 1, false);
+    on_call.world.apply(Op::SetClusterVersion(SetClusterVersion { version: 3 }));
+    assert_eq!(on_call.run(20), NOTHING);
+    on_call.break_(&[]);
+    on_call.run(10);
+
+    on_call.break_(&["web"]);
+
+    assert_eq!(on_call.run(15), ["chat firing shop"]);
+}
+
+#[test]
+fn growth_is_told_and_the_victims_of_one_cause_share_a_key() {
+    let victims = [("web", 3), ("cart", 6)].map(|(name, after)| watched(name, "a", after, &["db"]));
+    let mut on_call =
+        OnCall::new(by_incident(1), [victims.into(), vec![watched("db", "a", 12, &[])]].concat());
+    on_call.break_(&["db", "web", "cart"]);
+
+    let mut messages = on_call.run(20);
+
+    messages.retain(|message| message.starts_with("chat"));
+    assert_eq!(messages, ["chat firing web", "chat firing cart", "chat firing db"]);
+    assert_eq!((keys(&on_call), on_call.incidents()), (1, names(&["db,web,cart"])));
+}
+
+#[test]
+fn maintenance_covers_dependents_only_while_its_probe_is_down() {
+    let both = ["db", "web"];
+    for (suppress_dependents, phases, paged_in) in [
+        (false, [&both[..], &[]], Some(0)),
+        (true, [&both[..], &[]], None),
+        (true, [&both[..], &["web"]], Some(1)),
+        (true, [&["web"][..], &[]], Some(0)),
+    ] {
+        let spec = MaintenanceSpec {
+            names: names(&["db"]),
+            duration_us: HOUR as u64,
+            suppress_notifications: true,
+            suppress_dependents,
+            ..MaintenanceSpec::default()
+        };
+        let mut resources = vec![watched("db", "a", 3, &[]), watched("web", "a", 3, &["db"])];
+        resources.extend(burning("web", "page"));
+        resources.push(resource("Maintenance", "work", Spec::Maintenance(spec)));
+        let mut on_call = OnCall::new(to(&["pager", "hook"]), resources);
+
+        let first_paged = phases.iter().position(|broken| {
+            on_call.break_(broken);
+            !on_call.run(70).is_empty()
+        });
+
+        assert_eq!(first_paged, paged_in, "{suppress_dependents} {phases:?}");
+    }
+}

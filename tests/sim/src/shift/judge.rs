@@ -1,0 +1,129 @@
+//! Judges a shift from outside: each failure is told, nobody is woken without a reason, and pages
+//! end soon after the repair. It uses no state, rule or constant of the product.
+
+use std::collections::BTreeSet;
+use std::iter::successors;
+
+use super::log::{Act, Log, Named, Page, SILENCE_S};
+use super::script::{Failure, SHIFT_S, Script, family};
+
+/// A page can stand for a failure that begins this much later.
+const TOGETHER_S: u64 = 75;
+/// A failure that returns this soon must not wake anybody again.
+const FLAPS_WITHIN_S: u64 = 90;
+/// All pages end within this time after the repair.
+const RESOLVED_WITHIN_S: u64 = 240;
+
+/// Returns the first thing that went wrong.
+pub(super) fn complaint(script: &Script, log: &Log) -> Option<String> {
+    let untold = script
+        .failures
+        .iter()
+        .find_map(|failure| untold(script, log, failure).map(|why| format!("{why}: {failure:?}")));
+    let noisy = || {
+        log.pages
+            .values()
+            .find_map(|page| noise(script, log, page).map(|why| format!("{why}: {page:?}")))
+    };
+    let unfinished = || {
+        let mut probes = BTreeSet::new();
+        let mut last = log.chat.iter().rev().filter(|message| probes.insert(&message.named.0));
+        last.find(|m| !m.is_resolved && !log.has(Act::Silence, family(&m.named.0), 0, SHIFT_S))
+            .map(|message| format!("the chat never reads of the end: {message:?}"))
+    };
+    untold.or_else(noisy).or_else(unfinished)
+}
+
+/// Whether only an SLO over several targets watches the target of a failure.
+fn is_pooled(script: &Script, failure: &Failure) -> bool {
+    failure.thing.0 == "pages" && !script.list_has_down_for
+}
+
+/// When the series of failures began that `failure` continues.
+fn series_start_s(script: &Script, failure: &Failure) -> u64 {
+    let earlier = script.failures.iter().filter(|earlier| {
+        let is_same = earlier.thing == failure.thing
+            || is_pooled(script, earlier) && is_pooled(script, failure);
+        is_same && (earlier.until_s..earlier.until_s + RESOLVED_WITHIN_S).contains(&failure.from_s)
+    });
+    let firsts =
+        earlier.filter_map(|earlier| successors(Some(earlier), |f| widened(script, f)).last());
+    firsts.map(|first| series_start_s(script, first)).min().unwrap_or(failure.from_s)
+}
+
+/// The older failure under the same SLO that `failure` adds a target to.
+fn widened<'a>(script: &'a Script, failure: &Failure) -> Option<&'a Failure> {
+    script.failures.iter().find(|old| {
+        is_pooled(script, old)
+            && is_pooled(script, failure)
+            && (old.from_s + 1..old.until_s + 20).contains(&failure.from_s)
+    })
+}
+
+fn untold(script: &Script, log: &Log, failure: &Failure) -> Option<&'static str> {
+    let (probe, target) = failure.thing;
+    let family = family(probe);
+    let within_s = if is_pooled(script, failure) { 160 } else { 100 };
+    let is_about = |named: &Named| named.0 == probe && (named.1 == target || named.1.is_empty());
+    let news_s = series_start_s(script, failure).saturating_sub(TOGETHER_S);
+    for second in (failure.from_s + within_s..failure.until_s).step_by(10) {
+        if probe == "cart" && log.has(Act::Delete, family, 0, second) {
+            return None;
+        }
+        let silenced_s = second.saturating_sub(SILENCE_S + 30).max(news_s);
+        if log.has(Act::Silence, family, silenced_s, second)
+            || log.has(Act::Acknowledge, family, failure.from_s, second)
+        {
+            continue;
+        }
+        // A page that gives way to a new one can end a moment before that one is sent.
+        let rings = |page: &Page| {
+            (news_s..=second).contains(&page.opened_s)
+                && page.acknowledged_s.is_none_or(|at_s| at_s >= failure.from_s)
+                && page.resolved_s.is_none_or(|at_s| at_s + 15 > second)
+        };
+        if !log.pages_of(family).any(|page| rings(page) && page.named.iter().any(is_about)) {
+            return Some("no page rings for a failure");
+        }
+        let mut messages = log.chat.iter().filter(|m| (news_s..=second).contains(&m.at_s));
+        if !messages.any(|message| !message.is_resolved && is_about(&message.named)) {
+            return Some("the chat has not read of a failure");
+        }
+    }
+    None
+}
+
+fn noise(script: &Script, log: &Log, page: &Page) -> Option<&'static str> {
+    let own = || script.failures.iter().filter(|failure| family(failure.thing.0) == page.family);
+    let has_failed = |second: u64, within_s: u64| {
+        own().any(|failure| (failure.from_s..=failure.until_s + within_s).contains(&second))
+    };
+    if !(page.opened_s..page.resolved_s.unwrap_or(SHIFT_S))
+        .all(|s| has_failed(s, RESOLVED_WITHIN_S))
+    {
+        return Some("a page is open while all is well");
+    }
+    let has_acted = |from_s, until_s| {
+        [Act::Acknowledge, Act::Silence, Act::Delete]
+            .iter()
+            .any(|act| log.has(*act, &page.family, from_s, until_s))
+    };
+    let is_flap = |new: &&Failure| {
+        own().any(|old| {
+            old.thing == new.thing
+                && (old.until_s..old.until_s + FLAPS_WITHIN_S).contains(&new.from_s)
+        }) && !has_acted(series_start_s(script, new), new.until_s)
+            && widened(script, new).is_none()
+    };
+    // A cause and its consequences begin in the same second, and so count once.
+    let reasons = own().filter(|failure| !is_flap(failure)).map(|failure| failure.from_s);
+    let reasons: BTreeSet<u64> = reasons.filter(|from_s| *from_s <= page.opened_s).collect();
+    // A cause is news to a person who has dealt with its consequences before its alert.
+    let causes = own().filter(|failure| failure.thing.0 == "db" && failure.from_s <= page.opened_s);
+    // An edit delays its verdict, so its consequences cannot be linked yet.
+    let is_edited =
+        |f: &Failure| log.has(Act::Edit, "db", f.from_s.saturating_sub(10), f.from_s + 20);
+    let unseen = causes.filter(|f| has_acted(f.from_s, f.from_s + 40) || is_edited(f)).count();
+    let woken = log.pages_of(&page.family).filter(|other| other.opened_s <= page.opened_s).count();
+    (woken > reasons.len() + unseen).then_some("a person is woken twice for one outage")
+}
