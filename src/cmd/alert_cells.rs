@@ -8,7 +8,7 @@ use crate::cells::{ago, cell, date_time, duration, joined, optional, remaining};
 /// The length of an outage: `2m35s`, `at least 2m35s`, or `3m in 2 outages`.
 pub(super) fn outage_length(outage: &Outage) -> String {
     let least = if outage.end_unseen { "at least " } else { "" };
-    let length = duration(outage.seconds.floor());
+    let length = duration(outage.seconds.floor().max(1.0));
     match outage.relapses {
         0 => format!("{least}{length}"),
         relapses => format!("{least}{length} in {} outages", relapses + 1),

@@ -236,6 +236,12 @@ pub(crate) fn pause(probe: &Probe) -> Option<&RunningMaintenance> {
     probe.maintenance.iter().find(|maintenance| maintenance.probing == MaintenanceProbing::Pause)
 }
 
+/// The state of a probe with a target that is down, for a title.
+pub(crate) fn down_word(probe: &Probe) -> &'static str {
+    let has_working = probe.checks().iter().any(|check| check.verdict == Verdict::Up);
+    if has_working { "partly down" } else { "down" }
+}
+
 /// Says for how long a probe has been down, and from where:
 /// `Checkout has been down for 8 min in all 5 zones.`
 pub(crate) fn outage(probe: &Object<Probe>, now: Now<'_>) -> String {
@@ -284,6 +290,8 @@ pub(crate) fn place(probe: &Probe) -> String {
     let (down, others) = (zones(true), zones(false));
     match (down.len(), others.is_empty()) {
         (0, _) | (1, true) => String::new(),
+        // These are the zones of `probity up`, which are all on one host.
+        (_, true) if down == BTreeSet::from(["a", "b", "c"]) => String::new(),
         (count, true) => format!("in all {count}\u{a0}zones"),
         // Naming some zones would say that the others work.
         (_, false) if voters.iter().all(|voter| voter.voice != Verdict::Up) => String::new(),
@@ -342,6 +350,7 @@ mod tests {
                 &[("fra", "down"), ("ams", "down")],
                 "Checkout has been down for 8 min in all 2 zones.",
             ),
+            (&[("a", "down"), ("b", "down"), ("c", "down")], "Checkout has been down for 8 min."),
             (&[("fra", "down"), ("ams", "unknown")], "Checkout has been down for 8 min."),
             (&[("fra", "down"), ("ams", "up")], "Checkout has been down for 8 min in fra."),
         ] {

@@ -24,7 +24,9 @@ pub(crate) fn length(outage: &Outage) -> String {
     let least = if outage.end_unseen { "at least " } else { "" };
     match outage.relapses {
         0 => format!("{least}{}", between(outage.started_at, outage.ended_at)),
-        more => format!("{least}{} in {} outages", duration(outage.seconds.floor()), more + 1),
+        more => {
+            format!("{least}{} in {} outages", duration(outage.seconds.floor().max(1.0)), more + 1)
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use probity_api::{Metadata, Object, Problem, Status, Verdict};
 
-use crate::attention::{is_job, outage, pause};
+use crate::attention::{down_word, is_job, outage, pause};
 use crate::findings::{Condition, Findings, Firing, Overview};
 use crate::healthy::{TRENDS_MAX, healthy};
 use crate::marks::with_commands;
@@ -168,7 +168,8 @@ fn calm(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> (Tone, String, S
         ([name], ..) if view.down == 1 => {
             let probe = found.probes.iter().find(|probe| probe.metadata.name == *name);
             let sentence = probe.map_or_else(String::new, |probe| outage(probe, now));
-            say(Tone::Finding, &format!("{name} is down"), sentence)
+            let state = probe.map_or("down", |probe| down_word(&probe.status));
+            say(Tone::Finding, &format!("{name} is {state}"), sentence)
         }
         ([_, ..], ..) => {
             let title = format!("{} are down", names_of(&down, view.down));

@@ -8,7 +8,7 @@ use probity_api::{Alert, Check, History, List, Object, Outcome, Probe, Slo, Verd
 use probity_proto::alert_source::AlertSource;
 use probity_proto::text::printable_lines;
 
-use crate::attention::{Handling, is_job, outage, pause, place, source};
+use crate::attention::{Handling, down_word, is_job, outage, pause, place, source};
 use crate::failures::failures;
 use crate::marks::{Mark, mark, ticks};
 use crate::outages::age;
@@ -126,7 +126,7 @@ fn head(view: &ProbePage, now: Now<'_>) -> Head {
             "up",
             format!("{name} has been up for {}.", between(probe.since.unwrap_or_default(), now)),
         ),
-        (Verdict::Down, _) => (tone.max(Tone::Finding), "down", outage(&view.probe, now)),
+        (Verdict::Down, _) => (tone.max(Tone::Finding), down_word(probe), outage(&view.probe, now)),
         _ => (tone.max(Tone::Finding), "unknown", format!("The state of {name} is not known.")),
     };
     let is_waiting = probe.verdict == Verdict::Up || probe.last_reason.is_none();

@@ -5,8 +5,8 @@ use probity_core::alerting::outage::{self, Outage};
 use probity_core::{State, account, checks};
 use probity_pages::Timing;
 use probity_proto::key;
-use probity_proto::v1::Reason;
 use probity_proto::v1::alert_evidence::Problem;
+use probity_proto::v1::{EpisodeRecord, Reason};
 
 use super::convert::timestamp;
 
@@ -33,9 +33,16 @@ pub(crate) fn of_probe(state: &State, namespace: &str, probe: &str) -> Timing {
     }
 }
 
+/// Whether an alert counts slow runs. These are good, and so are not downtime.
+fn counts_slow_runs(episode: &EpisodeRecord) -> bool {
+    let problem = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
+    matches!(problem, Some(Problem::Slow(_)))
+        || matches!(problem, Some(Problem::Burn(burn)) if burn.max_duration_us > 0)
+}
+
 /// The outages that the alerts of a probe have recorded. They can overlap.
 pub(crate) fn outages(state: &State, namespace: &str, probe: &str) -> Vec<Outage> {
     let episodes = state.episodes.prefix(&key::prefix(&[namespace]));
-    let own = episodes.filter(|e| news::probe_of(state, e) == Some(probe));
+    let own = episodes.filter(|e| news::probe_of(state, e) == Some(probe) && !counts_slow_runs(e));
     own.flat_map(|episode| outage::periods(state, episode)).collect()
 }

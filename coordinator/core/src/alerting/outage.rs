@@ -74,7 +74,7 @@ impl Outage {
     /// The length in words: `2 min`, `at least 2 min`, or `2 min in 3 outages`.
     pub fn length_text(&self) -> String {
         let least = if self.has_unseen_end() { "at least " } else { "" };
-        let length = duration(self.length_us());
+        let length = duration(self.length_us().max(1_000_000));
         match self.relapses {
             0 => format!("{least}{length}"),
             relapses => format!("{least}{length} in {} outages", relapses + 1),

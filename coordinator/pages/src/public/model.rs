@@ -35,7 +35,7 @@ pub enum ServiceState {
     Maintenance,
     /// There is too little data.
     Unknown,
-    /// Some targets are down, or cannot be reached from some zones.
+    /// Some targets are down, or cannot be reached from some zones, or an urgent alert fires.
     Partly,
     /// At least one probe of the service is down. A probe is down if none of its targets is up and
     /// at least one is down.

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use maud::{Markup, html};
 use probity_proto::text::printable_lines;
 
-use super::model::{Day, PublicStatus, Service, ServiceState};
+use super::model::{Day, News, PublicStatus, Service, ServiceState};
 use crate::downtime::Downtime;
 use crate::shell::{Tone, skeleton};
 use crate::times::{Now, Zone, date, moment};
@@ -78,7 +78,7 @@ fn answer(status: &PublicStatus) -> (Tone, String) {
             [one] if !one.when_down.is_empty() => (Tone::Alarm, text(&one.when_down)),
             _ => (Tone::Alarm, format!("{who} {verb} not working at the moment.")),
         },
-        ServiceState::Partly => (Tone::Finding, format!("{who} {verb} not working for everybody.")),
+        ServiceState::Partly => (Tone::Finding, format!("{who} {verb} only partly working.")),
         ServiceState::Unknown => {
             (Tone::Finding, format!("We cannot tell whether {who} {verb} working."))
         }
@@ -94,6 +94,16 @@ fn answer(status: &PublicStatus) -> (Tone, String) {
 
 fn entry(headline: &str, more: &str) -> Markup {
     html! { div { b { (text(headline)) } " " (text(more)) } }
+}
+
+/// The text of a past update may be in the present tense, so it is shown as a quotation.
+fn past_entry(news: &News, now: Now<'_>) -> Markup {
+    html! {
+        div {
+            "This is over. At " (now.format(news.at, "%R")) " we wrote: "
+            q { (text(&news.headline)) @if !news.text.is_empty() { " " (text(&news.text)) } }
+        }
+    }
 }
 
 fn downtime(day: &Day) -> Option<Downtime> {
@@ -181,26 +191,27 @@ fn planned(status: &PublicStatus, now: Now<'_>) -> Markup {
 /// Renders the section "Earlier" of the status page, newest entry first. The section lists the
 /// updates that people published about past incidents.
 ///
-/// If a service had downtime on a day but got no update, the section adds an automatic entry.
+/// If a service had downtime on a day, its length stands above the updates of that day.
 /// The days of an outage that is not over are left out.
 fn earlier(status: &PublicStatus, now: Now<'_>) -> Markup {
-    let over = status.news.iter().filter(|news| !news.is_current);
-    let mut all: Vec<_> = over.map(|news| (news.at, entry(&news.headline, &news.text))).collect();
+    let mut all = Vec::new();
     let is_on = |day: &Day, at: Timestamp| now.local(at).date() == now.local(day.start).date();
     for service in &status.services {
         for day in &service.days {
             let Some(down) = downtime(day).filter(|down| down.seconds > 0.0) else { continue };
-            let is_told = status.news.iter().any(|n| n.service == service.name && is_on(day, n.at));
             let goes_on =
                 service.troubled_since.is_some_and(|at| at <= day.start || is_on(day, at));
-            if is_told || goes_on {
+            if goes_on {
                 continue;
             }
             let headline = format!("{} did not work for {}.", service.name, down.words());
             let why = if day.had_game_day { "This includes a test that we ran." } else { "" };
-            all.push((day.start, entry(&headline, why)));
+            let told = status.news.iter().filter(|n| n.service == service.name && is_on(day, n.at));
+            all.push((told.map(|news| news.at).max().unwrap_or(day.start), entry(&headline, why)));
         }
     }
+    let over = status.news.iter().filter(|news| !news.is_current);
+    all.extend(over.map(|news| (news.at, past_entry(news, now))));
     all.sort_by_key(|(at, _)| std::cmp::Reverse(*at));
     html! {
         @if !all.is_empty() {

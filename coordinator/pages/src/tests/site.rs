@@ -58,7 +58,7 @@ fn status_page_begins_with_the_worst_service() {
     for (states, expected) in [
         ([Working, Working], "Everything is working."),
         ([Working, Unknown], "We cannot tell whether Search is working."),
-        ([Partly, Maintenance], "Shop is not working for everybody."),
+        ([Partly, Maintenance], "Shop is only partly working."),
         ([Down, Down], "Shop and Search are not working at the moment."),
     ] {
         let service =
@@ -86,6 +86,20 @@ fn status_page_lists_only_finished_outages_as_earlier() {
         assert!(page.contains("Shop did not work for 2 min 35 s."), "{page}");
         assert!(!page.contains("uptime"), "{page}");
     }
+}
+
+#[test]
+fn past_news_does_not_replace_the_length_of_its_outage() {
+    let days = vec![Day { down_seconds: Some(120), ..Day::default() }];
+    let services = vec![Service { name: "Shop".into(), days, ..Service::default() }];
+    let news =
+        vec![News { service: "Shop".into(), headline: "We look.".into(), ..News::default() }];
+    let status = PublicStatus { services, news, ..PublicStatus::default() };
+
+    let page = status_page(&status, &Zone::default(), "a.css").replace('\u{a0}', " ");
+
+    let (_, below) = page.split_once("Shop did not work for 2 min.").expect(&page);
+    assert!(below.contains("00:00</time> we wrote: <q>We look.</q>"), "{below}");
 }
 
 #[test]

@@ -289,7 +289,12 @@ fn say_resolved(words: &mut Words, episode: &EpisodeRecord, outage: Option<Outag
         words.summary = format!("resolved after {lasted}: {was}");
         words.heading = format!("RESOLVED after {lasted}: {was}");
     } else {
-        words.headline = format!("{} of {} is over", episode.rule, episode.source().label().1);
+        let fired = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
+        words.headline = if matches!(fired, Some(Problem::Certificate(_))) {
+            format!("the warning about the certificate of {} has ended", problem::subject(episode))
+        } else {
+            format!("{} of {} is over", episode.rule, episode.source().label().1)
+        };
         words.summary = format!("{} after {lasted}; {was}", words.headline);
         words.heading = format!("RESOLVED: {}", words.summary);
     }
