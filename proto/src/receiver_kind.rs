@@ -24,6 +24,7 @@ impl Receiver {
         match self {
             Receiver::Pagerduty(_) | Receiver::Opsgenie(_) => Audience::Pager,
             Receiver::Slack(_) | Receiver::Teams(_) | Receiver::Email(_) => Audience::Readers,
+            Receiver::Webhook(chat) if chat.budget.is_some() => Audience::Readers,
             Receiver::Webhook(_) => Audience::Webhook,
             Receiver::Alertmanager(_) => Audience::Alertmanager,
         }

@@ -8,7 +8,7 @@ pub(crate) enum AlertCommand {
     List(NamespacesArgs),
     /// List past and current firings, newest first
     History,
-    /// List the notifications that receivers did not accept
+    /// List the notifications that receivers did not accept, or that still wait
     Undelivered(NamespacesArgs),
     /// Show which receivers an alert notifies; exits with 1 if it cannot notify any
     #[command(after_help = "Examples:\n  probity alert explain shop-availability/page-1h\n  \

@@ -119,6 +119,7 @@ fn check_files(files: &[SourceFile], namespace: &str) -> Shape {
     maintenance::resolve_all(&mut parsed, now);
     probity_coordinator::schedules::check_all(&mut parsed, now);
     probity_coordinator::push::resolve_all(&mut parsed, now);
+    probity_coordinator::route_hours::check_time_zones(&mut parsed);
     probity_coordinator::status_page::check_time_zones(&mut parsed);
     probity_coordinator::calendars::check_time_zones(&mut parsed);
     let note = |parsed: &probity_resources::ParsedResource| match &parsed.resource.spec {

@@ -6,6 +6,7 @@ use probity_proto::v1::*;
 
 use crate::credentials::{self, basic, secret};
 use crate::define::*;
+use crate::message_budget::budget;
 use crate::template;
 use crate::urls::{http_url, service_url};
 
@@ -187,17 +188,19 @@ fields! {
     struct ChatFields {
         /// The URL of the webhook.
         url: String = secret().required(),
+        /// Limits the messages. By default, Slack gets 60 per 1m, and Teams 25 per 5m.
+        budget: Option<MessageBudget> = budget(),
         /// An HTTP proxy for this receiver, instead of the one in coordinator.yaml.
         proxy: Option<HttpProxy> = proxy(),
     }
 }
 
 fn slack(f: ChatFields, _: &mut Mistakes) -> Receiver {
-    Receiver::Slack(SlackReceiver { url_secret_ref: f.url, proxy: f.proxy })
+    Receiver::Slack(SlackReceiver { url_secret_ref: f.url, budget: f.budget, proxy: f.proxy })
 }
 
 fn teams(f: ChatFields, _: &mut Mistakes) -> Receiver {
-    Receiver::Teams(TeamsReceiver { url_secret_ref: f.url, proxy: f.proxy })
+    Receiver::Teams(TeamsReceiver { url_secret_ref: f.url, budget: f.budget, proxy: f.proxy })
 }
 
 fields! {
@@ -223,6 +226,8 @@ fields! {
         ca: String = secret(),
         /// Give all mails about one alert the same subject. Gmail needs this for a thread.
         same_subject: bool = flag().or("false"),
+        /// Limits the mails. By default, 60 per 15m.
+        budget: Option<MessageBudget> = budget(),
     }
 }
 
@@ -282,6 +287,7 @@ fn email(f: EmailFields, mistakes: &mut Mistakes) -> Receiver {
         auth,
         oauth2,
         same_subject: f.same_subject,
+        budget: f.budget,
         tls: f.tls.into(),
         ca_secret_ref: f.ca,
     })
@@ -303,12 +309,14 @@ fields! {
         hmac: String = secret(),
         /// A request body of your own, instead of the CloudEvent.
         body: Option<WebhookBody> = object(body),
+        /// Limits the messages. The webhook then counts as a chat, and gets digests and groups.
+        budget: Option<MessageBudget> = budget(),
         /// TLS options.
         tls: Option<ReceiverTls> = tls_options(),
         /// An HTTP proxy for this receiver, instead of the one in coordinator.yaml.
         proxy: Option<HttpProxy> = proxy(),
     }
-    rules [Rule::excludes("auth", &["token"]).at("token")]
+    rules [Rule::excludes("auth", &["token"]).at("token"), Rule::need(&["budget"], "body")]
 }
 
 fn webhook(f: WebhookFields, _: &mut Mistakes) -> Receiver {
@@ -322,6 +330,7 @@ fn webhook(f: WebhookFields, _: &mut Mistakes) -> Receiver {
         tls: f.tls,
         proxy: f.proxy,
         body: f.body,
+        budget: f.budget,
     })
 }
 

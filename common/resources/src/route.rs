@@ -19,8 +19,8 @@ fields! {
         /// Names of the receivers.
         receivers: Vec<String> = list_of(1..=usize::MAX, "receivers", name()).required(),
         /// One message for the incidents that share these labels; [incident] gives one for each
-        /// incident. Without it, each alert has its own message. Alertmanager and webhook receivers
-        /// always get single alerts.
+        /// incident. Without it, each alert has its own message. Alertmanager, and a webhook
+        /// without a budget, always get single alerts.
         group_by: Vec<String> = list_of(1..=GROUP_LABELS_MAX, "labels", parsed(label, "team")),
         /// How long the first alert of a message waits for others.
         group_wait: u64 = duration_in("0s", "1h").or("30s"),
@@ -28,6 +28,9 @@ fields! {
         repeat_every: Option<u64> = duration_in("1s", "30d"),
         /// Further receivers for an incident that is not acknowledged in time.
         escalate: Vec<StepFields> = list_of(0..=ESCALATIONS_MAX, "steps", object(as_written)),
+        /// When the route is open. At other times its alerts wait, except for an urgent alert that
+        /// no other receiver takes.
+        hours: Option<RouteHours> = crate::route_hours::hours(),
     }
     rules [Rule::need(&["groupWait"], "groupBy")]
 }
@@ -69,6 +72,7 @@ fn route(f: RouteFields, mistakes: &mut Mistakes) -> RouteSpec {
         group_by: f.group_by,
         repeat_every_us: f.repeat_every.unwrap_or_default(),
         escalate,
+        hours: f.hours,
     }
 }
 

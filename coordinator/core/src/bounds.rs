@@ -14,6 +14,7 @@
 //! finds nothing. The limits for resource documents are in the parser (probity-resources). Report
 //! rows have further limits in `rows.rs`.
 
+mod plans;
 mod texts;
 
 use std::borrow::Cow;
@@ -46,6 +47,8 @@ const WARNINGS_MAX: usize = 32;
 /// Maximum number of capabilities of a prober. A prober has one capability per kind of probe or
 /// fault, and there are about 50 kinds.
 pub const CAPABILITIES_MAX: usize = 256;
+/// Maximum number of routes that one command opens or closes.
+pub const SWITCHED_ROUTES_MAX: usize = 1_000;
 /// Maximum number of fault proxies of a prober.
 pub const PROXIES_MAX: usize = 256;
 /// Maximum number of members (voters and learners) of a cluster.
@@ -306,28 +309,6 @@ impl FieldChecks {
         self.resource(&op.namespace, &op.scenario).start_game_day(&start);
     }
 
-    fn plan_maintenance(&mut self, op: &PlanMaintenance) {
-        self.at_most("the plan", op.plans.len(), NAMESPACE_MAINTENANCES_MAX, "maintenances");
-        for plan in &op.plans {
-            // The plan can also contain the current window, hence one more than `PLANNED_MAX`.
-            self.resource(&plan.namespace, &plan.name).at_most(
-                "the plan of a maintenance",
-                plan.windows.len(),
-                PLANNED_MAX + 1,
-                "windows",
-            );
-        }
-    }
-
-    fn plan_push_checks(&mut self, op: &PlanPushChecks) {
-        self.at_most("the plan", op.plans.len(), PUSH_PLANS_MAX, "checks");
-        for plan in &op.plans {
-            self.name("the check", &plan.check)
-                .at_most("the plan of a check", plan.due_us.len(), PLANNED_MAX, "times")
-                .at_most("the problem", plan.problem.len(), TEXT_BYTES_MAX, "bytes");
-        }
-    }
-
     fn put_counts(&mut self, op: &PutCounts) {
         let points = op.objectives.iter().map(|counts| counts.points.len()).sum();
         self.at_most("the command", op.objectives.len(), OBJECTIVES_MAX, "objectives");
@@ -375,6 +356,12 @@ impl FieldChecks {
         self.at_most("the episode", id.len(), EPISODE_BYTES_MAX, "bytes")
     }
 
+    fn accept_rows(&mut self, op: &AcceptRows) {
+        for row in &op.rows {
+            self.name("the name of a prober", &row.prober).id("the spool id", &row.spool_id);
+        }
+    }
+
     fn op(&mut self, op: &Op) {
         match op {
             Op::Tick(_)
@@ -392,15 +379,14 @@ impl FieldChecks {
             Op::StartDrill(op) => self.drill(&op.namespace, &op.probes, op.options.as_ref()),
             Op::AbortDrill(op) => self.drill(&op.namespace, &op.probes, None),
             Op::UnscheduleDrill(op) => self.drill(&op.namespace, &op.probes, None),
+            Op::SwitchRoutes(op) => self.switch_routes(op),
             Op::PushReport(op) => self.push_report(op),
             Op::PlanPushChecks(op) => self.plan_push_checks(op),
             Op::PutCounts(op) => self.put_counts(op),
             Op::PlanPeriods(op) => self.plan_periods(op),
             Op::ApplyResources(op) => self.apply_resources(op),
             Op::FleetChange(op) => self.fleet_change(op),
-            Op::AcceptRows(op) => op.rows.iter().for_each(|row| {
-                self.name("the name of a prober", &row.prober).id("the spool id", &row.spool_id);
-            }),
+            Op::AcceptRows(op) => self.accept_rows(op),
             Op::StartGameDay(op) => self.start_game_day(op),
             Op::NoteGameDay(op) => self.note_game_day(op),
             Op::AbortGameDay(op) => _ = self.resource(&op.namespace, &op.name),

@@ -36,7 +36,7 @@ fn stored() -> BTreeMap<&'static str, Reencode> {
         ReportRow AssignmentSpec HardStateRecord ConfStateRecord ConfChangeRecord RaftEntry
         RaftEntries StateRows SnapshotManifest BackupPart Formation OpenHistoryRecord
         HistorySegmentRecord HistorySweepRecord PastMaintenanceRecord GameDayLaneRecord
-        LogFilesRecord BlindAlertRecord BlindCheckRecord BlindnessRecord PushRecord
+        LogFilesRecord BlindAlertRecord BlindCheckRecord BlindnessRecord PushRecord RouteHoursRecord
         DrillNoticeRecord DrillRecord DrillRunRecord DrillScheduleRecord ExternalAlertsRecord
         ScenarioRecord
     }

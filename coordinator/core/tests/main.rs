@@ -36,6 +36,7 @@ mod reach;
 mod recorded_logs;
 mod rehearsals;
 mod replicated;
+mod route_hours;
 mod routing;
 mod rows;
 mod sickness;

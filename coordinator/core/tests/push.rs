@@ -69,8 +69,12 @@ fn plan(world: &mut World, due_s: &[i64], problem: &str) {
 }
 
 fn report(world: &mut World, signal: JobSignal) {
+    report_run(world, signal, 0);
+}
+
+fn report_run(world: &mut World, signal: JobSignal, run: u64) {
     let (check, id) = (JOB.to_owned(), world.index);
-    let report = PushReport { check, id, signal: signal as i32, message: String::new() };
+    let report = PushReport { check, id, signal: signal as i32, message: String::new(), run };
     world.apply(Op::PushReport(report));
 }
 
@@ -139,7 +143,7 @@ fn alert_of_a_job_names_its_reason_and_stays_true_until_the_next_run() {
     let mut world = with_cron(1, &[1_000, 2_000]);
     let (check, message) = (JOB.to_owned(), "exit status 3: disk full".to_owned());
     let signal = JobSignal::Failure as i32;
-    world.apply(Op::PushReport(PushReport { check, id: 0, signal, message }));
+    world.apply(Op::PushReport(PushReport { check, id: 0, signal, message, run: 0 }));
 
     world.pass(900 * S);
 
@@ -158,10 +162,10 @@ fn no_data_alert_of_a_job_does_not_blame_probers() {
     world.put(vec![slo("all", "job", 0)]);
     world.pass(99 * S);
 
-    lose_leader(&mut world, 2);
+    plan(&mut world, &[], "the secret is missing");
     world.pass(1_000 * S);
 
-    let episode = world.state.episodes.iter().next().expect("an episode");
+    let episode = world.state.episodes.iter().find(|e| e.slo == "all").expect("an episode");
     let summary = words::of(&world.state, episode).summary;
     assert!(summary.starts_with("the last result of job job is unknown"), "{summary}");
 }
@@ -196,27 +200,82 @@ fn report_counts_for_the_cron_time_before_it_or_just_after_it() {
 }
 
 #[test]
-fn silence_is_not_bad_if_the_report_may_have_been_lost() {
-    let (bad, missed) = ("1 good, 1 job_silent", "1 good, 1 not_listening");
-    for (members, at_s, gap_s, wanted) in [
-        (1, 99, 2, missed),
-        (3, 90, 20, missed),
-        (3, 90, 5_000, missed),
+fn report_that_may_have_been_lost_extends_the_wait_and_the_page_says_so() {
+    for (members, at_s, gap_s, paged_at_s, has_doubt) in [
+        (1, 110, 2, 132, true),
+        (3, 90, 20, 130, true),
+        (3, 90, 5_000, 5_110, true),
         // The other members kept the report during the election.
-        (3, 99, 2, bad),
+        (3, 99, 2, 120, false),
         // The job was not due then.
-        (1, 30, 30, bad),
+        (1, 30, 30, 120, false),
     ] {
-        let mut world = with_cron(members, &[100, 1_000, 2_000]);
-        world.pass(at_s * S);
-
-        lose_leader(&mut world, gap_s);
-        world.pass(100 * S);
-
         let case = format!("{members} members, {gap_s} s from second {at_s}");
-        assert_eq!(runs(&world), wanted, "{case}");
-        let verdict = if wanted == bad { Verdict::Down } else { Verdict::Unknown };
-        assert_eq!(world.verdict(JOB), verdict, "{case}");
+        let mut world = with_cron(members, &[100, 2_000, 4_000]);
+        world.pass(at_s * S);
+        lose_leader(&mut world, gap_s);
+        world.pass((paged_at_s - at_s - gap_s - 1) * S);
+        assert_eq!(runs(&world), "1 good", "{case}");
+
+        world.pass(2 * S);
+
+        assert_eq!(runs(&world), "1 good, 1 job_silent", "{case}");
+        let episode = world.state.episodes.iter().next().expect("a page");
+        let text = &words::of(&world.state, episode).annotations["description"];
+        assert_eq!(text.contains("the job may have run"), has_doubt, "{case}: {text}");
+    }
+}
+
+#[test]
+fn regular_restarts_do_not_hide_a_dead_job() {
+    let mut world = world(1, every_minute());
+    for _ in 0..12 {
+        lose_leader(&mut world, 1);
+        world.pass(14 * S);
+    }
+    assert_eq!(pages(&world), 1);
+}
+
+#[test]
+fn frequent_job_whose_report_was_lost_pages_nobody() {
+    for mut world in [world(1, every_minute()), with_cron(1, &[60, 120, 180])] {
+        world.pass(59 * S);
+        lose_leader(&mut world, 2);
+        world.pass(60 * S);
+
+        report(&mut world, JobSignal::Success);
+        world.pass(60 * S);
+
+        assert_eq!(runs(&world), "2 good");
+    }
+}
+
+#[test]
+fn crash_loop_does_not_move_the_deadline() {
+    for has_names in [false, true] {
+        let mut world = with_cron(1, &[1_000]);
+        for run in 1..=41 {
+            report_run(&mut world, JobSignal::Start, run * u64::from(has_names));
+            world.pass(S / 2 - 1);
+        }
+        assert_eq!(runs(&world), "1 good, 1 job_unfinished", "names: {has_names}");
+    }
+}
+
+#[test]
+fn good_run_does_not_hide_a_stuck_one_with_another_name() {
+    for (first, second, wanted) in
+        [(1, 2, "2 good, 1 job_unfinished"), (1, 1, "2 good"), (0, 0, "2 good")]
+    {
+        let mut world = with_cron(1, &[1_000]);
+        report_run(&mut world, JobSignal::Start, first);
+        world.pass(10 * S);
+
+        report_run(&mut world, JobSignal::Start, second);
+        report_run(&mut world, JobSignal::Success, second);
+        world.pass(11 * S);
+
+        assert_eq!(runs(&world), wanted, "{first} and {second}");
     }
 }
 
@@ -225,11 +284,11 @@ fn silence_is_bad_again_one_period_after_an_outage_of_the_cluster() {
     let mut world = world(3, every_minute());
     lose_leader(&mut world, 600);
     world.pass(79 * S);
-    assert_eq!((runs(&world).as_str(), pages(&world)), ("1 good, 1 not_listening", 0));
+    assert_eq!((runs(&world).as_str(), pages(&world)), ("1 good", 0));
 
     world.pass(2 * S);
 
-    assert_eq!(pages(&world), 1);
+    assert_eq!((runs(&world).as_str(), pages(&world)), ("1 good, 1 job_silent", 1));
 }
 
 #[test]
@@ -267,13 +326,13 @@ fn report_that_waited_for_the_election_is_in_time() {
 fn silence_is_not_bad_while_the_token_is_missing() {
     let mut world = world(1, every_minute());
     plan(&mut world, &[], "the secret is missing");
-    world.pass(50 * S);
-    plan(&mut world, &[], "");
 
-    world.pass(31 * S);
+    world.pass(95 * S);
 
     assert_eq!(runs(&world), "1 good, 1 secret_missing");
-    world.pass(60 * S);
+    assert!(world.state.blind_checks.get(JOB).is_some(), "one missed run makes a job blind");
+    plan(&mut world, &[], "");
+    world.pass(80 * S);
     assert_eq!(pages(&world), 1);
 }
 

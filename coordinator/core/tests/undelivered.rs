@@ -118,7 +118,7 @@ fn fire_three_times(world: &mut World) {
 
 #[test]
 fn people_get_the_newest_state_after_an_outage_and_programs_get_all() {
-    let slack = SlackReceiver { url_secret_ref: "slack".to_owned(), proxy: None };
+    let slack = SlackReceiver { url_secret_ref: "slack".to_owned(), ..SlackReceiver::default() };
     let mut people = world(pager(Receiver::Slack(slack)));
     fire_three_times(&mut people);
     let newest = row(&people);

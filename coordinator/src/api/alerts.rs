@@ -6,7 +6,7 @@ use probity_core::alerting::course::Course;
 use probity_core::alerting::holds::{self, Hold};
 use probity_core::alerting::reach::{self, Answers, ReceiverReach, RuleReach};
 use probity_core::alerting::routes::BY_OUTAGE;
-use probity_core::alerting::{AlertSource, incidents, shown_state, words};
+use probity_core::alerting::{AlertSource, hours, incidents, shown_state, words};
 use probity_core::{State, pair_prefix};
 use probity_proto::ResourceKind;
 use probity_proto::v1::*;
@@ -94,7 +94,13 @@ fn deliveries(state: &State, episode: &str) -> Vec<wire::Delivery> {
         grouped_by: text(&row.route).filter(|route| route != BY_OUTAGE),
         covered: row.covered,
     };
-    state.outbox.prefix(&pair_prefix(episode)).map(delivery).collect()
+    let waiting = state.episodes.get(episode).into_iter().flat_map(|e| hours::waiting(state, e));
+    let waiting = waiting.map(|(receiver, _)| wire::Delivery {
+        receiver: receiver.clone(),
+        suppressed: true,
+        ..wire::Delivery::default()
+    });
+    state.outbox.prefix(&pair_prefix(episode)).map(delivery).chain(waiting).collect()
 }
 
 /// Returns the holds that currently delay an episode's notifications. For an open episode without a
@@ -103,7 +109,7 @@ pub(super) fn held_by(state: &State, episode: &EpisodeRecord) -> Vec<wire::Hold>
     if episode.resolved_at_us == 0
         && state.outbox.prefix(&pair_prefix(&episode.id)).next().is_none()
     {
-        return holds::of_episode(state, episode).iter().map(hold).collect();
+        return holds_and_hours(state, episode);
     }
     holds::in_effect(state, episode).iter().map(hold).collect()
 }
@@ -142,7 +148,16 @@ fn would_be_held_by(state: &State, resource: &Resource, rule: &RuleReach) -> Vec
         labels: rule.labels.clone(),
         ..EpisodeRecord::default()
     };
-    holds::of_episode(state, &episode).iter().map(hold).collect()
+    holds_and_hours(state, &episode)
+}
+
+/// The holds of an episode, and the closed route that opens first.
+fn holds_and_hours(state: &State, episode: &EpisodeRecord) -> Vec<wire::Hold> {
+    let closed = hours::waiting(state, episode).into_values().min().map(|wait| wire::Hold {
+        what: format!("the hours of route {}", wait.route),
+        until: time(wait.until_us),
+    });
+    holds::of_episode(state, episode).iter().map(hold).chain(closed).collect()
 }
 
 fn hold(hold: &Hold) -> wire::Hold {

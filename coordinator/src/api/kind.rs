@@ -125,13 +125,19 @@ impl Kind {
                 EpisodeRecord::TABLE,
                 OutboxRecord::TABLE,
                 SilenceRecord::TABLE,
+                RouteHoursRecord::TABLE,
             ]),
             Kind::Episodes => Some(&[EpisodeRecord::TABLE, OutboxRecord::TABLE]),
             Kind::Drills => {
                 Some(&[DrillRecord::TABLE, DrillScheduleRecord::TABLE, Resource::TABLE])
             }
             Kind::Silences => Some(&[SilenceRecord::TABLE]),
-            Kind::Undelivered => Some(&[OutboxRecord::TABLE, Resource::TABLE]),
+            Kind::Undelivered => Some(&[
+                OutboxRecord::TABLE,
+                Resource::TABLE,
+                EpisodeRecord::TABLE,
+                RouteHoursRecord::TABLE,
+            ]),
             Kind::GameDays => Some(&[GameDayRecord::TABLE, FaultRecord::TABLE]),
             Kind::Faults => Some(&[FaultRecord::TABLE]),
             Kind::Events => Some(&[EventRecord::TABLE]),

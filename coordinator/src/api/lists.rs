@@ -6,11 +6,11 @@
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
+use std::ops::Deref;
 use std::sync::Arc;
 
 use probity_api::AsOf;
 use probity_core::alerting::shown_state;
-use probity_core::alerting::undelivered::is_listed;
 use probity_core::annotations::is_note;
 use probity_core::{Key, Record, State, number_key};
 use probity_proto::v1::*;
@@ -23,7 +23,7 @@ use super::kind::Kind;
 use super::page::{Content, Page};
 use super::request::Query;
 use super::scope::Scope;
-use super::{alerts, game_days, incidents};
+use super::{alerts, game_days, incidents, waiting};
 use crate::node::{Live, ProposeError};
 
 /// Builds one page of an API list, such as the list of alerts. It reads the state in short steps,
@@ -129,10 +129,11 @@ impl List {
             Kind::Silences => self.rows(state.silences.after(&self.after), turn, |s| {
                 sees(&s.namespace).then(|| Picked::made(alerts::silence(s)))
             }),
-            Kind::Undelivered => self.rows(state.outbox.after(&self.after), turn, |r| {
-                (sees(&r.namespace) && is_listed(state, r))
-                    .then(|| Picked::made(alerts::undelivered(r)))
-            }),
+            Kind::Undelivered => {
+                self.rows(waiting::after(state, self.after.clone()).map(Box::new), turn, |r| {
+                    sees(&r.namespace).then(|| Picked::made(alerts::undelivered(r)))
+                })
+            }
             Kind::GameDays => self.pick_game_days(state, query, turn),
             Kind::Faults => self.rows(state.faults.after(&self.after), turn, |f| {
                 sees(f.game_day.split('/').next().unwrap_or_default())
@@ -224,14 +225,14 @@ impl List {
     /// Goes through the records in `rows` in key order, and collects those that `pick` accepts.
     /// Returns `true` if it reached the end. Returns `false` if it stopped early, because it has
     /// enough records or `turn` ran out of time.
-    fn rows<'a, R: Record + 'a>(
+    fn rows<R: Record>(
         &mut self,
-        rows: impl Iterator<Item = &'a R>,
+        rows: impl Iterator<Item = impl Deref<Target = R>>,
         turn: &mut TimeSlice,
         pick: impl Fn(&R) -> Option<Picked>,
     ) -> bool {
         for row in rows {
-            if let Some(picked) = pick(row) {
+            if let Some(picked) = pick(&row) {
                 turn.copied(picked.bytes());
                 self.picked.push((row.key().into(), picked));
             }

@@ -46,6 +46,7 @@ pub(crate) mod surroundings;
 mod survey;
 pub(crate) mod timing;
 mod totals;
+mod waiting;
 
 pub(crate) use answer::{Answer, answer, answer_with, objects, slot};
 pub(crate) use convert::rfc3339;

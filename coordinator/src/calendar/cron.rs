@@ -1,7 +1,8 @@
-//! Reads cron patterns and finds their times, for maintenances and push checks.
+//! Reads cron patterns and finds their times, for maintenances and schedules.
 //!
 //! Daylight saving time can skip or repeat a local time. If the clocks jump from 02:00 to 03:00,
-//! then 02:30 means 03:00. If 02:30 occurs twice, the first occurrence counts.
+//! then 02:30 means 03:00. If 02:30 occurs twice, a pattern with one time a day takes the
+//! first, and others take both. Jobs follow Debian's rules instead: see `job_cron.rs`.
 
 use std::cmp::Ordering;
 
@@ -22,12 +23,17 @@ pub(crate) const ZONE_HINT: &str = "expected a name such as Europe/Berlin or UTC
 
 /// Reads a pattern with five fields.
 pub(crate) fn parse(text: &str) -> Result<Cron, String> {
+    parse_with(text, false)
+}
+
+/// Like [`parse`]. With `needs_both_days`, the day of the month and that of the week must match.
+pub(super) fn parse_with(text: &str, needs_both_days: bool) -> Result<Cron, String> {
     let invalid = |why: &str| format!("invalid cron pattern {text:?}: {why}");
     if !is_usual(text) {
         return Err(invalid("a field is empty, or has an unusual character"));
     }
     let parser = CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed);
-    parser.build().parse(text).map_err(|e| invalid(&e.to_string()))
+    parser.dom_and_dow(needs_both_days).build().parse(text).map_err(|e| invalid(&e.to_string()))
 }
 
 /// Finds a time zone in the files of this host.

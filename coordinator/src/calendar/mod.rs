@@ -2,5 +2,7 @@
 //! are files of a host.
 
 pub(crate) mod cron;
+pub(crate) mod job_cron;
 pub mod maintenance;
+pub mod route_hours;
 pub mod slos;

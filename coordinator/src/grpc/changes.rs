@@ -154,6 +154,7 @@ fn parse_request(
     maintenance::resolve_all(&mut parsed, Timestamp::now());
     crate::push::resolve_all(&mut parsed, Timestamp::now());
     crate::game_days::schedules::check_all(&mut parsed, Timestamp::now());
+    crate::route_hours::check_time_zones(&mut parsed);
     crate::status_page::check_time_zones(&mut parsed);
     crate::calendar::slos::check_time_zones(&mut parsed);
     let mut namespaces: BTreeSet<&str> =

@@ -8,6 +8,7 @@ pub(crate) mod maintenance;
 pub(crate) mod periods;
 pub(crate) mod prometheus;
 mod promql_conditions;
+pub(crate) mod route_hours;
 pub(crate) mod traces;
 
 use std::time::{Duration, Instant};

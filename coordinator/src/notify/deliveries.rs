@@ -76,6 +76,12 @@ impl DeliveriesInProgress {
         Some(InProgress { all: self.clone(), receiver: Some(receiver), alerts })
     }
 
+    /// How long the pause of a receiver still lasts.
+    pub(super) fn pause_left(&self, receiver: &ReceiverName) -> Duration {
+        let until = self.lock().pauses.get(receiver).copied();
+        until.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()))
+    }
+
     /// Pauses new deliveries to the receiver of `row` for `time`.
     pub(super) fn pause(&self, row: &OutboxRecord, time: Duration) {
         if !time.is_zero() {
@@ -93,7 +99,7 @@ fn subjects(row: &OutboxRecord) -> impl Iterator<Item = (ReceiverName, String)> 
     std::iter::once(alert_of(row).to_owned()).chain(group).map(|name| (receiver_of(row), name))
 }
 
-fn receiver_of(row: &OutboxRecord) -> ReceiverName {
+pub(super) fn receiver_of(row: &OutboxRecord) -> ReceiverName {
     (row.namespace.clone(), row.receiver.clone())
 }
 

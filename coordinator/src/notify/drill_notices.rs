@@ -74,6 +74,7 @@ async fn send(node: Node, notifier: Notifier, row: OutboxRecord, message: Option
     let Some(_begun) = notifier.in_progress.begin([&row]) else { return };
     let done = if let Some(message) = message {
         notifier.in_progress.pause(&row, kind(&message.lead().receiver).habits().pause);
+        notifier.count_trial(&node, &message).await;
         notifier.deliver(&node, &message).await
     } else {
         let OutboxRecord { episode, receiver, revision, .. } = row;

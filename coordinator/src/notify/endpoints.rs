@@ -6,6 +6,7 @@
 //! result affects the cluster status and the heartbeats to a dead man's switch.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -80,8 +81,9 @@ pub(super) async fn receivers(node: &Node) -> Result<Vec<(ReceiverName, Receiver
 }
 
 impl Endpoints {
-    pub(crate) fn new(secrets: Secrets, egress: Egress) -> Endpoints {
-        let (unreachable, tokens, clocks) = Default::default();
+    pub(crate) fn new(secrets: Secrets, egress: Egress, data_dir: &Path) -> Endpoints {
+        let tokens = Tokens::new(data_dir);
+        let (unreachable, clocks) = Default::default();
         Endpoints { secrets, egress, unreachable, tokens, clocks }
     }
 
@@ -175,9 +177,11 @@ impl Endpoints {
             None => send("").await,
             Some((_, Proof::Password(password))) => send(password).await,
             Some((_, Proof::Token(request))) => {
-                let token = self.tokens.get(request).await?;
-                hidden.add(&token);
-                send(&token).await.inspect_err(|_| self.tokens.forget(request))
+                let sent = send(&self.tokens.get(request, hidden).await?).await;
+                if sent.is_err() {
+                    self.tokens.forget(request).await;
+                }
+                sent
             }
         }
     }
@@ -226,13 +230,21 @@ impl Endpoints {
                 Endpoint::Http(http) => {
                     reachability::connect(&http.egress, &parse_url(&http.url)?, &http.tls).await
                 }
-                Endpoint::Mail(server) => server.try_connect(self.egress.policy).await,
+                Endpoint::Mail(server) => self.connect_mail(server, &hidden).await,
             };
             if result.is_ok() {
                 break;
             }
         }
         result.map_err(|error| hidden.text(error))
+    }
+
+    /// Also gets a token. That finds an expired secret, and keeps a refresh token in use.
+    async fn connect_mail(&self, server: &MailServer, hidden: &Redactor) -> Result<(), String> {
+        if let Some((_, Proof::Token(request))) = &server.login {
+            self.tokens.get(request, hidden).await?;
+        }
+        server.try_connect(self.egress.policy).await
     }
 
     /// Like `check`, but a receiver that failed its last connection test must also pass a new one.

@@ -358,8 +358,11 @@ mod tests {
 
     fn checked(state: &State, switch: &HeartbeatConfig) -> Result<(), String> {
         let stuck = state.outbox.iter().filter_map(|row| stuck_receiver(state, row)).collect();
-        let endpoints =
-            Endpoints::new(Secrets::default(), Policy(AddressPolicy::LoopbackToo).into());
+        let endpoints = Endpoints::new(
+            Secrets::default(),
+            Policy(AddressPolicy::LoopbackToo).into(),
+            "unused".as_ref(),
+        );
         let covered = covered_receivers(state, switch, &UrgentReceivers::of(state), 0)?;
         let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
         runtime.block_on(check_receivers(&covered, switch, &stuck, &endpoints))

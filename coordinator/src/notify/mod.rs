@@ -2,6 +2,7 @@
 //! queues it, puts it into the receiver's format, and delivers it by HTTP or by mail.
 
 pub(crate) mod alertmanager_silences;
+mod budget;
 mod deliveries;
 pub(crate) mod drill_notices;
 pub(crate) mod endpoints;
@@ -16,6 +17,7 @@ mod notification_trace;
 mod notifications;
 pub(crate) mod notifier;
 mod page_file;
+mod private_file;
 mod queue;
 pub(crate) mod reachability;
 mod reached;
@@ -24,6 +26,7 @@ mod receiver_clocks;
 pub(crate) mod receiver_events;
 pub(crate) mod receiver_secrets;
 pub(crate) mod receivers;
+mod refresh_token;
 pub(crate) mod relay;
 mod retries;
 mod signature;

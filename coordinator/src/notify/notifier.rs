@@ -2,14 +2,13 @@
 //! can recognise a repeat, and a resolve is never lost (rule R4). The outcome of each attempt is
 //! committed to the replicated state.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use probity_core::alerting::{outbox, senders};
 use probity_core::{Rule, State};
 use probity_otel::Otel;
-use probity_proto::receiver_kind::Audience;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_rpc::redact::Redactor;
@@ -19,14 +18,15 @@ use tokio_util::task::TaskTracker;
 use tonic::Status;
 use tracing::{Instrument, Span};
 
-use super::deliveries::{DeliveriesInProgress, InProgress};
+use super::budget::{Balance, Balances};
+use super::deliveries::{DeliveriesInProgress, InProgress, receiver_of};
 use super::endpoints::Endpoints;
 use super::failure::Failure;
 use super::notification_trace::Attempt;
 use super::queue::{self, Batch, Due};
 use super::reachability::ReceiverName;
 use super::reached::{Progress, Reached};
-use super::receivers::{Accepted, Notification, kind, message};
+use super::receivers::{Accepted, Habits, Notification, kind, message};
 use super::{notifications, relay, retries};
 use crate::api;
 use crate::config::{CoordinatorConfig, LinkConfig};
@@ -34,8 +34,7 @@ use crate::node::{Live, Node};
 
 /// The due notifications of one receiver.
 struct Queue {
-    takes_digests: bool,
-    pause: Duration,
+    habits: Habits,
     due: Vec<Due>,
 }
 
@@ -48,6 +47,7 @@ pub(crate) struct Notifier {
     /// For calls to other members.
     pub(super) tls: Option<TlsFiles>,
     reached: Reached,
+    balances: Balances,
     tasks: TaskTracker,
     otel: Otel,
 }
@@ -60,6 +60,7 @@ impl Notifier {
             tls: config.tls.clone(),
             in_progress: DeliveriesInProgress::default(),
             reached: Reached::default(),
+            balances: Balances::default(),
             tasks: TaskTracker::new(),
             otel: config.otel.clone(),
         }
@@ -88,6 +89,11 @@ impl Notifier {
                 let span = attempts.first().map_or_else(Span::none, |first| first.span.clone());
                 let mut done = notifier.deliver(&node, &notification).instrument(span).await;
                 begun.answered();
+                if done.iter().all(|done| !done.delivered) {
+                    notifier
+                        .balances
+                        .change(&receiver_of(&notification.lead().row), Balance::refund);
+                }
                 for ((attempt, (row, episode)), done) in
                     attempts.into_iter().zip(notification.alerts()).zip(&mut done)
                 {
@@ -114,25 +120,61 @@ impl Notifier {
                 && let Some((receiver, _)) = notifications::receiver(state, row)
             {
                 let queue = all.entry((row.namespace.clone(), row.receiver.clone()));
-                let queue = queue.or_insert_with(|| Queue {
-                    takes_digests: receiver.audience() == Audience::Readers,
-                    pause: kind(receiver).habits().pause,
-                    due: Vec::new(),
-                });
+                let queue = queue
+                    .or_insert_with(|| Queue { habits: kind(receiver).habits(), due: Vec::new() });
                 queue.due.extend(notifications::due(state, row));
             }
         };
         let queues = api::fold(node, |state| &state.outbox, BTreeMap::new(), add).await;
         let mut begun = Vec::new();
-        for Queue { takes_digests, pause, due } in queues.unwrap_or_default().into_values() {
-            for batch in queue::plan(due, takes_digests, now) {
+        self.balances.forget_full(now);
+        for (name, Queue { habits, due }) in queues.unwrap_or_default() {
+            if !self.in_progress.pause_left(&name).is_zero() {
+                continue;
+            }
+            let batches = match habits.budget {
+                Some(budget) => {
+                    Vec::from_iter(self.balance(node, &name, budget).await.plan(due, now))
+                }
+                None => queue::plan(due, false, now),
+            };
+            for batch in batches {
                 let rows = || batch.iter().flatten().map(|due| &due.row);
                 let Some(delivery) = self.in_progress.begin(rows()) else { break };
-                rows().take(1).for_each(|row| self.in_progress.pause(row, pause));
+                rows().take(1).for_each(|row| self.in_progress.pause(row, habits.pause));
+                self.balances.change(&name, |balance| balance.spend_on(&batch, now));
                 begun.push((batch, delivery));
             }
         }
         begun
+    }
+
+    /// Returns the balance of a receiver. A new leader reads the last messages from the outbox.
+    async fn balance(&self, node: &Node, name: &ReceiverName, budget: MessageBudget) -> Balance {
+        if let Some(balance) = self.balances.get(name, budget) {
+            return balance;
+        }
+        let (namespace, receiver) = name.clone();
+        let add = move |sent: &mut BTreeSet<i64>, _: &State, _: &Live<'_>, row: &OutboxRecord| {
+            if row.receiver == receiver && row.namespace == namespace {
+                sent.extend([row.first_delivered_at_us, row.delivered_at_us]);
+            }
+        };
+        let sent = api::fold(node, |state| &state.outbox, BTreeSet::new(), add).await;
+        let balance = Balance::new(budget, &sent.unwrap_or_default());
+        self.balances.put(name.clone(), balance);
+        balance
+    }
+
+    /// Counts a test or a drill in the budget of its receiver. These never use up the reserve.
+    pub(super) async fn count_trial(&self, node: &Node, message: &Notification) {
+        let Some(budget) = kind(&message.lead().receiver).habits().budget else { return };
+        let name = receiver_of(&message.lead().row);
+        let mut balance = self.balance(node, &name, budget).await;
+        if balance.spare(node.now_us()) > 0 {
+            balance.spend(node.now_us());
+            self.balances.put(name, balance);
+        }
     }
 
     pub(crate) async fn finish(&self) {
@@ -252,8 +294,10 @@ impl Notifier {
             ..OutboxRecord::default()
         };
         let Some(_begun) = self.in_progress.begin([&row]) else {
+            let seconds = self.in_progress.pause_left(&receiver_of(&row)).as_secs().max(9) + 1;
             return Err(Status::resource_exhausted(format!(
-                "{} does not answer earlier notifications, or needs a pause; try again in 10 s",
+                "{} does not answer earlier notifications, or needs a pause; try again in \
+                 {seconds} s",
                 row.receiver
             )));
         };
@@ -262,6 +306,7 @@ impl Notifier {
             move |state: &State, _: &Live<'_>| notifications::test(state, row, &links, now_us);
         let delivery = node.query(look).await.map_err(Status::from)?;
         let delivery = delivery.ok_or_else(|| Status::not_found("the receiver was deleted"))?;
+        self.count_trial(node, &delivery).await;
         let begun_at = Instant::now();
         let done = self.deliver(node, &delivery).await.pop().unwrap_or_default();
         Ok(TestReceiverReply {

@@ -2,14 +2,15 @@
 //!
 //! The disk may be the very problem. So a failed or hanging write never stops a page.
 
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use probity_proto::v1::QuorumPages;
 use prost::Message;
 use tokio::task::JoinHandle;
+
+use super::private_file;
 
 const NAME: &str = "no-quorum";
 /// How long a page waits for its write.
@@ -45,7 +46,7 @@ impl PageFile {
     pub(super) async fn store(&mut self, pages: QuorumPages) {
         if self.writing.is_none() && pages != self.content && self.retry_at <= Instant::now() {
             let path = self.path.clone();
-            let work = move || write(&path, &pages).map(|()| pages);
+            let work = move || private_file::write(&path, &pages.encode_to_vec()).map(|()| pages);
             self.writing = Some(tokio::task::spawn_blocking(work));
         }
         let Some(writing) = &mut self.writing else { return };
@@ -60,14 +61,4 @@ impl PageFile {
             }
         }
     }
-}
-
-fn write(path: &Path, pages: &QuorumPages) -> io::Result<()> {
-    let unfinished = path.with_extension("unfinished");
-    let mut options = std::fs::OpenOptions::new();
-    let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(&unfinished)?;
-    file.write_all(&pages.encode_to_vec())?;
-    file.sync_all()?;
-    std::fs::rename(unfinished, path)?;
-    std::fs::File::open(path.with_file_name("."))?.sync_all()
 }

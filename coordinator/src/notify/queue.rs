@@ -78,7 +78,7 @@ fn topic(unit: &Unit) -> (u64, String) {
 
 /// Returns the next messages for one receiver, the most important first.
 pub(super) fn plan(queue: Vec<Due>, takes_digests: bool, now_us: i64) -> Vec<Batch> {
-    let mut queue = ordered(units(queue));
+    let mut queue = ordered(units(queue, false));
     let Some(says) = queue.first().map(|unit| unit[0].says()) else { return Vec::new() };
     let is_alike = |unit: &Unit| unit[0].says() == says;
     if takes_digests && queue.iter().filter(|unit| is_alike(unit)).count() > SHORT_MAX {
@@ -88,12 +88,20 @@ pub(super) fn plan(queue: Vec<Due>, takes_digests: bool, now_us: i64) -> Vec<Bat
     queue.into_iter().map(by_source).collect()
 }
 
-fn units(mut queue: Vec<Due>) -> Vec<Unit> {
+/// Returns one message with the most important notification, and all that say the same.
+pub(super) fn plan_one(queue: Vec<Due>) -> Option<Batch> {
+    let queue = ordered(units(queue, true));
+    let says = queue.first()?[0].says();
+    Some(by_source(queue.into_iter().flatten().filter(|due| due.says() == says).collect()))
+}
+
+fn units(mut queue: Vec<Due>, is_one_message: bool) -> Vec<Unit> {
     // The episodes of one alert keep their order, unless they share a message.
     queue.sort_by(|a, b| (alert_of(&a.row), a.number).cmp(&(alert_of(&b.row), b.number)));
     queue.dedup_by(|later, first| {
         let group = first.row.group;
-        let is_shared = group != 0 && (later.row.group, later.says()) == (group, first.says());
+        let is_together = is_one_message || group != 0 && later.row.group == group;
+        let is_shared = is_together && later.says() == first.says();
         alert_of(&later.row) == alert_of(&first.row) && !is_shared
     });
     queue.sort_by_key(|due| (!due.is_urgent, !due.leads_incident, due.number));

@@ -140,13 +140,14 @@ impl Reader<'_> {
             ("grant_type", grant),
             ("client_id", &oauth2.client_id),
             ("client_secret", &secret(&oauth2.client_secret_ref).await?),
-            ("refresh_token", &refresh_token),
             ("scope", &oauth2.scopes.join(" ")),
         ];
         let fields = fields.iter().filter(|(_, value)| !value.is_empty());
         let form: Vec<String> = fields.map(|(name, v)| format!("{name}={}", encode(v))).collect();
         let endpoint =
             self.http(HttpAddress::new(Url::Open(oauth2.token_url.clone()), None)).await?;
-        Ok(TokenRequest { endpoint, form: form.join("&") })
+        let EmailOAuth2 { token_url, client_id, refresh_token_secret_ref, .. } = oauth2;
+        let account = format!("{token_url}\n{client_id}\n{refresh_token_secret_ref}");
+        Ok(TokenRequest { endpoint, form: form.join("&"), account, refresh_token })
     }
 }

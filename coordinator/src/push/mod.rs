@@ -2,6 +2,7 @@
 //!
 //! `web/push.rs` receives the reports of jobs, and `probity_core::push` turns them into runs.
 
+pub(crate) mod call;
 pub(crate) mod commit;
 pub(crate) mod plan;
 mod schedule;

@@ -2,9 +2,8 @@
 
 use std::collections::HashMap;
 
-use croner::Cron;
-use jiff::tz::TimeZone;
-use jiff::{SignedDuration, Timestamp};
+use jiff::civil::Date;
+use jiff::{SignedDuration, Timestamp, ToSpan};
 use probity_core::bounds::PLANNED_MAX;
 use probity_proto::lower;
 use probity_proto::v1::PushCheck;
@@ -12,12 +11,13 @@ use probity_proto::v1::resource::Spec;
 use probity_resources::Parsed;
 
 use crate::calendar::cron::{self, SEARCHED_YEARS};
+use crate::calendar::job_cron::JobCron;
 
 /// Validation stops when the parsed files have this many problems.
 const PROBLEMS_MAX: usize = 100;
-/// The last second before the year 2024. The average interval of a pattern is measured in that leap
-/// year, so that applying a probe again never changes it.
-const BEFORE_SAMPLE_YEAR: Timestamp = Timestamp::constant(1_704_067_199, 0);
+/// The average interval of a pattern is measured in this leap year, so that applying a probe again
+/// never changes it.
+const SAMPLE_YEAR: Date = Date::constant(2024, 1, 1);
 const SAMPLE_DAYS: i32 = 366;
 const DAY: SignedDuration = SignedDuration::from_hours(24);
 
@@ -49,11 +49,11 @@ pub fn resolve_all(parsed: &mut Parsed, now: Timestamp) {
 fn validate(
     push: &PushCheck,
     now: Timestamp,
-) -> Result<Cron, (&'static str, String, &'static str)> {
-    let cron = cron::parse(&push.cron).map_err(|why| ("spec.push.cron", why, cron::HINT))?;
+) -> Result<JobCron, (&'static str, String, &'static str)> {
+    let cron = JobCron::parse(&push.cron).map_err(|why| ("spec.push.cron", why, cron::HINT))?;
     let zone =
         cron::zone(&push.time_zone).map_err(|why| ("spec.push.timeZone", why, cron::ZONE_HINT))?;
-    if cron::times_after(&cron, now.to_zoned(zone)).next().is_none() {
+    if cron.times_after(now, &zone).next().is_none() {
         let text = &push.cron;
         let message =
             format!("the time {text:?} does not occur in the next {SEARCHED_YEARS} years");
@@ -62,25 +62,17 @@ fn validate(
     Ok(cron)
 }
 
-/// A pattern has the same times on each day that it selects. So one day is counted in full, and of
-/// the others only the first time is searched.
-fn average_interval_us(cron: &Cron) -> u64 {
-    let times_of_day = |day: i32| {
-        let before = BEFORE_SAMPLE_YEAR + DAY * day;
-        cron::times_after(cron, before.to_zoned(TimeZone::UTC))
-            .take_while(move |t| *t <= before + DAY)
-    };
-    let days: Vec<i32> =
-        (0..SAMPLE_DAYS).filter(|day| times_of_day(*day).next().is_some()).collect();
-    let per_day = days.first().map_or(0, |day| times_of_day(*day).count());
-    (DAY * SAMPLE_DAYS).as_micros() as u64 / (days.len() * per_day).max(1) as u64
+fn average_interval_us(cron: &JobCron) -> u64 {
+    let year = SAMPLE_YEAR.series(1.day()).take(SAMPLE_DAYS as usize);
+    let runs = year.filter(|date| cron.runs_on(*date)).count() * cron.times_of_day.len();
+    (DAY * SAMPLE_DAYS).as_micros() as u64 / runs.max(1) as u64
 }
 
 /// Returns the next times after `after_us` at which a report is due.
 pub(super) fn due_times_us(push: &PushCheck, after_us: i64) -> Result<Vec<i64>, String> {
-    let (cron, zone) = (cron::parse(&push.cron)?, cron::zone(&push.time_zone)?);
+    let (cron, zone) = (JobCron::parse(&push.cron)?, cron::zone(&push.time_zone)?);
     let after = Timestamp::from_second(after_us / 1_000_000).map_err(|e| e.to_string())?;
-    let times = cron::times_after(&cron, after.to_zoned(zone));
+    let times = cron.times_after(after, &zone);
     Ok(times.take(PLANNED_MAX).map(Timestamp::as_microsecond).collect())
 }
 
@@ -100,7 +92,7 @@ mod tests {
             ("0 9 * * MON-FRI", 366 * 86_400 / 262),
             ("59 23 31 12 *", 366 * 86_400),
         ] {
-            let cron = cron::parse(pattern).expect("a pattern");
+            let cron = JobCron::parse(pattern).expect("a pattern");
             assert_eq!(average_interval_us(&cron) / 1_000_000, seconds, "{pattern}");
         }
     }
@@ -145,7 +137,7 @@ mod tests {
             let file = SourceFile { name: "a.yaml".to_owned(), text };
             let mut parsed = probity_resources::parse(&[file], "default");
 
-            resolve_all(&mut parsed, BEFORE_SAMPLE_YEAR);
+            resolve_all(&mut parsed, Timestamp::UNIX_EPOCH);
 
             let [problem] = &parsed.problems[..] else { panic!("{spec}: {:?}", parsed.problems) };
             assert_eq!(problem.path, format!("spec.{path}"), "{spec}");

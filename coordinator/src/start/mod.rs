@@ -250,7 +250,7 @@ impl Common {
             proxy.is_trusted = true;
             egress.proxy = Some(Arc::new(proxy));
         }
-        let endpoints = Endpoints::new(secrets.clone(), egress.clone());
+        let endpoints = Endpoints::new(secrets.clone(), egress.clone(), &config.data_dir);
         let notifier = Notifier::new(endpoints.clone(), config);
         let tokens = Tokens::new(secrets.clone());
         let prometheus = Client::new(secrets.clone(), egress.clone());
@@ -338,6 +338,7 @@ impl Member {
         self.spawn(leader::periods::run(node.clone(), stop.clone()));
         let prometheus = clients.prometheus.clone();
         self.spawn(leader::prometheus::feeder::run(node.clone(), prometheus, stop.clone()));
+        self.spawn(leader::route_hours::run(node.clone(), stop.clone()));
         self.spawn(push::plan::run(node.clone(), tokens.clone(), stop.clone()));
         self.spawn(alertmanager_silences::run(node.clone(), endpoints.clone(), stop.clone()));
         if let Some(pods) = &config.kubernetes {

@@ -4,15 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use jiff::tz::TimeZone;
+use probity_core::alerting::course::Course;
 use probity_core::alerting::incidents::{self, Incident};
 use probity_core::alerting::outage::Status;
 use probity_core::verdict::{self, Finding};
 use probity_core::{State, checks, maintenance, news, pair_prefix, resource_key};
 use probity_pages::public::{News, NewsEditor, PlannedWork, PublicStatus, Service, ServiceState};
-use probity_proto::ResourceKind;
 use probity_proto::times::MINUTE_US;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
+use probity_proto::{ResourceKind, key, severity};
 
 use super::config::{Page, StatusPageConfig, probes};
 use super::days;
@@ -113,6 +114,19 @@ fn goes_on(state: &State, incident: &Incident<'_>) -> bool {
     incident.resolved_at_us().is_none() && incident.outage(state).is_none_or(|o| !is_over(o.status))
 }
 
+/// Whether an episode is an urgent alert about bad or slow runs, and its outage is not over.
+fn pages_now(episode: &EpisodeRecord) -> bool {
+    episode.is_acute() && episode.outage.is_some() && severity::is_urgent(episode.severity_text())
+}
+
+/// An edit of a probe changes nothing for users, so the page keeps the verdict until the next one.
+fn shown_verdict(state: &State, check: &CheckRecord) -> Verdict {
+    let awaits_runs = check.verdict() == Verdict::Unknown
+        && state.blind_checks.get(&check.check).is_none()
+        && maintenance::pause_of(state, &check.namespace, &check.probe).is_none();
+    if awaits_runs { check.verdict_before_edit() } else { check.verdict() }
+}
+
 /// Returns a probe's status for the status page, such as working or down.
 ///
 /// A target can be up and still be unreachable from some zones. This function adds those zones to
@@ -121,8 +135,9 @@ fn probe_state(state: &State, probe: (&str, &str), broken: &mut BTreeSet<String>
     let (namespace, name) = probe;
     let (mut up, mut down, mut is_cut_off) = (0, 0, false);
     for (i, check) in checks::records_of_probe(state, namespace, name).enumerate() {
-        up += usize::from(check.verdict() == Verdict::Up);
-        down += usize::from(check.verdict() == Verdict::Down);
+        let verdict = shown_verdict(state, check);
+        up += usize::from(verdict == Verdict::Up);
+        down += usize::from(verdict == Verdict::Down);
         if i >= TARGETS_IN_DETAIL || check.verdict() == Verdict::Down {
             continue;
         }
@@ -135,8 +150,10 @@ fn probe_state(state: &State, probe: (&str, &str), broken: &mut BTreeSet<String>
     }
     let resource = state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, name));
     let is_planned = resource.is_some_and(|r| maintenance::running_for(state, r).next().is_some());
+    let mut episodes = state.episodes.prefix(&key::prefix(&[namespace]));
+    let pages = episodes.any(|e| pages_now(e) && news::probe_of(state, e) == Some(name));
     match (up, down) {
-        (1.., 0) if !is_cut_off => ServiceState::Working,
+        (1.., 0) if !is_cut_off && !pages => ServiceState::Working,
         _ if is_planned => ServiceState::Maintenance,
         (0, 0) if !is_cut_off => ServiceState::Unknown,
         (0, 1..) => ServiceState::Down,

@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use axum::Router;
-use axum::body::{Body, to_bytes};
+use axum::body::Body;
 use axum::extract::State;
-use axum::http::{StatusCode, Uri, header};
+use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use probity_core::bounds::PUSH_MESSAGE_BYTES_MAX;
@@ -19,17 +19,19 @@ use probity_proto::text::is_active;
 use probity_proto::v1::{JobSignal, PushReport};
 use probity_rpc::redact::{self, HIDDEN};
 use tokio::sync::Semaphore;
+use tokio_stream::StreamExt;
 use tonic::Code;
 
 use crate::auth::forward::Forward;
 use crate::node::Node;
+use crate::push::call::{Call, is_preview};
 use crate::push::commit::commit;
 use crate::push::tokens::Tokens;
 
 /// The prefix of all paths. The token follows it.
 pub(super) const PATH: &str = "/push/";
-/// Size limit for the body of a report, which usually is the output of the job.
-const BODY_BYTES_MAX: usize = 1 << 20;
+/// Time limit for the body of a report, which usually is the output of the job.
+const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Only the end of a body is searched for secrets. It is much longer than the part that is kept.
 const SEARCHED_BYTES: usize = 16 << 10;
 /// Maximum number of bodies that are read at the same time.
@@ -81,7 +83,7 @@ pub(super) fn router<S: Clone + Send + Sync + 'static>(
 ) -> Router<S> {
     let bodies = Arc::new(Semaphore::new(BODIES_MAX));
     let inbox = Inbox { node, forward, tokens, rates: Arc::default(), bodies };
-    Router::new().route("/push/{*rest}", get(receive).post(receive)).with_state(inbox)
+    Router::new().route("/push/{*rest}", get(receive).post(receive).put(receive)).with_state(inbox)
 }
 
 /// Why a report is not accepted.
@@ -89,7 +91,8 @@ pub(super) fn router<S: Clone + Send + Sync + 'static>(
 enum Rejection {
     UnknownToken,
     UnknownSignal,
-    TooLarge,
+    Preview,
+    PostOnly,
     TooOften,
     Unavailable,
 }
@@ -106,9 +109,14 @@ impl IntoResponse for Rejection {
                     "expected /start, /fail or an exit status from 0 to 255 after the token\n";
                 (StatusCode::BAD_REQUEST, why).into_response()
             }
-            Rejection::TooLarge => {
-                let why = "the body is incomplete or larger than 1 MiB: send only its end\n";
-                (StatusCode::PAYLOAD_TOO_LARGE, why).into_response()
+            Rejection::Preview => {
+                let why = "a link preview is not a report: use POST, or another User-Agent\n";
+                (StatusCode::FORBIDDEN, why).into_response()
+            }
+            Rejection::PostOnly => {
+                let why = "this push check has postOnly: use POST\n";
+                (StatusCode::METHOD_NOT_ALLOWED, [(header::ALLOW, "POST, PUT")], why)
+                    .into_response()
             }
             Rejection::TooOften => {
                 (StatusCode::TOO_MANY_REQUESTS, again, "too many requests\n").into_response()
@@ -123,19 +131,27 @@ impl IntoResponse for Rejection {
 
 async fn receive(
     State(inbox): State<Inbox>,
+    method: Method,
     uri: Uri,
+    headers: HeaderMap,
     body: Body,
 ) -> Result<&'static str, Rejection> {
     let rest = uri.path().strip_prefix(PATH).unwrap_or_default().trim_end_matches('/');
     let (token, suffix) = rest.split_once('/').unwrap_or((rest, ""));
     let (signal, exit_status) = parse_signal(suffix).ok_or(Rejection::UnknownSignal)?;
+    if method.is_safe() && is_preview(&headers) {
+        return Err(Rejection::Preview);
+    }
     let check = inbox.admit(token).await?;
-    let message = {
-        let _slot = inbox.bodies.acquire().await.map_err(|_| Rejection::Unavailable)?;
-        let body = to_bytes(body, BODY_BYTES_MAX).await.map_err(|_| Rejection::TooLarge)?;
-        message(exit_status, &body, token)
-    };
-    let report = PushReport { check, id: rand::random(), signal: signal as i32, message };
+    if method.is_safe() && inbox.is_post_only(check.clone()).await? {
+        return Err(Rejection::PostOnly);
+    }
+    let mut output = inbox.read_end(body).await;
+    let of_path = if suffix.is_empty() { None } else { Some(signal) };
+    let Call { signal, text, run } = Call::read(of_path, uri.query().unwrap_or_default(), &output);
+    output.extend(text.bytes());
+    let message = message(exit_status, &output, token);
+    let report = PushReport { check, id: rand::random(), signal: signal as i32, message, run };
     match commit(&inbox.node, &inbox.forward, report).await {
         Ok(()) => Ok("OK"),
         Err(status) if status.code() == Code::NotFound => Err(Rejection::UnknownToken),
@@ -144,6 +160,33 @@ async fn receive(
 }
 
 impl Inbox {
+    /// Returns the end of a body. If the body breaks off or is too slow, the report still counts.
+    async fn read_end(&self, body: Body) -> Vec<u8> {
+        let mut end = Vec::new();
+        let read = async {
+            let _slot = self.bodies.acquire().await.ok()?;
+            let mut chunks = body.into_data_stream();
+            while let Some(chunk) = chunks.next().await {
+                end.extend_from_slice(&chunk.ok()?);
+                end.drain(..end.len().saturating_sub(SEARCHED_BYTES));
+            }
+            Some(())
+        };
+        if tokio::time::timeout(BODY_TIMEOUT, read).await != Ok(Some(())) {
+            // The last word may be half of a secret, which would not be recognised.
+            end.truncate(end.iter().rposition(u8::is_ascii_whitespace).unwrap_or(0));
+        }
+        end
+    }
+
+    async fn is_post_only(&self, check: String) -> Result<bool, Rejection> {
+        let found = self.node.query(move |state, _| {
+            let spec = state.checks.get(&check).and_then(probity_core::push::spec_of);
+            spec.is_some_and(|spec| spec.post_only)
+        });
+        found.await.map_err(|_| Rejection::Unavailable)
+    }
+
     /// Returns the check of a token, if its rate allows another request.
     async fn admit(&self, token: &str) -> Result<String, Rejection> {
         let check = self.find(token).await?;
@@ -182,7 +225,7 @@ fn parse_signal(suffix: &str) -> Option<(JobSignal, Option<u8>)> {
 /// output usually has its error.
 fn message(exit_status: Option<u8>, body: &[u8], token: &str) -> String {
     let end = String::from_utf8_lossy(&body[body.len().saturating_sub(SEARCHED_BYTES)..]);
-    let end = redact::for_log(&end).replace(token, HIDDEN);
+    let end = redact::for_log(&without_colours(&end)).replace(token, HIDDEN);
     let words = end.split(|c: char| c.is_whitespace() || is_active(c)).filter(|w| !w.is_empty());
     let line = words.collect::<Vec<_>>().join(" ");
     let mut message = exit_status.map(|status| format!("exit status {status}")).unwrap_or_default();
@@ -196,6 +239,17 @@ fn message(exit_status: Option<u8>, body: &[u8], token: &str) -> String {
     let cut = line.len() - (PUSH_MESSAGE_BYTES_MAX - message.len());
     let start = (cut..).find(|at| line.is_char_boundary(*at)).unwrap_or(line.len());
     message + &line[start..]
+}
+
+/// Removes the control sequences of a terminal, such as `ESC [1;31m`.
+fn without_colours(text: &str) -> String {
+    let mut parts = text.split("\x1b[");
+    let mut plain = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let rest = part.trim_start_matches(|c| (' '..='?').contains(&c));
+        plain += rest.strip_prefix(|c| ('@'..='~').contains(&c)).unwrap_or(rest);
+    }
+    plain
 }
 
 #[cfg(test)]
@@ -222,7 +276,7 @@ mod tests {
     #[test]
     fn message_is_one_line_with_the_end_of_the_output_and_without_the_token() {
         let token = "0123456789abcdef";
-        let body = format!("+ curl /push/{token}/start\n\x1b disk full\r\n");
+        let body = format!("+ curl /push/{token}/start\n\x1b \x1b[1;31mdisk\x1b[0m full\r\n");
         let wanted = "exit status 2: + curl /push/[secret]/start disk full";
         assert_eq!(message(Some(2), body.as_bytes(), token), wanted);
         let long = message(Some(2), ("ä".repeat(20_000) + " end").as_bytes(), token);

@@ -226,7 +226,7 @@ pub struct Undelivered {
     pub episode: String,
     /// The news in the notification.
     pub event: NotificationEvent,
-    /// Why the last attempt failed.
+    /// Why the last attempt failed, or what the notification waits for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The status of the receiver's last answer.

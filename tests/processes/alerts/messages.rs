@@ -17,13 +17,13 @@ const SLACK: &str = "/services/T0/B0/x";
 const PAGERDUTY: &str = "/v2/enqueue";
 const TOKEN: &str = "K9vTq2LmXw81";
 
-fn document(kind: &str, metadata: &str, spec: &str) -> String {
+pub(super) fn document(kind: &str, metadata: &str, spec: &str) -> String {
     format!(
         "apiVersion: probity/v1\nkind: {kind}\nmetadata: {{{metadata}}}\nspec: {{{spec}}}\n---\n"
     )
 }
 
-fn probe(metadata: &str, spec: &str) -> String {
+pub(super) fn probe(metadata: &str, spec: &str) -> String {
     let often = "interval: 1s, timeout: 900ms, alerts: [{downFor: 1s}]";
     document("Probe", metadata, &format!("{often}, {spec}"))
 }
@@ -223,17 +223,52 @@ fn mail_logs_in_with_a_token_and_opsgenie_reports_a_later_failure() {
     inbox.answer("/token", &json!({"access_token": "revoked-token", "expires_in": 3_600}));
     let refused = test("mail");
     inbox.answer("/token", &json!({"access_token": "mail-token", "expires_in": 3_600}));
+    // The regular check may have fetched the revoked token again.
+    wait_for("a mail", || (test("mail").code == 0).then_some(()));
+    let fetched = inbox.all().len();
     let codes = [test("mail").code, test("mail").code];
 
     assert!(refused.out.contains("the login failed"), "{refused:?}");
-    assert_eq!((codes, mailbox.all().len()), ([0, 0], 2));
+    assert_eq!((codes, mailbox.all().len()), ([0, 0], 3));
     let forms: Vec<String> = inbox.all().into_iter().map(|one| one.text).collect();
     let form = "grant_type=client_credentials&client_id=app&client_secret=s3cret%26more&scope=mail";
-    assert_eq!(forms, [form; 2], "only a token that works is kept");
+    assert_eq!(forms, vec![form; fetched], "a token that works is kept");
 
     inbox.answer("/v2/alerts", &json!({"requestId": "r1"}));
     let outcome = json!({"data": {"isSuccess": false, "status": "Integration is disabled"}});
     inbox.answer("/v2/alerts/requests/r1", &outcome);
     let said = test("genie");
     assert!(said.code == 1 && said.out.contains("Integration is disabled"), "{said:?}");
+}
+
+#[test]
+fn new_refresh_token_survives_a_restart_and_the_check_finds_a_refusal() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let issuer = Recorder::answering(|request| match request.body.ends_with(b"=first-token") {
+        true => {
+            Response::new(200, r#"{"access_token": "mail-token", "refresh_token": "next-token"}"#)
+        }
+        false => Response::new(401, "the client of next-token has expired"),
+    });
+    let secrets = [("client", "s3cret".to_owned()), ("refresh", "first-token".to_owned())];
+    let mut cluster = start_with_secrets(dir.path(), &secrets);
+    let email = format!(
+        "email: {{server: '127.0.0.1:{}', from: me@example.com, to: [a@example.com], auth: \
+         {{oauth2: {{username: probity, tokenUrl: 'http://{}/', clientId: app, clientSecret: \
+         {{secretRef: client}}, refreshToken: {{secretRef: refresh}}}}}}}}",
+        free_ports(1)[0],
+        issuer.address
+    );
+    cluster.client.apply(dir.path(), &receiver("mail", &email));
+    cluster.client.run(&["receiver", "test", "mail"]);
+
+    cluster.server(0).kill9();
+    cluster.run(0);
+
+    let status = wait_for("the refusal", || {
+        Some(cluster.client.run(&["status"]).out).filter(|out| out.contains("has expired"))
+    });
+    assert!(!status.contains("next-token"), "{status}");
+    let last = String::from_utf8(issuer.requests().pop().expect("a request").body).expect("a form");
+    assert!(last.ends_with("&refresh_token=next-token"), "{last}");
 }

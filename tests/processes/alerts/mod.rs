@@ -11,4 +11,5 @@ mod messages;
 mod probe_alerts;
 mod reach;
 mod receivers;
+mod waiting;
 mod warnings;

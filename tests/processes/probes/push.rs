@@ -49,7 +49,7 @@ fn job_reports_to_any_coordinator_and_across_a_killed_leader() {
         .client
         .apply(dir.path(), &resources("cron: 0 2 29 2 *, timeZone: UTC, grace: 1h", &pager));
     let large = dir.path().join("large");
-    std::fs::write(&large, vec![b'x'; (1 << 20) + 1]).expect("a file");
+    std::fs::write(&large, vec![b'x'; 3 << 20]).expect("a file");
     let (large, output) = (format!("@{}", large.display()), format!("{TOKEN}: disk full"));
 
     for (member, suffix, options, wanted) in [
@@ -58,8 +58,10 @@ fn job_reports_to_any_coordinator_and_across_a_killed_leader() {
         (2, "/0", &["-X", "POST"], "200"),
         (0, "x", &[], "404"),
         (1, "/256", &[], "400"),
-        (2, "", &["-X", "PUT"], "405"),
-        (0, "", &["--data-binary", &large], "413"),
+        (2, "", &["-X", "DELETE"], "405"),
+        (2, "", &["-A", "Slackbot-LinkExpanding 1.0"], "403"),
+        (2, "?status=down", &["-X", "PUT"], "200"),
+        (0, "/fail", &["--data-binary", &large], "200"),
         (1, "/3", &["-d", &output], "200"),
     ] {
         let got = curl(&cluster, member, &format!("{TOKEN}{suffix}"), options);
@@ -67,7 +69,7 @@ fn job_reports_to_any_coordinator_and_across_a_killed_leader() {
     }
 
     let probe = status(&cluster, "the next time", |s| s["push"]["expectedAt"].is_string());
-    assert_eq!((&probe["runs"]["good"], &probe["runs"]["bad"]), (&2.into(), &1.into()), "{probe}");
+    assert_eq!((&probe["runs"]["good"], &probe["runs"]["bad"]), (&2.into(), &3.into()), "{probe}");
     assert_eq!(probe["lastMessage"], "exit status 3: [secret]: disk full");
     wait_for("the page", || pager.bodies().first().cloned());
 
@@ -82,8 +84,11 @@ fn job_reports_to_any_coordinator_and_across_a_killed_leader() {
         });
     }
 
-    cluster.client.apply(dir.path(), &resources("every: 1s, grace: 1s", &pager));
+    cluster.client.apply(dir.path(), &resources("every: 1s, grace: 1s, postOnly: true", &pager));
     status(&cluster, "a silence", |s| s["verdict"] == "down" && s["lastReason"] == "job_silent");
+    wait_for("a refused GET", || {
+        (curl(&cluster, (leader + 1) % 3, TOKEN, &[]) == "405").then_some(())
+    });
     let mut folders = vec![dir.path().to_owned()];
     while let Some(folder) = folders.pop() {
         for path in std::fs::read_dir(folder).expect("a folder").flatten().map(|e| e.path()) {

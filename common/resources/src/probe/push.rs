@@ -32,8 +32,8 @@ fields! {
     pub(super) struct PushFields {
         /// The longest time between two reports of the job. An alternative to cron.
         every: u64 = duration_in("1s", "366d"),
-        /// When the job starts: minute, hour, day of the month, month, day of the week, for example
-        /// 0 2 * * *.
+        /// When the job starts: minute, hour, day of the month, month, day of the week, as in
+        /// Debian's cron. For example 0 2 * * *, or @daily.
         cron: String = text(),
         /// Time zone of cron, such as Europe/Berlin or UTC.
         time_zone: String = text(),
@@ -42,6 +42,8 @@ fields! {
         grace: u64 = duration_in("1s", "31d").or("5m"),
         /// The secret with the token in the job's URL. Each coordinator needs the file.
         token: String = secret().required(),
+        /// Refuse GET and HEAD, so that a mail scanner or a click on the URL is never a report.
+        post_only: bool = flag().or("false"),
     }
     rules [
         Rule::one_of("schedule", &["every", "cron"]).counting(Counts::Filled),
@@ -59,6 +61,7 @@ pub(super) fn push(f: PushFields, _: &mut Mistakes) -> PushCheck {
         time_zone: f.time_zone,
         grace_us: f.grace,
         token_secret_ref: f.token,
+        post_only: f.post_only,
     }
 }
 

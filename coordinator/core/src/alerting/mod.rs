@@ -15,6 +15,7 @@ pub mod dependents;
 pub(crate) mod episodes;
 pub(crate) mod evidence;
 pub mod holds;
+pub mod hours;
 pub mod incidents;
 mod labels;
 pub mod matchable;
@@ -96,6 +97,7 @@ pub(crate) fn record_test(
 /// - If a `Receiver` resource has changed, its undelivered notifications are retried.
 pub(crate) fn on_resources_changed(state: &mut State, changed: &[&ResourceKey]) {
     for key in changed.iter().filter(|key| key.kind == ResourceKind::Route) {
+        routing::opening::on_route_changed(state, &key.namespace, &key.name);
         outbox::follow_route(state, &key.namespace, &key.name);
     }
     // An urgent alert holds back others only if it has a receiver, so holds are checked again.
@@ -104,5 +106,6 @@ pub(crate) fn on_resources_changed(state: &mut State, changed: &[&ResourceKey]) 
         // The result of the last test is outdated: a changed receiver can answer differently.
         state.receiver_tests.remove(&path_key([&key.namespace, &key.name]));
         state.current.recheck_holds(&[&key.namespace]);
+        state.current.routed.insert(key.namespace.clone());
     }
 }

@@ -60,6 +60,8 @@ fn missing_rows(
     if let Some(receiver) = routes::only_receiver(episode) {
         grouped_by = [(receiver, None)].into();
     }
+    let waiting = super::hours::waiting(state, episode);
+    grouped_by.retain(|receiver, _| !waiting.contains_key(receiver));
     // An alert that no route delivers is not diverted either, so that its game day finds the gap.
     if let Some(receiver) = rehearsals::diverted_to(episode).filter(|_| !grouped_by.is_empty()) {
         grouped_by = [(receiver, None)].into();

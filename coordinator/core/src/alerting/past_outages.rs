@@ -6,13 +6,13 @@
 
 use std::collections::BTreeMap;
 
-use probity_proto::severity;
 use probity_proto::times::DAY_US;
 use probity_proto::v1::alert_evidence::{PastOutage, Problem};
 use probity_proto::v1::*;
+use probity_proto::{key, severity};
 
 use super::routes::{self, Audience};
-use super::{AlertSource, HasSource, episodes};
+use super::{AlertSource, HasSource, episodes, hours};
 use crate::slo;
 use crate::state::{Rule, State};
 use crate::table::{pair_prefix, path_key};
@@ -82,12 +82,18 @@ fn is_failing(row: &OutboxRecord) -> bool {
     row.delivered_revision == 0 && row.attempts > 0 && !row.given_up
 }
 
-/// When a ticket resolves: its time counts from its delivery.
+/// When a ticket resolves: its time counts from its delivery, which a route can delay for a week.
 fn end_us(state: &State, ticket: &EpisodeRecord) -> i64 {
+    if !hours::waiting(state, ticket).is_empty() {
+        return i64::MAX;
+    }
+    let routes = state.route_hours.prefix(&key::prefix(&[&ticket.namespace]));
+    let switched = routes.map(|route| route.since_us.min(ticket.fired_at_us + 7 * DAY_US));
+    let from_us = switched.fold(ticket.fired_at_us, i64::max);
     let rows = state.outbox.prefix(&pair_prefix(&ticket.id));
     let delivered =
         rows.map(|row| if is_failing(row) { state.now() } else { row.first_delivered_at_us });
-    (delivered.fold(ticket.fired_at_us, i64::max) + OPEN_US).min(ticket.fired_at_us + OPEN_MAX_US)
+    (delivered.fold(from_us, i64::max) + OPEN_US).min(from_us + OPEN_MAX_US)
 }
 
 /// The tickets that are open.

@@ -1,5 +1,7 @@
 //! Finds the routes of a namespace, and what their receivers can do.
 
+use std::collections::BTreeSet;
+
 pub(super) use probity_proto::receiver_kind::Audience;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -21,8 +23,13 @@ pub(super) fn matches(route: &RouteSpec, labels: &Labels) -> bool {
 
 /// Whether the reminders and the escalation of a route apply to an episode.
 pub(super) fn follows(episode: &EpisodeRecord, route: &TimedRoute) -> bool {
-    episode.inheritance.as_ref().is_some_and(|inherited| inherited.routes.contains(&route.name))
-        || only_receiver(episode).is_none() && matches(&route.spec, &episode.labels)
+    applies(episode, &route.name, &route.spec) && !route.resting.contains(&episode.number)
+}
+
+/// Whether a route matches an episode, or the alerts that the episode stands for.
+pub(super) fn applies(episode: &EpisodeRecord, name: &String, route: &RouteSpec) -> bool {
+    episode.inheritance.as_ref().is_some_and(|inherited| inherited.routes.contains(name))
+        || only_receiver(episode).is_none() && matches(route, &episode.labels)
 }
 
 /// The receiver of an episode that is meant for that one alone, whatever its labels are.
@@ -52,6 +59,8 @@ pub(super) struct TimedRoute {
     pub(super) name: String,
     pub(super) created_at_us: i64,
     pub(super) spec: RouteSpec,
+    /// The numbers of the episodes that the route leaves alone, because it is closed.
+    pub(super) resting: BTreeSet<u64>,
 }
 
 pub(super) fn with_timers(state: &State, namespace: &str) -> Vec<TimedRoute> {
@@ -62,6 +71,7 @@ pub(super) fn with_timers(state: &State, namespace: &str) -> Vec<TimedRoute> {
         name: resource.name.clone(),
         created_at_us: resource.created_at_us,
         spec: spec.clone(),
+        resting: BTreeSet::new(),
     };
     timed.map(copy).collect()
 }

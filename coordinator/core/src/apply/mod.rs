@@ -93,6 +93,7 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::AcceptRows(op) => rows::accept(state, &op.rows, drills::take_row),
         Op::PushReport(op) => push::report(state, op)?,
         Op::PlanPushChecks(op) => push::plan(state, &op.plans),
+        Op::SwitchRoutes(op) => alerting::routing::opening::switch(state, op),
         Op::PutCounts(op) => slo_alerts::on_counts(state, op),
         Op::PlanPeriods(op) => crate::slo::periods::plan(state, &op.plans),
         Op::AdvanceSchedule(op) => launch::advance_schedule(state, index, op)?,
@@ -113,10 +114,7 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::AddMember(op) => members::add(state, command, op)?,
         Op::PromoteMember(op) => members::promote(state, command, op.id)?,
         Op::RemoveMember(op) => members::remove(state, command, op.id)?,
-        Op::RemoveProber(op) => {
-            fleet::remove(state, &op.name)?;
-            audit::record(state, command, "remove", &format!("Prober/{}", op.name), "", "");
-        }
+        Op::RemoveProber(op) => remove_prober(state, command, &op.name)?,
         Op::CreateToken(op) => applied.token = Some(Box::new(access::create(state, command, op)?)),
         Op::UseToken(op) => {
             let token = access::use_token(state, command, op)?;
@@ -149,6 +147,12 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         }
     }
     Ok(applied)
+}
+
+fn remove_prober(state: &mut State, command: &Command, name: &str) -> Result<(), Refused> {
+    fleet::remove(state, name)?;
+    audit::record(state, command, "remove", &format!("Prober/{name}"), "", "");
+    Ok(())
 }
 
 fn set_clock(state: &mut State, op: &SetClock) {
@@ -184,6 +188,7 @@ fn follow_up(state: &mut State, before: i64) {
     alerting::incidents::joining::update(state);
     alerting::incidents::closing::update(state);
     alerting::outlasting::update(state);
+    alerting::routing::opening::update(state);
     alerting::holds::update(state);
     alerting::routing::update(state);
     gameday::advance(state);

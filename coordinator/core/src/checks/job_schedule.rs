@@ -7,6 +7,10 @@ use crate::bounds::PLANNED_MAX;
 /// A report counts for a time of a cron pattern that is at most this far ahead. The clock of the
 /// job's host may be ahead of the cluster's.
 const EARLY_US: i64 = 5 * 1_000_000;
+/// If a report may have been lost, the next one is awaited too, unless the job runs more rarely.
+const AWAITED_PERIOD_MAX_US: i64 = 15 * 60 * 1_000_000;
+/// Limit for the starts without a result. Beyond it, a start replaces the newest one.
+const STARTS_MAX: usize = 32;
 
 fn every_and_grace_us(record: &PushRecord) -> (i64, i64) {
     let us = |us: u64| i64::try_from(us).unwrap_or(i64::MAX);
@@ -25,7 +29,40 @@ pub fn expected_us(record: &PushRecord) -> Option<i64> {
 pub fn deadline_us(record: &PushRecord) -> Option<i64> {
     let started_us = Some(record.started_us).filter(|at| *at != 0);
     let waits_since_us = expected_us(record).into_iter().chain(started_us).min()?;
-    Some(waits_since_us.saturating_add(every_and_grace_us(record).1))
+    Some(waits_since_us.saturating_add(every_and_grace_us(record).1).max(record.extended_until_us))
+}
+
+/// Extends the wait for a report that may have been lost before `back_us`. Each wait is extended
+/// only once, so regular restarts cannot hide a dead job.
+pub(crate) fn extend_wait(record: &mut PushRecord, back_us: i64) {
+    if record.extended_until_us != 0 {
+        return;
+    }
+    let (every_us, grace_us) = every_and_grace_us(record);
+    let periods = record.due_us.windows(2).map(|pair| pair[1] - pair[0]).chain([every_us]);
+    let period_us = periods.filter(|us| *us <= AWAITED_PERIOD_MAX_US).max().unwrap_or(0);
+    record.extended_until_us = back_us.saturating_add(period_us).saturating_add(grace_us);
+}
+
+/// Records the start of a run. The deadline stays that of the oldest start.
+pub(crate) fn start_run(record: &mut PushRecord, run: u64, now: i64) {
+    record.starts.truncate(STARTS_MAX - 1);
+    record.starts.push(JobStart { run, at_us: now });
+    if record.started_us == 0 {
+        record.started_us = now;
+    }
+}
+
+/// Ends a run, and returns its newest start, or 0. Two runs differ only if both have a name.
+pub(crate) fn end_run(record: &mut PushRecord, run: u64) -> i64 {
+    // Command version 2 keeps no list.
+    if record.starts.is_empty() {
+        return record.started_us;
+    }
+    let is_same = |start: &JobStart| start.run == run || start.run == 0 || run == 0;
+    let started_us = record.starts.iter().rfind(|start| is_same(start)).map_or(0, |s| s.at_us);
+    record.starts.retain(|start| !is_same(start));
+    started_us
 }
 
 /// Returns the earliest time at which a lost report would explain the present silence.
@@ -44,7 +81,8 @@ pub(crate) fn listened_from_us(record: &PushRecord) -> i64 {
 
 /// Records that no report is owed for `through_us` or an earlier time.
 pub(crate) fn settle(record: &mut PushRecord, through_us: i64) {
-    record.started_us = 0;
+    record.started_us = record.starts.first().map_or(0, |start| start.at_us);
+    record.extended_until_us = 0;
     record.settled_us = record.settled_us.max(through_us);
     record.due_us.retain(|due_us| *due_us > through_us.saturating_add(EARLY_US));
 }
@@ -53,7 +91,14 @@ pub(crate) fn settle(record: &mut PushRecord, through_us: i64) {
 pub(crate) fn settle_overdue(record: &mut PushRecord, now: i64) {
     let grace_us = every_and_grace_us(record).1;
     let overdue = expected_us(record).filter(|due_us| due_us.saturating_add(grace_us) <= now);
-    settle(record, overdue.unwrap_or(0).max(record.started_us));
+    let mut through_us = overdue.unwrap_or(0).max(record.started_us);
+    // An extended wait is one run, however many reports were due in it.
+    if record.extended_until_us != 0 {
+        through_us = through_us.max(now.saturating_sub(grace_us));
+    }
+    end_run(record, record.starts.first().map_or(0, |oldest| oldest.run));
+    record.starts.retain(|start| start.at_us > through_us);
+    settle(record, through_us);
 }
 
 /// Moves the times from which lengths count. The times of a cron pattern are dates, and stay.
@@ -63,6 +108,12 @@ pub(crate) fn postpone(record: &mut PushRecord, by_us: i64, now: i64) {
     }
     if record.started_us != 0 {
         record.started_us = record.started_us.saturating_add(by_us).min(now);
+    }
+    for start in &mut record.starts {
+        start.at_us = start.at_us.saturating_add(by_us).min(now);
+    }
+    if record.extended_until_us != 0 {
+        record.extended_until_us = record.extended_until_us.saturating_add(by_us);
     }
 }
 

@@ -81,6 +81,7 @@ pub(crate) fn update(state: &mut State, check: &str, seen_at_us: i64, clock_erro
     let good_us = good_us.filter(|at| has_recovered && *at > record.failing_since_us);
     if let Some(record) = state.checks.get_mut(check) {
         record.verdict = new as i32;
+        record.set_verdict_before_edit(Verdict::Unknown);
         record.verdict_since_us = good_us.unwrap_or(now);
         record.failing_since_us = failing_since_us.filter(|_| new == Verdict::Down).unwrap_or(0);
         record.verdict_seen_at_us = seen_at_us;

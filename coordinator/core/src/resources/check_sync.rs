@@ -77,6 +77,7 @@ fn put(state: &mut State, fleet: &placement::Fleet, mut new: CheckRecord) {
                 generation: old.generation + u64::from(changed),
                 created_at_us: old.created_at_us,
                 verdict: old.verdict,
+                verdict_before_edit: old.verdict_before_edit,
                 verdict_since_us: old.verdict_since_us,
                 failing_since_us: old.failing_since_us,
                 verdict_seen_at_us: old.verdict_seen_at_us,
@@ -98,6 +99,7 @@ fn put(state: &mut State, fleet: &placement::Fleet, mut new: CheckRecord) {
         },
     }
     let check = new.check.clone();
+    let verdict = new.verdict();
     state.checks.put(new);
     // A job keeps its vote, because its next run may be a day away.
     push::follow_check(state, &check);
@@ -106,6 +108,13 @@ fn put(state: &mut State, fleet: &placement::Fleet, mut new: CheckRecord) {
     if changed && state.follows(Rule::NewcomerUpholdsVerdict) {
         // The verdict was about other runs, so the next probers must not inherit it.
         checks::verdict::update(state, &check, state.now(), 0);
+    }
+    if verdict != Verdict::Unknown
+        && state.follows(Rule::VerdictBeforeEdit)
+        && let Some(record) = state.checks.get_mut(&check)
+        && record.verdict() == Verdict::Unknown
+    {
+        record.set_verdict_before_edit(verdict);
     }
     probe_alerts::follow_check(state, &check);
     rebalance::place_or_defer(state, fleet, &check);

@@ -285,6 +285,8 @@ state! {
     silences: SilenceRecord = 92, key |r| path_key([&r.namespace, &r.id]);
     /// The newest test of each receiver.
     receiver_tests: ReceiverTestRecord = 93, key |r| path_key([&r.namespace, &r.receiver]);
+    /// Which routes with hours are open.
+    route_hours: RouteHoursRecord = 94, key |r| path_key([&r.namespace, &r.route]);
     /// The newest buckets of the history of each check.
     open_history: OpenHistoryRecord = 120, key |r| Key::from(&r.check);
     /// The files of the history, by tier and age.

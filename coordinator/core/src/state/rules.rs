@@ -84,6 +84,12 @@ rules! {
     TwoKindsOfTime = 3;
     /// A check is blind if it has too few recent results, whatever the cause.
     BlindWithoutResults = 3;
+    /// A report that may have been lost extends the wait for a job, and does not excuse it.
+    AbsenceExtendsWait = 3;
+    /// The oldest start of a job sets its deadline, and runs with names are told apart.
+    OldestStartCounts = 3;
+    /// A check remembers the verdict that an edit has reset.
+    VerdictBeforeEdit = 3;
     /// Probers that are sick or have no recent result do not count for a quorum.
     HealthyProbersDecide = 3;
     /// An outage that was over when its runs were reported gets a ticket.

@@ -38,7 +38,8 @@ impl Kind for EmailReceiver {
 
     /// The pause lets alerts that come quickly share a mail.
     fn habits(&self) -> Habits {
-        Habits { pause: Duration::from_secs(1), ..Habits::USUAL }
+        let budget = Some(budget_or(self.budget, 60, 900));
+        Habits { budget, pause: Duration::from_secs(1), ..Habits::USUAL }
     }
 }
 

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use http::HeaderMap;
 use probity_proto::v1::receiver_auth::Auth;
-use probity_proto::v1::{EmailReceiver, HttpProxy, ReceiverAuth, ReceiverEventKind, ReceiverTls};
+use probity_proto::v1::{
+    EmailReceiver, HttpProxy, MessageBudget, ReceiverAuth, ReceiverEventKind, ReceiverTls,
+};
 use serde_json::Value;
 
 use super::delivery::Delivery;
@@ -52,6 +54,8 @@ pub(crate) trait Kind: Sync {
 pub(crate) struct Habits {
     /// The shortest time between two messages.
     pub(crate) pause: Duration,
+    /// Limits the messages in a longer period.
+    pub(crate) budget: Option<MessageBudget>,
     /// The time limit for a request.
     pub(crate) timeout: Duration,
     /// Whether the receiver knows an alert only by its labels, and forgets it unless it is resent.
@@ -65,12 +69,18 @@ impl Habits {
     /// time limit is the longest that Standard Webhooks advises.
     pub(super) const USUAL: Habits = Habits {
         pause: Duration::ZERO,
+        budget: None,
         timeout: Duration::from_secs(30),
         needs_refresh: false,
         shows_slo: false,
     };
     /// For a receiver that recognises repeats, so that an early retry does no harm.
     pub(super) const QUICK: Habits = Habits { timeout: Duration::from_secs(10), ..Habits::USUAL };
+}
+
+/// A receiver's own budget, or else `messages` in `seconds`.
+pub(super) fn budget_or(own: Option<MessageBudget>, messages: u32, seconds: u64) -> MessageBudget {
+    own.unwrap_or(MessageBudget { messages, per_us: seconds * 1_000_000 })
 }
 
 /// One place to which messages go, with the names of its secrets.

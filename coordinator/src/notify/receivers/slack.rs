@@ -57,7 +57,8 @@ impl Kind for SlackReceiver {
     }
 
     fn habits(&self) -> Habits {
-        Habits { pause: Duration::from_secs(1), ..Habits::USUAL }
+        let budget = Some(budget_or(self.budget, 60, 60));
+        Habits { budget, pause: Duration::from_secs(1), ..Habits::USUAL }
     }
 }
 

@@ -36,9 +36,10 @@ impl Kind for TeamsReceiver {
         matches!(failure.status, 400 | 413) && failure.code != "WorkflowTriggerIsNotEnabled"
     }
 
-    /// Teams takes four requests a second.
+    /// Teams takes four requests a second. A workflow posts only 25 in 300 s, but accepts more.
     fn habits(&self) -> Habits {
-        Habits { pause: Duration::from_millis(250), ..Habits::USUAL }
+        let budget = Some(budget_or(self.budget, 25, 300));
+        Habits { budget, pause: Duration::from_millis(250), ..Habits::USUAL }
     }
 }
 

@@ -1,5 +1,7 @@
 //! A webhook. The body is a CloudEvent 1.0 in structured mode, or comes from the user's template.
 
+use std::time::Duration;
+
 use probity_proto::v1::WebhookReceiver;
 use probity_resources::template::render_body;
 use serde_json::{Value, json};
@@ -46,7 +48,8 @@ impl Kind for WebhookReceiver {
     }
 
     fn habits(&self) -> Habits {
-        Habits { shows_slo: self.body.is_none(), ..Habits::USUAL }
+        let pause = Duration::from_secs(self.budget.is_some().into());
+        Habits { pause, budget: self.budget, shows_slo: self.body.is_none(), ..Habits::USUAL }
     }
 }
 

@@ -1507,7 +1507,7 @@ spec:
                 nullable: true
                 properties:
                   cron:
-                    description: "When the job starts: minute, hour, day of the month, month, day of the week, for example 0 2 * * *."
+                    description: "When the job starts: minute, hour, day of the month, month, day of the week, as in Debian's cron. For example 0 2 * * *, or @daily."
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   every:
@@ -1518,6 +1518,10 @@ spec:
                     description: "How late a report may be. Also the time that the job may take after it has called /start. Range: 1s to 31d. Default: 5m."
                     nullable: true
                     type: string
+                  postOnly:
+                    description: "Refuse GET and HEAD, so that a mail scanner or a click on the URL is never a report. Default: false."
+                    nullable: true
+                    type: boolean
                   timeZone:
                     description: Time zone of cron, such as Europe/Berlin or UTC.
                     nullable: true

@@ -241,6 +241,20 @@ spec:
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  budget:
+                    description: Limits the mails. By default, 60 per 15m.
+                    nullable: true
+                    properties:
+                      messages:
+                        description: "The most messages in one period. Further alerts wait, and share digests. Range: 4 to 100000. Required."
+                        nullable: true
+                        type: integer
+                      per:
+                        description: "The length of the period. Range: 1s to 1h. Required."
+                        nullable: true
+                        type: string
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   ca:
                     description: "Certificate authorities in PEM, in addition to those of the host. As {secretRef: NAME}."
                     nullable: true
@@ -420,6 +434,20 @@ spec:
                 description: A Slack channel, through an incoming webhook.
                 nullable: true
                 properties:
+                  budget:
+                    description: Limits the messages. By default, Slack gets 60 per 1m, and Teams 25 per 5m.
+                    nullable: true
+                    properties:
+                      messages:
+                        description: "The most messages in one period. Further alerts wait, and share digests. Range: 4 to 100000. Required."
+                        nullable: true
+                        type: integer
+                      per:
+                        description: "The length of the period. Range: 1s to 1h. Required."
+                        nullable: true
+                        type: string
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   proxy:
                     description: An HTTP proxy for this receiver, instead of the one in coordinator.yaml.
                     nullable: true
@@ -464,6 +492,20 @@ spec:
                 description: A Microsoft Teams channel or chat, through a Workflows webhook.
                 nullable: true
                 properties:
+                  budget:
+                    description: Limits the messages. By default, Slack gets 60 per 1m, and Teams 25 per 5m.
+                    nullable: true
+                    properties:
+                      messages:
+                        description: "The most messages in one period. Further alerts wait, and share digests. Range: 4 to 100000. Required."
+                        nullable: true
+                        type: integer
+                      per:
+                        description: "The length of the period. Range: 1s to 1h. Required."
+                        nullable: true
+                        type: string
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   proxy:
                     description: An HTTP proxy for this receiver, instead of the one in coordinator.yaml.
                     nullable: true
@@ -580,6 +622,22 @@ spec:
                           is escaped for contentType. In JSON, write it between quotes. Required.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  budget:
+                    description: >-
+                      Limits the messages. The webhook then counts as a chat, and gets digests and
+                      groups.
+                    nullable: true
+                    properties:
+                      messages:
+                        description: "The most messages in one period. Further alerts wait, and share digests. Range: 4 to 100000. Required."
+                        nullable: true
+                        type: integer
+                      per:
+                        description: "The length of the period. Range: 1s to 1h. Required."
+                        nullable: true
+                        type: string
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   hmac:

@@ -58,7 +58,7 @@ spec:
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               groupBy:
-                description: "One message for the incidents that share these labels; [incident] gives one for each incident. Without it, each alert has its own message. Alertmanager and webhook receivers always get single alerts. Items: 1 to 10."
+                description: "One message for the incidents that share these labels; [incident] gives one for each incident. Without it, each alert has its own message. Alertmanager, and a webhook without a budget, always get single alerts. Items: 1 to 10."
                 items:
                   nullable: true
                   x-kubernetes-preserve-unknown-fields: true
@@ -68,6 +68,35 @@ spec:
                 description: "How long the first alert of a message waits for others. Range: 0s to 1h. Default: 30s."
                 nullable: true
                 type: string
+              hours:
+                description: >-
+                  When the route is open. At other times its alerts wait, except for an urgent
+                  alert that no other receiver takes.
+                nullable: true
+                properties:
+                  days:
+                    description: "The days on which the route opens, such as mon-fri or sat. Without it, each day. Items: 1 to 7."
+                    items:
+                      nullable: true
+                      type: string
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  from:
+                    description: When the route opens, such as "08:00". Without it, at midnight.
+                    nullable: true
+                    type: string
+                  timeZone:
+                    description: The time zone, such as Europe/Berlin or UTC. Required.
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  until:
+                    description: >-
+                      When the route closes. A time that is not after from is on the next day.
+                      Without it, at midnight.
+                    nullable: true
+                    type: string
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               match:
                 additionalProperties:
                   nullable: true

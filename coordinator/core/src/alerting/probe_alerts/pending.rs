@@ -24,7 +24,10 @@ pub(super) fn is_confirmed(state: &State, check: &str, until_us: i64) -> bool {
     if let Some(job) = state.push_checks.get(check) {
         // The newest run of a job holds until the next one, unless a report may have been lost.
         let deaf_until_us = state.meta().listening.unwrap_or_default().deaf_until_us;
-        return !down.is_empty() && deaf_until_us <= job_schedule::listened_from_us(job);
+        let has_failed_since = state.follows(Rule::AbsenceExtendsWait)
+            && down.iter().any(|(_, voter)| voter.last_bad_at_us >= deaf_until_us);
+        return has_failed_since
+            || !down.is_empty() && deaf_until_us <= job_schedule::listened_from_us(job);
     }
     let confirms = |(a, voter): &&(&AssignmentRecord, &VoterRecord)| {
         let next_us = voter.last_bad_at_us.saturating_add_unsigned(a.interval_us);

@@ -6,10 +6,11 @@
 
 mod escalation;
 mod groups;
+pub(crate) mod opening;
 mod reminders;
 mod timers;
 
-use super::routes;
+use super::{hours, routes};
 use crate::state::State;
 use timers::Timers;
 
@@ -27,7 +28,8 @@ pub(crate) fn update(state: &mut State) {
         namespaces.extend(open.map(|episode| episode.namespace.clone()));
     }
     for namespace in &namespaces {
-        let routes = routes::with_timers(state, namespace);
+        let mut routes = routes::with_timers(state, namespace);
+        routes.iter_mut().for_each(|route| hours::limit_timers(state, namespace, route));
         escalation::update(state, namespace, &routes, &mut timers);
         groups::update(state, namespace, &routes, &mut timers);
         reminders::update(state, namespace, &routes, &mut timers);

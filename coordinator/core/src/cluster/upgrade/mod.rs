@@ -15,7 +15,7 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use prost::Message as _;
 
-use crate::fleet::{blindness, rebalance};
+use crate::fleet::{blindness, push, rebalance};
 use crate::refusal::refused;
 use crate::state::{Rule, State, audit};
 use crate::{alerting, gameday};
@@ -92,6 +92,8 @@ pub(crate) fn migrate(state: &mut State, version: u32) {
     meta.unaligned_members = members;
     alerting::slo_alerts::migrate(state);
     blindness::migrate(state);
+    // The last release read some cron patterns differently.
+    push::on_dates_moved(state);
     // The placement finds the checks that were blind before the upgrade.
     if state.probers.iter().any(|prober| !prober.alive || prober.sick) {
         rebalance::place_all(state);

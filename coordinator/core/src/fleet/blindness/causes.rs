@@ -16,9 +16,11 @@ pub(super) fn find(state: &State, check: &CheckRecord) -> Option<BlindCheckRecor
     let open = assign::of_check(state, &check.check).filter(|a| a.until_us == 0);
     let result_us = open.map(|a| a.result_us).fold(check.awaited_from_us, i64::max);
     let expiry_us = recency::expiry_us(check, result_us);
+    // One missed run makes a job blind, because three of its intervals can be weeks.
+    let is_recent = now < expiry_us && checks::push_spec(check).is_none();
     let (cause, reason) = if lacks_probers(state, check) {
         (BlindCause::NoProber, Reason::Good)
-    } else if now < expiry_us
+    } else if is_recent
         || bugs::is_active(Bug::VotesNeverAge)
         || bugs::is_active(Bug::SilentProberRunsChecks)
     {

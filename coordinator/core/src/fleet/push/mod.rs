@@ -1,7 +1,8 @@
 //! Push checks: a job reports to the coordinators, and no prober runs anything.
 //!
-//! Each report of a result is one run. A deadline that passes without a report is a bad run. It is
-//! a missed run instead if the job may have reported while the cluster could not listen.
+//! Each report of a result is one run. A deadline that passes without a report is a bad run. If
+//! the job may have reported while the cluster could not listen, the wait is extended once, and the
+//! bad run names that doubt (rule R17).
 //!
 //! The log shows when that was. While there are push checks, the leader commits a command at least
 //! every `PULSE_US`, so a long gap in the log time is a period without a leader.
@@ -17,7 +18,7 @@ pub use crate::checks::push_spec as spec_of;
 use crate::checks::{job_schedule as schedule, votes};
 use crate::maintenance;
 use crate::refusal::refused;
-use crate::state::State;
+use crate::state::{Rule, State};
 
 /// How long a coordinator keeps a report while it looks for a leader. A shorter gap in the log,
 /// such as an election, loses no report.
@@ -54,6 +55,7 @@ pub(crate) fn follow_check(state: &mut State, check: &str) {
     let times = |spec: &PushCheck| (spec.every_us, spec.cron.clone(), spec.time_zone.clone());
     if record.spec.as_ref().map(times) != Some(times(spec)) {
         (record.settled_us, record.due_us) = (state.now(), Vec::new());
+        record.extended_until_us = 0;
     }
     record.spec = Some(spec.clone());
     store(state, record);
@@ -87,9 +89,13 @@ pub(crate) fn report(state: &mut State, op: &PushReport) -> Result<(), Refused> 
         JobSignal::Failure => Some(Reason::JobFailed),
     };
     match result {
+        None if state.follows(Rule::OldestStartCounts) => {
+            schedule::start_run(&mut record, op.run, now);
+        }
         None => record.started_us = now,
         Some(reason) => {
-            runs::count(state, &op.check, reason, record.started_us, &op.message);
+            let started_us = schedule::end_run(&mut record, op.run);
+            runs::count(state, &op.check, reason, started_us, &op.message);
             schedule::settle(&mut record, now);
         }
     }
@@ -177,26 +183,51 @@ pub(crate) fn apply_deadlines(state: &mut State, before: i64) {
     state.meta_mut().listening.get_or_insert_default().deadlines_from_us = next_us;
 }
 
-/// Counts the run of a deadline that has passed. A period without listening makes one missed run,
-/// however long it was.
-fn count_silence(state: &mut State, mut record: PushRecord) {
-    let now = state.now();
-    let problem_until_us = if record.problem.is_empty() { record.problem_until_us } else { now };
+/// Returns until when and why the awaited report could have been lost.
+fn doubt(state: &State, record: &PushRecord) -> Option<(i64, Reason)> {
+    if bugs::is_active(Bug::DeafnessBlamesJob) {
+        return None;
+    }
+    let problem_until_us =
+        if record.problem.is_empty() { record.problem_until_us } else { state.now() };
     let unheard = [
         (listening(state).deaf_until_us, Reason::NotListening),
         (problem_until_us, Reason::SecretMissing),
     ];
-    let from_us = schedule::listened_from_us(&record);
-    let excuse = unheard.into_iter().filter(|(until_us, _)| *until_us > from_us).max();
-    let started_us = record.started_us;
-    schedule::settle_overdue(&mut record, now);
-    match excuse.filter(|_| !bugs::is_active(Bug::DeafnessBlamesJob)) {
+    let from_us = schedule::listened_from_us(record);
+    unheard.into_iter().filter(|(until_us, _)| *until_us > from_us).max()
+}
+
+/// Counts the run of a deadline that has passed, or extends the wait. While the token is unusable,
+/// the run is missed, which makes the check blind.
+fn count_silence(state: &mut State, mut record: PushRecord) {
+    let now = state.now();
+    match doubt(state, &record) {
+        None => count_bad(state, &mut record, ""),
+        Some((until_us, _))
+            if record.problem.is_empty() && state.follows(Rule::AbsenceExtendsWait) =>
+        {
+            schedule::extend_wait(&mut record, until_us);
+            if record.extended_until_us <= now {
+                let until = state.calendar().moment(until_us, now);
+                let doubt = format!(
+                    "the job may have run: Probity could not take reports just before {until}"
+                );
+                count_bad(state, &mut record, &doubt);
+            }
+        }
         Some((until_us, reason)) => {
+            record.starts.clear();
+            schedule::settle_overdue(&mut record, now);
             schedule::settle(&mut record, until_us);
             runs::count_missed(state, &record.check, reason);
         }
-        None if started_us == 0 => runs::count(state, &record.check, Reason::JobSilent, 0, ""),
-        None => runs::count(state, &record.check, Reason::JobUnfinished, started_us, ""),
     }
     state.push_checks.put(record);
+}
+
+fn count_bad(state: &mut State, record: &mut PushRecord, message: &str) {
+    let reason = if record.started_us == 0 { Reason::JobSilent } else { Reason::JobUnfinished };
+    runs::count(state, &record.check, reason, record.started_us, message);
+    schedule::settle_overdue(record, state.now());
 }
