@@ -136,7 +136,7 @@ fn storm_reaches_people_as_digests() {
     message(&inbox, SLACK, " more alerts)");
     assert!(count(SLACK) < 20, "{} messages", count(SLACK));
     let events = inbox.all().into_iter().filter(|one| one.path == PAGERDUTY);
-    let mut keys: Vec<_> = events.map(|one| one.json()["dedup_key"].to_string()).collect();
+    let mut keys: Vec<_> = events.map(|one| one.body["dedup_key"].to_string()).collect();
     keys.dedup();
     assert_eq!(keys.len(), 1, "{keys:?}");
 }
