@@ -111,6 +111,18 @@ fn whole_words<'t>(kept: &'t str, text: &str) -> &'t str {
     &kept[..end]
 }
 
+/// Names a group of an SLO by its labels: `route=/cart`.
+pub fn group_words(labels: &std::collections::BTreeMap<String, String>) -> String {
+    if labels.is_empty() {
+        return "all other groups".to_owned();
+    }
+    let pair = |(name, value): (&String, &String)| match value.as_str() {
+        "" => format!("no {name}"),
+        value => format!("{name}={}", printable(value)),
+    };
+    labels.iter().map(pair).collect::<Vec<_>>().join(", ")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

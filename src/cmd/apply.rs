@@ -76,6 +76,9 @@ pub(super) async fn diff(api: &mut Api, args: FilesArgs, format: Format) -> Outc
         report(&reply, format, true)?;
     } else {
         differs.iter().for_each(|change| print_text(&change.diff));
+        let losses =
+            reply.notes.iter().filter(|note| note.starts_with(probity_core::slo::losses::WARNING));
+        losses.for_each(|note| print_err!("{note}"));
     }
     Ok(if differs.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(exit::NO) })
 }

@@ -9,7 +9,7 @@ pub(super) mod words;
 
 use std::process::ExitCode;
 
-use probity_api::{Object, Rule, Slo, SloUnit, Window};
+use probity_api::{AlertState, Object, Rule, Slo, SloUnit, Window};
 
 use self::words::{amount, left, target, window};
 use crate::Outcome;
@@ -19,7 +19,16 @@ use crate::cells::{cell, date_time, decimal, duration};
 use crate::kind::Kind;
 use crate::output::{Column, Line, Table};
 
-const NOW: &str = "NOW";
+/// The columns of the table of groups.
+const GROUP_COLUMNS: &[Column<Object<Slo>>] = &[
+    ("GROUP", |g| cell(&g.metadata.name)),
+    ("LABELS", |g| g.status.measures()),
+    ("BUDGET LEFT", |g| left(&g.status)),
+    ("FIRING", |g| {
+        let firing = g.status.rules.iter().filter(|rule| rule.state == AlertState::Firing);
+        cell(firing.map(|rule| rule.name.as_str()).collect::<Vec<_>>().join(", "))
+    }),
+];
 /// The columns of the table of alert rules.
 const RULE_COLUMNS: &[Column<Rule>] = &[
     ("RULE", |r| cell(&r.name)),
@@ -29,7 +38,10 @@ const RULE_COLUMNS: &[Column<Rule>] = &[
         false => format!("{}x", decimal(r.burn_rate)),
     }),
     ("LONG/SHORT", |r| format!("{}/{}", duration(r.long_seconds), duration(r.short_seconds))),
-    (NOW, |r| format!("{}x/{}x", decimal(r.long_burn), decimal(r.short_burn))),
+    ("NOW", |r| match r.burn_unknown {
+        true => "unknown".to_owned(),
+        false => format!("{}x/{}x", decimal(r.long_burn), decimal(r.short_burn)),
+    }),
     ("STATE", |r| cell(&r.state)),
 ];
 const OUTAGE_COLUMN: Column<Rule> =
@@ -84,7 +96,13 @@ pub(super) fn headline(Object { metadata, status, .. }: &Object<Slo>) -> String 
 }
 
 pub(super) fn explanation(slo: &Object<Slo>) -> Vec<Line> {
-    let mut lines = slo.with_objectives().map(objective).collect::<Vec<_>>().join(&Line::default());
+    let (groups, others): (Vec<_>, Vec<_>) =
+        slo.status.objectives.iter().cloned().partition(|o| o.status.group.is_some());
+    let mut blocks: Vec<_> = [slo].into_iter().chain(&others).map(objective).collect();
+    if !groups.is_empty() {
+        blocks.push(Table::of(GROUP_COLUMNS, &groups).lines());
+    }
+    let mut lines = blocks.join(&Line::default());
     lines.extend(slo.status.silent.iter().flatten().map(Line::from));
     lines
 }
@@ -95,9 +113,6 @@ fn objective(slo: &Object<Slo>) -> Vec<Line> {
     lines.extend(facts(status).into_iter().map(|fact| Line::from(fact).indented()));
     if !status.rules.is_empty() {
         let mut columns = RULE_COLUMNS.to_vec();
-        if !status.has_burn_rates() {
-            columns.retain(|(header, _)| *header != NOW);
-        }
         columns.extend((status.unit != SloUnit::Composite).then_some(OUTAGE_COLUMN));
         columns.extend((status.unit == SloUnit::Runs).then_some(RUNS_COLUMN));
         lines.push(Line::default());
@@ -120,7 +135,11 @@ fn facts(slo: &Slo) -> Vec<String> {
     {
         facts.push(format!("service {service}: {}", one_line(description)));
     }
+    if slo.group.is_some() {
+        facts.push(format!("the group of {}", slo.measures()));
+    }
     facts.extend(counts(slo));
+    facts.extend(words::warning(slo));
     if slo.unit != SloUnit::Composite {
         let events = slo.budget.total.filter(|_| slo.unit == SloUnit::Events);
         let events = events.map(|bad| format!(", or {} bad events", amount(&slo.unit, bad)));

@@ -7,6 +7,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::{ResourceKind, names};
 
 use crate::define::*;
+use crate::openslo::names::openslo_name;
 use crate::openslo::{alert_policy, data_source, indicator, labels, service, slo};
 use crate::stored_document::SERVER_METADATA;
 use crate::{
@@ -33,9 +34,9 @@ pub(crate) fn definition(kind: ResourceKind) -> &'static Definition {
 fn define(kind: ResourceKind) -> Definition {
     let (text, spec) = spec(kind);
     let metadata = if kind.api_version() == probity_proto::OPENSLO_VERSION {
-        object(|f: OpenSloMetadataFields, m| metadata(f.name, f.labels, f.annotations, m))
+        object(|f: OpenSloMetadataFields, m| metadata(f.name, f.shared, f.labels, f.annotations, m))
     } else {
-        object(|f: MetadataFields, m| metadata(f.name, f.labels, f.annotations, m))
+        object(|f: MetadataFields, m| metadata(f.name, f.shared, f.labels, f.annotations, m))
     };
     Definition { text, metadata, spec, needs_spec: kind != ResourceKind::Service }
 }
@@ -120,9 +121,7 @@ pub(crate) struct Metadata {
 }
 
 fields! {
-    struct NameFields {
-        /// The name, of a-z, 0-9 and -.
-        name: String = name().required(),
+    struct SharedFields {
         /// The namespace.
         namespace: Option<String> = name().by_default("the annotation probity/namespace, or -n"),
         _server: () = ignored(SERVER_METADATA),
@@ -131,7 +130,9 @@ fields! {
 
 fields! {
     struct MetadataFields {
-        name: NameFields = inline(as_written::<NameFields>),
+        /// The name, of a-z, 0-9 and -.
+        name: String = name().required(),
+        shared: SharedFields = inline(as_written::<SharedFields>),
         /// Labels, by which commands and maintenances select resources.
         labels: Texts = text_map(),
         /// Annotations, such as runbook_url.
@@ -141,18 +142,27 @@ fields! {
 
 fields! {
     struct OpenSloMetadataFields {
-        name: NameFields = inline(as_written::<NameFields>),
+        /// The name, of a-z, 0-9 and -. Capitals become lower case, and _ and spaces become -.
+        name: String = openslo_name().required(),
+        shared: SharedFields = inline(as_written::<SharedFields>),
         /// Labels, by which commands and maintenances select resources. The items of a list are
         /// joined with commas to one value.
         labels: Texts = labels::labels(),
-        /// Annotations, such as probity/namespace.
+        /// Annotations, such as probity/namespace. In an SLO, probity/group-by has the labels whose
+        /// values each get a budget and alerts.
         annotations: Texts = text_map(),
         /// A name for people. It is only stored.
         _display_name: () = note(),
     }
 }
 
-fn metadata(f: NameFields, labels: Texts, annotations: Texts, mistakes: &mut Mistakes) -> Metadata {
+fn metadata(
+    name: String,
+    f: SharedFields,
+    labels: Texts,
+    annotations: Texts,
+    mistakes: &mut Mistakes,
+) -> Metadata {
     for (label, value) in &labels {
         let (bytes, max) = (value.len(), names::LABEL_BYTES_MAX);
         if bytes > max {
@@ -160,5 +170,5 @@ fn metadata(f: NameFields, labels: Texts, annotations: Texts, mistakes: &mut Mis
             f.here.mistake(mistakes, &format!("labels.{label}"), message, "");
         }
     }
-    Metadata { name: f.name, namespace: f.namespace, labels, annotations }
+    Metadata { name, namespace: f.namespace, labels, annotations }
 }

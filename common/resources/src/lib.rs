@@ -66,6 +66,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::{API_VERSION, OPENSLO_VERSION, ResourceKind, key, names};
 
 use mistakes::Mistakes;
+use openslo::group_by;
 use parameters::Parameters;
 use probe::unusable_targets::{self, Origin, Unusable};
 use read::At;
@@ -298,7 +299,7 @@ fn read(
     let spec = if definition.needs_spec { top.required("spec", mistakes) } else { top.get("spec") };
     top.ignore(SERVER_KEYS);
     top.finish(mistakes);
-    let spec = match spec {
+    let mut spec = match spec {
         Some(at) if kind == ResourceKind::Probe => parameters
             .fill(&at, mistakes)
             .and_then(|node| definition.spec.read(&At { path: at.path, node: &node }, mistakes)),
@@ -306,6 +307,12 @@ fn read(
         None if definition.needs_spec => None,
         None => Some(definition.spec.value_of("{}")),
     };
+    if let Some((spec, labels)) = spec.as_mut().zip(metadata.annotations.get(group_by::ANNOTATION))
+        && let Err(message) = group_by::set(spec, labels)
+    {
+        let path = format!("metadata.annotations.{}", group_by::ANNOTATION);
+        mistakes.add(&path, tree.place_of(&path), message, "");
+    }
     Some(Resource {
         kind: kind.into(),
         namespace,

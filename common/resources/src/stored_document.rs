@@ -36,7 +36,7 @@ pub(super) const SERVER_METADATA: &[&str] = &[
 ];
 
 /// How the parser has read an unquoted value, where its spelling does not tell.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(super) enum Reading {
     Text,
     Boolean(bool),
@@ -44,6 +44,8 @@ pub(super) enum Reading {
     Json,
     /// A list of texts that is read as one text, with [`SEPARATOR`] between them.
     Joined,
+    /// A name that is read as this one.
+    Respelled(String),
 }
 
 pub(super) const SEPARATOR: &str = ",";
@@ -85,6 +87,7 @@ impl Writer<'_> {
     fn node(&mut self, node: &Node) {
         match (self.readings.get(&self.path), &*node.value) {
             (Some(Reading::Json), _) => self.put(node),
+            (Some(Reading::Respelled(name)), _) => self.put(name),
             (Some(Reading::Joined), Value::Sequence(items)) => {
                 self.put(&items.iter().filter_map(Node::text).collect::<Vec<_>>().join(SEPARATOR));
             }

@@ -244,9 +244,17 @@ fn pyrra_indicators_become_ratios() {
 }
 
 #[test]
+fn pyrra_keeps_its_grouping() {
+    let imported = with_indicator("bool_gauge: {metric: up, grouping: [instance]}");
+
+    let slo = first(&imported, "SLO");
+    assert_eq!(slo["metadata"]["annotations"]["probity/group-by"], "instance");
+    assert_eq!(query(slo, "total"), "sum by (instance) (count_over_time(up[{{.window}}]))");
+}
+
+#[test]
 fn pyrra_names_what_it_does_not_keep() {
     for (indicator, note) in [
-        ("bool_gauge: {metric: up, grouping: [instance]}", "not kept: grouping by instance"),
         ("bool_gauge: {metric: 'sum(up)'}", "metric is not a selector"),
         ("ratio: {total: {metric: a}}", "errors is missing"),
         ("other: {metric: a}", "exactly one of"),

@@ -52,6 +52,12 @@ fn rate_over_a_window_is_per_second_for_each_form() {
         ("max(a)", true, "sum(rate((max(a))[1h:]))"),
         ("max(rate(a[{{.window}}]))", false, "sum(max(rate(a[1h])))"),
         ("count_over_time(up[{{.window}}])", false, "(sum(count_over_time(up[1h])) / 3600)"),
+        ("(sum(rate(a_b[5m])) > 0) or vector(1)", false, "sum(rate(a_b[1h]))"),
+        ("clamp_min(sum(rate(a_b[5m])), 0.1)", false, "sum(rate(a_b[1h]))"),
+        ("max(rate(a[{{.window}}])) or vector(1)", false, "sum(max(rate(a[1h])) or vector(0))"),
+        ("rate(a[{{.window}}]) / (b or vector(1))", false, "sum(rate(a[1h]) / (b or vector(1)))"),
+        ("a_b{le='1'}", true, r#"sum(rate(a_b{le=~"1|1[.]0"}[1h]))"#),
+        ("a_b{le='0.5'}", true, "sum(rate(a_b{le='0.5'}[1h]))"),
         ("a:rate5m # note", false, "avg_over_time((sum(a:rate5m))[1h:])"),
     ] {
         assert_eq!(over_window(query, is_counter, "1h").as_deref(), Ok(expected), "{query}");

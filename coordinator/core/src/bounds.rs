@@ -15,6 +15,7 @@
 //! rows have further limits in `rows.rs`.
 
 mod plans;
+mod slos;
 mod texts;
 
 use std::borrow::Cow;
@@ -307,24 +308,6 @@ impl FieldChecks {
     fn advance_schedule(&mut self, op: &AdvanceSchedule) {
         let start = StartGameDay { plan: op.plan.clone(), trace_id: op.trace_id.clone() };
         self.resource(&op.namespace, &op.scenario).start_game_day(&start);
-    }
-
-    fn put_counts(&mut self, op: &PutCounts) {
-        let points = op.objectives.iter().map(|counts| counts.points.len()).sum();
-        self.at_most("the command", op.objectives.len(), OBJECTIVES_MAX, "objectives");
-        self.at_most("the command", points, POINTS_MAX, "points");
-        op.objectives.iter().for_each(|counts| _ = self.resource(&counts.namespace, &counts.slo));
-    }
-
-    fn plan_periods(&mut self, op: &PlanPeriods) {
-        self.at_most("the plan", op.plans.len(), OBJECTIVES_MAX, "objectives");
-        for plan in &op.plans {
-            self.resource(&plan.namespace, &plan.slo);
-            if let Some(calendar) = &plan.calendar {
-                self.name("the start", &calendar.start).name("the time zone", &calendar.time_zone);
-            }
-            self.at_most("the plan of an SLO", plan.edges_us.len(), PLANNED_MAX, "edges");
-        }
     }
 
     fn drill(&mut self, namespace: &str, probes: &[String], options: Option<&DrillOptions>) {

@@ -37,6 +37,7 @@ fn stored() -> BTreeMap<&'static str, Reencode> {
         RaftEntries StateRows SnapshotManifest BackupPart Formation OpenHistoryRecord
         HistorySegmentRecord HistorySweepRecord PastMaintenanceRecord GameDayLaneRecord
         LogFilesRecord BlindAlertRecord BlindCheckRecord BlindnessRecord PushRecord RouteHoursRecord
+        BlindSloRecord
         DrillNoticeRecord DrillRecord DrillRunRecord DrillScheduleRecord ExternalAlertsRecord
         ScenarioRecord
     }

@@ -176,6 +176,8 @@ fn about(name: &str, slo: &Slo, now: Now<'_>) -> Markup {
         } @else if let Some(why) = slo.stale.as_ref().filter(|_| slo.progress_ppm.is_none()) {
             "Recent failures may be missing: " (text(why)) ". "
         }
+        @if let Some(warning) = &slo.warning { "Warning: " (text(warning)) ". " }
+        @if slo.group.is_some() { "It counts " (text(&slo.measures())) ". " }
         @for description in [&slo.description, &slo.service_description].into_iter().flatten() {
             (text(description.trim_end().trim_end_matches('.'))) ". "
         }
@@ -187,7 +189,11 @@ fn objectives(slo: &Slo, now: Now<'_>) -> Markup {
     let is_composite = slo.unit == SloUnit::Composite;
     html! {
         section.first[is_composite] {
-            h2 { @if is_composite { "Objectives" } @else { "Other objectives" } }
+            h2 {
+                @if is_composite { "Objectives" }
+                @else if slo.objectives.iter().all(|o| o.status.group.is_some()) { "Groups" }
+                @else { "Other objectives" }
+            }
             table.t {
                 thead { tr {
                     th { "Name" } th { "Measures" } th { "Objective" }
@@ -242,7 +248,7 @@ fn burn_rates(site: &Site, slo: &Slo) -> Markup {
                                 (format!("{:.1}x", rule.burn_rate))
                                 @if rule.for_seconds > 0.0 { " for " (duration(rule.for_seconds)) }
                             }
-                            @if slo.has_burn_rates() {
+                            @if !rule.burn_unknown {
                                 td { (burn(rule.long_burn, rule.burn_rate, rule.long_seconds)) }
                                 td { (burn(rule.short_burn, rule.burn_rate, rule.short_seconds)) }
                             } @else {

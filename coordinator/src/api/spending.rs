@@ -25,7 +25,7 @@ pub(crate) fn of_slo(state: &State, namespace: &str, name: &str) -> Option<Spend
     let explain = slo::explain(state, namespace, name)?;
     let hourly = ledger.series.iter().find(|series| series.width_us == HOUR_US)?;
     let mut hours: BTreeMap<i64, u64> =
-        hourly.buckets.iter().filter(|b| b.bad > 0).map(|b| (b.index as i64, b.bad)).collect();
+        slo::packing::all(hourly).filter(|b| b.bad > 0).map(|b| (b.index as i64, b.bad)).collect();
     if let Some(series) = &ledger.excluded {
         for bucket in &series.buckets {
             let hour = (bucket.index * series.width_us / HOUR_US) as i64;

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use probity_core::admission::{AdmissionProblem, Change};
 use probity_core::alerting::dependents;
+use probity_core::alerting::incidents::dependencies;
+use probity_core::alerting::reach::{self, Answers};
 use probity_core::maintenance::{self, Selected};
 use probity_core::notes::Note;
 use probity_core::slo::{detection_time, objectives, policy};
@@ -162,7 +164,8 @@ fn detection(spec: &SloSpec, rule: &BurnRateRule, weight_milli: u64) -> String {
     }
     let outage_us = detection_time::of_slo_us(spec, &rule);
     let after = probity_proto::units::format_duration(outage_us / 100_000 * 100_000);
-    format!("fires {} after {after}", rule.name)
+    let delay = if spec.indicator.is_some() { " plus the source's delay" } else { "" };
+    format!("fires {} after {after}{delay}", rule.name)
 }
 
 /// The note that `apply` prints for a maintenance: its next window, and what it selects.
@@ -242,6 +245,24 @@ pub(super) fn stored_window(state: &State, new: &Resource, now: Timestamp) -> Op
         None => {}
     }
     Some(crate::calendar::maintenance::describe(&spec, now))
+}
+
+/// Returns the reasons why `resource` may fail to notify anyone. For example, a route may match no
+/// alert. `probity apply` prints the reasons as warnings. Only SLOs, probes, routes and receivers
+/// are checked.
+pub(super) fn silent_notes(
+    state: &State,
+    change: &Change<'_>,
+    resource: &Resource,
+    answers: &Answers,
+) -> Vec<Note> {
+    let rules = reach::of_resource(state, change, resource, answers);
+    let mut notes = reach::silent_rules(resource, &rules);
+    notes.extend(reach::dead_route(state, change, resource).map(Note::from));
+    notes.extend(dependencies::warnings(state, change, resource, |of| of == resource.namespace));
+    notes.extend(reach::unused_receiver(state, change, resource).map(Note::from));
+    notes.extend(reach::untested_receiver(resource, answers).map(Note::from));
+    notes
 }
 
 #[cfg(test)]

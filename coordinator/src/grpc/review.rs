@@ -11,9 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use probity_core::admission::{self, AdmissionProblem, Change};
 use probity_core::alerting::Unnotified;
-use probity_core::alerting::incidents::dependencies;
 use probity_core::alerting::reach::{self, Answers};
 use probity_core::notes::{self, Note};
+use probity_core::slo::losses;
 use probity_core::{
     Key, Record, State, bounds, capacity, checks, placement, requests, resource_key,
 };
@@ -29,8 +29,8 @@ use probity_rpc::v1::*;
 use prost::Message;
 
 use super::change_report::{
-    Replaced, key_of, maintenance_note, placed, problem_message, slo_note, stored_window,
-    to_applied_change, would_change,
+    Replaced, key_of, maintenance_note, placed, problem_message, silent_notes, slo_note,
+    stored_window, to_applied_change, would_change,
 };
 use super::fault_rights;
 use super::file_problems::problems_of_file;
@@ -112,6 +112,8 @@ pub(crate) struct Review {
     /// Warnings to show to the operator. Each one explains why an alert, route or receiver may fail
     /// to notify anyone.
     silent: Vec<Note>,
+    /// The warnings about dropped counts.
+    losses: Vec<Note>,
     /// Probes that no alert covers.
     unnotified: Unnotified,
     /// How each receiver answered the latest notification that it was sent, including test
@@ -168,6 +170,7 @@ impl Review {
             notes: BTreeMap::new(),
             windows: BTreeMap::new(),
             silent: Vec::new(),
+            losses: Vec::new(),
             unnotified: Unnotified::default(),
             answers: None,
             applied: false,
@@ -239,6 +242,7 @@ impl Review {
         self.old.clear();
         self.notes.clear();
         self.silent.clear();
+        self.losses.clear();
         self.unusable.start_again();
         self.unnotified = Unnotified::default();
     }
@@ -332,6 +336,7 @@ impl Review {
             if let Some(note) = note.or_else(|| slo_note(state, &self.change, new)) {
                 self.notes.insert(self.next, note);
             }
+            self.losses.extend(losses::notes(state, &self.change, new));
             self.unnotified.add(state, &self.change, new);
             if matches!(
                 new.resource_kind(),
@@ -376,6 +381,9 @@ impl Review {
         let over = api::walk(&state.resources, &mut after, turn, |r| {
             if concerns_others {
                 found.extend(admission::stay_problems(state, change, r));
+                if !change.puts(r) {
+                    self.losses.extend(losses::notes(state, change, r));
+                }
             }
             if let Some(answers) = answers
                 && !change.puts(r)
@@ -422,7 +430,8 @@ impl Review {
 
     /// Builds the reply. This can take long, so do not call it on a thread that others wait for.
     pub(crate) fn reply(self) -> ApplyReply {
-        let notes: Vec<Note> = self.notes.into_values().chain(self.silent).collect();
+        let notes: Vec<Note> =
+            self.losses.into_iter().chain(self.notes.into_values()).chain(self.silent).collect();
         let mut notes = notes::fold(&notes);
         if notes.len() > LINES_MAX {
             let left = notes.drain(LINES_MAX..).count();
@@ -456,24 +465,6 @@ impl Review {
         }
         ApplyReply { changes, problems, notes }
     }
-}
-
-/// Returns the reasons why `resource` may fail to notify anyone. For example, a route may match no
-/// alert. `probity apply` prints the reasons as warnings. Only SLOs, probes, routes and receivers
-/// are checked.
-fn silent_notes(
-    state: &State,
-    change: &Change<'_>,
-    resource: &Resource,
-    answers: &Answers,
-) -> Vec<Note> {
-    let rules = reach::of_resource(state, change, resource, answers);
-    let mut notes = reach::silent_rules(resource, &rules);
-    notes.extend(reach::dead_route(state, change, resource).map(Note::from));
-    notes.extend(dependencies::warnings(state, change, resource, |of| of == resource.namespace));
-    notes.extend(reach::unused_receiver(state, change, resource).map(Note::from));
-    notes.extend(reach::untested_receiver(resource, answers).map(Note::from));
-    notes
 }
 
 /// Returns the distinct placements of a probe's targets. A `Placement` is a rule for choosing

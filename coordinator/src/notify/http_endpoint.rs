@@ -116,8 +116,7 @@ pub(crate) async fn execute(
     if status.is_success() {
         return Ok(response);
     }
-    let retry_after = response.headers().get("retry-after");
-    let retry_after = retry_after.and_then(|v| self::retry_after(v.to_str().ok()?, since_1970()));
+    let retry_after = asked_pause(&response);
     let mut body = start_of(&mut response, ANSWER_BYTES_MAX).await;
     let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
     let code = answer["error"]["code"].as_str().unwrap_or_default().to_owned();
@@ -143,6 +142,11 @@ async fn start_of(response: &mut reqwest::Response, bytes: usize) -> Vec<u8> {
         body.extend_from_slice(&chunk);
     }
     body
+}
+
+/// How long a response asks its client to wait.
+pub(crate) fn asked_pause(response: &reqwest::Response) -> Option<Duration> {
+    retry_after(response.headers().get("retry-after")?.to_str().ok()?, since_1970())
 }
 
 /// Reads the header Retry-After: a number of seconds, or a date. `now` is the time since 1970.

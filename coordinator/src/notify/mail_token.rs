@@ -1,6 +1,7 @@
-//! Gets the OAuth 2 tokens with which a coordinator logs in to a mail server (XOAUTH2).
+//! Gets the OAuth 2 tokens with which a coordinator logs in to a mail server (XOAUTH2), or to a
+//! source of metrics.
 //!
-//! A token is kept until shortly before it expires, or until a mail with it fails.
+//! A token is kept until shortly before it expires, or until a request with it fails.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -23,14 +24,14 @@ const MARGIN: Duration = Duration::from_secs(300);
 const KEPT_MAX: Duration = Duration::from_secs(3_600);
 
 /// A request for a token.
-pub(super) struct TokenRequest {
-    pub(super) endpoint: HttpEndpoint,
+pub(crate) struct TokenRequest {
+    pub(crate) endpoint: HttpEndpoint,
     /// The encoded form, which contains the client's secret.
-    pub(super) form: String,
+    pub(crate) form: String,
     /// Names the issuer, the client, and the secret with the refresh token.
-    pub(super) account: String,
+    pub(crate) account: String,
     /// The content of that secret. Empty: the client asks in its own name.
-    pub(super) refresh_token: String,
+    pub(crate) refresh_token: String,
 }
 
 impl TokenRequest {
@@ -55,9 +56,10 @@ struct Account {
 /// An account makes one request at a time, because a refresh token may work only once.
 type SharedAccount = Arc<tokio::sync::Mutex<Account>>;
 
-/// The tokens of all accounts.
-#[derive(Clone)]
-pub(super) struct Tokens {
+/// The tokens of all accounts. The default has no directory, and is only for requests without a
+/// refresh token.
+#[derive(Clone, Default)]
+pub(crate) struct Tokens {
     data_dir: PathBuf,
     accounts: Arc<Mutex<HashMap<String, SharedAccount>>>,
 }
@@ -70,7 +72,7 @@ impl std::fmt::Debug for Tokens {
 }
 
 impl Tokens {
-    pub(super) fn new(data_dir: &Path) -> Tokens {
+    pub(crate) fn new(data_dir: &Path) -> Tokens {
         Tokens { data_dir: data_dir.to_owned(), accounts: Arc::default() }
     }
 
@@ -87,7 +89,7 @@ impl Tokens {
     }
 
     /// Returns an access token. All tokens that it uses are added to `hidden`.
-    pub(super) async fn get(
+    pub(crate) async fn get(
         &self,
         request: &TokenRequest,
         hidden: &Redactor,
@@ -103,7 +105,7 @@ impl Tokens {
         Ok(token)
     }
 
-    pub(super) async fn forget(&self, request: &TokenRequest) {
+    pub(crate) async fn forget(&self, request: &TokenRequest) {
         self.account(&request.account).lock().await.tokens.remove(&request.key());
     }
 }
@@ -128,7 +130,8 @@ impl Account {
         let token =
             text("access_token").ok_or_else(|| "the answer has no access_token".to_owned())?;
         let seconds = answer["expires_in"].as_u64().or_else(|| text("expires_in")?.parse().ok());
-        let kept = Duration::from_secs(seconds.unwrap_or(0)).saturating_sub(MARGIN).min(KEPT_MAX);
+        let life = Duration::from_secs(seconds.unwrap_or(0));
+        let kept = life.saturating_sub(MARGIN.min(life / 2)).min(KEPT_MAX);
         if self.tokens.len() >= TOKENS_MAX {
             self.tokens.clear();
         }

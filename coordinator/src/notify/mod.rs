@@ -11,7 +11,7 @@ pub(crate) mod heartbeat;
 pub(crate) mod http_endpoint;
 mod kept_firing;
 pub(crate) mod links;
-mod mail_token;
+pub(crate) mod mail_token;
 pub(crate) mod no_quorum;
 mod notification_trace;
 mod notifications;

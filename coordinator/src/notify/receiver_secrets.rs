@@ -34,7 +34,7 @@ impl Reader<'_> {
     }
 
     /// Like `secret`, for a token, a key or a URL, which must not be empty.
-    async fn token(&self, name: &str, host: Option<&str>) -> Result<String, String> {
+    pub(crate) async fn token(&self, name: &str, host: Option<&str>) -> Result<String, String> {
         probity_rpc::secrets::not_empty(name, self.secret(name, host).await?)
     }
 

@@ -194,9 +194,8 @@ async fn slos(node: &Node, out: &mut Scrape) -> Result<(), ProposeError> {
     let of_metrics = simple.filter(|(_, s)| s.probe.is_empty());
     let read = |s: &Slo| s.progress_ppm.map_or(1.0, |ppm| ppm as f64 / 1e6);
     out.add(&PAST_READ, of_metrics.map(|(slo, s)| (slo, read(s))));
-    let measured = slos.clone().filter(|(_, s)| s.has_burn_rates());
-    let measured = measured.flat_map(|(slo, s)| s.rules.iter().map(move |rule| (slo, rule)));
     let rules = slos.flat_map(|(slo, s)| s.rules.iter().map(move |rule| (slo, rule)));
+    let measured = rules.clone().filter(|(_, rule)| !rule.burn_unknown);
     let burns = measured.flat_map(|([namespace, slo], r)| {
         [("long", r.long_burn), ("short", r.short_burn)]
             .map(|(window, rate)| ([namespace, slo, &r.name, window], rate))

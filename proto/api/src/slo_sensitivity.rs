@@ -67,6 +67,8 @@ pub struct Trigger<'a> {
     /// rule waits for several bad runs.
     fill_seconds: f64,
     slices: Slices,
+    /// How long the source takes to show a failure.
+    delay_seconds: f64,
 }
 
 /// How an objective cuts time. A slice counts only when it is over.
@@ -126,7 +128,8 @@ impl<'a> Trigger<'a> {
             // The first bad run can be at the very start of the outage.
             let runs_seconds = rule.failures_to_fire.saturating_sub(1) as f64 * run_seconds;
             let fill_seconds = (limit * rule.long_seconds).max(runs_seconds);
-            Trigger { rule, limit, fill_seconds, slices: Slices::of(objective) }
+            let delay_seconds = objective.delay_seconds.unwrap_or(0.0);
+            Trigger { rule, limit, fill_seconds, slices: Slices::of(objective), delay_seconds }
         };
         owner.rules.iter().map(trigger).collect()
     }
@@ -138,6 +141,11 @@ impl<'a> Trigger<'a> {
 
     /// The seconds until the rule fires if `share` fails from now on. `None` if it never does.
     pub fn fires_after(&self, share: f64) -> Option<f64> {
+        Some(self.due_after(share)? + self.delay_seconds)
+    }
+
+    /// Like `fires_after`, for a source without a delay.
+    fn due_after(&self, share: f64) -> Option<f64> {
         let seconds = match self.slices {
             Slices::Judged { tolerated, .. } if share * MARGIN < tolerated => return None,
             Slices::Judged { .. } => self.fill_seconds,
@@ -151,7 +159,7 @@ impl<'a> Trigger<'a> {
     /// limit while that slice is in its short window, and at least until the next slice is over.
     fn last_slice_seconds(&self, slice_seconds: f64) -> Option<f64> {
         let after_seconds = self.slices.end_of(self.rule.short_seconds * (1.0 - self.limit));
-        let seconds = (self.fires_after(1.0)? - after_seconds).max(self.fill_seconds);
+        let seconds = (self.due_after(1.0)? - after_seconds).max(self.fill_seconds);
         Some(self.slices.end_of(seconds) - slice_seconds)
     }
 
@@ -178,7 +186,7 @@ impl<'a> Trigger<'a> {
             return Some(self.last_slice_seconds(seconds)? + tolerated * seconds);
         }
         let after_seconds = self.rule.short_seconds * (1.0 - self.limit);
-        self.fires_after(1.0).map(|seconds| (seconds - after_seconds).max(self.fill_seconds))
+        self.due_after(1.0).map(|seconds| (seconds - after_seconds).max(self.fill_seconds))
     }
 }
 

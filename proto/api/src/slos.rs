@@ -1,5 +1,7 @@
 //! The status of SLOs and maintenances.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -67,12 +69,24 @@ pub struct Slo {
     /// Present if the budget may lack recent failures: the reason.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stale: Option<String>,
+    /// A sign that a query is wrong, such as a metric of errors that has no series.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+    /// For an SLO on metrics: the share of the window so far that has data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub covered_ppm: Option<u64>,
+    /// For an SLO on metrics: how long an event usually takes to be counted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delay_seconds: Option<f64>,
+    /// For a group: the labels of its series. Empty for the sum of the groups above the limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<BTreeMap<String, String>>,
     /// For an objective of a composite: the factor by which its burn rates and its spent budget
     /// count in those of the composite.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub weight: Option<f64>,
     /// The objectives after the first, or all those of a composite. Each has the name
-    /// `SLO.objective`, under which you can also read it alone.
+    /// `SLO.objective`, under which you can also read it alone. Groups come last, the worst first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub objectives: Vec<Object<Slo>>,
     /// The burn-rate rules.
@@ -98,11 +112,6 @@ impl Object<Slo> {
 }
 
 impl Slo {
-    /// Whether the burn rates are measured. If not, they are 0.
-    pub fn has_burn_rates(&self) -> bool {
-        self.source_error.is_none() || self.rules.iter().any(|rule| rule.long_burn > 0.0)
-    }
-
     /// The remaining share of the budget. Negative if the budget is overspent, and `None` if it is
     /// not known.
     pub fn left(&self) -> Option<f64> {
@@ -111,6 +120,9 @@ impl Slo {
 
     /// What the SLO measures: `probe web`, `events in metrics` or `3 objectives`.
     pub fn measures(&self) -> String {
+        if let Some(labels) = &self.group {
+            return probity_proto::text::group_words(labels);
+        }
         match self.unit == SloUnit::Composite {
             true if self.objectives.len() == 1 => "1 objective".to_owned(),
             true => format!("{} objectives", self.objectives.len()),
@@ -270,7 +282,10 @@ pub struct Rule {
     /// When the alert entered this state.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
-    /// The burn rate in the long window. Both rates are 0 while the SLO has a `sourceError`.
+    /// True if a window has no recent data, or is still being read. Ignore both rates then.
+    #[serde(default)]
+    pub burn_unknown: bool,
+    /// The burn rate in the long window.
     pub long_burn: f64,
     /// The burn rate in the short window.
     pub short_burn: f64,

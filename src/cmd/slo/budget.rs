@@ -6,7 +6,7 @@ use probity_api::{Answer, BudgetPart, BudgetPartKind, BudgetUse, List, Object, S
 use probity_proto::percent;
 use serde_json::Value;
 
-use super::words::{amount, data_note, window};
+use super::words::{amount, data_note, warning, window};
 use crate::api::parse;
 use crate::args::Format;
 use crate::cells::{date_time, duration, optional, percent};
@@ -15,6 +15,11 @@ use crate::{Outcome, exit};
 
 /// The gate does not trust a coordinator whose state is older than this, as `--stale` can give.
 const STATE_AGE_MAX_SECONDS: f64 = 60.0;
+/// The gate needs metrics for a tenth of the window. Prometheus keeps 15 days by default, so half
+/// of a window is usual.
+const COVERED_PPM_MIN: u64 = 100_000;
+/// With less than this, the budget says how much data it has.
+const COVERED_PPM_FULL: u64 = 950_000;
 
 pub(super) fn show(value: &Value, min_left_ppm: Option<u32>, format: Format) -> Outcome {
     let answer: Answer<List<BudgetUse>> = parse(value)?;
@@ -63,6 +68,12 @@ fn doubt(slo: &Slo) -> Option<String> {
         .or_else(|| data_note(slo))
         .or_else(|| slo.no_data.then(|| "too much data is missing".to_owned()))
         .or_else(|| is_empty.then(|| "no run has been counted".to_owned()))
+        .or_else(|| short_data(slo, COVERED_PPM_MIN))
+}
+
+fn short_data(slo: &Slo, ppm_min: u64) -> Option<String> {
+    let note = || format!("there is data for only {} of the window", duration(slo.covered_seconds));
+    (slo.covered_ppm? < ppm_min).then(note)
 }
 
 fn lines(Object { metadata, status, .. }: &Object<BudgetUse>) -> Vec<Line> {
@@ -76,7 +87,8 @@ fn lines(Object { metadata, status, .. }: &Object<BudgetUse>) -> Vec<Line> {
         window(slo),
         percent::exact(u64::try_from(slo.budget.left_ppm).unwrap_or(0)),
     ))];
-    lines.extend(data_note(slo).map(|note| Line::from(note).indented()));
+    let notes = [data_note(slo), warning(slo), short_data(slo, COVERED_PPM_FULL)];
+    lines.extend(notes.into_iter().flatten().map(|note| Line::from(note).indented()));
     let is_shown = |part: &&BudgetPart| part.bad.is_none_or(|bad| bad > 0.0);
     let parts: Vec<_> = status.parts.iter().filter(is_shown).collect();
     if parts.is_empty() && status.excluded.is_empty() {

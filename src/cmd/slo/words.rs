@@ -57,11 +57,16 @@ pub(super) fn data_note(slo: &Slo) -> Option<String> {
     error.or(progress).or(stale).or_else(|| slo.why_unknown())
 }
 
+/// A sign that a query of an SLO is wrong.
+pub(super) fn warning(slo: &Slo) -> Option<String> {
+    slo.warning.as_ref().map(|warning| format!("warning: {warning}"))
+}
+
 /// One line for each cause of missing data, with the SLOs that it concerns.
 pub(crate) fn data_notes(slos: &[Object<Slo>]) -> Vec<Line> {
     let mut notes: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for slo in slos.iter().filter(|slo| slo.status.unit != SloUnit::Composite) {
-        if let Some(note) = data_note(&slo.status) {
+        if let Some(note) = data_note(&slo.status).or_else(|| warning(&slo.status)) {
             notes.entry(note).or_default().push(&slo.metadata.name);
         }
     }

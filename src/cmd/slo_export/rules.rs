@@ -84,6 +84,9 @@ impl Objective<'_> {
                 summary,
             ));
         }
+        if !self.spec.group_by.is_empty() {
+            notes.insert(format!("the rules for {namespace}/{name} measure the sum of its groups"));
+        }
         notes.extend(note(&measure).map(str::to_owned));
         Ok(Group { name: format!("probity/{namespace}/{name}"), interval: INTERVAL, rules })
     }

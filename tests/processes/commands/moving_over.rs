@@ -107,6 +107,7 @@ impl Core {
                 good: (all - bad) * 1_000,
                 bad: bad * 1_000,
                 covered_us: STEP_US as u64,
+                ..CountPoint::default()
             };
             let counts = ObjectiveCounts {
                 namespace: wanted.namespace.to_string(),
@@ -115,7 +116,7 @@ impl Core {
                 from_us: START_US + step * STEP_US,
                 step_us: STEP_US as u64,
                 points: vec![point],
-                error: String::new(),
+                ..ObjectiveCounts::default()
             };
             self.apply(step + 1, Op::PutCounts(PutCounts { objectives: vec![counts] }));
             self.apply(step + 1, Op::Tick(Tick {}));

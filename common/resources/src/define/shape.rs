@@ -59,7 +59,11 @@ pub(crate) enum Format {
     /// Text that never looks like a number or a boolean, such as a URL.
     String,
     Name,
+    /// A name that can also have capitals, `_` and spaces.
+    OpenSloName,
     Number,
+    /// A number that can end with `%`.
+    NumberOrPercent,
     /// A number that can be negative, or have an exponent.
     SignedNumber,
     Duration,

@@ -113,8 +113,8 @@ fn type_name(shape: &Shape) -> &'static str {
         Shape::Integer(_) | Shape::Json(JsonShape::Count) => "integer",
         Shape::Words { .. } => "string",
         Shape::Text(text) => match text.format {
-            Format::Any | Format::String | Format::Name => "string",
-            Format::Number | Format::SignedNumber => "number",
+            Format::Any | Format::String | Format::Name | Format::OpenSloName => "string",
+            Format::Number | Format::NumberOrPercent | Format::SignedNumber => "number",
             Format::Duration => "duration",
             Format::Size => "size",
             Format::Percent => "percent",

@@ -123,6 +123,11 @@ fn text(shape: &TextShape, types: &dyn Fn(&[&str]) -> Value) -> Value {
         Format::Name => {
             (&["string", "integer", "boolean"], Some("^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$"))
         }
+        Format::OpenSloName => (
+            &["string", "integer", "boolean"],
+            Some("^[a-zA-Z0-9]([a-zA-Z0-9_ -]{0,61}[a-zA-Z0-9])?$"),
+        ),
+        Format::NumberOrPercent => (&["number", "string"], Some(r"^\s*\+?[0-9.]+\s*%?\s*$")),
         Format::Number => (&["number", "string"], Some(r"^\s*\+?[0-9.]+\s*$")),
         Format::SignedNumber => {
             (&["number", "string"], Some(r"^\s*[-+]?[0-9.]+([eE][-+]?[0-9]+)?\s*$"))
@@ -135,7 +140,14 @@ fn text(shape: &TextShape, types: &dyn Fn(&[&str]) -> Value) -> Value {
     if let Some(pattern) = pattern {
         schema["pattern"] = json!(pattern);
     }
-    if matches!(shape.format, Format::Name | Format::Number | Format::Size) {
+    if matches!(
+        shape.format,
+        Format::Name
+            | Format::OpenSloName
+            | Format::NumberOrPercent
+            | Format::Number
+            | Format::Size
+    ) {
         schema["minimum"] = json!(0);
     }
     for (keyword, limit) in [

@@ -46,9 +46,13 @@ fn only_type(shape: &Shape) -> Option<&'static str> {
         }
         Shape::Text(text) => match text.format {
             Format::String | Format::Duration | Format::Percent => Some("string"),
-            Format::Any | Format::Name | Format::Number | Format::SignedNumber | Format::Size => {
-                None
-            }
+            Format::Any
+            | Format::Name
+            | Format::OpenSloName
+            | Format::NumberOrPercent
+            | Format::Number
+            | Format::SignedNumber
+            | Format::Size => None,
         },
         // A single value can stand for a list.
         Shape::List { .. } | Shape::Either(..) | Shape::Json(_) | Shape::Refused => None,

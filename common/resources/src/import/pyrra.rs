@@ -13,6 +13,7 @@ use regex::Regex;
 use super::nodes::{self, Labels, Refusal, given, mapping, required, text, text_of};
 use super::report::{Imported, Report, documents};
 use super::slo::{Metric, NoData, Ratio, Rule, Slo, Writer, prometheus_duration, target_ppm};
+use crate::promql::sum_by;
 use crate::{Problem, SourceFile};
 
 const PREFIX: &str = "pyrra.dev/";
@@ -83,7 +84,7 @@ pub fn import(files: &[SourceFile], prometheus: Option<&str>) -> Result<Imported
 fn slo<'n>(document: &'n Node, report: &mut Report) -> Result<Slo<'n>, Refusal> {
     let (metadata, spec) = (required(document, "metadata")?, required(document, "spec")?);
     let name = text(required(metadata, "name")?)?;
-    let (ratio, fixed) = indicator(required(spec, "indicator")?, report)?;
+    let (ratio, fixed, group_by) = indicator(required(spec, "indicator")?, report)?;
     report.note_other_keys(spec, &["description", "target", "window", "indicator", "alerting"]);
     let window_us = nodes::parsed(spec, "window", window)?;
     let window_us = window_us.ok_or_else(|| Refusal::at(spec, "window is missing or empty"))?;
@@ -123,6 +124,7 @@ fn slo<'n>(document: &'n Node, report: &mut Report) -> Result<Slo<'n>, Refusal> 
         description: text_of(spec, "description")?,
         labels,
         ratio,
+        group_by,
         window_us,
         target_ppm,
         annotations: propagated(metadata, "annotations", report)?,
@@ -175,8 +177,8 @@ fn propagated(metadata: &Node, key: &str, report: &mut Report) -> Result<Labels,
     Ok(all.into_iter().filter_map(stripped).collect())
 }
 
-/// Returns the ratio, and the labels that all of its events have.
-fn indicator(all: &Node, report: &mut Report) -> Result<(Ratio, Labels), Refusal> {
+/// Returns the ratio, the labels that all of its events have, and those of its groups.
+fn indicator(all: &Node, report: &mut Report) -> Result<(Ratio, Labels, Vec<String>), Refusal> {
     let mut found = INDICATORS.iter().filter_map(|kind| Some((*kind, given(all, kind)?)));
     let (Some((kind, node)), None) = (found.next(), found.next()) else {
         let message = format!("indicator needs exactly one of {}", INDICATORS.join(", "));
@@ -185,6 +187,7 @@ fn indicator(all: &Node, report: &mut Report) -> Result<(Ratio, Labels), Refusal
     report.note_other_keys(all, &INDICATORS);
     let of = |key| selector(required(node, key)?);
     let total = if kind == "bool_gauge" { selector(node)? } else { of("total")? };
+    let by: Vec<String> = nodes::texts(node, "grouping")?.into_iter().map(String::from).collect();
     let all_events = Metric::of(total);
     let (ratio, keys) = match kind {
         "ratio" => {
@@ -195,32 +198,23 @@ fn indicator(all: &Node, report: &mut Report) -> Result<(Ratio, Labels), Refusal
             let good = Metric::of(of("success")?);
             (Ratio::Good { counter: true, good, total: all_events }, ["total", "success"])
         }
-        "latencyNative" => (native_latency(node, total)?, ["total", "latency"]),
+        "latencyNative" => (native_latency(node, total, &by)?, ["total", "latency"]),
         _ => {
             let [good, total] = ["sum", "count"].map(|function| {
-                Metric::of(&format!("sum({function}_over_time({total}[{{{{.window}}}}]))"))
+                Metric::of(&sum_by(&by, &format!("{function}_over_time({total}[{{{{.window}}}}])")))
             });
             (Ratio::Good { counter: false, good, total }, ["metric"; 2])
         }
     };
     report.note_other_keys(node, &[keys[0], keys[1], "grouping"]);
-    let grouping = nodes::texts(node, "grouping")?;
-    if !grouping.is_empty() {
-        let message = format!(
-            "not kept: grouping by {} (Probity has one budget for all series; write one SLO for \
-             each group)",
-            grouping.join(", ")
-        );
-        report.note(node.place_of("grouping"), message);
-    }
-    Ok((ratio, fixed_labels(total)))
+    Ok((ratio, fixed_labels(total), by))
 }
 
-fn native_latency(node: &Node, selector: &str) -> Result<Ratio, Refusal> {
+fn native_latency(node: &Node, selector: &str, by: &[String]) -> Result<Ratio, Refusal> {
     let limit_us = nodes::duration(node, "latency")?;
     let limit_us = limit_us.ok_or_else(|| Refusal::at(node, "latency is missing or empty"))?;
     let seconds = units::decimal(limit_us, 1_000_000);
-    let histogram = format!("sum(rate({selector}[{{{{.window}}}}]))");
+    let histogram = sum_by(by, &format!("rate({selector}[{{{{.window}}}}])"));
     let total = format!("histogram_count({histogram})");
     // Without events the fraction is NaN, which the comparison drops.
     let good =

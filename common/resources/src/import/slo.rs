@@ -26,6 +26,8 @@ pub(super) struct Slo<'n> {
     /// The labels of all its alerts. Templates can refer to them.
     pub(super) labels: Labels,
     pub(super) ratio: Ratio,
+    /// The labels whose values each get a budget.
+    pub(super) group_by: Vec<String>,
     pub(super) window_us: u64,
     pub(super) target_ppm: u32,
     /// The annotations of all its alerts.
@@ -272,6 +274,10 @@ impl<'u> Writer<'u> {
         };
         let mut document = Document::new(ResourceKind::Slo, &name, slo.namespace, spec);
         document.metadata.labels = without_own(at, labels, &same, report);
+        if !slo.group_by.is_empty() {
+            let name = crate::openslo::group_by::ANNOTATION.to_owned();
+            document.metadata.annotations.insert(name, slo.group_by.join(", "));
+        }
         let namespace = slo.namespace.map(str::to_owned);
         let url = self.url.filter(|_| !self.namespaces.contains(&namespace));
         let policy = policy

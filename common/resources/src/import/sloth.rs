@@ -200,6 +200,7 @@ fn slo<'n>(node: &'n Node, of: &Service<'n>, report: &mut Report) -> Result<Slo<
     }
     Ok(Slo {
         name: id,
+        group_by: Vec::new(),
         namespace: of.namespace,
         service: of.name.to_owned(),
         description: text_of(node, "description")?,
@@ -290,8 +291,8 @@ fn query(node: &Node, report: &mut Report) -> Result<Metric, Refusal> {
         return Err(Refusal::at(node, "its query has a template other than {{.window}}"));
     }
     if grouped.is_match(written) {
-        let message = "not kept: an alert for each group of a query (Probity has one budget for \
-            all series; write one SLO for each group)";
+        let message = "not kept: an alert for each group of a query (to get them, name the \
+            labels in the annotation probity/group-by)";
         report.note(node.place(), message);
     }
     Ok(Metric::of(&window.replace_all(written, "{{.window}}")))

@@ -7,6 +7,7 @@ use probity_input::Node;
 use probity_proto::v1::*;
 use probity_proto::{OPENSLO_VERSION, text, units};
 
+use super::names::{openslo_name, reference};
 use super::objective::comparison;
 use super::window::{Length, length_in};
 use crate::alerting::{check_rule_name, severity};
@@ -29,7 +30,7 @@ enum Entry<T> {
 fields! {
     struct UseFields {
         /// The name of a BurnRatePolicy, or else of an AlertPolicy.
-        alert_policy_ref: Option<String> = text(),
+        alert_policy_ref: Option<String> = reference("web"),
         /// May be left out.
         _api_version: String = word(&[OPENSLO_VERSION]),
         /// May be left out.
@@ -50,7 +51,7 @@ fields! {
 fields! {
     struct PolicyMetadataFields {
         /// The name of the policy's rule: `probity alert explain SLO/NAME`.
-        name: String = name().required(),
+        name: String = openslo_name().required(),
         /// A name for people. It is only stored.
         _display_name: () = note(),
         /// They are only stored.
@@ -153,7 +154,7 @@ fn policy(mut f: PolicyFields, mistakes: &mut Mistakes) -> AlertPolicySpec {
 fields! {
     struct ConditionEntryFields {
         /// The name of an AlertCondition.
-        condition_ref: Option<String> = name(),
+        condition_ref: Option<String> = openslo_name(),
         /// May be left out.
         _api_version: String = word(&[OPENSLO_VERSION]),
         /// May be left out.
@@ -251,7 +252,7 @@ fn burn_rate(f: BurnRateFields, mistakes: &mut Mistakes) -> Option<AlertConditio
 fields! {
     struct TargetEntryFields {
         /// The name of an AlertNotificationTarget.
-        target_ref: Option<String> = name(),
+        target_ref: Option<String> = openslo_name(),
         /// May be left out.
         _api_version: String = word(&[OPENSLO_VERSION]),
         /// May be left out.

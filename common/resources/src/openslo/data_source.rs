@@ -1,15 +1,25 @@
 //! Defines `kind: DataSource`, and the types of metric sources.
 
+use std::collections::BTreeMap;
+
 use probity_input::{Node, Value};
+use probity_proto::v1::receiver_auth::Auth;
 use probity_proto::v1::*;
 
+use crate::credentials::{basic, secret};
 use crate::define::*;
+use crate::probe::fields::headers_with_secrets;
+use crate::probe::http_request::oauth2;
 use crate::read::At;
 use crate::receivers;
 use crate::urls::service_url;
 
 /// Limit for the bytes of a tenant, which each query sends in two headers.
 const TENANT_BYTES_MAX: usize = 1_000;
+/// The parameters and the headers that each query sets itself.
+const OWN_PARAMETERS: [&str; 6] = ["query", "time", "start", "end", "step", "timeout"];
+const OWN_HEADERS: [&str; 5] =
+    ["accept-encoding", "content-length", "content-type", "host", "transfer-encoding"];
 
 /// Where an indicator gets its numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,19 +94,65 @@ fields! {
         /// The URL of the server, without /api/v1.
         url: String = url().required(),
         /// Authentication.
-        auth: Option<ReceiverAuth> = receivers::auth(),
+        auth: Option<AuthFields> = object(as_written::<AuthFields>),
         /// TLS options.
         tls: Option<ReceiverTls> = receivers::tls_options(),
         /// An HTTP proxy for this source, instead of the one in coordinator.yaml.
         proxy: Option<HttpProxy> = receivers::proxy(),
         /// The tenant in Mimir, Cortex or Thanos. It is sent as X-Scope-OrgID and THANOS-TENANT.
         tenant: String = tenant(),
+        /// Further headers of each query, as NAME: VALUE or NAME: {secretRef, prefix}.
+        headers: (Vec<Header>, Vec<SecretHeader>) = headers_with_secrets(),
+        /// Further parameters of each query, such as partial_response for Thanos.
+        parameters: BTreeMap<String, String> = text_map(),
+        /// Let the server sum the rates of counters. The answers are then small, and the counts are
+        /// estimates.
+        aggregate: bool = flag().or("false"),
     }
 }
 
-fn connection(f: ConnectionFields, _: &mut Mistakes) -> DataSourceSpec {
-    let ConnectionFields { url, auth, tls, proxy, tenant, .. } = f;
-    DataSourceSpec { description: String::new(), url, auth, tls, proxy, tenant }
+fields! {
+    struct AuthFields {
+        /// A bearer token.
+        bearer: Option<Auth> = secret().map(Auth::BearerSecretRef),
+        /// Basic authentication.
+        basic: Option<Auth> = basic().map(Auth::Basic),
+        /// OAuth 2 with the client's credentials.
+        oauth2: Option<OAuth2ClientCredentials> = object(oauth2),
+    }
+    rules [Rule::one_of("way to authenticate", &["bearer", "basic", "oauth2"])]
+}
+
+fn connection(f: ConnectionFields, mistakes: &mut Mistakes) -> DataSourceSpec {
+    let (headers, secret_headers) = f.headers;
+    let mut own_headers = OWN_HEADERS.to_vec();
+    if f.auth.is_some() {
+        own_headers.push("authorization");
+    }
+    if !f.tenant.is_empty() {
+        own_headers.extend(["x-scope-orgid", "thanos-tenant"]);
+    }
+    let names = headers.iter().map(|h| &h.name).chain(secret_headers.iter().map(|h| &h.name));
+    for name in names.filter(|name| own_headers.contains(&name.as_str())) {
+        f.here.mistake(mistakes, "headers", format!("Probity sets {name} itself"), "remove it");
+    }
+    for name in f.parameters.keys().filter(|name| OWN_PARAMETERS.contains(&name.as_str())) {
+        f.here.mistake(mistakes, "parameters", format!("Probity sets {name} itself"), "remove it");
+    }
+    let (auth, oauth2) = f.auth.map(|f| (f.bearer.or(f.basic), f.oauth2)).unwrap_or_default();
+    DataSourceSpec {
+        description: String::new(),
+        url: f.url,
+        auth: auth.map(|auth| ReceiverAuth { auth: Some(auth) }),
+        tls: f.tls,
+        proxy: f.proxy,
+        tenant: f.tenant,
+        oauth2,
+        headers,
+        secret_headers,
+        parameters: f.parameters,
+        aggregate: f.aggregate,
+    }
 }
 
 pub(super) fn url() -> Type<String> {

@@ -5,6 +5,7 @@ use probity_proto::v1::indicator_spec::Kind;
 use probity_proto::v1::*;
 
 use super::metric::{self, Metric};
+use super::names::openslo_name;
 use crate::define::*;
 
 fields! {
@@ -50,7 +51,7 @@ fields! {
         /// What is measured: an SLI that is written in place.
         indicator: Option<IndicatorSpec> = object(|f: InlineFields, _| f.spec),
         /// The name of an SLI, instead of indicator.
-        indicator_ref: String = name(),
+        indicator_ref: String = openslo_name(),
     }
     rules [Rule::excludes("indicatorRef", &["indicator"])]
 }

@@ -7,6 +7,7 @@ use probity_input::Node;
 use probity_proto::v1::*;
 
 use super::data_source::{self, SourceType, has_known_type};
+use super::names::reference;
 use crate::define::*;
 use crate::promql::Query;
 use crate::read::{self, At};
@@ -124,7 +125,7 @@ fields! {
             .by_default("Prometheus, beside metricSourceRef"),
         /// The name of a DataSource.
         metric_source_ref: Option<String> =
-            text_like("prometheus").by_default("the DataSource prometheus"),
+            reference("prometheus").by_default("the DataSource prometheus"),
     }
     rules [Rule::any_of(&["type", "metricSourceRef"], "is missing")
         .at("type")

@@ -5,9 +5,11 @@
 
 pub(crate) mod alert_policy;
 pub(crate) mod data_source;
+pub(crate) mod group_by;
 pub(crate) mod indicator;
 pub(crate) mod labels;
 pub(crate) mod metric;
+pub(crate) mod names;
 mod objective;
 pub(crate) mod service;
 pub(crate) mod slo;

@@ -31,8 +31,8 @@ fields! {
         display_name: String = text(),
         /// The share of events, runs or slices that must be good, such as 0.999.
         target: Option<u32> = positive_number(units::parse_ratio_ppm, "0.999", Some(1)),
-        /// The same in percent, instead of target.
-        target_percent: Option<u32> = positive_number(target_percent, "99.9", Some(100)),
+        /// The same in percent, with or without %, instead of target.
+        target_percent: Option<u32> = target_percent(),
         /// With thresholdMetric: how a good value compares with value.
         op: Option<Comparison> = comparison(),
         /// With thresholdMetric: the limit.
@@ -59,8 +59,18 @@ pub(super) fn comparison() -> Type<Comparison> {
     words(COMPARISONS)
 }
 
-fn target_percent(text: &str) -> Result<u32, String> {
-    units::parse_percent_ppm(&format!("{text}%"))
+fn target_percent() -> Type<u32> {
+    let shape = TextShape {
+        format: Format::NumberOrPercent,
+        example: "99.9",
+        range: "above 0 and below 100".to_owned(),
+        above: Some(0),
+        at_most: None,
+        below: Some(100),
+    };
+    scalar(Shape::Text(shape), |text| {
+        units::parse_percent_ppm(&format!("{}%", text.trim_end().strip_suffix('%').unwrap_or(text)))
+    })
 }
 
 fn slice_target() -> Type<u32> {
@@ -116,11 +126,6 @@ pub(super) fn lower(
 ) -> Vec<ObjectiveSpec> {
     let is_composite = all.iter().any(|f| f.indicator.key.is_some());
     check_indicators(&all, is_composite, slo, mistakes);
-    if is_composite && all.len() > 1 && slo.method == Some(BudgetingMethod::Timeslices) {
-        let (path, place) = slo.here.at().locate("budgetingMethod");
-        let message = "in a composite, a slice in which two objectives fail counts for each";
-        mistakes.warn(&path, place, message, "OpenSLO counts such a slice once");
-    }
     let lower = |f: ObjectiveFields| {
         if !is_composite {
             f.here.warn_unused(mistakes, &["compositeWeight"], "outside of a composite");

@@ -90,7 +90,7 @@ enum HeaderValue {
 }
 
 /// Headers with names in lower case, whose values are texts or `{secretRef, prefix}`.
-pub(super) fn headers_with_secrets() -> Type<(Vec<Header>, Vec<SecretHeader>)> {
+pub(crate) fn headers_with_secrets() -> Type<(Vec<Header>, Vec<SecretHeader>)> {
     let keys = Keys {
         pattern: "^[A-Za-z0-9_.-]+$",
         what: "header name",

@@ -129,7 +129,7 @@ fn auth(f: AuthFields, _: &mut Mistakes) -> HttpAuth {
 }
 
 fields! {
-    struct OAuth2Fields {
+    pub(crate) struct OAuth2Fields {
         /// URL that issues the tokens.
         token_url: String = string(http_url, "https://login.example.com/token").required(),
         /// The client's id.
@@ -143,7 +143,7 @@ fields! {
     }
 }
 
-fn oauth2(f: OAuth2Fields, _: &mut Mistakes) -> OAuth2ClientCredentials {
+pub(crate) fn oauth2(f: OAuth2Fields, _: &mut Mistakes) -> OAuth2ClientCredentials {
     OAuth2ClientCredentials {
         token_url: f.token_url,
         client_id: f.client_id,

@@ -6,6 +6,7 @@
 //! The crate promql-parser is not used. Its syntax errors have no position, it rejects the
 //! functions that it does not know, and it adds a parser generator to the build.
 
+mod rewrite;
 mod selector;
 mod syntax;
 mod tokens;
@@ -52,6 +53,28 @@ pub enum Counter {
     Computed(String),
 }
 
+impl Counter {
+    /// An expression for its growth per second, summed for each value of the labels `by`.
+    pub fn rate(&self, window: &str, by: &[String]) -> String {
+        match self {
+            Counter::Stored(selector) => sum_by(by, &format!("rate({selector}[{window}])")),
+            Counter::Computed(expression) => {
+                sum_by(by, &format!("rate(({expression})[{window}:])"))
+            }
+        }
+    }
+}
+
+/// The sum of an expression for each value of the labels `by`.
+pub(crate) fn sum_by(by: &[String], expression: &str) -> String {
+    if by.is_empty() {
+        return format!("sum({expression})");
+    }
+    let name =
+        |label: &String| if label.contains('.') { format!("{label:?}") } else { label.clone() };
+    format!("sum by ({}) ({expression})", by.iter().map(name).collect::<Vec<_>>().join(", "))
+}
+
 impl std::fmt::Display for Counter {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
@@ -64,14 +87,14 @@ impl std::fmt::Display for Counter {
 /// Returns an expression for the events per second of a query, summed over its series and averaged
 /// over `window`, such as `5m`. The result has no labels, and is empty if no series exists.
 pub fn over_window(query: &str, is_counter: bool, window: &str) -> Result<String, String> {
-    let query = Query::parse(query)?;
+    let query = Query::parse(query)?.without_invented_events().with_any_spelling();
     if tokens::seconds(window).is_none_or(|seconds| seconds <= 0.0) {
         return Err(format!("invalid window {window:?}: expected a duration such as 5m"));
     }
     if let Some(terms) = query.terms(is_counter) {
-        return Ok(summed_rate(&terms, window));
+        return Ok(summed_rate(&terms, window, &[]));
     }
-    let rate = query.rate(is_counter, window);
+    let rate = query.rate(is_counter, window, &[]);
     Ok(if query.has_window() { rate } else { format!("avg_over_time(({rate})[{window}:])") })
 }
 
@@ -82,6 +105,10 @@ impl Query {
             let bytes = text.len();
             return Err(format!("the query has {bytes} bytes: expected at most {QUERY_BYTES_MAX}"));
         }
+        Query::of_any_length(text)
+    }
+
+    fn of_any_length(text: &str) -> Result<Query, String> {
         let describe = |Mistake { at, message }| {
             let before = &text[..at];
             let column = before.chars().rev().take_while(|&c| c != '\n').count() + 1;
@@ -106,6 +133,33 @@ impl Query {
         self.write(&self.expr.span, window)
     }
 
+    /// The query with 0 for the constants that guard it against a division by zero, as in
+    /// `or vector(1)`. They would count as events.
+    pub fn without_invented_events(&self) -> Query {
+        self.replaced(rewrite::guards(&self.expr).into_iter().map(|span| (span, "0".to_owned())))
+    }
+
+    /// The query without its outer guards, so that it has no value if its series have vanished.
+    pub fn unguarded(&self) -> Query {
+        let inner = &self.text[rewrite::guarded(&self.expr).span.clone()];
+        self.replaced([(self.expr.span.clone(), inner.to_owned())])
+    }
+
+    /// The query for each spelling of its bucket bounds. Prometheus 3 stores `le="1"` as `"1.0"`.
+    pub fn with_any_spelling(&self) -> Query {
+        self.replaced(rewrite::bounds(&self.text, &self.tokens))
+    }
+
+    /// Replaces parts of the text, which come from left to right.
+    fn replaced(
+        &self,
+        parts: impl IntoIterator<Item = (Range<usize>, String), IntoIter: DoubleEndedIterator>,
+    ) -> Query {
+        let mut text = self.text.clone();
+        parts.into_iter().rev().for_each(|(span, new)| text.replace_range(span, &new));
+        Query::of_any_length(&text).unwrap_or_else(|_| self.clone())
+    }
+
     /// All selectors of the query.
     pub fn selectors(&self) -> Vec<Selector> {
         let selector = |part: &Expr| match &part.form {
@@ -128,11 +182,12 @@ impl Query {
     }
 
     /// An expression for the summed events per second. Ranges with a fixed length stay as they are.
-    pub fn rate(&self, is_counter: bool, window: &str) -> String {
+    /// The result has one series for each value of the labels `by`.
+    pub fn rate(&self, is_counter: bool, window: &str, by: &[String]) -> String {
         if let Some(terms) = self.terms(is_counter).filter(|_| self.gives_counters(is_counter)) {
-            return summed_rate(&terms, window);
+            return summed_rate(&terms, window, by);
         }
-        let sum = format!("sum({})", self.with_window(window));
+        let sum = sum_by(by, &self.with_window(window));
         let seconds = match self.counted_range() {
             Some(Length::Window) => tokens::seconds(window),
             Some(Length::Seconds(seconds)) => Some(seconds),
@@ -141,7 +196,8 @@ impl Query {
         seconds.map_or_else(|| sum.clone(), |seconds| format!("({sum} / {seconds})"))
     }
 
-    fn gives_counters(&self, is_counter: bool) -> bool {
+    /// Whether the values of the query are counters. `is_counter` is what its SLO says.
+    pub fn gives_counters(&self, is_counter: bool) -> bool {
         let is_rate = |part: &&Expr| match &part.form {
             Form::Call { name, .. } => GROWTHS.iter().chain(&TOTALS).any(|known| known == name),
             _ => false,
@@ -176,6 +232,15 @@ impl Query {
             Form::Parentheses(inner) => return self.add_terms(inner, gives_counters, terms),
             Form::Call { name, arguments } if name == "sum" && arguments.len() == 1 => {
                 return self.add_terms(&arguments[0], gives_counters, terms);
+            }
+            Form::Call { name, arguments }
+                if name == "clamp_min"
+                    && arguments.len() == 2
+                    && is_zero(&arguments[1])
+                    && !gives_counters =>
+            {
+                return self.add_terms(&arguments[0], gives_counters, terms)
+                    && terms[first..].iter().all(|t| !t.is_subtracted);
             }
             Form::Binary { operator: operator @ ("+" | "-"), sides, is_plain: true } => {
                 let is_sum = self.add_terms(&sides[0], gives_counters, terms);
@@ -244,11 +309,8 @@ fn is_zero(expr: &Expr) -> bool {
 
 /// Writes the rate of a sum of counters. An added counter without series counts as 0, if another
 /// one has series. A subtracted counter must have series.
-fn summed_rate(terms: &[Term], window: &str) -> String {
-    let rate = |term: &Term| match &term.counter {
-        Counter::Stored(selector) => format!("sum(rate({selector}[{window}]))"),
-        Counter::Computed(expression) => format!("sum(rate(({expression})[{window}:]))"),
-    };
+fn summed_rate(terms: &[Term], window: &str, by: &[String]) -> String {
+    let rate = |term: &Term| term.counter.rate(window, by);
     let added: Vec<String> = terms.iter().filter(|t| !t.is_subtracted).map(rate).collect();
     let mut sum = added.concat();
     if added.len() > 1 {
@@ -257,7 +319,7 @@ fn summed_rate(terms: &[Term], window: &str) -> String {
             format!(r#"label_replace({rate}, "term", "{i}", "", "")"#)
         };
         let parts: Vec<String> = added.iter().enumerate().map(labelled).collect();
-        sum = format!("sum({})", parts.join(" or "));
+        sum = sum_by(by, &parts.join(" or "));
     }
     let subtracted = terms.iter().filter(|term| term.is_subtracted);
     subtracted.fold(sum, |sum, term| format!("({sum} - {})", rate(term)))

@@ -1,6 +1,7 @@
 //! A selector of series, such as `http_requests_total{code="500"}`. It can be written again with a
 //! condition more or less.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use super::syntax::Matcher;
@@ -26,9 +27,65 @@ impl Selector {
         self.0.iter().any(|matcher| unquote(&matcher.label) == label)
     }
 
+    /// Whether the name of the metric is that of a recorded rate, such as `job:requests:rate5m`.
+    pub fn is_recorded_rate(&self) -> bool {
+        let Some((_, operations)) = self.metric().and_then(|name| name.rsplit_once(':')) else {
+            return false;
+        };
+        let is_rate = |word: &str| {
+            let function = word.split(|c: char| c.is_ascii_digit()).next();
+            matches!(function, Some("rate" | "irate" | "increase"))
+        };
+        !operations.ends_with("total") && operations.split('_').any(is_rate)
+    }
+
+    /// Whether this selector counts a part of the events of `total`, in the same metric or
+    /// histogram. An event then enters both at once.
+    pub fn is_part_of(&self, total: &Selector) -> bool {
+        let family = |selector: &Selector| {
+            Some(
+                selector
+                    .metric()?
+                    .trim_end_matches("_bucket")
+                    .trim_end_matches("_count")
+                    .to_owned(),
+            )
+        };
+        let fixed = total.without("__name__").without("le");
+        let mut fixed = fixed.0.iter().filter(|matcher| matcher.operator == "=");
+        family(self) == family(total)
+            && fixed.all(|m| self.equal_to(unquote(&m.label)) == Some(unquote(&m.value)))
+    }
+
+    /// A test whether a series with some labels may be selected. A condition that only the server
+    /// understands holds for all series.
+    pub fn test(&self) -> impl Fn(&BTreeMap<String, String>) -> bool + use<> {
+        let compile = |m: &Matcher| {
+            let value = match m.value.contains('\\') && !m.value.starts_with('`') {
+                true => serde_json::from_str(&format!("\"{}\"", unquote(&m.value))).ok()?,
+                false => unquote(&m.value).to_owned(),
+            };
+            let pattern = if m.operator.ends_with('~') { value } else { regex::escape(&value) };
+            let pattern = regex::Regex::new(&format!("^(?s:{pattern})$")).ok()?;
+            Some((unquote(&m.label).to_owned(), pattern, m.operator.starts_with('=')))
+        };
+        let conditions: Vec<_> = self.0.iter().filter_map(compile).collect();
+        move |labels| {
+            conditions.iter().all(|(label, pattern, is_wanted)| {
+                pattern.is_match(labels.get(label).map_or("", String::as_str)) == *is_wanted
+            })
+        }
+    }
+
     /// This selector without its conditions on a label.
     pub fn without(&self, label: &str) -> Selector {
         Selector(self.0.iter().filter(|m| unquote(&m.label) != label).cloned().collect())
+    }
+
+    /// The selector for all series of this one's metric.
+    pub fn whole_metric(&self) -> Option<Selector> {
+        self.metric()?;
+        Some(Selector(self.0.iter().filter(|m| unquote(&m.label) == "__name__").cloned().collect()))
     }
 
     /// This selector for only those series in which a label has one of these values.

@@ -76,3 +76,49 @@ fn examples_of_the_manual_have_each_kind_and_their_stored_form_means_the_same() 
         assert_eq!(again.resources[0].resource, first.resource);
     }
 }
+
+fn with_metadata(metadata: &str, fields: &str) -> Parsed {
+    parsed_text(&format!(
+        "apiVersion: openslo/v1\nkind: SLO\nmetadata: {{{metadata}}}\n\
+         spec: {{service: shop, objectives: [{{targetPercent: 99.9%}}], {fields}}}"
+    ))
+}
+
+#[test]
+fn names_and_their_references_are_respelled_alike() {
+    let parsed = with_metadata("name: Web Shop", "indicatorRef: Web_SLI");
+
+    let expected = ["metadata.name: is read as \"web-shop\"", "spec.indicatorRef: is read as"];
+    assert_messages(&parsed.warnings, &expected, "");
+    let resource = &parsed.resources[0].resource;
+    let Some(Spec::Slo(slo)) = &resource.spec else { panic!("not an SLO") };
+    assert_eq!(
+        (&*resource.name, &*slo.indicator_ref, slo.target_ppm),
+        ("web-shop", "web-sli", 999_000)
+    );
+    assert_eq!(&parsed_text(&resource.document_json).resources[0].resource, resource);
+}
+
+#[test]
+fn groups_need_labels_of_metrics() {
+    let grouped = |by: &str, metric| {
+        with_metadata(
+            &format!("name: a, annotations: {{probity/group-by: '{by}'}}"),
+            &ratio_of(metric),
+        )
+    };
+    let spec = grouped("route, method", QUERY).resources.remove(0).resource.spec;
+    assert!(
+        matches!(&spec, Some(Spec::Slo(slo)) if slo.group_by == ["method", "route"]),
+        "{spec:?}"
+    );
+    for (by, metric, message) in [
+        ("a b", QUERY, "cannot group by \"a b\""),
+        ("le", QUERY, "cannot group by \"le\""),
+        ("a,b,c,d,e,f,g,h,i", QUERY, "has 9 labels"),
+        ("route", RUNS, "groups need metrics"),
+    ] {
+        let expected = format!("metadata.annotations.probity/group-by: {message}");
+        assert_messages(&grouped(by, metric).problems, &[&expected], by);
+    }
+}

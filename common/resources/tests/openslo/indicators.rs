@@ -122,7 +122,7 @@ fn mistake_in_a_ratio_gets_one_message() {
         (both("{source: prometheus, query: up}"), ".good: has a query outside of metricSource"),
         (source("type: probity, spec: {query: up}"), ".good.metricSource.type: a query needs"),
         (source("type: Prometheus, spec: {probe: a}"), ".good.metricSource.type: a probe needs"),
-        (source("metricSourceRef: A, spec: {query: a}"), ".good.metricSource.metricSourceRef: "),
+        (source("metricSourceRef: a/b, spec: {query: a}"), ".good.metricSource.metricSourceRef: "),
         (good("spec: {query: up}"), ".good.metricSource.type: is missing"),
         (good("type: Prometheus, spec: {}"), ".good.metricSource.spec: expected exactly one query"),
         (good("type: Prometheus, spec: {query: ' '}"), ".good.metricSource.spec.query: the query"),
@@ -161,6 +161,7 @@ fn data_source_has_the_options_of_a_receiver_and_a_tenant() {
         tls: Some(ReceiverTls { ca_secret_ref: "ca".to_owned(), ..Default::default() }),
         proxy: Some(HttpProxy { url: "http://proxy:3128".to_owned(), ..Default::default() }),
         tenant: "a|b".to_owned(),
+        ..DataSourceSpec::default()
     };
     assert_eq!(lowered("DataSource", spec, &[]), Spec::DataSource(expected));
 }
@@ -214,5 +215,17 @@ fn condition_of_a_scenario_compares_a_query_with_one_limit() {
         ("promql: up, above: 1, alert: a/b", "spec.abortIf[0]: is not a condition"),
     ] {
         assert_mistake("Scenario", &scenario(condition), expected);
+    }
+}
+
+#[test]
+fn data_source_cannot_replace_what_a_query_sets() {
+    for (details, message) in [
+        ("parameters: {step: 1}", "parameters: Probity sets step itself"),
+        ("headers: {Accept-Encoding: br}", "headers: Probity sets accept-encoding itself"),
+        ("tenant: a, headers: {X-Scope-OrgID: b}", "headers: Probity sets x-scope-orgid itself"),
+    ] {
+        let spec = format!("type: Prometheus, connectionDetails: {{url: 'http://a', {details}}}");
+        assert_mistake("DataSource", &spec, &format!("spec.connectionDetails.{message}"));
     }
 }

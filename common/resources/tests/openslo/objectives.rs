@@ -83,16 +83,6 @@ fn composite_has_an_indicator_and_a_weight_in_each_objective() {
 }
 
 #[test]
-fn composite_of_timeslices_warns_that_a_slice_can_count_twice() {
-    let part = "{target: 0.9, indicatorRef: a, timeSliceTarget: 1, timeSliceWindow: 1}";
-
-    slo(
-        &format!("budgetingMethod: Timeslices, objectives: [{part}, {part}]"),
-        &["spec.budgetingMethod: in a composite, a slice in which two objectives fail counts"],
-    );
-}
-
-#[test]
 fn slice_is_a_number_of_minutes_or_a_duration() {
     for (window, minutes) in [("5", 5), ("'60'", 60), ("120s", 2), ("8h", 480), ("1d", 1_440)] {
         let fields = format!(

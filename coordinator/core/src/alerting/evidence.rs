@@ -48,8 +48,12 @@ pub(super) fn of_burn(
     short_us: u64,
     outage: Option<BadRuns>,
 ) -> Found {
+    let mut service = if slo.service.is_empty() { &alert.slo } else { &slo.service }.clone();
+    if let Some(group) = &slo.group {
+        service = format!("{service} ({})", probity_proto::text::group_words(&group.labels));
+    }
     let problem = Problem::Burn(Burn {
-        service: if slo.service.is_empty() { &alert.slo } else { &slo.service }.clone(),
+        service,
         probe: slo.probe.clone(),
         max_duration_us: slo.max_duration_us,
         short_us,
@@ -123,7 +127,12 @@ pub(super) fn present(state: &State, episode: &EpisodeRecord) -> Option<AlertEvi
             Some(alert) => alert.checks,
             None => of_blindness(state, &episode.namespace).checks,
         };
-        let still_blind = blind.examples.iter().filter_map(|e| state.blind_checks.get(&e.check));
+        let still_blind = blind.examples.iter().filter_map(|example| {
+            if example.cause() == BlindCause::Source {
+                return state.blind_slos.get(&example.check)?.blind.as_ref();
+            }
+            state.blind_checks.get(&example.check)
+        });
         blind.examples = still_blind.cloned().collect();
     }
     measure(state, &episode.namespace, episode, episode.outage.as_ref(), &mut evidence);

@@ -23,6 +23,18 @@ pub(super) const BUDGET_BURN: &str = "ProbityErrorBudgetBurn";
 /// them: its alerts would then match the silences of another source.
 const SOURCES: [&str; 5] = ["probe", "target", "slo", "prober", "member"];
 
+/// The label that tells the groups of an SLO apart.
+pub(super) const GROUP: &str = "slo_group";
+
+/// Splits a group's name in the label `slo`, so that the routes and silences of an SLO also match
+/// the alerts of its groups.
+pub(super) fn name_group(labels: &mut Labels) {
+    if let Some((whole, own)) = labels.get("slo").and_then(|name| slo::split_group(name)) {
+        let split = [("slo", whole), (GROUP, own)].map(|(k, v)| (k.to_owned(), v.to_owned()));
+        labels.extend(split);
+    }
+}
+
 /// Whether `labels` contains each `wanted` label with the same value.
 pub(super) fn has_all(labels: &Labels, wanted: &Labels) -> bool {
     wanted.iter().all(|(key, value)| labels.get(key) == Some(value))

@@ -100,7 +100,12 @@ fn can_match(after: &After<'_>, namespace: &str, wanted: &Labels) -> bool {
     let of_slo = |slo: &Resource| {
         let objectives = slo::objectives::resolve(slo, &after.lookup(namespace));
         let mut rules = objectives.iter().flat_map(|objective| rules_of(after, objective));
-        rules.any(|(_, labels)| labels::has_all(&labels, wanted))
+        // A group with any value can appear.
+        let mut wanted = wanted.clone();
+        for label in slos::spec_of(slo).iter().flat_map(|spec| &spec.group_by) {
+            wanted.retain(|name, _| name != label && name != labels::GROUP);
+        }
+        rules.any(|(_, labels)| labels::has_all(&labels, &wanted))
     };
     // A firing alert keeps the labels that its probe had when it fired.
     let mut episodes = after.state.episodes.prefix(&key::prefix(&[namespace]));

@@ -255,7 +255,9 @@ fn status_of_points(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> O
     let short = burn::over(state, ledger, spec, policy::bucket_width_us(&rule), rule.short_us);
     Some(match bad_runs::is_over(runs) {
         false if short.bad > 0 => Status::Failing,
-        true if burn::source_error(state, ledger, spec).is_none() => {
+        true if burn::source_error(state, ledger, spec).is_none()
+            && slo::partial::of_newest(ledger).is_none() =>
+        {
             Status::Recovered { since_us: runs.first_good_us }
         }
         true | false => Status::Unknown,

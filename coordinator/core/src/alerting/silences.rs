@@ -223,7 +223,10 @@ fn labels_of_alert(
         _ => None,
     };
     let labels = [Some(source.label()), target, rule.map(|rule| ("rule", rule))];
-    Ok(labels.into_iter().flatten().map(|(k, v)| (k.to_owned(), v.to_owned())).collect())
+    let mut labels =
+        labels.into_iter().flatten().map(|(k, v)| (k.to_owned(), v.to_owned())).collect();
+    labels::name_group(&mut labels);
+    Ok(labels)
 }
 
 /// Refuses a probe, a target or a rule that does not exist: such a silence would mute nothing.

@@ -352,7 +352,9 @@ fn blindness(state: &State, found: &mut Found) {
     found.unless(counted == blind as u64, "R15", || {
         format!("{blind} blind checks, {counted} counted")
     });
-    let told: u64 = state.blind_checks.iter().map(|blind| blind.alerts.len() as u64).sum();
+    let slos = state.blind_slos.iter().filter_map(|slo| slo.blind.as_ref());
+    let told: u64 =
+        state.blind_checks.iter().chain(slos).map(|blind| blind.alerts.len() as u64).sum();
     let counted: u64 = state.blind_alerts.iter().map(|alert| alert.checks).sum();
     found.unless(told == counted, "R17", || {
         format!("blind checks name alerts {told} times, and the alerts count {counted}")

@@ -31,7 +31,11 @@ pub(super) fn texts(op: &mut Op) -> Vec<&mut String> {
         Op::InitCluster(op) => op.members.iter_mut().flat_map(member_texts).collect(),
         Op::AdvanceSchedule(op) => vec![&mut op.problem],
         Op::ExternalAlerts(op) => vec![&mut op.error],
-        Op::PutCounts(op) => op.objectives.iter_mut().map(|counts| &mut counts.error).collect(),
+        Op::PutCounts(op) => op
+            .objectives
+            .iter_mut()
+            .flat_map(|c| [&mut c.error, &mut c.partial, &mut c.warning])
+            .collect(),
         Op::RecordIssue(op) => vec![&mut op.before, &mut op.after],
         Op::DiscoverTargets(op) => vec![&mut op.error, &mut op.note],
         Op::LeaderStarted(_)
@@ -75,7 +79,9 @@ pub(super) fn has_text(op: &Op) -> bool {
     match op {
         Op::FleetChange(op) => !op.sickness.is_empty(),
         Op::TestReceiver(op) => op.answer.is_some(),
-        Op::PutCounts(op) => op.objectives.iter().any(|counts| !counts.error.is_empty()),
+        Op::PutCounts(op) => {
+            op.objectives.iter().any(|c| c.error.len() + c.partial.len() + c.warning.len() > 0)
+        }
         Op::SetHalt(_)
         | Op::AnnounceStop(_)
         | Op::AbortGameDay(_)

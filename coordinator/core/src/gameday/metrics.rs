@@ -57,15 +57,13 @@ impl<'a> Metric<'a> {
 
     /// The ledgers that hold the counts, each with its objective.
     pub(super) fn sources(&self) -> Vec<(&'a LedgerRecord, &'a SloSpec)> {
-        if self.spec.parts.is_empty() {
-            return vec![(self.ledger, self.spec)];
-        }
-        burn::parts(self.state, self.ledger, self.spec).map(|(l, spec, _)| (l, spec)).collect()
+        burn::counted(self.state, self.ledger, self.spec).collect()
     }
 
     /// Whether the source delivers, and the past is read.
     pub(super) fn is_known(&self) -> bool {
         burn::source_error(self.state, self.ledger, self.spec).is_none()
+            && !self.sources().iter().any(|(ledger, _)| slo::partial::of_newest(ledger).is_some())
             && slo::budget_spent_ppm(self.state, &self.ledger.namespace, self.name()).is_some()
     }
 
@@ -74,7 +72,9 @@ impl<'a> Metric<'a> {
         self.sources().iter().all(|(ledger, _)| {
             let scraped_us =
                 until_us.saturating_add_unsigned(SCRAPE_STEPS * buckets::step_us(ledger));
-            ledger.feed.as_ref().is_none_or(|feed| feed.read_until_us >= scraped_us)
+            ledger.feed.as_ref().is_none_or(|feed| {
+                feed.read_until_us >= scraped_us.max(until_us.saturating_add_unsigned(feed.late_us))
+            })
         })
     }
 
@@ -82,7 +82,8 @@ impl<'a> Metric<'a> {
     pub(super) fn lag_us(&self) -> i64 {
         let lag = |(ledger, spec): &(&LedgerRecord, &SloSpec)| {
             let steps = if ledger.feed.is_some() { SCRAPE_STEPS + 3 } else { 0 };
-            steps * buckets::step_us(ledger) + slo::slice_us(spec).unwrap_or(0)
+            let late_us = ledger.feed.as_ref().map_or(0, |feed| feed.late_us);
+            late_us + steps * buckets::step_us(ledger) + slo::slice_us(spec).unwrap_or(0)
         };
         self.sources().iter().map(lag).max().unwrap_or(0) as i64
     }

@@ -77,7 +77,8 @@ pub fn problem(state: &State, change: &Change<'_>) -> Option<AdmissionProblem> {
 fn too_many_objectives(state: &State, change: &Change<'_>) -> Option<AdmissionProblem> {
     let stored = |namespace: &str, name: &str| {
         let is_resolved = state.objectives.holds(&path_key([namespace, name]));
-        if is_resolved { slos::objectives_of(state, namespace, name).count() } else { 0 }
+        let own = slos::objectives_of(state, namespace, name).filter(|(_, s)| s.group.is_none());
+        if is_resolved { own.count() } else { 0 }
     };
     let after = After { state, change };
     let (mut count, mut last) = (state.objectives.len(), None);
@@ -91,6 +92,9 @@ fn too_many_objectives(state: &State, change: &Change<'_>) -> Option<AdmissionPr
     let deleted = change.deletes.iter().filter(|key| key.kind == ResourceKind::Slo);
     let count = count.saturating_sub(deleted.map(|key| stored(&key.namespace, &key.name)).sum());
     let last = last.filter(|_| count > OBJECTIVES_MAX.max(state.objectives.len()))?;
+    // Groups have a limit of their own, and must not keep an SLO out.
+    let groups = slos::resolved(state).filter(|(_, spec)| spec.group.is_some()).count();
+    let count = count.checked_sub(groups).filter(|count| *count > OBJECTIVES_MAX)?;
     Some(AdmissionProblem {
         key: resource_key_of(last),
         path: "metadata.name".to_owned(),

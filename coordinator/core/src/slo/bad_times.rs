@@ -10,7 +10,8 @@ use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
 
 use super::buckets::{self, ceil, scaled, step_us};
-use super::{bad_runs, budget, detection_time, feed};
+use super::open_events::OpenEvents;
+use super::{bad_runs, budget, detection_time, feed, packing};
 
 /// An outage is over after this many good steps.
 const CALM_STEPS: u64 = 2;
@@ -49,7 +50,8 @@ impl<'a> Points<'a> {
 
     /// The outage that makes the rule fire now.
     pub(crate) fn newest(&self) -> Option<BadRuns> {
-        let end_us = self.feed.read_until_us;
+        let end_us = self.feed.read_until_us.saturating_sub_unsigned(self.feed.late_us);
+        let end_us = end_us.max(self.feed.data_until_us);
         let all = self.bursts(None, end_us - self.rule.long_us as i64);
         let is_recent = |time: &&Range<i64>| time.end > end_us - self.rule.short_us as i64;
         let recent = all.iter().find(is_recent).zip(all.last()).map(|(a, b)| a.start..b.end);
@@ -128,9 +130,19 @@ impl<'a> Points<'a> {
     /// that has it.
     fn failing(&self, from_us: i64) -> Vec<Range<i64>> {
         let (mut failing, mut until_us) = (Vec::new(), self.feed.read_until_us);
+        let open = OpenEvents::of(self.ledger);
         for series in &self.ledger.series {
             let since_us = self.kept_since_us(series).min(until_us);
-            for bucket in series.buckets.iter().rev().filter(|bucket| self.fails(bucket)) {
+            let fails = |bucket: &Bucket| {
+                let bad = open.as_ref().map_or(bucket.bad, |o| o.failed(bucket, series.width_us));
+                self.fails(&Bucket {
+                    bad,
+                    good: bucket.good.saturating_add(bucket.bad - bad),
+                    ..*bucket
+                })
+            };
+            let recent = packing::since(series, buckets::index_of(from_us, series.width_us));
+            for bucket in recent.filter(fails).collect::<Vec<_>>().iter().rev() {
                 let start_us = (bucket.index * series.width_us) as i64;
                 let end_us = start_us + series.width_us as i64;
                 if (since_us..until_us).contains(&start_us) && end_us > from_us {

@@ -5,6 +5,8 @@ use std::ops::Range;
 use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
 
+use super::packing;
+
 /// All time zones are a multiple of this away from UTC, so each calendar period begins at the start
 /// of such a bucket.
 pub(crate) const QUARTER_US: u64 = HOUR_US / 4;
@@ -42,6 +44,52 @@ pub(crate) fn zip(a: Bucket, b: Bucket, combine: impl Fn(u64, u64) -> u64) -> Bu
     }
 }
 
+/// Offsets the surplus of fed counts against their part that is the rest of the total. What remains
+/// of the surplus stays in `missed`.
+pub fn offset_surplus(mut counts: Bucket, counting: Counting) -> Bucket {
+    let rest = match counting {
+        Counting::Bad => &mut counts.good,
+        Counting::GoodWithTotal | Counting::GoodApart => &mut counts.bad,
+    };
+    let offset = counts.missed.min(*rest);
+    *rest -= offset;
+    counts.missed -= offset;
+    counts
+}
+
+/// The counts of a sum of buckets. In a fed ledger, they are without the surplus.
+fn net(ledger: &LedgerRecord, sum: Bucket) -> Bucket {
+    match &ledger.feed {
+        Some(feed) => Bucket { missed: 0, ..offset_surplus(sum, feed.counting()) },
+        None => sum,
+    }
+}
+
+/// Sorts times, and joins those that touch.
+pub(super) fn join_times(times: &mut Vec<TimeRange>) {
+    times.sort_unstable_by_key(|time| (time.from_us, time.until_us));
+    times.dedup_by(|later, earlier| {
+        let overlaps = later.from_us <= earlier.until_us;
+        if overlaps {
+            earlier.until_us = earlier.until_us.max(later.until_us);
+        }
+        overlaps
+    });
+}
+
+/// The counts of a series in buckets of another width. The sums stay the same.
+pub(super) fn resampled(series: &BucketSeries, width_us: u64) -> Vec<Bucket> {
+    let Some((first, last)) = series.buckets.first().zip(series.buckets.last()) else {
+        return Vec::new();
+    };
+    let end = ((last.index + 1) * series.width_us).div_ceil(width_us);
+    let bucket = |index: u64| {
+        let from_us = (index * width_us) as i64;
+        Bucket { index, ..sum_times(series, from_us, from_us + width_us as i64, i64::MAX) }
+    };
+    (first.index * series.width_us / width_us..end).map(bucket).filter(|b| b.planned > 0).collect()
+}
+
 pub(crate) fn with_width(ledger: &LedgerRecord, width_us: u64) -> Option<&BucketSeries> {
     ledger.series.iter().find(|series| series.width_us == width_us)
 }
@@ -68,14 +116,14 @@ pub(crate) fn end_us(ledger: &LedgerRecord, now: i64) -> i64 {
 /// The length of `time` from the first data of a fed ledger until `end_us`. It includes the gaps in
 /// the data, because a counter reports the events of a gap after it.
 pub(crate) fn observed_us(ledger: &LedgerRecord, time: &Range<i64>, end_us: i64) -> u64 {
-    let hourly = with_width(ledger, HOUR_US).and_then(|series| series.buckets.first());
+    let hourly = with_width(ledger, HOUR_US).and_then(|series| packing::all(series).next());
     let Some(hour) = hourly else { return 0 };
     let start_us = (hour.index * HOUR_US) as i64;
     let has_hour = |series: &&BucketSeries| {
         sum_times(series, start_us, start_us + HOUR_US as i64, i64::MAX).planned == hour.planned
     };
     let finest = ledger.series.iter().find(has_hour);
-    let first_us = finest.and_then(|s| Some((s.buckets.first()?.index * s.width_us) as i64));
+    let first_us = finest.and_then(|s| Some((packing::all(s).next()?.index * s.width_us) as i64));
     (time.end.min(end_us) - time.start.max(first_us.unwrap_or(start_us))).max(0) as u64
 }
 
@@ -100,9 +148,8 @@ pub(crate) fn at(series: &mut BucketSeries, index: u64) -> &mut Bucket {
 
 /// Sums the buckets with an index in [from, to].
 pub(crate) fn sum(series: &BucketSeries, from: u64, to: u64) -> Bucket {
-    let start = series.buckets.partition_point(|b| b.index < from);
-    let within = series.buckets[start..].iter().take_while(|b| b.index <= to);
-    within.fold(Bucket::default(), |total, bucket| zip(total, *bucket, u64::saturating_add))
+    let within = packing::since(series, from).take_while(|b| b.index <= to);
+    within.fold(Bucket::default(), |total, bucket| zip(total, bucket, u64::saturating_add))
 }
 
 /// Sums a series from `from_us` until before `until_us`. A bucket at an edge counts in proportion.
@@ -134,7 +181,7 @@ pub(crate) fn between(ledger: &LedgerRecord, from_us: i64, until_us: i64, end_us
         let (hour, start_us) = (index_of(from_us, HOUR_US), floor(from_us, HOUR_US));
         let all = sum(hourly, hour, hour);
         let is_whole = |series: &&BucketSeries| {
-            let own = sum_times(series, start_us, start_us + HOUR_US as i64, i64::MAX);
+            let own = net(ledger, sum_times(series, start_us, start_us + HOUR_US as i64, i64::MAX));
             HOUR_US.is_multiple_of(series.width_us) && (own.good, own.bad) == (all.good, all.bad)
         };
         sum_times(ledger.series.iter().find(is_whole).unwrap_or(hourly), from_us, until_us, end_us)
@@ -144,7 +191,7 @@ pub(crate) fn between(ledger: &LedgerRecord, from_us: i64, until_us: i64, end_us
     let last_us = floor(until_us, HOUR_US).max(first_us);
     let edges = [part_of_hour(from_us, first_us), part_of_hour(last_us, until_us)];
     let hours = sum_times(hourly, first_us, last_us, i64::MAX);
-    edges.into_iter().fold(hours, |total, edge| zip(total, edge, u64::saturating_add))
+    net(ledger, edges.into_iter().fold(hours, |total, edge| zip(total, edge, u64::saturating_add)))
 }
 
 /// Removes the buckets that a series no longer keeps.

@@ -8,7 +8,7 @@
 //! to divide by. A few bad runs could then fire an alert (rule R10).
 //!
 //! For metrics, the ratio is that of all bad events to all events, and a window ends with the
-//! newest point. A composite sums the burn rates and the spent budgets of its parts, each times its
+//! newest data. A composite sums the burn rates and the spent budgets of its parts, each times its
 //! weight.
 
 use std::collections::BTreeSet;
@@ -18,7 +18,8 @@ use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
 
 use super::buckets::{self, scaled};
-use super::{budget, counts_runs, feed, find, ledger, unit};
+use super::open_events::OpenEvents;
+use super::{budget, counts_runs, feed, find, ledger, overlap, recency, unit};
 use crate::checks::{self, assign, verdict};
 use crate::state::{Rule, State};
 use crate::table::path_key;
@@ -127,8 +128,61 @@ fn rate_milli(bad: u64, all: u64, slo: &SloSpec) -> u64 {
     u64::try_from(rate).unwrap_or(u64::MAX)
 }
 
-/// The burn rate of a fed ledger. Old data and a window that is only partly read prove nothing
-/// about the present, so they give an empty result.
+/// The newest window of a fed ledger. `None` if its data is old or only partly read, and so proves
+/// nothing about the present.
+fn fed_window(
+    state: &State,
+    record: &LedgerRecord,
+    slo: &SloSpec,
+    window_us: u64,
+) -> Option<Range<i64>> {
+    let end_us = recency::window_end_us(state, record, slo, window_us)?;
+    let from_us = end_us - window_us as i64;
+    let is_reading = from_us < record.feed.as_ref()?.read_from_us
+        && feed::progress_ppm(state, record, slo) < 1_000_000;
+    (!is_reading).then_some(from_us..end_us)
+}
+
+/// Whether a source lacks the data for a window of `rule`. [`over`] then counts nothing of it.
+pub(crate) fn is_unknown(
+    state: &State,
+    record: &LedgerRecord,
+    slo: &SloSpec,
+    rule: &BurnRateRule,
+) -> bool {
+    let mut fed = counted(state, record, slo).filter(|(ledger, _)| ledger.feed.is_some());
+    fed.any(|(ledger, spec)| {
+        [rule.short_us, rule.long_us]
+            .iter()
+            .any(|us| fed_window(state, ledger, spec, *us).is_none())
+    })
+}
+
+/// Whether all bad events of a window can be events that are still open.
+pub(crate) fn may_be_open(
+    state: &State,
+    record: &LedgerRecord,
+    slo: &SloSpec,
+    width_us: u64,
+    window_us: u64,
+) -> bool {
+    counted(state, record, slo).all(|(ledger, spec)| {
+        let bad = over(state, ledger, spec, width_us, window_us).bad;
+        bad == 0 || OpenEvents::of(ledger).is_some_and(|open| !open.has_failures(bad))
+    })
+}
+
+/// The ledgers that have the counts of an objective: its own, or those of its parts.
+pub(crate) fn counted<'a>(
+    state: &'a State,
+    record: &'a LedgerRecord,
+    slo: &'a SloSpec,
+) -> impl Iterator<Item = (&'a LedgerRecord, &'a SloSpec)> {
+    let own = slo.parts.is_empty().then_some((record, slo));
+    parts(state, record, slo).map(|(ledger, spec, _)| (ledger, spec)).chain(own)
+}
+
+/// The burn rate of a fed ledger. It is empty if it is not known.
 fn of_feed(
     state: &State,
     record: &LedgerRecord,
@@ -136,13 +190,9 @@ fn of_feed(
     slo: &SloSpec,
     window_us: u64,
 ) -> Burn {
-    let (from_us, end_us) = (feed.read_until_us - window_us as i64, feed.read_until_us);
-    let unread_us = (feed.read_from_us - from_us).max(0) as u64;
-    let is_reading = unread_us > 0 && feed::progress_ppm(state, record, slo) < 1_000_000;
-    if is_reading || feed::is_missing(record, slo, state.now()) {
-        return Burn::default();
-    }
-    let Bucket { good, bad, .. } = buckets::between(record, from_us, end_us, end_us);
+    let Some(time) = fed_window(state, record, slo, window_us) else { return Burn::default() };
+    let unread_us = (feed.read_from_us - time.start).max(0) as u64;
+    let Bucket { good, bad, .. } = buckets::between(record, time.start, time.end, time.end);
     // The time before the first slice of a probe counts as good, as it does for its runs.
     let before = if slo.probe.is_empty() { 0 } else { unread_us };
     let planned = good.saturating_add(bad).saturating_add(before);
@@ -171,7 +221,11 @@ fn of_composite(
 ) -> Burn {
     let mut sum = Burn::default();
     for (ledger, spec, weight_milli) in parts(state, record, slo) {
-        let own = over(state, ledger, spec, width_us, window_us);
+        let mut own = over(state, ledger, spec, width_us, window_us);
+        if let Some(time) = fed_window(state, ledger, spec, window_us) {
+            let repeated_us = overlap::repeated_us(state, ledger, &time, &[]);
+            own.burn_milli = rate_milli(own.bad.saturating_sub(repeated_us), own.planned, spec);
+        }
         sum.burn_milli = sum.burn_milli.saturating_add(scaled(own.burn_milli, weight_milli, 1_000));
         sum.good += u64::from(own.good > 0);
         sum.bad += u64::from(own.bad > 0);
@@ -240,10 +294,12 @@ pub fn excluded_counts(state: &State, namespace: &str, name: &str) -> Option<Buc
 /// It is estimated from how often the probe has run on average. Maintenance can exclude bad runs,
 /// which then spend no budget.
 pub fn budget_spent_ppm(state: &State, namespace: &str, name: &str) -> Option<u64> {
-    weighted(state, namespace, name, |name| {
+    let twice = |part: &LedgerRecord| {
+        Some(overlap::spent_twice_us(state, part, &buckets::window(part, state.now())?))
+    };
+    weighted(state, namespace, name, twice, |name| {
         let bad = window_counts(state, namespace, name)?.bad;
-        let excluded = excluded_counts(state, namespace, name)?.bad;
-        share_of_budget_ppm(state, namespace, name, bad.saturating_sub(excluded))
+        Some(bad.saturating_sub(excluded_counts(state, namespace, name)?.bad))
     })
 }
 
@@ -253,9 +309,10 @@ pub fn budget_spent_ppm(state: &State, namespace: &str, name: &str) -> Option<u6
 /// A game day can limit how much budget it spends. That limit uses this number, because users
 /// notice failures during maintenance too.
 pub(crate) fn budget_burnt_ppm(state: &State, namespace: &str, name: &str) -> Option<u64> {
-    weighted(state, namespace, name, |name| {
-        share_of_budget_ppm(state, namespace, name, window_counts(state, namespace, name)?.bad)
-    })
+    let twice = |part: &LedgerRecord| {
+        Some(overlap::repeated_us(state, part, &buckets::window(part, state.now())?, &[]))
+    };
+    weighted(state, namespace, name, twice, |name| Some(window_counts(state, namespace, name)?.bad))
 }
 
 /// The share of a budget that was spent from `from_us` until before `until_us`, excluded or not.
@@ -265,25 +322,31 @@ pub(crate) fn burnt_between_ppm(
     name: &str,
     (from_us, until_us): (i64, i64),
 ) -> Option<u64> {
-    weighted(state, namespace, name, |name| {
-        let bad = counts_between(state, namespace, name, from_us, until_us)?.bad;
-        share_of_budget_ppm(state, namespace, name, bad)
+    let twice =
+        |part: &LedgerRecord| Some(overlap::repeated_us(state, part, &(from_us..until_us), &[]));
+    weighted(state, namespace, name, twice, |name| {
+        Some(counts_between(state, namespace, name, from_us, until_us)?.bad)
     })
 }
 
-/// Returns `share` of an objective. For a composite, returns the weighted sum over its parts.
+/// Returns the share of an objective's budget that `bad` spends. For a composite, returns the
+/// weighted sum over its parts, each without the amount that would count `twice`.
 fn weighted(
     state: &State,
     namespace: &str,
     name: &str,
-    share: impl Fn(&str) -> Option<u64>,
+    twice: impl Fn(&LedgerRecord) -> Option<u64>,
+    bad: impl Fn(&str) -> Option<u64>,
 ) -> Option<u64> {
     let (_, slo) = find(state, namespace, name)?;
     if slo.parts.is_empty() {
-        return share(name);
+        return share_of_budget_ppm(state, namespace, name, bad(name)?);
     }
     slo.parts.iter().try_fold(0u64, |sum, part| {
-        Some(sum.saturating_add(scaled(share(&part.slo)?, part.weight_milli, 1_000)))
+        let (ledger, _) = with_ledger(state, namespace, &part.slo)?;
+        let once = bad(&part.slo)?.saturating_sub(twice(ledger)?);
+        let share = share_of_budget_ppm(state, namespace, &part.slo, once)?;
+        Some(sum.saturating_add(scaled(share, part.weight_milli, 1_000)))
     })
 }
 
@@ -306,7 +369,7 @@ pub(super) fn whole(state: &State, record: &LedgerRecord, slo: &SloSpec) -> Opti
     let (time, end_us) =
         (buckets::window(record, state.now())?, record.feed.as_ref()?.read_until_us);
     let counts = buckets::between(record, time.start, time.end, end_us);
-    let has_data = counts.planned > 0 || !feed::is_missing(record, slo, state.now());
+    let has_data = counts.planned > 0 || !recency::is_missing(state, record, slo);
     let is_known = has_data && feed::progress_ppm(state, record, slo) == 1_000_000;
     // A rolling window expects no further events.
     let known_us = if slo.calendar.is_some() { end_us } else { time.end };
@@ -340,7 +403,7 @@ pub(crate) fn source_error(state: &State, record: &LedgerRecord, slo: &SloSpec) 
         return parts(state, record, slo).find_map(of_part);
     }
     let feed = record.feed.as_ref().filter(|_| slo.probe.is_empty())?;
-    feed::is_missing(record, slo, state.now()).then(|| match (&*feed.error, feed.read_until_us) {
+    recency::is_missing(state, record, slo).then(|| match (&*feed.error, feed.read_until_us) {
         ("", 0) => "its source has not been read yet".to_owned(),
         ("", _) => "the newest data of its source is too old".to_owned(),
         (error, _) => error.to_owned(),

@@ -8,7 +8,7 @@ use probity_proto::times::MINUTE_US;
 use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
 
-use super::{buckets, ledger, periods, slices};
+use super::{buckets, ledger, packing, periods, slices};
 use crate::state::State;
 use crate::table::{Key, Record};
 
@@ -18,6 +18,7 @@ pub(crate) fn follow(state: &mut State, back_us: i64, corrected: Option<LogGap>)
     for key in state.ledgers.iter().map(Record::key).collect::<Vec<Key>>() {
         let has_slices = slices::slice_of(state, &key).is_some();
         ledger::update(state, &key, |ledger| {
+            packing::unpack(ledger);
             if ledger.feed.is_some() && !has_slices {
                 move_points(ledger, back_us);
             } else if let Some(gap) = corrected {
@@ -40,7 +41,8 @@ fn move_points(ledger: &mut LedgerRecord, by_us: i64) {
     }
     let Some(feed) = &mut ledger.feed else { return };
     // A time that still runs is measured again with the next points.
-    for time in feed.excluded.iter_mut().filter(|time| time.until_us < feed.read_until_us) {
+    let ended = feed.excluded.iter_mut().filter(|time| time.until_us < feed.read_until_us);
+    for time in ended.chain(&mut feed.bad_times) {
         time.from_us = time.from_us.saturating_add(by_us);
         time.until_us = time.until_us.saturating_add(by_us);
     }

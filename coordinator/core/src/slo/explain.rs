@@ -3,7 +3,7 @@
 
 use probity_proto::v1::*;
 
-use super::{Burn, buckets, burn, detection_time, feed, find, forecast, policy, unit};
+use super::{Burn, buckets, burn, detection_time, feed, find, forecast, policy, recency, unit};
 use crate::state::State;
 use crate::state::alert_source::shown_state;
 use crate::table::path_key;
@@ -56,6 +56,8 @@ pub struct RuleExplain {
     pub state: AlertState,
     /// The time at which the alert entered its current state, by the cluster's clock.
     pub since_us: i64,
+    /// Whether the burn rates are not known.
+    pub is_unknown: bool,
     /// The burn rate over the long window, in thousandths.
     pub long_burn_milli: u64,
     /// The burn rate over the short window, in thousandths.
@@ -72,6 +74,7 @@ pub fn explain(state: &State, namespace: &str, name: &str) -> Option<Explain> {
     let record = state.ledgers.get(&path_key([namespace, name]))?;
     let policy = policy::of(state, namespace, slo).unwrap_or_default();
     let evidence = policy.evidence.unwrap_or_default().bad_runs;
+    let delay_us = recency::delay_us(state, namespace, name, slo);
     let rules = policy
         .rules
         .iter()
@@ -89,7 +92,9 @@ pub fn explain(state: &State, namespace: &str, name: &str) -> Option<Explain> {
                 since_us: alert.since_us,
                 long_burn_milli: long.burn_milli,
                 short_burn_milli: short.burn_milli,
-                full_outage_us: detection_time::of_slo_us(slo, rule),
+                full_outage_us: detection_time::of_slo_us(slo, rule) + delay_us,
+                is_unknown: long.bad.min(short.bad) == 0
+                    && burn::is_unknown(state, record, slo, rule),
                 failures_to_fire: failures_to_fire(slo, rule, long.planned, evidence),
                 rule: rule.clone(),
             }

@@ -15,10 +15,11 @@ use probity_proto::v1::*;
 use prost::Message;
 
 use super::buckets::{self, QUARTER_US, ceil, floor, index_of, step_us};
+use super::objectives::Lookup;
 use super::retention::Retention;
-use super::{fault_periods, policy, slice_us, unit};
+use super::{fault_periods, overlap, packing, partial, policy, unit};
 use crate::maintenance;
-use crate::state::{State, resource_key, slos};
+use crate::state::{Rule, State, slos};
 use crate::table::path_key;
 
 /// The step that is fine enough for points before [`Wanted::fine_since_us`].
@@ -36,8 +37,6 @@ const MIDDLE: (u64, u64) = (300 * SECOND_US, 7);
 /// The hours of the series with steps, and of that with quarters: the workbook's 3 d.
 const FINE_HOURS: u64 = 2;
 const QUARTER_HOURS: u64 = 73;
-/// The time that a source gets to deliver a step, beyond the next two steps.
-const OVERDUE_US: i64 = 60 * SECOND_US as i64;
 /// Limit for the excluded times of one ledger. Only a new indicator needs the old ones.
 const EXCLUDED_MAX: usize = 256;
 
@@ -60,9 +59,14 @@ pub struct Wanted<'a> {
     pub fine_since_us: i64,
 }
 
+/// The objectives on metrics, without the groups, which are read with their objective.
+pub(crate) fn with_source(state: &State) -> impl Iterator<Item = (&Resource, &SloSpec)> {
+    slos::resolved(state).filter(|(_, spec)| spec.indicator.is_some() && spec.group.is_none())
+}
+
 /// Returns all objectives on metrics. One with a calendar waits until its periods are planned.
 pub fn wanted(state: &State) -> impl Iterator<Item = Wanted<'_>> {
-    slos::resolved(state).filter(|(_, spec)| spec.indicator.is_some()).filter_map(|(slo, spec)| {
+    with_source(state).filter_map(|(slo, spec)| {
         let ledger = state.ledgers.get(&path_key([&slo.namespace, &slo.name]))?;
         Some(Wanted {
             namespace: &slo.namespace,
@@ -126,9 +130,17 @@ pub fn source<'a>(
     namespace: &str,
     query: &'a MetricQuery,
 ) -> Option<&'a DataSourceSpec> {
+    source_in(&slos::lookup(state, namespace), query)
+}
+
+fn source_in<'a: 'q, 'q>(
+    get: &impl Lookup<'a>,
+    query: &'q MetricQuery,
+) -> Option<&'q DataSourceSpec> {
     let Some(name) = source_name(query) else { return query.connection.as_deref() };
-    let key = resource_key(ResourceKind::DataSource.name(), namespace, name);
-    let Some(Spec::DataSource(source)) = &state.resources.get(&key)?.spec else { return None };
+    let Some(Spec::DataSource(source)) = &get(ResourceKind::DataSource, name)?.spec else {
+        return None;
+    };
     Some(source)
 }
 
@@ -145,7 +157,7 @@ pub(super) fn layout(spec: &SloSpec, rules: &[BurnRateRule]) -> Vec<(u64, u32)> 
 
 /// A number that changes when the points of an objective must be read again. A changed target does
 /// not change it, and neither do new credentials.
-pub(super) fn fingerprint(state: &State, namespace: &str, spec: &SloSpec, step_us: u64) -> u64 {
+pub(super) fn fingerprint<'a>(get: &impl Lookup<'a>, spec: &SloSpec, step_us: u64) -> u64 {
     let mut hasher = siphasher::sip::SipHasher13::new();
     let mut add = |bytes: &[u8]| {
         hasher.write(&(bytes.len() as u64).to_le_bytes());
@@ -164,7 +176,7 @@ pub(super) fn fingerprint(state: &State, namespace: &str, spec: &SloSpec, step_u
         add(&IndicatorSpec { description: String::new(), ..*indicator.clone() }.encode_to_vec());
         add(&spec.calendar.clone().unwrap_or_default().encode_to_vec());
         add(&step_us.to_le_bytes());
-        for source in queries(indicator).iter().filter_map(|(_, q)| source(state, namespace, q)) {
+        for source in queries(indicator).iter().filter_map(|(_, q)| source_in(get, q)) {
             add(source.url.as_bytes());
             add(source.tenant.as_bytes());
         }
@@ -189,40 +201,72 @@ pub(super) fn renewed(
         revision: (old.revision + 1).max(now as u64),
         fingerprint,
         excluded: std::mem::take(&mut old.excluded),
+        seen_until_us: old.seen_until_us,
         ..Feed::default()
     };
     (new, false)
 }
 
-/// Whether the source has not delivered its newest steps. Slices are read only when they are over.
-pub(crate) fn is_missing(ledger: &LedgerRecord, spec: &SloSpec, now: i64) -> bool {
-    let Some(feed) = &ledger.feed else { return false };
-    let wait_us = slice_us(spec).unwrap_or(0) + 3 * step_us(ledger);
-    !feed.error.is_empty() || now - feed.data_until_us > wait_us as i64 + OVERDUE_US
+fn time_of(counts: &ObjectiveCounts) -> TimeRange {
+    let length_us = (counts.points.len() as u64).saturating_mul(counts.step_us);
+    TimeRange {
+        from_us: counts.from_us,
+        until_us: counts.from_us.saturating_add_unsigned(length_us),
+    }
 }
 
-/// Takes points from the leader.
-pub(crate) fn put(state: &mut State, counts: &ObjectiveCounts) {
-    let (key, now) = (path_key([&counts.namespace, &counts.slo]), state.now());
-    let ledger = state.ledgers.get(&key).filter(|ledger| ledger.deleted_at_us == 0);
-    let Some((ledger, feed)) = ledger.and_then(|ledger| Some((ledger, ledger.feed.as_ref()?)))
-    else {
-        return;
-    };
-    let length_us = (counts.points.len() as u64).saturating_mul(counts.step_us);
-    let until_us = counts.from_us.saturating_add_unsigned(length_us);
-    let has_points = !counts.points.is_empty();
-    if feed.revision != counts.revision || has_points && !fits(ledger, counts, until_us, now) {
-        return;
+/// Whether the ledger of their objective can take these counts.
+pub(crate) fn accepts(state: &State, counts: &ObjectiveCounts) -> bool {
+    let ledger = state.ledgers.get(&path_key([&counts.namespace, &counts.slo]));
+    let Some(ledger) = ledger.filter(|ledger| ledger.deleted_at_us == 0) else { return false };
+    ledger.feed.as_ref().is_some_and(|feed| feed.revision == counts.revision)
+        && (counts.points.is_empty() || fits(ledger, counts, time_of(counts).until_us, state.now()))
+}
+
+/// Stores accepted counts in the ledger `key`, which is that of their objective or of their group.
+pub(crate) fn put(state: &mut State, key: &str, counts: &ObjectiveCounts) {
+    let time = time_of(counts);
+    let Some(ledger) = state.ledgers.get(key) else { return };
+    let points = informative(ledger, counts);
+    let found = slos::find(state, &ledger.namespace, &ledger.slo);
+    let needed_us = found.and_then(|(_, spec)| since_us(state, ledger, spec)).unwrap_or(0);
+    let can_be_blind = state.follows(Rule::BlindSources);
+    let Some(feed) = state.ledgers.get_mut(key).and_then(|l| l.feed.as_mut()) else { return };
+    if points.is_empty() {
+        return feed.error.clone_from(&counts.error);
     }
-    let is_newest = !has_points || until_us >= feed.read_until_us;
-    if has_points {
-        replace(state, &key, counts.from_us, counts.step_us, &counts.points);
-    }
-    let feed = state.ledgers.get_mut(&key).and_then(|ledger| ledger.feed.as_mut());
-    if let Some(feed) = feed.filter(|_| is_newest) {
+    if time.until_us >= feed.read_until_us {
         feed.error.clone_from(&counts.error);
+        feed.warning.clone_from(&counts.warning);
+        feed.late_us = counts.late_us;
     }
+    feed.counting = counts.counting;
+    partial::note(feed, time, &counts.partial);
+    partial::clear(feed, TimeRange { from_us: 0, until_us: needed_us });
+    let seen = points.iter().rposition(|point| point.covered_us > 0 || counts.has_series);
+    if can_be_blind && let Some(last) = seen {
+        let until_us = time.from_us + (last as i64 + 1) * counts.step_us as i64;
+        feed.seen_until_us = feed.seen_until_us.max(until_us);
+    }
+    replace(state, key, counts.from_us, counts.step_us, &points);
+}
+
+/// The points of `counts`. One from a partial answer has no data if the ledger knows more.
+fn informative(ledger: &LedgerRecord, counts: &ObjectiveCounts) -> Vec<CountPoint> {
+    let mut points = counts.points.clone();
+    if !counts.partial.is_empty()
+        && let Some(series) = buckets::with_width(ledger, counts.step_us)
+    {
+        let first = index_of(counts.from_us, counts.step_us);
+        for known in packing::since(series, first) {
+            let Some(point) = points.get_mut((known.index - first) as usize) else { break };
+            let closes_events = counts.counting() == Counting::GoodApart && point.good > known.good;
+            if (point.bad, point.good) < (known.bad, known.good) && !closes_events {
+                *point = CountPoint::default();
+            }
+        }
+    }
+    points
 }
 
 /// Whether points leave no gap, and are enough to sum each wider bucket that they touch.
@@ -257,15 +301,27 @@ pub(super) fn replace(
     let excluded_now = excluded_times(state, key, from_us);
     let Some(ledger) = state.ledgers.get(key) else { return };
     let retention = Retention::of(state, ledger, buckets::end_us(ledger, 0).max(until_us));
+    let in_composite = overlap::composite(state, ledger).is_some();
+    // Packed buckets are dropped once an hour.
+    let repacks = state.follows(Rule::PackedBuckets)
+        && (packing::reaches(ledger, from_us) || floor(until_us, HOUR_US) > from_us);
     let Some(ledger) = state.ledgers.get_mut(key) else { return };
+    if repacks {
+        packing::unpack(ledger);
+    }
     let LedgerRecord { feed: Some(feed), series, excluded, .. } = ledger else { return };
     let Some(position) = series.iter().position(|series| series.width_us == step) else { return };
     let Some((base, wider)) = series[position..].split_first_mut() else { return };
-    for (index, point) in (index_of(from_us, step)..).zip(points).filter(|(_, p)| p.covered_us > 0)
-    {
-        let (planned, good, bad) = (point.covered_us.min(step), point.good, point.bad);
-        *buckets::at(base, index) = Bucket { index, planned, good, bad, missed: 0 };
-        feed.data_until_us = feed.data_until_us.max(((index + 1) * step) as i64);
+    let points = (from_us..).step_by(step as usize).zip(points.iter().copied());
+    let points: Vec<_> = points.filter(|(_, point)| point.covered_us > 0).collect();
+    for &(start_us, CountPoint { good, bad, covered_us, surplus, .. }) in &points {
+        let index = index_of(start_us, step);
+        let planned = covered_us.min(step);
+        *buckets::at(base, index) = Bucket { index, planned, good, bad, missed: surplus };
+        feed.data_until_us = feed.data_until_us.max(start_us + step as i64);
+    }
+    if in_composite {
+        overlap::remember(feed, &points, step as i64);
     }
     remember_excluded(&mut feed.excluded, excluded_now);
     let touched =
@@ -274,6 +330,7 @@ pub(super) fn replace(
         let width_us = series.width_us;
         for start_us in touched(width_us) {
             let summed = buckets::sum_times(base, start_us, start_us + width_us as i64, i64::MAX);
+            let summed = buckets::offset_surplus(summed, feed.counting());
             let index = index_of(start_us, width_us);
             if summed.planned > 0 && summed.planned >= buckets::sum(series, index, index).planned {
                 *buckets::at(series, index) = Bucket { index, ..summed };
@@ -281,7 +338,7 @@ pub(super) fn replace(
         }
     }
     if let Some(series) = excluded {
-        touched(QUARTER_US).for_each(|start_us| exclude(series, base, &feed.excluded, start_us));
+        touched(QUARTER_US).for_each(|start_us| exclude(series, base, feed, start_us));
     }
     if feed.read_until_us == 0 || from_us < feed.read_from_us {
         feed.read_from_us = from_us;
@@ -293,11 +350,15 @@ pub(super) fn replace(
     let kept_since_us = floor(end_us, HOUR_US) - i64::from(kept_hours) * HOUR_US as i64;
     feed.read_from_us = feed.read_from_us.max(kept_since_us);
     retention.trim(ledger);
+    if repacks {
+        packing::pack(ledger);
+    }
 }
 
 /// Sums the excluded points of the quarter of an hour that begins at `start_us`. A point that is
 /// partly excluded counts whole, because its failures most likely lie in the excluded part.
-fn exclude(series: &mut BucketSeries, base: &BucketSeries, times: &[TimeRange], start_us: i64) {
+fn exclude(series: &mut BucketSeries, base: &BucketSeries, feed: &Feed, start_us: i64) {
+    let times = &feed.excluded;
     let (index, end_us) = (index_of(start_us, QUARTER_US), start_us + QUARTER_US as i64);
     let (mut total, mut done_us) = (Bucket::default(), start_us);
     for time in times.iter().filter(|time| time.from_us < end_us && time.until_us > start_us) {
@@ -307,7 +368,8 @@ fn exclude(series: &mut BucketSeries, base: &BucketSeries, times: &[TimeRange], 
         total = buckets::zip(total, part, u64::saturating_add);
     }
     if total.planned > 0 && total.planned >= buckets::sum(series, index, index).planned {
-        *buckets::at(series, index) = Bucket { index, ..total };
+        *buckets::at(series, index) =
+            Bucket { index, missed: 0, ..buckets::offset_surplus(total, feed.counting()) };
     }
 }
 
@@ -326,13 +388,6 @@ fn excluded_times(state: &State, key: &str, from_us: i64) -> Vec<TimeRange> {
 
 fn remember_excluded(known: &mut Vec<TimeRange>, new: Vec<TimeRange>) {
     known.extend(new);
-    known.sort_unstable_by_key(|time| (time.from_us, time.until_us));
-    known.dedup_by(|later, earlier| {
-        let overlaps = later.from_us <= earlier.until_us;
-        if overlaps {
-            earlier.until_us = earlier.until_us.max(later.until_us);
-        }
-        overlaps
-    });
+    buckets::join_times(known);
     known.drain(..known.len().saturating_sub(EXCLUDED_MAX));
 }

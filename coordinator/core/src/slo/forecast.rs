@@ -4,7 +4,7 @@ use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
 use super::buckets::{self, scaled};
-use super::{bad_runs, budget, burn, counts_runs, feed, find};
+use super::{bad_runs, budget, burn, counts_runs, find, recency};
 use crate::checks;
 use crate::state::State;
 use crate::table::path_key;
@@ -40,7 +40,7 @@ fn of_points(state: &State, ledger: &LedgerRecord, slo: &SloSpec) -> Option<i64>
     let (bad, for_us) = failing.iter().fold((0, 0), |sum, b| (sum.0 + b.bad, sum.1 + b.planned));
     let spent_ppm = burn::budget_spent_ppm(state, &ledger.namespace, &ledger.slo)?;
     let left_ppm = 1_000_000u64.checked_sub(spent_ppm).filter(|left| *left > 0)?;
-    if bad == 0 || feed::is_missing(ledger, slo, state.now()) {
+    if bad == 0 || recency::is_missing(state, ledger, slo) {
         return None;
     }
     let allowed = budget::allowed_of(burn::whole(state, ledger, slo)?, slo.target_ppm);

@@ -7,6 +7,7 @@ use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
 
 use super::buckets::{self, QUARTER_US};
+use super::objectives::Lookup;
 use super::{feed, periods, policy};
 use crate::state::{Rule, State, slos};
 use crate::table::path_key;
@@ -21,14 +22,10 @@ pub(crate) fn ensure(state: &mut State, namespace: &str, name: &str, spec: &SloS
     let rules = policy::readers(state, namespace, name, spec);
     let hourly = hours_kept(state, spec, &rules);
     let wanted = widths(spec, &rules, hourly);
-    let old_feed = state.ledgers.get(&key).and_then(|ledger| ledger.feed.clone());
-    let (feed, keeps_counts) = if slos::counts_runs(spec) || !spec.parts.is_empty() {
-        (None, old_feed.is_none())
-    } else {
-        let fingerprint = feed::fingerprint(state, namespace, spec, wanted[0].0);
-        let (feed, is_same) = feed::renewed(old_feed, spec, fingerprint, now);
-        (Some(feed), is_same)
-    };
+    let step_us = wanted[0].0;
+    let known = state.ledgers.get(&key);
+    let (feed, keeps_counts) =
+        next_feed(state, &slos::lookup(state, namespace), known, spec, step_us);
     if !keeps_counts {
         periods::close(state, &key, now);
     }
@@ -41,8 +38,14 @@ pub(crate) fn ensure(state: &mut State, namespace: &str, name: &str, spec: &SloS
         old = LedgerRecord { periods, calendar, ..empty(namespace, name, now) };
     }
     let series = |(width_us, keep)| {
-        let known = buckets::with_width(&old, width_us).map(|series| series.buckets.clone());
-        BucketSeries { width_us, keep, buckets: known.unwrap_or_default() }
+        let mut series = buckets::with_width(&old, width_us).cloned().unwrap_or_default();
+        if let Some(steps) = old.series.first().filter(|steps| steps.width_us != step_us)
+            && feed.is_some()
+            && width_us == step_us
+        {
+            series.buckets = buckets::resampled(steps, step_us);
+        }
+        BucketSeries { width_us, keep, ..series }
     };
     let series = wanted.into_iter().map(series).collect();
     let needs_quarters = feed.is_some() || spec.calendar.is_some();
@@ -59,6 +62,42 @@ pub(crate) fn ensure(state: &mut State, namespace: &str, name: &str, spec: &SloS
     }
     state.index.add_ledger(&new);
     state.ledgers.put(new);
+}
+
+/// Returns the feed that a ledger has under `spec`, and whether its counts still hold.
+pub(super) fn next_feed<'a>(
+    state: &State,
+    get: &impl Lookup<'a>,
+    ledger: Option<&LedgerRecord>,
+    spec: &SloSpec,
+    step_us: u64,
+) -> (Option<Feed>, bool) {
+    let old = ledger.and_then(|ledger| ledger.feed.clone());
+    if slos::counts_runs(spec) || !spec.parts.is_empty() {
+        return (None, old.is_none());
+    }
+    let old_step_us = match ledger {
+        Some(ledger) if state.follows(Rule::PolicyKeepsCounts) => buckets::step_us(ledger),
+        Some(_) | None => step_us,
+    };
+    let fingerprint = feed::fingerprint(get, spec, old_step_us);
+    let (mut feed, keeps_counts) = feed::renewed(old, spec, fingerprint, state.now());
+    if old_step_us != step_us {
+        feed.revision += 1;
+        feed.fingerprint = feed::fingerprint(get, spec, step_us);
+        feed.read_until_us = buckets::floor(feed.read_until_us, step_us);
+        feed.data_until_us = feed.data_until_us.min(feed.read_until_us);
+    }
+    if feed.group_by != spec.group_by {
+        // The past is read again for the new groups.
+        feed.revision += 1;
+        feed.group_by.clone_from(&spec.group_by);
+        feed.groups.clear();
+        feed.read_from_us = 0;
+        feed.read_until_us = 0;
+        feed.data_until_us = 0;
+    }
+    (Some(feed), keeps_counts)
 }
 
 fn empty(namespace: &str, name: &str, now: i64) -> LedgerRecord {
@@ -86,7 +125,7 @@ fn first_ledger(state: &State, namespace: &str, name: &str, spec: &SloSpec) -> L
 }
 
 /// How many hourly buckets a ledger keeps. They must last until its longest period has settled.
-fn hours_kept(state: &State, spec: &SloSpec, rules: &[BurnRateRule]) -> u32 {
+pub(super) fn hours_kept(state: &State, spec: &SloSpec, rules: &[BurnRateRule]) -> u32 {
     let mut kept_us = spec.window_us;
     if state.follows(Rule::Periods) {
         // A month can be a thirtieth longer than its usual length.

@@ -188,7 +188,7 @@ fn each_series(
             let series = ledger.excluded.get_or_insert_with(|| BucketSeries {
                 width_us: HOUR_US,
                 keep,
-                buckets: Vec::new(),
+                ..BucketSeries::default()
             });
             change_kept(series, slots);
         }

@@ -12,15 +12,23 @@ mod explain;
 pub(crate) mod fault_periods;
 pub mod feed;
 mod forecast;
+pub mod groups;
 pub(crate) mod layout;
 pub mod ledger;
+pub mod losses;
 pub mod objectives;
+pub(crate) mod open_events;
+mod overlap;
+pub mod packing;
+pub(crate) mod partial;
 pub mod periods;
 pub mod policy;
+pub(crate) mod recency;
 pub(crate) mod references;
 mod retention;
 pub(crate) mod slices;
 
+pub use buckets::offset_surplus;
 pub(crate) use burn::budget_burnt_ppm;
 pub(crate) use burn::budget_us;
 pub use burn::{
@@ -28,7 +36,8 @@ pub use burn::{
 };
 pub use explain::{Explain, RuleExplain, explain};
 pub use forecast::budget_gone_at_us;
+pub use recency::{LATE_US_MAX, READ_DELAY_US, delay_us};
 
 pub use crate::state::slos::{
-    counts_runs, find, objectives_of, of_probe, slice_us, slo_name, unit,
+    counts_runs, find, objectives_of, of_probe, slice_us, slo_name, split_group, unit,
 };

@@ -11,7 +11,7 @@ use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
 
 use super::buckets::{self, scaled};
-use super::{budget, burn, find, ledger, unit};
+use super::{budget, burn, find, ledger, overlap, packing, unit};
 use crate::checks::assign::SPOOL_AGE_US;
 use crate::state::{State, log_gap, slos};
 use crate::table::path_key;
@@ -184,7 +184,8 @@ fn totals(state: &State, ledger: &LedgerRecord, period: &Period) -> PeriodTotals
     let all = buckets::between(ledger, time.start, time.end, end_us);
     let excluded = buckets::excluded_between(ledger, &time, end_us);
     let counted = buckets::zip(all, excluded, u64::saturating_sub);
-    let hourly = buckets::with_width(ledger, HOUR_US).and_then(|series| series.buckets.first());
+    let hourly =
+        buckets::with_width(ledger, HOUR_US).and_then(|series| packing::all(series).next());
     let first_us = hourly.map_or(end_us, |first| (first.index * HOUR_US) as i64);
     let covered_us = match ledger.feed {
         Some(_) => all.planned,
@@ -229,7 +230,10 @@ fn of_composite(
     for part in &spec.parts {
         let own = state.ledgers.get(&path_key([&ledger.namespace, &part.slo])).and_then(|own| {
             let same = own.periods.iter().find(|same| same.start_us == period.start_us)?;
-            Some(totals(state, own, same))
+            let totals = totals(state, own, same);
+            let twice_us = overlap::spent_twice_us(state, own, &(same.start_us..same.end_us));
+            let twice_ppm = scaled(totals.spent_ppm, twice_us.min(totals.bad), totals.bad);
+            Some(PeriodTotals { spent_ppm: totals.spent_ppm - twice_ppm, ..totals })
         });
         let own = own.unwrap_or_default();
         sum.covered_us = sum.covered_us.min(own.covered_us);

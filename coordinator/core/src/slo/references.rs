@@ -161,6 +161,10 @@ fn misfit<'a>(spec: &SloSpec, objective: usize, get: &impl Lookup<'a>) -> Option
         // The SLI is missing, which is reported already.
         return None;
     }
+    if kind.is_none() && !spec.group_by.is_empty() {
+        let message = "probity/group-by needs metrics, but the indicator is a probe";
+        return problem(message.to_owned(), "remove the annotation");
+    }
     let needs_limit = matches!(kind, Some(Kind::Threshold(_)));
     let has_limit = own.is_some_and(|own| own.threshold.is_some());
     if needs_limit && !has_limit {

@@ -90,7 +90,12 @@ fn judge(state: &mut State, key: &str, from_us: i64, until_us: i64) {
             Some(_) => step_us,
             None => scaled(step_us, bad, runs),
         };
-        Some(CountPoint { good: step_us - bad_us, bad: bad_us, covered_us: step_us })
+        Some(CountPoint {
+            good: step_us - bad_us,
+            bad: bad_us,
+            covered_us: step_us,
+            ..CountPoint::default()
+        })
     };
     let times = (from_us..until_us).step_by(step_us as usize);
     let points: Vec<CountPoint> = times.map(|at_us| point(at_us).unwrap_or_default()).collect();

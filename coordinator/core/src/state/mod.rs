@@ -312,6 +312,9 @@ state! {
         key |r| r.slo.as_ref().map(|slo| path_key([&slo.namespace, &slo.name])).unwrap_or_default();
     /// The alerts about blind checks.
     blind_alerts: BlindAlertRecord = 240, key |r| pair_key(&r.audience, &r.wave.to_string());
+    /// The objectives whose sources give no data.
+    blind_slos: BlindSloRecord = 280,
+        key |r| r.blind.as_ref().map(|blind| Key::from(&blind.check)).unwrap_or_default();
 }
 
 /// The key of a resource.

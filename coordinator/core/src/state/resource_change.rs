@@ -71,9 +71,12 @@ impl<'a> Change<'a> {
     /// deletes any resource, or writes one that SLOs share, such as a policy. Resources that refer
     /// to it might become invalid.
     pub fn concerns_others(&self) -> bool {
-        use ResourceKind::{AlertCondition, AlertPolicy, BurnRatePolicy, Sli};
+        use ResourceKind::{AlertCondition, AlertPolicy, BurnRatePolicy, DataSource, Sli};
         let is_shared = |r: &Resource| {
-            matches!(r.resource_kind(), Some(BurnRatePolicy | Sli | AlertPolicy | AlertCondition))
+            matches!(
+                r.resource_kind(),
+                Some(BurnRatePolicy | Sli | DataSource | AlertPolicy | AlertCondition)
+            )
         };
         !self.deletes.is_empty() || self.puts.iter().any(is_shared)
     }

@@ -90,6 +90,16 @@ rules! {
     OldestStartCounts = 3;
     /// A check remembers the verdict that an edit has reset.
     VerdictBeforeEdit = 3;
+    /// Burn rates come from the newest data of a source, also if it is late or partial.
+    NewestDataDecides = 3;
+    /// An SLO whose source gives no data is blind.
+    BlindSources = 3;
+    /// A ledger on metrics keeps its counts when a new alert policy changes its step.
+    PolicyKeepsCounts = 3;
+    /// A time slice in which several objectives of a composite fail counts once.
+    SliceCountsOnce = 3;
+    /// A fed ledger packs its old buckets.
+    PackedBuckets = 3;
     /// Probers that are sick or have no recent result do not count for a quorum.
     HealthyProbersDecide = 3;
     /// An outage that was over when its runs were reported gets a ticket.

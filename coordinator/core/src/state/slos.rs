@@ -17,6 +17,14 @@ pub fn slo_name(objective: &str) -> &str {
     objective.split_once(SEPARATOR).map_or(objective, |(slo, _)| slo)
 }
 
+/// Stands in the last part of a group's name, and in the name of no other objective.
+pub(crate) const GROUP_MARK: char = '_';
+
+/// Splits the name of a group into that of its objective and its own part.
+pub fn split_group(name: &str) -> Option<(&str, &str)> {
+    name.rsplit_once(SEPARATOR).filter(|(_, own)| own.contains(GROUP_MARK))
+}
+
 pub(crate) fn spec_of(resource: &Resource) -> Option<&SloSpec> {
     let Some(Spec::Slo(slo)) = &resource.spec else { return None };
     Some(slo)

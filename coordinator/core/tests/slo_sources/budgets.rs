@@ -182,7 +182,12 @@ fn gap_in_the_data_does_not_enlarge_a_calendar_budget() {
     let mut read = counts(&world, "web", since_us, world.time_us, MINUTE, &healthy);
     // The service is 2 h old. After its first minute, only the last one has data.
     read.points.fill(CountPoint::default());
-    let point = |good: u64, bad: u64| CountPoint { good, bad, covered_us: MINUTE as u64 };
+    let point = |good: u64, bad: u64| CountPoint {
+        good,
+        bad,
+        covered_us: MINUTE as u64,
+        ..CountPoint::default()
+    };
     let last = read.points.len() - 1;
     read.points[last - 119] = point(60_000, 0);
     read.points[last] = point(119 * 60_000 - 41_400, 41_400);
@@ -277,4 +282,38 @@ fn events_that_are_read_again_after_a_step_back_count_once() {
     world.time_us += 6 * HOUR;
     world.apply(Op::SetClock(SetClock { ahead_us: 6 * HOUR, skipped_us: 0 }));
     assert_eq!(read(&mut world, hour_us + 6 * HOUR), 86_400 * 100_000);
+}
+
+#[test]
+fn new_policy_keeps_the_counts_and_a_new_query_warns_that_it_drops_them() {
+    let mut world = healthy_world(spec());
+    live(&mut world, 3 * MINUTE, &broken);
+    live(&mut world, MINUTE, &healthy);
+    let warnings = |world: &World, spec: &SloSpec| {
+        let new = named("web", spec.clone());
+        let change = probity_core::admission::Change::new(vec![new.clone()], Vec::new());
+        slo::losses::notes(&world.state, &change, &new).len()
+    };
+    let quick = BurnRatePolicySpec { rules: vec![paging_rule("a", MINUTE)], ..Default::default() };
+
+    for new in
+        [SloSpec { no_alerts: true, ..spec() }, SloSpec { rules: Some(quick.into()), ..spec() }]
+    {
+        assert_eq!(warnings(&world, &new), 0);
+        world.put(vec![named("web", new)]);
+        live(&mut world, MINUTE, &healthy);
+        assert_eq!(explain(&world, "web").window.bad, 18_000_000);
+    }
+
+    let other = IndicatorSpec { kind: Some(Kind::Raw(RawIndicator::default())), ..requests() };
+    assert_eq!(warnings(&world, &SloSpec { indicator: Some(other.into()), ..spec() }), 1);
+}
+
+#[test]
+fn full_ledger_is_small() {
+    let world = healthy_world(spec());
+    let series = &world.state.ledgers.get("default/web").expect("a ledger").series;
+    let bytes = |s: &BucketSeries| s.packed.capacity() + s.buckets.capacity() * size_of::<Bucket>();
+    let bytes: usize = series.iter().map(bytes).sum();
+    assert!(bytes < 28_000, "{bytes} bytes");
 }

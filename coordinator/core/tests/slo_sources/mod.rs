@@ -4,7 +4,9 @@
 mod alerts;
 mod budgets;
 mod game_days;
+mod groups;
 mod objectives;
+mod unwell;
 
 use probity_core::slo::{self, feed};
 use probity_proto::v1::command::Op;
@@ -77,7 +79,12 @@ fn counts(
     let point = |start_us: i64| {
         let seconds = (start_us..start_us + step_us).step_by(S as usize).map(traffic);
         let (good, bad) = seconds.fold((0, 0), |sum, n| (sum.0 + n.0, sum.1 + n.1));
-        CountPoint { good: good * 1_000, bad: bad * 1_000, covered_us: step_us as u64 }
+        CountPoint {
+            good: good * 1_000,
+            bad: bad * 1_000,
+            covered_us: step_us as u64,
+            ..CountPoint::default()
+        }
     };
     ObjectiveCounts {
         namespace: "default".to_owned(),
@@ -86,7 +93,7 @@ fn counts(
         from_us,
         step_us: step_us as u64,
         points: (from_us..until_us).step_by(step_us as usize).map(point).collect(),
-        error: String::new(),
+        ..ObjectiveCounts::default()
     }
 }
 
@@ -135,4 +142,15 @@ fn explain(world: &World, name: &str) -> slo::Explain {
 
 fn episode<'a>(world: &'a World, rule: &str) -> Option<&'a EpisodeRecord> {
     world.state.episodes.iter().filter(|episode| episode.rule == rule).max_by_key(|e| e.number)
+}
+
+/// Lets the next step pass, and returns its counts for the SLO `web`.
+fn next_step(world: &mut World, traffic: Traffic) -> ObjectiveCounts {
+    world.pass(30 * S);
+    counts(world, "web", world.time_us - 30 * S, world.time_us, 30 * S, traffic)
+}
+
+/// The open episodes of a rule.
+fn open<'a>(world: &'a World, rule: &str) -> Vec<&'a EpisodeRecord> {
+    world.state.episodes.iter().filter(|e| e.rule == rule && e.resolved_at_us == 0).collect()
 }

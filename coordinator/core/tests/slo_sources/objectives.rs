@@ -218,3 +218,29 @@ fn each_broken_reference_gets_one_message() {
         );
     }
 }
+
+#[test]
+fn slice_in_which_two_parts_fail_counts_once_for_the_costlier() {
+    let part = |name, weight_milli| ObjectiveSpec {
+        indicator: Some(requests()),
+        weight_milli,
+        slice_us: MINUTE as u64,
+        slice_target_ppm: 900_000,
+        ..objective(name, 999_000)
+    };
+    let objectives = vec![part("cart", 0), part("pay", 2_000)];
+    let method = BudgetingMethod::Timeslices.into();
+    let mut world = world_with(SloSpec { indicator: None, objectives, method, ..spec() });
+    let hour_us = floor(world.time_us, HOUR) - 5 * DAY;
+
+    for (name, bad_minutes) in [("web.cart", 0b0111), ("web.pay", 0b1110)] {
+        read_past(&mut world, name, &|_| (1_000, 0));
+        let traffic = |at_us| if at_us < hour_us + 3 * MINUTE { (0, 1_000) } else { (1_000, 0) };
+        let mut hour = counts(&world, name, hour_us, hour_us + HOUR, 15 * MINUTE, &traffic);
+        hour.points[0].bad_minutes = bad_minutes;
+        commit(&mut world, hour);
+    }
+
+    // One minute of cart, and three of pay with twice the weight, in a budget of 43.2 minutes.
+    assert_eq!(explain(&world, "web").spent_ppm / 100, 7 * 100_000 / 432);
+}

@@ -37,6 +37,9 @@ fn of_objective(
     let Some(until_us) = feed.map(|feed| feed.data_until_us).filter(|us| *us != 0) else {
         return Some("the source has given no data yet".to_owned());
     };
+    if let Some(feed) = feed.filter(|feed| feed.partial_time.is_some()) {
+        return Some(format!("the source gave partial answers: {}", feed.partial));
+    }
     let age_us = u64::try_from(now_us - until_us).unwrap_or(0);
     let slice_us = slo::slice_us(spec).unwrap_or(0);
     (age_us > DATA_AGE_MAX_US + slice_us)

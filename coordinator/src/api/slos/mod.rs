@@ -38,7 +38,14 @@ pub(super) async fn report(
 ) -> Result<Result<(Content, AsOf), ViewError>, ProposeError> {
     let (of, missing) = (namespace.clone(), status::no_slo(&namespace, &name));
     let look = move |state: &State, live: &Live<'_>| {
-        let names = status::objectives(state, &of, &name).map(|(r, _)| r.name.clone());
+        // Groups share their rules and their source, so only their budgets are listed.
+        let is_listed = |objective: &String| {
+            matches!(report, SloReport::Budget)
+                || *objective == name
+                || probity_core::slo::split_group(objective).is_none()
+        };
+        let names =
+            status::objectives(state, &of, &name).map(|(r, _)| r.name.clone()).filter(is_listed);
         (names.collect::<Vec<_>>(), as_of(state, live))
     };
     let (names, as_of) = node.read_state("api::slos::objectives", look).await?;

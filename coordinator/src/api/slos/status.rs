@@ -29,13 +29,21 @@ pub(in crate::api) fn object<S>(namespace: &str, name: &str, status: S) -> Objec
     object
 }
 
-/// All objectives of the SLO `name`, or only the one that has this name.
+/// All objectives of the SLO `name`, or only the one that has this name. Groups come last: first
+/// those whose alerts fire, and then by their spent budget.
 pub(super) fn objectives<'a>(
     state: &'a State,
     namespace: &'a str,
     name: &'a str,
 ) -> impl Iterator<Item = (&'a Resource, &'a SloSpec)> {
     let others = slo::objectives_of(state, namespace, name).filter(move |(r, _)| r.name != name);
+    let mut others: Vec<_> = others.collect();
+    others.sort_by_cached_key(|(r, spec)| {
+        spec.group.as_ref()?;
+        let alerts = state.alerts.prefix(&probity_proto::key::prefix(&[namespace, &r.name]));
+        let firing = alerts.filter(|alert| alert.state() == AlertState::Firing).count();
+        Some(std::cmp::Reverse((firing, slo::budget_spent_ppm(state, namespace, &r.name))))
+    });
     slo::find(state, namespace, name).into_iter().chain(others)
 }
 
@@ -91,7 +99,8 @@ pub(in crate::api) fn whole(state: &State, namespace: &str, name: &str) -> Optio
 pub(in crate::api) fn describe(state: &State, namespace: &str, name: &str, status: &mut wire::Slo) {
     let Some((_, spec)) = slo::find(state, namespace, name) else { return };
     status.description = text(&spec.description);
-    let key = resource_key(ResourceKind::Service.name(), namespace, &spec.service);
+    let service = spec.service.to_ascii_lowercase().replace(['_', ' '], "-");
+    let key = resource_key(ResourceKind::Service.name(), namespace, &service);
     if let Some(Spec::Service(service)) = state.resources.get(&key).and_then(|r| r.spec.as_ref()) {
         status.service_description = text(&service.description);
     }
@@ -107,7 +116,16 @@ pub(crate) fn of(state: &State, namespace: &str, name: &str) -> Option<wire::Slo
     let [good_amount, bad_amount, excluded] =
         [good, bad, explain.excluded].map(|count| amount(explain.unit, count));
     let period = explain.end_us.zip(spec.calendar.as_ref());
+    let feed = state.ledgers.get(&path_key([namespace, name])).and_then(|l| l.feed.as_ref());
+    let delay_us = slo::delay_us(state, namespace, name, spec);
     Some(wire::Slo {
+        // Counted errors show that the queries work.
+        warning: feed
+            .and_then(|feed| text(&feed.warning))
+            .filter(|_| bad == 0 || !spec.group_by.is_empty()),
+        covered_ppm: feed.and_then(|feed| covered_ppm(&explain, spec, feed)),
+        delay_seconds: (delay_us > 0).then(|| seconds_u(delay_us)),
+        group: spec.group.as_ref().map(|group| group.labels.clone()),
         probe: spec.probe.clone(),
         objective: text(&spec.objective),
         service: text(&spec.service),
@@ -142,6 +160,15 @@ pub(crate) fn of(state: &State, namespace: &str, name: &str) -> Option<wire::Slo
     })
 }
 
+/// The share of the read window that has metrics. A group has none while it has no traffic.
+fn covered_ppm(explain: &Explain, spec: &SloSpec, feed: &Feed) -> Option<u64> {
+    if spec.indicator.is_none() || spec.group.is_some() {
+        return None;
+    }
+    let read_us = u128::try_from(feed.read_until_us - explain.start_us).ok()?;
+    Some((u128::from(explain.covered_us) * 1_000_000).checked_div(read_us)?.min(1_000_000) as u64)
+}
+
 fn budget(explain: &Explain, has_counts: bool, share_of_count: Option<f64>) -> wire::Budget {
     let total_seconds = if has_counts { seconds_u(explain.budget_us) } else { 0.0 };
     if !explain.is_known {
@@ -173,6 +200,7 @@ fn rule(r: &RuleExplain, unit: &SloUnit) -> wire::Rule {
         for_seconds: seconds_u(r.rule.for_us),
         state: alert_state(r.state),
         since: time(r.since_us),
+        burn_unknown: r.is_unknown,
         long_burn: milli(r.long_burn_milli),
         short_burn: milli(r.short_burn_milli),
         full_outage_fires_after_seconds: seconds_u(full_outage_us),

@@ -8,6 +8,8 @@ use probity_proto::v1::CountPoint;
 
 use super::client::{Client, Purpose};
 use super::grid::Grid;
+use super::groups::{Roster, SharedRoster};
+use super::hints::Hints;
 use super::plan::Objective;
 use super::reading::read;
 use crate::node::{Live, Node};
@@ -21,20 +23,29 @@ pub(crate) async fn read_again(
 ) -> Result<Vec<CountPoint>, String> {
     let Range { start: from_us, end: until_us } = time;
     let look = move |state: &State, _: &Live<'_>| {
-        let ledger = state.ledgers.get(&path_key([&namespace, &name]))?;
+        let group = slo::find(state, &namespace, &name)?.1.group.clone();
+        let name = slo::split_group(&name).map_or(name.as_str(), |(whole, _)| whole);
+        let ledger = state.ledgers.get(&path_key([&namespace, name]))?;
         let wanted = Wanted {
             namespace: &namespace,
-            name: &name,
-            spec: slo::find(state, &namespace, &name)?.1,
+            name,
+            spec: slo::find(state, &namespace, name)?.1,
             feed: ledger.feed.as_ref()?,
             step_us: ledger.series.first()?.width_us,
             since_us: from_us,
             fine_since_us: until_us,
         };
-        Some(Objective::of(state, &wanted))
+        Some((Objective::of(state, &wanted), Roster::of(wanted.feed, 0), group))
     };
     let objective = node.query(look).await.map_err(|error| error.to_string())?;
-    let objective = objective.ok_or("the SLO has changed meanwhile")?;
+    let (objective, roster, group) = objective.ok_or("the SLO has changed meanwhile")?;
     let range = Grid { from_us, until_us, step_us: COARSE_STEP_US as i64 };
-    Ok(read(client, &objective, range, Purpose::History).await?.points)
+    let roster = SharedRoster::new(roster);
+    let all =
+        read(client, &objective, &roster, range, Purpose::History, Hints::default()).await?.counts;
+    if let Some(counts) = all.iter().find(|counts| !counts.partial.is_empty()) {
+        return Err(format!("the answer may lack data: {}", counts.partial));
+    }
+    let own = all.into_iter().find(|counts| counts.group == group);
+    Ok(own.map_or_else(|| vec![CountPoint::default(); range.steps()], |counts| counts.points))
 }

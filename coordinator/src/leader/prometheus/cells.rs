@@ -2,18 +2,15 @@
 //! rounds the result to the points of a ledger.
 
 use probity_proto::times::MINUTE_US;
-use probity_proto::v1::{Comparison, CountPoint};
+use probity_proto::v1::{Comparison, CountPoint, Counting};
 
-use super::grid::Grid;
-
-/// For how long good events that are ahead of the total offset later bad events. A process often
-/// counts a request in one counter when it begins, and in another when it ends. Without the offset,
-/// each rise in the number of open requests would count as failures.
-pub(super) const OFFSET_US: i64 = 4 * MINUTE_US;
+/// How far a surplus reaches in `offset`.
+pub(super) const OFFSET_US: i64 = 2 * MINUTE_US;
 /// A quotient of two rates can leave the range from 0 to 1 by this much. More is not a ratio.
 const RATIO_SLACK: f64 = 0.5;
 
-/// The events, or the microseconds, of one step.
+/// The events, or the microseconds, of one step. The part that is the rest of the total can be
+/// negative, because two counters can show one event in different steps.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(super) struct Cell {
     pub(super) good: f64,
@@ -22,7 +19,7 @@ pub(super) struct Cell {
 }
 
 /// The events of one step, as the queries give them. `bad` can be negative, or above `total`.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(super) struct Events {
     pub(super) total: f64,
     pub(super) bad: f64,
@@ -44,7 +41,16 @@ pub(super) struct Slices {
 }
 
 impl Cell {
-    fn sum(cells: &[Cell]) -> Cell {
+    pub(super) fn of_events(events: Events, counting: Counting, covered_us: i64) -> Cell {
+        let total = events.total.max(0.0);
+        let bad = match counting {
+            Counting::Bad => events.bad.max(0.0),
+            Counting::GoodWithTotal | Counting::GoodApart => events.bad.min(total),
+        };
+        Cell { good: total - bad, bad, covered_us }
+    }
+
+    pub(super) fn sum(cells: &[Cell]) -> Cell {
         cells.iter().fold(Cell::default(), |sum, cell| Cell {
             good: sum.good + cell.good,
             bad: sum.bad + cell.bad,
@@ -63,25 +69,32 @@ impl Cell {
             good: (self.good * scale).round() as u64,
             bad: (self.bad * scale).round() as u64,
             covered_us: self.covered_us as u64,
+            surplus: (-self.good.min(self.bad) * scale).round() as u64,
+            bad_minutes: 0,
         }
     }
 }
 
-/// Splits the events of each step into good and bad ones, neither of them negative.
-pub(super) fn of_events(steps: &[Option<Events>], grid: Grid) -> Vec<Cell> {
-    let offset_steps = (OFFSET_US / grid.step_us) as usize;
-    let cell = |(index, events): (usize, &Option<Events>)| {
-        let Some(Events { total, bad }) = *events else { return Cell::default() };
-        let (mut sum, mut ahead) = (0.0, 0.0_f64);
-        for before in steps[index.saturating_sub(offset_steps)..index].iter().rev().flatten() {
-            sum += before.bad;
-            ahead = ahead.max(-sum);
+/// Takes each negative amount from the steps around it, the earlier ones first. What they cannot
+/// give is dropped. Time slices need this, because each is judged alone.
+pub(super) fn offset(cells: &mut [Cell], step_us: i64) {
+    let reach = (OFFSET_US / step_us) as usize;
+    let parts: [fn(&mut Cell) -> &mut f64; 2] = [|cell| &mut cell.good, |cell| &mut cell.bad];
+    for part in parts {
+        for index in 0..cells.len() {
+            let mut owed = -*part(&mut cells[index]);
+            if owed <= 0.0 {
+                continue;
+            }
+            *part(&mut cells[index]) = 0.0;
+            let later = index + 1..cells.len().min(index + 1 + reach);
+            for other in (index.saturating_sub(reach)..index).rev().chain(later) {
+                let taken = part(&mut cells[other]).max(0.0).min(owed);
+                *part(&mut cells[other]) -= taken;
+                owed -= taken;
+            }
         }
-        let total = total.max(0.0);
-        let bad = (bad - ahead).max(0.0).min(total);
-        Cell { good: total - bad, bad, covered_us: grid.step_us }
-    };
-    steps.iter().enumerate().map(cell).collect()
+    }
 }
 
 /// Judges the values that the series of a query have in one step. NaN is the quotient of a service

@@ -7,28 +7,17 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use probity_proto::text::printable;
-use probity_proto::times::SECOND_US;
 use probity_proto::v1::DataSourceSpec;
 use probity_rpc::redact::Redactor;
 use prost::Message;
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 
-use super::answer::{self, Failure, FailureKind, Series};
-use super::grid::Grid;
-use crate::dates;
-use crate::egress::{Egress, cause, encode, read_limited};
-use crate::notify::http_endpoint::HttpEndpoint;
+use super::answer::{Failure, Found};
+use super::server::{Memory, Server, name_of};
+use crate::egress::Egress;
 use crate::notify::receiver_secrets::Reader;
-use crate::notify::receivers::{HttpAddress, Key, Url};
 use crate::secrets::Secrets;
-use crate::tasks::run_blocking;
 
-/// Limit for one answer: about a million samples. A range with more is read in parts.
-const ANSWER_BYTES_MAX: usize = 32 << 20;
-/// The server is asked to give up after this time, and the range is then read in parts.
-const SERVER_TIMEOUT: Duration = Duration::from_secs(20);
-const TIMEOUT: Duration = Duration::from_secs(25);
 /// How long a source is used before its secrets are read again.
 const REUSE_FOR: Duration = Duration::from_secs(10);
 /// Limit for the sources whose connections are kept.
@@ -70,6 +59,7 @@ type Opened = (Instant, Arc<OnceCell<Arc<Server>>>);
 struct Shared {
     secrets: Secrets,
     egress: Egress,
+    memory: Memory,
     /// By namespace and encoded source.
     servers: Mutex<HashMap<(String, Vec<u8>), Opened>>,
     /// By namespace and URL. An entry lives while a read has or awaits a turn.
@@ -94,6 +84,7 @@ impl Client {
         Client(Arc::new(Shared {
             secrets,
             egress,
+            memory: Memory::default(),
             servers: Mutex::default(),
             queues: Mutex::default(),
             present: Arc::new(Semaphore::new(Purpose::Present.total_max())),
@@ -109,7 +100,11 @@ impl Client {
         source: &DataSourceSpec,
         query: &str,
     ) -> Result<Vec<f64>, String> {
-        let series = self.ask_now(namespace, source, query).await.map_err(|f| f.text)?;
+        let Found { series, partial } =
+            self.ask_now(namespace, source, query).await.map_err(|f| f.text)?;
+        if !partial.is_empty() {
+            return Err(format!("{}: the answer may lack data: {partial}", name_of(source)));
+        }
         Ok(series.iter().filter_map(|series| Some(series.samples.last()?.value)).collect())
     }
 
@@ -118,9 +113,9 @@ impl Client {
         namespace: &str,
         source: &DataSourceSpec,
         query: &str,
-    ) -> Result<Vec<Series>, Failure> {
+    ) -> Result<Found, Failure> {
         let _turn = self.turn(namespace, source, Purpose::Present).await?;
-        self.open(namespace, source).await?.ask("query", query, "").await
+        self.open(namespace, source).await?.now(query).await
     }
 
     /// Waits until another read may run. It may do so while the caller holds the result.
@@ -174,99 +169,10 @@ impl Client {
         namespace: &str,
         source: &DataSourceSpec,
     ) -> Result<Arc<Server>, String> {
-        let (name, hidden) = (name_of(source), Redactor::default());
-        let Shared { secrets, egress, .. } = &*self.0;
-        let url = Url::Open(format!("{}/api/v1/", source.url.trim_end_matches('/')));
-        let address = HttpAddress {
-            key: Key::of(source.auth.as_ref()),
-            tls: source.tls.as_ref(),
-            ..HttpAddress::new(url, source.proxy.as_ref())
-        };
-        let prepare = async {
-            let reader = Reader { secrets, egress, namespace, hidden: &hidden };
-            let endpoint = reader.http(address).await?;
-            let url: reqwest::Url =
-                endpoint.url.parse().map_err(|e| format!("invalid URL: {e}"))?;
-            endpoint.egress.check(&url).await?;
-            let http = endpoint.egress.client(0, &endpoint.tls)?.timeout(TIMEOUT);
-            let http = http.pool_max_idle_per_host(Purpose::Present.per_server_max()).build();
-            Ok::<_, String>((endpoint, http.map_err(|e| cause(&e))?))
-        };
-        let (endpoint, http) = prepare.await.map_err(|e| format!("{name}: {}", hidden.text(e)))?;
-        Ok(Arc::new(Server { name, endpoint, http, tenant: source.tenant.clone(), hidden }))
-    }
-}
-
-/// The host and port of a source, for messages.
-fn name_of(source: &DataSourceSpec) -> String {
-    let url = reqwest::Url::parse(&source.url).ok();
-    url.map_or_else(|| "the source".to_owned(), |url| url.origin().ascii_serialization())
-}
-
-/// Converts the dates of samples to the log times of a ledger.
-fn in_log_time(mut all: Vec<Series>, ahead_us: i64) -> Vec<Series> {
-    for sample in all.iter_mut().flat_map(|series| &mut series.samples) {
-        sample.at_us = sample.at_us.saturating_add(ahead_us);
-    }
-    all
-}
-
-/// A source whose secrets were read.
-pub(super) struct Server {
-    name: String,
-    endpoint: HttpEndpoint,
-    http: reqwest::Client,
-    tenant: String,
-    hidden: Redactor,
-}
-
-impl Server {
-    /// Evaluates a query at one time.
-    pub(super) async fn at(&self, query: &str, at_us: i64) -> Result<Vec<Series>, Failure> {
-        let ahead_us = dates::ahead_us();
-        let time = format!("&time={}", (at_us - ahead_us) / SECOND_US);
-        Ok(in_log_time(self.ask("query", query, &time).await?, ahead_us))
-    }
-
-    /// Evaluates a query at the end of each step.
-    pub(super) async fn over(&self, query: &str, grid: Grid) -> Result<Vec<Series>, Failure> {
-        let ahead_us = dates::ahead_us();
-        let [start, end, step] = [grid.start(1) - ahead_us, grid.until_us - ahead_us, grid.step_us]
-            .map(|t| t / SECOND_US);
-        let times = format!("&start={start}&end={end}&step={step}");
-        Ok(in_log_time(self.ask("query_range", query, &times).await?, ahead_us))
-    }
-
-    async fn ask(&self, path: &str, query: &str, times: &str) -> Result<Vec<Series>, Failure> {
-        let form = format!("query={}{times}&timeout={}", encode(query), SERVER_TIMEOUT.as_secs());
-        self.post(path, form).await.map_err(|Failure { kind, text }| {
-            let text = format!("{}: {}", self.name, printable(&self.hidden.text(text)));
-            Failure { kind, text }
-        })
-    }
-
-    async fn post(&self, path: &str, form: String) -> Result<Vec<Series>, Failure> {
-        let request = self.http.post(format!("{}{path}", self.endpoint.url));
-        let mut request = self.endpoint.authorize(request);
-        if !self.tenant.is_empty() {
-            request = request.header("x-scope-orgid", &self.tenant);
-            request = request.header("thanos-tenant", &self.tenant);
-        }
-        let request = request.header("content-type", "application/x-www-form-urlencoded");
-        let describe = |error: reqwest::Error| {
-            if error.is_timeout() {
-                return "no answer in time".to_owned();
-            }
-            cause(&error.without_url())
-        };
-        let mut response = request.body(form).send().await.map_err(describe)?;
-        let read = read_limited(&mut response, ANSWER_BYTES_MAX).await;
-        let Some(body) = read.map_err(describe)? else {
-            let text = format!("the answer is larger than {} MiB", ANSWER_BYTES_MAX >> 20);
-            return Err(Failure { kind: FailureKind::TooLarge, text });
-        };
-        let (status, hidden) = (response.status(), self.hidden.clone());
-        let parse = move || answer::parse(status, &body, &|text| hidden.text(text));
-        run_blocking(parse).await.map_err(|e| e.to_string())?
+        let hidden = Redactor::default();
+        let Shared { secrets, egress, memory, .. } = &*self.0;
+        let reader = Reader { secrets, egress, namespace, hidden: &hidden };
+        let server = Server::open(&reader, source, memory, Purpose::Present.per_server_max()).await;
+        server.map(Arc::new).map_err(|error| format!("{}: {}", name_of(source), hidden.text(error)))
     }
 }

@@ -18,30 +18,46 @@ pub(super) const LOOKBACK_US: i64 = 5 * MINUTE_US;
 /// New targets may begin with this many events, even if there was no traffic before them.
 const YOUNG_EVENTS_MIN: f64 = 10.0;
 
+/// For each counter and step, the sum over some of its series. `None`: no series has data.
+pub(super) type Counted = Vec<Vec<Option<f64>>>;
+
 /// The growth of several counters.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Default, PartialEq)]
 pub(super) struct Growth {
-    /// For each counter and step, the sum over its series. `None`: no series has data.
-    pub(super) by_counter: Vec<Vec<Option<f64>>>,
-    /// The steps in which a series returns after a gap, or a first value is not counted. If the
-    /// samples were thinned out, all samples of these steps can give a better result.
+    /// By the places of the groups. Place 0 has all series.
+    pub(super) by_group: Vec<Counted>,
+    /// The steps in which a series begins, or returns after a gap. If the samples were thinned out,
+    /// all samples of these steps can give a better result.
     pub(super) irregular: BTreeSet<usize>,
+    /// Each counter with the steps in which it reports the events of a gap.
+    pub(super) returns: BTreeSet<(usize, usize)>,
+    /// Each counter with the steps of its gaps that are within the lookback of a sample.
+    pub(super) paused: BTreeSet<(usize, usize)>,
 }
 
-/// The labels `job` and `instance`. One scrape gives all series of a target the same time.
-type Target<'a> = (&'a str, &'a str);
-
-fn target(series: &Series) -> Target<'_> {
-    (series.label("job"), series.label("instance"))
+/// How careful the counting is.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Rules {
+    /// The answers may lack samples, so no series is known to be new.
+    pub(super) skips_first_values: bool,
+    /// A series has data only until its next scrape is due. Otherwise it may miss two.
+    pub(super) needs_each_scrape: bool,
 }
 
-/// Removes the samples that a counter cannot have, such as NaN.
-pub(super) fn clean(mut found: Vec<Series>) -> Vec<Series> {
-    for series in &mut found {
-        series.samples.retain(|sample| sample.value.is_finite() && sample.value >= 0.0);
+impl Growth {
+    /// No data for any series of these counters.
+    pub(super) fn empty(counters: &[Vec<Series>], grid: Grid) -> Growth {
+        let groups = counters.iter().flatten().map(|series| series.group).max().unwrap_or(0);
+        let by_group = vec![vec![vec![None; grid.steps()]; counters.len()]; groups + 1];
+        Growth { by_group, ..Growth::default() }
     }
-    found.retain(|series| !series.samples.is_empty());
-    found
+
+    pub(super) fn add(&mut self, counter: usize, series: &Series, index: usize, events: f64) {
+        *self.by_group[0][counter][index].get_or_insert(0.0) += events;
+        if series.group != 0 {
+            *self.by_group[series.group][counter][index].get_or_insert(0.0) += events;
+        }
+    }
 }
 
 /// The series whose first sample is within the range.
@@ -65,21 +81,19 @@ pub(super) fn prepend(found: &mut [Series], earlier: Vec<Series>) {
 
 /// Counts the counters of one indicator together, because the series of one tell about the targets
 /// of another.
-pub(super) fn growth(counters: &[Vec<Series>], grid: Grid) -> Growth {
+pub(super) fn growth(counters: &[Vec<Series>], grid: Grid, rules: Rules) -> Growth {
     let mut counting = Counting {
         grid,
         targets: BTreeMap::new(),
         events: BTreeMap::new(),
-        growth: Growth {
-            by_counter: vec![vec![None; grid.steps()]; counters.len()],
-            irregular: BTreeSet::new(),
-        },
+        growth: Growth::empty(counters, grid),
+        rules,
     };
     for series in counters.iter().flatten() {
-        counting.targets.entry(target(series)).or_default().note_times(series);
+        counting.targets.entry(series.target()).or_default().note_times(series);
     }
     for series in counters.iter().flatten() {
-        counting.targets.entry(target(series)).or_default().note_values(series);
+        counting.targets.entry(series.target()).or_default().note_values(series);
     }
     for (counter, found) in counters.iter().enumerate() {
         found.iter().for_each(|series| counting.later_samples(counter, series));
@@ -152,7 +166,8 @@ impl Scrapes {
 
 struct Counting<'a> {
     grid: Grid,
-    targets: BTreeMap<Target<'a>, Scrapes>,
+    rules: Rules,
+    targets: BTreeMap<(&'a str, &'a str), Scrapes>,
     /// The growth of all counters without first samples, by the number of the step.
     events: BTreeMap<i64, f64>,
     growth: Growth,
@@ -160,24 +175,43 @@ struct Counting<'a> {
 
 impl<'a> Counting<'a> {
     fn later_samples(&mut self, counter: usize, series: &'a Series) {
-        let (grid, of_target) = (self.grid, &self.targets[&target(series)]);
-        let steps = &mut self.growth.by_counter[counter];
+        let (grid, of_target) = (self.grid, &self.targets[&series.target()]);
+        let growth = &mut self.growth;
         if let Some(first) = series.samples.first() {
-            let next_us = series.samples.get(1).map_or(i64::MAX, |next| next.at_us);
-            cover(steps, grid, first.at_us, next_us.min(first.at_us + LOOKBACK_US));
+            let mut until_us = series.samples.get(1).map_or(i64::MAX, |next| next.at_us);
+            if self.rules.needs_each_scrape {
+                until_us = first.at_us;
+            }
+            let steps = covered(grid, first.at_us, until_us);
+            steps.for_each(|index| growth.add(counter, series, index, 0.0));
         }
+        let mut pause = |from_us, until_us| {
+            growth.paused.extend(covered(grid, from_us, until_us).map(|index| (counter, index)));
+        };
+        for pair in series.samples.windows(2).filter(|p| p[1].at_us - p[0].at_us > grid.step_us) {
+            pause(pair[0].at_us, pair[1].at_us);
+        }
+        pause(series.last_us(), i64::MAX);
+        let mut gap_before_us = i64::MAX;
         for pair in series.samples.windows(2) {
             let (before, sample) = (pair[0], pair[1]);
             let is_reset = sample.value < before.value || of_target.restarted(before, sample);
             let grown = if is_reset { sample.value } else { sample.value - before.value };
             *self.events.entry(grid.number(sample.at_us)).or_default() += grown;
-            // A series has data until it has missed two scrapes.
-            let held_us = ((sample.at_us - before.at_us) * 5 / 2).min(LOOKBACK_US);
-            cover(steps, grid, sample.at_us, sample.at_us + held_us);
+            let gap_us = sample.at_us - before.at_us;
+            let held_us = if self.rules.needs_each_scrape {
+                gap_us.min(gap_before_us) - 1
+            } else {
+                gap_us * 5 / 2
+            };
+            gap_before_us = gap_us;
+            let steps = covered(grid, sample.at_us, sample.at_us + held_us);
+            steps.for_each(|index| growth.add(counter, series, index, 0.0));
             let Some(index) = grid.index(sample.at_us) else { continue };
-            *steps[index].get_or_insert(0.0) += grown;
+            growth.add(counter, series, index, grown);
             if grid.number(before.at_us) + 1 < index as i64 {
-                self.growth.irregular.insert(index);
+                growth.irregular.insert(index);
+                growth.returns.insert((counter, index));
             }
         }
     }
@@ -187,15 +221,19 @@ impl<'a> Counting<'a> {
     /// new targets count if they are small beside the recent traffic, as those of a new pod are.
     fn first_samples(&mut self, counters: &'a [Vec<Series>]) {
         let grid = self.grid;
-        let mut of_new_targets: BTreeMap<usize, Vec<(usize, f64)>> = BTreeMap::new();
+        let mut of_new_targets: BTreeMap<usize, Vec<(usize, &Series)>> = BTreeMap::new();
         for (counter, found) in counters.iter().enumerate() {
             for series in newcomers(found, grid) {
                 let Sample { at_us, value } = series.samples[0];
                 let Some(index) = grid.index(at_us) else { continue };
-                if self.targets[&target(series)].by_time.contains_key(&at_us) {
-                    self.add(counter, index, value);
+                self.growth.irregular.insert(index);
+                if self.rules.skips_first_values || series.is_renamed {
+                    continue;
+                }
+                if self.targets[&series.target()].by_time.contains_key(&at_us) {
+                    self.growth.add(counter, series, index, value);
                 } else {
-                    of_new_targets.entry(index).or_default().push((counter, value));
+                    of_new_targets.entry(index).or_default().push((counter, series));
                 }
             }
         }
@@ -203,25 +241,19 @@ impl<'a> Counting<'a> {
             let recent_steps = (LOOKBACK_US / grid.step_us).max(1);
             let recent = self.events.range(index as i64 - recent_steps..index as i64);
             let young_max = YOUNG_EVENTS_MIN + 2.0 * recent.map(|(_, sum)| sum).sum::<f64>();
-            if firsts.iter().map(|(_, value)| value).sum::<f64>() <= young_max {
-                firsts.into_iter().for_each(|(counter, value)| self.add(counter, index, value));
-            } else {
-                self.growth.irregular.insert(index);
+            if firsts.iter().map(|(_, series)| series.samples[0].value).sum::<f64>() <= young_max {
+                for (counter, series) in firsts {
+                    self.growth.add(counter, series, index, series.samples[0].value);
+                }
             }
         }
     }
-
-    fn add(&mut self, counter: usize, index: usize, events: f64) {
-        *self.growth.by_counter[counter][index].get_or_insert(0.0) += events;
-    }
 }
 
-/// Marks the step of a sample as having data, and the later steps that end by `until_us`.
-fn cover(steps: &mut [Option<f64>], grid: Grid, at_us: i64, until_us: i64) {
+/// The step of a sample, and the later steps that end by `until_us` and within the lookback.
+fn covered(grid: Grid, at_us: i64, until_us: i64) -> std::ops::Range<usize> {
     let first = grid.number(at_us);
-    let end = grid.number(until_us + 1).max(first + 1);
+    let end = grid.number(until_us.min(at_us + LOOKBACK_US) + 1).max(first + 1);
     let within = |number: i64| number.clamp(0, grid.steps() as i64) as usize;
-    for step in &mut steps[within(first)..within(end)] {
-        step.get_or_insert(0.0);
-    }
+    within(first)..within(end)
 }

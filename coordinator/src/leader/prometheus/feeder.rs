@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use probity_core::State;
 use probity_core::bounds::{OBJECTIVES_MAX, POINTS_MAX};
-use probity_core::slo::feed;
+use probity_core::slo::{feed, groups};
 use probity_proto::times::SECOND_US;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{ObjectiveCounts, PutCounts};
@@ -18,14 +18,18 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::client::{Client, Purpose};
 use super::grid::Grid;
+use super::groups::{Roster, SharedRoster};
+use super::hints::Hints;
 use super::plan::Objective;
-use super::reading::{Reading, read};
+use super::reading::{Reading, empty_counts, read};
 use super::schedule::{Pace, Progress};
 use crate::node::{Live, Node, ProposeError};
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// The longest pause after a read that failed, and the pause between checks for more history.
 const RETRY_US: i64 = 30 * SECOND_US;
+/// The pause before a range is read again whose last read was partial too.
+const REPAIR_PAUSE_US: i64 = 120 * SECOND_US;
 
 type Name = (String, String);
 
@@ -50,8 +54,8 @@ pub(crate) async fn run(node: Node, client: Client, stop: CancellationToken) {
 #[derive(Default)]
 struct Feeder {
     jobs: BTreeMap<Name, Job>,
-    /// The revision of the resources from which the jobs were made.
-    revision: Option<u64>,
+    /// The revision of the resources from which the jobs were made, and the command version.
+    revision: Option<(u64, u32)>,
 }
 
 struct Job {
@@ -60,6 +64,10 @@ struct Job {
     history: Lane,
     /// The last error while reading history, so that it is logged once.
     history_error: String,
+    /// Partial ranges are not read again before this time.
+    repair_at_us: i64,
+    roster: SharedRoster,
+    hints: Hints,
 }
 
 enum Lane {
@@ -90,8 +98,8 @@ impl Feeder {
     async fn commit_finished(&mut self, node: &Node) -> Result<(), ProposeError> {
         let (now_us, mut present, mut history) = (node.now_us(), Vec::new(), Vec::new());
         for job in self.jobs.values_mut() {
-            present.extend(job.finished_present(now_us).await);
-            history.extend(job.finished_history(now_us).await);
+            present.extend(job.finished_present(now_us).await.unwrap_or_default());
+            history.extend(job.finished_history(now_us).await.unwrap_or_default());
         }
         let mut rest = present.into_iter().chain(history).peekable();
         while let Some(first) = rest.next() {
@@ -116,13 +124,14 @@ impl Feeder {
         let is_due = |job: &Job| job.present.is_due(now_us) || job.history.is_due(now_us);
         let is_due = self.jobs.values().any(is_due);
         let look = move |state: &State, _: &Live<'_>| {
-            let revision = state.meta().resource_revision;
+            let revision = (state.meta().resource_revision, state.meta().version);
             let is_changed = known != Some(revision);
             let wanted = (is_due || is_changed).then(|| feed::wanted(state)).into_iter().flatten();
             let (mut objectives, mut progress) = (Vec::new(), Vec::new());
             for wanted in wanted {
                 let name = (wanted.namespace.to_owned(), wanted.name.to_owned());
-                progress.push((name, Progress::of(&wanted)));
+                let roster = Roster::of(wanted.feed, groups::room(state, wanted.feed));
+                progress.push((name, Progress::of(&wanted), roster));
                 if is_changed {
                     objectives.push(Objective::of(state, &wanted));
                 }
@@ -133,10 +142,10 @@ impl Feeder {
         if self.revision.replace(revision) != Some(revision) {
             self.follow(objectives);
         }
-        for (name, progress) in progress {
+        for (name, progress, roster) in progress {
             match self.jobs.get_mut(&name) {
                 Some(job) if job.objective.revision == progress.revision => {
-                    job.start_due(client, progress, now_us);
+                    job.start_due(client, progress, roster, now_us);
                 }
                 Some(_) | None => self.revision = None,
             }
@@ -155,6 +164,9 @@ impl Feeder {
                 present: Lane::DUE,
                 history: Lane::DUE,
                 history_error: String::new(),
+                repair_at_us: 0,
+                roster: SharedRoster::default(),
+                hints: Hints::default(),
             });
             self.jobs.insert(name, job);
         }
@@ -167,7 +179,12 @@ impl Job {
         Pace { step_us, unit_us: self.objective.slices().map_or(step_us, |s| s.length_us) }
     }
 
-    fn start_due(&mut self, client: &Client, progress: Progress, now_us: i64) {
+    fn start_due(&mut self, client: &Client, mut progress: Progress, roster: Roster, now_us: i64) {
+        progress.open_from_us = self.hints.open_from_us;
+        // A running read can have groups that are not committed yet.
+        if let (Lane::Waiting { .. }, Lane::Waiting { .. }) = (&self.present, &self.history) {
+            self.roster = SharedRoster::new(roster);
+        }
         let (pace, next_us) = (self.pace(), self.pace().next_us(now_us));
         if self.present.is_due(now_us) {
             self.present = match pace.present(progress, now_us) {
@@ -176,7 +193,8 @@ impl Job {
             };
         }
         if self.history.is_due(now_us) {
-            self.history = match pace.history(progress) {
+            let repair = if now_us < self.repair_at_us { None } else { pace.repair(progress) };
+            self.history = match pace.history(progress).or(repair) {
                 Some(range) => self.spawn(client, range, Purpose::History),
                 None => Lane::Waiting { until_us: now_us + RETRY_US },
             };
@@ -185,47 +203,44 @@ impl Job {
 
     fn spawn(&self, client: &Client, range: Grid, purpose: Purpose) -> Lane {
         let (client, objective) = (client.clone(), self.objective.clone());
-        let task = tokio::spawn(async move { read(&client, &objective, range, purpose).await });
+        let roster = self.roster.clone();
+        let hints = if purpose == Purpose::Present { self.hints } else { Hints::default() };
+        let task =
+            tokio::spawn(
+                async move { read(&client, &objective, &roster, range, purpose, hints).await },
+            );
         Lane::Reading(range, AbortOnDropHandle::new(task))
     }
 
-    fn counts(&self, range: Grid, reading: Reading) -> ObjectiveCounts {
-        ObjectiveCounts {
-            namespace: self.objective.namespace.clone(),
-            slo: self.objective.name.clone(),
-            revision: self.objective.revision,
-            from_us: range.from_us,
-            step_us: range.step_us as u64,
-            points: reading.points,
-            error: reading.missing,
-        }
-    }
-
-    async fn finished_present(&mut self, now_us: i64) -> Option<ObjectiveCounts> {
+    async fn finished_present(&mut self, now_us: i64) -> Option<Vec<ObjectiveCounts>> {
         let (range, result) = self.present.take_finished().await?;
-        let reading = match result {
+        match result {
             Ok(reading) => {
                 // History begins where the first read of the present began.
                 if self.history_error.is_empty() && matches!(self.history, Lane::Waiting { .. }) {
                     self.history = Lane::DUE;
                 }
-                reading
+                self.hints = reading.hints;
+                Some(reading.counts)
             }
-            Err(missing) => {
+            Err(error) => {
                 let until_us = self.pace().next_us(now_us).min(now_us + RETRY_US);
                 self.present = Lane::Waiting { until_us };
-                Reading { points: Vec::new(), missing }
+                Some(vec![ObjectiveCounts { error, ..empty_counts(&self.objective, range) }])
             }
-        };
-        Some(self.counts(range, reading))
+        }
     }
 
     /// History without data is normal, and an error in it says nothing about the present.
-    async fn finished_history(&mut self, now_us: i64) -> Option<ObjectiveCounts> {
+    async fn finished_history(&mut self, now_us: i64) -> Option<Vec<ObjectiveCounts>> {
         match self.history.take_finished().await? {
-            (range, Ok(Reading { points, .. })) => {
+            (_, Ok(Reading { mut counts, .. })) => {
                 self.history_error.clear();
-                Some(self.counts(range, Reading { points, missing: String::new() }))
+                if counts.iter().any(|counts| !counts.partial.is_empty()) {
+                    self.repair_at_us = now_us + REPAIR_PAUSE_US;
+                }
+                counts.iter_mut().for_each(|counts| counts.error.clear());
+                Some(counts)
             }
             (_, Err(error)) => {
                 if error != self.history_error {

@@ -11,10 +11,17 @@ pub(crate) mod client;
 mod counters;
 pub(crate) mod feeder;
 mod grid;
+mod groups;
+mod hints;
+mod mending;
+mod pairs;
+mod pieces;
 pub(crate) mod plan;
-pub(crate) mod reading;
+mod reading;
 pub(crate) mod review;
 mod schedule;
+mod server;
+mod sums;
 
 #[cfg(test)]
 mod tests;
@@ -27,7 +34,9 @@ pub(crate) fn fuzz(bytes: &[u8]) {
     let range = grid::Grid { from_us: 0, until_us: HOUR_US, step_us: MINUTE_US };
     for status in [reqwest::StatusCode::OK, reqwest::StatusCode::BAD_REQUEST] {
         if let Ok(found) = answer::parse(status, bytes, &|text| text) {
-            counters::growth(&[counters::clean(found)], range);
+            let mut found = [mending::clean(found.series)];
+            mending::mend(&mut found);
+            counters::growth(&found, range, counters::Rules::default());
         }
     }
 }

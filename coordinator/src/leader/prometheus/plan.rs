@@ -1,17 +1,17 @@
 //! Decides how the indicator of an objective is read: which queries go to which sources, and how
 //! their results add up.
 
-use probity_core::State;
 use probity_core::slo::feed::{self, Wanted};
+use probity_core::{Rule, State};
+use probity_proto::text::{printable, shorten};
 use probity_proto::v1::indicator_spec::Kind;
 use probity_proto::v1::*;
 use probity_resources::promql::{Counter, Query, Selector};
 
-use super::cells::{Events, Meaning, Slices};
+use super::cells::{Meaning, Slices};
 
-/// The value of `{{.window}}` in a query that is evaluated. It holds two samples of a target that
-/// is scraped once a minute, and delays an alert less than Sloth's 5 minutes.
-pub(super) const WINDOW: &str = "150s";
+/// Limit for the part of a query that a message quotes.
+const QUOTED_BYTES_MAX: usize = 200;
 
 /// All that decides the counts of one objective, copied from the state.
 #[derive(Debug, Clone, PartialEq)]
@@ -24,6 +24,9 @@ pub(crate) struct Objective {
     pub(super) indicator: Option<Kind>,
     pub(super) method: BudgetingMethod,
     pub(super) spec: ObjectiveSpec,
+    pub(super) group_by: Vec<String>,
+    /// Whether all members understand a surplus and partial counts.
+    pub(super) is_upgraded: bool,
 }
 
 fn queries(kind: &mut Kind) -> Vec<&mut MetricQuery> {
@@ -51,6 +54,8 @@ impl Objective {
             indicator,
             method: wanted.spec.method(),
             spec: wanted.spec.objectives.first().cloned().unwrap_or_default(),
+            group_by: wanted.spec.group_by.clone(),
+            is_upgraded: state.follows(Rule::NewestDataDecides),
         }
     }
 
@@ -63,17 +68,56 @@ impl Objective {
         Some(Slices { length_us: (self.spec.slice_us as i64).max(self.step_us), target_ppm })
     }
 
-    pub(super) fn plan(&self) -> Result<Plan, String> {
-        match &self.indicator {
-            Some(Kind::Ratio(ratio)) => plan_ratio(ratio),
-            Some(Kind::Raw(raw)) => {
-                plan_values(raw.ratio.as_ref(), Meaning::Ratio { is_failure: raw.is_failure })
+    /// The queries of the indicator, each with its source.
+    pub(super) fn queries(&self) -> Result<Vec<(DataSourceSpec, Query)>, String> {
+        self.indicator
+            .clone()
+            .iter_mut()
+            .flat_map(queries)
+            .map(|query| parse(Some(query)))
+            .collect()
+    }
+
+    /// How the bad events are found.
+    pub(super) fn counting(&self) -> Result<Counting, String> {
+        let Some(Kind::Ratio(ratio)) = &self.indicator else { return Ok(Counting::Bad) };
+        let [(total_source, total), (source, part)] = total_and_part(ratio)?;
+        let (mut good, mut all) = (part.selectors(), total.selectors());
+        if ratio.good.is_none() {
+            let terms = part.terms(ratio.counter).unwrap_or_default();
+            if terms.iter().all(|term| !term.is_subtracted) {
+                return Ok(Counting::Bad);
             }
+            let is_added = |selector: &Selector| {
+                terms
+                    .iter()
+                    .any(|t| !t.is_subtracted && t.counter == Counter::Stored(selector.clone()))
+            };
+            (all, good) = good.into_iter().partition(is_added);
+        }
+        let is_part = good.iter().all(|good| all.iter().any(|all| good.is_part_of(all)));
+        Ok(if is_part && source == total_source {
+            Counting::GoodWithTotal
+        } else {
+            Counting::GoodApart
+        })
+    }
+
+    /// `window_s` is the value of `{{.window}}` in the queries that are evaluated.
+    pub(super) fn plan(&self, window_s: i64) -> Result<Plan, String> {
+        let window = &format!("{window_s}s");
+        match &self.indicator {
+            Some(Kind::Ratio(ratio)) => plan_ratio(ratio, window, &self.group_by),
+            Some(Kind::Raw(raw)) => plan_values(
+                raw.ratio.as_ref(),
+                Meaning::Ratio { is_failure: raw.is_failure },
+                window,
+            ),
             Some(Kind::Threshold(query)) => {
                 let threshold = self.spec.threshold.as_ref();
                 let limit = threshold.and_then(|t| Some((t.op(), t.limit.parse().ok()?)));
                 let (op, limit) = limit.ok_or("the objective has no op and value")?;
-                plan_values(Some(query), Meaning::Limit(op, limit))
+                plan_values(Some(query), Meaning::Limit(op, limit), window)
             }
             Some(Kind::Probe(_)) | None => Err("the indicator has no query".to_owned()),
         }
@@ -97,10 +141,29 @@ pub(super) struct Input<T> {
     pub(super) source: DataSourceSpec,
     pub(super) what: T,
     /// How often its events count in all events, and in the bad events.
-    in_total: i32,
-    in_bad: i32,
+    pub(super) in_total: i32,
+    pub(super) in_bad: i32,
     /// Whether a step has no data without it. Otherwise no series means no events.
-    is_needed: bool,
+    pub(super) is_needed: bool,
+}
+
+impl<T: std::fmt::Display> Input<T> {
+    /// A sentence about this query.
+    pub(super) fn about(&self, what: &str) -> String {
+        format!(
+            "the query {} {what}",
+            shorten(&printable(&self.what.to_string()), QUOTED_BYTES_MAX)
+        )
+    }
+}
+
+impl Input<Counter> {
+    pub(super) fn stored(&self) -> Option<&Selector> {
+        match &self.what {
+            Counter::Stored(selector) => Some(selector),
+            Counter::Computed(_) => None,
+        }
+    }
 }
 
 impl Plan {
@@ -113,45 +176,46 @@ impl Plan {
     }
 }
 
-/// Adds up what the inputs counted in one step. The error is the input that has no data.
-pub(super) fn events<T>(
-    inputs: &[Input<T>],
-    counted: impl Fn(usize) -> Option<f64>,
-) -> Result<Events, &Input<T>> {
-    let (mut sum, mut lacking_total, mut has_total) =
-        (Events { total: 0.0, bad: 0.0 }, None, false);
-    let mut lacking = None;
-    for (index, input) in inputs.iter().enumerate() {
-        let Some(events) = counted(index) else {
-            lacking_total = lacking_total.or((input.in_total > 0).then_some(input));
-            lacking = lacking.or(input.is_needed.then_some(input));
-            continue;
-        };
-        has_total |= input.in_total > 0;
-        sum.total += f64::from(input.in_total) * events;
-        sum.bad += f64::from(input.in_bad) * events;
-    }
-    lacking_total.filter(|_| !has_total).or(lacking).map_or(Ok(sum), Err)
-}
-
 fn parse(query: Option<&MetricQuery>) -> Result<(DataSourceSpec, Query), String> {
     let query = query.ok_or("the indicator lacks a query")?;
     let source = query.connection.as_deref().cloned().ok_or_else(|| {
         format!("the DataSource {:?} does not exist", feed::source_name(query).unwrap_or_default())
     })?;
-    Ok((source, Query::parse(&query.query)?))
+    Ok((source, Query::parse(&query.query)?.with_any_spelling()))
 }
 
-fn plan_values(query: Option<&MetricQuery>, meaning: Meaning) -> Result<Plan, String> {
+fn total_and_part(ratio: &RatioIndicator) -> Result<[(DataSourceSpec, Query); 2], String> {
+    let (total_source, total) = parse(ratio.total.as_ref())?;
+    let (part_source, part) = parse(ratio.good.as_ref().or(ratio.bad.as_ref()))?;
+    if let Some(mistake) = [&total, &part].iter().find_map(|q| rate_as_counter(q, ratio.counter)) {
+        return Err(mistake);
+    }
+    let total = total.without_invented_events().unguarded();
+    Ok([(total_source, total), (part_source, part.without_invented_events())])
+}
+
+/// Says so if a query would be read as a counter, although its metric has the name of a rate.
+pub(super) fn rate_as_counter(query: &Query, is_counter: bool) -> Option<String> {
+    let rate = query.selectors().into_iter().next().filter(Selector::is_recorded_rate)?;
+    let metric = printable(rate.metric()?);
+    query
+        .gives_counters(is_counter)
+        .then(|| format!("{metric} is a recorded rate, and not a counter; write counter: false"))
+}
+
+fn plan_values(
+    query: Option<&MetricQuery>,
+    meaning: Meaning,
+    window: &str,
+) -> Result<Plan, String> {
     let (source, query) = parse(query)?;
-    let what = query.with_window(WINDOW);
+    let what = query.with_window(window);
     let input = Input { source, what, in_total: 1, in_bad: 0, is_needed: true };
     Ok(Plan::Values(Box::new(input), meaning))
 }
 
-fn plan_ratio(ratio: &RatioIndicator) -> Result<Plan, String> {
-    let (total_source, total) = parse(ratio.total.as_ref())?;
-    let (part_source, part) = parse(ratio.good.as_ref().or(ratio.bad.as_ref()))?;
+fn plan_ratio(ratio: &RatioIndicator, window: &str, by: &[String]) -> Result<Plan, String> {
+    let [(total_source, total), (part_source, part)] = total_and_part(ratio)?;
     // Bad events are either the part, or the total less the part.
     let (total_in_bad, part_in_bad) = if ratio.good.is_some() { (1, -1) } else { (0, 1) };
     // Good events have no series while all requests fail. But if they come from another metric or
@@ -169,7 +233,7 @@ fn plan_ratio(ratio: &RatioIndicator) -> Result<Plan, String> {
         };
         let rate = |source, query: &Query, in_total, in_bad, is_needed| Input {
             source,
-            what: query.rate(ratio.counter, WINDOW),
+            what: query.rate(ratio.counter, window, by),
             in_total,
             in_bad,
             is_needed,
@@ -201,5 +265,15 @@ fn plan_ratio(ratio: &RatioIndicator) -> Result<Plan, String> {
     // A scrape can arrive between two queries. In this order, it cannot add bad events that are not
     // real.
     inputs.sort_by_key(|input| -input.in_bad);
-    Ok(Plan::Counters(inputs))
+    if !inputs.iter().any(|input| input.source.aggregate) {
+        return Ok(Plan::Counters(inputs));
+    }
+    let summed = |Input { source, what, in_total, in_bad, is_needed }: Input<Counter>| Input {
+        source,
+        what: what.rate(window, by),
+        in_total,
+        in_bad,
+        is_needed,
+    };
+    Ok(Plan::Rates(inputs.into_iter().map(summed).collect()))
 }

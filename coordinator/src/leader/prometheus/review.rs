@@ -12,14 +12,15 @@ use probity_core::{Key, Record, State};
 use probity_proto::text::{printable, shorten};
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
-use probity_resources::promql::{Query, Selector};
+use probity_resources::promql::{Counter, Query, Selector};
 use probity_resources::{Parsed, ParsedResource, Problem};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::answer::{Failure, FailureKind};
+use super::answer::{Failure, FailureKind, Series};
 use super::client::Client;
-use super::plan::WINDOW;
+use super::groups;
+use super::plan::rate_as_counter;
 
 /// The time for all queries of a change.
 const TIME_MAX: Duration = Duration::from_secs(4);
@@ -29,6 +30,8 @@ const AT_ONCE_MAX: usize = 4;
 const REPORTED_MAX: usize = 100;
 /// Limit for the list of bucket bounds in a message.
 const BOUNDS_BYTES_MAX: usize = 600;
+/// The value of `{{.window}}`. It holds two samples even of rare scrapes.
+const WINDOW: &str = "10m";
 /// Each server can answer this query.
 const ANY_QUERY: &str = "vector(1)";
 
@@ -48,6 +51,9 @@ struct Question {
     query: MetricQuery,
     /// Whether the indicator has no data if this query has no series.
     needs_series: bool,
+    /// For a query of events: whether its SLO says that it gives counters.
+    is_counter: Option<bool>,
+    group_by: Vec<String>,
     /// A problem with only the place of the query.
     place: Problem,
 }
@@ -111,8 +117,11 @@ impl Questions {
             let own = feed::source(state, &question.namespace, &question.query);
             // The review of the change names a source that does not exist.
             let Some(source) = own.cloned() else { continue };
-            let has_secrets =
-                source.auth.is_some() || source.tls.is_some() || source.proxy.is_some();
+            let has_secrets = source.auth.is_some()
+                || source.tls.is_some()
+                || source.proxy.is_some()
+                || source.oauth2.is_some()
+                || !source.secret_headers.is_empty();
             let trials =
                 if has_secrets && stored != Some(&source) { &mut after } else { &mut before };
             question.query.connection = Some(source.into());
@@ -127,6 +136,11 @@ fn questions(parsed: &ParsedResource) -> Vec<Question> {
         namespace: parsed.resource.namespace.clone(),
         query,
         needs_series,
+        is_counter: None,
+        group_by: match &parsed.resource.spec {
+            Some(Spec::Slo(slo)) => slo.group_by.clone(),
+            _ => Vec::new(),
+        },
         place: parsed.problem(path, "", ""),
     };
     let mut indicators: Vec<(String, &IndicatorSpec)> = Vec::new();
@@ -150,7 +164,11 @@ fn questions(parsed: &ParsedResource) -> Vec<Question> {
     for (prefix, indicator) in indicators {
         for (field, query) in feed::queries(indicator) {
             let path = format!("{prefix}.{field}.metricSource.spec.query");
-            found.push(question(&path, query.clone(), field != "ratioMetric.bad"));
+            let mut question = question(&path, query.clone(), field != "ratioMetric.bad");
+            if let Some(indicator_spec::Kind::Ratio(ratio)) = &indicator.kind {
+                question.is_counter = Some(ratio.counter);
+            }
+            found.push(question);
         }
     }
     found
@@ -215,9 +233,10 @@ impl Question {
             Err(Failure { kind: FailureKind::Invalid, text }) => {
                 Some(Finding::Error { message: text, hint: String::new() })
             }
-            Err(Failure { kind: FailureKind::TooLarge | FailureKind::Unavailable, text }) => {
-                Some(Finding::SourceFails(format!("the source cannot be read now: {text}")))
-            }
+            Err(Failure {
+                kind: FailureKind::TooLarge | FailureKind::Refused | FailureKind::Unavailable,
+                text,
+            }) => Some(Finding::SourceFails(format!("the source cannot be read now: {text}"))),
         }
     }
 
@@ -226,20 +245,78 @@ impl Question {
         else {
             return Ok(None);
         };
-        let found = client.ask_now(&self.namespace, source, &query.with_window(WINDOW)).await?;
+        if let Some(mistake) = rate_as_counter(&query, self.is_counter == Some(true)) {
+            return Ok(Some(Finding::Warning(mistake)));
+        }
+        let found = client.ask_now(&self.namespace, source, &self.as_read(&query, source)).await?;
+        if !found.partial.is_empty() {
+            return Ok(Some(Finding::SourceFails(format!(
+                "the source gives partial answers now: {}",
+                found.partial
+            ))));
+        }
         for selector in query.selectors() {
             let Some(bound) = selector.equal_to("le") else { continue };
             let all = format!("count by (le) ({})", selector.without("le"));
-            let buckets = client.ask_now(&self.namespace, source, &all).await?;
+            let buckets = client.ask_now(&self.namespace, source, &all).await?.series;
             let bounds = buckets.iter().map(|bucket| bucket.label("le"));
             let bounds: Vec<&str> = bounds.filter(|bound| !bound.is_empty()).collect();
-            if !bounds.contains(&bound) {
+            let is_same = |known: &&str| {
+                *known == bound || number(bound).is_finite() && number(known) == number(bound)
+            };
+            if !bounds.iter().any(is_same) {
                 return Ok(Some(unknown_bound(&selector, bound, bounds)));
             }
         }
-        let warning = "the query returns no series now".to_owned();
-        Ok((found.is_empty() && self.needs_series).then_some(Finding::Warning(warning)))
+        if !self.needs_series {
+            for selector in query.selectors() {
+                let Some(metric) = selector.whole_metric() else { continue };
+                if client
+                    .ask_now(&self.namespace, source, &format!("count({metric})"))
+                    .await?
+                    .series
+                    .is_empty()
+                {
+                    let why = "if it is misspelt, the budget stays full";
+                    return Ok(Some(Finding::Warning(format!(
+                        "{metric} has no series now; {why}"
+                    ))));
+                }
+            }
+        }
+        Ok(self.doubt(&found.series).map(Finding::Warning))
     }
+
+    /// A query whose series have the labels that the leader will see.
+    fn as_read(&self, query: &Query, source: &DataSourceSpec) -> String {
+        let query = query.with_any_spelling();
+        let Some(is_counter) = self.is_counter else { return query.with_window(WINDOW) };
+        let query = query.without_invented_events().unguarded();
+        let terms = query.terms(is_counter).unwrap_or_default();
+        match terms.first().map(|term| &term.counter) {
+            Some(counter) if source.aggregate => counter.rate(WINDOW, &self.group_by),
+            Some(Counter::Stored(selector)) if !self.group_by.is_empty() => selector.to_string(),
+            Some(Counter::Computed(expression)) if !self.group_by.is_empty() => expression.clone(),
+            Some(_) | None => query.with_window(WINDOW),
+        }
+    }
+
+    fn doubt(&self, found: &[Series]) -> Option<String> {
+        if found.is_empty() {
+            return self.needs_series.then(|| "the query returns no series now".to_owned());
+        }
+        if found.iter().all(|series| series.samples.is_empty()) {
+            return Some(
+                "the query returns native histograms; wrap it in histogram_count".to_owned(),
+            );
+        }
+        let label = groups::lacking(&self.group_by, found)?;
+        Some(format!("the query returns no label {label} to group by"))
+    }
+}
+
+fn number(text: &str) -> f64 {
+    text.parse().unwrap_or(f64::NAN)
 }
 
 fn unknown_bound(selector: &Selector, bound: &str, mut known: Vec<&str>) -> Finding {
@@ -247,12 +324,8 @@ fn unknown_bound(selector: &Selector, bound: &str, mut known: Vec<&str>) -> Find
     if known.is_empty() {
         return Finding::Warning(format!("{metric} has no buckets with these labels now"));
     }
-    let number = |text: &str| text.parse().unwrap_or(f64::NAN);
     known.sort_by(|a, b| number(a).total_cmp(&number(b)));
-    let hint = match known.iter().find(|known| number(known) == number(bound)) {
-        Some(same) => format!("bounds are compared as text: write le=\"{same}\""),
-        None => format!("its bounds are {}", known.join(", ")),
-    };
+    let hint = format!("its bounds are {}", known.join(", "));
     Finding::Error {
         message: format!("{metric} has no bucket with le=\"{}\"", printable(bound)),
         hint: shorten(&printable(&hint), BOUNDS_BYTES_MAX),

@@ -5,12 +5,12 @@
 //! repairs them if samples came late.
 
 use probity_core::slo::feed::{COARSE_STEP_US, REPAIR_US, Wanted};
+use probity_core::slo::{LATE_US_MAX, READ_DELAY_US};
 use probity_proto::times::{DAY_US, HOUR_US, MINUTE_US, SECOND_US};
+use probity_proto::v1::TimeRange;
 
-use super::grid::{Grid, floor};
+use super::grid::{Grid, ceil, floor};
 
-/// A step is read this long after its end, so that the scrapes that began in it are stored.
-const DELAY_US: i64 = 5 * SECOND_US;
 /// Slices of several hours are read only once, and so wait longer.
 const LONG_SLICE_DELAY_US: i64 = 5 * MINUTE_US;
 /// Each read repeats this many steps, and at least `REPEAT_US_MIN`.
@@ -32,6 +32,10 @@ pub(super) struct Progress {
     pub(super) data_until_us: i64,
     pub(super) since_us: i64,
     pub(super) fine_since_us: i64,
+    /// The time that was read from partial answers.
+    pub(super) partial: Option<TimeRange>,
+    /// The hint of the last read about late samples.
+    pub(super) open_from_us: Option<i64>,
 }
 
 impl Progress {
@@ -44,6 +48,8 @@ impl Progress {
             data_until_us: feed.data_until_us,
             since_us,
             fine_since_us,
+            partial: feed.partial_time,
+            open_from_us: None,
         }
     }
 }
@@ -58,7 +64,7 @@ pub(super) struct Pace {
 
 impl Pace {
     fn delay_us(self) -> i64 {
-        if self.unit_us > HOUR_US { LONG_SLICE_DELAY_US } else { DELAY_US.min(self.step_us) }
+        if self.unit_us > HOUR_US { LONG_SLICE_DELAY_US } else { READ_DELAY_US.min(self.step_us) }
     }
 
     /// The end of the time that can be read.
@@ -93,7 +99,9 @@ impl Pace {
             return Some(Grid { from_us, until_us, step_us: COARSE_STEP_US as i64 });
         }
         let whole_us = self.unit_us.min(HOUR_US);
-        let mut from_us = floor(read_until_us - self.repeat_us(progress, over_us), whole_us);
+        // Each step divides a minute, so a read replaces whole steps of an earlier policy.
+        let mut from_us =
+            floor(read_until_us - self.repeat_us(progress, over_us), whole_us.max(MINUTE_US));
         if from_us <= read_until_us - REPAIR_US {
             from_us = floor(from_us, HOUR_US);
         }
@@ -106,17 +114,32 @@ impl Pace {
             return 0;
         }
         let round_us = DEEP_EVERY_STEPS * self.step_us;
-        let deep_us = (DEEP_STEPS * self.step_us).min(REPAIR_US * 5 / 6);
+        let deep_us = (DEEP_STEPS * self.step_us).clamp(3 * LATE_US_MAX, REPAIR_US * 5 / 6);
         if floor(over_us, round_us) > progress.read_until_us {
             return deep_us;
         }
         let missing_us = (progress.read_until_us - progress.data_until_us).max(0);
-        (missing_us + (REPEAT_STEPS * self.step_us).max(REPEAT_US_MIN)).min(deep_us)
+        let open_us = progress.open_from_us.map_or(0, |us| progress.read_until_us - us + MINUTE_US);
+        (missing_us + (REPEAT_STEPS * self.step_us).max(REPEAT_US_MIN)).max(open_us).min(deep_us)
     }
 
     /// The next range at the old end.
     pub(super) fn history(self, progress: Progress) -> Option<Grid> {
-        let Progress { read_from_us: until_us, since_us, fine_since_us, .. } = progress;
+        self.newest_part(progress, progress.since_us, progress.read_from_us)
+    }
+
+    /// The next range that was partial, once the present is complete again.
+    pub(super) fn repair(self, progress: Progress) -> Option<Grid> {
+        let time = progress.partial.filter(|time| time.until_us < progress.read_until_us)?;
+        let mut until_us = ceil(time.until_us, self.step_us);
+        if ceil(until_us, HOUR_US) < progress.read_until_us {
+            until_us = ceil(until_us, HOUR_US);
+        }
+        self.newest_part(progress, floor(time.from_us, HOUR_US).max(progress.since_us), until_us)
+    }
+
+    fn newest_part(self, progress: Progress, since_us: i64, until_us: i64) -> Option<Grid> {
+        let fine_since_us = progress.fine_since_us;
         if until_us <= since_us {
             return None;
         }

@@ -2,14 +2,15 @@
 
 use probity_core::slo::feed::{COARSE_STEP_US, REPAIR_US};
 use probity_proto::times::{DAY_US, HOUR_US, MINUTE_US, SECOND_US};
-use probity_proto::v1::Comparison;
+use probity_proto::v1::{Comparison, Counting, TimeRange};
 use reqwest::StatusCode;
 
 use super::answer::{self, FailureKind, Sample, Series};
 use super::cells::{self, Cell, Events, Meaning, Slices};
-use super::counters;
 use super::grid::{Grid, floor};
+use super::groups::Roster;
 use super::schedule::{Pace, Progress};
+use super::{counters, mending, server};
 
 /// Four steps of 30 s.
 const GRID: Grid = Grid { from_us: 0, until_us: 120 * SECOND_US, step_us: 30 * SECOND_US };
@@ -18,12 +19,14 @@ const GRID: Grid = Grid { from_us: 0, until_us: 120 * SECOND_US, step_us: 30 * S
 fn series(instance: &str, samples: &[(i64, i32)]) -> Series {
     let sample = |&(at, value): &(i64, i32)| Sample { at_us: at * SECOND_US, value: value.into() };
     let labels = [("instance".to_owned(), instance.to_owned())].into();
-    Series { labels, samples: samples.iter().map(sample).collect() }
+    Series { group: 0, is_renamed: false, labels, samples: samples.iter().map(sample).collect() }
 }
 
 /// The growth in each step, with -1 for no data.
 fn growth(found: &[Series]) -> Vec<i32> {
-    let growth = counters::growth(&[found.to_vec()], GRID).by_counter.concat();
+    let mut found = [found.to_vec()];
+    mending::mend(&mut found);
+    let growth = counters::growth(&found, GRID, counters::Rules::default()).by_group[0].concat();
     growth.into_iter().map(|step| step.map_or(-1, |events| events as i32)).collect()
 }
 
@@ -45,6 +48,13 @@ fn growth_of_counters_is_exact() {
         ("a hidden reset", with_reset(series("a", &[(0, 5), (30, 8)])), [18, 10, 10, 0]),
         ("a shared exporter", with_reset(series("a", &[(0, 500), (30, 508)])), [18, 10, 10, 0]),
         ("back with less", with_a(series("a", &[(0, 500), (90, 400)])), [100, 100, 500, 0]),
+        ("a dip", with_a(series("a", &[(0, 50), (30, 49), (60, 52)])), [100, 102, 100, 0]),
+        ("a crash loop", vec![series("a", &[(0, 90), (30, 60), (60, 40)])], [60, 40, 0, 0]),
+        (
+            "a new label",
+            [with_a(series("a", &[(0, 50), (30, 50)])), vec![series("a", &[(60, 53)])]].concat(),
+            [100, 103, 100, 0],
+        ),
         ("back without one", with_a(series("a", &[(0, 5), (90, 8)])), [100, 100, 103, 0]),
     ] {
         assert_eq!(growth(&found), expected, "{what}");
@@ -53,10 +63,12 @@ fn growth_of_counters_is_exact() {
 
 #[test]
 fn open_requests_are_not_failures() {
-    let steps = [-3.0, 2.0, 4.0, 500.0].map(|bad| Some(Events { total: 100.0, bad }));
-    let cells = cells::of_events(&steps, GRID);
+    let steps = [-3.0, 2.0, 4.0, 500.0].map(|bad| Events { total: 100.0, bad });
+    let mut cells = steps.map(|events| Cell::of_events(events, Counting::GoodApart, 1));
+    assert_eq!(cells[0].point(1.0).surplus, 3);
+    cells::offset(&mut cells, GRID.step_us);
     let split: Vec<_> = cells.iter().map(|cell| (cell.good, cell.bad)).collect();
-    assert_eq!(split, [(100.0, 0.0), (100.0, 0.0), (97.0, 3.0), (0.0, 100.0)]);
+    assert_eq!(split, [(103.0, 0.0), (98.0, 0.0), (96.0, 3.0), (0.0, 100.0)]);
 }
 
 #[test]
@@ -95,19 +107,20 @@ fn slice_is_judged_whole_and_spread_over_its_steps_with_data() {
 }
 
 #[test]
-fn answers_that_may_lack_data_are_failures() {
+fn answers_are_complete_or_partial_or_failures() {
     let ok = |more: &str| format!(r#"{{"status":"success","data":{{"result":[]}}{more}}}"#);
     let error = |kind: &str, text: &str| {
         format!(r#"{{"status":"error","errorType":"{kind}","error":"{text}"}}"#)
     };
     let (large, later) = (Err(FailureKind::TooLarge), Err(FailureKind::Unavailable));
     for (status, body, expected) in [
-        (200, ok(""), Ok(0)),
-        (200, ok(r#","warnings":["PromQL info: metric might not be a counter"]"#), Ok(0)),
-        (200, r#"{"status":"success","data":{"result":[1.5,"+Inf"]}}"#.to_owned(), Ok(1)),
-        (200, ok(r#","warnings":["store 2 is down"]"#), later),
-        (200, ok(r#","isPartial":true"#), later),
+        (200, ok(""), Ok((0, false))),
+        (200, ok(r#","warnings":["PromQL info: metric might not be a counter"]"#), Ok((0, false))),
+        (200, r#"{"status":"success","data":{"result":[1.5,"+Inf"]}}"#.to_owned(), Ok((1, false))),
+        (200, ok(r#","warnings":["store 2 is down"]"#), Ok((0, true))),
+        (200, ok(r#","isPartial":true"#), Ok((0, true))),
         (200, "<html>Log in</html>".to_owned(), later),
+        (504, "Gateway Timeout".to_owned(), large),
         (401, "no org id".to_owned(), later),
         (429, error("too_many_requests", "rate limit exceeded"), later),
         (422, error("execution", "would load too many samples into memory"), large),
@@ -116,7 +129,11 @@ fn answers_that_may_lack_data_are_failures() {
     ] {
         let status = StatusCode::from_u16(status).expect("a status");
         let parsed = answer::parse(status, body.as_bytes(), &|text| text);
-        assert_eq!(parsed.map(|found| found.len()).map_err(|f| f.kind), expected, "{body}");
+        assert_eq!(
+            parsed.map(|found| (found.series.len(), !found.partial.is_empty())).map_err(|f| f.kind),
+            expected,
+            "{body}"
+        );
     }
 }
 
@@ -128,7 +145,9 @@ fn take(progress: &mut Progress, range: Grid, pace: Pace, now_us: i64) {
     };
     let is_coarse = range.step_us == COARSE_STEP_US as i64;
     let touches = range.from_us <= read_until_us && range.until_us >= read_from_us;
-    let grows = range.from_us < read_from_us || range.until_us > read_until_us;
+    let grows = range.from_us < read_from_us
+        || range.until_us > read_until_us
+        || progress.partial.is_some_and(|time| range.until_us >= time.until_us);
     let context = format!("{range:?} with {pace:?} after {progress:?}");
     assert!(is_kept(range.from_us) && is_kept(range.until_us), "{context}");
     assert!((touches || read_until_us == 0) && grows, "{context}");
@@ -155,8 +174,50 @@ fn ranges_grow_without_gaps_until_they_hold_the_window() {
             while let Some(range) = pace.present(progress, now_us).or(pace.history(progress)) {
                 take(&mut progress, range, pace, now_us);
             }
+            let until_us = progress.read_until_us - pace.step_us;
+            progress.partial = Some(TimeRange { from_us: until_us - pause_us, until_us });
+            while let Some(range) = pace.repair(progress) {
+                take(&mut progress, range, pace, now_us);
+                let left = TimeRange { from_us: until_us - pause_us, until_us: range.from_us };
+                progress.partial = (left.from_us < left.until_us).then_some(left);
+            }
+            assert_eq!(progress.partial, None, "{pace:?}");
             assert_eq!(progress.read_until_us, pace.over_until(now_us), "{pace:?}");
             assert!(progress.read_from_us <= progress.since_us, "{pace:?}: {progress:?}");
         }
     }
+}
+
+#[test]
+fn gauge_is_told_from_a_counter_that_keeps_crashing() {
+    for (values, expected) in [
+        ([50, 52, 49, 51, 48, 50, 47, 50], true),
+        ([90, 20, 80, 10, 70, 30, 95, 15], false),
+        ([50, 60, 59, 70, 69, 80, 79, 90], false),
+        ([50; 8], false),
+    ] {
+        let samples: Vec<_> = (0..).step_by(15).zip(values).collect();
+        assert_eq!(mending::are_gauges(&[series("a", &samples)]), expected, "{values:?}");
+    }
+}
+
+#[test]
+fn busiest_values_get_the_room_and_the_others_share_a_group() {
+    let all = [("a", 1), ("b", 9), ("c", 2)].map(|(name, events)| series(name, &[(0, events)]));
+    let mut found = [all.to_vec()];
+    let mut roster = Roster::of(&Default::default(), 1);
+
+    let groups = roster.assign(&["instance".to_owned()], &mut found, |s| s.samples[0].value);
+
+    assert_eq!(groups, [None, Some(all[1].labels.clone()), Some(Default::default())]);
+    assert_eq!(found[0].iter().map(|series| series.group).collect::<Vec<_>>(), [2, 1, 2]);
+}
+
+#[test]
+fn packed_answer_has_the_limit_of_a_plain_one() {
+    let mut packer = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    std::io::Write::write_all(&mut packer, &vec![b' '; 1 << 20]).expect("memory");
+    let packed = packer.finish().expect("memory");
+    let length = |mib| server::unpack(&packed.repeat(mib)).map(|b| b.len()).map_err(|f| f.kind);
+    assert_eq!([length(1), length(33)], [Ok(1 << 20), Err(FailureKind::TooLarge)]);
 }

@@ -39,8 +39,12 @@ spec:
                 description: How the coordinators reach the server. Required.
                 nullable: true
                 properties:
+                  aggregate:
+                    description: "Let the server sum the rates of counters. The answers are then small, and the counts are estimates. Default: false."
+                    nullable: true
+                    type: boolean
                   auth:
-                    description: Authentication. Exactly one of bearer, basic.
+                    description: Authentication. Exactly one of bearer, basic, oauth2.
                     nullable: true
                     properties:
                       basic:
@@ -77,6 +81,72 @@ spec:
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
+                      oauth2:
+                        description: OAuth 2 with the client's credentials.
+                        nullable: true
+                        properties:
+                          clientId:
+                            description: The client's id. Required.
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          clientSecret:
+                            description: "The client's secret. As {secretRef: NAME}. Required."
+                            nullable: true
+                            properties:
+                              secretRef:
+                                description: >-
+                                  The name of a file in the secrets directory of the host that uses the secret.
+                                  Required.
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          parameters:
+                            additionalProperties:
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            description: Further parameters of the token request, such as audience.
+                            nullable: true
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          scopes:
+                            description: Scopes to request.
+                            items:
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          tokenUrl:
+                            description: URL that issues the tokens. Required.
+                            nullable: true
+                            type: string
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  headers:
+                    additionalProperties:
+                      nullable: true
+                      properties:
+                        prefix:
+                          description: Text before the secret, such as "Bearer ".
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        secretRef:
+                          description: The name of the secret that holds the value. Required.
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: "Further headers of each query, as NAME: VALUE or NAME: {secretRef, prefix}."
+                    nullable: true
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  parameters:
+                    additionalProperties:
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: Further parameters of each query, such as partial_response for Thanos.
+                    nullable: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   proxy:

@@ -881,7 +881,7 @@ spec:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     targetPercent:
-                      description: "The same in percent, instead of target. Range: above 0 and below 100."
+                      description: "The same in percent, with or without %, instead of target. Range: above 0 and below 100."
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     timeSliceTarget:

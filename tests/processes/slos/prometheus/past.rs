@@ -88,7 +88,7 @@ fn slos() -> String {
     let (good, all) = ("requests_total{code!~\"5..\"}", "requests_total");
     let rate = |selector: &str| format!("sum(rate({selector}[{{{{.window}}}}]))");
     let (errors, count) = (rate("requests_total{code=~\"5..\"}"), "seconds_bucket{le=\"+Inf\"}");
-    let slow = format!("{} - {}", rate(count), rate("seconds_bucket{le=\"1.0\"}"));
+    let slow = format!("{} - {}", rate(count), rate("seconds_bucket{le=\"1\"}"));
     let largest = |selector: &str| format!("sum(max by (instance, code) ({selector}))");
     let slices = "timeSliceTarget: 0.9, timeSliceWindow: 1m";
     let pods = format!("thresholdMetric: {}", metric("count(requests_total{instance=\"c\"})"));
@@ -133,8 +133,10 @@ fn new_slo_counts_its_past_exactly() {
     assert!(error.abs() < 0.01, "{good} good and {slow} slow, expected {} slow", past.slow);
     let [good, bad] = read("computed");
     assert!((good / past.good - 1.0).abs() < 0.001, "{good} good and {bad} bad");
+    assert!((bad / past.bad - 1.0).abs() < 0.01, "{bad} bad, expected {}", past.bad);
 
-    for (bound, hint) in [("1", "write le=\"1.0\""), ("0.3", "its bounds are 1.0, +Inf")] {
+    for (bound, hint) in [("Inf", "its bounds are 1.0, +Inf"), ("0.3", "its bounds are 1.0, +Inf")]
+    {
         let indicator =
             ratio("good", &format!("seconds_bucket{{le=\"{bound}\"}}"), "requests_total");
         let said = try_apply(client, dir.path(), &slo("typo", &indicator, "", ""));

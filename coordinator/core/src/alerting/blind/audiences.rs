@@ -93,18 +93,64 @@ pub(super) fn find(
 ) -> Found {
     let namespace = check.namespace.as_str();
     let source = AlertSource::Probe { probe: &check.probe, target: &check.target_key };
+    let is_new = is_mistake(blind) && probes.has_never_run(state, check);
+    of_alerts(
+        state,
+        &alert(namespace, source, Labels::new()),
+        own_alerts(state, check),
+        blind,
+        is_new,
+    )
+}
+
+/// The audiences of an objective whose source gives no data. `is_new`: it never gave any.
+pub(super) fn of_slo(
+    state: &State,
+    slo: &Resource,
+    blind: &BlindCheckRecord,
+    is_new: bool,
+) -> Found {
+    let mut alerts = burn_alerts(state, slo);
+    if alerts.is_empty() {
+        return Found::default();
+    }
+    // A route can select a group by its labels. Such a route must hear too.
+    let mut known = BTreeSet::new();
+    let mut has_new_route = |alert: &EpisodeRecord| {
+        let all = routes::of_namespace(state, &slo.namespace);
+        let matching = all.filter(|(_, route)| routes::matches(route, &alert.labels));
+        matching.filter(|(route, _)| known.insert(route.name.clone())).count() > 0
+    };
+    alerts.iter().for_each(|alert| _ = has_new_route(alert));
+    let groups = slo::objectives_of(state, &slo.namespace, &slo.name);
+    for (group, _) in groups.filter(|(_, spec)| spec.group.is_some()) {
+        alerts.extend(burn_alerts(state, group).into_iter().filter(&mut has_new_route));
+    }
+    let subject = alert(&slo.namespace, AlertSource::Slo(&slo.name), Labels::new());
+    of_alerts(state, &subject, alerts, blind, is_new)
+}
+
+/// The audiences of the alerts that `subject` cannot fire. A new subject gives only tickets.
+fn of_alerts(
+    state: &State,
+    subject: &EpisodeRecord,
+    alerts: Vec<EpisodeRecord>,
+    blind: &BlindCheckRecord,
+    is_new: bool,
+) -> Found {
+    let namespace = subject.namespace.as_str();
     let is_muted = |alert: &EpisodeRecord| {
         maintenance::hold(state, alert).is_some()
             || silences::matching(state, alert).next().is_some()
     };
-    let (held, free): (Vec<_>, Vec<_>) = own_alerts(state, check).into_iter().partition(is_muted);
-    let is_maintained = maintenance::hold(state, &alert(check, source, Labels::new())).is_some();
+    let (held, free): (Vec<_>, Vec<_>) = alerts.into_iter().partition(is_muted);
+    let is_maintained = maintenance::hold(state, subject).is_some();
     let is_held = is_maintained || !held.is_empty();
     if is_held && free.is_empty() {
         return Found { audiences: Vec::new(), is_held };
     }
     let mut alerts: Vec<Labels> = free.into_iter().map(|alert| alert.labels).collect();
-    if is_mistake(blind) && probes.has_never_run(state, check) {
+    if is_new {
         for labels in &mut alerts {
             labels.insert("severity".to_owned(), TICKET.to_owned());
         }
@@ -184,8 +230,8 @@ fn add_receivers(state: &State, namespace: &str, labels: &Labels, audiences: &mu
     }
 }
 
-fn alert(check: &CheckRecord, source: AlertSource<'_>, labels: Labels) -> EpisodeRecord {
-    let namespace = check.namespace.clone();
+fn alert(namespace: &str, source: AlertSource<'_>, labels: Labels) -> EpisodeRecord {
+    let namespace = namespace.to_owned();
     EpisodeRecord { namespace, source: Some(source.record()), labels, ..EpisodeRecord::default() }
 }
 
@@ -199,18 +245,27 @@ fn own_alerts(state: &State, check: &CheckRecord) -> Vec<EpisodeRecord> {
         if !target.is_empty() {
             labels.insert("target".to_owned(), target.clone());
         }
-        alerts.push(alert(check, AlertSource::Probe { probe, target }, labels));
+        alerts.push(alert(namespace, AlertSource::Probe { probe, target }, labels));
     }
     for (objective, _) in slo::of_probe(state, namespace, probe) {
-        let whole = slo::find(state, namespace, slo::slo_name(&objective.name));
-        let composite = whole.filter(|(_, spec)| !spec.parts.is_empty()).map(|(slo, _)| slo);
-        for slo in [objective].into_iter().chain(composite) {
-            let rules = matchable::rules_of(&after, slo).into_iter();
-            let burning = rules.filter(|(rule, _)| rule != slo::policy::NO_DATA);
-            alerts.extend(
-                burning.map(|(_, labels)| alert(check, AlertSource::Slo(&slo.name), labels)),
-            );
-        }
+        alerts.extend(burn_alerts(state, objective));
+    }
+    alerts
+}
+
+/// The burn alerts of an objective, and those of its composite.
+fn burn_alerts(state: &State, objective: &Resource) -> Vec<EpisodeRecord> {
+    let namespace = &objective.namespace;
+    let after = After { state, change: &Change::default() };
+    let whole = slo::find(state, namespace, slo::slo_name(&objective.name));
+    let composite = whole.filter(|(_, spec)| !spec.parts.is_empty()).map(|(slo, _)| slo);
+    let mut alerts = Vec::new();
+    for slo in [objective].into_iter().chain(composite) {
+        let rules = matchable::rules_of(&after, slo).into_iter();
+        let burning = rules.filter(|(rule, _)| rule != slo::policy::NO_DATA);
+        alerts.extend(
+            burning.map(|(_, labels)| alert(namespace, AlertSource::Slo(&slo.name), labels)),
+        );
     }
     alerts
 }

@@ -35,14 +35,42 @@ const ROUTES_MAX: usize = 100;
 
 /// Tells the audiences of a check that it is blind, if that is due. `round_us` names the round.
 pub(crate) fn tell(state: &mut State, check: &str, round_us: i64, probes: &mut NewProbes) {
-    let revision = state.meta().resource_revision;
-    let Some(known) = state.blind_checks.get(check) else { return };
-    if known.told_revision == revision || recency::now(state) < known.tell_at_us {
-        return;
-    }
+    let Some(known) = state.blind_checks.get(check).filter(|b| is_due(state, b)) else { return };
     let Some(record) = state.checks.get(check) else { return };
     let found = audiences::find(state, record, known, probes);
     let mut blind = known.clone();
+    tell_audiences(state, found, &mut blind, round_us);
+    if state.blind_checks.get(check) != Some(&blind) {
+        state.blind_checks.put(blind);
+    }
+}
+
+/// Like `tell`, for an objective. `is_new`: its source has never given data.
+pub(crate) fn tell_of_slo(
+    state: &mut State,
+    blind: &mut BlindCheckRecord,
+    is_new: bool,
+    round_us: i64,
+) {
+    let objective = state.objectives.get(&blind.check).and_then(|found| found.slo.as_ref());
+    if is_due(state, blind)
+        && let Some(slo) = objective
+    {
+        let found = audiences::of_slo(state, slo, blind, is_new);
+        tell_audiences(state, found, blind, round_us);
+    }
+}
+
+fn is_due(state: &State, blind: &BlindCheckRecord) -> bool {
+    blind.told_revision != state.meta().resource_revision && recency::now(state) >= blind.tell_at_us
+}
+
+fn tell_audiences(
+    state: &mut State,
+    found: audiences::Found,
+    blind: &mut BlindCheckRecord,
+    round_us: i64,
+) {
     let mut waits = found.is_held;
     for mut audience in found.audiences {
         limit_labels(state, &mut audience);
@@ -50,15 +78,12 @@ pub(crate) fn tell(state: &mut State, check: &str, round_us: i64, probes: &mut N
         if blind.alerts.iter().any(|key| key.starts_with(&*prefix)) {
             continue;
         }
-        match alert_for(state, &audience, &blind, round_us) {
-            Some(key) => join(state, &key, &audience, &mut blind),
+        match alert_for(state, &audience, blind, round_us) {
+            Some(key) => join(state, &key, &audience, blind),
             None => waits = true,
         }
     }
-    blind.told_revision = if waits { 0 } else { revision };
-    if state.blind_checks.get(check) != Some(&blind) {
-        state.blind_checks.put(blind);
-    }
+    blind.told_revision = if waits { 0 } else { state.meta().resource_revision };
 }
 
 fn limit_labels(state: &State, audience: &mut Audience) {

@@ -70,7 +70,7 @@ fn slow_runs(condition: &Condition, old: &CheckAlertsRecord) -> Option<SlowRuns>
     let Condition::SlowerThan(slow) = condition else { return None };
     let width_us = bucket_width_us(slow);
     let known = runs_of(old, slow).cloned();
-    let empty = BucketSeries { width_us, keep: BUCKETS as u32, buckets: Vec::new() };
+    let empty = BucketSeries { width_us, keep: BUCKETS as u32, ..BucketSeries::default() };
     Some(known.unwrap_or(SlowRuns {
         limit_us: slow.limit_us,
         series: Some(empty),

@@ -12,7 +12,7 @@ use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
 
 use crate::slo::buckets::floor;
-use crate::slo::{feed, find, layout, ledger, objectives_of, periods, slices, slo_name};
+use crate::slo::{feed, find, groups, layout, ledger, objectives_of, periods, slices, slo_name};
 use crate::state::{Rule, State};
 use crate::table::path_key;
 pub use rules::labels_of;
@@ -26,7 +26,9 @@ const EVALUATED_PER_COMMAND: usize = 500;
 /// window, in case the objective is created again.
 pub(crate) fn on_changed(state: &mut State, changed: &BTreeSet<(String, String)>, purge: bool) {
     let now = state.now();
-    for (namespace, name) in changed {
+    // A group sorts after its objective, which makes it again.
+    let mut changed = changed.clone();
+    while let Some((namespace, name)) = &changed.pop_first() {
         let key = path_key([namespace, name]);
         match find(state, namespace, name).map(|(_, spec)| spec.clone()) {
             Some(spec) => layout::ensure(state, namespace, name, &spec),
@@ -34,6 +36,8 @@ pub(crate) fn on_changed(state: &mut State, changed: &BTreeSet<(String, String)>
             None => ledger::update(state, &key, |ledger| ledger.deleted_at_us = now),
         }
         rules::drop_orphans(state, namespace, name);
+        let groups = groups::restore(state, namespace, name);
+        changed.extend(groups.into_iter().map(|group| (namespace.clone(), group)));
     }
 }
 
@@ -58,7 +62,18 @@ pub(crate) fn migrate(state: &mut State) {
 pub(crate) fn on_counts(state: &mut State, op: &PutCounts) {
     let now = state.now();
     for counts in &op.objectives {
-        feed::put(state, counts);
+        let ObjectiveCounts { namespace, slo, .. } = counts;
+        let is_accepted = feed::accepts(state, counts);
+        if let Some(group) = &counts.group {
+            if is_accepted && let Some(key) = groups::admit(state, namespace, slo, group) {
+                feed::put(state, &key, counts);
+            }
+            continue;
+        }
+        if is_accepted {
+            feed::put(state, &path_key([namespace, slo]), counts);
+            groups::follow(state, namespace, slo);
+        }
         for name in [&counts.slo, slo_name(&counts.slo)] {
             let key = path_key([&counts.namespace, name]);
             ledger::update(state, &key, |ledger| ledger.judge_at_us = ledger.judge_at_us.min(now));
@@ -86,7 +101,7 @@ pub(crate) fn evaluate(state: &mut State) {
 }
 
 /// Does the work that a ledger needs even without alerts: it judges finished time slices, and once
-/// an hour it drops old buckets and settles periods.
+/// an hour it drops old buckets and idle groups, and settles periods.
 fn keep_up(state: &mut State, key: &str) {
     let Some(record) = state.ledgers.get(key).filter(|_| state.follows(Rule::Periods)) else {
         return;
@@ -100,6 +115,9 @@ fn keep_up(state: &mut State, key: &str) {
     if let Some((namespace, probe)) = hourly {
         ledger::materialize(state, key, &namespace, &probe);
         periods::advance(state, key);
+        if let Some((namespace, name)) = groups::expire(state, key) {
+            rules::drop_orphans(state, &namespace, &name);
+        }
     }
 }
 

@@ -28,7 +28,7 @@ use crate::alerting::evidence::{self, Found};
 use crate::alerting::{AlertSource, episodes, labels, past_outages};
 use crate::checks::{self, assign};
 use crate::slo::buckets::{self};
-use crate::slo::{self, burn, counts_runs, find, ledger, policy};
+use crate::slo::{self, burn, counts_runs, find, ledger, partial, policy};
 use crate::state::{Rule, State, events};
 use crate::table::{Key, path_key};
 use crate::{Record, maintenance};
@@ -109,16 +109,22 @@ fn evaluate_points(state: &mut State, key: &str, slo: &SloRules) {
     let paused = probes.iter().any(|(_, probe)| is_paused(probe));
     let running = probes.iter().filter(|(_, probe)| !is_paused(probe));
     let worst = running.map(|(_, probe)| (missing_ppm(state, namespace, probe), probe)).max();
-    let (missing_ppm, error) = match (burn::source_error(state, record, &slo.spec), worst) {
+    let partial = burn::counted(state, record, &slo.spec).find_map(|(l, _)| partial::of_newest(l));
+    let error = burn::source_error(state, record, &slo.spec).or(partial);
+    let (missing_ppm, error) = match (error, worst) {
         (Some(error), _) => (1_000_000, error),
         (None, Some((ppm, probe))) if slo.spec.probe.is_empty() => {
             (ppm, format!("the runs of probe {probe} are missing"))
         }
         (None, worst) => (worst.map_or(0, |(ppm, _)| ppm), String::new()),
     };
-    let step_us = (buckets::step_us(record) as i64).min(QUIET_US);
+    let mut step_us = (buckets::step_us(record) as i64).min(QUIET_US);
     probes.iter().for_each(|(key, probe)| ledger::materialize(state, key, namespace, probe));
-    evaluate_no_data(state, slo, missing_ppm, error);
+    match slo.spec.group {
+        // Its objective tells of missing data, and has it evaluated after each read.
+        Some(_) => step_us = 6 * QUIET_US,
+        None => evaluate_no_data(state, slo, missing_ppm, error),
+    }
     for rule in &slo.policy.rules {
         evaluate_burn_rate(state, slo, rule, paused || missing_ppm > MISSING_PPM);
     }
@@ -237,8 +243,11 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
     let long = burn::over(state, record, &slo.spec, width, rule.long_us);
     let short = burn::over(state, record, &slo.spec, width, rule.short_us);
     let mut alert = alert_of(state, slo, &rule.name, rule.severity_text());
-    alert.long_burn_milli = long.burn_milli;
-    alert.short_burn_milli = short.burn_milli;
+    let is_doubtful = is_doubtful(state, record, &slo.spec, rule);
+    if !is_doubtful || long.bad.min(short.bad) > 0 {
+        alert.long_burn_milli = long.burn_milli;
+        alert.short_burn_milli = short.burn_milli;
+    }
     let (long_over, short_over) =
         (long.burn_milli >= rule.burn_rate_milli, short.burn_milli >= rule.burn_rate_milli);
     // With an open episode, the receivers have not got a resolve, so for them the alert still
@@ -249,7 +258,8 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
     let (is_runs, is_empty) = (counts_runs(&slo.spec), short.good + short.bad == 0);
     let is_unread = slo::feed::progress_ppm(state, record, &slo.spec) < 1_000_000;
     let data_missing = data_missing || is_empty && (is_runs || is_unread || long.bad > 0);
-    let has_waited = has_waited(&mut alert, rule, long_over && short_over, now);
+    let data_missing = data_missing || is_doubtful;
+    let has_waited = has_waited(&mut alert, rule, long_over && short_over, is_doubtful, now);
     // Runs that are not reported yet count as good, so that they cannot fire an alert. They must
     // not end one either, for example when the first reports arrive after a restore.
     let still_fails = is_runs
@@ -263,7 +273,9 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
         AlertState::CoolingDown if is_known && short_over => AlertState::Firing,
         before @ (AlertState::Inactive | AlertState::Pending | AlertState::CoolingDown) => {
             let since = now - rule.long_us as i64;
-            if short_over && has_waited && enough_evidence(state, slo, &long, since) {
+            let is_real =
+                || is_runs || !burn::may_be_open(state, record, &slo.spec, width, rule.long_us);
+            if short_over && has_waited && enough_evidence(state, slo, &long, since) && is_real() {
                 AlertState::Firing
             } else if before == AlertState::CoolingDown {
                 AlertState::CoolingDown
@@ -295,8 +307,26 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
     renewal::follow(state, &path_key([&slo.namespace, &slo.name, &rule.name]), &judged);
 }
 
-/// Whether both windows have been over the limit for as long as the rule's delay demands.
-fn has_waited(alert: &mut AlertRecord, rule: &BurnRateRule, is_over: bool, now: i64) -> bool {
+/// Whether a source may hide errors from a rule: its data is old, unread or partial.
+fn is_doubtful(state: &State, record: &LedgerRecord, spec: &SloSpec, rule: &BurnRateRule) -> bool {
+    let mut ledgers = burn::counted(state, record, spec);
+    state.follows(Rule::NewestDataDecides)
+        && (burn::is_unknown(state, record, spec, rule)
+            || ledgers.any(|(ledger, _)| partial::touches(ledger, rule.short_us)))
+}
+
+/// Whether both windows have been over the limit for as long as the rule's delay demands. Doubtful
+/// data does not restart the delay, for at most the long window.
+fn has_waited(
+    alert: &mut AlertRecord,
+    rule: &BurnRateRule,
+    is_over: bool,
+    is_doubtful: bool,
+    now: i64,
+) -> bool {
+    if !is_over && is_doubtful && now - alert.failing_since_us < rule.long_us as i64 {
+        return false;
+    }
     if !is_over || rule.for_us == 0 {
         alert.failing_since_us = 0;
         return is_over;
@@ -406,6 +436,7 @@ pub fn labels_of(
     let alert_name = if rule == policy::NO_DATA { "ProbityNoData" } else { labels::BUDGET_BURN };
     let own = [("alertname", alert_name), ("service", service), ("slo", slo), ("rule", rule)];
     labels.extend(own.map(|(k, v)| (k.to_owned(), v.to_owned())));
+    labels::name_group(&mut labels);
     labels
 }
 

@@ -54,6 +54,11 @@ impl Parts {
 
 /// The name of what an alert is about, as its users know it.
 pub(super) fn subject(episode: &EpisodeRecord) -> String {
+    if let Some(Problem::Burn(burn)) = episode.evidence.as_ref().and_then(|e| e.problem.as_ref())
+        && crate::slo::split_group(&episode.slo).is_some()
+    {
+        return burn.service.clone();
+    }
     let service = episode.labels.get("service").filter(|service| !service.is_empty());
     match episode.source() {
         AlertSource::Slo(name) => service.map_or(name, String::as_str).to_owned(),
@@ -231,6 +236,9 @@ fn budget(state: &State, episode: &EpisodeRecord) -> Option<String> {
 }
 
 fn blind(namespace: &str, Blind { checks, examples, .. }: &Blind) -> Parts {
+    if !examples.is_empty() && examples.iter().all(|e| e.cause() == BlindCause::Source) {
+        return blind_slos(namespace, *checks, examples);
+    }
     let noun = if *checks == 1 { "check" } else { "checks" };
     let mut parts = Parts {
         extent: format!("{checks} {noun} without results"),
@@ -243,7 +251,8 @@ fn blind(namespace: &str, Blind { checks, examples, .. }: &Blind) -> Parts {
     causes.dedup();
     parts.why = causes.join("; ");
     // The readers of one namespace must not learn the names of another.
-    let names = examples.iter().filter_map(|example| CheckName::parse(&example.check));
+    let of_probes = examples.iter().filter(|example| example.cause() != BlindCause::Source);
+    let names = of_probes.filter_map(|example| CheckName::parse(&example.check));
     let mut probes: Vec<&str> =
         names.filter(|n| n.namespace == namespace).map(|n| n.probe).collect();
     probes.dedup();
@@ -257,12 +266,32 @@ fn blind(namespace: &str, Blind { checks, examples, .. }: &Blind) -> Parts {
     parts
 }
 
+fn blind_slos(namespace: &str, count: u64, examples: &[BlindCheckRecord]) -> Parts {
+    let mut parts = Parts {
+        extent: format!("{count} {} without data", if count == 1 { "SLO" } else { "SLOs" }),
+        outlook: "an outage there would not alert".to_owned(),
+        next_step: "`probity get slos -A` shows why".to_owned(),
+        ..Parts::of_state("Probity", "blind")
+    };
+    // The readers of one namespace must not learn the names and the queries of another.
+    let prefix = probity_proto::key::prefix(&[namespace]);
+    let own = examples.iter().filter_map(|e| Some((e.check.strip_prefix(&prefix)?, e)));
+    let (names, own): (Vec<&str>, Vec<_>) = own.unzip();
+    let Some(first) = own.first() else { return parts };
+    let more = if count > names.len() as u64 { " or the others" } else { "" };
+    parts.why.clone_from(&first.source_error);
+    parts.outlook = format!("an outage of {}{more} would not alert", names.join(", "));
+    parts.next_step = format!("`probity get slos -n {namespace}` shows why");
+    parts
+}
+
 fn blind_cause(blind: &BlindCheckRecord) -> String {
     match blind.cause() {
         BlindCause::NoProber => "no working prober".to_owned(),
         BlindCause::Unplaceable => "no prober suits the probe".to_owned(),
         BlindCause::Missed => format!("runs are missed: {}", blind.reason().label()),
         BlindCause::Unreported => "reports are late or missing".to_owned(),
+        BlindCause::Source => "the source of an SLO gives no data".to_owned(),
     }
 }
 

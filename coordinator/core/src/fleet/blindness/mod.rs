@@ -5,6 +5,7 @@
 //! event, so it also finds a blindness of which nothing else in the cluster knows.
 
 mod causes;
+mod sources;
 pub(crate) mod version_2;
 
 use std::collections::BTreeSet;
@@ -155,7 +156,10 @@ pub(crate) fn next_deadline(state: &State) -> Option<i64> {
     if !state.follows(Rule::BlindWithoutResults) {
         return version_2::next_deadline(state);
     }
-    if state.checks.is_empty() && past_outages::open(state).next().is_none() {
+    if state.checks.is_empty()
+        && !sources::need_rounds(state)
+        && past_outages::open(state).next().is_none()
+    {
         return None;
     }
     Some(round_at_us(state).clamp(state.now(), next_round_us(state)))
@@ -191,6 +195,7 @@ pub(crate) fn continue_round(state: &mut State) {
     }
     watch.after = batch.last().cloned().unwrap_or_default();
     if state.checks.after(&watch.after).next().is_none() || batch.is_empty() {
+        sources::examine(state, watch.round_at_us);
         watch.after.clear();
         watch.round_at_us = next_round_us(state);
         watch.is_put_off = false;

@@ -225,7 +225,10 @@ pub(crate) fn predicted_us(state: &State, namespace: &str, alert: &str) -> Optio
         let (_, spec) = slo::find(state, namespace, name)?;
         let policy = slo::policy::of(state, namespace, spec)?;
         let rule = policy.rules.iter().find(|r| r.name == rule)?;
-        Some(slo::detection_time::of_slo_us(spec, rule))
+        Some(
+            slo::detection_time::of_slo_us(spec, rule)
+                + slo::delay_us(state, namespace, name, spec),
+        )
     };
     of_slo().or_else(|| probe_alerts::predicted_us(state, namespace, name, rule))
 }

@@ -19,7 +19,7 @@ pub(super) type Hours = BTreeMap<i64, (u64, u64)>;
 pub(super) fn hours_of(ledger: &LedgerRecord, from_us: i64) -> Hours {
     let hourly = ledger.series.iter().filter(|series| series.width_us == HOUR_US as u64);
     let hours =
-        hourly.flat_map(|series| &series.buckets).map(|b| (b.index as i64, (b.good, b.bad)));
+        hourly.flat_map(probity_core::slo::packing::all).map(|b| (b.index as i64, (b.good, b.bad)));
     hours.filter(|(hour, (good, bad))| *hour >= from_us / HOUR_US && good + bad > 0).collect()
 }
 

@@ -8,8 +8,9 @@ use std::pin::Pin;
 
 use probity_api::Verification;
 use probity_core::slo::feed::{COARSE_STEP_US, REPAIR_US};
+use probity_core::slo::offset_surplus;
 use probity_proto::times::{DAY_US, HOUR_US, duration};
-use probity_proto::v1::{CountPoint, CountUnit, Feed};
+use probity_proto::v1::{Bucket, CountPoint, CountUnit, Feed};
 use tokio::time::{Instant, timeout_at};
 
 use super::hours::{Hours, add};
@@ -70,7 +71,7 @@ pub(super) async fn compare(
         }
         end_us = time.start;
     }
-    add_hours(&mut found, feed.unit(), &stored, end_us / HOUR_US, &read);
+    add_hours(&mut found, &feed, &stored, end_us / HOUR_US, &read);
     if feed.read_from_us > start_us {
         found.not_compared.push("the part of the past that is still being read".to_owned());
     }
@@ -82,11 +83,12 @@ pub(super) async fn compare(
 /// Compares the points in `read`, which begin with the hour `first`.
 fn add_hours(
     found: &mut Verification,
-    unit: CountUnit,
+    feed: &Feed,
     stored: &Hours,
     first: i64,
     read: &[CountPoint],
 ) {
+    let unit = feed.unit();
     // One event, or one second.
     let margin = if unit == CountUnit::Time { 1_000_000 } else { 1_000 };
     let is_close = |a: u64, b: u64| a.abs_diff(b) <= margin + a.max(b) / 1_000;
@@ -98,7 +100,10 @@ fn add_hours(
             forgotten += usize::from(own.is_some());
             continue;
         }
-        let (own, other) = (own.unwrap_or_default(), (sum(|p| p.good), sum(|p| p.bad)));
+        let [good, bad, missed] = [sum(|p| p.good), sum(|p| p.bad), sum(|p| p.surplus)];
+        let net =
+            offset_surplus(Bucket { good, bad, missed, ..Bucket::default() }, feed.counting());
+        let (own, other) = (own.unwrap_or_default(), (net.good, net.bad));
         let is_equal = is_close(own.0, other.0) && is_close(own.1, other.1);
         // The source has forgotten the start of its oldest hour too.
         let is_cut = forgotten > 0 && !has_begun && !is_equal && other.0 <= own.0;

@@ -1,0 +1,49 @@
+//! What one read of the present passes on to the next. A new leader learns it again.
+
+use probity_proto::times::MINUTE_US;
+use probity_resources::promql::Selector;
+
+use super::answer::{Failure, FailureKind};
+use super::grid::Grid;
+use super::server::Server;
+
+/// The seconds of `{{.window}}` in an evaluated query, unless its targets are scraped rarely. It
+/// holds two samples that are a minute apart, and delays an alert less than Sloth's 5 minutes.
+pub(super) const WINDOW_S: i64 = 150;
+/// How long a measured window is used.
+pub(super) const WINDOW_KEPT_US: i64 = 10 * MINUTE_US;
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Hints {
+    /// Late samples can still arrive for the time from here on.
+    pub(super) open_from_us: Option<i64>,
+    /// Until when `WINDOW_S` is known to be long enough.
+    pub(super) usual_window_until_us: i64,
+}
+
+/// The seconds of a window that holds two samples of each job of `selector`. `None`: it has no
+/// series at either end of `range`.
+pub(super) async fn measure_window(
+    server: &Server,
+    selector: &Selector,
+    range: Grid,
+) -> Result<Option<i64>, Failure> {
+    // The fullest window of ten minutes is not misled by gaps, delays and young series.
+    let samples = format!("max by (job) (count_over_time({selector}[{WINDOW_S}s]))");
+    let query = format!("min(max_over_time(({samples})[10m:50s]))");
+    for at_us in [range.until_us, range.from_us] {
+        let found = match server.at(&query, at_us).await {
+            Ok(found) => found.series,
+            Err(failure) if failure.kind == FailureKind::Unavailable => return Err(failure),
+            Err(_) => return Ok(Some(WINDOW_S)),
+        };
+        if let Some(sample) = found.first().and_then(|series| series.samples.first()) {
+            return Ok(Some(match sample.value as u64 {
+                0 | 1 => 5 * WINDOW_S,
+                2 => 2 * WINDOW_S,
+                _ => WINDOW_S,
+            }));
+        }
+    }
+    Ok(None)
+}
