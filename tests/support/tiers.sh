@@ -6,9 +6,10 @@ basic_computing=(units "${pure[@]}")
 basic_waiting=(main-job stored-data)
 full_alone=(processes host-faults prober all-units stored-data)
 full_computing=("${pure[@]}" more-seeds parsers repository examples pages logins behind-nginx)
-full_waiting=(traces alertmanager alert-sources receivers blackbox toxiproxy odd-servers)
+full_waiting=(traces alertmanager alert-sources receivers blackbox toxiproxy odd-servers
+    burn-alerts)
 system_alone=(deny put-back-bugs new-seeds fuzz upgrade bad-days game-day-kills differences vm
-    packages crates kubernetes)
+    packages crates kubernetes live-burn-alerts)
 declare -A steps_of=(
     [basic]="build ${basic_computing[*]} ${basic_waiting[*]}"
     [full]="install full-build ${full_alone[*]} ${full_computing[*]} ${full_waiting[*]}"
@@ -130,6 +131,11 @@ step_traces() {
 step_alertmanager() { with "prometheus-alertmanager curl" tests/alertmanager/run; }
 step_alert_sources() { with "prometheus-alertmanager amtool python3" tests/alertmanager/sources; }
 step_receivers() { with "prometheus-alertmanager postfix squid python3" tests/receivers/run; }
+step_burn_alerts() { with "prometheus python3" tests/burn_alerts/run --seeds 7; }
+step_live_burn_alerts() {
+    with "prometheus python3" tests/burn_alerts/run --seeds 200
+    with "prometheus python3" tests/burn_alerts/run --seeds 35 --live
+}
 step_blackbox() {
     with python3 tests/blackbox/run
     with python3 tests/blackbox/failures/run
