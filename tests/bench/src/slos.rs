@@ -4,20 +4,18 @@
 //! its seven rules for the windows from 5 minutes to 3 days, which it repeats each minute. Its rule
 //! for the whole period is left out, in its favour.
 
-use std::fs::File;
-use std::io::{BufWriter, Write};
+mod prometheus;
+mod scale;
+
 use std::path::Path;
-use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use probity_rpc::v1::ReadRequest;
-use probity_test_support::free_ports;
 use serde_json::Value;
-use tempfile::TempDir;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 
-use crate::cluster::{Cluster, Process};
+use self::prometheus::{PATIENCE, Prometheus};
+use crate::cluster::Cluster;
 use crate::pages::system::{Error, apply, start_prober, wait_for};
 use crate::stats::{cpu_seconds, print_table, rss_mib};
 
@@ -26,8 +24,6 @@ const PROBES_PER_APPLY: usize = 500;
 const SLOTH_WINDOWS: [&str; 7] = ["5m", "30m", "1h", "2h", "6h", "1d", "3d"];
 /// The service whose past is read has this many pods, each with two series.
 const PODS: i64 = 10;
-/// Limit for waiting until Prometheus is ready, or until the past is read.
-const PATIENCE: Duration = Duration::from_secs(900);
 
 /// The parts of the benchmark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -35,12 +31,19 @@ pub(crate) enum Part {
     Probes,
     Samples,
     History,
+    Traffic,
+    Groups,
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
-    /// The parts to measure; samples and history need prometheus and promtool
-    #[arg(long, value_delimiter = ',', value_enum, default_value = "probes,samples,history")]
+    /// The parts to measure; all but probes need prometheus and promtool
+    #[arg(
+        long,
+        value_delimiter = ',',
+        value_enum,
+        default_value = "probes,samples,history,traffic,groups"
+    )]
     parts: Vec<Part>,
     /// Number of SLOs on probes
     #[arg(long, default_value_t = 10_000)]
@@ -48,6 +51,9 @@ pub(crate) struct Options {
     /// Number of SLOs on Prometheus
     #[arg(long, default_value_t = 500)]
     services: usize,
+    /// Number of groups in the largest run; each SLO has 200
+    #[arg(long, default_value_t = 10_000)]
+    groups: usize,
     /// Minutes in which samples are counted; the reads of Probity repeat after 10
     #[arg(long, default_value_t = 10)]
     minutes: u32,
@@ -61,6 +67,8 @@ pub(crate) async fn run(probity: &Path, options: Options) -> Result<(), Error> {
                 samples(probity, options.services.max(1), options.minutes.max(1)).await?
             }
             Part::History => history(probity).await?,
+            Part::Traffic => scale::traffic(probity, options.minutes.max(1)).await?,
+            Part::Groups => scale::groups(probity, options.groups).await?,
         }
     }
     Ok(())
@@ -213,63 +221,4 @@ async fn wait_for_past(cluster: &Cluster, name: &str) -> Result<Value, Error> {
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     Err(format!("waited in vain for the past of {name}").into())
-}
-
-struct Prometheus {
-    port: u16,
-    _process: Process,
-    dir: TempDir,
-}
-
-impl Prometheus {
-    /// Starts a server with the samples that `write` gives in the format of OpenMetrics.
-    async fn start(
-        write: impl FnOnce(&mut dyn Write) -> std::io::Result<()>,
-    ) -> Result<Prometheus, Error> {
-        let (dir, port) = (tempfile::tempdir()?, free_ports(1)[0]);
-        let mut file = BufWriter::new(File::create(dir.path().join("past.txt"))?);
-        write(&mut file)?;
-        writeln!(file, "# EOF")?;
-        file.flush()?;
-        let mut command = Command::new("promtool");
-        command.args(["tsdb", "create-blocks-from", "--max-block-duration=1000h", "openmetrics"]);
-        let said = command.args(["past.txt", "data"]).current_dir(dir.path()).output()?;
-        if !said.status.success() {
-            return Err(String::from_utf8_lossy(&said.stderr).into());
-        }
-        std::fs::write(
-            dir.path().join("prometheus.yml"),
-            "global: {query_log_file: queries.log}\n",
-        )?;
-        let mut command = Command::new("prometheus");
-        command.args(["--config.file=prometheus.yml", "--storage.tsdb.path=data"]);
-        command.arg("--storage.tsdb.retention.time=100d").current_dir(dir.path());
-        command.arg(format!("--web.listen-address=127.0.0.1:{port}")).stderr(Stdio::null());
-        let prometheus = Prometheus { port, _process: Process(command.spawn()?), dir };
-        let began = Instant::now();
-        while let Err(error) = prometheus.get("/-/ready").await {
-            if began.elapsed() > PATIENCE {
-                return Err(error);
-            }
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        }
-        Ok(prometheus)
-    }
-
-    async fn get(&self, path: &str) -> Result<(), Error> {
-        let (mut stream, mut text) =
-            (TcpStream::connect(("127.0.0.1", self.port)).await?, String::new());
-        stream
-            .write_all(format!("GET {path} HTTP/1.0\r\nhost: localhost\r\n\r\n").as_bytes())
-            .await?;
-        stream.read_to_string(&mut text).await?;
-        if text.starts_with("HTTP/1.0 200") { Ok(()) } else { Err(text.into()) }
-    }
-
-    /// The samples that all queries have loaded so far.
-    fn loaded_samples(&self) -> Result<u64, Error> {
-        let log = std::fs::read_to_string(self.dir.path().join("queries.log"))?;
-        let entries = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
-        Ok(entries.filter_map(|e| e["stats"]["samples"]["totalQueryableSamples"].as_u64()).sum())
-    }
 }
