@@ -36,7 +36,7 @@ pub(crate) fn is_missing(state: &State, ledger: &LedgerRecord, spec: &SloSpec) -
 }
 
 /// Where the window of a burn rate ends. `None`: the data is too old to tell about the present.
-pub(super) fn window_end_us(
+pub(crate) fn window_end_us(
     state: &State,
     ledger: &LedgerRecord,
     spec: &SloSpec,

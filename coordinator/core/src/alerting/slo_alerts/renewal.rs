@@ -18,7 +18,7 @@ use crate::alerting::{episodes, evidence, news};
 use crate::checks;
 use crate::slo::buckets::{self, scaled};
 use crate::slo::burn::{self, Burn};
-use crate::slo::{bad_runs, counts_runs, policy};
+use crate::slo::{bad_runs, counts_runs, policy, recency};
 use crate::state::{Rule, State};
 use crate::table::path_key;
 
@@ -110,6 +110,13 @@ fn untold(state: &State, episode: &EpisodeRecord, judged: &Judged<'_>) -> Option
         || rate_since_milli(state, ledger, judged.spec, judged.rule, from_us)
             >= judged.rule.burn_rate_milli;
     let onset_us = periods.last()?.first_us;
+    let since_us = state.now().abs_diff(from_us);
+    let width_us = policy::bucket_width_us(judged.rule);
+    if !counts_runs(judged.spec)
+        && burn::may_be_open(state, ledger, judged.spec, width_us, since_us)
+    {
+        return None;
+    }
     fires.then_some(Untold { onset_us, periods })
 }
 
@@ -129,7 +136,7 @@ fn rate_since_milli(
         return burn::parts(state, ledger, spec).map(of_part).fold(0, u64::saturating_add);
     }
     let width_us = policy::bucket_width_us(rule);
-    let end_us = buckets::end_us(ledger, state.now());
+    let end_us = recency::window_end_us(state, ledger, spec, rule.long_us).unwrap_or(state.now());
     let window_us = (end_us - buckets::floor(from_us, width_us) - width_us as i64).max(0) as u64;
     let over = |window_us| burn::over(state, ledger, spec, width_us, window_us);
     let long = over(rule.long_us);

@@ -272,10 +272,7 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
         AlertState::Firing => AlertState::CoolingDown,
         AlertState::CoolingDown if is_known && short_over => AlertState::Firing,
         before @ (AlertState::Inactive | AlertState::Pending | AlertState::CoolingDown) => {
-            let since = now - rule.long_us as i64;
-            let is_real =
-                || is_runs || !burn::may_be_open(state, record, &slo.spec, width, rule.long_us);
-            if short_over && has_waited && enough_evidence(state, slo, &long, since) && is_real() {
+            if short_over && has_waited && enough_evidence(state, slo, record, rule, &long) {
                 AlertState::Firing
             } else if before == AlertState::CoolingDown {
                 AlertState::CoolingDown
@@ -340,7 +337,20 @@ fn has_waited(
 /// Whether an alert has enough evidence to fire: enough bad runs in total, and enough probers that
 /// saw a bad run. If fewer probers are assigned than the policy asks for, all assigned probers must
 /// have seen a bad run.
-fn enough_evidence(state: &State, slo: &SloRules, long: &burn::Burn, since: i64) -> bool {
+fn enough_evidence(
+    state: &State,
+    slo: &SloRules,
+    record: &LedgerRecord,
+    rule: &BurnRateRule,
+    long: &burn::Burn,
+) -> bool {
+    let width_us = policy::bucket_width_us(rule);
+    if !counts_runs(&slo.spec)
+        && burn::may_be_open(state, record, &slo.spec, width_us, rule.long_us)
+    {
+        return false;
+    }
+    let since = state.now() - rule.long_us as i64;
     let evidence = slo.policy.evidence.unwrap_or_default();
     let found = burn::witnesses(state, &slo.namespace, &slo.spec, since);
     let wanted = (evidence.probers as usize).min(found.assigned.len());
