@@ -132,7 +132,7 @@ impl Pace {
     pub(super) fn repair(self, progress: Progress) -> Option<Grid> {
         let time = progress.partial.filter(|time| time.until_us < progress.read_until_us)?;
         let mut until_us = ceil(time.until_us, self.step_us);
-        if ceil(until_us, HOUR_US) < progress.read_until_us {
+        if ceil(until_us, HOUR_US) <= progress.read_until_us {
             until_us = ceil(until_us, HOUR_US);
         }
         self.newest_part(progress, floor(time.from_us, HOUR_US).max(progress.since_us), until_us)
