@@ -180,9 +180,6 @@ impl World {
                 ));
             }
         }
-        let resolves = state.outbox.iter().filter(|r| r.covered && r.resolved && !r.suppressed);
-        let covered = resolves.filter(|row| !checks.has_arrived(row)).count();
-        self.counts.add_n("rare: another alert's resolve covers a resolve", covered as u64);
         let has_paged = damage::has_paged(state);
         let invariants =
             probity_core::invariants::check(state).into_iter().map(|v| (v.rule, Some(v.detail)));
