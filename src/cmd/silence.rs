@@ -46,8 +46,12 @@ pub(super) async fn add_for(
     let silence = api.read(&api.item_path(Kind::Silence, &id)).await?;
     print_answer(format, &silence, |Object { status, .. }: &Object<Silence>| {
         let (labels, left) = (pairs(&status.r#match), remaining(status.until));
+        let which = match incident {
+            0 => format!("alerts with {labels}"),
+            number => format!("the present failures of incident {number}"),
+        };
         vec![
-            format!("silence {id}: alerts with {labels} notify nobody for {left}").into(),
+            format!("silence {id}: {which} notify nobody for {left}").into(),
             format!("`probity alert unsilence {id}` ends it").into(),
         ]
     })?;

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use probity_core::alerting::words;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -169,4 +170,35 @@ fn maintenance_covers_dependents_only_while_its_probe_is_down() {
 
         assert_eq!(first_paged, paged_in, "{suppress_dependents} {phases:?}");
     }
+}
+
+#[test]
+fn growth_of_a_silenced_outage_reaches_the_first_line_before_its_old_key_ends() {
+    let step = Escalation { after_us: 60 * S as u64, receivers: names(&["second"]) };
+    let mut on_call =
+        OnCall::new(RouteSpec { escalate: vec![step], ..by_incident(5) }, list(false));
+    on_call.break_(&[JOBS]);
+    on_call.run(30);
+    silence(&mut on_call, 1);
+    on_call.run(100);
+
+    on_call.break_(&[JOBS, HOME]);
+
+    assert_eq!(on_call.run(40), ["chat firing shop", "pager firing shop", "pager resolved shop"]);
+}
+
+#[test]
+fn resolve_of_a_cause_names_what_still_fails() {
+    let probes = vec![watched("db", "a", 3, &[]), watched("web", "a", 3, &["db"])];
+    let mut on_call = OnCall::new(by_incident(2), probes);
+    on_call.break_(&["db", "web"]);
+    on_call.run(10);
+    on_call.break_(&["web"]);
+    assert_eq!(on_call.run(40), ["chat resolved db"]);
+
+    let state = &on_call.world.state;
+    let db = state.episodes.iter().find(|episode| episode.slo == "probe:db").expect("an episode");
+    let mut said = words::of(state, db);
+    words::add_still_failing(state, db, &mut said);
+    assert!(said.heading.ends_with("; STILL FAILING: web"), "{}", said.heading);
 }

@@ -114,24 +114,25 @@ pub(super) fn held_by(state: &State, episode: &EpisodeRecord) -> Vec<wire::Hold>
     holds::in_effect(state, episode).iter().map(hold).collect()
 }
 
-/// Returns the holds of an incident. A silence also stops reminders, so it counts even after all
-/// deliveries, if no open alert is left without one.
+/// Returns the holds of an incident, if they leave none of its most urgent alerts free. A silence
+/// also stops reminders, so it counts even after all deliveries.
 pub(super) fn incident_held_by(
     state: &State,
     incident: &incidents::Incident<'_>,
 ) -> Vec<wire::Hold> {
-    let silences = |episode| {
-        let all = holds::of_episode(state, episode).into_iter();
-        all.filter(|hold| matches!(hold, Hold::Silence { .. }))
+    let worst = incident.worst();
+    let is_free = |e: &EpisodeRecord| {
+        e.is_urgent() == worst.is_urgent() && holds::of_episode(state, e).is_empty()
     };
-    if incident.resolved_at_us().is_some() {
+    if incident.resolved_at_us().is_some() || incident.open().any(is_free) {
         return Vec::new();
     }
-    let delaying = held_by(state, incident.worst());
-    if !delaying.is_empty() || incident.open().any(|episode| silences(episode).next().is_none()) {
+    let delaying = held_by(state, worst);
+    if !delaying.is_empty() {
         return delaying;
     }
-    silences(incident.worst()).map(|silence| hold(&silence)).collect()
+    let all = holds::of_episode(state, worst);
+    all.iter().filter(|one| matches!(one, Hold::Silence { .. })).map(hold).collect()
 }
 
 /// The holds that would delay the alert of this rule if it fired now.

@@ -78,11 +78,15 @@ pub(super) fn delivery(
         successor = successor.filter(|newer| newer.labels == episode.labels);
         episode = successor.cloned().unwrap_or(episode);
     }
+    let mut words = words::of(state, &episode);
+    if row.resolved && row.group != 0 {
+        words::add_still_failing(state, &episode, &mut words);
+    }
     Some(Delivery {
         receiver: receiver.clone(),
         template: template.cloned().unwrap_or_default(),
         cluster: state.meta().cluster_name.clone(),
-        words: words::of(state, &episode),
+        words,
         links: Links::of(links, &episode),
         slo: habits
             .shows_slo

@@ -19,7 +19,9 @@ pub(super) fn head(view: &Incident, handling: &Handling<'_>, now: Now<'_>) -> He
     };
     let own = match &view.probe {
         Some(probe) => incident.outage_of(&probe.metadata.namespace, &probe.metadata.name),
-        None => view.outage(),
+        None => {
+            incident.probes.first().and_then(|p| incident.probe_outages.get(p)).or(view.outage())
+        }
     };
     let own = own.or(episode.outage.as_ref());
     let after = own.and_then(|outage| aftermath(&capitalized(&about), outage, now));

@@ -172,15 +172,21 @@ pub(super) fn explaining(
     spec: &SloSpec,
     bad: u64,
 ) -> Option<BadRuns> {
-    let past = state.episodes.prefix(&key::prefix(&[&ledger.namespace])).filter(|episode| {
-        state.follows(Rule::IncidentIsOutage)
-            && episode.is_over()
-            && news::probe_of(state, episode) == Some(&spec.probe)
-    });
-    let told_us =
-        past.filter_map(|e| e.outage).map(|runs| runs.last_us + runs.interval_us as i64).max();
-    let new = told_us.and_then(|told_us| explaining_after(ledger, bad, told_us));
-    new.or_else(|| bad_runs::explaining(&ledger.outages, bad))
+    if !state.follows(Rule::IncidentIsOutage) {
+        return bad_runs::explaining(&ledger.outages, bad);
+    }
+    let episodes = state.episodes.prefix(&key::prefix(&[&ledger.namespace]));
+    let own =
+        episodes.filter(|e| e.outage.is_some() && news::probe_of(state, e) == Some(&spec.probe));
+    let (past, open): (Vec<_>, Vec<_>) = own.partition(|episode| episode.is_over());
+    let ends =
+        past.iter().filter_map(|e| e.outage).map(|runs| runs.last_us + runs.interval_us as i64);
+    // The first alert dates the incident, so it explains nine tenths of the runs, and not half.
+    let wanted = if open.is_empty() { scaled(bad, 9, 5) } else { bad };
+    let found =
+        [wanted, bad].map(|bad| explaining_after(ledger, bad, ends.clone().max().unwrap_or(0)));
+    let earliest = found.into_iter().flatten().min_by_key(|runs| runs.first_us);
+    earliest.or_else(|| bad_runs::explaining(&ledger.outages, bad))
 }
 
 /// The latest time since which targets have begun to fail that have `bad` bad runs together.

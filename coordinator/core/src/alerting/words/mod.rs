@@ -11,8 +11,9 @@ mod mark;
 mod problem;
 pub mod warning;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use probity_proto::key;
 use probity_proto::times::duration;
 use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
@@ -103,6 +104,25 @@ pub fn of(state: &State, episode: &EpisodeRecord) -> Words {
     words.outage = outage;
     words.annotations = annotations(&words, own);
     words
+}
+
+/// Adds to the words about a resolved episode what still fails in its incident. Without that, the
+/// newest message of a chat would say that all is well.
+pub fn add_still_failing(state: &State, episode: &EpisodeRecord, words: &mut Words) {
+    const NAMED_MAX: usize = 5;
+    let others = state.episodes.prefix(&key::prefix(&[&episode.namespace])).filter(|other| {
+        other.incident == episode.incident
+            && other.incident != 0
+            && outage::newest(state, other).is_some_and(|o| o.status == Status::Failing)
+            && other.outage.is_some_and(|runs| !bad_runs::seems_over(&runs))
+    });
+    let names: BTreeSet<String> = others.map(problem::subject).collect();
+    if names.is_empty() {
+        return;
+    }
+    let named: Vec<&str> = names.iter().take(NAMED_MAX).map(String::as_str).collect();
+    let more = if names.len() > NAMED_MAX { " and more" } else { "" };
+    words.heading += &format!("; STILL FAILING: {}{more}", named.join(", "));
 }
 
 /// Returns the title that an episode had when it fired.

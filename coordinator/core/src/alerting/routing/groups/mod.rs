@@ -63,9 +63,15 @@ pub(super) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], tim
     }
 }
 
-/// A group has only one key at a pager, so a resolve waits for all of it.
+/// A group has only one key at a pager, so a resolve waits for all of it. The key of a replaced
+/// alert stays open until its successor is sent.
 fn plan_pager_resolves(members: &[Member<'_>], steps: &mut Vec<(Key, Step)>) {
-    let open: BTreeSet<u64> = members.iter().filter(|m| m.is_open()).map(|m| m.row.group).collect();
+    let waiting: BTreeSet<_> =
+        members.iter().filter(|m| m.is_waiting()).map(|m| &m.episode.slo).collect();
+    let hands_over =
+        |m: &Member<'_>| m.episode.ending() == Ending::Replaced && waiting.contains(&m.episode.slo);
+    let open: BTreeSet<u64> =
+        members.iter().filter(|m| m.is_open() || hands_over(m)).map(|m| m.row.group).collect();
     let owed = members.iter().filter(|member| member.owes_resolve());
     steps.extend(owed.filter_map(|member| member.resolve(open.contains(&member.row.group))));
 }
