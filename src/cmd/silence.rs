@@ -48,7 +48,7 @@ pub(super) async fn add_for(
         let (labels, left) = (pairs(&status.r#match), remaining(status.until));
         let which = match incident {
             0 => format!("alerts with {labels}"),
-            number => format!("the present failures of incident {number}"),
+            number => format!("the alerts of incident {number}"),
         };
         vec![
             format!("silence {id}: {which} notify nobody for {left}").into(),

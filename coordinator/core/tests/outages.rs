@@ -146,10 +146,10 @@ fn growth_is_told_and_the_victims_of_one_cause_share_a_key() {
 fn maintenance_covers_dependents_only_while_its_probe_is_down() {
     let both = ["db", "web"];
     for (suppress_dependents, phases, paged_in) in [
-        (false, [&both[..], &[]], Some(0)),
-        (true, [&both[..], &[]], None),
-        (true, [&both[..], &["web"]], Some(1)),
-        (true, [&["web"][..], &[]], Some(0)),
+        (false, vec![&both[..]], Some(0)),
+        (true, vec![&both, &[], &both, &[], &[], &[], &[]], None),
+        (true, vec![&both, &["web"]], Some(1)),
+        (true, vec![&["web"]], Some(0)),
     ] {
         let spec = MaintenanceSpec {
             names: names(&["db"]),
@@ -165,7 +165,7 @@ fn maintenance_covers_dependents_only_while_its_probe_is_down() {
 
         let first_paged = phases.iter().position(|broken| {
             on_call.break_(broken);
-            !on_call.run(70).is_empty()
+            !on_call.run(20).is_empty()
         });
 
         assert_eq!(first_paged, paged_in, "{suppress_dependents} {phases:?}");
@@ -201,4 +201,27 @@ fn resolve_of_a_cause_names_what_still_fails() {
     let mut said = words::of(state, db);
     words::add_still_failing(state, db, &mut said);
     assert!(said.heading.ends_with("; STILL FAILING: web"), "{}", said.heading);
+}
+
+#[test]
+fn silence_covers_relapses_but_not_the_next_incident() {
+    let mut on_call = OnCall::new(to(&["pager"]), vec![watched("web", "a", 3, &[])]);
+    flap(&mut on_call, 1);
+    silence(&mut on_call, 1);
+    assert_eq!(flap(&mut on_call, 2), NOTHING);
+    on_call.run(30);
+    assert_eq!(flap(&mut on_call, 1), ["pager firing web"]);
+}
+
+#[test]
+fn ticket_pages_when_its_rule_becomes_urgent() {
+    let route = RouteSpec { r#match: labels(&[("severity", "page")]), ..to(&["pager"]) };
+    let mut on_call =
+        OnCall::new(route, [vec![probe("web", S)], burning("web", "ticket")].concat());
+    on_call.break_(&["web"]);
+    assert_eq!(on_call.run(20), NOTHING);
+
+    on_call.world.put(burning("web", "page"));
+
+    assert_eq!(on_call.run(3), ["pager firing shop"]);
 }

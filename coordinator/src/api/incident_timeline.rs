@@ -95,7 +95,7 @@ fn of_event(episode: &EpisodeRecord, event: &EpisodeEvent) -> IncidentEvent {
             let how = match episode.ending() {
                 Ending::Recovered => "resolved",
                 Ending::Deleted => "was deleted while it fired",
-                Ending::Replaced => "was replaced, because of new failures",
+                Ending::Replaced => "went on as a new alert",
             };
             (Kind::Resolved, format!("{alert} {how}"))
         }

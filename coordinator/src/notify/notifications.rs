@@ -49,14 +49,26 @@ pub(super) fn of_batch(state: &State, batch: Batch, links: &LinkConfig) -> Optio
                 Some((row, episode))
             });
         let (row, mut episode) = alerts.next()?;
-        let others: Vec<_> = alerts.collect();
-        // The resolve of an alert that has flapped gives the length of all its outages.
-        let relapses = others.iter().filter(|(other, _)| alert_of(other) == alert_of(&row));
-        episode.earlier_outages.extend(relapses.filter_map(|(_, relapse)| relapse.outage));
-        Some(Part { name, lead: delivery(state, row, episode, links)?, others })
+        if row.resolved && row.group != 0 {
+            add_relapses(state, &row, &mut episode);
+        }
+        Some(Part { name, lead: delivery(state, row, episode, links)?, others: alerts.collect() })
     };
     let mut parts = batch.into_iter().filter_map(part);
     Some(Notification { first: parts.next()?, more: parts.collect() })
+}
+
+/// Lets the resolve of an alert that has flapped give the length of all its outages.
+fn add_relapses(state: &State, row: &OutboxRecord, episode: &mut EpisodeRecord) {
+    let same = state.episodes.prefix(&format!("{}#", alert_of(row)));
+    let flaps =
+        same.filter(|e| e.incident == episode.incident && e.over_at_us > episode.fired_at_us);
+    let mut all: Vec<BadRuns> =
+        flaps.filter(|e| e.id != episode.id).filter_map(|e| e.outage).collect();
+    all.extend(episode.outage);
+    all.sort_by_key(|runs| runs.first_us);
+    episode.outage = all.pop();
+    episode.earlier_outages.extend(all);
 }
 
 pub(super) fn delivery(
@@ -92,7 +104,7 @@ pub(super) fn delivery(
             .shows_slo
             .then(|| api::slo_status(state, &row.namespace, &episode.slo))
             .flatten(),
-        has_successor: successor.is_some(),
+        has_successor: successor.is_some_and(|newer| row.group == 0 || newer.resolved_at_us == 0),
         row,
         episode,
     })

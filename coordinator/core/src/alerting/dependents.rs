@@ -2,6 +2,7 @@
 //! on its own, in its namespace. It excuses only the failures that its probes explain: those during
 //! which one of them is down.
 
+use probity_proto::times::MINUTE_US;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key};
 
@@ -34,7 +35,7 @@ pub(super) fn hold<'a>(
         return Some(own);
     }
     let namespace = episode.namespace.as_str();
-    let last_bad_us = episode.outage?.last_us;
+    let runs = episode.outage?;
     let probe = news::probe_of(state, episode)?;
     let windows = maintenance::running(state, namespace).filter(|(window, spec)| {
         if !spec.suppress_dependents || episode.onset() < window.start_us {
@@ -43,11 +44,20 @@ pub(super) fn hold<'a>(
         let needed = selected_by(state, spec, namespace, (namespace, probe));
         let mut checks =
             needed.iter().flat_map(|p| checks::records_of_probe(state, namespace, &p.name));
-        // After the repair, only a further bad run shows that the dependent has a fault of its own.
-        checks
-            .any(|check| check.verdict() == Verdict::Down || last_bad_us <= check.verdict_since_us)
+        checks.any(|check| explains(check, &runs, state.now()))
     });
     windows.map(|(window, _)| window).max_by_key(|window| window.end_us)
+}
+
+/// Whether the state of a dependency's check explains the bad `runs` of a dependent.
+fn explains(check: &CheckRecord, runs: &BadRuns, now: i64) -> bool {
+    /// A new failure waits at most this long for the verdict of its dependency.
+    const WAIT_MAX_US: i64 = 5 * MINUTE_US;
+    let rounds = u64::from(check.rule.map_or(1, |rule| rule.down_after)) + 1;
+    let verdict_us = rounds * check.interval_us + check.spec.as_ref().map_or(0, |s| s.timeout_us);
+    let is_too_new = now - runs.first_us < WAIT_MAX_US.min(verdict_us as i64);
+    // After the repair, only a further bad run shows that the dependent has a fault of its own.
+    check.verdict() == Verdict::Down || is_too_new || runs.last_us <= check.verdict_since_us
 }
 
 /// Any run can end such a hold, so each command examines the namespaces that can have one.

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use probity_proto::severity;
 use probity_proto::v1::*;
 
 use super::course::Course;
@@ -171,6 +172,23 @@ pub(super) fn replace(
     alert.episode.clone_from(&id);
     state.alerts.put(alert);
     id
+}
+
+/// Replaces the episode of an alert whose rule has become urgent, so that its page is routed.
+pub(super) fn follow_severity(state: &mut State, key: &str, severity: &str) {
+    let Some(alert) = state.alerts.get(key) else { return };
+    let Some(old) = state.episodes.get(&alert.episode) else { return };
+    let is_raised = severity::is_urgent(severity) && !old.is_urgent();
+    if is_raised
+        && old.is_acute()
+        && alert.state() == AlertState::Firing
+        && state.follows(Rule::IncidentIsOutage)
+    {
+        let found =
+            Found { evidence: old.evidence.clone().unwrap_or_default(), outage: old.outage };
+        let alert = AlertRecord { severity_text: severity.to_owned(), ..alert.clone() };
+        replace(state, alert, Ending::Replaced, found);
+    }
 }
 
 /// Removes the oldest episodes beyond [`EPISODES_KEPT`]. Episodes that fire, or that a receiver

@@ -25,6 +25,8 @@ pub const NAMESPACE_SILENCES_MAX: usize = 100;
 pub const SILENCES_MAX: usize = 2_000;
 /// Maximum duration of a silence. To silence an alert for longer, change its route instead.
 pub const SILENCE_US_MAX: u64 = 30 * 86_400 * 1_000_000;
+/// Stands for an incident that was closed when it was silenced. That is meant for its next outages.
+const CLOSED: u64 = 0;
 
 /// Adds a silence, and returns its id.
 pub(crate) fn add(
@@ -38,8 +40,8 @@ pub(crate) fn add(
         labels.extend(labels_of_alert(state, &op.namespace, &op.alert)?);
     }
     let incident = of_incident(state, op)?;
-    if let Some(incident) = &incident {
-        labels.insert(routes::BY_INCIDENT.to_owned(), incident.number.to_string());
+    if incident.is_some() {
+        labels.insert(routes::BY_INCIDENT.to_owned(), op.incident.to_string());
     }
     if labels.is_empty() {
         return invalid(
@@ -126,8 +128,10 @@ pub(super) fn matching<'a>(
         None => labels::has_all(&episode.labels, &silence.r#match),
         Some(incident) => {
             let has_spread = course::has_spread(episode) && episode.onset() > silence.from_us;
-            incident.alerts.contains(&alert_of(episode)) && !has_spread
-                || incidents::current_number(episode) == incident.number
+            let is_own = incidents::current_number(episode) == incident.number;
+            let is_relapse = incident.alerts.contains(&alert_of(episode)) && !has_spread;
+            is_relapse && (is_own || incident.number == CLOSED)
+                || is_own
                     && episode.onset() <= silence.from_us
                     && (incident.is_urgent || !episode.is_urgent())
         }
@@ -164,7 +168,7 @@ fn of_incident(
         || incident.current().filter(|e| e.namespace == *namespace && (is_closed || !e.is_over()));
     let alerts: BTreeSet<String> = own().map(alert_of).collect();
     Ok(Some(silence_record::Incident {
-        number: incident.number(),
+        number: if is_closed { CLOSED } else { incident.number() },
         alerts: alerts.into_iter().take(ALERTS_MAX).collect(),
         is_urgent: own().any(Course::is_urgent),
     }))

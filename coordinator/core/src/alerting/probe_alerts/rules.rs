@@ -97,6 +97,7 @@ fn evaluate_rule(state: &mut State, subject: &Subject<'_>, rule: &ProbeAlert) ->
             AlertState::Firing => fire(state, subject, condition, alert),
         }
     }
+    episodes::follow_severity(state, &key, &rule.severity);
     again_at
 }
 

@@ -39,7 +39,7 @@ fn due_rows(
     timers: &mut Timers,
 ) -> Vec<OutboxRecord> {
     let episodes = state.episodes.prefix(&key::prefix(&[namespace])).filter(|e| {
-        let goes_on = !e.is_over() || e.ending() == Ending::Replaced && !e.held;
+        let goes_on = !e.held && (!e.is_over() || e.ending() == Ending::Replaced);
         e.routed_at_us != 0
             && rehearsals::diverted_to(e).is_none()
             && e.acknowledgement.is_none()

@@ -48,6 +48,7 @@ struct Untold {
 
 /// Ends the outage of the alert with this key, or replaces its episode, if either is due.
 pub(super) fn follow(state: &mut State, key: &str, judged: &Judged<'_>) {
+    episodes::follow_severity(state, key, judged.rule.severity_text());
     let Some(alert) = state.alerts.get(key) else { return };
     let Some(episode) = state.episodes.get(&alert.episode) else { return };
     if !state.follows(Rule::IncidentIsOutage) {

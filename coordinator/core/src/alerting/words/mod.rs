@@ -338,7 +338,8 @@ fn say_unrepaired(words: &mut Words, episode: &EpisodeRecord) -> Option<String> 
             "DELETED"
         }
         Ending::Replaced => {
-            words.summary = format!("{subject} has new failures: a new alert replaces this one");
+            words.summary =
+                format!("the problem of {subject} goes on: a new alert replaces this one");
             "REPLACED"
         }
     };

@@ -3,7 +3,7 @@
 use probity_proto::v1::*;
 
 use crate::alerting::course::Course;
-use crate::alerting::labels::Labels;
+use crate::alerting::labels::{Labels, PROBE_SLOW};
 use crate::alerting::routes::BY_INCIDENT;
 use crate::alerting::stage::Stage;
 use crate::alerting::{AlertSource, HasSource, incidents, news, rehearsals};
@@ -25,6 +25,8 @@ pub(super) struct Subject<'a> {
     name: &'a str,
     /// Empty: the whole.
     target: &'a str,
+    /// A slow target that goes down is news.
+    is_slow: bool,
 }
 
 impl<'a> Member<'a> {
@@ -36,7 +38,8 @@ impl<'a> Member<'a> {
         let name = news::probe_of(state, self.episode).unwrap_or(&self.episode.slo);
         let target =
             if let AlertSource::Probe { target, .. } = self.episode.source() { target } else { "" };
-        Subject { incident: self.incident(), name, target }
+        let is_slow = self.episode.labels.get("alertname").is_some_and(|name| name == PROBE_SLOW);
+        Subject { incident: self.incident(), name, target, is_slow }
     }
 
     /// A message about one target is also a message about its probe.
