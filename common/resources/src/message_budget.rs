@@ -4,6 +4,9 @@ use probity_proto::v1::MessageBudget;
 
 use crate::define::*;
 
+/// The longest average time between messages. Once a budget is spent, a page waits twice as long.
+const PAUSE_MAX_US: u64 = 30_000_000;
+
 fields! {
     struct BudgetFields {
         /// The most messages in one period. Further alerts wait, and share digests.
@@ -14,5 +17,12 @@ fields! {
 }
 
 pub(super) fn budget() -> Type<MessageBudget> {
-    object(|f: BudgetFields, _| MessageBudget { messages: f.messages, per_us: f.per })
+    object(|f: BudgetFields, mistakes| {
+        let least = f.per.div_ceil(PAUSE_MAX_US);
+        if (1..least).contains(&u64::from(f.messages)) {
+            let hint = format!("expected at least {least} messages in this period");
+            f.here.mistake(mistakes, "messages", "a page could wait for over a minute", hint);
+        }
+        MessageBudget { messages: f.messages, per_us: f.per }
+    })
 }

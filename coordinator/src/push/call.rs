@@ -84,16 +84,32 @@ fn signal_of(name: &str, value: &str) -> Option<JobSignal> {
     Some(if has_failed { JobSignal::Failure } else { JobSignal::Success })
 }
 
-/// The fields of a JSON object, or of a form in one line.
+/// The fields of a JSON object, of a multipart form, or of a form in one line.
 fn fields_of(body: &[u8]) -> Vec<(String, String)> {
     if let Ok(object) = serde_json::from_slice::<Map<String, Value>>(body) {
         let text = |value: Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         return object.into_iter().map(|(name, value)| (name, text(value))).collect();
     }
+    let text = String::from_utf8_lossy(body);
+    let is_cut_object = text.starts_with('{') && !text.contains("}\n{");
+    if is_cut_object || text.starts_with("--") && text.contains("form-data;") {
+        return quoted_fields(&text);
+    }
     if body.trim_ascii().contains(&b'\n') {
         return Vec::new();
     }
     form_urlencoded::parse(body).into_owned().collect()
+}
+
+/// The first word after each quoted name of a result.
+fn quoted_fields(text: &str) -> Vec<(String, String)> {
+    let field = |name: &str| {
+        let (_, rest) = text.split_once(&format!("\"{name}\""))?;
+        let rest = rest.trim_start_matches(|c: char| c.is_whitespace() || c == ':' || c == '"');
+        let word = rest.split(|c: char| !c.is_alphanumeric() && c != '-').next()?;
+        Some((name.to_owned(), word.to_owned()))
+    };
+    RESULT_FIELDS.into_iter().chain(EXIT_FIELDS).filter_map(field).collect()
 }
 
 #[cfg(test)]
@@ -119,6 +135,9 @@ mod tests {
             (None, "", r#"{"status": "error"}"#, Failure),
             (None, "", r#"{"success": false}"#, Failure),
             (None, "", r#"{"status": "7 files copied"}"#, Success),
+            (None, "", r#"{"status": "failed", "log": "cut"#, Failure),
+            (None, "", r#"{"log": "\"status\": \"failed\" and cut"#, Success),
+            (None, "", "--b\r\nform-data; name=\"status\"\r\n\r\ndown\r\n--b--", Failure),
             (Some(Success), "", "status=down", Success),
             (Some(Success), "status=down", "", Failure),
             (Some(Failure), "status=up", "", Failure),

@@ -34,6 +34,8 @@ pub(super) const PATH: &str = "/push/";
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Only the end of a body is searched for secrets. It is much longer than the part that is kept.
 const SEARCHED_BYTES: usize = 16 << 10;
+/// The start of a long body is kept too, because a field there can report a failure.
+const START_BYTES: usize = 4 << 10;
 /// Maximum number of bodies that are read at the same time.
 const BODIES_MAX: usize = 64;
 /// Each report is a command in the log. A check may send `BURST` at once, and then one in `PAUSE`.
@@ -160,7 +162,7 @@ async fn receive(
 }
 
 impl Inbox {
-    /// Returns the end of a body. If the body breaks off or is too slow, the report still counts.
+    /// Returns both ends of a body. If it breaks off or is too slow, the report still counts.
     async fn read_end(&self, body: Body) -> Vec<u8> {
         let mut end = Vec::new();
         let read = async {
@@ -168,7 +170,9 @@ impl Inbox {
             let mut chunks = body.into_data_stream();
             while let Some(chunk) = chunks.next().await {
                 end.extend_from_slice(&chunk.ok()?);
-                end.drain(..end.len().saturating_sub(SEARCHED_BYTES));
+                if end.len() > START_BYTES + SEARCHED_BYTES {
+                    end.drain(START_BYTES..end.len() - SEARCHED_BYTES);
+                }
             }
             Some(())
         };

@@ -18,7 +18,7 @@ fn undelivered_lists_what_waits_for_a_budget_or_for_hours() {
         document("Route", "name: office", &spec)
     };
     let later = jiff::Timestamp::now() + jiff::SignedDuration::from_hours(72);
-    let chat = "budget: {messages: 4, per: 1h}, body: {template: down, contentType: text/plain}";
+    let chat = "budget: {messages: 4, per: 2m}, body: {template: down, contentType: text/plain}";
     let mut resources = webhook("chat", chat) + &webhook("office", "");
     resources += &office(&later.strftime("%a").to_string());
     resources += &document("Route", "name: chat", "receivers: [chat]");
