@@ -217,7 +217,7 @@ impl<'a> Firing<'a> {
 
     /// Sorts the most pressing alert first: unhandled before handled, then failing before the rest.
     fn urgency(&self) -> impl Ord + use<> {
-        (!self.is_urgent(), Reverse(Handling::of(&self.alert.status).tone()), self.condition())
+        (!self.is_urgent(), Reverse(self.handling().tone()), self.condition())
     }
 
     /// Whether this alert began its incident. Later alerts may only be consequences.
@@ -242,7 +242,14 @@ impl<'a> Firing<'a> {
 /// Keeps the most pressing alert of each incident, and moves the others into it. The result is
 /// sorted by urgency. An older coordinator has no incidents, so its alerts are grouped by probe.
 fn by_incident(mut all: Vec<Firing<'_>>) -> Vec<Firing<'_>> {
-    all.sort_by_key(|firing| (firing.urgency(), !firing.is_lead(), firing.alert.status.since));
+    all.sort_by_key(|firing| {
+        (
+            firing.urgency(),
+            firing.alert.status.consequence,
+            !firing.is_lead(),
+            firing.alert.status.since,
+        )
+    });
     let (mut places, mut firsts) = (BTreeMap::new(), Vec::<Firing<'_>>::new());
     for firing in all {
         let Object { metadata, status, .. } = firing.alert;

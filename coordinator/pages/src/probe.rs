@@ -156,8 +156,7 @@ fn head(view: &ProbePage, now: Now<'_>) -> Head {
     };
     head.actions = html! {
         p.act {
-            @let episode = view.alert().and_then(|alert| alert.episode.as_deref());
-            @if let Some(path) = episode.and_then(incident_path) {
+            @if let Some(path) = view.alert().and_then(incident_path) {
                 a.btn.one href=(path) { "Open the incident" }
             }
             @if let Some(slo) = view.slos().next() {

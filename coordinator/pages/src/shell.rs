@@ -105,11 +105,11 @@ pub(crate) fn game_day_path(day: &Metadata) -> String {
     format!("/gamedays/{}/{}", day.namespace, day.name)
 }
 
-/// Returns the URL path of an incident's web page. `episode` is the incident's id, which starts
-/// with a namespace and ends with a number. For example, `shop/checkout/fast#7` gives
-/// `/incidents/shop/7`. Returns `None` if the id lacks a `#`.
-pub(crate) fn incident_path(episode: &str) -> Option<String> {
-    let (key, number) = episode.rsplit_once('#')?;
+/// Returns the URL path of the page of an alert's incident, if the alert has an episode. An older
+/// coordinator names no incident, so there `shop/checkout/fast#7` gives `/incidents/shop/7`.
+pub(crate) fn incident_path(alert: &probity_api::Alert) -> Option<String> {
+    let (key, own) = alert.episode.as_ref()?.rsplit_once('#')?;
+    let number = alert.incident.map_or_else(|| own.to_owned(), |number| number.to_string());
     let namespace = key.split('/').next()?;
     Some(format!("/incidents/{namespace}/{number}"))
 }

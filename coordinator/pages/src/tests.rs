@@ -173,7 +173,7 @@ fn incident_answers_the_questions_of_a_person_on_call() {
             "bad",
             "checkout is down",
             "Checkout has been down for 8 min in all 2 zones.",
-            "HTTP 502 since 03:04:00. Nobody has acknowledged it.",
+            "HTTP 502 now; failing since 03:04:00. Nobody has acknowledged it.",
         ]
     );
     for part in [

@@ -19,7 +19,7 @@ use crate::words::{names, optional, text, thousands};
 const TICKETS_MAX: usize = 20;
 
 pub(crate) fn incident_or_list(alert: &Alert) -> String {
-    alert.episode.as_deref().and_then(incident_path).unwrap_or_else(|| "/incidents".into())
+    incident_path(alert).unwrap_or_else(|| "/incidents".into())
 }
 
 /// Returns the probers of the first target that is down. If no target is down, returns the probers

@@ -29,7 +29,7 @@ pub(crate) fn actions(may: &Permissions, firing: &Firing<'_>, is_one_of_several:
             @if status.acknowledged.is_none() {
                 (acknowledge_button(may, &metadata.namespace, source, rule, is_one_of_several))
             }
-            @if let Some(path) = status.episode.as_deref().and_then(incident_path) {
+            @if let Some(path) = incident_path(status) {
                 a.btn href=(path) { "Open the incident" }
             }
         }
@@ -40,7 +40,7 @@ pub(crate) fn needs_you(now: Now<'_>, found: &Findings<'_>) -> Markup {
     let title = |firing: &Firing<'_>| match firing.handling().tone() {
         Tone::Alarm => "Needs you now",
         Tone::Taken => "Being handled",
-        Tone::Finding | Tone::Fine => "Recovered, but the alert still fires",
+        Tone::Finding | Tone::Fine => "Budget recovering",
     };
     html! {
         @for part in found.urgent.chunk_by(|a, b| title(a) == title(b)) {

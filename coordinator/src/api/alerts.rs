@@ -25,6 +25,7 @@ pub(super) fn alert(state: &State, a: &AlertRecord) -> Object<wire::Alert> {
         since: time(a.since_us),
         episode: text(&a.episode),
         incident: episode.map(incidents::current_number),
+        consequence: episode.is_some_and(|e| e.is_consequence),
         long_burn: milli(a.long_burn_milli),
         short_burn: milli(a.short_burn_milli),
         labels: episode.map(|e| e.labels.clone()),

@@ -27,6 +27,9 @@ pub struct Alert {
     /// The same number for all alerts of one incident.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub incident: Option<u64>,
+    /// Whether the alert's probe depends on another one that has failed in the same incident.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub consequence: bool,
     /// The burn rate in the rule's long window.
     pub long_burn: f64,
     /// The burn rate in the rule's short window.
