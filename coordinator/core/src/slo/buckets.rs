@@ -148,8 +148,19 @@ pub(crate) fn at(series: &mut BucketSeries, index: u64) -> &mut Bucket {
 
 /// Sums the buckets with an index in [from, to].
 pub(crate) fn sum(series: &BucketSeries, from: u64, to: u64) -> Bucket {
-    let within = packing::since(series, from).take_while(|b| b.index <= to);
-    within.fold(Bucket::default(), |total, bucket| zip(total, bucket, u64::saturating_add))
+    let add = |total, bucket| zip(total, bucket, u64::saturating_add);
+    let packed = match packing::summary(series).filter(|summary| from <= summary.index) {
+        None => Bucket::default(),
+        Some(summary) if to < summary.index => {
+            packing::since(series, from).take_while(|b| b.index <= to).fold(Bucket::default(), add)
+        }
+        Some(summary) => {
+            let before = packing::all(series).take_while(|b| b.index < from);
+            before.fold(Bucket { index: 0, ..summary }, |rest, b| zip(rest, b, u64::saturating_sub))
+        }
+    };
+    let start = series.buckets.partition_point(|b| b.index < from);
+    series.buckets[start..].iter().copied().take_while(|b| b.index <= to).fold(packed, add)
 }
 
 /// Sums a series from `from_us` until before `until_us`. A bucket at an edge counts in proportion.
@@ -161,6 +172,9 @@ pub(crate) fn sum_times(series: &BucketSeries, from_us: i64, until_us: i64, end_
     }
     let before = |at_us: i64| {
         let (start_us, index) = (floor(at_us, width_us), index_of(at_us, width_us));
+        if at_us == start_us {
+            return Bucket::default();
+        }
         let length_us = width_us.min(end_us.abs_diff(start_us));
         let bucket = sum(series, index, index);
         zip(bucket, bucket, |count, _| scaled(count, at_us.abs_diff(start_us), length_us))

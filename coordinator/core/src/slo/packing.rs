@@ -1,7 +1,9 @@
 //! Packs the old buckets of a fed ledger, which hardly ever change, into a quarter of their memory.
 //!
 //! A packed bucket is five varints: the distance from the index before it, its time without data,
-//! and `good`, `bad` and `missed`. A writer of old buckets calls `unpack` first.
+//! and `good`, `bad` and `missed`. The first one is a summary with the last index and all sums, so
+//! that a budget needs to read only the buckets before its window. A writer of old buckets calls
+//! `unpack` first.
 
 use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
@@ -16,20 +18,43 @@ pub fn all(series: &BucketSeries) -> impl Iterator<Item = Bucket> {
     since(series, 0)
 }
 
+fn decode(bytes: &mut &[u8], index_before: u64, width_us: u64) -> Option<Bucket> {
+    if bytes.is_empty() {
+        return None;
+    }
+    let mut next = || decode_varint(bytes).ok();
+    let index = next()?.wrapping_add(index_before);
+    let planned = width_us.wrapping_sub(next()?);
+    Some(Bucket { index, planned, good: next()?, bad: next()?, missed: next()? })
+}
+
+fn encode(bytes: &mut Vec<u8>, bucket: Bucket, index_before: u64, width_us: u64) {
+    let Bucket { index, planned, good, bad, missed } = bucket;
+    for number in
+        [index.wrapping_sub(index_before), width_us.wrapping_sub(planned), good, bad, missed]
+    {
+        encode_varint(number, bytes);
+    }
+}
+
+/// The sums of the packed buckets, with the index of the last one.
+pub(super) fn summary(series: &BucketSeries) -> Option<Bucket> {
+    decode(&mut &series.packed[..], 0, series.width_us)
+}
+
 /// The buckets of a series from the index `first` on.
 pub(super) fn since(series: &BucketSeries, first: u64) -> impl Iterator<Item = Bucket> {
-    let start = series.buckets.partition_point(|bucket| bucket.index < first);
-    let mut bytes = if start == 0 { &series.packed[..] } else { &[] };
+    let mut bytes = &series.packed[..];
+    if decode(&mut bytes, 0, series.width_us).is_some_and(|summary| summary.index < first) {
+        bytes = &[];
+    }
     let mut index = 0;
     let packed = std::iter::from_fn(move || {
-        if bytes.is_empty() {
-            return None;
-        }
-        let mut next = || decode_varint(&mut bytes).ok();
-        index = next()?.wrapping_add(index);
-        let planned = series.width_us.wrapping_sub(next()?);
-        Some(Bucket { index, planned, good: next()?, bad: next()?, missed: next()? })
+        let bucket = decode(&mut bytes, index, series.width_us)?;
+        index = bucket.index;
+        Some(bucket)
     });
+    let start = series.buckets.partition_point(|bucket| bucket.index < first);
     let loose = series.buckets[start..].iter().copied();
     packed.skip_while(move |bucket| bucket.index < first).chain(loose)
 }
@@ -54,13 +79,19 @@ pub(super) fn pack(ledger: &mut LedgerRecord) {
         let loose = LOOSE.iter().find(|(width_us, _)| *width_us == series.width_us);
         let count = loose.map_or(0, |(_, loose)| series.buckets.len().saturating_sub(*loose));
         let mut bytes = Vec::new();
+        let old = &series.buckets[..count];
+        let summary = old.iter().copied().reduce(|sum, bucket| Bucket {
+            index: bucket.index,
+            planned: sum.planned.saturating_add(bucket.planned),
+            good: sum.good.saturating_add(bucket.good),
+            bad: sum.bad.saturating_add(bucket.bad),
+            missed: sum.missed.saturating_add(bucket.missed),
+        });
+        summary.into_iter().for_each(|summary| encode(&mut bytes, summary, 0, series.width_us));
         let mut before = 0;
-        for &Bucket { index, planned, good, bad, missed } in &series.buckets[..count] {
-            let lacking_us = series.width_us.wrapping_sub(planned);
-            for number in [index.wrapping_sub(before), lacking_us, good, bad, missed] {
-                encode_varint(number, &mut bytes);
-            }
-            before = index;
+        for bucket in old {
+            encode(&mut bytes, *bucket, before, series.width_us);
+            before = bucket.index;
         }
         // An allocator may keep the whole block of a vector that shrinks, so both are copied.
         series.packed = bytes.as_slice().to_vec();
