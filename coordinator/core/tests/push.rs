@@ -418,3 +418,22 @@ fn cron_times_are_planned_again_as_dates_after_a_step_back() {
     plan(&mut world, &[-3_300], "");
     assert_eq!(deadline(&world), Some(START + 320 * S));
 }
+
+#[test]
+fn regular_pauses_do_not_hide_a_dead_job() {
+    // The report is due in no pause, or in each.
+    for (pause_s, between_s) in [(5, 40), (70, 30)] {
+        let mut world = world(1, every_minute());
+        for name in ["first", "second"] {
+            let pause = MaintenanceSpec {
+                names: vec!["job".to_owned()],
+                pause_probing: true,
+                duration_us: (pause_s * S) as u64,
+                ..MaintenanceSpec::default()
+            };
+            world.put(vec![resource("Maintenance", name, Spec::Maintenance(pause))]);
+            world.pass((pause_s + between_s) * S);
+        }
+        assert_eq!(pages(&world), 1, "pauses of {pause_s} s");
+    }
+}

@@ -39,12 +39,11 @@ const REPORT_IDS_KEPT: usize = 32;
 /// Starts or stops waiting for reports, after a check has changed, was removed, or is paused by a
 /// maintenance. A new schedule counts from now.
 pub(crate) fn follow_check(state: &mut State, check: &str) {
-    let found = state.checks.get(check).and_then(|record| Some((record, spec_of(record)?)));
-    let Some((record, spec)) = found else {
+    let Some(spec) = state.checks.get(check).and_then(spec_of) else {
         state.push_checks.remove(check);
         return;
     };
-    if maintenance::pause_of(state, &record.namespace, &record.probe).is_some() {
+    if is_paused(state, check) {
         state.push_checks.remove(check);
         closing::end_all(state, check);
         votes::drop_unassigned(state, check);
@@ -60,6 +59,21 @@ pub(crate) fn follow_check(state: &mut State, check: &str) {
     record.spec = Some(spec.clone());
     store(state, record);
     runs::open(state, check);
+}
+
+/// Whether a maintenance excuses the next report of a job. A pause begins the schedule anew, so
+/// regular pauses would hide a dead job if they excused more.
+fn is_paused(state: &State, check: &str) -> bool {
+    let Some(check) = state.checks.get(check) else { return false };
+    let Some(window) = maintenance::pause_of(state, &check.namespace, &check.probe) else {
+        return false;
+    };
+    let Some(job) = state.push_checks.get(&check.check) else { return true };
+    let is_due = expected_us(job).is_none_or(|at| (window.start_us..window.end_us).contains(&at));
+    let is_silent_since_pause = job.last_report_us == 0
+        && job.settled_us > check.created_at_us
+        && job.spec.as_ref().is_some_and(|spec| spec.every_us != 0);
+    is_due && !is_silent_since_pause || !state.follows(Rule::PauseExcusesDueReports)
 }
 
 fn listening(state: &State) -> Listening {
@@ -177,7 +191,11 @@ pub(crate) fn apply_deadlines(state: &mut State, before: i64) {
     }
     let overdue = state.push_checks.iter().filter(|r| deadline_us(r).is_some_and(|at| at <= now));
     for record in overdue.take(OVERDUE_PER_COMMAND).cloned().collect::<Vec<_>>() {
-        count_silence(state, record);
+        if state.follows(Rule::PauseExcusesDueReports) && is_paused(state, &record.check) {
+            follow_check(state, &record.check);
+        } else {
+            count_silence(state, record);
+        }
     }
     let next_us = state.push_checks.iter().filter_map(deadline_us).min().unwrap_or(i64::MAX);
     state.meta_mut().listening.get_or_insert_default().deadlines_from_us = next_us;
