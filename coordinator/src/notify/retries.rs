@@ -61,7 +61,13 @@ pub(super) fn refresh(
     now_us: i64,
 ) -> Option<i64> {
     let resolved_at = episode.resolved_at_us;
-    let wait = if accepted.partial_error.is_some() { RETRY_REPLICA_US } else { RESEND_US };
+    // Alertmanager ignores an end that is even a moment ahead of its clock.
+    let has_just_ended = resolved_at != 0 && now_us - resolved_at < RETRY_REPLICA_US;
+    let wait = if accepted.partial_error.is_some() || has_just_ended {
+        RETRY_REPLICA_US
+    } else {
+        RESEND_US
+    };
     (habits.needs_refresh && (resolved_at == 0 || now_us < resolved_at + RESEND_RESOLVED_FOR_US))
         .then_some(now_us + wait)
 }
