@@ -20,6 +20,8 @@ const STATE_AGE_MAX_SECONDS: f64 = 60.0;
 const COVERED_PPM_MIN: u64 = 100_000;
 /// With less than this, the budget says how much data it has.
 const COVERED_PPM_FULL: u64 = 950_000;
+/// With a longer delay of its source, the budget says how old its data is.
+const USUAL_DELAY_SECONDS_MAX: f64 = 90.0;
 
 pub(super) fn show(value: &Value, min_left_ppm: Option<u32>, format: Format) -> Outcome {
     let answer: Answer<List<BudgetUse>> = parse(value)?;
@@ -87,7 +89,9 @@ fn lines(Object { metadata, status, .. }: &Object<BudgetUse>) -> Vec<Line> {
         window(slo),
         percent::exact(u64::try_from(slo.budget.left_ppm).unwrap_or(0)),
     ))];
-    let notes = [data_note(slo), warning(slo), short_data(slo, COVERED_PPM_FULL)];
+    let delay = slo.delay_seconds.filter(|seconds| *seconds > USUAL_DELAY_SECONDS_MAX);
+    let delay = delay.map(|seconds| format!("the data is about {} old", duration(seconds)));
+    let notes = [data_note(slo), delay, warning(slo), short_data(slo, COVERED_PPM_FULL)];
     lines.extend(notes.into_iter().flatten().map(|note| Line::from(note).indented()));
     let is_shown = |part: &&BudgetPart| part.bad.is_none_or(|bad| bad > 0.0);
     let parts: Vec<_> = status.parts.iter().filter(is_shown).collect();

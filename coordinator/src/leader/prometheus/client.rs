@@ -33,7 +33,7 @@ pub(crate) enum Purpose {
 }
 
 impl Purpose {
-    /// How many reads can run for one server and namespace. A read sends one query at a time.
+    /// How many reads can run for one server and namespace. Each has up to four open queries.
     const fn per_server_max(self) -> usize {
         match self {
             Purpose::Present => 8,

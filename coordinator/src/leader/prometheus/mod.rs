@@ -9,6 +9,7 @@ mod answer;
 mod cells;
 pub(crate) mod client;
 mod counters;
+mod earlier;
 pub(crate) mod feeder;
 mod grid;
 mod groups;

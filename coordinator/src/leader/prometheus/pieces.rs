@@ -6,10 +6,11 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
+use std::time::Duration;
 
 use probity_core::slo::LATE_US_MAX;
 use probity_core::slo::feed::COARSE_STEP_US;
-use probity_proto::times::{DAY_US, HOUR_US, SECOND_US};
+use probity_proto::times::{HOUR_US, SECOND_US};
 use probity_proto::v1::Counting;
 use probity_resources::promql::{Counter, Selector};
 
@@ -17,6 +18,7 @@ use super::answer::{Failure, FailureKind, Found, Series};
 use super::cells::{self, Meaning};
 use super::client::Client;
 use super::counters::{self, Growth, LOOKBACK_US, Rules};
+use super::earlier::{self, thinned};
 use super::grid::{Grid, floor};
 use super::groups::{self, Group, SharedRoster};
 use super::plan::{Input, Objective, Plan};
@@ -29,12 +31,8 @@ pub(super) const COARSE_US: i64 = COARSE_STEP_US as i64;
 const STEPS_MAX: i64 = 7_200;
 /// The longest range whose raw samples are asked for at once.
 const RAW_US_MAX: i64 = 6 * HOUR_US;
-/// How far back the earlier samples of a series that appears are searched.
-const MEMORY_US: i64 = DAY_US;
-/// If that search is over a limit, it is made in parts of this length.
-const MEMORY_PART_US: i64 = 3 * HOUR_US;
-/// That search is narrowed to the instances concerned, unless there are more of them.
-const INSTANCES_MAX: usize = 32;
+/// How long a read of the present searches for the earlier samples of new series.
+const SEARCH_PATIENCE: Duration = Duration::from_secs(22);
 
 /// What the answers of a read have shown besides their counts.
 #[derive(Debug, Default)]
@@ -171,25 +169,28 @@ impl Reader<'_> {
         if by.is_empty() { vec![None] } else { self.roster.lock().assign(by, found, traffic) }
     }
 
-    /// Reads the samples of counters. With coarse steps, it reads the last one of each step.
+    /// Reads the samples of a counter. With coarse steps, it reads the last one of each step.
+    async fn samples_of(&self, input: &Input<Counter>, grid: Grid) -> Result<Found, Failure> {
+        match &input.what {
+            Counter::Computed(expression) => self.over(input, expression, grid).await,
+            Counter::Stored(selector) if grid.step_us == COARSE_US => {
+                self.over(input, &thinned(selector, COARSE_US), grid).await
+            }
+            Counter::Stored(selector) => {
+                let seconds = (grid.until_us - grid.from_us) / SECOND_US;
+                self.at(input, &format!("{selector}[{seconds}s]"), grid.until_us).await
+            }
+        }
+    }
+
+    /// Good events are read after their total, so that a scrape between the two adds no bad ones.
     async fn samples(
         &mut self,
         inputs: &[Input<Counter>],
         grid: Grid,
     ) -> Result<Vec<Vec<Series>>, Failure> {
-        let mut answers = Vec::new();
-        for input in inputs {
-            answers.push(match &input.what {
-                Counter::Computed(expression) => self.over(input, expression, grid).await?,
-                Counter::Stored(selector) if grid.step_us == COARSE_US => {
-                    self.over(input, &thinned(selector, COARSE_US), grid).await?
-                }
-                Counter::Stored(selector) => {
-                    let seconds = (grid.until_us - grid.from_us) / SECOND_US;
-                    self.at(input, &format!("{selector}[{seconds}s]"), grid.until_us).await?
-                }
-            });
-        }
+        let queries = inputs.iter().map(|input| self.samples_of(input, grid)).collect();
+        let answers = run_all(queries, self.counting != Counting::Bad).await?;
         let can_pair = self.can_pair(inputs);
         let found = self.take_all(inputs, answers, can_pair)?;
         let ends = found.iter().flatten().map(Series::last_us);
@@ -303,35 +304,28 @@ impl Reader<'_> {
         if instances.is_empty() {
             return Ok(true);
         }
-        // Query frontends move a range that is not aligned to its step.
-        let aligned_us = floor(until_us, COARSE_US);
-        let before =
-            Grid { from_us: aligned_us - MEMORY_US, until_us: aligned_us, step_us: COARSE_US };
-        // No shorter piece makes these queries smaller, so they must not stop the reading for good.
-        let fits = |answer: &Result<Found, Failure>| {
-            !answer.as_ref().is_err_and(|f| f.kind == FailureKind::TooLarge)
-        };
-        for (input, series) in inputs.iter().zip(found) {
-            let query = |length_us| earlier(&input.what, &instances, length_us);
-            let mut answers = Vec::new();
-            if aligned_us < until_us {
-                answers.push(self.at(input, &query(until_us - aligned_us), until_us).await);
-            }
-            answers.push(self.over(input, &query(COARSE_US), before).await);
-            if !answers.iter().all(fits) {
-                answers.clear();
-                for back_us in (0..MEMORY_US).step_by(MEMORY_PART_US as usize) {
-                    if answers.iter().all(Result::is_ok) {
-                        answers
-                            .push(self.at(input, &query(MEMORY_PART_US), until_us - back_us).await);
-                    }
-                }
-            }
-            if !answers.iter().all(fits) {
+        let mut searches = Vec::new();
+        for input in inputs {
+            let server = self.client.open(&self.objective.namespace, &input.source).await?;
+            searches.push(earlier::search(server, &input.what, &instances, until_us));
+        }
+        // An alert must not wait for the search. A partial range is read again later.
+        let is_urgent = self.present_us.is_some() && self.objective.is_upgraded && !self.is_apart();
+        let patience = if is_urgent { SEARCH_PATIENCE } else { Duration::MAX };
+        let all = tokio::time::timeout(patience, run_all(searches, false)).await;
+        let all = match all.unwrap_or_else(|_| Err("no answer in time".to_owned().into())) {
+            // No shorter piece makes the search smaller, so it must not stop the reading for good.
+            Err(failure) if failure.kind == FailureKind::TooLarge => return Ok(false),
+            Err(failure) if is_urgent => {
+                self.remarks.partial =
+                    format!("the past of a new series is not known: {}", failure.text);
                 return Ok(false);
             }
+            all => all?,
+        };
+        for (series, answers) in found.iter_mut().zip(all) {
             for answer in answers {
-                counters::prepend(series, mending::clean(self.take(answer?)));
+                counters::prepend(series, mending::clean(self.take(answer)));
             }
         }
         Ok(true)
@@ -374,10 +368,8 @@ impl Reader<'_> {
 
     /// Counts events by multiplying rates with the length of the step.
     async fn integrate(&mut self, inputs: &[Input<String>], grid: Grid) -> Result<Piece, Failure> {
-        let mut answers = Vec::new();
-        for input in inputs {
-            answers.push(self.over(input, &input.what, grid).await?);
-        }
+        let queries = inputs.iter().map(|input| self.over(input, &input.what, grid)).collect();
+        let answers = run_all(queries, self.counting != Counting::Bad).await?;
         let mut found = self.take_all(inputs, answers, false)?;
         if self.is_apart() && self.is_partial() {
             return Err(format!("good events may be missing: {}", self.remarks.partial).into());
@@ -457,21 +449,22 @@ fn traffic(series: &Series, grid: Grid) -> f64 {
     grown.sum::<f64>() + f64::from(is_new)
 }
 
-fn thinned(selector: &Selector, step_us: i64) -> String {
-    format!("last_over_time({selector}[{}s])", step_us / SECOND_US)
-}
-
-/// Like `thinned`, for any counter, and for at least the series of these instances.
-fn earlier(counter: &Counter, instances: &BTreeSet<String>, step_us: i64) -> String {
-    match counter {
-        Counter::Computed(expression) => {
-            format!("last_over_time(({expression})[{}s:1m])", step_us / SECOND_US)
-        }
-        Counter::Stored(selector) if instances.len() > INSTANCES_MAX => thinned(selector, step_us),
-        Counter::Stored(selector) => {
-            thinned(&selector.with_any("instance", instances.iter().map(String::as_str)), step_us)
+/// Runs queries two at a time, so that a slow source delays an alert less. With `in_order`, each
+/// waits for the one before.
+async fn run_all<T>(
+    queries: Vec<impl Future<Output = Result<T, Failure>>>,
+    in_order: bool,
+) -> Result<Vec<T>, Failure> {
+    let mut answers = Vec::new();
+    let mut queries = queries.into_iter();
+    while let Some(first) = queries.next() {
+        if !in_order && let Some(second) = queries.next() {
+            answers.extend(<[T; 2]>::from(tokio::try_join!(first, second)?));
+        } else {
+            answers.push(first.await?);
         }
     }
+    Ok(answers)
 }
 
 /// The values of a series, each with the index of its step.

@@ -202,6 +202,11 @@ async fn describe(
     }
     if data_end_us.is_none_or(|end_us| grid.until_us - end_us > LATE_US_MAX) {
         counts.error.clone_from(&piece.missing);
+        if newest.is_some() && !counts.error.is_empty() {
+            let minutes = LATE_US_MAX / MINUTE_US;
+            counts.error +=
+                &format!(" for over {minutes} min: its samples are late, or have ended");
+        }
     }
     let queries = objective.queries()?;
     if let [(_, bad), (_, total)] = &queries[..]

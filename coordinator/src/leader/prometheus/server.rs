@@ -32,8 +32,9 @@ const RETRIES: [Duration; 3] =
     [Duration::from_millis(50), Duration::from_millis(250), Duration::from_secs(1)];
 /// Limit for the pause that a server can ask for. It ends before the SLOs are blind.
 const PAUSE_MAX: Duration = Duration::from_secs(120);
-/// A query waits for the end of a pause that is shorter than this. Otherwise it fails.
-const PAUSE_AWAITED_MAX: Duration = Duration::from_secs(5);
+/// A query waits for the end of a pause that is shorter than this, so that its read keeps the other
+/// answers. Otherwise it fails.
+const PAUSE_AWAITED_MAX: Duration = Duration::from_secs(60);
 
 /// What is known about the servers for longer than they are open.
 #[derive(Clone, Default)]
@@ -189,14 +190,17 @@ impl Server {
     }
 
     async fn fetch(&self, request: &Request) -> Result<Found, Failure> {
-        let began = Instant::now();
-        let mut sent = self.prepare(request).await?.send().await;
+        let mut post = self.prepare(request).await?;
+        let mut began = Instant::now();
+        let mut sent = post.send().await;
         for wait in RETRIES {
             if !self.note_failure(&sent).await || began.elapsed() > SERVER_TIMEOUT / 2 {
                 break;
             }
             tokio::time::sleep(wait).await;
-            sent = self.prepare(request).await?.send().await;
+            post = self.prepare(request).await?;
+            began = Instant::now();
+            sent = post.send().await;
         }
         self.note_failure(&sent).await;
         let describe = |error: reqwest::Error| {
