@@ -156,9 +156,10 @@ pub(crate) fn horizon(
     let height = ROW * bars.len();
     let offset_s = i64::from(now.local(now.at).offset().seconds());
     let first_hour = ((start + offset_s) / (2 * HOUR_S) + 1) * 2 * HOUR_S - offset_s;
-    // A label for every second hour, except one that would collide with "now".
+    // A label for every second hour, except one that would collide with "now" or the edge.
     let hours = (0..6).map(|i| first_hour + i * 2 * HOUR_S);
-    let hours = hours.filter(|at| *at < now.at.as_second() - HOUR_S * 3 / 2);
+    let hours =
+        hours.filter(|at| (start + HOUR_S / 2..now.at.as_second() - HOUR_S * 3 / 2).contains(at));
     let names: Vec<&str> = bars.iter().map(|bar| bar.name.as_str()).collect();
     let period = match watched_since.as_second() > start {
         true => format!("Since {}", now.format(watched_since, "%R")),
