@@ -66,7 +66,7 @@ pub(super) fn follow(state: &mut State, key: &str, judged: &Judged<'_>) {
     } else if alert.state() == AlertState::Firing
         && judged.short.burn_milli.min(judged.long.burn_milli) >= judged.rule.burn_rate_milli
         && !bugs::is_active(Bug::BurnNeverRenewed)
-        && let Some(untold) = untold(state, episode, judged)
+        && let Some(untold) = untold(state, alert, episode, judged)
     {
         renew(state, alert.clone(), judged, untold);
     }
@@ -83,8 +83,14 @@ fn is_calm(state: &State, episode: &EpisodeRecord, judged: &Judged<'_>) -> bool 
         && alert.is_none_or(|alert| alert.short_burn_milli < fastest.burn_rate_milli)
 }
 
-/// Returns the failures that an episode has not told of, if they alone would fire its rule.
-fn untold(state: &State, episode: &EpisodeRecord, judged: &Judged<'_>) -> Option<Untold> {
+/// Returns the failures that an episode has not told of, if they alone would fire its rule, or
+/// have made it fire again after the outage was over.
+fn untold(
+    state: &State,
+    alert: &AlertRecord,
+    episode: &EpisodeRecord,
+    judged: &Judged<'_>,
+) -> Option<Untold> {
     let newest = episode.outage?;
     let ledger = state.ledgers.get(&path_key([&episode.namespace, &episode.slo]))?;
     let acknowledged_us = course::acknowledged_until_us(episode);
@@ -107,7 +113,8 @@ fn untold(state: &State, episode: &EpisodeRecord, judged: &Judged<'_>) -> Option
     };
     let from_us = told_us.max(state.now() - judged.rule.long_us as i64);
     let counted: u64 = periods.iter().filter(|p| p.first_us > from_us).map(|p| p.bad).sum();
-    let fires = judged.spec.parts.is_empty() && counted >= judged.bad_needed()
+    let fires = episode.over_since().is_some_and(|over_us| alert.since_us > over_us)
+        || judged.spec.parts.is_empty() && counted >= judged.bad_needed()
         || rate_since_milli(state, ledger, judged.spec, judged.rule, from_us)
             >= judged.rule.burn_rate_milli;
     let onset_us = periods.last()?.first_us;
