@@ -33,6 +33,11 @@ containerd = {snapshotter = "native"}
 cni = {bin_dir = "/usr/lib/cni", conf_dir = "$PWD/cni"}
 END
 containerd --config containerd.toml &
+# The socket exists a moment before it listens, and ctr gives up at a refusal.
+for _ in $(seq 100); do
+    ctr --address socket version >/dev/null && break
+    sleep 0.1
+done
 ctr --address socket --connect-timeout 60s -n k8s.io images import --snapshotter native image.tar
 echo "the image is imported"
 wait
