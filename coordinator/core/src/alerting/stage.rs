@@ -1,7 +1,7 @@
 //! The life of one notification: its stages, and the transitions between them.
 //!
 //! A row stores its stage as flags, which stored data and the members of the last release share.
-//! The outbox and the groups read it through [`Stage::of`], and change it through [`Transition`].
+//! The outbox and the groups read it through [`Stage::of`], and change it through `Transition`.
 //! Attempts and their errors belong to `undelivered.rs`.
 
 use probity_proto::v1::*;
