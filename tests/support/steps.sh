@@ -14,17 +14,25 @@ lane_logs=()
 
 # step NAME COMMAND...: runs the command, and records its time and its result.
 step() {
-    local began=$SECONDS status result=ok
+    local began=$SECONDS status result=ok log copy
+    log=$(mktemp -p "$PROBITY_STEPS")
     printf '\n== %s\n' "$1"
+    exec {copy}> >(tee "$log")
     # `COMMAND || ...` would switch off `set -e` inside a function.
     set +e
     (
         set -e
         "${@:2}"
-    )
+    ) >&"$copy" 2>&1 {copy}>&-
     status=$?
     set -e
-    [ "$status" = 0 ] || result=FAILED
+    exec {copy}>&-
+    # A process that the step has left behind can keep its output open.
+    timeout 2 tail --pid $! --sleep-interval 0.05 --follow /dev/null 2>/dev/null || true
+    if [ "$status" != 0 ]; then
+        result=FAILED
+        printf '\n== The end of %s\n%s\n' "$1" "$(tail -n 40 "$log")" >>"$PROBITY_STEPS/failures"
+    fi
     printf '%5d s  %-6s  %s\n' $((SECONDS - began)) "$result" "$1" | tee -a "$PROBITY_STEPS/steps"
 }
 
@@ -59,6 +67,8 @@ join_lanes() {
 
 finish() {
     local status=$?
+    # CI services often show only the end of a long log.
+    [ ! -e "$PROBITY_STEPS/failures" ] || cat "$PROBITY_STEPS/failures"
     printf '\n== Summary (some steps run side by side)\n'
     cat "$PROBITY_STEPS/steps"
     printf '%5d s  in all\n\n' "$SECONDS"
