@@ -372,10 +372,6 @@ impl Checks {
         })
     }
 
-    pub(crate) fn ran(&mut self, life: (usize, u64), assignment: u64, n: u64) -> Option<String> {
-        self.rows.ran(life, assignment, n)
-    }
-
     pub(crate) fn sent(&mut self, rows: &[ReportRow]) {
         self.rows.sent(rows);
     }

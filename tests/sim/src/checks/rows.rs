@@ -27,18 +27,21 @@ pub(crate) struct Rows {
 }
 
 impl Rows {
-    /// Records that prober `p` has run slot `n` of an assignment. Returns an error message if the
+    /// Records that prober `p` starts slot `n` of an assignment. Returns an error message if the
     /// same process has already run that slot. `life` identifies the process, so a repeat after a
     /// restart is not reported.
-    pub(crate) fn ran(
+    pub(crate) fn started(
         &mut self,
         (p, life): (usize, u64),
         assignment: u64,
         n: u64,
     ) -> Option<String> {
-        self.ran.insert((assignment, n));
         let fresh = self.ran_in_life.insert((p, life, assignment, n));
         (!fresh).then(|| format!("prober {p} ran slot {n} of assignment {assignment} twice"))
+    }
+
+    pub(crate) fn ran(&mut self, assignment: u64, n: u64) {
+        self.ran.insert((assignment, n));
     }
 
     /// A prober has left slots that were in the future. It runs them again when their time comes.

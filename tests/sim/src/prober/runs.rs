@@ -26,6 +26,9 @@ impl World {
             ..RunDone::default()
         };
         let life = prober.life;
+        if let Some(broken) = self.checks.rows.started((p, life), slot.assignment, slot.n) {
+            return self.violate("R1", broken);
+        }
         self.after(
             wait as u64 + took,
             Event::Ran { p, life, assignment: slot.assignment, n: slot.n, run: Box::new(run) },
@@ -45,9 +48,7 @@ impl World {
         }
         let cluster = self.probers[p].cluster_us(self.now);
         self.counts.add("probe runs");
-        if let Some(broken) = self.checks.ran((p, life), assignment, n) {
-            return self.violate("R1", broken);
-        }
+        self.checks.rows.ran(assignment, n);
         let Some(process) = &mut self.probers[p].process else { return };
         process.session.on_run_done(assignment, n, run, cluster);
         self.prober_turn(p);
