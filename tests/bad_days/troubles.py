@@ -105,14 +105,20 @@ def clocks_ahead_of_alertmanager(day):
     return clocks_wrong(day, 3600)
 
 
-def quorum_lost_during_outage(day):
+def quorum_lost_during_outage(day, *, is_announced=False):
     """Alertmanager resolves an alert that nobody has repeated for five minutes."""
     day.begin()
     said = day.fail_until_paged(DOWN)
+    if is_announced:
+        day.must("cluster", "announce-stop", "--for", "1h")
     day.stop(signal.SIGKILL, day.leader(), day.followers()[0])
     time.sleep(320)
     require_equal("the resolves", day.paged("resolved"), [])
     return said
+
+
+def stop_during_outage(day):
+    return quorum_lost_during_outage(day, is_announced=True)
 
 
 def skew_and_death(day):
@@ -175,6 +181,7 @@ def quiet_hour(day):
 
 TROUBLES = [
     quorum_lost_during_outage,
+    stop_during_outage,
     members_overrun_stop,
     probers_overrun_stop,
     outage_during_announced_stop,
