@@ -37,7 +37,7 @@ pub(crate) enum AlertCommand {
     /// Hold back the notifications of some alerts for a while
     ///
     /// Receivers that already know of an alert still get its "resolved" notification. When the
-    /// silence ends, receivers are notified of the alerts that are still firing
+    /// silence ends, receivers are notified of the problems that still exist
     #[command(
         after_help = "Examples:\n  probity alert silence checkout/page-1h --for 2h --reason \
             'database upgrade'\n  probity alert silence checkout --for 30m            all alerts \

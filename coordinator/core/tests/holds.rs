@@ -344,7 +344,10 @@ fn maintained(until: i64) -> Alerting {
 #[test]
 fn maintenance_that_went_well_pages_nobody() {
     let mut alerting = maintained(32);
-    assert_eq!(alerting.holds_of("page"), ["a past maintenance, unless the service fails again"]);
+    assert_eq!(
+        alerting.holds_of("page"),
+        ["a past maintenance or silence, unless the service fails again"]
+    );
 
     alerting.run(120, Reason::Good);
 

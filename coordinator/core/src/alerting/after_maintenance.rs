@@ -1,4 +1,4 @@
-//! Decides whether a notification that a maintenance held back is still needed afterwards.
+//! Decides whether a notification that a maintenance or a silence held back is still needed.
 //!
 //! A burn alert goes on firing for minutes after the last bad run. So a maintenance that went well
 //! would page when it ends. Instead, the notification waits until the service fails again.
@@ -14,7 +14,7 @@ use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use super::{AlertSource, HasSource, dependents, outbox};
+use super::{AlertSource, HasSource, dependents, outbox, silences};
 use crate::checks::{self, assign, verdict};
 use crate::slo::{bad_runs, fault_periods};
 use crate::state::{Rule, State};
@@ -27,8 +27,11 @@ pub(super) fn update_mark(state: &mut State, id: &str) {
     else {
         return;
     };
+    let is_silenced = state.follows(Rule::IncidentIsOutage)
+        && silences::matching(state, episode).next().is_some();
     let is_marked = match dependents::hold(state, episode) {
         Some(_) => outbox::is_held(state, id),
+        None if is_silenced => outbox::is_held(state, id),
         None if bugs::is_active(Bug::HeldPageAlwaysSent) => false,
         None => {
             let is_new = episode.fired_at_us == state.now() && episode.routed_at_us == 0;

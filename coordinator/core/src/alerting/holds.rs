@@ -15,9 +15,11 @@ use std::fmt;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
-use super::{after_maintenance, dependents, outbox, rehearsals, silences, stop};
+use super::{
+    AlertSource, HasSource, after_maintenance, dependents, outbox, rehearsals, silences, stop,
+};
 use crate::maintenance;
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::Key;
 
 /// Why notifications are held back.
@@ -32,7 +34,7 @@ pub enum Hold {
         /// When its window ends.
         until_us: i64,
     },
-    /// A maintenance has ended, and the service does not fail now.
+    /// A maintenance or a silence has ended, and the service does not fail now.
     AfterMaintenance,
     /// The game day with this name has caused the alert, and suppresses its notifications.
     GameDay(String),
@@ -79,7 +81,7 @@ impl fmt::Display for Hold {
             }
             Hold::Maintenance { name, reason, .. } => write!(f, "maintenance {name}: {reason}"),
             Hold::AfterMaintenance => {
-                f.write_str("a past maintenance, unless the service fails again")
+                f.write_str("a past maintenance or silence, unless the service fails again")
             }
             Hold::Silence { id, actor, reason, .. } if reason.is_empty() => {
                 write!(f, "silence {id} of {actor}")
@@ -158,11 +160,12 @@ fn maintenance_hold(window: &MaintenanceWindowRecord) -> Hold {
 pub fn of_episode(state: &State, episode: &EpisodeRecord) -> Vec<Hold> {
     let mut holds: Vec<Hold> =
         dependents::hold(state, episode).map(maintenance_hold).into_iter().collect();
-    if holds.is_empty() && episode.held_by_maintenance {
+    let silences: Vec<Hold> = silences::matching(state, episode).map(silence).collect();
+    if holds.is_empty() && silences.is_empty() && episode.held_by_maintenance {
         holds.push(Hold::AfterMaintenance);
     }
     holds.extend(rehearsals::suppressed_by(episode).cloned().map(Hold::GameDay));
-    holds.extend(silences::matching(state, episode).map(silence));
+    holds.extend(silences);
     holds.extend(stop::holds_until_us(state, episode).map(|until_us| Hold::Stop { until_us }));
     holds.extend(page(state, episode));
     holds
@@ -238,7 +241,10 @@ fn is_urgent(episode: &EpisodeRecord) -> bool {
 /// - An urgent alert is firing for the same SLO or probe target, and not for an earlier outage.
 /// - A receiver has accepted the urgent alert, or probably will soon.
 fn page(state: &State, episode: &EpisodeRecord) -> Option<Hold> {
-    if is_urgent(episode) {
+    // The alerts about one coordinator are about unrelated problems.
+    let is_apart =
+        matches!(episode.source(), AlertSource::Member(_)) && state.follows(Rule::IncidentIsOutage);
+    if is_urgent(episode) || is_apart {
         return None;
     }
     let prefix = key::prefix(&[&episode.namespace, &episode.slo]);

@@ -14,6 +14,7 @@ use crate::alerting::course::{self, Course, TOGETHER_US};
 use crate::alerting::labels::Labels;
 use crate::alerting::routes::BY_OUTAGE;
 use crate::alerting::routing::timers::Timers;
+use crate::alerting::silences;
 use crate::state::State;
 use crate::table::{Key, Record};
 
@@ -24,6 +25,8 @@ struct Group<'a> {
     opened_at_us: i64,
     /// Whether a person has acknowledged or closed any of its alerts.
     is_touched: bool,
+    /// Whether a person has silenced any of its alerts, and so no longer looks at it.
+    is_silenced: bool,
     incidents: BTreeSet<u64>,
     /// What its open alerts are about.
     subjects: BTreeSet<Subject<'a>>,
@@ -50,9 +53,11 @@ impl<'a> Told<'a> {
                 sample: member,
                 opened_at_us: i64::MAX,
                 is_touched: false,
+                is_silenced: false,
                 incidents: BTreeSet::new(),
                 subjects: BTreeSet::new(),
             });
+            group.is_silenced |= silences::matching(state, member.episode).next().is_some();
             group.incidents.insert(member.incident());
             group.subjects.insert(member.subject(state));
             if member.row.delivered_revision != 0 {
@@ -106,7 +111,7 @@ impl<'a> Told<'a> {
             let is_same_news = new.episode.onset() <= group.opened_at_us + TOGETHER_US
                 || group.subjects.contains(&subject) && !course::has_spread(new.episode);
             is_related
-                && (is_same_news && self.fits(group.sample, new)
+                && (is_same_news && !group.is_silenced && self.fits(group.sample, new)
                     || bugs::is_active(Bug::OldKeyTakesAll))
         })
     }
