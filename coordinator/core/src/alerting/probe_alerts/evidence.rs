@@ -87,7 +87,11 @@ fn failing_since_us(state: &State, check: &str) -> i64 {
         .collect();
     first_failures.sort_unstable();
     let quorum = verdict::rule(state, check).quorum as usize;
-    let failed = first_failures.get(quorum - 1).or(first_failures.last()).copied();
+    let mut failed = first_failures.get(quorum - 1).or(first_failures.last()).copied();
+    if failed.is_none() && state.follows(Rule::IncidentIsOutage) {
+        // The probers that saw the failure have handed the check over.
+        failed = state.checks.get(check).map(|c| c.failing_since_us).filter(|at| *at != 0);
+    }
     failed.unwrap_or(state.now()).min(state.now())
 }
 
