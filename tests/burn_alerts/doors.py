@@ -2,6 +2,7 @@
 
 The first part of a path chooses the door. `flaky` fails one query in four, and `partial` adds the
 warning of Thanos. `strict` has the demands of a managed service, and notes each breach.
+`forgetful` begins after three minutes to give one empty answer in four, without a warning.
 """
 
 import gzip
@@ -27,6 +28,7 @@ class Doors(ThreadingHTTPServer):
         self.random = random.Random(0)
         self.is_partial = True
         self.tokens = 0
+        self.forgets_from = time.time() + 180
         # The query that was told to wait, and until when.
         self.pause = None
         self.breaches = set()
@@ -83,6 +85,8 @@ class Handler(BaseHTTPRequestHandler):
             self.answer_strictly(url, body)
         elif door == "flaky" and doors.random.random() < 0.25:
             self.answer(503, b"try again")
+        elif door == "forgetful" and time.time() > doors.forgets_from and doors.random.random() < 0.25:
+            self.answer(200, b'{"status":"success","data":{"resultType":"matrix","result":[]}}')
         elif door == "partial" and doors.is_partial:
             self.answer(200, b'{"warnings":["a store is down"],' + fetch(url, body)[1:])
         else:

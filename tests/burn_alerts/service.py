@@ -60,12 +60,19 @@ class Service:
         self.per_tick = rng.choice([0.05, 1, 20] if self.shape == "jobs" else [2, 30, 1500])
         self.routes = ["/", "/cart"] if rng.random() < 0.3 else ["/"]
         self.door = rng.choice(["plain", "flaky", "flaky", "partial", "strict"])
+        if is_live and self.door == "plain":
+            self.door = "forgetful"
         if self.shape == "good-elsewhere" and self.door == "partial":
             # Such an answer cannot tell a missing target from a failing one, so the SLO is blind.
             self.door = "flaky"
         self.wait = rng.choice([0, 60]) if is_live else 0
         self.every = rng.choice([15, 15, 30, 60, 120])
         self.targets = [self.make_target(name, now) for name in "ab"]
+        # Only the target that fails is later than the short window.
+        self.has_straggler = is_live and self.shape == "codes" and seed % 2 == 1
+        if self.has_straggler:
+            self.targets[1].late = 330
+            self.outage = range(self.outage.start - 300, self.outage.stop)
         self.late = max(target.late for target in self.targets)
         # Each has when it arrives, its time, its labels and its value.
         self.samples = []
@@ -116,6 +123,7 @@ class Service:
                     usual = self.per_tick if route == "/" else max(self.per_tick / 100, 0.05)
                     events = self.rounded(usual * self.random.uniform(0.5, 1.5))
                     fails = at in self.outage and route == self.routes[-1]
+                    fails &= not self.has_straggler or target is self.targets[1]
                     bad = self.rounded(events * self.share) if fails else 0
                     self.serve(target, route, events - bad, bad, at)
                     if route == self.routes[-1]:

@@ -146,6 +146,12 @@ class Trial:
         if service.story != "outage":
             return
         route = service.routes[-1]
+        if service.has_straggler:
+            # The plain rule never sees these errors.
+            self.due_pages += 1
+            rules = [labels["rule"] for _, labels in self.burn_alerts(service)]
+            require("fast" in rules or not service.burns(self.began), "no page for a late target")
+            return
         if self.is_live:
             query = f'ALERTS{{slo="{service.name}",alertstate="firing",route="{route}"}}'
             first, last = self.began, self.began + LIVE_FOR

@@ -2,6 +2,7 @@
 //! maintenance of a dependency reach.
 
 use std::collections::BTreeSet;
+use std::hash::Hasher;
 
 use probity_core::alerting::words;
 use probity_proto::v1::command::Op;
@@ -222,6 +223,83 @@ fn ticket_pages_when_its_rule_becomes_urgent() {
     assert_eq!(on_call.run(20), NOTHING);
 
     on_call.world.put(burning("web", "page"));
+
+    assert_eq!(on_call.run(3), ["pager firing shop"]);
+}
+
+#[test]
+fn target_that_fails_just_after_a_silence_rings_again() {
+    let mut on_call = OnCall::new(to(&["pager"]), list(true));
+    on_call.break_(&[JOBS]);
+    on_call.run(10);
+    silence(&mut on_call, 1);
+    on_call.run(5);
+
+    on_call.break_(&[JOBS, HOME]);
+    on_call.run(10);
+
+    assert_eq!(keys(&on_call), 2);
+}
+
+/// Lets each target fail by chance in this many of 1,000 runs. Returns the number of new pages.
+fn scatter(on_call: &mut OnCall, [jobs, home]: [u64; 2], seconds: u64) -> usize {
+    let mut pages = 0;
+    for _ in 0..seconds {
+        let fails = |(check, share): &(&str, u64)| {
+            let mut hasher = siphasher::sip::SipHasher13::new();
+            hasher.write(format!("{check} {}", on_call.world.time_us).as_bytes());
+            hasher.finish() % 1_000 < *share
+        };
+        let broken = [(JOBS, jobs), (HOME, home)].into_iter().filter(fails);
+        let broken: Vec<&str> = broken.map(|(check, _)| check).collect();
+        on_call.break_(&broken);
+        pages += on_call.run(1).iter().filter(|message| message.contains("firing")).count();
+    }
+    pages
+}
+
+#[test]
+fn scattered_failures_page_again_only_if_they_are_new_and_would_page_alone() {
+    for (acknowledged, later, pages) in [
+        ([1_000, 0], [1_000, 200], 1),
+        ([1_000, 0], [1_000, 70], 1),
+        ([1_000, 10], [1_000, 200], 1),
+        ([1_000, 100], [1_000, 1_000], 1),
+        ([1_000, 0], [1_000, 10], 0),
+        ([100, 100], [100, 100], 0),
+    ] {
+        let mut resources = list(false);
+        let mut policy = probity_core::slo::policy::workbook();
+        policy.rules.truncate(1);
+        policy.rules[0].long_us = 900 * S as u64;
+        resources[1].spec = Some(Spec::BurnRatePolicy(policy));
+        if let Some(Spec::Slo(slo)) = &mut resources[2].spec {
+            slo.target_ppm = 999_000;
+        }
+        let mut on_call = OnCall::new(to(&["pager"]), resources);
+        assert_eq!(scatter(&mut on_call, acknowledged, 300), 1, "{acknowledged:?}");
+        on_call.acknowledge("default", 1, false);
+
+        assert_eq!(scatter(&mut on_call, later, 750), pages, "{acknowledged:?}, then {later:?}");
+    }
+}
+
+#[test]
+fn end_of_a_silence_pages_only_if_the_service_fails() {
+    let resources = [vec![probe("web", S)], burning("web", "page")].concat();
+    let mut on_call = OnCall::new(to(&["pager"]), resources);
+    on_call.world.apply(Op::AddSilence(AddSilence {
+        namespace: "default".to_owned(),
+        alert: "shop".to_owned(),
+        duration_us: 25 * S as u64,
+        ..AddSilence::default()
+    }));
+    on_call.break_(&["web"]);
+    on_call.run(20);
+    on_call.break_(&[]);
+    assert_eq!(on_call.run(10), NOTHING);
+
+    on_call.break_(&["web"]);
 
     assert_eq!(on_call.run(3), ["pager firing shop"]);
 }

@@ -6,6 +6,7 @@
 
 use probity_proto::bugs::{self, Bug};
 use probity_proto::check::CheckName;
+use probity_proto::key;
 use probity_proto::times::duration;
 use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::probe_alert::Condition;
@@ -253,7 +254,15 @@ fn status_of_points(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> O
     let ledger = state.ledgers.get(&path_key([&episode.namespace, &episode.slo]))?;
     let rule = BurnRateRule { short_us: fired.short_us, ..BurnRateRule::default() };
     let short = burn::over(state, ledger, spec, policy::bucket_width_us(&rule), rule.short_us);
-    Some(match bad_runs::is_over(runs) {
+    // The errors of a small group can vanish in the sum.
+    let is_failing_group = |other: &EpisodeRecord| {
+        slo::split_group(&other.slo).is_some_and(|(whole, _)| whole == episode.slo)
+            && other.is_acute()
+            && other.outage.is_some_and(|runs| !bad_runs::is_over(&runs))
+    };
+    let has_failing_group = !spec.group_by.is_empty()
+        && state.episodes.prefix(&key::prefix(&[&episode.namespace])).any(is_failing_group);
+    Some(match bad_runs::is_over(runs) && !has_failing_group {
         false if short.bad > 0 => Status::Failing,
         true if burn::source_error(state, ledger, spec).is_none()
             && slo::partial::of_newest(ledger).is_none() =>

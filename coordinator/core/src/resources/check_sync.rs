@@ -84,6 +84,7 @@ fn put(state: &mut State, fleet: &placement::Fleet, mut new: CheckRecord) {
                 verdict_clock_error_us: old.verdict_clock_error_us,
                 closed: old.closed.clone(),
                 failures: old.failures.clone(),
+                rises: old.rises.clone(),
                 ..new
             };
             new.failures.retain(|limit, _| *limit == 0 || new.thresholds_us.contains(limit));

@@ -7,7 +7,7 @@
 use probity_proto::bugs::{self, Bug};
 use probity_proto::reason::Class;
 use probity_proto::slots::Schedule;
-use probity_proto::v1::{BadRuns, CheckRecord, Verdict};
+use probity_proto::v1::BadRuns;
 
 use crate::checks::assign::{self, SlotSpan};
 use crate::state::State;
@@ -190,22 +190,20 @@ pub(crate) fn count_in_episode(state: &mut State, id: &str, span: &SlotSpan<'_>,
     limit(outages);
 }
 
-/// Counts the runs of `span` in the present failure of their check, and forgets it when it is over.
-pub(super) fn count_in_check(
-    check: &mut CheckRecord,
-    limit_us: u64,
-    span: &SlotSpan<'_>,
-    class: Class,
-) {
+/// Counts the runs of `span` in `period`. The first bad run begins it.
+pub(super) fn count_in_period(period: &mut Option<BadRuns>, span: &SlotSpan<'_>, class: Class) {
     let Some(runs) = Runs::of(span) else { return };
-    let mut failures = Vec::from_iter(check.failures.remove(&limit_us));
-    count(&mut failures, runs, class, RELAPSE_FACTOR);
-    let Some(mut failure) = failures.pop().filter(|f| !is_calm(f, RELAPSE_FACTOR)) else { return };
-    // The target may have failed before its runs were followed.
-    if check.verdict() == Verdict::Down && check.failing_since_us != 0 {
-        failure.first_us = failure.first_us.min(check.failing_since_us);
+    let new = BadRuns { first_us: runs.first_us, ..BadRuns::default() };
+    match (class, period) {
+        (Class::Bad, period) => count_bad(period.get_or_insert(new), runs),
+        (Class::Good, Some(period)) => count_good(period, runs),
+        (Class::Good | Class::Missed, _) => {}
     }
-    check.failures.insert(limit_us, failure);
+}
+
+/// Whether the next bad run would be a relapse, and not a part of this outage.
+pub(super) fn is_past(outage: &BadRuns) -> bool {
+    is_calm(outage, RELAPSE_FACTOR)
 }
 
 /// Limits the past outages of an episode. The first one and the largest ones stay.

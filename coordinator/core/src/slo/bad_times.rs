@@ -10,6 +10,7 @@ use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
 
 use super::buckets::{self, ceil, scaled, step_us};
+use super::late_counts::complete_until_us;
 use super::open_events::OpenEvents;
 use super::{bad_runs, budget, detection_time, feed, packing};
 
@@ -51,7 +52,7 @@ impl<'a> Points<'a> {
     /// The outage that makes the rule fire now.
     pub(crate) fn newest(&self) -> Option<BadRuns> {
         let end_us = self.feed.read_until_us.saturating_sub_unsigned(self.feed.late_us);
-        let end_us = end_us.max(self.feed.data_until_us);
+        let end_us = end_us.max(self.feed.data_until_us).min(complete_until_us(self.feed));
         let all = self.bursts(None, end_us - self.rule.long_us as i64);
         let is_recent = |time: &&Range<i64>| time.end > end_us - self.rule.short_us as i64;
         let recent = all.iter().find(is_recent).zip(all.last()).map(|(a, b)| a.start..b.end);
@@ -222,7 +223,7 @@ impl<'a> Points<'a> {
             interval_us: step_us,
             ..BadRuns::default()
         };
-        let until_us = until_us.min(self.feed.data_until_us);
+        let until_us = until_us.min(self.feed.data_until_us).min(complete_until_us(self.feed));
         if self.is_calm(time, until_us) {
             let after = self.counts(&(time.end..until_us));
             let next = self.counts(&(time.end..time.end + (CALM_STEPS * step_us) as i64));

@@ -19,7 +19,7 @@ use probity_proto::v1::*;
 
 use super::buckets::{self, scaled};
 use super::open_events::OpenEvents;
-use super::{budget, counts_runs, feed, find, ledger, overlap, recency, unit};
+use super::{budget, counts_runs, feed, find, late_counts, ledger, overlap, recency, unit};
 use crate::checks::{self, assign, verdict};
 use crate::state::{Rule, State};
 use crate::table::path_key;
@@ -172,6 +172,18 @@ pub(crate) fn may_be_open(
     })
 }
 
+/// Whether events that had seemed open have just turned out to be failures, and alone are over the
+/// limit of the rule's `long` window. They have left its short window by then.
+pub(crate) fn has_stuck_events(
+    record: &LedgerRecord,
+    slo: &SloSpec,
+    rule: &BurnRateRule,
+    long: &Burn,
+) -> bool {
+    let stuck = OpenEvents::of(record).map_or(0, |open| open.stuck(long.bad, rule.short_us));
+    stuck > 0 && rate_milli(stuck, long.planned, slo) >= rule.burn_rate_milli
+}
+
 /// The ledgers that have the counts of an objective: its own, or those of its parts.
 pub(crate) fn counted<'a>(
     state: &'a State,
@@ -192,7 +204,8 @@ fn of_feed(
 ) -> Burn {
     let Some(time) = fed_window(state, record, slo, window_us) else { return Burn::default() };
     let unread_us = (feed.read_from_us - time.start).max(0) as u64;
-    let Bucket { good, bad, .. } = buckets::between(record, time.start, time.end, time.end);
+    let own = buckets::between(record, time.start, time.end, time.end);
+    let Bucket { good, bad, .. } = late_counts::add(feed, &time, own);
     // The time before the first slice of a probe counts as good, as it does for its runs.
     let before = if slo.probe.is_empty() { 0 } else { unread_us };
     let planned = good.saturating_add(bad).saturating_add(before);

@@ -17,7 +17,7 @@ use prost::Message;
 use super::buckets::{self, QUARTER_US, ceil, floor, index_of, step_us};
 use super::objectives::Lookup;
 use super::retention::Retention;
-use super::{fault_periods, overlap, packing, partial, policy, unit};
+use super::{fault_periods, late_counts, overlap, packing, partial, policy, unit};
 use crate::maintenance;
 use crate::state::{Rule, State, slos};
 use crate::table::path_key;
@@ -247,6 +247,11 @@ pub(crate) fn put(state: &mut State, key: &str, counts: &ObjectiveCounts) {
     if can_be_blind && let Some(last) = seen {
         let until_us = time.from_us + (last as i64 + 1) * counts.step_us as i64;
         feed.seen_until_us = feed.seen_until_us.max(until_us);
+    }
+    if state.follows(Rule::NewestDataDecides)
+        && let Some(ledger) = state.ledgers.get_mut(key)
+    {
+        late_counts::note(ledger, counts, &points);
     }
     replace(state, key, counts.from_us, counts.step_us, &points);
 }

@@ -132,9 +132,10 @@ fn progress(feed: &Feed) -> Feed {
 fn set_progress(state: &mut State, key: &str, progress: &Feed) {
     let now = state.now();
     ledger::update(state, key, |ledger| {
-        let Feed { unit, revision, fingerprint, excluded, .. } =
+        let Feed { unit, revision, fingerprint, excluded, late_counts, .. } =
             ledger.feed.take().unwrap_or_default();
-        ledger.feed = Some(Feed { unit, revision, fingerprint, excluded, ..progress.clone() });
+        ledger.feed =
+            Some(Feed { unit, revision, fingerprint, excluded, late_counts, ..progress.clone() });
         ledger.judge_at_us = ledger.judge_at_us.min(now);
     });
 }

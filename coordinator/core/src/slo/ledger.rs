@@ -26,7 +26,7 @@ use probity_proto::v1::*;
 use super::buckets::{self};
 pub(crate) use super::buckets::{sum, trim};
 use super::retention::Retention;
-use super::{bad_runs, counts_runs, fault_periods, of_probe, slices};
+use super::{bad_runs, counts_runs, fault_periods, of_probe, slices, target_failures};
 use crate::checks;
 use crate::checks::assign::{self, SlotSpan};
 pub(crate) use crate::state::index::{NEVER, due_at};
@@ -74,7 +74,7 @@ fn follow_target(state: &mut State, span: &SlotSpan<'_>) {
     let limits: BTreeSet<u64> = slos.chain(check.failures.keys().copied()).collect();
     for limit_us in limits {
         if let Some(check) = state.checks.get_mut(&span.assignment.check) {
-            bad_runs::count_in_check(check, limit_us, span, class_for(span, limit_us));
+            target_failures::count(check, limit_us, span, class_for(span, limit_us));
         }
     }
 }

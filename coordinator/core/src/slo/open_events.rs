@@ -11,6 +11,8 @@ use probity_proto::v1::*;
 const WAIT_US: u64 = 2 * MINUTE_US;
 /// The same for a few events, which can overlap by chance. It is within the usual short window.
 const LONG_WAIT_US: u64 = 4 * MINUTE_US;
+/// The same for events that usually take minutes, or that hide among several open ones.
+const STUCK_US: u64 = 15 * MINUTE_US;
 /// The peaks tell nothing until this many steps had good events.
 const STEPS_MIN: usize = 20;
 /// So many thousandths of an event can be open, even if none ever was.
@@ -55,6 +57,18 @@ impl<'a> OpenEvents<'a> {
         bad > self.open_max
             || have_stayed(&self.lasting, (2 * peak(&self.sums)).min(OPEN_MILLI_MIN))
             || have_stayed(&lowest_within(&self.sums, LONG_WAIT_US, self.steps.width_us), 0)
+    }
+
+    /// How many of the `bad` events of a window that ends now have been open for longer than any
+    /// good one was. 0 unless some have reached that age within the last `recent_us`.
+    pub(super) fn stuck(&self, bad: u64, recent_us: u64) -> u64 {
+        let floors = lowest_within(&self.sums, STUCK_US, self.steps.width_us);
+        let recent = floors.len().saturating_sub((recent_us / self.steps.width_us) as usize + 1);
+        let Some((newest, floor)) = self.sums.last().zip(floors.last()) else { return 0 };
+        if !floors.is_sorted() || floors[recent] == *floor {
+            return 0;
+        }
+        u64::try_from(i128::from(bad).min(*newest) - (newest - floor)).unwrap_or(0)
     }
 
     /// The bad events of a bucket, without those that have turned out good or still can.

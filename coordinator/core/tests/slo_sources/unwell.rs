@@ -98,3 +98,66 @@ fn open_jobs_do_not_page_and_failed_ones_do() {
     batch(&mut world, 2_000);
     assert!(episode(&world, "page-1h").is_some());
 }
+
+#[test]
+fn failed_jobs_page_once_even_if_good_ones_outlast_the_short_window() {
+    let mut world = world_with(spec());
+    read_past(&mut world, "web", &|_| (0, 0));
+    live(&mut world, S, &|_| (0, 0));
+    let batch = |world: &mut World, good: u64| {
+        for step in 0..20 {
+            let mut counts = next_step(world, &|_| (0, 0));
+            counts.set_counting(Counting::GoodApart);
+            let point = &mut counts.points[0];
+            point.bad = if step == 0 { 5_000 } else { 0 };
+            point.good = if step == 14 { good } else { 0 };
+            point.surplus = point.good;
+            commit(world, counts);
+        }
+    };
+    let pages = |world: &World| world.state.episodes.iter().filter(|e| e.rule == "page-1h").count();
+    // Nothing tells the very first jobs from failures.
+    batch(&mut world, 5_000);
+    let before = pages(&world);
+    (0..14).for_each(|_| batch(&mut world, 5_000));
+    assert_eq!(pages(&world), before);
+
+    batch(&mut world, 3_000);
+    batch(&mut world, 5_000);
+    assert_eq!(open(&world, "page-1h").len(), 1);
+
+    (0..8).for_each(|_| batch(&mut world, 5_000));
+    assert_eq!((pages(&world), open(&world, "page-1h").len()), (before + 1, 0));
+}
+
+#[test]
+fn target_that_is_later_than_the_short_window_pages_until_it_recovers() {
+    for late_us in [3 * MINUTE, 6 * MINUTE, 20 * MINUTE] {
+        let mut world = healthy_world(spec());
+        let start_us = world.time_us;
+        let pass = |world: &mut World, for_us: i64| {
+            for _ in 0..for_us / (30 * S) {
+                world.pass(30 * S);
+                let arrived_us = world.time_us - late_us;
+                let traffic = |at_us| match (at_us < arrived_us, at_us < start_us + 15 * MINUTE) {
+                    (false, _) => (50, 0),
+                    (true, true) => (50, 50),
+                    (true, false) => (100, 0),
+                };
+                let read = counts(world, "web", start_us, world.time_us, 30 * S, &traffic);
+                commit(world, read);
+            }
+        };
+
+        pass(&mut world, late_us + MINUTE);
+        for _ in 0..14 {
+            pass(&mut world, MINUTE);
+            let [page] = open(&world, "page-1h")[..] else { panic!("no page: {late_us}") };
+            assert_eq!(words::of(&world.state, page).headline, "shop is failing", "{late_us}");
+        }
+        pass(&mut world, 12 * MINUTE);
+
+        assert!(open(&world, "page-1h").is_empty(), "{late_us}");
+        assert_eq!(explain(&world, "web").window.bad, 45_000_000);
+    }
+}

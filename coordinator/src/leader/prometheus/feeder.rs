@@ -180,7 +180,8 @@ impl Job {
     }
 
     fn start_due(&mut self, client: &Client, mut progress: Progress, roster: Roster, now_us: i64) {
-        progress.open_from_us = self.hints.open_from_us;
+        progress.open_from_us =
+            progress.open_from_us.into_iter().chain(self.hints.open_from_us).min();
         // A running read can have groups that are not committed yet.
         if let (Lane::Waiting { .. }, Lane::Waiting { .. }) = (&self.present, &self.history) {
             self.roster = SharedRoster::new(roster);
@@ -204,7 +205,7 @@ impl Job {
     fn spawn(&self, client: &Client, range: Grid, purpose: Purpose) -> Lane {
         let (client, objective) = (client.clone(), self.objective.clone());
         let roster = self.roster.clone();
-        let hints = if purpose == Purpose::Present { self.hints } else { Hints::default() };
+        let hints = if purpose == Purpose::Present { self.hints.clone() } else { Hints::default() };
         let task =
             tokio::spawn(
                 async move { read(&client, &objective, &roster, range, purpose, hints).await },

@@ -21,6 +21,7 @@ use super::counters::{self, Growth, LOOKBACK_US, Rules};
 use super::earlier::{self, thinned};
 use super::grid::{Grid, floor};
 use super::groups::{self, Group, SharedRoster};
+use super::hints::SeenSamples;
 use super::plan::{Input, Objective, Plan};
 use super::sums::{Piece, Sums};
 use super::{mending, pairs};
@@ -59,6 +60,7 @@ pub(super) struct Reader<'a> {
     /// The end of the range, if it is the present. Samples before it can still arrive.
     pub(super) present_us: Option<i64>,
     pub(super) remarks: Remarks,
+    pub(super) seen: SeenSamples,
 }
 
 impl Reader<'_> {
@@ -129,11 +131,15 @@ impl Reader<'_> {
         &mut self,
         inputs: &[Input<T>],
         answers: Vec<Found>,
+        grid: Grid,
         can_pair: bool,
     ) -> Result<Vec<Vec<Series>>, Failure> {
         let mut all = Vec::new();
         let is_total_whole = answers[0].partial.is_empty();
-        for (input, found) in inputs.iter().zip(answers) {
+        for (place, (input, mut found)) in inputs.iter().zip(answers).enumerate() {
+            if input.in_bad != 0 && self.objective.is_upgraded {
+                self.seen.check(place, grid, &mut found);
+            }
             if input.in_bad < 0 && !found.partial.is_empty() && is_total_whole && !can_pair {
                 return Err(format!("good events may be missing: {}", found.partial).into());
             }
@@ -192,7 +198,7 @@ impl Reader<'_> {
         let queries = inputs.iter().map(|input| self.samples_of(input, grid)).collect();
         let answers = run_all(queries, self.counting != Counting::Bad).await?;
         let can_pair = self.can_pair(inputs);
-        let found = self.take_all(inputs, answers, can_pair)?;
+        let found = self.take_all(inputs, answers, grid, can_pair)?;
         let ends = found.iter().flatten().map(Series::last_us);
         self.remarks.series_end_us = ends.filter(|us| *us > grid.until_us - 2 * LATE_US_MAX).min();
         let clean = move || found.into_iter().map(mending::clean).collect();
@@ -370,7 +376,7 @@ impl Reader<'_> {
     async fn integrate(&mut self, inputs: &[Input<String>], grid: Grid) -> Result<Piece, Failure> {
         let queries = inputs.iter().map(|input| self.over(input, &input.what, grid)).collect();
         let answers = run_all(queries, self.counting != Counting::Bad).await?;
-        let mut found = self.take_all(inputs, answers, false)?;
+        let mut found = self.take_all(inputs, answers, grid, false)?;
         if self.is_apart() && self.is_partial() {
             return Err(format!("good events may be missing: {}", self.remarks.partial).into());
         }
@@ -407,7 +413,7 @@ impl Reader<'_> {
     ) -> Result<Piece, Failure> {
         let inputs = std::slice::from_ref(input);
         let answer = self.over(input, &input.what, grid).await?;
-        let mut found = self.take_all(inputs, vec![answer], false)?;
+        let mut found = self.take_all(inputs, vec![answer], grid, false)?;
         let numbers =
             |series: &Series| series.samples.iter().filter(|s| !s.value.is_nan()).count() as f64;
         let groups = self.assign(inputs, &mut found, numbers);

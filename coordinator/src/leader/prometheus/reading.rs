@@ -67,6 +67,7 @@ pub(super) async fn read(
         present_us: (purpose == Purpose::Present && range.step_us != COARSE_US)
             .then_some(range.until_us),
         remarks: Remarks::default(),
+        seen: std::mem::take(&mut hints.seen),
     };
     let grid = grid_for(&reader, range);
     let piece = reader.pieces(grid).await.map_err(|f| match f.kind {
@@ -101,6 +102,7 @@ pub(super) async fn read(
             });
         }
     }
+    hints.seen = reader.seen;
     Ok(Reading { counts, hints })
 }
 

@@ -5,7 +5,7 @@
 //! repairs them if samples came late.
 
 use probity_core::slo::feed::{COARSE_STEP_US, REPAIR_US, Wanted};
-use probity_core::slo::{LATE_US_MAX, READ_DELAY_US};
+use probity_core::slo::{LATE_US_MAX, READ_DELAY_US, late_counts};
 use probity_proto::times::{DAY_US, HOUR_US, MINUTE_US, SECOND_US};
 use probity_proto::v1::TimeRange;
 
@@ -34,7 +34,7 @@ pub(super) struct Progress {
     pub(super) fine_since_us: i64,
     /// The time that was read from partial answers.
     pub(super) partial: Option<TimeRange>,
-    /// The hint of the last read about late samples.
+    /// Late samples can still arrive for the time from here on.
     pub(super) open_from_us: Option<i64>,
 }
 
@@ -49,7 +49,7 @@ impl Progress {
             since_us,
             fine_since_us,
             partial: feed.partial_time,
-            open_from_us: None,
+            open_from_us: late_counts::awaited_from_us(feed),
         }
     }
 }

@@ -5,10 +5,11 @@ use probity_proto::times::{DAY_US, HOUR_US, MINUTE_US, SECOND_US};
 use probity_proto::v1::{Comparison, Counting, TimeRange};
 use reqwest::StatusCode;
 
-use super::answer::{self, FailureKind, Sample, Series};
+use super::answer::{self, FailureKind, Found, Sample, Series};
 use super::cells::{self, Cell, Events, Meaning, Slices};
 use super::grid::{Grid, floor};
 use super::groups::Roster;
+use super::hints::SeenSamples;
 use super::schedule::{Pace, Progress};
 use super::{counters, mending, server};
 
@@ -220,4 +221,19 @@ fn packed_answer_has_the_limit_of_a_plain_one() {
     let packed = packer.finish().expect("memory");
     let length = |mib| server::unpack(&packed.repeat(mib)).map(|b| b.len()).map_err(|f| f.kind);
     assert_eq!([length(1), length(33)], [Ok(1 << 20), Err(FailureKind::TooLarge)]);
+}
+
+#[test]
+fn empty_answer_is_partial_while_it_lacks_known_samples() {
+    let mut seen = SeenSamples::default();
+    let mut is_partial = |range, series| {
+        let mut found = Found { series, partial: String::new() };
+        seen.check(0, range, &mut found);
+        !found.partial.is_empty()
+    };
+    assert!(!is_partial(GRID, Vec::new()), "before the first error");
+    assert!(!is_partial(GRID, vec![series("a", &[(60, 1)])]));
+    assert!(is_partial(GRID, Vec::new()));
+    assert!(!is_partial(Grid { from_us: MINUTE_US, ..GRID }, Vec::new()), "after its end");
+    assert!(!is_partial(Grid { until_us: HOUR_US, ..GRID }, Vec::new()), "after its deletion");
 }

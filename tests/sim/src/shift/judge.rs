@@ -36,7 +36,7 @@ pub(super) fn complaint(script: &Script, log: &Log) -> Option<String> {
 
 /// Whether only an SLO over several targets watches the target of a failure.
 fn is_pooled(script: &Script, failure: &Failure) -> bool {
-    failure.thing.0 == "pages" && !script.list_has_down_for
+    failure.thing.0 == "pages" && (!script.list_has_down_for || failure.one_in > 1)
 }
 
 /// When the series of failures began that `failure` continues.
@@ -63,8 +63,11 @@ fn widened<'a>(script: &'a Script, failure: &Failure) -> Option<&'a Failure> {
 fn untold(script: &Script, log: &Log, failure: &Failure) -> Option<&'static str> {
     let (probe, target) = failure.thing;
     let family = family(probe);
-    let within_s = if is_pooled(script, failure) { 160 } else { 100 };
-    let is_about = |named: &Named| named.0 == probe && (named.1 == target || named.1.is_empty());
+    let within_s = if is_pooled(script, failure) { 40 + 120 * failure.one_in } else { 100 };
+    // No message names a target that only an SLO notices, so any about its list stands for it.
+    let is_about = |named: &Named| {
+        named.0 == probe && (named.1 == target || named.1.is_empty() || is_pooled(script, failure))
+    };
     let news_s = series_start_s(script, failure).saturating_sub(TOGETHER_S);
     for second in (failure.from_s + within_s..failure.until_s).step_by(10) {
         if probe == "cart" && log.has(Act::Delete, family, 0, second) {

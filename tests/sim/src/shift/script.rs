@@ -32,8 +32,8 @@ pub(super) struct Failure {
     pub(super) thing: Thing,
     pub(super) from_s: u64,
     pub(super) until_s: u64,
-    /// Whether only every second run fails, which only an SLO notices.
-    pub(super) is_partial: bool,
+    /// One of this many runs fails. Above 1, only an SLO notices.
+    pub(super) one_in: u64,
 }
 
 /// The plan of a shift.
@@ -65,8 +65,10 @@ impl Script {
             let mut from_s = rng.between(60, BUSY_S);
             while from_s <= BUSY_S {
                 let until_s = from_s + rng.between(45, 450);
-                let is_partial = ["web", "search"].contains(&thing.0) && rng.percent(25);
-                script.add(Failure { thing, from_s, until_s, is_partial });
+                let has_slo = ["web", "search"].contains(&thing.0)
+                    || thing.0 == "pages" && script.list_has_slo;
+                let one_in = if has_slo && rng.percent(25) { 2 } else { 1 };
+                script.add(Failure { thing, from_s, until_s, one_in });
                 from_s = until_s + *rng.pick(&[40, 80, 400, BUSY_S, BUSY_S]);
             }
         }
@@ -94,7 +96,7 @@ impl Script {
         self.failures.iter().any(|failure| {
             failure.thing == thing
                 && (failure.from_s..failure.until_s).contains(&second)
-                && (!failure.is_partial || n.is_multiple_of(2))
+                && n.is_multiple_of(failure.one_in)
         })
     }
 }

@@ -1,6 +1,7 @@
 //! Alerts of SLOs. This file schedules the evaluation of the rules, and follows changes of SLOs and
 //! their policies. The rules are in `rules.rs`.
 
+mod conditions;
 mod outages;
 mod renewal;
 mod rules;

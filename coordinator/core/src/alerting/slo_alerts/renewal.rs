@@ -4,8 +4,6 @@
 //! failures that it has not told of would fire its rule alone, a new episode replaces it. These are
 //! a later outage, a relapse after an acknowledgement, or further targets of a list.
 
-use std::cmp::Reverse;
-
 use probity_proto::bugs::{self, Bug};
 use probity_proto::key;
 use probity_proto::v1::*;
@@ -15,10 +13,9 @@ use crate::alerting::course::{self, Course};
 use crate::alerting::incidents::closing;
 use crate::alerting::outage::{self, Status};
 use crate::alerting::{episodes, evidence, news};
-use crate::checks;
 use crate::slo::buckets::{self, scaled};
 use crate::slo::burn::{self, Burn};
-use crate::slo::{bad_runs, counts_runs, policy, recency};
+use crate::slo::{bad_runs, counts_runs, policy, recency, target_failures};
 use crate::state::{Rule, State};
 use crate::table::path_key;
 
@@ -207,19 +204,7 @@ fn onset_of_targets(
     if !counts_runs(judged.spec) {
         return None;
     }
-    let checks = checks::records_of_probe(state, &episode.namespace, &judged.spec.probe);
-    let failures = checks.filter_map(|check| check.failures.get(&judged.spec.max_duration_us));
-    // Below a quarter of bad runs, chance lets each target recover and fail again all the time.
-    let mut failures: Vec<_> = failures.filter(|runs| runs.good_between <= 3 * runs.bad).collect();
-    failures.sort_by_key(|runs| Reverse(runs.first_us));
-    let mut sum = 0;
-    for runs in failures {
-        sum += runs.bad;
-        if sum >= bad {
-            return Some(runs.first_us);
-        }
-    }
-    None
+    target_failures::onset_us(state, &episode.namespace, judged.spec, judged.rule.long_us, bad)
 }
 
 fn renew(state: &mut State, alert: AlertRecord, judged: &Judged<'_>, untold: Untold) {

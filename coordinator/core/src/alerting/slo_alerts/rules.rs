@@ -22,6 +22,7 @@ use probity_proto::units::HOUR_US;
 use probity_proto::v1::alert_evidence::{NoData, Problem};
 use probity_proto::v1::*;
 
+use super::conditions::{enough_evidence, has_waited, is_doubtful, is_untold};
 use super::outages;
 use super::renewal::{self, Judged};
 use crate::alerting::evidence::{self, Found};
@@ -248,8 +249,11 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
         alert.long_burn_milli = long.burn_milli;
         alert.short_burn_milli = short.burn_milli;
     }
-    let (long_over, short_over) =
-        (long.burn_milli >= rule.burn_rate_milli, short.burn_milli >= rule.burn_rate_milli);
+    let long_over = long.burn_milli >= rule.burn_rate_milli;
+    let is_stuck = long_over
+        && is_untold(&alert, rule, now)
+        && burn::has_stuck_events(record, &slo.spec, rule, &long);
+    let short_over = short.burn_milli >= rule.burn_rate_milli || is_stuck;
     // With an open episode, the receivers have not got a resolve, so for them the alert still
     // fires.
     let is_known = !alert.episode.is_empty();
@@ -272,7 +276,7 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
         AlertState::Firing => AlertState::CoolingDown,
         AlertState::CoolingDown if is_known && short_over => AlertState::Firing,
         before @ (AlertState::Inactive | AlertState::Pending | AlertState::CoolingDown) => {
-            if short_over && has_waited && enough_evidence(state, slo, record, rule, &long) {
+            if short_over && has_waited && is_proved(state, slo, record, rule, &long, is_stuck) {
                 AlertState::Firing
             } else if before == AlertState::CoolingDown {
                 AlertState::CoolingDown
@@ -292,74 +296,43 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
         outages::follow(state, &alert, &slo.spec, rule);
     }
     set_state(state, slo, alert, next, |state, alert| {
-        let outage = state.ledgers.get(&path_key([&slo.namespace, &slo.name])).and_then(|ledger| {
-            match is_runs {
-                true => renewal::explaining(state, ledger, &slo.spec, short.bad),
-                false => outages::newest(state, ledger, &slo.spec, rule),
-            }
-        });
-        evidence::of_burn(state, alert, &slo.spec, rule.short_us, outage)
+        if is_stuck {
+            return evidence::of_burn(state, alert, &slo.spec, rule.long_us, None);
+        }
+        evidence::of_burn(state, alert, &slo.spec, rule.short_us, outage(state, slo, rule, &short))
     });
     let judged = Judged { spec: &slo.spec, policy: &slo.policy, rule, long, short };
     renewal::follow(state, &path_key([&slo.namespace, &slo.name, &rule.name]), &judged);
 }
 
-/// Whether a source may hide errors from a rule: its data is old, unread or partial.
-fn is_doubtful(state: &State, record: &LedgerRecord, spec: &SloSpec, rule: &BurnRateRule) -> bool {
-    let mut ledgers = burn::counted(state, record, spec);
-    state.follows(Rule::NewestDataDecides)
-        && (burn::is_unknown(state, record, spec, rule)
-            || ledgers.any(|(ledger, _)| partial::touches(ledger, rule.short_us)))
-}
-
-/// Whether both windows have been over the limit for as long as the rule's delay demands. Doubtful
-/// data does not restart the delay, for at most the long window.
-fn has_waited(
-    alert: &mut AlertRecord,
+/// The outage that makes a rule fire now.
+fn outage(
+    state: &State,
+    slo: &SloRules,
     rule: &BurnRateRule,
-    is_over: bool,
-    is_doubtful: bool,
-    now: i64,
-) -> bool {
-    if !is_over && is_doubtful && now - alert.failing_since_us < rule.long_us as i64 {
-        return false;
+    short: &burn::Burn,
+) -> Option<BadRuns> {
+    let ledger = state.ledgers.get(&path_key([&slo.namespace, &slo.name]))?;
+    match counts_runs(&slo.spec) {
+        true => renewal::explaining(state, ledger, &slo.spec, short.bad),
+        false => outages::newest(state, ledger, &slo.spec, rule),
     }
-    if !is_over || rule.for_us == 0 {
-        alert.failing_since_us = 0;
-        return is_over;
-    }
-    if alert.failing_since_us == 0 {
-        alert.failing_since_us = now;
-    }
-    now - alert.failing_since_us >= rule.for_us as i64
 }
 
-/// Whether an alert has enough evidence to fire: enough bad runs in total, and enough probers that
-/// saw a bad run. If fewer probers are assigned than the policy asks for, all assigned probers must
-/// have seen a bad run.
-fn enough_evidence(
+/// Whether the errors of the `long` window are real, and enough for an alert.
+fn is_proved(
     state: &State,
     slo: &SloRules,
     record: &LedgerRecord,
     rule: &BurnRateRule,
     long: &burn::Burn,
+    is_stuck: bool,
 ) -> bool {
     let width_us = policy::bucket_width_us(rule);
-    if !counts_runs(&slo.spec)
-        && burn::may_be_open(state, record, &slo.spec, width_us, rule.long_us)
-    {
-        return false;
-    }
-    let since = state.now() - rule.long_us as i64;
-    let evidence = slo.policy.evidence.unwrap_or_default();
-    let found = burn::witnesses(state, &slo.namespace, &slo.spec, since);
-    let wanted = (evidence.probers as usize).min(found.assigned.len());
-    let least = match slo::unit(&slo.spec) {
-        CountUnit::Runs => u64::from(evidence.bad_runs),
-        CountUnit::MilliEvents => u64::from(evidence.bad_runs) * 1_000,
-        CountUnit::Time => 0,
-    };
-    long.bad >= least && found.bad.len() >= wanted
+    let may_be_open = !counts_runs(&slo.spec)
+        && !is_stuck
+        && burn::may_be_open(state, record, &slo.spec, width_us, rule.long_us);
+    !may_be_open && enough_evidence(state, record, &slo.spec, &slo.policy, rule, long)
 }
 
 fn alert_of(state: &State, slo: &SloRules, rule: &str, severity: &str) -> AlertRecord {

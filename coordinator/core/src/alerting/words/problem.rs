@@ -13,6 +13,7 @@ use crate::alerting::{AlertSource, HasSource};
 use crate::checks::assign;
 use crate::slo;
 use crate::slo::buckets::scaled;
+use crate::slo::partial::PARTIAL;
 use crate::state::State;
 
 /// The parts from which the words about a problem are put together. Empty parts are left out.
@@ -85,6 +86,9 @@ pub(super) fn describe(
         Some(Problem::Slow(counted)) => return slow(&subject, counted, show_runs),
         Some(Problem::Certificate(c)) => return certificate(&subject, c.expires_at_us, now),
         Some(Problem::Burn(b)) => return burn(episode, b, &observed, state),
+        Some(Problem::NoData(missing)) if missing.source_error.starts_with(PARTIAL) => {
+            format!("SLO {name} may lack data: {}", missing.source_error)
+        }
         Some(Problem::NoData(missing)) if !missing.source_error.is_empty() => {
             format!("SLO {name} has no data: {}", missing.source_error)
         }
