@@ -4,7 +4,7 @@
 
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::*;
-use probity_resources::{BODY_BYTES_DEFAULT, DECOMPRESSED_BYTES_DEFAULT};
+use probity_resources::{BODY_BYTES_DEFAULT, DECOMPRESSED_BYTES_DEFAULT, target_url};
 
 use crate::RunResult;
 use crate::kinds::http::url;
@@ -16,8 +16,7 @@ use crate::target_arg;
 /// `grpc://host:port/service` or `ws://host/path`. Options follow after `?` (for WebSockets after
 /// `#`) and have the same names as in resources.
 pub fn parse_target(target: &str, options: &ProbeOptions) -> Result<CheckSpec, String> {
-    let (scheme, rest) = scheme(target)?;
-    let scheme = &*scheme.to_ascii_lowercase();
+    let (scheme, rest) = target_url::split(target)?;
     let kind = match scheme {
         "http" | "https" => http(&format!("{scheme}://{rest}"), options)?,
         "tcp" => {
@@ -34,17 +33,10 @@ pub fn parse_target(target: &str, options: &ProbeOptions) -> Result<CheckSpec, S
         "tls" => Kind::Tls(TlsCheck {
             address: with_port(target, rest, Some(443))?,
             options: Some(options.tls.clone()),
+            default_days_chosen: true,
             starttls: options.starttls.clone(),
         }),
-        "dns" | "ping" | "icmp" | "trace" | "udp" | "grpc" | "grpcs" | "ws" | "wss" => {
-            target_arg::parse_kind(scheme, rest, options)?
-        }
-        other => {
-            return Err(format!(
-                "unknown scheme {other:?} (known: https, http, tcp, tls, udp, dns, ping, trace, \
-                 grpc, grpcs, ws, wss)"
-            ));
-        }
+        _ => target_arg::parse_kind(scheme, rest, options)?,
     };
     check_flags(target, scheme, &kind, options)?;
     Ok(CheckSpec {
@@ -57,27 +49,6 @@ pub fn parse_target(target: &str, options: &ProbeOptions) -> Result<CheckSpec, S
         fail_on: options.fail_on.clone(),
         ..CheckSpec::default()
     })
-}
-
-/// Splits a target into its scheme and the rest. If the scheme is missing, assumes `tcp` for a
-/// target of the form `host:port`, and `https` otherwise.
-fn scheme(target: &str) -> Result<(&str, &str), String> {
-    let (scheme, rest) = match target.split_once("://").filter(|(s, _)| !s.contains(['/', '?'])) {
-        Some(found) => found,
-        None if target
-            .rsplit_once(':')
-            .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok()) =>
-        {
-            ("tcp", target)
-        }
-        None => ("https", target),
-    };
-    // A space in the path of a URL is encoded, as in a browser.
-    let is_web = ["http", "https", "ws", "wss"].iter().any(|web| web.eq_ignore_ascii_case(scheme));
-    if rest.is_empty() || !is_web && rest.contains(char::is_whitespace) {
-        return Err(format!("invalid target {target:?}: expected a URL, a host or host:port"));
-    }
-    Ok((scheme, rest))
 }
 
 /// Rejects flags that the kind of target does not support. Ignoring them silently would make a

@@ -118,7 +118,7 @@ impl Secrets {
         let text = text.map_err(|e| format!("cannot read secret {name:?}: {e}"))?;
         let secret = text.trim_end_matches(['\r', '\n']).to_owned();
         match purpose {
-            Purpose::Token => secrets::not_empty(name, secret),
+            Purpose::Token => secrets::not_empty(name, secret.trim().to_owned()),
             Purpose::Text | Purpose::Body => Ok(secret),
         }
     }

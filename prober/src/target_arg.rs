@@ -4,7 +4,8 @@
 
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::resource::Spec;
-use probity_proto::v1::{DnsTransport, IcmpCheck, TlsOptions};
+use probity_proto::v1::{DnsTransport, TlsOptions};
+use probity_resources::target_url::TargetUrl;
 use probity_resources::{SourceFile, parse};
 use serde_json::{Map, Value, json};
 
@@ -13,68 +14,34 @@ use crate::probe_options::ProbeOptions;
 /// Parses a `dns`, `ping`, `icmp`, `trace`, `udp`, `grpc`, `grpcs`, `ws` or `wss` target. `rest` is
 /// the text after `://`.
 pub(crate) fn parse_kind(scheme: &str, rest: &str, options: &ProbeOptions) -> Result<Kind, String> {
-    // In a WebSocket URL the query belongs to the server, so the options follow after `#`.
-    let mark = if scheme.starts_with("ws") { '#' } else { '?' };
-    let (target, query) = rest.split_once(mark).unwrap_or((rest, ""));
-    let mut spec = Map::new();
-    let headers = || -> Value {
-        options
-            .http
-            .headers
-            .iter()
-            .map(|h| (h.name.clone(), json!(h.value)))
-            .collect::<Map<_, _>>()
-            .into()
-    };
-    let (kind_name, target) = match scheme {
-        "ping" | "icmp" => ("icmp", target.to_owned()),
-        "trace" => return trace(target, query, options),
-        "udp" => ("udp", target.to_owned()),
-        "dns" => {
-            let (server, name) = target.split_once('/').ok_or_else(|| {
-                format!(
-                    "\"dns://{rest}\" has no name to query: expected dns://server/name?type=A, or \
-                     dns:///name"
-                )
-            })?;
-            set(&mut spec, "name", json!(name));
-            set(&mut spec, "server", json!(if server.is_empty() { "system" } else { server }));
-            ("dns", server.to_owned())
-        }
-        "grpc" | "grpcs" => {
-            let (address, service) = target.split_once('/').unwrap_or((target, ""));
-            set(&mut spec, "service", json!(service));
-            if scheme == "grpcs" {
-                set(&mut spec, "tls", json!({}));
-            }
-            if !options.http.headers.is_empty() {
-                set(&mut spec, "metadata", headers());
-            }
-            ("grpc", address.to_owned())
-        }
-        _ => {
-            if !options.http.headers.is_empty() {
-                set(&mut spec, "headers", headers());
-            }
-            ("websocket", format!("{scheme}://{target}"))
-        }
-    };
-    if target.is_empty() && kind_name != "dns" {
-        return Err(format!("\"{scheme}://{rest}\" has no target"));
-    }
-    if KINDS_WITH_TEXT_KEYS.contains(&kind_name) {
-        for (key, text) in [("send", &options.exchange.0), ("expect", &options.exchange.1)] {
-            if !text.is_empty() {
-                set(&mut spec, key, json!(text));
-            }
+    let target = format!("{scheme}://{rest}");
+    let url = TargetUrl::parse(&target)?;
+    let mut flags = Map::new();
+    for header in &options.http.headers {
+        let key = match url.kind {
+            "grpc" => "metadata",
+            "websocket" => "headers",
+            _ => continue,
+        };
+        if !url.options.iter().any(|(path, _)| *path == format!("{key}.{}", header.name)) {
+            flags.entry(key).or_insert(Value::Null)[&header.name] = json!(header.value);
         }
     }
-    for pair in query.split('&').filter(|p| !p.is_empty()) {
-        let (key, value) =
-            pair.split_once('=').unwrap_or((pair, if pair == "dnssec" { "{}" } else { "true" }));
-        set(&mut spec, key, json!(percent_decode(value)));
+    for (key, text) in [("send", &options.exchange.0), ("expect", &options.exchange.1)] {
+        if matches!(url.kind, "udp" | "websocket") && !text.is_empty() {
+            flags.insert(key.to_owned(), json!(text));
+        }
     }
-    let mut kind = parse_spec(kind_name, &target, &spec, options.timeout_us)?;
+    // An option of the target overrides a flag.
+    flags.retain(|key, _| url.options.iter().all(|(path, _)| path != key));
+    let mut spec = json!({"interval": "24h", "target": target});
+    if !flags.is_empty() {
+        spec[url.kind] = flags.into();
+    }
+    if options.timeout_us > 0 {
+        spec["timeout"] = json!(format!("{}us", options.timeout_us));
+    }
+    let mut kind = parse_spec(&spec)?;
     if let Some(tls) = tls_options(&mut kind, scheme) {
         apply_defaults(tls, &options.tls);
     }
@@ -123,92 +90,9 @@ fn apply_defaults(target_options: &mut TlsOptions, defaults: &TlsOptions) {
     }
 }
 
-/// Parses a `trace://` target, whose options are those of `icmp.trace`.
-fn trace(target: &str, query: &str, options: &ProbeOptions) -> Result<Kind, String> {
-    let mut spec = Map::new();
-    set(&mut spec, "trace", json!({}));
-    for pair in query.split('&').filter(|p| !p.is_empty()) {
-        let (key, value) = pair.split_once('=').unwrap_or((pair, "true"));
-        set(&mut spec, &format!("trace.{key}"), json!(percent_decode(value)));
-    }
-    let mut kind = parse_spec("icmp", target, &spec, options.timeout_us)?;
-    if let Kind::Icmp(IcmpCheck { trace: Some(trace), .. }) = &mut kind {
-        trace.alone = true;
-    }
-    Ok(kind)
-}
-
-/// Sets the value at a dotted path.
-fn set(map: &mut Map<String, Value>, path: &str, value: Value) {
-    match path.split_once('.') {
-        None => {
-            map.insert(path.to_owned(), value);
-        }
-        Some((first, rest)) => {
-            let below = map.entry(first).or_insert_with(|| json!({}));
-            if !below.is_object() {
-                *below = json!({});
-            }
-            if let Some(below) = below.as_object_mut() {
-                set(below, rest, value);
-            }
-        }
-    }
-}
-
-/// Decodes percent-encoding (RFC 3986, section 2.1). Invalid sequences stay as they are.
-fn percent_decode(text: &str) -> String {
-    percent_encoding::percent_decode_str(text).decode_utf8_lossy().into_owned()
-}
-
-/// Keys whose values are always text, even if they look like a YAML mapping or list: `{"id": 7}`,
-/// `[0-9]+`.
-const TEXT_KEYS: [&str; 2] = ["send", "expect"];
-/// The probe kinds whose `send` and `expect` options this module treats as plain text. In DNS and
-/// gRPC probes, the `expect` option is a YAML mapping.
-const KINDS_WITH_TEXT_KEYS: [&str; 2] = ["udp", "websocket"];
-
-/// Formats a value as YAML. Most strings are quoted. A string that starts with `[` or `{` stays
-/// unquoted, because it is meant as a YAML list or mapping.
-///
-/// `text_keys` names top-level keys that hold plain text. Their strings are always quoted, even a
-/// string such as `[0-9]+`.
-fn yaml(value: &Value, text_keys: &[&str]) -> String {
-    match value {
-        Value::Object(map) => {
-            let entry = |(key, value): (&String, &Value)| {
-                let text = value.is_string() && text_keys.contains(&key.as_str());
-                format!(
-                    "{}: {}",
-                    json!(key),
-                    if text { value.to_string() } else { yaml(value, &[]) }
-                )
-            };
-            let entries: Vec<String> = map.iter().map(entry).collect();
-            format!("{{{}}}", entries.join(", "))
-        }
-        Value::String(text) if text.starts_with(['[', '{']) => text.clone(),
-        other => other.to_string(),
-    }
-}
-
-fn parse_spec(
-    kind_name: &str,
-    target: &str,
-    spec: &Map<String, Value>,
-    timeout_us: u64,
-) -> Result<Kind, String> {
-    let timeout =
-        if timeout_us == 0 { String::new() } else { format!(", timeout: {timeout_us}us") };
-    let text = format!(
-        "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: probe}}\nspec: {{interval: \
-         24h{timeout}, target: {}, {kind_name}: {}}}\n",
-        json!(target),
-        yaml(
-            &Value::Object(spec.clone()),
-            if KINDS_WITH_TEXT_KEYS.contains(&kind_name) { &TEXT_KEYS } else { &[] }
-        )
-    );
+fn parse_spec(spec: &Value) -> Result<Kind, String> {
+    let text =
+        format!("apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: probe}}\nspec: {spec}\n");
     let parsed = parse(&[SourceFile { name: String::new(), text }], "default");
     if !parsed.problems.is_empty() {
         let problems: Vec<String> = parsed
@@ -226,6 +110,9 @@ fn parse_spec(
         if let Some(Spec::Probe(probe)) = r.resource.spec { Some(probe) } else { None }
     });
     let probe = probe.ok_or("the target does not describe a probe")?;
+    if !probe.secrets.is_empty() {
+        return Err("$(secrets.NAME) needs a file: see `probity probe -f`".to_owned());
+    }
     let target = probe.targets.first().cloned().unwrap_or_default();
     probity_proto::lower::check_spec(&probe, &target)?
         .kind
@@ -412,7 +299,8 @@ mod tests {
             ("%C3%A9", "é"),
             ("100%25", "100%"),
         ] {
-            assert_eq!(percent_decode(text), decoded);
+            let url = TargetUrl::parse(&format!("udp://h:1?send={text}")).expect(text);
+            assert_eq!(url.options[0].1, decoded);
         }
     }
 }

@@ -12,6 +12,7 @@ pub mod v1 {
 pub mod alert_source;
 pub mod bugs;
 pub mod calendar_time;
+pub mod certificates;
 pub mod check;
 pub mod commands;
 pub mod docs;
@@ -26,6 +27,7 @@ pub mod reason;
 pub mod receiver_kind;
 mod resource_kind;
 pub mod run_steps;
+pub mod secret_refs;
 pub mod severity;
 pub mod slots;
 pub mod text;

@@ -6,9 +6,9 @@ use std::fmt;
 
 use prost::Message;
 
-use crate::json_text;
 use crate::v1::check_kind::Kind;
 use crate::v1::*;
+use crate::{json_text, secret_refs};
 
 /// Limit for how many bytes a text may grow when its `$(...)` placeholders are replaced with their
 /// values.
@@ -50,6 +50,8 @@ pub enum LowerError {
         /// The length of the text with its references.
         text_bytes: usize,
     },
+    /// A label, a key or a discovered address would add a reference to a secret.
+    ForeignSecret,
     /// The probe is not as this release's parser writes it.
     Malformed(&'static str),
 }
@@ -63,6 +65,9 @@ impl fmt::Display for LowerError {
                 "the references in a text of {text_bytes} bytes add more than {} MiB to it (use \
                  fewer, or shorter values)",
                 ADDED_BYTES_MAX >> 20
+            ),
+            LowerError::ForeignSecret => f.write_str(
+                "a value of the target names a secret, which only the probe's own text may do",
             ),
             LowerError::Malformed(what) => f.write_str(what),
         }
@@ -90,10 +95,17 @@ type Lookup<'l> = &'l dyn Fn(&str) -> Option<String>;
 /// as `$(target.address)`, are replaced with the target's values. Fails if the target has no value
 /// for a placeholder.
 pub fn check_spec(probe: &ProbeSpec, target: &Target) -> Result<CheckSpec, LowerError> {
+    let kind = resolved_kind(probe, &|name| lookup(target, name))?;
+    if !probe.secrets.is_empty()
+        && secret_refs::of_check(&kind) != secret_refs::of_check(&own_text(probe, target)?)
+    {
+        return Err(LowerError::ForeignSecret);
+    }
     Ok(CheckSpec {
         timeout_us: probe.timeout_us,
         retries: probe.retries,
-        kind: Some(resolved_kind(probe, &|name| lookup(target, name))?),
+        kind: Some(kind),
+        secrets: probe.secrets.clone(),
         target_labels: target.labels.clone(),
         net: probe.net.clone(),
         invert: probe.invert,
@@ -101,6 +113,17 @@ pub fn check_spec(probe: &ProbeSpec, target: &Target) -> Result<CheckSpec, Lower
         limits: probe.limits.clone(),
         fail_on: probe.fail_on.clone(),
         ..CheckSpec::default()
+    })
+}
+
+/// The kind of a check, with a neutral word in place of each value that may come from outside.
+fn own_text(probe: &ProbeSpec, target: &Target) -> Result<CheckKind, LowerError> {
+    resolved_kind(probe, &|name| {
+        let is_written = name == "target.address" && probe.discovery.is_none();
+        if name.starts_with("target.") && !is_written {
+            return Some("value".to_owned());
+        }
+        lookup(target, name)
     })
 }
 
@@ -207,6 +230,7 @@ fn lookup(target: &Target, name: &str) -> Option<String> {
         "target.key" => Some(target.key.clone()),
         // Captured values are only known during a run, so the reference is kept as it is.
         captured if captured.starts_with("captures.") => Some(format!("$({captured})")),
+        secret if secret.starts_with("secrets.") => Some(format!("$({secret})")),
         _ => {
             name.strip_prefix("target.labels.").and_then(|label| target.labels.get(label)).cloned()
         }

@@ -1,5 +1,6 @@
 //! Defines the references to secrets and the ways to authenticate that several kinds share.
 
+use probity_proto::secret_refs;
 use probity_proto::v1::BasicAuth;
 use probity_proto::v1::receiver_auth::Auth;
 
@@ -15,7 +16,19 @@ fields! {
 
 /// `{secretRef: NAME}`, as the name.
 pub(crate) fn secret() -> Type<String> {
-    object(|f: SecretFields, _| f.secret_ref)
+    object(|f: SecretFields, _| f.secret_ref).guard(|at, mistakes| {
+        if !at.is_mapping() {
+            let hint =
+                "write {secretRef: NAME}, and put the value into the file NAME in secretsDir";
+            at.mistake(mistakes, format!("is {}, expected a mapping", at.node.what()), hint);
+        }
+        at.is_mapping()
+    })
+}
+
+/// A value that is sent. `{secretRef: NAME}` is read as the text `$(secrets.NAME)`.
+pub(crate) fn or_secret<T: From<String> + 'static>(plain: Type<T>) -> Type<T> {
+    either(plain, secret().map(|name| secret_refs::reference(&name).into()))
 }
 
 fields! {

@@ -19,16 +19,19 @@ pub mod import;
 mod inventory;
 pub mod json;
 mod kinds;
+mod made_nodes;
 mod maintenance;
 mod message_budget;
 mod mistakes;
 pub mod oddity;
 mod openslo;
+pub mod owned_slo;
 mod parameters;
 mod patterns;
 mod probe;
 mod problem;
 pub mod promql;
+pub mod proposal;
 mod read;
 mod receivers;
 mod route;
@@ -39,9 +42,11 @@ mod scenario_steps;
 mod secret_name;
 mod status_page;
 mod stored_document;
+pub mod target_url;
 pub mod template;
 mod urls;
 pub mod web_url;
+mod webhook_headers;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -121,9 +126,11 @@ impl ParsedResource {
         let Some(Spec::Probe(probe)) = &self.resource.spec else { return Vec::new() };
         let list = self.tree.get("spec").and_then(|spec| spec.get("targets"));
         let is_list = list.is_some_and(|list| !list.is_null());
+        let is_long = list.is_some_and(|list| list.get("static").is_some());
         let problem = |Unusable { origin, message, hint }| {
             let path = match origin {
-                Origin::Target(i) if is_list => format!("spec.targets.static[{i}]"),
+                Origin::Target(i) if is_long => format!("spec.targets.static[{i}]"),
+                Origin::Target(i) if is_list => format!("spec.targets[{i}]"),
                 Origin::Target(_) => "spec.target".to_owned(),
                 Origin::Field(path) => format!("spec.{path}"),
             };
@@ -186,6 +193,7 @@ fn parse_files(
             Err(broken) => reader.mistakes.broken(broken),
         }
     }
+    reader.add_owned_slos();
     let warnings = std::mem::take(&mut reader.mistakes.warnings);
     Parsed {
         resources: reader.resources,
@@ -228,6 +236,8 @@ struct Reader<'f> {
     /// The file and line of each resource, by kind, namespace and name.
     places: BTreeMap<String, (&'f str, u32)>,
     resources: Vec<ParsedResource>,
+    /// The SLOs that the probes so far ask for.
+    owned_slos: Vec<ParsedResource>,
     mistakes: Mistakes,
     parameters: Parameters<'f>,
 }
@@ -263,8 +273,46 @@ impl<'f> Reader<'f> {
             );
         }
         if mistakes.is_empty() {
-            self.resources.push(ParsedResource { resource, file: file.name.clone(), tree });
+            let parsed = ParsedResource { resource, file: file.name.clone(), tree };
+            if let Some(percent) = mistakes.owned_slo.take() {
+                self.read_owned_slo(&parsed, &percent);
+            }
+            self.resources.push(parsed);
         }
+    }
+
+    fn read_owned_slo(&mut self, probe: &ParsedResource, percent: &str) {
+        let place = probe.tree.place_of("spec.slo");
+        if probe.resource.name.len() > owned_slo::PROBE_NAME_BYTES_MAX {
+            let message = "the name of the probe is too long for the name of its SLO";
+            let hint = format!("expected at most {} characters", owned_slo::PROBE_NAME_BYTES_MAX);
+            return self.mistakes.add("spec.slo", place, message, hint);
+        }
+        let tree = owned_slo::document(&probe.resource, percent, place);
+        self.mistakes.begin(&probe.file);
+        let namespace = &probe.resource.namespace;
+        if let Some(resource) = read(&tree, namespace, &mut self.parameters, &mut self.mistakes) {
+            self.owned_slos.push(ParsedResource { resource, file: probe.file.clone(), tree });
+        }
+    }
+
+    /// Appends the SLOs of probes. Each replaces its own copy, which the output of `get` contains.
+    fn add_owned_slos(&mut self) {
+        let key_of = |r: &Resource| key::joined(&[&r.kind, &r.namespace, &r.name]);
+        let owned: BTreeSet<_> = self.owned_slos.iter().map(|slo| key_of(&slo.resource)).collect();
+        self.resources.retain(|ParsedResource { resource, file, tree }| {
+            if resource.kind != ResourceKind::Slo || !owned.contains(&key_of(resource)) {
+                return true;
+            }
+            if owned_slo::owner(resource).is_none() {
+                let message = format!("the slo of a probe also creates SLO {:?}", resource.name);
+                let place = tree.place_of("metadata.name");
+                self.mistakes.begin(file);
+                self.mistakes.add("metadata.name", place, message, "rename this one");
+            }
+            false
+        });
+        self.resources.append(&mut self.owned_slos);
     }
 }
 

@@ -28,6 +28,8 @@ pub(super) struct Mistakes {
     pub(super) checks: ChecksSize,
     /// How the values of the current document were read.
     pub(super) readings: Readings,
+    /// The `slo` of the current document, if that is a probe. No field of its message holds it.
+    pub(super) owned_slo: Option<String>,
     /// Whether `null` is the empty text where text is expected, as it is for blackbox_exporter.
     pub(super) null_is_empty: bool,
     /// Spellings that are accepted, but may not mean what their author expects.
@@ -45,6 +47,7 @@ impl Mistakes {
         file.clone_into(&mut self.file);
         self.in_document = 0;
         self.readings.clear();
+        self.owned_slo = None;
     }
 
     /// Whether the current document has no mistakes so far.
@@ -94,7 +97,7 @@ impl Mistakes {
                 "give it a default in spec.parameters"
             }
             LowerError::Undefined(_) => "a target has address, key and labels",
-            LowerError::TooLong { .. } | LowerError::Malformed(_) => "",
+            LowerError::TooLong { .. } | LowerError::ForeignSecret | LowerError::Malformed(_) => "",
         };
         self.add(path, place, error, hint);
     }

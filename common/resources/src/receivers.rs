@@ -7,8 +7,8 @@ use probity_proto::v1::*;
 use crate::credentials::{self, basic, secret};
 use crate::define::*;
 use crate::message_budget::budget;
-use crate::template;
 use crate::urls::{http_url, service_url};
+use crate::{template, webhook_headers};
 
 /// Limit for the length of an e-mail address (RFC 5321).
 const ADDRESS_BYTES_MAX: usize = 254;
@@ -305,6 +305,8 @@ fields! {
         auth: Option<ReceiverAuth> = auth(),
         /// Short for auth.bearer.
         token: String = secret(),
+        /// Further headers. A value can be {secretRef: NAME}, or contain $(secrets.NAME).
+        headers: Vec<Header> = webhook_headers::headers(),
         /// Signs each request as in Standard Webhooks.
         hmac: String = secret(),
         /// A request body of your own, instead of the CloudEvent.
@@ -319,13 +321,15 @@ fields! {
     rules [Rule::excludes("auth", &["token"]).at("token"), Rule::need(&["budget"], "body")]
 }
 
-fn webhook(f: WebhookFields, _: &mut Mistakes) -> Receiver {
+fn webhook(f: WebhookFields, mistakes: &mut Mistakes) -> Receiver {
+    webhook_headers::check(&f.headers, &f.here, mistakes);
     let (url, url_secret_ref) = f.url;
     Receiver::Webhook(WebhookReceiver {
         url,
         url_secret_ref,
         token_secret_ref: f.token,
         hmac_secret_ref: f.hmac,
+        headers: f.headers,
         auth: f.auth,
         tls: f.tls,
         proxy: f.proxy,

@@ -56,9 +56,11 @@ const HTTP3: &str = "probe/http3";
 const FAIL_ON: &str = "probe/fail-on";
 /// The capability for TLS 1.0 and 1.1.
 const OLD_TLS: &str = "probe/old-tls";
+/// The capability for `$(secrets.NAME)`.
+const SECRETS: &str = "probe/secrets";
 /// Capabilities that a check may require. A probe option needs a capability here only if an older
 /// prober would silently ignore the option instead of rejecting the check.
-const NEEDED: [&str; 3] = [HTTP3, FAIL_ON, OLD_TLS];
+const NEEDED: [&str; 4] = [HTTP3, FAIL_ON, OLD_TLS, SECRETS];
 
 /// The capabilities that a prober must have to run a check. At command version 1 only [`HTTP3`]
 /// occurs, because the leader refuses the fields that need the others.
@@ -67,11 +69,16 @@ pub(crate) fn needs(spec: &CheckSpec) -> Vec<String> {
     let is_http3 =
         matches!(kind, Some(Kind::Http(http)) if http.version() == HttpVersion::HttpVersion3);
     let has_old_tls = kind.and_then(tls_options).is_some_and(|tls| tls.old_versions);
-    [(HTTP3, is_http3), (FAIL_ON, !spec.fail_on.is_empty()), (OLD_TLS, has_old_tls)]
-        .into_iter()
-        .filter(|(_, is_needed)| *is_needed)
-        .map(|(name, _)| name.to_owned())
-        .collect()
+    [
+        (HTTP3, is_http3),
+        (FAIL_ON, !spec.fail_on.is_empty()),
+        (OLD_TLS, has_old_tls),
+        (SECRETS, !spec.secrets.is_empty()),
+    ]
+    .into_iter()
+    .filter(|(_, is_needed)| *is_needed)
+    .map(|(name, _)| name.to_owned())
+    .collect()
 }
 
 fn tls_options(kind: &Kind) -> Option<&TlsOptions> {
@@ -90,7 +97,13 @@ fn tls_options(kind: &Kind) -> Option<&TlsOptions> {
 /// only [`HTTP3`].
 pub(crate) fn allow_same_checks(a: &[Capability], b: &[Capability], compares_all: bool) -> bool {
     let (a, b) = (needed_capabilities(a), needed_capabilities(b));
-    if compares_all { a == b } else { a.contains(&HTTP3) == b.contains(&HTTP3) }
+    let compared: &[&str] = if compares_all { &[HTTP3, FAIL_ON, OLD_TLS] } else { &[HTTP3] };
+    compared.iter().all(|name| a.contains(name) == b.contains(name))
+}
+
+/// Whether a prober with these capabilities replaces `$(secrets.NAME)`.
+pub(crate) fn inserts_secrets(capabilities: &[Capability]) -> bool {
+    needed_capabilities(capabilities).contains(&SECRETS)
 }
 
 /// Returns the names of the prober's available capabilities that matter for placement. [`NEEDED`]

@@ -121,10 +121,10 @@ fn to_text(document: &Value) -> String {
 /// Returns the resource and its warnings.
 fn parse(key: &Key, document: &Value) -> Result<(Resource, Vec<String>), Failure> {
     let file = SourceFile { name: key.to_string(), text: to_text(document) };
-    let mut parsed = probity_resources::parse(&[file], &key.namespace);
+    let parsed = probity_resources::parse(&[file], &key.namespace);
     let describe = |p: &Problem| describe_problem(&p.path, &p.message, &p.hint);
     let mut problems: Vec<String> = parsed.problems.iter().map(describe).collect();
-    let resource = parsed.resources.pop().map(|parsed| parsed.resource);
+    let resource = parsed.resources.into_iter().next().map(|parsed| parsed.resource);
     if let Some(Resource { spec: Some(Spec::Scenario(scenario)), .. }) = &resource {
         let found = probity_scenario::validate(scenario);
         problems.extend(found.iter().map(|p| describe_problem(&p.path, &p.message, &p.hint)));

@@ -19,6 +19,7 @@ mod game_days;
 mod halt;
 mod members;
 mod observed;
+mod owned_slos;
 mod reads;
 mod receiver_test;
 pub(crate) mod review;

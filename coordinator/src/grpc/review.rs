@@ -32,9 +32,9 @@ use super::change_report::{
     Replaced, key_of, maintenance_note, placed, problem_message, silent_notes, slo_note,
     stored_window, to_applied_change, would_change,
 };
-use super::fault_rights;
 use super::file_problems::problems_of_file;
 use super::unusable_targets::UnusableTargets;
+use super::{fault_rights, owned_slos};
 use crate::api::{self, TimeSlice};
 use crate::auth::Admitted;
 use crate::calendar::maintenance;
@@ -325,6 +325,9 @@ impl Review {
     /// Validates each resource that the change creates or updates (a "put"), and records problems
     /// and notes. Returns the next stage of the review, or `None` if the time slice ends first.
     fn read_puts(&mut self, state: &State, turn: &mut TimeSlice) -> Option<Stage> {
+        if self.next == 0 {
+            self.found.extend(owned_slos::review(state, &mut self.change));
+        }
         while let Some(new) = self.change.puts.get(self.next) {
             self.found.extend(admission::put_problems(state, &self.change, new));
             self.found.extend(fault_rights::of_put(state, &self.caller, new));

@@ -37,6 +37,7 @@ pub(crate) enum Credential {
 pub(crate) struct HttpEndpoint {
     pub(crate) url: String,
     pub(crate) credential: Credential,
+    pub(super) headers: reqwest::header::HeaderMap,
     pub(super) keys: SigningKeys,
     pub(crate) tls: TlsTexts,
     pub(crate) egress: Egress,
@@ -56,7 +57,7 @@ impl HttpEndpoint {
     ) -> Result<reqwest::RequestBuilder, String> {
         self.egress.check(&url).await?;
         let client = self.egress.client(0, &self.tls)?.build().map_err(|e| cause(&e))?;
-        Ok(self.authorize(client.request(method, url)))
+        Ok(self.authorize(client.request(method, url).headers(self.headers.clone())))
     }
 
     /// Adds the endpoint's credential to a request.

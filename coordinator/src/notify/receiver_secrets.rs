@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use probity_proto::secret_refs;
 use probity_proto::v1::receiver_auth::Auth;
 use probity_proto::v1::*;
 use probity_rpc::redact::Redactor;
+use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 
 use super::http_endpoint::{Credential, HttpEndpoint, parse_url};
 use super::mail_token::TokenRequest;
@@ -15,6 +17,9 @@ use super::signature::SigningKeys;
 use super::smtp::{MailServer, Proof};
 use crate::egress::{Egress, Proxy, TlsTexts, encode, host_of};
 use crate::secrets::Secrets;
+
+/// Limit for a header with its secrets. Servers refuse far smaller ones.
+const HEADER_BYTES_MAX: usize = 64 << 10;
 
 /// Reads the secrets of one receiver, and adds them to `hidden`.
 pub(crate) struct Reader<'a> {
@@ -63,6 +68,27 @@ impl Reader<'_> {
         })
     }
 
+    /// Replaces each `$(secrets.NAME)` in the headers of a request to `host`.
+    async fn headers(&self, written: &[Header], host: &str) -> Result<HeaderMap, String> {
+        let mut headers = HeaderMap::new();
+        for Header { name, value } in written {
+            let invalid = || format!("header {name:?} has a line break or a control character");
+            let mut pieces = value.split(secret_refs::START);
+            let mut text = pieces.next().unwrap_or_default().to_owned();
+            for piece in pieces {
+                let (secret, after) = piece.split_once(')').unwrap_or((piece, ""));
+                text.extend([self.token(secret, Some(host)).await?.trim(), after]);
+                if text.len() > HEADER_BYTES_MAX {
+                    return Err(format!("header {name:?} has more than {HEADER_BYTES_MAX} bytes"));
+                }
+            }
+            let mut value = HeaderValue::try_from(text).map_err(|_| invalid())?;
+            value.set_sensitive(true);
+            headers.append(HeaderName::try_from(name).map_err(|_| invalid())?, value);
+        }
+        Ok(headers)
+    }
+
     /// Returns the way to a receiver that may have a proxy of its own.
     async fn egress(&self, proxy: Option<&HttpProxy>) -> Result<Egress, String> {
         let Some(own) = proxy else { return Ok(self.egress.clone()) };
@@ -94,7 +120,15 @@ impl Reader<'_> {
             tls.identity = format!("{certificate}\n{key}").trim().to_owned();
         }
         self.egress.policy.check_url(&parse_url(&url)?)?;
-        Ok(HttpEndpoint { url, credential, keys, tls, egress: self.egress(address.proxy).await? })
+        let headers = self.headers(address.headers, &host).await?;
+        Ok(HttpEndpoint {
+            url,
+            credential,
+            headers,
+            keys,
+            tls,
+            egress: self.egress(address.proxy).await?,
+        })
     }
 
     pub(crate) async fn mail_server(&self, r: &EmailReceiver) -> Result<MailServer, String> {

@@ -21,6 +21,7 @@ impl Driver {
         capabilities.push(probe("http3", if cfg!(feature = "http3") { "" } else { NO_HTTP3 }));
         capabilities.push(probe("icmp", &self.context.ping_hint));
         capabilities.push(probe("fail-on", ""));
+        capabilities.push(probe("secrets", ""));
         capabilities.push(probe("drill", ""));
         capabilities
             .push(probe("old-tls", if cfg!(feature = "openssl") { "" } else { NO_OPENSSL }));

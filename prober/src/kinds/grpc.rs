@@ -14,7 +14,9 @@ use tokio::time::Instant;
 use tonic::Code;
 
 use crate::net;
+use crate::run::capture::Captures;
 use crate::run::failure::check_header_count;
+use crate::run::insert::Place;
 use crate::run::{Attempt, Failure};
 use crate::secret::Purpose;
 
@@ -53,8 +55,9 @@ pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &GrpcCheck) -> Result<
     let (host, port) = net::host_port(&check.address)?;
     let mut headers = HeaderMap::new();
     for pair in &check.metadata {
-        attempt.hide_header(&pair.name, &pair.value);
-        insert(&mut headers, &pair.name, &pair.value)?;
+        let value = attempt.fill(&pair.value, Place::Header, &Captures::default(), host).await?;
+        attempt.hide_header(&pair.name, &value);
+        insert(&mut headers, &pair.name, &value)?;
     }
     attempt.secret_headers(&check.secret_metadata, host, &mut headers).await?;
     let addresses = attempt.resolve(host).await?;
@@ -64,8 +67,20 @@ pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &GrpcCheck) -> Result<
             let stream = attempt.tls(stream, host, options, &[b"h2"]).await?;
             call(attempt, check, stream, headers).await
         }
-        None => call(attempt, check, stream, headers).await,
+        None => call(attempt, check, stream, headers).await.map_err(|f| suggest_tls(attempt, f)),
     }
+}
+
+/// A server that expects TLS ends a plain connection without an answer in HTTP/2.
+fn suggest_tls(attempt: &Attempt<'_>, mut failure: Failure) -> Failure {
+    use Reason::{ConnectionClosed, ConnectionReset, ProtocolError};
+    let has_answered =
+        attempt.known(STATUS_CODE).is_some() || attempt.phases.timeout().1 == "transfer";
+    if !has_answered && matches!(failure.reason, ConnectionClosed | ConnectionReset | ProtocolError)
+    {
+        failure.message += " (if the port expects TLS, use grpcs:// or set grpc.tls)";
+    }
+    failure
 }
 
 fn insert(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), Failure> {

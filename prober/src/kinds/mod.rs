@@ -189,6 +189,8 @@ async fn attempt(
     let mut attempt = Attempt {
         context,
         namespace: scope.namespace,
+        secrets: &spec.secrets,
+        has_default_days: false,
         net,
         family,
         detour: None,

@@ -7,6 +7,7 @@ use probity_proto::v1::{Reason, UdpCheck};
 use tokio::time::timeout_at;
 
 use crate::net;
+use crate::run::capture::Captures;
 use crate::run::{Attempt, Failure};
 
 /// Maximum size of a datagram.
@@ -17,6 +18,7 @@ const TIMEOUT_MARGIN: Duration = Duration::from_millis(5);
 
 pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &UdpCheck) -> Result<(), Failure> {
     let (host, port) = net::host_port(&check.address)?;
+    let datagram = attempt.fill_bytes(&check.send, &Captures::default(), host).await?;
     let peer = attempt.one_address(host, port).await?;
     let expected = attempt.context.patterns.regex(&check.expect)?;
     attempt.phases.begin("first_byte");
@@ -27,7 +29,7 @@ pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &UdpCheck) -> Result<(
     let io = |e: std::io::Error| {
         Failure::new(net::io_reason(&e, Reason::ConnectError), format!("{peer}: {e}"))
     };
-    socket.send(&check.send).await.map_err(io)?;
+    socket.send(&datagram).await.map_err(io)?;
     let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
     let mut mismatches = 0u32;
     let until = attempt.deadline.checked_sub(TIMEOUT_MARGIN).unwrap_or(attempt.deadline);

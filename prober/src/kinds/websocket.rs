@@ -19,7 +19,9 @@ use super::http::http1::{self, has_option, list_items};
 use super::http::url::{self, Endpoint};
 use crate::net::{self, TcpConnection};
 use crate::run::body_budget::Metered;
+use crate::run::capture::Captures;
 use crate::run::failure::check_header_count;
+use crate::run::insert::Place;
 use crate::run::{Attempt, Failure};
 
 /// The payload of the prober's pings. The prober recognises the matching pong by this payload.
@@ -38,6 +40,8 @@ type Socket = WebSocketStream<Metered<TcpConnection>>;
 /// A connection after its handshake.
 pub(crate) struct Opened {
     pub(crate) socket: Socket,
+    /// The server, as `.allow` files name it.
+    host: String,
     /// The subprotocols that the request offered.
     offered: Option<HeaderValue>,
     /// The headers of the answer.
@@ -45,13 +49,19 @@ pub(crate) struct Opened {
 }
 
 pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &WebSocketCheck) -> Result<(), Failure> {
-    let Opened { mut socket, offered, headers } = open(attempt, check).await?;
+    let Opened { mut socket, host, offered, headers } = open(attempt, check).await?;
     check_subprotocol(attempt, offered.as_ref(), &headers)?;
     for step in check.dialogue.iter().filter_map(|s| s.step.as_ref()) {
         match step {
-            Step::Send(text) => socket.send(Message::text(text)).await.map_err(|e| failure(&e))?,
+            Step::Send(text) => {
+                let text = attempt
+                    .fill(text, Place::of_body("", text), &Captures::default(), &host)
+                    .await?;
+                socket.send(Message::text(&*text)).await.map_err(|e| failure(&e))?
+            }
             Step::SendBinary(bytes) => {
-                socket.send(Message::binary(bytes.clone())).await.map_err(|e| failure(&e))?
+                let bytes = attempt.fill_bytes(bytes, &Captures::default(), &host).await?;
+                socket.send(Message::binary(bytes)).await.map_err(|e| failure(&e))?
             }
             Step::Ping(_) => {
                 socket.send(Message::Ping(PING.into())).await.map_err(|e| failure(&e))?;
@@ -74,7 +84,9 @@ pub(crate) async fn open(
     check: &WebSocketCheck,
 ) -> Result<Opened, Failure> {
     let wrong = |what: &str| Failure::new(Reason::Unsupported, format!("{:?} {what}", check.url));
-    let uri = url::parse(&check.url).map_err(|why| wrong(&format!("is not a URL: {why}")))?;
+    let parse = |text: &str| url::parse(text).map_err(|why| wrong(&format!("is not a URL: {why}")));
+    let host = parse(&check.url)?.host().unwrap_or_default().to_owned();
+    let uri = parse(&attempt.fill(&check.url, Place::Url, &Captures::default(), &host).await?)?;
     if !matches!(uri.scheme_str(), Some("ws" | "wss")) {
         return Err(wrong("is neither ws:// nor wss://"));
     }
@@ -87,9 +99,9 @@ pub(crate) async fn open(
         let stream = attempt
             .tls(stream, &endpoint.name(), check.tls.as_ref().unwrap_or(&default), &[b"http/1.1"])
             .await?;
-        upgrade(attempt, check, TcpConnection::Tls(Box::new(stream)), request).await
+        upgrade(attempt, check, TcpConnection::Tls(Box::new(stream)), request, host).await
     } else {
-        upgrade(attempt, check, TcpConnection::Plain(stream), request).await
+        upgrade(attempt, check, TcpConnection::Plain(stream), request, host).await
     }
 }
 
@@ -109,17 +121,17 @@ async fn request(
         .body(Bytes::new())
         .map_err(|e| unsupported(format!("{:?}: {e}", check.url)))?;
     let mut headers = HeaderMap::new();
+    let host = uri.host().unwrap_or_default();
     for pair in &check.headers {
-        attempt.hide_header(&pair.name, &pair.value);
+        let value = attempt.fill(&pair.value, Place::Header, &Captures::default(), host).await?;
+        attempt.hide_header(&pair.name, &value);
         let wrong = || unsupported(format!("header {:?} is not valid", pair.name));
         headers.append(
             HeaderName::try_from(&pair.name).map_err(|_| wrong())?,
-            HeaderValue::try_from(&pair.value).map_err(|_| wrong())?,
+            HeaderValue::try_from(&*value).map_err(|_| wrong())?,
         );
     }
-    attempt
-        .secret_headers(&check.secret_headers, uri.host().unwrap_or_default(), &mut headers)
-        .await?;
+    attempt.secret_headers(&check.secret_headers, host, &mut headers).await?;
     if !check.subprotocols.is_empty() {
         let offered = check.subprotocols.join(", ");
         headers.insert(
@@ -139,6 +151,7 @@ async fn upgrade(
     check: &WebSocketCheck,
     stream: TcpConnection,
     request: Request<Bytes>,
+    host: String,
 ) -> Result<Opened, Failure> {
     attempt.phases.begin("first_byte");
     let key = request.headers().get(header::SEC_WEBSOCKET_KEY).map(HeaderValue::as_bytes);
@@ -161,7 +174,7 @@ async fn upgrade(
     let socket =
         WebSocketStream::from_partially_read(stream, received, Role::Client, Some(config)).await;
     attempt.phases.begin("transfer");
-    Ok(Opened { socket, offered, headers: response.into_parts().0.headers })
+    Ok(Opened { socket, host, offered, headers: response.into_parts().0.headers })
 }
 
 /// Checks that the server has switched to WebSocket (RFC 6455, section 4.1).

@@ -36,6 +36,10 @@ pub(crate) struct Attempt<'c> {
     /// The namespace of the probe, which determines the secrets that it may use. Empty for a manual
     /// run.
     pub(crate) namespace: &'c str,
+    /// The secrets that `$(secrets.NAME)` may name.
+    pub(crate) secrets: &'c [String],
+    /// Whether `minDays` is the default, which shrinks for a certificate with a short lifetime.
+    pub(crate) has_default_days: bool,
     pub(crate) net: &'c NetOptions,
     /// The address family to use. If a probe tests both IPv4 and IPv6, each attempt uses one of
     /// them.

@@ -125,6 +125,8 @@ mod tests {
             facts: Vec::new(),
             oddities: Default::default(),
             certificate_expires_s: None,
+            secrets: &[],
+            has_default_days: false,
             path: Vec::new(),
             fallback: Default::default(),
             own_work: Default::default(),

@@ -7,6 +7,7 @@ pub(crate) mod capture;
 mod context;
 mod excerpt;
 pub(crate) mod failure;
+pub(crate) mod insert;
 #[cfg(feature = "json-schema")]
 mod json_schema;
 mod large_body;

@@ -110,6 +110,15 @@ impl Examined {
         self.trust.not_after_s().or(self.chain.not_after_s).filter(|s| *s != i64::MAX)
     }
 
+    /// When each of the certificates that count for [`Examined::not_after_s`] begins and ends.
+    pub(super) fn validities(&self) -> Vec<(i64, i64)> {
+        let validity = |link: &Link| (link.not_before_s, link.not_after_s);
+        if self.trust.path.is_empty() {
+            return self.sent.iter().map(|der| validity(&Link::read(der))).collect();
+        }
+        self.trust.path.iter().map(validity).collect()
+    }
+
     /// Whether the server's key, or the key of one of its issuers, has this hash.
     pub(super) fn has_pin(&self, pin: &String) -> bool {
         self.chain.pins.contains(pin) || self.trust.path.iter().any(|l| l.pin.as_ref() == Some(pin))

@@ -1,10 +1,11 @@
 //! Reports a server's certificates as facts of the run, even if they are not trusted. Then checks
 //! what the probe requires of them: trust, pins, OCSP and remaining validity.
 
+use probity_proto::certificates::margin_s;
 use probity_proto::units::format_duration;
 use probity_proto::v1::{Reason, TlsOptions};
 
-use super::judge::{Examined, Seen, now_s};
+use super::judge::{Seen, now_s};
 use super::ocsp;
 use crate::run::{Attempt, Failure};
 
@@ -14,6 +15,7 @@ const DAY_S: i64 = 86_400;
 pub(super) struct Reported {
     pub(super) seen: Seen,
     stapled: ocsp::Stapled,
+    has_default_days: bool,
 }
 
 impl Attempt<'_> {
@@ -45,7 +47,7 @@ impl Attempt<'_> {
         let stapled = self.report_staple(&seen);
         match &seen.verified {
             Err(refusal) if !options.skip_verify => Err(refusal.failure()),
-            _ => Ok(Reported { seen, stapled }),
+            _ => Ok(Reported { seen, stapled, has_default_days: self.has_default_days }),
         }
     }
 
@@ -82,7 +84,12 @@ impl Reported {
             return Err(Failure::new(Reason::TlsPinMismatch, message));
         }
         check_staple(&self.stapled, options.require_staple)?;
-        check_days(examined, options.min_days)
+        if !self.has_default_days {
+            return check_validity(examined.not_after_s(), DAY_S * i64::from(options.min_days));
+        }
+        examined.validities().into_iter().try_for_each(|(from_s, to_s)| {
+            check_validity(Some(to_s), margin_s(to_s.saturating_sub(from_s)) / 60 * 60)
+        })
     }
 }
 
@@ -104,14 +111,15 @@ fn check_staple(stapled: &ocsp::Stapled, is_required: bool) -> Result<(), Failur
     }
 }
 
-fn check_days(examined: &Examined, min_days: u32) -> Result<(), Failure> {
-    let left_s = examined.not_after_s().map_or(i64::MAX, left_s);
-    if left_s.max(0) >= DAY_S * i64::from(min_days) {
+fn check_validity(not_after_s: Option<i64>, min_s: i64) -> Result<(), Failure> {
+    let left_s = not_after_s.map_or(i64::MAX, left_s);
+    if left_s.max(0) >= min_s {
         return Ok(());
     }
     let span = format_duration(left_s.unsigned_abs() / 60 * 60_000_000);
     let when =
         if left_s < 0 { format!("expired {span} ago") } else { format!("expires in {span}") };
-    let message = format!("a certificate of the chain {when}, expected at least {min_days}d");
+    let min = format_duration(min_s.unsigned_abs() * 1_000_000);
+    let message = format!("a certificate of the chain {when}, expected at least {min}");
     Err(Failure::new(Reason::TlsExpiresSoon, message))
 }

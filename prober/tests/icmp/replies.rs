@@ -171,3 +171,24 @@ fn loss_duplicates_and_reordering_are_detected() {
         }
     });
 }
+
+#[test]
+fn identifier_changes_after_a_failure() {
+    in_namespace(|| async {
+        silence();
+        let dead = std::sync::OnceLock::new();
+        answer_by_hand(move |request, _| {
+            let id = [request[4], request[5]];
+            let is_dead = *dead.get_or_init(|| id) == id;
+            if is_dead { Vec::new() } else { vec![(Ipv4Addr::new(127, 0, 0, 90), reply(request))] }
+        });
+        let context = context();
+        for _ in 0..60 {
+            let result = probe_in(&context, "target: ping://127.0.0.90\ntimeout: 1s").await;
+            if result.reason == Reason::Good {
+                return;
+            }
+        }
+        panic!("each run used the first identifier");
+    });
+}

@@ -14,5 +14,6 @@ mod oddities;
 mod overload;
 mod reasons;
 mod secrets;
+mod short_certificates;
 mod tcp;
 mod tls;

@@ -126,6 +126,7 @@ fn type_name(shape: &Shape) -> &'static str {
         Shape::Either(short, long) => match (type_name(short), type_name(long)) {
             (_, "integer") => "integer or string",
             ("boolean", _) => "boolean or object",
+            ("array", _) => "array or object",
             ("duration", _) => "duration or object",
             _ => "string or object",
         },

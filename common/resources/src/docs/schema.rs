@@ -98,7 +98,9 @@ fn schema(shape: &Shape, pointer: &str, or_null: bool) -> Value {
         }),
         Shape::Object(shape) => object(shape, pointer, "type", types(&["object"])),
         Shape::Either(short, long) => match **long {
-            Shape::Object(long) => object(long, pointer, "else", schema(short, "", or_null)),
+            Shape::Object(long) => {
+                object(long, pointer, "else", schema(short, &format!("{pointer}/else"), or_null))
+            }
             _ => {
                 let long = schema(long, &format!("{pointer}/anyOf/0"), or_null);
                 json!({"anyOf": [long, schema(short, "", false)]})

@@ -118,7 +118,7 @@ fields! {
         /// Basic authentication.
         basic: Option<Auth> = basic().map(Auth::Basic),
         /// OAuth 2 with the client's credentials.
-        oauth2: Option<OAuth2ClientCredentials> = object(oauth2),
+        oauth2: Option<OAuth2ClientCredentials> = object(oauth2).then(without_references),
     }
     rules [Rule::one_of("way to authenticate", &["bearer", "basic", "oauth2"])]
 }
@@ -170,4 +170,18 @@ pub(super) fn tenant() -> Type<String> {
         Ok(text.to_owned())
     };
     parsed(parse, "team-a")
+}
+
+/// Only probers replace `$(secrets.NAME)` in the request for a token.
+fn without_references(
+    oauth: OAuth2ClientCredentials,
+    at: &crate::read::At<'_>,
+    mistakes: &mut Mistakes,
+) -> Option<OAuth2ClientCredentials> {
+    let values = oauth.parameters.iter().map(|pair| &pair.value);
+    if values.chain([&oauth.client_id]).any(|text| text.contains(probity_proto::secret_refs::START))
+    {
+        at.mistake(mistakes, "only clientSecret can be a secret here", "write the others as text");
+    }
+    Some(oauth)
 }

@@ -24,9 +24,9 @@ const SOURCES: [&str; 5] = ["static", "httpSD", "fileSD", "dnsSRV", "kubernetes"
 type Refreshed = (Source, u64);
 
 fields! {
-    pub(super) struct TargetsFields {
+    struct TargetsFields {
         /// A fixed list of targets.
-        r#static: Vec<TargetFields> = list_of(0..=TARGETS_MAX, "targets", object(as_written)),
+        r#static: Vec<Target> = fixed(0),
         /// Discovers targets over HTTP. The answer has the format of Prometheus' http_sd:
         /// [{targets: [host:port], labels: {}}], in JSON or YAML.
         http_sd as "httpSD": Option<Refreshed> = object(http_sd),
@@ -55,11 +55,13 @@ fields! {
     ]
 }
 
+/// The field `targets`. A list is short for `{static: LIST}`.
+pub(super) fn list_or_source() -> Type<(Vec<Target>, Option<Discovery>)> {
+    either(fixed(1).map(|all| (all, None)), object(targets))
+}
+
 /// Returns the fixed targets, and the source of the discovered ones.
-pub(super) fn targets(
-    f: TargetsFields,
-    mistakes: &mut Mistakes,
-) -> (Vec<Target>, Option<Discovery>) {
+fn targets(f: TargetsFields, _: &mut Mistakes) -> (Vec<Target>, Option<Discovery>) {
     let source = f.http_sd.or(f.file_sd).or(f.dns_srv).or(f.kubernetes);
     let discovery = source.map(|(source, refresh_us)| Discovery {
         source: Some(source),
@@ -69,7 +71,7 @@ pub(super) fn targets(
         labels: f.labels.unwrap_or_default(),
         max: f.max,
     });
-    (fixed(f.r#static, mistakes), discovery)
+    (f.r#static, discovery)
 }
 
 fn key_template(text: &str) -> Result<String, String> {
@@ -109,22 +111,31 @@ fields! {
     }
 }
 
-fn fixed(all: Vec<TargetFields>, mistakes: &mut Mistakes) -> Vec<Target> {
-    let mut keys = BTreeSet::new();
-    let lower = |f: TargetFields| {
+/// A list of at least `count_min` targets. A text is short for `{address: TEXT}`.
+fn fixed(count_min: usize) -> Type<Vec<Target>> {
+    let short = text_like("https://example.com/").map(|address| Target {
+        key: address.clone(),
+        address,
+        ..Target::default()
+    });
+    let long = object(|f: TargetFields, _| {
         let key = f.key.unwrap_or_else(|| f.address.clone());
-        if let Err(message) = names::target_key(&key)
-            && f.here.has("address")
-        {
-            f.here.mistake(mistakes, "", message, "");
+        f.here.has("address").then_some(Target { key, address: f.address, labels: f.labels })
+    });
+    let placed = either(short, long.flatten()).then(|target, at, _| Some((target, at.locate(""))));
+    list_of(count_min..=TARGETS_MAX, "targets", placed).then(|all, _, mistakes| {
+        let mut keys = BTreeSet::new();
+        for (Target { key, .. }, (path, place)) in &all {
+            if let Err(message) = names::target_key(key) {
+                mistakes.add(path, *place, message, "");
+            }
+            if !keys.insert(key) {
+                let message = format!("target key {key:?} is given twice");
+                mistakes.add(path, *place, message, "each target needs its own key");
+            }
         }
-        if !keys.insert(key.clone()) {
-            let message = format!("target key {key:?} is given twice");
-            f.here.mistake(mistakes, "", message, "each target needs its own key");
-        }
-        Target { key, address: f.address, labels: f.labels }
-    };
-    all.into_iter().map(lower).collect()
+        Some(all.into_iter().map(|(target, _)| target).collect())
+    })
 }
 
 fn refresh() -> Type<u64> {

@@ -42,6 +42,19 @@ pub(super) fn undefined_captures(
     }
 }
 
+/// Warns of a `$(captures.NAME)` in the `expect` of a step that no earlier step has captured.
+pub(super) fn uncaptured_expectations(step: &At<'_>, captured: &[String], mistakes: &mut Mistakes) {
+    let Some(expect) = step.node.get("expect") else { return };
+    for reference in lower::references(&expect.json().to_string()) {
+        let Some(name) = reference.strip_prefix("captures.") else { continue };
+        if !captured.iter().any(|known| known == name) {
+            let (path, place) = step.locate("expect");
+            let message = format!("$({reference}) refers to nothing, and is compared as written");
+            return mistakes.warn(&path, place, &message, "capture it in an earlier step");
+        }
+    }
+}
+
 /// The bytes of a text.
 pub(super) fn text_bytes() -> Type<Vec<u8>> {
     scalar(Shape::Text(TextShape::default()), |text| sized(text.as_bytes().to_vec()))

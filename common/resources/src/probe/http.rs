@@ -3,7 +3,7 @@
 use probity_proto::v1::*;
 
 use super::assertion::json_path;
-use super::fields::undefined_captures;
+use super::fields::{uncaptured_expectations, undefined_captures};
 use super::http_request::{RequestFields, request, texts};
 use super::tls;
 use crate::credentials::secret;
@@ -34,8 +34,8 @@ pub const DECOMPRESSED_BYTES_DEFAULT: u64 = 10 << 20;
 fields! {
     pub(super) struct HttpFields {
         request: HttpStep = inline(request),
-        /// Several requests in order, instead of a single one. In url, headers, body, form and
-        /// json, $(captures.NAME) refers to a value that an earlier request captured.
+        /// Several requests in order, instead of a single one. In url, headers, body, form, json
+        /// and expect, $(captures.NAME) refers to a value that an earlier request captured.
         requests: Option<Vec<StepFields>> =
             list_of(1..=REQUESTS_MAX, "requests", object(as_written)),
         /// auto is 2 if the server offers it by ALPN, otherwise 1.1. Without TLS, 2 is used by
@@ -71,6 +71,7 @@ pub(super) fn http(f: HttpFields, mistakes: &mut Mistakes) -> HttpCheck {
     for text in texts(&f.request) {
         undefined_captures(&f.here.at(), text, &[], mistakes);
     }
+    uncaptured_expectations(&f.here.at(), &[], mistakes);
     let (one, steps) = match f.requests {
         Some(all) => (HttpStep::default(), requests(all, mistakes)),
         None => (f.request, Vec::new()),
@@ -172,6 +173,7 @@ fn requests(all: Vec<StepFields>, mistakes: &mut Mistakes) -> Vec<HttpStep> {
         for text in texts(&f.request) {
             undefined_captures(&f.here.at(), text, &captured, mistakes);
         }
+        uncaptured_expectations(&f.here.at(), &captured, mistakes);
         captured.extend(f.capture.iter().map(|capture| capture.name.clone()));
         let name = f.name.unwrap_or_else(|| format!("request {number}"));
         HttpStep { name, captures: f.capture, ..f.request }
@@ -183,7 +185,7 @@ fields! {
     struct CaptureFields {
         /// Captures a value of a JSON body (RFC 9535).
         json_path: String = string(json_path, "$.id"),
-        /// Captures the value of this header.
+        /// Captures the value of this header. With matches, all headers of the name are searched.
         header: String = text(),
         /// Captures the first group of this regular expression, or else its whole match. Without
         /// jsonPath and header, it searches the body.

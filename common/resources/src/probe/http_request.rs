@@ -3,15 +3,18 @@
 use std::collections::BTreeMap;
 
 use probity_input::{Node, Value, scalar};
+use probity_proto::secret_refs;
 use probity_proto::v1::http_auth::Auth;
 use probity_proto::v1::*;
+use serde_json::Value as Json;
 
 use super::assertion::{body_assertion, header_assertion};
 use super::fields::target_or;
-use crate::credentials::{basic, secret};
+use crate::credentials::{or_secret, secret};
 use crate::define::shape::JsonShape;
 use crate::define::*;
 use crate::read::{At, ENTRIES_MAX};
+use crate::secret_name::secret_name;
 use crate::urls::http_url;
 
 /// The highest `followRedirects`. curl follows as many by default.
@@ -25,12 +28,13 @@ fields! {
         /// Method of the request.
         method: Option<String> = word(&["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"])
             .by_default("GET, or POST with a body"),
-        /// Headers to send, as NAME: VALUE.
+        /// Headers to send, as NAME: VALUE. A value can be {secretRef: NAME}, or contain
+        /// $(secrets.NAME); so can the values of form and json.
         headers: Vec<Header> = headers(),
         /// Body to send.
-        body: String = text(),
+        body: String = or_secret(text()),
         /// Form fields to send, as NAME: VALUE, encoded as application/x-www-form-urlencoded.
-        form: Vec<Header> = text_map().map(pairs),
+        form: Vec<Header> = form(),
         /// Any YAML value, which is sent as JSON.
         json: String = json(JsonShape::Any).then(json_body),
         /// A file in the prober's secrets directory, whose content is sent without a final line
@@ -75,7 +79,11 @@ fn pairs(all: BTreeMap<String, String>) -> Vec<Header> {
     all.into_iter().map(|(name, value)| Header { name, value }).collect()
 }
 
-fn headers() -> Type<Vec<Header>> {
+fn form() -> Type<Vec<Header>> {
+    map_of(ENTRIES_MAX, None, or_secret(text())).map(pairs)
+}
+
+pub(crate) fn headers() -> Type<Vec<Header>> {
     let keys = Keys {
         pattern: "^[A-Za-z0-9!#$%&'*+.^_`|~-]+$",
         what: "header name",
@@ -88,10 +96,10 @@ fn headers() -> Type<Vec<Header>> {
         }
         Some(value)
     });
-    map_of(ENTRIES_MAX, Some(keys), value).map(pairs)
+    map_of(ENTRIES_MAX, Some(keys), or_secret(value)).map(pairs)
 }
 
-fn json_body(json: serde_json::Value, at: &At<'_>, mistakes: &mut Mistakes) -> Option<String> {
+fn json_body(mut json: Json, at: &At<'_>, mistakes: &mut Mistakes) -> Option<String> {
     if json.is_null() {
         at.mistake(mistakes, "has no value", "write the body, or remove the key");
     }
@@ -101,7 +109,26 @@ fn json_body(json: serde_json::Value, at: &At<'_>, mistakes: &mut Mistakes) -> O
         let hint = "put it in quotes to send text, or write the JSON text in body";
         mistakes.add(&at.path, number.place(), message, hint);
     }
+    if let Err(message) = refer_to_secrets(&mut json) {
+        at.mistake(mistakes, message, "to send the word secretRef, write the JSON text in body");
+    }
     Some(json.to_string())
+}
+
+/// Replaces each `{secretRef: NAME}` with the text `$(secrets.NAME)`.
+fn refer_to_secrets(json: &mut Json) -> Result<(), String> {
+    let fields = match json {
+        Json::Array(items) => return items.iter_mut().try_for_each(refer_to_secrets),
+        Json::Object(fields) => fields,
+        Json::Null | Json::Bool(_) | Json::Number(_) | Json::String(_) => return Ok(()),
+    };
+    let name = match fields.get("secretRef") {
+        Some(Json::String(name)) if fields.len() == 1 => name.clone(),
+        Some(Json::Number(name)) if fields.len() == 1 => name.to_string(),
+        Some(_) | None => return fields.values_mut().try_for_each(refer_to_secrets),
+    };
+    *json = secret_refs::reference(&secret_name(&name)?).into();
+    Ok(())
 }
 
 fn inexact_number(node: &Node) -> Option<&Node> {
@@ -117,11 +144,24 @@ fields! {
         /// A bearer token.
         bearer: Option<Auth> = secret().map(Auth::BearerSecretRef),
         /// Basic authentication.
-        basic: Option<Auth> = basic().map(Auth::Basic),
+        basic: Option<Auth> = object(basic).map(Auth::Basic),
         /// Client credentials (RFC 6749). Tokens are cached.
         oauth2: Option<Auth> = object(oauth2).map(Auth::Oauth2),
     }
     rules [Rule::one_of("way to authenticate", &["bearer", "basic", "oauth2"])]
+}
+
+fields! {
+    struct BasicFields {
+        /// The user's name.
+        username: String = or_secret(text()).required(),
+        /// The password.
+        password: String = secret().required(),
+    }
+}
+
+fn basic(f: BasicFields, _: &mut Mistakes) -> BasicAuth {
+    BasicAuth { username: f.username, password_secret_ref: f.password }
 }
 
 fn auth(f: AuthFields, _: &mut Mistakes) -> HttpAuth {
@@ -133,13 +173,13 @@ fields! {
         /// URL that issues the tokens.
         token_url: String = string(http_url, "https://login.example.com/token").required(),
         /// The client's id.
-        client_id: String = text().required(),
+        client_id: String = or_secret(text()).required(),
         /// The client's secret.
         client_secret: String = secret().required(),
         /// Scopes to request.
         scopes: Vec<String> = list(text()),
         /// Further parameters of the token request, such as audience.
-        parameters: Vec<Header> = text_map().map(pairs),
+        parameters: Vec<Header> = form(),
     }
 }
 

@@ -14,6 +14,8 @@ mod icmp;
 mod net;
 mod placement;
 mod push;
+mod schemes;
+mod secrets;
 mod target_check;
 mod tcp;
 mod tls;
@@ -32,6 +34,7 @@ use probity_proto::v1::*;
 
 use crate::define::shape::Shape;
 use crate::define::*;
+use crate::made_nodes::value_at;
 use crate::oddity::fail_on_item;
 use crate::read::At;
 
@@ -64,10 +67,10 @@ fields! {
         /// Parameters, by name. Other fields refer to them as $(params.NAME).
         _parameters: BTreeMap<String, ()> = crate::parameters::declarations(),
         /// The target, if there is only one: a URL, host or host:port. Other fields can refer to it
-        /// as $(target.address). With an http:// or https:// URL, the kind is http by default.
+        /// as $(target.address). A scheme, such as https:// or tcp://, selects the kind.
         target: Option<String> = text_like("https://example.com/"),
-        /// Several targets, instead of target. Each of them is a separate check.
-        targets: Option<(Vec<Target>, Option<Discovery>)> = object(discovery::targets),
+        /// Several targets, instead of target: a list, or a source. Each is a separate check.
+        targets: Option<(Vec<Target>, Option<Discovery>)> = discovery::list_or_source(),
         /// Time between two runs on one prober.
         interval: u64 = duration_in("100ms", "1d").or(DEFAULT_INTERVAL),
         /// A run that takes longer, with its retries, is bad. It is at most the interval, and so is
@@ -95,6 +98,9 @@ fields! {
         // Each alert applies to every target, so the work grows with alerts times targets.
         /// Alerts that need no SLO. Each target has alerts of its own.
         alerts: Vec<AlertFields> = list_of(0..=20, "alerts", object(as_written)),
+        /// The share of runs that must be good in 30 days, such as 99.9%. It creates the SLO
+        /// NAME-availability, which is changed and deleted with the probe.
+        _slo: String = crate::owned_slo::objective(),
         /// Probes that this one needs, as NAME or NAMESPACE/NAME. While one of them is down, the
         /// alerts of this probe join its incident.
         depends_on: Vec<String> = list_of(0..=20, "probes", parsed(dependency, "database")),
@@ -125,6 +131,7 @@ fields! {
         Rule::any_of(BARE_KINDS, KIND_IS_MISSING)
             .counting(Counts::Written)
             .without("target")
+            .without("targets")
             .without("push")
             .hint(format!("expected one of {}", KINDS.join(", "))),
     ]
@@ -136,7 +143,17 @@ pub(super) fn spec() -> Type<ProbeSpec> {
     Type::new(Shape::Object(ProbeFields::shape()), move |at, mistakes| {
         let completed = with_bare_kinds_completed(at.node);
         let at = At { path: at.path.clone(), node: completed.as_ref().unwrap_or(at.node) };
-        probe.read(&at, mistakes)?
+        let kind = KINDS.into_iter().find(|kind| value_at(at.node, kind).is_some());
+        let expanded = schemes::expand(&at, kind, mistakes)?;
+        let at = At { path: at.path, node: &expanded.spec };
+        secrets::check_places(&at, mistakes);
+        let mut spec = probe.read(&at, mistakes)??;
+        if let Some(Kind::Icmp(IcmpCheck { trace: Some(trace), .. })) =
+            &mut spec.kind.as_mut()?.kind
+        {
+            trace.alone = expanded.only_traces;
+        }
+        Some(spec)
     })
 }
 
@@ -171,7 +188,8 @@ fn probe(f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
     let url = f.target.clone().filter(|target| is_url(target));
     let by_url = || Some(Kind::Http(HttpCheck { url: url?, ..USUAL_HTTP.clone() }));
     let kind = given.into_iter().flatten().next().or_else(by_url);
-    if kind.is_none() && here.has("target") && !KINDS.iter().any(|kind| here.has(kind)) {
+    let has_target = here.has("target") || here.has("targets");
+    if kind.is_none() && has_target && !KINDS.iter().any(|kind| here.has(kind)) {
         let hint = format!("expected one of {}", KINDS.join(", "));
         here.mistake(mistakes, "", KIND_IS_MISSING, hint);
     }
@@ -195,7 +213,9 @@ fn probe(f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
         alerts: Vec::new(),
         fail_on: f.fail_on,
         depends_on: f.depends_on,
+        secrets: Vec::new(),
     };
+    spec.secrets = secrets::names(&spec, &here.at(), mistakes);
     push::complete(&mut spec);
     spec.alerts = alerts::alerts(&f.alerts, &spec, mistakes);
     let kind = spec.kind.as_ref()?.kind.as_ref().filter(|_| here.keeps_rules)?;

@@ -3,8 +3,9 @@
 use probity_proto::v1::tcp_step::Step;
 use probity_proto::v1::*;
 
-use super::fields::{STEPS_MAX, target_or, undefined_captures};
+use super::fields::{STEPS_MAX, target_or, uncaptured_expectations, undefined_captures};
 use super::tls;
+use crate::credentials::or_secret;
 use crate::define::*;
 
 fields! {
@@ -16,7 +17,7 @@ fields! {
         /// Start in plain text, and switch to TLS with this protocol.
         starttls: String = word(tls::STARTTLS),
         /// Text to send after connecting.
-        send: String = text(),
+        send: String = or_secret(text()),
         /// Regular expression that the received data must match.
         expect: String = pattern(),
         /// Steps instead of send and expect. Later steps can use named groups of expect as
@@ -54,7 +55,7 @@ pub(super) fn tcp(f: TcpFields, mistakes: &mut Mistakes) -> TcpCheck {
 fields! {
     struct StepFields {
         /// Text to send.
-        send: Option<String> = text(),
+        send: Option<String> = or_secret(text()),
         /// Regular expression that the received data must match.
         expect: Option<String> = pattern(),
         /// Continue with TLS.
@@ -70,6 +71,7 @@ fn dialogue(steps: Vec<StepFields>, mistakes: &mut Mistakes) -> Vec<TcpStep> {
             undefined_captures(&f.here.at(), &text, &captured, mistakes);
             Step::Send(text.into_bytes())
         } else if let Some(pattern) = f.expect {
+            uncaptured_expectations(&f.here.at(), &captured, mistakes);
             captured.extend_from_slice(mistakes.patterns.group_names(&pattern));
             Step::Expect(pattern)
         } else {
@@ -86,7 +88,7 @@ fields! {
         expect: String = pattern(),
         /// Text that is then sent with a line feed. It may contain groups of the matched line as
         /// ${1} or ${name}.
-        send: String = text(),
+        send: String = or_secret(text()),
         /// Then continue with TLS.
         start_tls: bool = flag(),
     }

@@ -2,15 +2,13 @@
 //! `http:`, it holds TLS options. Directly under `spec:`, it defines a probe that monitors a
 //! server's certificate.
 
+use probity_proto::certificates::DEFAULT_DAYS;
 use probity_proto::v1::*;
 
 use super::fields::target_or;
 use crate::credentials::secret;
 use crate::define::*;
 
-/// The default for `minDays` of a `tls` probe: how many days the certificate must still be valid.
-/// This leaves a person time to renew the certificate.
-const WATCH_DAYS: u32 = 14;
 /// The highest `minDays`: ten years.
 pub const MIN_DAYS_MAX: u32 = 3_650;
 /// The values of `starttls`.
@@ -33,8 +31,9 @@ fields! {
         /// Highest TLS version to offer.
         max_version: String = word(TLS_VERSIONS).by_default("'1.3'"),
         /// Minimum remaining validity of every certificate in the chain, in days.
-        min_days: u32 =
-            int(0..=MIN_DAYS_MAX).by_default(format!("0, or {WATCH_DAYS} for the kind tls")),
+        min_days: u32 = int(0..=MIN_DAYS_MAX).by_default(format!(
+            "0; for the kind tls {DEFAULT_DAYS}, or a quarter of the lifetime if that is less"
+        )),
         /// Public keys (SPKI) as sha256/BASE64. The chain must contain at least one of them.
         pins: Vec<String> = list_of(
             0..=16,
@@ -89,10 +88,16 @@ fields! {
 
 /// Lowers a probe of the kind `tls`, which watches a server's certificate.
 pub(super) fn watch(mut f: WatchFields, _: &mut Mistakes) -> TlsCheck {
+    let default_days_chosen = f.options.min_days == DEFAULT_DAYS;
     if !f.here.has("minDays") {
-        f.options.min_days = WATCH_DAYS;
+        f.options.min_days = DEFAULT_DAYS;
     }
-    TlsCheck { address: f.address, options: Some(f.options), starttls: f.starttls }
+    TlsCheck {
+        address: f.address,
+        options: Some(f.options),
+        starttls: f.starttls,
+        default_days_chosen,
+    }
 }
 
 /// Certificate authorities, as PEM text.

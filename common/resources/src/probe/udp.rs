@@ -3,6 +3,7 @@
 use probity_proto::v1::UdpCheck;
 
 use super::fields::{hex_bytes, target_or, text_bytes};
+use crate::credentials::or_secret;
 use crate::define::*;
 
 fields! {
@@ -10,7 +11,7 @@ fields! {
         /// host:port.
         address: String = target_or("example.com:9999"),
         /// Text to send. Without it, the datagram is empty.
-        send: Option<Vec<u8>> = text_bytes(),
+        send: Option<Vec<u8>> = or_secret(text_bytes()),
         /// Bytes to send, as hexadecimal digits. An alternative to send.
         send_hex: Vec<u8> = hex_bytes(),
         /// Regular expression that an answer must match. Other answers are ignored. Without it, any

@@ -5,6 +5,7 @@ use probity_proto::v1::*;
 
 use super::fields::{STEPS_MAX, headers_with_secrets, hex_bytes, target_or, text_bytes};
 use super::tls;
+use crate::credentials::or_secret;
 use crate::define::*;
 
 fields! {
@@ -18,7 +19,7 @@ fields! {
         /// TLS options for wss:// URLs.
         tls: Option<TlsOptions> = tls::options(),
         /// Text message to send.
-        send: Option<Step> = text().map(Step::Send),
+        send: Option<Step> = or_secret(text()).map(Step::Send),
         /// Regular expression that a message must match. Other messages are ignored.
         expect: Option<Step> = pattern().map(Step::Expect),
         /// Steps instead of send and expect.
@@ -47,9 +48,9 @@ pub(super) fn websocket(f: WebSocketFields, _: &mut Mistakes) -> WebSocketCheck 
 fields! {
     struct StepFields {
         /// Text message to send.
-        send: Option<Step> = text().map(Step::Send),
+        send: Option<Step> = or_secret(text()).map(Step::Send),
         /// Binary message to send, as text.
-        send_binary: Option<Step> = text_bytes().map(Step::SendBinary),
+        send_binary: Option<Step> = or_secret(text_bytes()).map(Step::SendBinary),
         /// Binary message to send, as hexadecimal digits.
         send_hex: Option<Step> = hex_bytes().map(Step::SendBinary),
         /// Regular expression that a message must match.

@@ -33,14 +33,15 @@ impl Escaping {
         }
     }
 
-    pub(super) fn apply(self, text: &str) -> String {
+    /// Escapes a value.
+    pub fn apply(self, text: &str) -> String {
         match self {
             Escaping::None => text.to_owned(),
             Escaping::Json => {
                 let quoted = serde_json::Value::from(text).to_string();
                 quoted[1..quoted.len() - 1].to_owned()
             }
-            Escaping::Xml => html(text).replace('\'', "&#39;"),
+            Escaping::Xml => html(text).replace('\'', "&#39;").replace(is_not_xml, "\u{fffd}"),
             Escaping::Form => text.bytes().fold(String::new(), |mut form, byte| {
                 if byte.is_ascii_alphanumeric() {
                     form.push(char::from(byte));
@@ -61,6 +62,11 @@ impl Escaping {
             Escaping::None | Escaping::Xml | Escaping::Form => Ok(()),
         }
     }
+}
+
+/// Whether XML 1.0 forbids a character, even as a reference.
+fn is_not_xml(c: char) -> bool {
+    c < ' ' && !matches!(c, '\t' | '\n' | '\r') || matches!(c, '\u{fffe}' | '\u{ffff}')
 }
 
 /// Escapes a text for HTML.
@@ -105,6 +111,12 @@ mod tests {
         ] {
             assert_eq!(render_body(template, content_type, &values).as_deref(), Ok(body));
         }
+    }
+
+    #[test]
+    fn characters_that_xml_forbids_are_replaced() {
+        let body = render_body("{{ summary }}", "text/xml", &json!({"summary": "a\u{ffff}\u{1}"}));
+        assert_eq!(body.as_deref(), Ok("a\u{fffd}\u{fffd}"));
     }
 
     #[test]

@@ -14,6 +14,8 @@ use super::records::{self, doubt};
 use super::stages::Turn;
 use super::{commands, ending};
 use crate::checks::{self, assign, verdict};
+use crate::fleet::placement::is_one_host;
+use crate::state::Rule;
 use crate::state::State;
 use crate::state::facts::Fact;
 use crate::table::{Key, Record, path_key};
@@ -125,6 +127,9 @@ fn findings(state: &State, drill: &DrillRecord, spec: &CheckSpec) -> Vec<DrillFi
         ..DrillFinding::default()
     };
     let mut all: Vec<DrillFinding> = drill_mode::modes(spec).into_iter().map(finding).collect();
+    if state.follows(Rule::OneHostHasNoZones) && is_one_host(state) {
+        return all;
+    }
     let mut zones: BTreeMap<&String, usize> = BTreeMap::new();
     for zone in drill.probers.iter().filter_map(|p| records::zone_of(state, &drill.check, p)) {
         *zones.entry(zone).or_default() += 1;

@@ -213,7 +213,11 @@ pub(crate) fn change(state: &mut State, op: &FleetChange) {
     for hello in op.joined.iter().filter_map(|j| j.hello.as_ref()) {
         let old = state.probers.get(&hello.name);
         let same = |p: &ProberRecord| {
+            let differs_in_secrets = state.follows(Rule::SecretsPlace)
+                && ranking::inserts_secrets(&p.capabilities)
+                    != ranking::inserts_secrets(&hello.capabilities);
             p.labels == hello.labels
+                && !differs_in_secrets
                 && ranking::allow_same_checks(
                     &p.capabilities,
                     &hello.capabilities,

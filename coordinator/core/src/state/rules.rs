@@ -100,6 +100,10 @@ rules! {
     PolicyKeepsCounts = 3;
     /// A time slice in which several objectives of a composite fail counts once.
     SliceCountsOnce = 3;
+    /// A check with `$(secrets.NAME)` needs a prober that replaces it.
+    SecretsPlace = 3;
+    /// A drill cuts off no zone if all probers share one host.
+    OneHostHasNoZones = 3;
     /// A fed ledger packs its old buckets.
     PackedBuckets = 3;
     /// Probers that are sick or have no recent result do not count for a quorum.

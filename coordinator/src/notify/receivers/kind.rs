@@ -94,6 +94,8 @@ pub(crate) struct HttpAddress<'a> {
     pub(crate) key: Key<'a>,
     /// The secret that signs each request. Empty: none.
     pub(crate) hmac_secret: &'a str,
+    /// Further headers. Their values can name secrets.
+    pub(crate) headers: &'a [probity_proto::v1::Header],
     pub(crate) tls: Option<&'a ReceiverTls>,
     pub(crate) proxy: Option<&'a HttpProxy>,
 }
@@ -101,7 +103,7 @@ pub(crate) struct HttpAddress<'a> {
 impl<'a> HttpAddress<'a> {
     /// An address without credentials.
     pub(crate) fn new(url: Url<'a>, proxy: Option<&'a HttpProxy>) -> HttpAddress<'a> {
-        HttpAddress { url, key: Key::None, hmac_secret: "", tls: None, proxy }
+        HttpAddress { url, key: Key::None, hmac_secret: "", headers: &[], tls: None, proxy }
     }
 }
 

@@ -27,6 +27,7 @@ impl Kind for WebhookReceiver {
             url,
             key,
             hmac_secret: &self.hmac_secret_ref,
+            headers: &self.headers,
             tls,
             proxy,
         })]

@@ -1,7 +1,5 @@
 //! Checks an HTTP response against the assertions of a probe: status, version, headers and body.
 
-use std::borrow::Cow;
-
 use http::{HeaderMap, Version};
 use probity_proto::v1::{
     BodyAssertion, HeaderAssertion, HttpExpect, JsonComparison, JsonPathAssertion, Reason,
@@ -9,8 +7,9 @@ use probity_proto::v1::{
 };
 use serde_json::Value;
 
+use super::page::Page;
 use crate::run::Failure;
-use crate::run::patterns::{Patterns, is_match, to_utf8};
+use crate::run::patterns::{Patterns, is_match};
 
 /// Maximum number of characters of a value in a message. Responses can contain private data.
 const SHOWN_CHARS_MAX: usize = 80;
@@ -109,8 +108,12 @@ pub(super) fn parses_json(expect: &HttpExpect) -> bool {
 }
 
 /// Checks the body, parsing it as JSON at most once.
-pub(crate) fn body(patterns: &Patterns, expect: &HttpExpect, body: &[u8]) -> Result<(), Failure> {
-    let size = body.len() as u64;
+pub(crate) fn body(
+    patterns: &Patterns,
+    expect: &HttpExpect,
+    body: &Page<'_>,
+) -> Result<(), Failure> {
+    let size = body.bytes.len() as u64;
     if size < expect.body_min_bytes {
         return body_mismatch(format!(
             "the body has {size} bytes, want at least {}",
@@ -142,34 +145,30 @@ fn body_mismatch(message: String) -> Result<(), Failure> {
 fn check_body(
     patterns: &Patterns,
     assertion: &BodyAssertion,
-    body: &[u8],
+    body: &Page<'_>,
     document: &mut Option<Value>,
 ) -> Result<(), Failure> {
     use body_assertion::Assertion;
-    let finds = |body: &[u8], text: &str| memchr::memmem::find(body, text.as_bytes()).is_some();
-    let contains = |text: &str| {
-        text.is_empty()
-            || finds(body, text)
-            || matches!(to_utf8(body), Cow::Owned(decoded) if finds(&decoded, text))
-    };
     let mut json = || -> Result<Value, Failure> {
         if let Some(document) = document {
             return Ok(std::mem::take(document));
         }
-        probity_resources::json::parse(without_bom(body))
+        probity_resources::json::parse(without_bom(body.data()))
             .map_err(|e| Failure::new(Reason::BodyMismatch, format!("the body is not JSON: {e}")))
     };
     match &assertion.assertion {
-        Some(Assertion::Contains(text)) if !contains(text) => {
+        Some(Assertion::Contains(text)) if !body.contains(text) => {
+            check_readable(body, text)?;
             body_mismatch(format!("the body does not contain {text:?}"))
         }
-        Some(Assertion::NotContains(text)) if contains(text) => {
+        Some(Assertion::NotContains(text)) if body.contains(text) => {
             body_mismatch(format!("the body contains {text:?}"))
         }
-        Some(Assertion::Matches(pattern)) if !is_match(&*patterns.regex(pattern)?, body) => {
+        Some(Assertion::Matches(pattern)) if !body.matches(&*patterns.regex(pattern)?) => {
+            check_readable(body, pattern)?;
             body_mismatch(format!("the body does not match {pattern:?}"))
         }
-        Some(Assertion::NotMatches(pattern)) if is_match(&*patterns.regex(pattern)?, body) => {
+        Some(Assertion::NotMatches(pattern)) if body.matches(&*patterns.regex(pattern)?) => {
             body_mismatch(format!("the body matches {pattern:?}"))
         }
         Some(Assertion::JsonPath(assertion)) => {
@@ -185,21 +184,24 @@ fn check_body(
             Ok(())
         }
         Some(Assertion::Sha256(wanted)) => {
-            let found = hex(ring::digest::digest(&ring::digest::SHA256, body).as_ref());
+            let found = hex(ring::digest::digest(&ring::digest::SHA256, body.bytes).as_ref());
             if found == *wanted {
                 Ok(())
             } else {
                 body_mismatch(format!("the body's SHA-256 is {found}, want {wanted}"))
             }
         }
-        Some(
-            Assertion::Contains(_)
-            | Assertion::NotContains(_)
-            | Assertion::Matches(_)
-            | Assertion::NotMatches(_),
-        )
-        | None => Ok(()),
+        Some(Assertion::NotContains(text) | Assertion::NotMatches(text)) => {
+            check_readable(body, text)
+        }
+        Some(Assertion::Contains(_) | Assertion::Matches(_)) | None => Ok(()),
     }
+}
+
+/// Fails if a search that has not found `wanted` proves nothing.
+fn check_readable(body: &Page<'_>, wanted: &str) -> Result<(), Failure> {
+    let Some(why) = body.doubt(wanted) else { return Ok(()) };
+    body_mismatch(format!("cannot search the body for {wanted:?}: {why}"))
 }
 
 fn hex(bytes: &[u8]) -> String {

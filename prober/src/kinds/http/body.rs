@@ -123,7 +123,7 @@ pub(super) async fn read(
         attempt.fact("http.response.body.size", "0");
     }
     let bytes = if rest.is_empty() { first } else { Bytes::from(rest) };
-    let mut codings = if check.compression.is_empty() {
+    let mut codings = if check.compression.is_empty() && !step.is_some_and(Step::reads_text) {
         Vec::new()
     } else {
         coding::of_content(attempt, headers)

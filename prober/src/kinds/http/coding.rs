@@ -12,6 +12,8 @@ use super::http1::list_items;
 use crate::run::body_budget::{FREE_BYTES, Reservation};
 use crate::run::{Attempt, Failure, Oddity};
 
+/// The codings that can be decoded.
+pub(super) const KNOWN: [&str; 5] = ["gzip", "x-gzip", "deflate", "br", "zstd"];
 /// How many content codings may be applied to one body. More are a sign of a decompression bomb.
 const CODINGS_MAX: usize = 3;
 /// Memory for decoded data is reserved in chunks of this size.
@@ -40,7 +42,7 @@ pub(super) fn of_content(attempt: &mut Attempt<'_>, headers: &HeaderMap) -> Vec<
         let coding = String::from_utf8_lossy(coding).to_ascii_lowercase();
         match coding.as_str() {
             "" | "identity" => {}
-            "gzip" | "x-gzip" | "deflate" | "br" | "zstd" => codings.push(coding),
+            known if KNOWN.contains(&known) => codings.push(coding),
             _ => attempt.note(Oddity::HttpContentCoding),
         }
     }

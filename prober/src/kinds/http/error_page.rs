@@ -9,6 +9,7 @@ use probity_proto::v1::HttpCheck;
 use tokio::time::{Instant, timeout};
 
 use super::body::Received;
+use super::page::Page;
 use crate::run::{Attempt, Failure};
 
 /// Enough for an excerpt, even if most of the page's start is white space.
@@ -42,5 +43,6 @@ pub(super) async fn add_start(
     let is_whole = timeout(wait, read).await == Ok(true);
     // The mark lets the redactor find a secret of which only the beginning has arrived.
     let mark = if is_whole || start.is_empty() { "" } else { "\u{2026}" };
-    Failure { body_start: format!("{}{mark}", String::from_utf8_lossy(&start)), ..failure }
+    let page = Page::new(headers, &start);
+    Failure { body_start: format!("{}{mark}", String::from_utf8_lossy(page.data())), ..failure }
 }

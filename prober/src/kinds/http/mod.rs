@@ -3,6 +3,7 @@
 
 pub(crate) mod assert;
 mod body;
+mod captured;
 pub(crate) mod client;
 mod coding;
 mod connect;
@@ -13,6 +14,7 @@ pub(super) mod http1;
 #[cfg(feature = "http3")]
 mod http3;
 mod oauth;
+mod page;
 mod pool;
 #[cfg(feature = "http3")]
 mod quic;
@@ -21,17 +23,18 @@ mod step;
 mod tokens;
 pub(crate) mod url;
 
-use bytes::Bytes;
 use http::{HeaderValue, Method, Uri};
 use probity_proto::v1::{Capture, HttpCheck, HttpExpect, Reason, TlsOptions, body_assertion};
 use serde_json::Value;
 
 use crate::run::body_budget::FREE_BYTES;
 use crate::run::capture::Captures;
+use crate::run::insert::Place;
 use crate::run::memory::reserve_json;
 use crate::run::patterns::{Patterns, to_utf8};
 use crate::run::{Attempt, Failure, Oddity};
 pub(super) use error::{HEAD_BYTES_MAX, failure};
+pub(crate) use page::Page;
 pub(crate) use pool::Pool;
 use request::Draft;
 pub(crate) use step::Answer;
@@ -62,6 +65,13 @@ pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &HttpCheck) -> Result<
     Ok(())
 }
 
+/// Sends the only request of a check, follows its redirects, and checks only the status.
+pub(crate) async fn fetch(attempt: &mut Attempt<'_>, check: &HttpCheck) -> Result<Answer, Failure> {
+    let default = TlsOptions::default();
+    let shared = Shared::of(check, check.tls.as_ref().unwrap_or(&default));
+    send_with_redirects(attempt, shared, check.into(), &Captures::default()).await
+}
+
 /// Runs one request with its redirects, checks the response, and captures values.
 async fn run_step(
     attempt: &mut Attempt<'_>,
@@ -69,9 +79,16 @@ async fn run_step(
     step: Step<'_>,
     captures: &mut Captures,
 ) -> Result<(), Failure> {
-    let answer = send_with_redirects(attempt, shared, step, captures).await?;
+    let mut has_old_token = attempt.context.tokens.has(attempt.namespace, step.auth);
+    let answer = loop {
+        match send_with_redirects(attempt, shared, step, captures).await {
+            // A token can end early. Only the refusal of a new one is a failure.
+            Err(Failure { http_status: 401, .. }) if has_old_token => has_old_token = false,
+            sent => break sent?,
+        }
+    };
     let default = HttpExpect::default();
-    let expect = step.expect.unwrap_or(&default);
+    let expect = &*captured::expectations(step.expect.unwrap_or(&default), captures)?;
     assert::version(expect, answer.version)?;
     assert::headers(&attempt.context.patterns, expect, &answer.headers)?;
     if assert::without_bom(&answer.body).len() < answer.body.len() && reads_json(step, expect) {
@@ -79,6 +96,11 @@ async fn run_step(
     }
     let mut answer = check_body(attempt, expect, answer).await?;
     for capture in step.captures {
+        let capture = &Capture {
+            json_path: Place::JsonPath.fill(&capture.json_path, captures, &[])?.into_owned(),
+            pattern: Place::Pattern.fill(&capture.pattern, captures, &[])?.into_owned(),
+            ..capture.clone()
+        };
         let value;
         (value, answer) = capture_value(attempt, capture, answer).await?;
         hide_captured_value(attempt, &value);
@@ -106,14 +128,16 @@ async fn check_body(
 ) -> Result<Answer, Failure> {
     let context = attempt.context;
     if expect.body.is_empty() || answer.body.len() <= INLINE_BODY_BYTES_MAX {
-        return assert::body(&context.patterns, expect, &answer.body).map(|()| answer);
+        assert::body(&context.patterns, expect, &Page::new(&answer.headers, &answer.body))?;
+        return Ok(answer);
     }
     let (patterns, expect) = (context.patterns.clone(), expect.clone());
     let bodies = assert::parses_json(&expect).then(|| context.bodies.clone());
     attempt
         .process_large_body(move || {
             let _tree = bodies.map(|bodies| reserve_json(&bodies, &answer.body)).transpose()?;
-            assert::body(&patterns, &expect, &answer.body).map(|()| answer)
+            assert::body(&patterns, &expect, &Page::new(&answer.headers, &answer.body))?;
+            Ok(answer)
         })
         .await?
 }
@@ -160,6 +184,34 @@ fn hide_captured_value(attempt: &Attempt<'_>, value: &Value) {
     }
 }
 
+/// Fills in the URL of a request. Its host decides which secrets the URL may have.
+async fn first_url(
+    attempt: &mut Attempt<'_>,
+    written: &str,
+    captures: &Captures,
+) -> Result<Uri, Failure> {
+    let parse =
+        |text: &str| url::parse_http(text).map_err(|why| Failure::new(Reason::ProtocolError, why));
+    let text = Place::Url.fill(written, captures, &[])?;
+    let open = parse(&text)?;
+    if url::is_unencoded(text.as_bytes()) {
+        attempt.note(Oddity::UrlUnencoded);
+    }
+    if !attempt.names_secret(written) {
+        return Ok(open);
+    }
+    let uri = parse(
+        &attempt.fill(written, Place::Url, captures, open.host().unwrap_or_default()).await?,
+    )?;
+    if uri.authority() != open.authority() {
+        return Err(Failure::new(
+            Reason::SecretMissing,
+            "a secret cannot stand in the host of a URL",
+        ));
+    }
+    Ok(uri)
+}
+
 /// Sends a request and follows its redirects.
 async fn send_with_redirects(
     attempt: &mut Attempt<'_>,
@@ -167,11 +219,7 @@ async fn send_with_redirects(
     step: Step<'_>,
     captures: &Captures,
 ) -> Result<Answer, Failure> {
-    let text = captures.text(step.url);
-    let mut uri = url::parse_http(&text).map_err(|why| Failure::new(Reason::ProtocolError, why))?;
-    if url::is_unencoded(text.as_bytes()) {
-        attempt.note(Oddity::UrlUnencoded);
-    }
+    let mut uri = first_url(attempt, step.url, captures).await?;
     let mut draft =
         Draft::new(attempt, shared, step, captures, uri.host().unwrap_or_default()).await?;
     // The requests so far, to detect loops. Each includes its cookies, because a page may redirect
@@ -235,41 +283,38 @@ fn capture(patterns: &Patterns, capture: &Capture, answer: &Answer) -> Result<Va
             format!("nothing to capture as {:?}: {what}", capture.name),
         )
     };
-    let value = if !capture.json_path.is_empty() {
-        let document = probity_resources::json::parse(assert::without_bom(&answer.body))
+    let page = Page::new(&answer.headers, &answer.body);
+    let values = if !capture.json_path.is_empty() {
+        let document = probity_resources::json::parse(assert::without_bom(page.data()))
             .map_err(|e| missing(format!("the body is not JSON: {e}")))?;
         let path = patterns.path(&capture.json_path)?;
-        path.query(&document)
-            .map_err(|e| missing(format!("{} {e}", capture.json_path)))?
+        let found =
+            path.query(&document).map_err(|e| missing(format!("{} {e}", capture.json_path)))?;
+        let first = found
             .first()
-            .map(|value| (*value).clone())
-            .ok_or_else(|| missing(format!("{} selects nothing", capture.json_path)))?
+            .ok_or_else(|| missing(format!("{} selects nothing", capture.json_path)))?;
+        vec![(*first).clone()]
     } else if !capture.header.is_empty() {
-        let value = answer
-            .headers
-            .get(&capture.header)
-            .ok_or_else(|| missing(format!("no header {:?}", capture.header)))?;
-        Value::String(String::from_utf8_lossy(value.as_bytes()).into_owned())
+        let all = answer.headers.get_all(&capture.header).iter();
+        all.map(|value| String::from_utf8_lossy(value.as_bytes()).into()).collect()
     } else {
-        Value::Null
+        vec![Value::Null]
     };
-    Ok(if capture.pattern.is_empty() {
-        value
-    } else {
-        let text = match &value {
-            Value::Null => answer.body.clone(),
-            Value::String(text) => Bytes::copy_from_slice(text.as_bytes()),
-            other => Bytes::from(other.to_string()),
-        };
-        let pattern = patterns.regex(&capture.pattern)?;
-        let readable = to_utf8(&text);
-        let found = pattern
-            .captures(&readable)
-            .or_else(|| pattern.captures(&text))
-            .ok_or_else(|| missing(format!("{:?} does not match", capture.pattern)))?;
-        let group = found.get(1).or(found.get(0)).map_or(&b""[..], |m| m.as_bytes());
-        Value::String(String::from_utf8_lossy(group).into_owned())
-    })
+    let first = values.first().ok_or_else(|| missing(format!("no header {:?}", capture.header)))?;
+    if capture.pattern.is_empty() {
+        return Ok(first.clone());
+    }
+    let pattern = patterns.regex(&capture.pattern)?;
+    let search = |text: &[u8]| {
+        let found = pattern.captures(text)?;
+        Some(Value::from(String::from_utf8_lossy(found.get(1).or(found.get(0))?.as_bytes())))
+    };
+    let found = values.iter().find_map(|value| match value {
+        Value::Null => search(&to_utf8(page.data())).or_else(|| search(page.bytes)),
+        Value::String(text) => search(text.as_bytes()),
+        other => search(other.to_string().as_bytes()),
+    });
+    found.ok_or_else(|| missing(format!("{:?} does not match", capture.pattern)))
 }
 
 /// Entry point for tests/fuzz: decompresses the bytes as a response body. The first byte selects

@@ -21,6 +21,7 @@ use super::step::{Shared, Step};
 use super::tokens::{Token, cache_key};
 use super::{assert, connect, url};
 use crate::run::capture::Captures;
+use crate::run::insert::Place;
 use crate::run::{Attempt, Failure};
 
 /// Maximum size of a token response. A real one has a few hundred bytes.
@@ -112,7 +113,8 @@ async fn fetch(
     let shared = Shared { check: &check, tls: shared.token_tls.unwrap_or(&tls), ..shared };
     let (host, captures) = (uri.host().unwrap_or_default(), Captures::default());
     let mut draft = Draft::new(attempt, shared, step, &captures, host).await?;
-    draft.authorize(&credentials.client_id, secret)?;
+    let client_id = attempt.fill(&credentials.client_id, Place::Text, &captures, host).await?;
+    draft.authorize(&client_id, secret)?;
     let asked_at = Instant::now();
     let mut answer = connect::exchange(attempt, shared, &uri, &mut draft, None).await?;
     // Some servers take the credentials only in the body (RFC 6749, section 2.3.1).

@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::header::{self, HeaderName, HeaderValue};
 use http::{HeaderMap, Method, Request, StatusCode, Uri, Version};
-use probity_proto::v1::{Header, Reason, http_auth};
+use probity_proto::v1::{Reason, http_auth};
 
 use super::cookies::Cookies;
 use super::oauth;
@@ -17,6 +17,7 @@ use super::step::{Shared, Step};
 use super::url::{self, Endpoint};
 use crate::run::capture::Captures;
 use crate::run::failure::check_header_count;
+use crate::run::insert::Place;
 use crate::run::{Attempt, Failure};
 use crate::secret::Purpose;
 
@@ -28,8 +29,10 @@ pub(super) struct Draft {
     /// The names of the probe's own headers, as the user wrote them.
     pub(super) spellings: Vec<String>,
     pub(super) body: Bytes,
-    /// Whether the body was read from a secret on this host.
+    /// Whether the body has a secret of this host.
     secret_body: bool,
+    /// The headers that have a secret of this host.
+    secret_headers: Vec<HeaderName>,
     /// The cookies that redirects have set.
     pub(super) cookies: Cookies,
     /// The value of the `Proxy-Authorization` header. It is used only if the request goes to a
@@ -69,11 +72,16 @@ impl Draft {
         if let Some(auth) = authorization(attempt, shared, step, host).await? {
             headers.insert(header::AUTHORIZATION, auth);
         }
+        let mut secret_headers = Vec::new();
         for (i, h) in step.headers.iter().enumerate() {
             let name = HeaderName::try_from(&h.name).map_err(|_| invalid_header(&h.name))?;
-            let text = captures.text(&h.value);
+            let text = attempt.fill(&h.value, Place::Header, captures, host).await?;
             attempt.hide_header(&h.name, &text);
-            let value = header_value(&text).map_err(|_| invalid_header(&h.name))?;
+            let mut value = header_value(&text).map_err(|_| invalid_header(&h.name))?;
+            if attempt.names_secret(&h.value) {
+                value.set_sensitive(true);
+                secret_headers.push(name.clone());
+            }
             // The first header of a name replaces the default one. Further headers of that name are
             // added.
             if step.headers[..i].iter().any(|before| before.name.eq_ignore_ascii_case(&h.name)) {
@@ -85,12 +93,15 @@ impl Draft {
         let method = Method::from_bytes(step.method.as_bytes()).map_err(|_| {
             Failure::new(Reason::Unsupported, format!("invalid method {:?}", step.method))
         })?;
+        let mut texts =
+            step.form.iter().map(|pair| &*pair.value).chain([step.body, step.json_body]);
         Ok(Draft {
             method,
             headers,
             spellings: step.headers.iter().map(|h| h.name.clone()).collect(),
             body,
-            secret_body: !step.body_secret_ref.is_empty(),
+            secret_body: !step.body_secret_ref.is_empty() || texts.any(|t| attempt.names_secret(t)),
+            secret_headers,
             cookies: Cookies::default(),
             proxy_authorization: None,
         })
@@ -105,8 +116,8 @@ impl Draft {
     }
 
     /// Adapts the request to a redirect (RFC 9110, section 15.4). A redirect to another origin
-    /// removes the headers `Authorization`, `Cookie` and `Host`. It also removes the body if the
-    /// body is a secret.
+    /// removes the headers `Authorization`, `Cookie` and `Host`. It also removes each header and a
+    /// body that has a secret.
     pub(super) fn redirected(&mut self, status: StatusCode, from: &Uri, to: &Uri) {
         let to_get = status == StatusCode::SEE_OTHER && self.method != Method::HEAD
             || matches!(status, StatusCode::MOVED_PERMANENTLY | StatusCode::FOUND)
@@ -120,6 +131,9 @@ impl Draft {
         }
         if !Endpoint::of(to).is_same_origin(&Endpoint::of(from)) {
             for name in [header::AUTHORIZATION, header::COOKIE, header::HOST] {
+                self.headers.remove(name);
+            }
+            for name in &self.secret_headers {
                 self.headers.remove(name);
             }
             if self.secret_body {
@@ -200,21 +214,23 @@ async fn body(
     Ok(if !step.body_secret_ref.is_empty() {
         (Bytes::from(attempt.secret_as(Purpose::Body, step.body_secret_ref, to).await?), None)
     } else if !step.json_body.is_empty() {
-        (Bytes::from(captures.json(step.json_body).into_owned()), Some("application/json"))
+        let json = attempt.fill(step.json_body, Place::Json, captures, to).await?;
+        (Bytes::from(json.into_owned()), Some("application/json"))
     } else if !step.form.is_empty() {
-        (
-            Bytes::from(form(step.form, |text| captures.text(text).into_owned())),
-            Some("application/x-www-form-urlencoded"),
-        )
+        let mut pairs = Vec::new();
+        for pair in step.form {
+            pairs.push((&pair.name, attempt.fill(&pair.value, Place::Text, captures, to).await?));
+        }
+        let form = form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
+        (Bytes::from(form), Some("application/x-www-form-urlencoded"))
+    } else if !step.body.is_empty() {
+        let content_type =
+            step.headers.iter().find(|h| h.name.eq_ignore_ascii_case("content-type"));
+        let place = Place::of_body(content_type.map_or("", |h| &h.value), step.body);
+        (Bytes::from(attempt.fill(step.body, place, captures, to).await?.into_owned()), None)
     } else {
-        (Bytes::from(captures.text(step.body).into_owned()), None)
+        (Bytes::new(), None)
     })
-}
-
-/// Encodes a form as application/x-www-form-urlencoded.
-pub(super) fn form(pairs: &[Header], text: impl Fn(&str) -> String) -> String {
-    let pairs = pairs.iter().map(|pair| (&pair.name, text(&pair.value)));
-    form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish()
 }
 
 /// The value of an `Authorization: Basic` header (RFC 7617). Debug output does not show it.
@@ -241,7 +257,8 @@ async fn authorization(
             secret_value(format!("Bearer {}", attempt.secret_as(Purpose::Token, name, to).await?))
         }
         http_auth::Auth::Basic(b) => {
-            basic(&b.username, &attempt.secret(&b.password_secret_ref, to).await?)
+            let username = attempt.fill(&b.username, Place::Text, &Captures::default(), to).await?;
+            basic(&username, &attempt.secret(&b.password_secret_ref, to).await?)
         }
         // Boxed, because the request for the token is built by the same functions, so this future
         // would contain itself.
@@ -270,6 +287,7 @@ pub(super) fn fuzz_redirected(from: &Uri, to: &Uri) {
         spellings: Vec::new(),
         body: Bytes::from_static(b"secret"),
         secret_body: true,
+        secret_headers: Vec::new(),
         cookies: Cookies::default(),
         proxy_authorization: None,
     };

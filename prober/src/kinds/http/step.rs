@@ -5,6 +5,7 @@ use http::header::{CONTENT_LENGTH, LOCATION};
 use http::{HeaderMap, HeaderValue, StatusCode, Version};
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
+use probity_proto::v1::body_assertion::Assertion;
 use probity_proto::v1::{Capture, Header, HttpAuth, HttpCheck, HttpExpect, HttpStep, TlsOptions};
 
 use crate::net::proxy::Tunnel;
@@ -43,6 +44,15 @@ impl Step<'_> {
             !expect.body.is_empty() || expect.body_min_bytes > 0 || expect.body_max_bytes > 0
         };
         self.expect.is_some_and(is_asserted) || self.captures.iter().any(|c| c.header.is_empty())
+    }
+
+    /// Whether the body is read as text, and so must be decompressed even if the probe did not ask
+    /// for compression. An observer has its own rules.
+    pub(super) fn reads_text(self) -> bool {
+        let mut assertions = self.expect.iter().flat_map(|expect| &expect.body);
+        let is_searched = assertions.any(|a| !matches!(a.assertion, Some(Assertion::Sha256(_))));
+        self.observer.is_none()
+            && (is_searched || self.captures.iter().any(|c| c.header.is_empty()))
     }
 
     /// The header `Location`, if the answer is a redirect and this request follows redirects.

@@ -27,7 +27,15 @@ impl Tokens {
         Tokens(Cache::new(TOKENS_MAX))
     }
 
-    /// Removes a token that the target rejected, so that the next run fetches a new one.
+    /// Whether a request would use the token of an earlier one.
+    pub(super) fn has(&self, namespace: &str, auth: Option<&HttpAuth>) -> bool {
+        let Some(HttpAuth { auth: Some(http_auth::Auth::Oauth2(credentials)) }) = auth else {
+            return false;
+        };
+        self.0.get(&cache_key(namespace, credentials)).is_some_and(|t| t.until > Instant::now())
+    }
+
+    /// Removes a token that the target rejected, so that the next request fetches a new one.
     pub(super) fn forget(&self, namespace: &str, auth: Option<&HttpAuth>) {
         if let Some(http_auth::Auth::Oauth2(credentials)) = auth.and_then(|a| a.auth.as_ref()) {
             self.0.remove(&cache_key(namespace, credentials));

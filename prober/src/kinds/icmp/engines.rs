@@ -1,7 +1,8 @@
 //! The ICMP sockets that all runs share.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use super::engine::Engine;
 use super::socket::{IcmpSocket, permission_hint};
@@ -17,7 +18,18 @@ pub(crate) struct Sockets {
 
 /// The four ICMP sockets that one thread uses: IPv4 and IPv6, each with and without the
 /// don't-fragment bit. An `Engine` is a socket together with the task that reads it.
-type Engines = [OnceLock<Option<Arc<Engine>>>; 4];
+type Engines = [Mutex<Option<Opened>>; 4];
+
+/// A socket is replaced at most this often, however many targets are down.
+const LIFETIME_MIN: Duration = Duration::from_secs(5);
+
+#[derive(Debug)]
+struct Opened {
+    engine: Arc<Engine>,
+    at: Instant,
+    /// Whether a run on this socket got no reply.
+    has_failed: bool,
+}
 
 impl Default for Sockets {
     fn default() -> Sockets {
@@ -41,15 +53,28 @@ impl Sockets {
         if IcmpSocket::open(false, false).is_ok() { String::new() } else { permission_hint() }
     }
 
-    pub(super) fn get(&self, v6: bool, dont_fragment: bool) -> Option<&Arc<Engine>> {
+    pub(super) fn get(&self, v6: bool, dont_fragment: bool) -> Option<Arc<Engine>> {
         let of_thread = &self.of_threads[THREAD.with(|number| number % self.of_threads.len())];
         let slot = &of_thread[usize::from(v6) + 2 * usize::from(dont_fragment)];
-        slot.get_or_init(|| {
-            Engine::start(v6, dont_fragment)
-                .map_err(|e| tracing::debug!(v6, "could not open an ICMP socket: {e}"))
-                .ok()
-                .map(Arc::new)
-        })
-        .as_ref()
+        let mut slot = slot.lock().unwrap_or_else(PoisonError::into_inner);
+        if slot.as_ref().is_none_or(|old| old.has_failed && old.at.elapsed() >= LIFETIME_MIN) {
+            match Engine::start(v6, dont_fragment).map(Arc::new) {
+                Ok(engine) => {
+                    *slot = Some(Opened { engine, at: Instant::now(), has_failed: false })
+                }
+                Err(e) => tracing::debug!(v6, "could not open an ICMP socket: {e}"),
+            }
+        }
+        slot.as_ref().map(|opened| opened.engine.clone())
+    }
+
+    /// Gives later runs a new socket, and so a new identifier. A firewall can keep the dead session
+    /// of an identifier for as long as its packets arrive.
+    pub(super) fn retire(&self, engine: &Arc<Engine>) {
+        for slot in self.of_threads.iter().flatten() {
+            if let Some(opened) = &mut *slot.lock().unwrap_or_else(PoisonError::into_inner) {
+                opened.has_failed |= Arc::ptr_eq(&opened.engine, engine);
+            }
+        }
     }
 }

@@ -71,6 +71,9 @@ pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &IcmpCheck) -> Result<
     while let Ok(event) = session.inbox.try_recv() {
         stats.on_event(&event);
     }
+    if stats.received() == 0 {
+        attempt.context.icmp.retire(&engine);
+    }
     for (name, value) in stats.facts() {
         attempt.fact(name, value);
     }
@@ -100,8 +103,14 @@ async fn run_trace(
     let sending = sending(attempt.net, check, to)?;
     attempt.phases.begin("path");
     let until = attempt.deadline.checked_sub(TIMEOUT_MARGIN).unwrap_or(attempt.deadline);
-    let engine = attempt.context.icmp.get(ip.is_ipv6(), false).map(AsRef::as_ref);
-    attempt.path = path::trace(engine, attempt.net, to, &sending, options, until).await?;
+    let engine = attempt.context.icmp.get(ip.is_ipv6(), false);
+    attempt.path =
+        path::trace(engine.as_deref(), attempt.net, to, &sending, options, until).await?;
+    if let Some(engine) = &engine
+        && !attempt.path.last().is_some_and(|hop| hop.target)
+    {
+        attempt.context.icmp.retire(engine);
+    }
     match attempt.path.last() {
         Some(hop) if hop.target && hop.error.is_empty() => Ok(()),
         Some(hop) if !hop.error.is_empty() => {
@@ -124,8 +133,8 @@ pub(crate) async fn path_of_bad(
         return Vec::new();
     };
     let Ok(sending) = sending(net, check, to) else { return Vec::new() };
-    let engine = context.icmp.get(to.is_ipv6(), false).map(AsRef::as_ref);
-    path::trace(engine, net, to, &sending, options, Instant::now() + PATH_TIME_MAX)
+    let engine = context.icmp.get(to.is_ipv6(), false);
+    path::trace(engine.as_deref(), net, to, &sending, options, Instant::now() + PATH_TIME_MAX)
         .await
         .unwrap_or_default()
 }

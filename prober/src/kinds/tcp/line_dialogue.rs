@@ -8,6 +8,7 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufRead
 
 use crate::net;
 use crate::net::TcpConnection;
+use crate::run::insert::Place;
 use crate::run::{Attempt, Failure};
 
 /// The longest line. A server that sends more does not speak a line-based protocol.
@@ -27,13 +28,19 @@ pub(super) async fn converse(
     };
     let mut stream = BufReader::new(wire);
     for step in steps {
-        let mut send = step.send.as_bytes().to_vec();
+        let place = if step.expect.is_empty() {
+            Place::of_body("", &step.send)
+        } else {
+            Place::Replacement
+        };
+        let template = attempt.fill(&step.send, place, &Default::default(), host).await?;
+        let mut send = template.as_bytes().to_vec();
         if !step.expect.is_empty() {
             attempt.phases.begin("first_byte");
             let pattern = attempt.context.patterns.regex(&step.expect)?;
             let line = read_matching_line(&mut stream, &pattern).await?;
             if let Some(groups) = pattern.captures(&line) {
-                send = expand_template(&groups, &step.send);
+                send = expand_template(&groups, &template);
             }
         }
         if !send.is_empty() {

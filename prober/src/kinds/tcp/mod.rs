@@ -3,6 +3,7 @@
 
 mod line_dialogue;
 
+use probity_proto::certificates::DEFAULT_DAYS;
 use probity_proto::v1::{Reason, TcpCheck, TcpStep, TlsCheck, TlsOptions, tcp_step::Step};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -11,6 +12,7 @@ use tokio::net::TcpStream;
 use crate::net;
 use crate::net::TcpConnection;
 use crate::run::capture::Captures;
+use crate::run::insert::Place;
 use crate::run::{Attempt, Failure};
 use crate::tls::starttls;
 
@@ -63,7 +65,9 @@ pub(crate) async fn run_certificate_watch(
     let (host, port) = net::host_port(&check.address)?;
     let stream = open(attempt, host, port, &check.starttls).await?;
     let default = TlsOptions::default();
-    attempt.tls(stream, host, check.options.as_ref().unwrap_or(&default), &[]).await.map(drop)
+    let options = check.options.as_ref().unwrap_or(&default);
+    attempt.has_default_days = options.min_days == DEFAULT_DAYS && !check.default_days_chosen;
+    attempt.tls(stream, host, options, &[]).await.map(drop)
 }
 
 async fn open(
@@ -110,17 +114,14 @@ impl Dialogue<'_> {
                 let io = |e: std::io::Error| {
                     Failure::new(net::io_reason(&e, Reason::ConnectionReset), e.to_string())
                 };
-                match std::str::from_utf8(bytes) {
-                    Ok(text) => {
-                        wire.write_all(self.captures.text(text).as_bytes()).await.map_err(io)?
-                    }
-                    Err(_) => wire.write_all(bytes).await.map_err(io)?,
-                }
+                let bytes = attempt.fill_bytes(bytes, &self.captures, self.host).await?;
+                wire.write_all(&bytes).await.map_err(io)?;
                 wire.flush().await.map_err(io)?;
                 Ok(wire)
             }
             Some(Step::Expect(pattern)) => {
-                self.expect(attempt, &mut wire, pattern).await?;
+                let pattern = Place::Pattern.fill(pattern, &self.captures, &[])?;
+                self.expect(attempt, &mut wire, &pattern).await?;
                 Ok(wire)
             }
             Some(Step::StartTls(_)) => {

@@ -1,0 +1,132 @@
+//! Finds what a good answer will still contain tomorrow.
+//!
+//! A few seconds of looking do not show what changes daily. So this module trusts only what looks
+//! like a name or a state of health, and leaves out numbers, dates and sentences.
+
+use std::sync::LazyLock;
+
+use probity_proto::text::is_active;
+use regex::Regex;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// A longer part of a title is a headline or a slogan.
+const NAME_WORDS_MAX: usize = 4;
+const NAME_BYTES_MAX: usize = 48;
+const NAMES_MAX: usize = 4;
+/// A larger JSON document is not a report of health.
+const HEALTH_BYTES_MAX: usize = 64 << 10;
+const HEALTH_KEYS: [&str; 5] = ["status", "health", "healthy", "ok", "state"];
+const HEALTH_WORDS: [&str; 8] = ["ok", "up", "healthy", "pass", "pong", "alive", "ready", "true"];
+/// Titles that other sites and error pages have too.
+const COMMON_TITLES: [&str; 6] = ["home", "index", "page", "welcome", "untitled", "document"];
+
+static TITLE: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?is)<title(?:\s[^>]*)?>(.*?)</title"));
+/// What stands between the parts of a title.
+static SEPARATOR: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(r"\s(?:[-/~]+|&(?:[nm]dash|[lr]aquo|middot|bull|#\w+);)\s|:+\s|[|｜–—·•»«()\[\]\r\n\t]")
+});
+static DATED: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(
+        r"(?ix) \b( \d\w* | v\d+ | \w*\d{3}\w* | (mon|tues|wednes|thurs|fri|satur|sun)day | today
+        | morning | afternoon | evening | night | january | february | march | april | may | june
+        | july | august | september | october | november | december )\b",
+    )
+});
+/// An alert must not fire when such a page is repaired.
+static BROKEN: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(r"(?i)\b(error|maintenance|unavailable|not found|coming soon|just a moment)\b")
+});
+
+fn pattern(text: &str) -> Regex {
+    Regex::new(text).expect("a valid pattern")
+}
+
+/// What a probe could expect of a body.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Content {
+    /// Nothing: the body is empty, or was not read.
+    #[default]
+    Unknown,
+    /// Only that the body is not empty.
+    Bytes,
+    /// The parts of a page's title that may be the name of its site.
+    Names(Vec<String>),
+    /// The title of the page says that something is wrong.
+    ErrorPage,
+    /// The whole body is a word such as `ok`.
+    Word(String),
+    /// Any JSON document.
+    Json,
+    /// A JSON document with this key and this value, such as `status` and `"ok"`.
+    Health(String, Value),
+}
+
+impl Content {
+    /// Describes a decoded body.
+    pub fn of(text: &str) -> Content {
+        let text = text.trim_start_matches('\u{feff}').trim();
+        if text.is_empty() {
+            return Content::Unknown;
+        }
+        if is_healthy(text) {
+            return Content::Word(text.to_owned());
+        }
+        if text.starts_with(['{', '['])
+            && serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok()
+        {
+            return health(text).unwrap_or(Content::Json);
+        }
+        let Some(title) = TITLE.captures(text) else { return Content::Bytes };
+        if BROKEN.is_match(&title[1]) {
+            return Content::ErrorPage;
+        }
+        let names = SEPARATOR.split(&title[1]).map(str::trim).filter(|part| is_name(part));
+        Content::Names(names.take(NAMES_MAX).map(str::to_owned).collect())
+    }
+
+    /// What two answers have in common.
+    pub(super) fn shared_with(self, other: &Content) -> Content {
+        use Content::{Bytes, Health, Json, Names, Unknown};
+        match (self, other) {
+            (same, _) if same == *other => same,
+            (Unknown, _) | (_, Unknown) => Unknown,
+            (Json | Health(..), Json | Health(..)) => Json,
+            (Names(mut names), Names(others)) => {
+                names.retain(|name| others.contains(name));
+                Names(names)
+            }
+            _ => Bytes,
+        }
+    }
+}
+
+fn is_healthy(text: &str) -> bool {
+    HEALTH_WORDS.iter().any(|word| word.eq_ignore_ascii_case(text))
+}
+
+fn health(text: &str) -> Option<Content> {
+    if text.len() > HEALTH_BYTES_MAX {
+        return None;
+    }
+    let document = crate::json::parse(text.as_bytes()).ok()?;
+    let is_good =
+        |key: &&str| document[key] == true || document[key].as_str().is_some_and(is_healthy);
+    let key = HEALTH_KEYS.into_iter().find(is_good)?;
+    Some(Content::Health(key.to_owned(), document[key].clone()))
+}
+
+fn is_name(part: &str) -> bool {
+    (3..=NAME_BYTES_MAX).contains(&part.len())
+        && part.split_whitespace().count() <= NAME_WORDS_MAX
+        && part.contains(char::is_alphabetic)
+        && !part.contains(|c| is_active(c) || c == char::REPLACEMENT_CHARACTER)
+        && !DATED.is_match(part)
+        && !COMMON_TITLES.iter().any(|common| common.eq_ignore_ascii_case(part))
+}
+
+/// The name that is also a label of the host, as "Example" is of `shop.example.com`.
+pub(super) fn name_of_host<'n>(names: &'n [String], host: &str) -> Option<&'n String> {
+    let letters = |text: &str| text.to_lowercase().replace(|c: char| !c.is_alphanumeric(), "");
+    names.iter().find(|name| host.split('.').any(|label| letters(label) == letters(name)))
+}

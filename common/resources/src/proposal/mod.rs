@@ -1,0 +1,234 @@
+//! Proposes a probe for a target, from a few runs against it.
+//!
+//! A prober makes the runs, and this module turns them into a short, commented file. The probe
+//! expects only what all good runs had in common, with generous limits, because a false alert on
+//! the first day costs more than a gap that a drill can name.
+
+mod content;
+mod subject;
+
+use probity_proto::certificates::margin_s;
+use probity_proto::text::{printable, shorten};
+use probity_proto::units::format_duration;
+use serde::{Deserialize, Serialize};
+
+pub use crate::owned_slo::slo_percent;
+pub use content::Content;
+pub use subject::Subject;
+use subject::{REDIRECTS, quoted};
+
+/// Fewer good runs do not show what stays the same.
+const GOOD_RUNS_MIN: usize = 3;
+/// An answer is slow if it takes this many times as long as the slowest that was seen.
+const SLOW_FACTOR: u64 = 4;
+const SLOW_US_MIN: u64 = 1_500_000;
+const SLOW_US_MAX: u64 = 25_000_000;
+/// With a higher limit for slow answers, the default timeout is too near.
+const SLOW_US_USUAL: u64 = 5_000_000;
+/// A body may grow by this factor.
+const GROWTH: u64 = 10;
+const NOTE_CHARS_MAX: usize = 200;
+
+/// What one run has found.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Sample {
+    /// Why the run was not good.
+    pub failure: Option<String>,
+    /// How long the run took.
+    pub duration_us: u64,
+    /// The last HTTP status, or 0.
+    pub status: u16,
+    /// The size of the decoded body.
+    pub body_bytes: u64,
+    /// What the body was.
+    pub content: Content,
+    /// The whole validity of the server's certificate.
+    pub certificate_lifetime_s: Option<i64>,
+}
+
+/// What the user has chosen.
+#[derive(Debug, Clone, Default)]
+pub struct Options {
+    /// The name of the probe.
+    pub name: String,
+    /// An objective, as [`slo_percent`] returns it.
+    pub slo: Option<String>,
+    /// Whether all probers share one host, so that one of them is enough.
+    pub one_prober: bool,
+}
+
+/// A probe, and the words for its user.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Proposal {
+    /// The file.
+    pub yaml: String,
+    /// What was seen and what alerts, in one line.
+    pub summary: String,
+    /// What the user should check.
+    pub note: Option<String>,
+    /// Whether any run was good.
+    pub is_up: bool,
+}
+
+/// The lines of a `spec`, and the parts of its summary.
+#[derive(Default)]
+struct Draft {
+    lines: Vec<String>,
+    summary: Vec<String>,
+    notes: Vec<String>,
+}
+
+/// Proposes a probe.
+pub fn propose(subject: &Subject, samples: &[Sample], options: &Options) -> Proposal {
+    let good: Vec<&Sample> = samples.iter().filter(|sample| sample.failure.is_none()).collect();
+    let mut draft = Draft::default();
+    draft.describe_runs(subject, samples, &good);
+    draft.add(format!("target: {}", quoted(subject.url())));
+    draft.add(format!("interval: {}", crate::DEFAULT_INTERVAL));
+    if options.one_prober {
+        draft.add("placement: {count: 1}  # remove this when you have probers on several hosts");
+    }
+    if subject.parts.kind == "http" {
+        draft.add_http(subject, &good);
+    }
+    draft.add_alerts(subject, &good);
+    if let Some(percent) = &options.slo {
+        draft.add(format!("slo: {}  # of the runs in 30 days must be good", quoted(percent)));
+        draft.summary.push(format!("SLO {percent}"));
+    }
+    let mut yaml =
+        "# Edit this file as you like. `probity explain probe.spec` lists all fields.\n".to_owned();
+    yaml.extend(draft.notes.iter().map(|note| format!("# {note}\n")));
+    yaml += "apiVersion: probity/v1\nkind: Probe\n";
+    yaml += &format!("metadata: {{name: {}}}\nspec:\n", quoted(&options.name));
+    yaml.extend(draft.lines.iter().map(|line| format!("  {line}\n")));
+    let note = Some(draft.notes.join(" ")).filter(|note| !note.is_empty());
+    Proposal { yaml, summary: draft.summary.join("; "), note, is_up: !good.is_empty() }
+}
+
+impl Draft {
+    fn add(&mut self, line: impl Into<String>) {
+        self.lines.push(line.into());
+    }
+
+    fn describe_runs(&mut self, subject: &Subject, samples: &[Sample], good: &[&Sample]) {
+        let failure = samples.iter().find_map(|sample| sample.failure.as_deref());
+        let failure = shorten(failure.unwrap_or("no run"), NOTE_CHARS_MAX);
+        let failure = printable(&failure).replace(['\u{fffe}', '\u{ffff}'], "");
+        let mut sorted = good.to_vec();
+        sorted.sort_by_key(|sample| sample.duration_us);
+        let Some(usual) = sorted.get(sorted.len() / 2) else {
+            self.summary.push("fails now".to_owned());
+            self.notes
+                .push(format!("It failed when it was added, so this is a plain probe: {failure}."));
+            return;
+        };
+        let answer = match subject.parts.kind {
+            "http" => usual.status.to_string(),
+            "tcp" | "tls" | "websocket" => "connects".to_owned(),
+            _ => "answers".to_owned(),
+        };
+        self.summary.push(format!("{answer} in {} ms", usual.duration_us.div_ceil(1_000)));
+        if good.len() < samples.len() {
+            let failed = samples.len() - good.len();
+            self.notes.push(format!("{failed} of {} first runs failed: {failure}.", samples.len()));
+        }
+    }
+
+    fn add_http(&mut self, subject: &Subject, good: &[&Sample]) {
+        self.add("http:");
+        self.add(format!("  followRedirects: {REDIRECTS}"));
+        if let Some(Sample { status, .. }) = good.iter().find(|sample| sample.status >= 400) {
+            self.add(format!("  expect: {{status: [2xx, {status}]}}"));
+            self.notes.push(format!(
+                "Access was denied, so {status} counts as good. To test the page itself, set http.auth."
+            ));
+            return;
+        }
+        if good.len() < GOOD_RUNS_MIN {
+            return;
+        }
+        let content =
+            good.iter().fold(good[0].content.clone(), |all, s| all.shared_with(&s.content));
+        if content == Content::ErrorPage {
+            self.notes.push("The title looks like that of an error page: check it.".to_owned());
+        }
+        let Some((expect, words)) = expectation(content, subject.place().0) else { return };
+        let largest = good.iter().map(|sample| sample.body_bytes).max().unwrap_or(0);
+        let room = largest.saturating_mul(GROWTH).min(crate::BODY_BYTES_MAX);
+        if room > crate::BODY_BYTES_DEFAULT {
+            self.add(format!("  maxBodyBytes: {}MiB", room.div_ceil(1 << 20)));
+        }
+        self.add("  expect:  # besides a status of 2xx");
+        self.add(format!("    {expect}"));
+        self.summary.push(words);
+    }
+
+    fn add_alerts(&mut self, subject: &Subject, good: &[&Sample]) {
+        let slowest_us = good.iter().map(|sample| sample.duration_us).max();
+        let slow_us =
+            slowest_us.filter(|_| matches!(subject.parts.kind, "http" | "grpc")).map(|us| {
+                us.saturating_mul(SLOW_FACTOR)
+                    .clamp(SLOW_US_MIN, SLOW_US_MAX)
+                    .next_multiple_of(500_000)
+            });
+        if slow_us.is_some_and(|us| us > SLOW_US_USUAL) {
+            self.add(format!("timeout: {}", crate::DEFAULT_INTERVAL));
+        }
+        self.add("alerts:");
+        self.add("  - downFor: 1m");
+        if let Some(us) = slow_us {
+            self.add(format!(
+                "  - {{slowerThan: {}, percentile: 50, for: 10m, severity: page}}  # most runs are slow",
+                format_duration(us)
+            ));
+        }
+        // A `tls` probe is down by then, and a plain URL has a certificate only after a redirect.
+        let lifetime_s = match subject.parts.scheme {
+            "tls" | "http" => None,
+            _ => good.iter().filter_map(|sample| sample.certificate_lifetime_s).min(),
+        };
+        if let Some(margin_s) = lifetime_s.map(|s| margin_s(s.saturating_add(1)) as u64) {
+            let unit_s = [86_400, 3_600, 60].into_iter().find(|s| margin_s >= 2 * s).unwrap_or(1);
+            let margin = format_duration(margin_s / unit_s * unit_s * 1_000_000);
+            self.add(format!("  - certificateExpiresWithin: {margin}"));
+        }
+        let when = match (slow_us.is_some(), lifetime_s.is_some() || subject.parts.kind == "tls") {
+            (true, true) => "down, slow, or the certificate ends soon",
+            (true, false) => "down or slow",
+            (false, true) => "down, or the certificate ends soon",
+            (false, false) => "down",
+        };
+        self.summary.push(format!("alerts when {when}"));
+    }
+}
+
+/// A line of `expect`, and what it means.
+fn expectation(content: Content, host: &str) -> Option<(String, String)> {
+    let body = |assertion: String| format!("body: [{{{assertion}}}]");
+    let contains = |text: &str| {
+        (body(format!("contains: {}", quoted(text))), format!("must contain {}", quoted(text)))
+    };
+    Some(match content {
+        Content::Unknown | Content::ErrorPage => return None,
+        Content::Word(word) => contains(&word),
+        Content::Names(names) if names.len() == 1 => contains(&names[0]),
+        Content::Names(names) if !names.is_empty() => match content::name_of_host(&names, host) {
+            Some(name) => contains(name),
+            // One of them is the name of the site, and the others may change.
+            None => {
+                let any =
+                    names.iter().map(|name| regex::escape(name)).collect::<Vec<_>>().join("|");
+                let words = names.iter().map(|name| quoted(name)).collect::<Vec<_>>().join(" or ");
+                (body(format!("matches: {}", quoted(&any))), format!("must contain {words}"))
+            }
+        },
+        Content::Names(_) | Content::Bytes => ("size: {min: 1}".into(), "must not be empty".into()),
+        Content::Json => (body("jsonPath: $, exists: true".into()), "must be JSON".into()),
+        Content::Health(key, value) => {
+            let path = quoted(&format!("$.{key}"));
+            (body(format!("jsonPath: {path}, equals: {value}")), format!("{key} must be {value}"))
+        }
+    })
+}

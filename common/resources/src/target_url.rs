@@ -1,0 +1,128 @@
+//! Reads a target whose scheme names the kind of probe, such as `ping://host?count=10`.
+//!
+//! `probity probe`, `probity add` and the targets of a Probe share this syntax. Options follow
+//! after `?`, and have the names of the kind's fields. The query of an HTTP or WebSocket URL
+//! belongs to the server, so a WebSocket's options follow after `#`.
+
+use percent_encoding::percent_decode_str;
+
+/// Limit for the options of a target, and for the parts of an option's name.
+const OPTIONS_MAX: usize = 64;
+
+/// Each scheme with its kind of probe.
+const SCHEMES: [(&str, &str); 13] = [
+    ("https", "http"),
+    ("http", "http"),
+    ("tcp", "tcp"),
+    ("tls", "tls"),
+    ("udp", "udp"),
+    ("dns", "dns"),
+    ("ping", "icmp"),
+    ("icmp", "icmp"),
+    ("trace", "icmp"),
+    ("grpc", "grpc"),
+    ("grpcs", "grpc"),
+    ("ws", "websocket"),
+    ("wss", "websocket"),
+];
+
+/// A target, taken apart.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TargetUrl {
+    /// The scheme, in lower case.
+    pub scheme: &'static str,
+    /// The key of the kind in a probe's `spec`.
+    pub kind: &'static str,
+    /// The value of `$(target.address)`. For DNS, it is the name to query.
+    pub address: String,
+    /// The other field that the URL itself gives: the server for DNS, or the service for gRPC.
+    pub part: Option<(&'static str, String)>,
+    /// The values of further fields, by their path below the kind.
+    pub options: Vec<(String, String)>,
+}
+
+/// Splits a typed target into its scheme and the rest. If the scheme is missing, assumes `tcp` for
+/// a target of the form `host:port`, and `https` otherwise.
+pub fn split(target: &str) -> Result<(&'static str, &str), String> {
+    let is_port = |(host, port): (&str, &str)| !host.is_empty() && port.parse::<u16>().is_ok();
+    let (scheme, rest) = match target.split_once("://").filter(|(s, _)| !s.contains(['/', '?'])) {
+        Some(found) => found,
+        None if target.rsplit_once(':').is_some_and(is_port) => ("tcp", target),
+        None => ("https", target),
+    };
+    let (scheme, kind) = known_scheme(scheme)?;
+    // A space in the path of a URL is encoded, as in a browser.
+    let is_web = matches!(kind, "http" | "websocket");
+    if rest.is_empty() || !is_web && rest.contains(char::is_whitespace) {
+        return Err(format!("invalid target {target:?}: expected a URL, a host or host:port"));
+    }
+    Ok((scheme, rest))
+}
+
+/// The kind of probe that a target names, if it begins with a known scheme.
+pub(crate) fn kind_of(target: &str) -> Option<&'static str> {
+    known_scheme(target.split_once("://")?.0).ok().map(|(_, kind)| kind)
+}
+
+fn known_scheme(text: &str) -> Result<(&'static str, &'static str), String> {
+    SCHEMES.into_iter().find(|(scheme, _)| scheme.eq_ignore_ascii_case(text)).ok_or_else(|| {
+        format!(
+            "unknown scheme {text:?} (known: https, http, tcp, tls, udp, dns, ping, trace, grpc, \
+             grpcs, ws, wss)"
+        )
+    })
+}
+
+impl TargetUrl {
+    /// Takes a target apart. The parser of probes checks the address and the options.
+    pub fn parse(target: &str) -> Result<TargetUrl, String> {
+        let (scheme, rest) = split(target)?;
+        let (_, kind) = known_scheme(scheme)?;
+        let (place, query) = match kind {
+            "http" => None,
+            "websocket" => rest.split_once('#'),
+            _ => rest.split_once('?'),
+        }
+        .unwrap_or((rest, ""));
+        let (host, path) = place.split_once('/').unwrap_or((place, ""));
+        let (address, part) = match kind {
+            "dns" if !place.contains('/') => {
+                return Err(format!(
+                    "{target:?} has no name to query: expected dns://server/name?type=A, or \
+                     dns:///name"
+                ));
+            }
+            "dns" if host == "system" => (path.to_owned(), Some(("server", String::new()))),
+            "dns" => (path.to_owned(), Some(("server", host.to_owned()))),
+            "http" | "websocket" => (format!("{scheme}://{place}"), None),
+            _ if host.is_empty() => return Err(format!("{target:?} has no target")),
+            "grpc" => (host.to_owned(), Some(("service", path.to_owned()))),
+            _ if !path.is_empty() => {
+                return Err(format!("{target:?} has a path, which {scheme}:// does not take"));
+            }
+            "tls" if !host.contains(':') || host.ends_with(']') => (format!("{host}:443"), None),
+            _ => (host.to_owned(), None),
+        };
+        Ok(TargetUrl { scheme, kind, address, part, options: options(scheme, query)? })
+    }
+}
+
+fn options(scheme: &str, query: &str) -> Result<Vec<(String, String)>, String> {
+    let (implied, prefix) = match scheme {
+        "grpcs" => (Some("tls"), ""),
+        "trace" => (Some("trace"), "trace."),
+        _ => (None, ""),
+    };
+    let mut all = Vec::from_iter(implied.map(|key| (key.to_owned(), "{}".to_owned())));
+    for pair in query.split('&').filter(|pair| !pair.is_empty()) {
+        let bare = if matches!(pair, "dnssec" | "tls") { "{}" } else { "true" };
+        let (key, value) = pair.split_once('=').unwrap_or((pair, bare));
+        if all.len().max(key.matches('.').count()) >= OPTIONS_MAX {
+            return Err(format!("the target has too many options: expected at most {OPTIONS_MAX}"));
+        }
+        let path = format!("{prefix}{key}");
+        all.retain(|(earlier, _)| *earlier != path);
+        all.push((path, percent_decode_str(value).decode_utf8_lossy().into_owned()));
+    }
+    Ok(all)
+}

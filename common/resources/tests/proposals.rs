@@ -1,0 +1,102 @@
+//! A proposed probe is valid, and expects only what will stay the same.
+
+use probity_resources::proposal::{Content, Options, Proposal, Sample, Subject, propose};
+
+use crate::short_forms::probe_in;
+
+fn proposed(samples: &[Sample]) -> Proposal {
+    let subject = Subject::parse("www.acme.test").unwrap();
+    let options = Options { name: "007".into(), slo: Some("99.9%".into()), one_prober: true };
+    let proposal = propose(&subject, samples, &options);
+    assert!(probe_in(&proposal.yaml).secrets.is_empty());
+    proposal
+}
+
+fn good(body: &str) -> Sample {
+    Sample { status: 200, duration_us: 84_000, content: Content::of(body), ..Sample::default() }
+}
+
+fn expectation(first: &str, later: &str) -> String {
+    let summary = proposed(&[good(first), good(later), good(later)]).summary;
+    summary["200 in 84 ms".len()..summary.find("; alerts").unwrap()].replacen("; must ", "", 1)
+}
+
+#[test]
+fn only_names_in_a_title_are_expected() {
+    for (first, later, expected) in [
+        ("Example Shop", "", r#"contain "Example Shop""#),
+        ("Rain ahead | ACME", "", r#"contain "ACME""#),
+        ("Rain ahead &ndash; The Post", "", r#"contain "Rain ahead" or "The Post""#),
+        ("Rain - The Post", "Sun - The Post", r#"contain "The Post""#),
+        ("\n (3) Inbox\n", "", r#"contain "Inbox""#),
+        ("Rain", "Sun", "not be empty"),
+        ("Menu for Tuesday", "", "not be empty"),
+        ("12 new offers", "", "not be empty"),
+        ("Council votes on the new bridge", "", "not be empty"),
+        ("Down for maintenance", "", ""),
+        (r#"a"} #\ &amp; b"#, "", r#"contain "a\"} #\\ &amp; b""#),
+        ("$(secrets.key)", "", r#"contain "secrets.key""#),
+        ("a\u{1b}b\u{2028}c", "", "not be empty"),
+    ] {
+        let later = if later.is_empty() { first } else { later };
+        let [first, later] = [first, later].map(|title| format!("<TITLE>{title}</TITLE>"));
+        assert_eq!(expectation(&first, &later), expected, "{first}");
+    }
+}
+
+#[test]
+fn other_bodies_are_expected_to_keep_their_form() {
+    for (first, later, expected) in [
+        (r#"{"status":"UP","n":1}"#, r#"{"status":"UP","n":2}"#, r#"; status must be "UP""#),
+        (r#"{"status":"busy"}"#, r#"{"status":"busy"}"#, "be JSON"),
+        (r#"{"ok":true}"#, "[]", "be JSON"),
+        ("pong\n", "pong\n", r#"contain "pong""#),
+        ("v1.2", "v1.2", "not be empty"),
+        ("ok", "", ""),
+    ] {
+        assert_eq!(expectation(first, later), expected, "{first}");
+    }
+}
+
+#[test]
+fn limits_follow_what_was_seen() {
+    let lifetime = |days: i64| Sample { certificate_lifetime_s: Some(days * 86_400), ..good("") };
+    for (sample, line) in [
+        (lifetime(90), "certificateExpiresWithin: 14d"),
+        (lifetime(6), "certificateExpiresWithin: 1d12h"),
+        (Sample { duration_us: 9_000_000, ..good("") }, "slowerThan: 25s"),
+        (Sample { body_bytes: 900_000, ..good("x") }, "maxBodyBytes: 9MiB"),
+        (Sample { status: 401, ..good("x") }, "status: [2xx, 401]"),
+    ] {
+        let yaml = proposed(&vec![sample; 3]).yaml;
+        assert!(yaml.contains(line), "{yaml}");
+    }
+}
+
+#[test]
+fn target_that_is_down_gets_a_plain_probe_and_a_note() {
+    let failure = Some("refused\nkind: Route\u{85}a: \u{ffff}".to_owned());
+
+    let proposal = proposed(&[Sample { failure, ..Sample::default() }]);
+
+    assert!(!proposal.is_up && !proposal.yaml.contains("expect"), "{proposal:?}");
+    assert!(proposal.note.unwrap().contains("refused"));
+}
+
+#[test]
+fn names_are_short_and_differ() {
+    let mut taken = Vec::new();
+    for (target, expected) in [
+        ("https://www.shop.test", "shop"),
+        ("https://shop.other.test", "shop-other-test"),
+        ("http://shop.other.test", "shop-2"),
+        ("shop.test/Cart/?id=1", "shop-cart"),
+        ("shop.test:22", "shop-22"),
+        ("ping://shop.test", "shop-ping"),
+        ("http://[::1]:80", "localhost"),
+        ("10.0.0.7:22", "10-0-0-7"),
+    ] {
+        assert_eq!(Subject::parse(target).unwrap().name(|name| taken.contains(&name)), expected);
+        taken.push(expected);
+    }
+}

@@ -1,0 +1,115 @@
+//! Looks at a target a few times, so that `probity_resources::proposal` can propose a probe for it.
+//!
+//! The runs are ordinary ones, and obey the address policy of their context. Only a description of
+//! each body leaves this module.
+
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use probity_proto::v1::check_kind::Kind;
+use probity_proto::v1::*;
+use probity_resources::proposal::{Content, Sample, Subject};
+use tokio::time::Instant;
+
+use crate::kinds::{self, http};
+use crate::run::{Attempt, Failure, ProbeContext, Procedure, RunInfo, RunResult};
+
+const RUNS: usize = 6;
+/// A target whose first runs all fail is down.
+const FAILURES_MAX: usize = 2;
+/// The runs span two seconds, so that a clock on the page changes.
+const PAUSE: Duration = Duration::from_millis(400);
+/// No run begins after this time.
+const TIME_MAX: Duration = Duration::from_secs(9);
+
+/// Runs the check of a target a few times. Takes 2 s, and with a slow target up to 20 s.
+pub fn look<'a>(context: &'a ProbeContext, subject: &'a Subject) -> BoxFuture<'a, Vec<Sample>> {
+    Box::pin(async move {
+        let began = Instant::now();
+        let mut samples = Vec::new();
+        let mut reads_body = true;
+        while samples.len() < RUNS && (samples.is_empty() || began.elapsed() < TIME_MAX) {
+            if !samples.is_empty() {
+                tokio::time::sleep(PAUSE).await;
+            }
+            let reader = Reader::of(subject.check(), reads_body);
+            let procedure = reader.as_ref().map(|reader| reader as &dyn Procedure);
+            let result =
+                kinds::run_with(context, subject.check(), &RunInfo::default(), procedure).await;
+            if reads_body
+                && matches!(result.reason, Reason::BodyTooLarge | Reason::DecompressedTooLarge)
+            {
+                reads_body = false;
+                continue;
+            }
+            let answer = reader.and_then(|reader| reader.answer.into_inner());
+            samples.push(sample(&result, describe(answer).await));
+            if samples.len() == FAILURES_MAX && samples.iter().all(|s| s.failure.is_some()) {
+                break;
+            }
+        }
+        samples
+    })
+}
+
+/// Makes the request of an HTTP check, and keeps the answer.
+struct Reader {
+    check: HttpCheck,
+    answer: OnceLock<http::Answer>,
+}
+
+impl Reader {
+    fn of(spec: &CheckSpec, reads_body: bool) -> Option<Reader> {
+        let Some(Kind::Http(mut check)) = spec.kind.clone()?.kind else { return None };
+        let expect = check.expect.get_or_insert_default();
+        // A server that wants a login is up.
+        expect.status.extend([401, 403].map(|status| StatusRange { from: status, to: status }));
+        if reads_body {
+            // The body is then decoded as it will be for the proposed assertion.
+            let assertion = Some(body_assertion::Assertion::Contains(String::new()));
+            expect.body.push(BodyAssertion { assertion });
+        }
+        Some(Reader { check, answer: OnceLock::new() })
+    }
+}
+
+impl Procedure for Reader {
+    fn run<'a>(&'a self, attempt: &'a mut Attempt<'_>) -> BoxFuture<'a, Result<(), Failure>> {
+        Box::pin(async move {
+            let _ = self.answer.set(http::fetch(attempt, &self.check).await?);
+            Ok(())
+        })
+    }
+}
+
+/// A large body takes milliseconds, so this work leaves the thread of the runs.
+async fn describe(answer: Option<http::Answer>) -> Content {
+    let Some(answer) = answer else { return Content::Unknown };
+    let work = move || {
+        let page = http::Page::new(&answer.headers, &answer.body);
+        Content::of(&String::from_utf8_lossy(page.text()))
+    };
+    tokio::task::spawn_blocking(work).await.unwrap_or_default()
+}
+
+fn sample(result: &RunResult, content: Content) -> Sample {
+    let number = |name: &str| -> Option<i64> {
+        result.facts.iter().find(|(known, _)| *known == name)?.1.parse().ok()
+    };
+    let failure = match result.reason {
+        Reason::Good => None,
+        reason if result.message.is_empty() => Some(reason.label().to_string()),
+        _ => Some(result.message.clone()),
+    };
+    let size = number("http.response.decoded.size").or(number("http.response.body.size"));
+    let validity = number("tls.server.not_before").zip(number("tls.server.not_after"));
+    Sample {
+        failure,
+        duration_us: result.duration.as_micros() as u64,
+        status: number("http.response.status_code").unwrap_or(0) as u16,
+        body_bytes: size.unwrap_or(0) as u64,
+        content,
+        certificate_lifetime_s: validity.map(|(from, to)| to.saturating_sub(from)),
+    }
+}
