@@ -1,6 +1,7 @@
 //! The command line: all subcommands and flags, with their help texts. Invalid combinations are
 //! rejected here, before a command runs.
 
+mod add;
 mod alert;
 mod blackbox;
 mod ca;
@@ -8,6 +9,7 @@ mod cluster;
 mod drill;
 mod fault;
 mod gameday;
+pub(crate) mod help;
 mod history;
 mod import;
 mod incident;
@@ -26,6 +28,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
 
+pub(crate) use add::{AddArgs, NewFiles};
 pub(crate) use alert::{AlertCommand, SilenceArgs};
 pub(crate) use blackbox::{BlackboxArgs, BlackboxImportArgs, Level, LogFormat};
 pub(crate) use ca::{
@@ -59,8 +62,10 @@ pub(crate) use up::UpArgs;
     name = "probity",
     version,
     propagate_version = true,
-    after_help = "Examples:\n  probity up --demo                         run a complete system \
-        with a demo shop on this machine\n  probity probe https://example.com         run a single \
+    after_help = "Examples:\n  probity up example.com --notify URL       monitor a site, and \
+        send its alerts to a chat\n  probity up --demo                         run a complete \
+        system with a demo shop on this machine\n  \
+        probity probe https://example.com         run a single \
         probe; needs no server\n  probity apply -f probes.yaml              apply probes to a \
         cluster\n  probity get probes -w                     watch their state\n  probity gameday \
         run shop-outage           inject a fault, and check that the alert fires\n\nExit codes: 0 \
@@ -103,9 +108,10 @@ pub(crate) struct Global {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run a complete single-node system on this machine: a coordinator, three probers and the web
-    /// page
+    /// Monitor targets or files from this machine, with alerts and the web page
     Up(Box<UpArgs>),
+    /// Look at targets, and write a probe for each; needs no server
+    Add(AddArgs),
     /// Run a coordinator from a configuration file
     #[command(
         after_help = "Example:\n  probity coordinator --config coordinator.yaml --check\n  probity \

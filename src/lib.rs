@@ -10,6 +10,7 @@ mod args;
 mod cells;
 mod cmd;
 mod kind;
+mod local_up;
 mod outcome;
 mod output;
 mod renewal;
@@ -19,7 +20,7 @@ mod trace;
 
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::FromArgMatches;
 
 pub(crate) use outcome::{Fail, Outcome, exit};
 
@@ -42,7 +43,8 @@ pub fn command_line() -> clap::Command {
 /// Runs the command given on the command line, and returns its exit code. `commit` is the commit
 /// from which the program was built, if that is known.
 pub fn run(commit: Option<&str>) -> ExitCode {
-    let cli = args::Cli::parse();
+    let matches = args::help::grouped(command_line()).get_matches();
+    let cli = args::Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     allocator::configure(&cli.command);
     let runtime = match start_runtime(&cli.command) {
         Ok(runtime) => runtime,

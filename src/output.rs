@@ -196,7 +196,7 @@ pub(crate) use {print_err, print_out};
 fn json_safe(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
-        if c == '\n' || !is_active(c) {
+        if c == '\n' || !is_active(c) && !matches!(c, '\u{fffe}' | '\u{ffff}') {
             out.push(c);
             continue;
         }
@@ -250,6 +250,13 @@ pub(crate) fn print_result<L: Into<Line> + Clone>(
         Format::Yaml => print_yaml(value),
         Format::Table | Format::Wide => print_lines(&lines()),
     }
+}
+
+/// The path of this program as the user typed it. Printed example commands start with this path, so
+/// that the user can paste them.
+pub(crate) fn invoked() -> String {
+    let path = std::env::args().next().unwrap_or_else(|| "probity".to_owned());
+    if path.contains('/') && !path.starts_with(['/', '.']) { format!("./{path}") } else { path }
 }
 
 #[cfg(test)]

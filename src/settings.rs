@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Fail;
 use crate::args::Global;
+use crate::local_up::LocalUp;
 
 /// The default address of a coordinator.
 pub(crate) const SERVER: &str = "127.0.0.1:7601";
@@ -114,6 +115,13 @@ impl Contexts {
         Ok(path)
     }
 
+    /// Whether a flag, a variable or the context in use names a server.
+    pub(crate) fn name_server(&self, global: &Global) -> bool {
+        let name = global.context.as_ref().or(self.current.as_ref());
+        let context = name.and_then(|name| self.contexts.get(name));
+        !global.server.is_empty() || context.is_some_and(|context| !context.server.is_empty())
+    }
+
     /// Returns the context with this name. The error lists the known names.
     pub(crate) fn get(&self, name: &str) -> Result<&Context, Fail> {
         self.contexts.get(name).ok_or_else(|| {
@@ -133,7 +141,16 @@ impl Settings {
     pub(crate) fn resolve(global: &Global) -> Result<Settings, Fail> {
         let contexts = Contexts::load()?;
         let token = std::env::var("PROBITY_TOKEN").ok().filter(|t| !t.is_empty());
-        Settings::merge(global, &contexts, token)
+        let mut settings = Settings::merge(global, &contexts, token)?;
+        let has_credential = settings.tls_dir.is_some() || settings.token.is_some();
+        if !has_credential
+            && !contexts.name_server(global)
+            && let Some(up) = LocalUp::find()
+        {
+            settings.server = vec![up.server];
+            settings.tls_dir = Some(up.tls_dir);
+        }
+        Ok(settings)
     }
 
     fn merge(

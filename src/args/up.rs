@@ -6,13 +6,18 @@ use std::path::PathBuf;
 use clap::Args;
 use probity_rpc::config::{WebUrl, listen_address};
 
+use super::add::NewFiles;
 use super::{fault, proxy};
 
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  probity up --demo\n  probity up -f probes.yaml --data-dir \
+#[command(after_help = "Examples:\n  probity up https://shop.example.com --notify \
+        https://hooks.slack.com/services/...\n  \
+        probity up --demo\n  probity up -f probes.yaml --data-dir \
         ./my-data\n  probity up -f scenario.yaml --proxy db=127.0.0.1:15432,127.0.0.1:5432\n  \
         probity up -f monitoring/ --listen 0.0.0.0:7600")]
 pub(crate) struct UpArgs {
+    #[command(flatten)]
+    pub(crate) new: NewFiles,
     /// Also run a small example shop. It comes with probes, an SLO, game days, and a receiver that
     /// prints notifications
     #[arg(long)]
@@ -21,6 +26,9 @@ pub(crate) struct UpArgs {
     /// SIGHUP; repeatable
     #[arg(short, long, value_name = "PATH")]
     pub(crate) file: Vec<PathBuf>,
+    /// Delete the resources that the files have created, when they leave the files
+    #[arg(long)]
+    pub(crate) prune: bool,
     /// Run a fault proxy for game days. The proxy is called NAME, listens on ADDR, and forwards to
     /// SERVICE (host:port); repeatable
     #[arg(long, value_name = "NAME=ADDR,SERVICE", value_parser = proxy::proxy)]
@@ -66,7 +74,7 @@ pub(crate) struct UpArgs {
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
     /// Restore this backup into the data directory, and exit
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["file", "demo"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["file", "demo", "new", "prune"])]
     pub(crate) restore: Option<PathBuf>,
 }
 

@@ -16,7 +16,7 @@ use crate::output::{print_err, print_out, print_result};
 use crate::{Fail, Outcome, exit};
 
 /// The command polls, because the list of drills can have more pages than a watch sends.
-const READ_EVERY: Duration = Duration::from_millis(500);
+pub(super) const READ_EVERY: Duration = Duration::from_millis(500);
 /// How long the command waits for a new leader.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -95,7 +95,7 @@ async fn abort(api: &mut Api, probes: Vec<String>, number: u64) -> Result<(), Fa
 }
 
 /// Reads the newest drills of `probes`, which are sorted.
-async fn read(api: &mut Api, probes: &[String]) -> Result<Vec<Object<Drill>>, Fail> {
+pub(super) async fn read(api: &mut Api, probes: &[String]) -> Result<Vec<Object<Drill>>, Fail> {
     let mut drills = api.get::<List<Drill>>(&api.list_path(Kind::Drill)).await?.items;
     drills.retain(|drill| probes.binary_search(&drill.metadata.name).is_ok());
     Ok(drills)

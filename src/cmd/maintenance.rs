@@ -16,7 +16,7 @@ use super::tables::MAINTENANCES;
 use crate::api::{Api, encode, items, items_mut, parse, print_answer, request_id};
 use crate::args::{Format, MaintenanceCommand, MaintenanceStartArgs};
 use crate::kind::Kind;
-use crate::output::{Line, Table, print_out};
+use crate::output::{Line, Table, json_line, print_out};
 use crate::{Fail, Outcome, exit};
 
 /// A new maintenance is named after its selector. The name uses at most this many characters of the
@@ -81,7 +81,7 @@ async fn start(api: &mut Api, args: MaintenanceStartArgs) -> Outcome {
     if args.dependents {
         document["spec"]["dependents"] = "suppress".into();
     }
-    let file = SourceFile { name: "maintenance".to_owned(), text: document.to_string() };
+    let file = SourceFile { name: "maintenance".to_owned(), text: json_line(&document) };
     let request = ApplyRequest {
         request_id: request_id(),
         files: vec![file],

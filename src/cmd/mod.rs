@@ -3,6 +3,7 @@
 //! without a context.
 
 mod about;
+mod add;
 mod alert;
 mod alert_cells;
 mod annotate;
@@ -74,6 +75,7 @@ pub(crate) async fn run(cli: Cli, commit: Option<&str>) -> Outcome {
     // Commands that do not contact a coordinator do not need a context.
     let command = match cli.command {
         Command::Up(args) => return up::run(*args).await,
+        Command::Add(args) => return add::run(args, &global).await,
         Command::Coordinator(args) => return server::coordinator(args).await,
         Command::Prober(args) => return server::prober(args).await,
         Command::Operator(args) => return operator::run(args, &global).await,
@@ -180,6 +182,7 @@ async fn run_on_cluster(
         Command::Ca(CaCommand::Enrol(args)) => ca::enrol_here(settings, args).await,
         Command::Ca(CaCommand::Revoke(args)) => ca::revoke(api, args).await,
         Command::Up(_)
+        | Command::Add(_)
         | Command::Coordinator(_)
         | Command::Prober(_)
         | Command::Operator(_)

@@ -4,7 +4,9 @@
 mod certificates;
 #[cfg(target_os = "linux")]
 mod changes;
+mod first_tests;
 mod left_over;
+mod new_files;
 mod resources;
 mod screen;
 
@@ -16,12 +18,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
+use futures_util::future::join;
 use probity_api::Status;
 use probity_coordinator::config::{UpConfig, UpFile, UpFlags};
 use probity_coordinator::{Fatal, OpenError, StartError};
 use probity_prober::ProberConfig;
 use probity_prober::config::SPOOL_AGE_MAX;
 use probity_prober::selfcheck::SelfCheckConfig;
+use probity_proto::names::HOST_LABEL;
 use probity_rpc::tls::TlsFiles;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
@@ -29,17 +33,19 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::add::Added;
 use super::demo::{Demo, Ports};
 use super::fault::injector::OwnInjector;
 use super::{apply, server};
 use crate::api::Api;
 use crate::args::UpArgs;
-use crate::output::{OUTPUT_CLOSED, print_lines, print_out};
+use crate::local_up::LocalUp;
+use crate::output::{OUTPUT_CLOSED, invoked, print_lines, print_out};
 use crate::settings::Settings;
 use crate::{Fail, Outcome, exit};
 use certificates::{ADMIN, Certificates};
 use resources::Resources;
-use screen::{CommandHints, invoked};
+use screen::CommandHints;
 
 /// How long the probers of `probity up` may keep good outcomes. Each report costs a sync.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
@@ -54,15 +60,9 @@ const GRPC_PORT: u16 = 7601;
 const PROBER_PORT: u16 = 7602;
 
 /// Runs until Ctrl-C, or until the reader of the output closes the pipe.
-pub(super) async fn run(args: UpArgs) -> Outcome {
+pub(super) async fn run(mut args: UpArgs) -> Outcome {
     let started = Instant::now();
-    let flags = UpFlags {
-        data_dir: args.data_dir.clone(),
-        listen: args.listen,
-        external_url: args.external_url.clone(),
-        login: args.login,
-    };
-    let file = UpFile::read(args.config.as_deref(), flags).map_err(Fail::misuse)?;
+    let file = read_config(&args)?;
     let name = cluster_name(&file.data_dir(), args.demo);
     let mut ports = Ports::default();
     let config = complete_config(file, &args, &name, &mut ports)?;
@@ -70,7 +70,9 @@ pub(super) async fn run(args: UpArgs) -> Outcome {
         return restore(backup, &config);
     }
     server::begin("warn", &config.coordinator.otel);
-    let mut resources = Resources::new(&args.file, &config.data_dir)?;
+    let added = new_files::add(&mut args, &config).await?;
+    let again = new_files::arguments_to_continue(&args);
+    let mut resources = Resources::new(&args.file, &config.data_dir, args.prune)?;
     let stop = server::stop_on_signal();
     let reload = follow_hangups(&stop)?;
     // Nothing starts if a file has a mistake. But a server must monitor again after a reboot.
@@ -95,6 +97,7 @@ pub(super) async fn run(args: UpArgs) -> Outcome {
     resources.warnings = coordinator.node.warnings().clone();
     let system = System {
         args,
+        added,
         name,
         config,
         needs_files,
@@ -116,9 +119,18 @@ pub(super) async fn run(args: UpArgs) -> Outcome {
     }
     ended.map_err(|e| Fail::of(exit::NO, &e))?;
     outcome?;
-    let typed: Vec<String> = std::env::args().skip(1).collect();
-    print_out!("stopped; `{} {}` continues with the same data", invoked(), typed.join(" "));
+    print_out!("stopped; `{} {again}` continues with the same data", invoked());
     Ok(ExitCode::SUCCESS)
+}
+
+fn read_config(args: &UpArgs) -> Result<UpFile, Fail> {
+    let flags = UpFlags {
+        data_dir: args.data_dir.clone(),
+        listen: args.listen,
+        external_url: args.external_url.clone(),
+        login: args.login,
+    };
+    UpFile::read(args.config.as_deref(), flags).map_err(Fail::misuse)
 }
 
 /// The error of an `up` that has left its cluster. systemd does not restart after its exit code.
@@ -228,6 +240,7 @@ struct Stops {
 
 struct System {
     args: UpArgs,
+    added: Added,
     name: String,
     config: UpConfig,
     /// Whether `up` ends if its files are refused at the start.
@@ -271,6 +284,8 @@ impl System {
     }
 
     async fn serve(&mut self, mut resources: Resources, started: Instant) -> Result<(), Fail> {
+        new_files::create_secrets_dir(&self.config);
+        let _announcement = self.announce();
         let demo = if self.args.demo { Some(Demo::new(&mut self.ports)?) } else { None };
         if let Some(demo) = &demo {
             demo.start(&self.tasks, &self.stops.shop).await?;
@@ -298,6 +313,7 @@ impl System {
         let mut api = Api::new(&self.settings(UpConfig::FILES))?;
         let hints = CommandHints::new(&self.settings(ADMIN));
         let needs_files = self.needs_files;
+        let added = std::mem::take(&mut self.added);
         self.run_until_stopped(async {
             // Without this wait, apply would warn about each probe, because no prober could run it.
             wait_for_probers(&mut api).await;
@@ -306,6 +322,7 @@ impl System {
                 Err(fail) if needs_files => return Err(fail),
                 Err(fail) => resources::print_refusal(&fail),
             }
+            first_tests::send_messages(&mut api, &added, &hints).await;
             screen::wait_until_probing(&mut api).await;
             Ok(())
         })
@@ -314,9 +331,12 @@ impl System {
             return Ok(());
         }
         screen::print(&mut api, &hints, self.args.demo, started).await;
+        let mut drill_api = Api::new(&self.settings(UpConfig::FILES))?;
+        let web = &self.config.coordinator.links.external_url;
+        let drill = first_tests::drill(&mut drill_api, &added, &hints, web);
         tokio::select! {
             () = self.stop.cancelled() => {}
-            () = resources.follow(&mut api, &self.reload, &hints) => {}
+            _ = join(drill, resources.follow(&mut api, &self.reload, &hints)) => {}
             // A prober that ends by itself has failed: report the error, and end.
             Some(Ok(ended)) = self.probers.join_next() => {
                 ended.map_err(|e| Fail::of(exit::NO, &e))?;
@@ -336,6 +356,15 @@ impl System {
             () = self.stop.cancelled() => Ok(()),
             Some(Ok(Err(e))) = self.probers.join_next() => Err(Fail::of(exit::NO, &e)),
         }
+    }
+
+    /// Lets the commands in this directory find the certificate, if they need one.
+    fn announce(&self) -> Option<std::fs::File> {
+        let server = self.config.local_grpc().to_string();
+        let up = LocalUp { server, tls_dir: self.tls_dir(ADMIN)? };
+        let warn =
+            |error| tracing::warn!(%error, "could not write up.lock; commands need --tls-dir");
+        up.announce(&self.config.data_dir).map_err(warn).ok()
     }
 
     fn tls_dir(&self, name: &str) -> Option<PathBuf> {
@@ -361,9 +390,14 @@ impl System {
         proxies: Vec<probity_chaos::ProxyConfig>,
     ) -> Result<ProberConfig, Fail> {
         let name = format!("{}-{zone}", self.name);
+        let mut labels = vec![("zone".to_owned(), zone.to_owned())];
+        // The demo plays a fleet in three zones.
+        if !self.args.demo {
+            labels.push((HOST_LABEL.to_owned(), self.config.coordinator.name.clone()));
+        }
         Ok(ProberConfig {
             coordinators: vec![self.config.local_grpc().to_string()],
-            labels: [("zone".to_owned(), zone.to_owned())].into(),
+            labels: labels.into_iter().collect(),
             data_dir: self.config.data_dir.join(&name),
             http: Some(http),
             http_names: Vec::new(),

@@ -1,7 +1,7 @@
 //! Applies the files of `up -f`, at the start and whenever they change.
 //!
 //! All files are one change: after a mistake in any of them, the earlier resources keep running.
-//! Nothing is deleted, because a file can be missing by accident.
+//! Without `--prune` nothing is deleted, because a file can be missing by accident.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -34,29 +34,50 @@ pub(super) struct Resources {
     pub(super) warnings: Warnings,
     /// The hash of the last reading that was applied or refused.
     handled: Option<u64>,
+    prunes: bool,
+    /// A path that had no resource in the last reading, such as a volume that is not mounted.
+    empty_path: Option<PathBuf>,
 }
 
 pub(super) struct Reading {
     pub(super) files: Result<Vec<SourceFile>, Fail>,
     hash: u64,
+    empty_path: Option<PathBuf>,
     /// The files and directories whose change can alter the reading.
     places: BTreeSet<PathBuf>,
 }
 
 impl Resources {
-    pub(super) fn new(paths: &[PathBuf], data_dir: &Path) -> Result<Resources, Fail> {
+    pub(super) fn new(paths: &[PathBuf], data_dir: &Path, prunes: bool) -> Result<Resources, Fail> {
         let is_stream = |path: &PathBuf| {
             path.as_os_str() == "-" || path.exists() && !path.is_file() && !path.is_dir()
         };
         let (streams, paths): (Vec<_>, _) = paths.iter().cloned().partition(is_stream);
+        if prunes && paths.is_empty() {
+            return Err(Fail::misuse("--prune needs a file or a directory: add -f PATH"));
+        }
         let (fixed, list) = (files::read_files(&streams)?, AppliedList::new(data_dir));
-        Ok(Resources { fixed, paths, list, warnings: Warnings::default(), handled: None })
+        Ok(Resources {
+            fixed,
+            paths,
+            list,
+            warnings: Warnings::default(),
+            handled: None,
+            prunes,
+            empty_path: None,
+        })
     }
 
     pub(super) fn read(&self) -> Reading {
         let mut places = self.paths.iter().flat_map(std::path::absolute).collect();
+        let mut empty_path = None;
         let files = self.paths.iter().try_fold(self.fixed.clone(), |mut all, path| {
-            all.extend(files::read_with_places(path, &mut places)?);
+            let files = files::read_with_places(path, &mut places)?;
+            if self.prunes && !files.iter().any(|file| probity_resources::has_resources(&file.text))
+            {
+                empty_path = Some(path.clone());
+            }
+            all.extend(files);
             Ok::<_, Fail>(all)
         });
         let mut hasher = DefaultHasher::new();
@@ -64,7 +85,7 @@ impl Resources {
             Ok(files) => files.iter().for_each(|file| (&file.name, &file.text).hash(&mut hasher)),
             Err(fail) => fail.message.hash(&mut hasher),
         }
-        Reading { files, hash: hasher.finish(), places }
+        Reading { files, hash: hasher.finish(), empty_path, places }
     }
 
     /// Applies the files. If they are refused, all problems are printed.
@@ -84,6 +105,7 @@ impl Resources {
 
     async fn send(&mut self, api: &mut Api, read: Reading) -> Result<ApplyReply, Fail> {
         self.handled = Some(read.hash);
+        self.empty_path = read.empty_path;
         let request = ApplyRequest {
             request_id: request_id(),
             files: read.files?,
@@ -103,8 +125,12 @@ impl Resources {
     /// Prints the notes of an apply, and the resources that are no longer in the files.
     pub(super) async fn report(&self, api: &mut Api, reply: &ApplyReply, hints: &CommandHints) {
         apply::print_notes(reply);
+        if let Some(path) = &self.empty_path {
+            print_err!("warning: {} has no resources, so --prune deletes nothing", path.display());
+        }
+        let prunes = self.prunes && self.empty_path.is_none();
         if !self.paths.is_empty()
-            && let Err(fail) = self.list.update(api, reply, hints).await
+            && let Err(fail) = self.list.update(api, reply, prunes, hints).await
         {
             print_err!("warning: cannot tell which resources left the files: {}", fail.message);
         }

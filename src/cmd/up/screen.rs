@@ -11,7 +11,7 @@ use crate::api::{Api, parse};
 use crate::cells::{decimal, joined, seconds};
 use crate::cmd::{describe, get, slo, tables};
 use crate::kind::Kind;
-use crate::output::print_lines;
+use crate::output::{invoked, print_lines};
 use crate::settings::{SERVER, Settings};
 
 /// More rows than this do not fit a terminal.
@@ -95,7 +95,10 @@ pub(super) async fn print(api: &mut Api, hints: &CommandHints, is_demo: bool, st
         suggest("ca token --login NAME=operator", "    # a login for the web page");
     }
     if probes.items.is_empty() {
-        suggest("apply -f FILE", &format!("    # no probes yet; see {} explain probe", invoked()));
+        suggest(
+            "apply -f FILE",
+            &format!("    # no probes yet; `{} add URL` writes one", invoked()),
+        );
     } else {
         suggest("get probes -w", "");
     }
@@ -183,11 +186,4 @@ fn slo_lines(item: &Object<Slo>, is_demo: bool) -> Vec<String> {
 /// Formats the window of a rule in the duration syntax of resources: "1m", not "60 s".
 fn window(length_s: f64) -> String {
     probity_proto::units::format_duration((length_s * 1e6) as u64)
-}
-
-/// The path of this program as the user typed it. Printed example commands start with this path, so
-/// that the user can paste them.
-pub(super) fn invoked() -> String {
-    let path = std::env::args().next().unwrap_or_else(|| "probity".to_owned());
-    if path.contains('/') && !path.starts_with(['/', '.']) { format!("./{path}") } else { path }
 }

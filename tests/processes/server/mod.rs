@@ -5,6 +5,7 @@ mod clusters;
 mod containers;
 mod files;
 mod login;
+mod one_command;
 mod panics;
 mod status;
 mod up;

@@ -1,0 +1,46 @@
+//! Arguments of `probity add`, most of which `probity up` has too.
+
+use std::path::PathBuf;
+
+use clap::{ArgGroup, Args};
+use probity_resources::proposal::slo_percent;
+
+#[derive(Debug, Args)]
+#[command(
+    mut_group("new", |group| group.required(true)),
+    after_help = "Examples:\n  probity add https://shop.example.com tcp://db.example.com:5432\n  \
+        probity add urls.txt --slo 99.9%\n  probity add --notify https://ntfy.sh/my-secret-topic"
+)]
+pub(crate) struct AddArgs {
+    #[command(flatten)]
+    pub(crate) new: NewFiles,
+    /// Directory for the secret of --notify
+    #[arg(long, value_name = "DIR", default_value = "probity-data/secrets", requires = "notify")]
+    pub(crate) secrets_dir: PathBuf,
+}
+
+/// What to write files for.
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("new").args(["targets", "notify"]).multiple(true)))]
+pub(crate) struct NewFiles {
+    /// Look at these targets, and write a probe for each: what `probity probe` takes, a file with
+    /// one on each line, or - for standard input
+    #[arg(value_name = "TARGET")]
+    pub(crate) targets: Vec<String>,
+    /// Send all alerts to this URL of Slack, Teams, Discord, ntfy, Google Chat or any webhook. It
+    /// is stored as a secret; repeatable
+    #[arg(long, value_name = "URL")]
+    pub(crate) notify: Vec<String>,
+    /// Give each new probe an SLO of 30 days, such as 99.9%
+    #[arg(long, value_name = "PERCENT", value_parser = slo_percent, requires = "targets")]
+    pub(crate) slo: Option<String>,
+    /// Directory for the new files; no file is overwritten
+    #[arg(long, value_name = "DIR", default_value = "monitoring", requires = "new")]
+    pub(crate) dir: PathBuf,
+}
+
+impl NewFiles {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.targets.is_empty() && self.notify.is_empty()
+    }
+}

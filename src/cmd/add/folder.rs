@@ -1,0 +1,163 @@
+//! Knows what the files of a user have already, and writes new ones beside them.
+//!
+//! So the same command can run again: it adds only what is missing. It writes all files or none.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use probity_proto::v1::ReceiverSpec;
+use probity_proto::v1::receiver_spec::Receiver;
+use probity_proto::v1::resource::Spec;
+use probity_resources::owned_slo;
+use probity_resources::proposal::Subject;
+use serde_json::Value;
+
+use super::list::identity;
+use crate::Fail;
+use crate::cmd::{apply, files};
+
+const SECRET_BYTES_MAX: u64 = 64 << 10;
+
+/// A resource in a file.
+#[derive(Clone)]
+pub(super) struct Known {
+    pub(super) name: String,
+    pub(super) file: String,
+}
+
+#[derive(Default)]
+pub(super) struct Folder {
+    dir: PathBuf,
+    /// The names of resources of all kinds.
+    names: BTreeSet<String>,
+    /// The probes, by the identity of their targets.
+    pub(super) probes: BTreeMap<String, Known>,
+    /// The receivers, by their secret URL.
+    pub(super) receivers: BTreeMap<String, Known>,
+    /// The receivers whose secret is missing, each with the name of that secret.
+    pub(super) unfinished: Vec<(Known, String)>,
+    /// The files to write, each with its mode.
+    planned: Vec<(PathBuf, String, u32)>,
+}
+
+impl Folder {
+    /// Reads `dir` and the `other` places of resources. Fails if they have a mistake, which could
+    /// hide a name or a target.
+    pub(super) fn read(dir: &Path, other: &[PathBuf], secrets_dir: &Path) -> Result<Folder, Fail> {
+        if dir.exists() && !dir.is_dir() {
+            return Err(Fail::misuse(format!("--dir: {} is not a directory", dir.display())));
+        }
+        let mut folder = Folder { dir: dir.to_owned(), ..Folder::default() };
+        let paths = other.iter().map(PathBuf::as_path).chain([dir]);
+        for path in paths.filter(|path| path.is_dir() || path.is_file()) {
+            let files = files::read_with_places(path, &mut BTreeSet::new())?;
+            apply::check_shape(&files)?;
+            for parsed in
+                probity_resources::parse(&apply::parser_files(&files), "default").resources
+            {
+                let resource = parsed.resource;
+                let known = Known { name: resource.name.clone(), file: parsed.file };
+                if let Some(Spec::Probe(_)) = &resource.spec {
+                    folder.note_targets(&resource.document_json, &known);
+                } else if let Some(Spec::Receiver(spec)) = &resource.spec
+                    && resource.namespace == "default"
+                {
+                    folder.note_receiver(spec, secrets_dir, known);
+                }
+                folder.names.insert(resource.name);
+            }
+        }
+        Ok(folder)
+    }
+
+    fn note_targets(&mut self, document: &str, known: &Known) {
+        let spec = &serde_json::from_str::<Value>(document).unwrap_or_default()["spec"];
+        let lists = [&spec["targets"], &spec["targets"]["static"]];
+        let listed = lists.into_iter().filter_map(Value::as_array).flatten();
+        let written = listed.chain([&spec["target"], &spec["http"]["url"]]);
+        for text in written.filter_map(|one| one.get("address").unwrap_or(one).as_str()) {
+            // Without a scheme, another field says what kind of target this is.
+            let is_plain = text.contains("://") || spec.get("tcp").is_some();
+            if is_plain && let Ok(subject) = Subject::parse(text) {
+                self.probes.insert(identity(&subject), known.clone());
+            }
+        }
+    }
+
+    fn note_receiver(&mut self, spec: &ReceiverSpec, secrets_dir: &Path, known: Known) {
+        use Receiver::{Alertmanager, Email, Opsgenie, Pagerduty};
+        let secret = match &spec.receiver {
+            Some(Receiver::Slack(slack)) => &slack.url_secret_ref,
+            Some(Receiver::Teams(teams)) => &teams.url_secret_ref,
+            Some(Receiver::Webhook(webhook)) => &webhook.url_secret_ref,
+            Some(Alertmanager(_) | Email(_) | Opsgenie(_) | Pagerduty(_)) | None => return,
+        };
+        let path = secrets_dir.join(secret);
+        if let Ok(url) = probity_input::text::read_file(&path, SECRET_BYTES_MAX) {
+            self.receivers.insert(url.trim().to_owned(), known);
+        } else if !exists(&path) {
+            self.unfinished.push((known, secret.clone()));
+        }
+    }
+
+    pub(super) fn is_taken(&self, name: &str) -> bool {
+        self.names.contains(name)
+            || self.names.contains(&owned_slo::name_for(name))
+            || exists(&self.path_of(name))
+    }
+
+    fn path_of(&self, name: &str) -> PathBuf {
+        self.dir.join(format!("{name}.yaml"))
+    }
+
+    /// Plans the file `NAME.yaml`.
+    pub(super) fn plan(&mut self, name: &str, yaml: String) -> Known {
+        let path = self.path_of(name);
+        let known = Known { name: name.to_owned(), file: path.display().to_string() };
+        self.names.insert(name.to_owned());
+        self.planned.push((path, yaml, 0o666));
+        known
+    }
+
+    /// Plans a file that only its owner can read, unless it exists. It is written first, so that a
+    /// running `up` finds it.
+    pub(super) fn plan_secret(&mut self, path: PathBuf, text: String) {
+        if !exists(&path) {
+            self.planned.insert(0, (path, text, 0o600));
+        }
+    }
+
+    pub(super) fn write(self) -> Result<(), Fail> {
+        let mut created = Vec::new();
+        for (path, text, mode) in &self.planned {
+            let written = create(path, *mode).and_then(|mut file| {
+                created.push(path);
+                file.write_all(text.as_bytes())
+            });
+            if let Err(error) = written {
+                for path in created {
+                    let _ = std::fs::remove_file(path);
+                }
+                let path = path.display();
+                return Err(Fail::no(format!("cannot write {path}: {error}; nothing was written")));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Also true for a link that leads nowhere.
+pub(super) fn exists(path: &Path) -> bool {
+    path.symlink_metadata().is_ok()
+}
+
+fn create(path: &Path, mode: u32) -> std::io::Result<std::fs::File> {
+    match path.parent() {
+        Some(dir) if mode == 0o600 => probity_server::private_dir::create(dir)?,
+        Some(dir) => std::fs::create_dir_all(dir)?,
+        None => {}
+    }
+    std::fs::File::options().write(true).create_new(true).mode(mode).open(path)
+}

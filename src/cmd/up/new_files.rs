@@ -1,0 +1,68 @@
+//! Runs `add` for the targets of `up`, and prepares the folder for secrets.
+
+use std::path::{Path, PathBuf};
+
+use probity_coordinator::config::UpConfig;
+
+use crate::Fail;
+use crate::args::UpArgs;
+use crate::cmd::add::{self, Added, Surroundings};
+use crate::output::{print_err, print_lines};
+
+/// Writes the files, and adds their directory to those that `up` follows.
+pub(super) async fn add(args: &mut UpArgs, config: &UpConfig) -> Result<Added, Fail> {
+    if args.new.is_empty() {
+        return Ok(Added::default());
+    }
+    let surroundings = Surroundings {
+        secrets_dir: config.coordinator.secrets_dir.as_deref().unwrap_or(&config.data_dir),
+        other_files: &args.file,
+        address_policy: config.coordinator.address_policy,
+        is_one_host: config.coordinator.other_members.is_empty(),
+    };
+    let added = add::write_files(&args.new, &surroundings).await?;
+    print_lines(&[added.lines(), vec![String::new()]].concat());
+    follow(&mut args.file, &args.new.dir);
+    Ok(added)
+}
+
+/// Adds `dir` to the paths so that no file is read twice.
+fn follow(paths: &mut Vec<PathBuf>, dir: &Path) {
+    let Ok(real) = dir.canonicalize() else { return };
+    if !paths.iter().any(|path| path.canonicalize().is_ok_and(|path| real.starts_with(path))) {
+        paths.retain(|path| !path.canonicalize().is_ok_and(|path| path.starts_with(&real)));
+        paths.push(dir.to_owned());
+    }
+}
+
+/// A server without secrets must start even if it cannot write there.
+pub(super) fn create_secrets_dir(config: &UpConfig) {
+    if let Some(dir) = &config.coordinator.secrets_dir
+        && let Err(error) = probity_server::private_dir::create(dir)
+    {
+        print_err!("warning: cannot create {} for secrets: {error}", dir.display());
+    }
+}
+
+/// The typed arguments, with `-f DIR` in place of those for `add`. The URL of `--notify` is a
+/// secret, and must not be printed.
+pub(super) fn arguments_to_continue(args: &UpArgs) -> String {
+    const OF_ADD: [&str; 3] = ["--notify", "--slo", "--dir"];
+    let mut typed = std::env::args().skip(1);
+    if args.new.is_empty() {
+        return typed.collect::<Vec<_>>().join(" ");
+    }
+    let mut kept = Vec::new();
+    while let Some(word) = typed.next() {
+        let flag = word.split('=').next().unwrap_or_default();
+        if OF_ADD.contains(&flag) || ["-f", "--file"].contains(&flag) {
+            if flag == word {
+                typed.next();
+            }
+        } else if !args.new.targets.contains(&word) && !word.starts_with("-f") && word != "--" {
+            kept.push(word);
+        }
+    }
+    kept.extend(args.file.iter().map(|path| format!("-f {}", path.display())));
+    kept.join(" ")
+}

@@ -1,0 +1,62 @@
+//! Lets commands find the `up` with a login that runs in their directory.
+//!
+//! `up` writes its address and the place of its admin's certificate into its data directory, and
+//! locks that file while it runs. So a file that is left over or copied leads no command astray.
+
+use std::fs::{File, TryLockError};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+const FILE: &str = "up.lock";
+const FILE_BYTES_MAX: u64 = 8 << 10;
+/// Limit for the entries that are tried as a data directory.
+const ENTRIES_MAX: usize = 200;
+
+/// How to reach an `up` as its admin.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct LocalUp {
+    pub(crate) server: String,
+    pub(crate) tls_dir: PathBuf,
+}
+
+impl LocalUp {
+    /// Commands find this `up` until the returned file is dropped.
+    pub(crate) fn announce(mut self, data_dir: &Path) -> std::io::Result<File> {
+        self.tls_dir = std::path::absolute(&self.tls_dir)?;
+        let path = data_dir.join(FILE);
+        probity_rpc::enrol::write(&path, &serde_json::to_string(&self)?, 0o600)
+            .map_err(std::io::Error::other)?;
+        let file = File::options().write(true).open(path)?;
+        file.lock()?;
+        Ok(file)
+    }
+
+    /// Looks in `probity-data` and in the current directory, and then for the only other data
+    /// directory in it.
+    pub(crate) fn find() -> Option<LocalUp> {
+        if let Some(usual) = ["probity-data", "."].iter().find_map(|dir| read(Path::new(dir))) {
+            return Some(usual);
+        }
+        let entries = std::fs::read_dir(".").ok()?.flatten().take(ENTRIES_MAX);
+        let mut found = entries.filter_map(|entry| read(&entry.path()));
+        let first = found.next();
+        if found.next().is_some() { None } else { first }
+    }
+}
+
+fn read(data_dir: &Path) -> Option<LocalUp> {
+    let path = data_dir.join(FILE);
+    // In a shared directory such as /tmp, another user must not attract the commands.
+    let trusted = [nix::unistd::geteuid().as_raw(), Path::new(".").metadata().ok()?.uid()];
+    let is_trusted =
+        |path: &Path| path.symlink_metadata().is_ok_and(|m| trusted.contains(&m.uid()));
+    if !path.is_file() || !is_trusted(data_dir) || !is_trusted(&path) {
+        return None;
+    }
+    let file = File::open(path).ok()?;
+    let Err(TryLockError::WouldBlock) = file.try_lock_shared() else { return None };
+    serde_json::from_str(&probity_input::text::read(file, FILE_BYTES_MAX).ok()?).ok()
+}
