@@ -3,6 +3,7 @@
 //! The runs are ordinary ones, and obey the address policy of their context. Only a description of
 //! each body leaves this module.
 
+use std::hash::{DefaultHasher, Hasher};
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -84,16 +85,19 @@ impl Procedure for Reader {
 }
 
 /// A large body takes milliseconds, so this work leaves the thread of the runs.
-async fn describe(answer: Option<http::Answer>) -> Content {
-    let Some(answer) = answer else { return Content::Unknown };
+async fn describe(answer: Option<http::Answer>) -> Sample {
+    let Some(answer) = answer else { return Sample::default() };
     let work = move || {
         let page = http::Page::new(&answer.headers, &answer.body);
-        Content::of(&String::from_utf8_lossy(page.text()))
+        let mut hasher = DefaultHasher::new();
+        hasher.write(&answer.body);
+        let content = Content::of(&String::from_utf8_lossy(page.text()));
+        Sample { content, body_hash: hasher.finish() as u32, ..Sample::default() }
     };
     tokio::task::spawn_blocking(work).await.unwrap_or_default()
 }
 
-fn sample(result: &RunResult, content: Content) -> Sample {
+fn sample(result: &RunResult, of_body: Sample) -> Sample {
     let number = |name: &str| -> Option<i64> {
         result.facts.iter().find(|(known, _)| *known == name)?.1.parse().ok()
     };
@@ -109,7 +113,8 @@ fn sample(result: &RunResult, content: Content) -> Sample {
         duration_us: result.duration.as_micros() as u64,
         status: number("http.response.status_code").unwrap_or(0) as u16,
         body_bytes: size.unwrap_or(0) as u64,
-        content,
+        is_redirected: number("http.redirects").is_some_and(|count| count > 0),
         certificate_lifetime_s: validity.map(|(from, to)| to.saturating_sub(from)),
+        ..of_body
     }
 }

@@ -151,20 +151,7 @@ async fn run_on_cluster(
         Command::Events(args) => get::events(api, args, format).await,
         Command::Audit(args) => get::audit(api, args, format).await,
         Command::Incident(command) => incident::run(api, command, format).await,
-        Command::Alert(AlertCommand::List(args)) => {
-            get::list(api, Kind::Alert, format, args.all_namespaces).await
-        }
-        Command::Alert(AlertCommand::History) => get::plain(api, Kind::Episode, format).await,
-        Command::Alert(AlertCommand::Undelivered(args)) => {
-            get::list(api, Kind::Undelivered, format, args.all_namespaces).await
-        }
-        Command::Alert(AlertCommand::Explain { name }) => alert::explain(api, &name, format).await,
-        Command::Alert(AlertCommand::Ack { name, reason, undo }) => {
-            silence::acknowledge(api, name, reason, undo).await
-        }
-        Command::Alert(AlertCommand::Silence(args)) => silence::add(api, args, format).await,
-        Command::Alert(AlertCommand::Silences) => get::plain(api, Kind::Silence, format).await,
-        Command::Alert(AlertCommand::Unsilence { ids }) => silence::end(api, ids).await,
+        Command::Alert(command) => run_alert(api, command, output).await,
         Command::Slo(command) => slo::run(api, command, output).await,
         Command::GameDay(command) => run_game_day(api, command, output).await,
         Command::Targets(TargetsCommand::Accept { probe, yes }) => {
@@ -200,6 +187,24 @@ async fn run_on_cluster(
         | Command::Completions { .. }
         | Command::Man { .. }
         | Command::Version => unreachable!("answered above"),
+    }
+}
+
+async fn run_alert(api: &mut Api, command: AlertCommand, output: Output) -> Outcome {
+    let format = output.format();
+    match command {
+        AlertCommand::List(args) => get::list(api, Kind::Alert, format, args.all_namespaces).await,
+        AlertCommand::History => get::plain(api, Kind::Episode, format).await,
+        AlertCommand::Undelivered(args) => {
+            get::list(api, Kind::Undelivered, format, args.all_namespaces).await
+        }
+        AlertCommand::Explain { name } => alert::explain(api, &name, format).await,
+        AlertCommand::Ack { name, reason, undo } => {
+            silence::acknowledge(api, name, reason, undo).await
+        }
+        AlertCommand::Silence(args) => silence::add(api, args, format).await,
+        AlertCommand::Silences => get::plain(api, Kind::Silence, format).await,
+        AlertCommand::Unsilence { ids } => silence::end(api, ids).await,
     }
 }
 

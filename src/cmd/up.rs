@@ -318,7 +318,10 @@ impl System {
             // Without this wait, apply would warn about each probe, because no prober could run it.
             wait_for_probers(&mut api).await;
             match resources.apply(&mut api, resources.read()).await {
-                Ok(reply) => resources.report(&mut api, &reply, &hints).await,
+                Ok(mut reply) => {
+                    reply.notes.retain(|note| !first_tests::settles(&added, note));
+                    resources.report(&mut api, &reply, &hints).await;
+                }
                 Err(fail) if needs_files => return Err(fail),
                 Err(fail) => resources::print_refusal(&fail),
             }

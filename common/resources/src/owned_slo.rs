@@ -8,8 +8,8 @@ use probity_proto::v1::Resource;
 use probity_proto::{OPENSLO_VERSION, ResourceKind, names, units};
 use serde_json::{Value, json};
 
-use crate::define::shape::Format;
-use crate::define::{Type, formatted};
+use crate::define::shape::{Format, Shape, TextShape};
+use crate::define::{Type, scalar};
 use crate::made_nodes::node_at;
 
 /// The annotation of an SLO that names its probe.
@@ -47,7 +47,15 @@ pub fn slo_percent(text: &str) -> Result<String, String> {
 
 /// The field `slo` of a probe.
 pub(crate) fn objective() -> Type<String> {
-    formatted(Format::NumberOrPercent, "99.9%", slo_percent).then(|percent, _, mistakes| {
+    let shape = TextShape {
+        format: Format::NumberOrPercent,
+        example: "99.9%",
+        range: "above 1 and below 100".to_owned(),
+        above: Some(1),
+        below: Some(100),
+        at_most: None,
+    };
+    scalar(Shape::Text(shape), slo_percent).then(|percent, _, mistakes| {
         mistakes.owned_slo = Some(percent.clone());
         Some(percent)
     })

@@ -100,3 +100,18 @@ fn names_are_short_and_differ() {
         taken.push(expected);
     }
 }
+
+#[test]
+fn lone_title_of_an_inner_page_that_moves_is_not_expected() {
+    let page = good("<title>Rain ahead</title>");
+    for (target, last, is_expected) in [
+        ("a.test/latest", page.clone(), true),
+        ("a.test/latest", Sample { is_redirected: true, ..page.clone() }, false),
+        ("a.test/latest", Sample { body_hash: 1, ..page.clone() }, false),
+        ("a.test/rain", Sample { body_hash: 1, ..page.clone() }, true),
+    ] {
+        let samples = [page.clone(), page.clone(), last];
+        let proposal = propose(&Subject::parse(target).unwrap(), &samples, &Options::default());
+        assert_eq!(proposal.yaml.contains("Rain ahead"), is_expected, "{}", proposal.yaml);
+    }
+}

@@ -257,7 +257,9 @@ impl Comparison {
 
     fn visit_field(&mut self, context: &Value, at: &str, key: &str, schema: &Value, good: &Value) {
         let pointer = format!("{at}/{key}");
-        let leaves = [schema, &schema["else"], &schema["items"], &schema["additionalProperties"]];
+        let items = &schema["items"];
+        let leaves =
+            [schema, &schema["else"], items, &items["else"], &schema["additionalProperties"]];
         let is_format = |leaf: &Value| leaf["examples"].is_array() && leaf["pattern"].is_null();
         for value in trials(schema, good) {
             let single = value.get(0).or(value.get("a")).unwrap_or(&value);

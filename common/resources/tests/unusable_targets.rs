@@ -25,7 +25,7 @@ fn target_that_can_never_work_is_explained() {
         ("http: {}", "http://10.0.0.300/", "IPv4 address is invalid"),
         ("http: {}", "http://fe80::1/", "needs brackets"),
         ("http: {}", "http://[a]/", "IPv6 address is invalid"),
-        ("tcp: {}", "tcp://a:9100", "it is a URL"),
+        ("tcp: {}", "http://a:9100", "it is a URL"),
         ("tcp: {}", "a b:1", "has a space"),
         ("tls: {}", "a/b:443", "other characters"),
         ("icmp: {}", "http://a/", "it is a URL"),

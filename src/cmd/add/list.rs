@@ -15,6 +15,7 @@ use crate::Fail;
 /// More targets belong into one probe, or into an inventory.
 const TARGETS_MAX: usize = 1_000;
 const LIST_BYTES_MAX: u64 = 1 << 20;
+const CELL_LINES_MAX: usize = 100;
 const PROBLEMS_MAX: usize = 20;
 const HEADINGS: [&str; 6] = ["url", "urls", "target", "targets", "address", "website"];
 /// No top-level domain is spelled like these.
@@ -37,7 +38,8 @@ pub(super) fn subjects(arguments: &[String]) -> Result<Vec<Subject>, Fail> {
     }
     if all.len() > TARGETS_MAX {
         return Err(Fail::misuse(format!(
-            "too many targets: expected at most {TARGETS_MAX} (see `probity explain probe.spec.targets`)"
+            "too many targets: expected at most {TARGETS_MAX} (see `probity explain \
+             probe.spec.targets`)"
         )));
     }
     let mut seen = BTreeSet::new();
@@ -82,11 +84,23 @@ fn parse_list(name: &str, text: &str) -> Vec<Result<Subject, String>> {
     let start = above.position(|line| Column::of(line).is_some());
     let column = start.and_then(|start| Column::of(lines[start]));
     let mut all = Vec::new();
-    for (i, line) in lines.iter().enumerate().skip(start.map_or(0, |start| start + 1)) {
+    let mut rows = lines.iter().enumerate().skip(start.map_or(0, |start| start + 1));
+    while let Some((i, line)) = rows.next() {
         if is_comment(line) || line.chars().all(|c| is_blank(c) || ",;\"".contains(c)) {
             continue;
         }
-        let cell = column.map_or(*line, |column| column.cell(line));
+        let mut row = line.to_string();
+        // A quoted cell of a table can have line breaks. A line with a URL is never a part of one.
+        if column.is_some() && has_open_quote(line) {
+            let mut more = rows
+                .clone()
+                .take(CELL_LINES_MAX)
+                .map(|(_, line)| line)
+                .take_while(|line| !line.split('"').next().unwrap_or_default().contains("://"));
+            let count = more.position(|line| has_open_quote(line)).map_or(0, |last| last + 1);
+            row.extend(rows.by_ref().take(count).flat_map(|(_, line)| [" ", *line]));
+        }
+        let cell = column.map_or(row.as_str(), |column| column.cell(&row));
         all.push(parse_cell(cell).map_err(|why| format!("{name}:{}: {why}", i + 1)));
         if all.len() > TARGETS_MAX {
             break;
@@ -128,12 +142,16 @@ fn cells(line: &str, separator: char) -> impl Iterator<Item = &str> {
     })
 }
 
+fn has_open_quote(line: &str) -> bool {
+    line.matches('"').count() % 2 == 1
+}
+
 fn is_blank(c: char) -> bool {
     c.is_whitespace() || is_active(c)
 }
 
 fn is_comment(line: &str) -> bool {
-    trim(line).starts_with('#')
+    trim(line).starts_with('#') || line.starts_with("```")
 }
 
 /// Removes the spaces and the quotes around a text.
@@ -176,7 +194,7 @@ mod tests {
             "a.test/?x=1,2\ndb.test:5432",
             "# sites\r\n\r\n HTTPS://a.test/?x=1,2\u{a0} # shop\r\ntcp://db.test:5432;;\r\n",
             "- \"https://a.test/?x=1,2\",\r* db.test:5432",
-            "Our sites\nName,URL\n\"Shop, new\",\"https://a.test/?x=1,2\"\n,\nDB,db.test:5432",
+            "Our sites\nName,URL\n\"Shop,\nnew\",\"https://a.test/?x=1,2\"\n,\nDB,db.test:5432",
             "url;name\nhttps://a.test/?x=1,2;Shop\ndb.test:5432;DB",
         ] {
             assert_eq!(urls(text).expect(text), ["https://a.test/?x=1,2", "tcp://db.test:5432"]);

@@ -16,6 +16,14 @@ use crate::output::{print_err, print_out};
 
 const DRILL_TIMEOUT: Duration = Duration::from_secs(300);
 
+/// Whether a note of `apply` asks for a test that [`send_messages`] is about to make.
+pub(super) fn settles(added: &Added, note: &str) -> bool {
+    added
+        .receivers
+        .iter()
+        .any(|one| note.contains(&format!("receiver test {} -n default`", one.name)))
+}
+
 pub(super) async fn send_messages(api: &mut Api, added: &Added, hints: &CommandHints) {
     for AddedReceiver { name, service, .. } in &added.receivers {
         let namespace = api.namespace.clone();

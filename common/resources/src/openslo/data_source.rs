@@ -9,10 +9,10 @@ use probity_proto::v1::*;
 use crate::credentials::{basic, secret};
 use crate::define::*;
 use crate::probe::fields::headers_with_secrets;
-use crate::probe::http_request::oauth2;
+use crate::probe::http_request::pairs;
 use crate::read::At;
 use crate::receivers;
-use crate::urls::service_url;
+use crate::urls::{http_url, service_url};
 
 /// Limit for the bytes of a tenant, which each query sends in two headers.
 const TENANT_BYTES_MAX: usize = 1_000;
@@ -118,7 +118,7 @@ fields! {
         /// Basic authentication.
         basic: Option<Auth> = basic().map(Auth::Basic),
         /// OAuth 2 with the client's credentials.
-        oauth2: Option<OAuth2ClientCredentials> = object(oauth2).then(without_references),
+        oauth2: Option<OAuth2ClientCredentials> = object(oauth2),
     }
     rules [Rule::one_of("way to authenticate", &["bearer", "basic", "oauth2"])]
 }
@@ -172,16 +172,28 @@ pub(super) fn tenant() -> Type<String> {
     parsed(parse, "team-a")
 }
 
-/// Only probers replace `$(secrets.NAME)` in the request for a token.
-fn without_references(
-    oauth: OAuth2ClientCredentials,
-    at: &crate::read::At<'_>,
-    mistakes: &mut Mistakes,
-) -> Option<OAuth2ClientCredentials> {
-    let values = oauth.parameters.iter().map(|pair| &pair.value);
-    if values.chain([&oauth.client_id]).any(|text| text.contains(probity_proto::secret_refs::START))
-    {
-        at.mistake(mistakes, "only clientSecret can be a secret here", "write the others as text");
+fields! {
+    /// Unlike in a probe, only `clientSecret` can be a secret.
+    struct OAuth2Fields {
+        /// URL that issues the tokens.
+        token_url: String = string(http_url, "https://login.example.com/token").required(),
+        /// The client's id.
+        client_id: String = text().required(),
+        /// The client's secret.
+        client_secret: String = secret().required(),
+        /// Scopes to request.
+        scopes: Vec<String> = list(text()),
+        /// Further parameters of the token request, such as audience.
+        parameters: Vec<Header> = text_map().map(pairs),
     }
-    Some(oauth)
+}
+
+fn oauth2(f: OAuth2Fields, _: &mut Mistakes) -> OAuth2ClientCredentials {
+    OAuth2ClientCredentials {
+        token_url: f.token_url,
+        client_id: f.client_id,
+        client_secret_ref: f.client_secret,
+        scopes: f.scopes,
+        parameters: f.parameters,
+    }
 }

@@ -75,7 +75,7 @@ pub(super) fn texts(step: &HttpStep) -> impl Iterator<Item = &str> {
     [step.url.as_str(), step.body.as_str(), step.json_body.as_str()].into_iter().chain(pairs)
 }
 
-fn pairs(all: BTreeMap<String, String>) -> Vec<Header> {
+pub(crate) fn pairs(all: BTreeMap<String, String>) -> Vec<Header> {
     all.into_iter().map(|(name, value)| Header { name, value }).collect()
 }
 
@@ -89,14 +89,14 @@ pub(crate) fn headers() -> Type<Vec<Header>> {
         what: "header name",
         hint: "expected for example X-Request-Id",
     };
-    let value = text_like("shop").then(|value, at, mistakes| {
+    let value = or_secret(text_like("shop")).then(|value, at, mistakes| {
         if value.chars().any(char::is_control) {
             let message = "a header value cannot contain line breaks or control characters";
             at.mistake(mistakes, message, "");
         }
         Some(value)
     });
-    map_of(ENTRIES_MAX, Some(keys), or_secret(value)).map(pairs)
+    map_of(ENTRIES_MAX, Some(keys), value).map(pairs)
 }
 
 fn json_body(mut json: Json, at: &At<'_>, mistakes: &mut Mistakes) -> Option<String> {
@@ -169,7 +169,7 @@ fn auth(f: AuthFields, _: &mut Mistakes) -> HttpAuth {
 }
 
 fields! {
-    pub(crate) struct OAuth2Fields {
+    struct OAuth2Fields {
         /// URL that issues the tokens.
         token_url: String = string(http_url, "https://login.example.com/token").required(),
         /// The client's id.
@@ -183,7 +183,7 @@ fields! {
     }
 }
 
-pub(crate) fn oauth2(f: OAuth2Fields, _: &mut Mistakes) -> OAuth2ClientCredentials {
+fn oauth2(f: OAuth2Fields, _: &mut Mistakes) -> OAuth2ClientCredentials {
     OAuth2ClientCredentials {
         token_url: f.token_url,
         client_id: f.client_id,

@@ -41,6 +41,10 @@ pub struct Sample {
     pub status: u16,
     /// The size of the decoded body.
     pub body_bytes: u64,
+    /// A hash of the body.
+    pub body_hash: u32,
+    /// Whether the answer came after a redirect.
+    pub is_redirected: bool,
     /// What the body was.
     pub content: Content,
     /// The whole validity of the server's certificate.
@@ -142,15 +146,19 @@ impl Draft {
         if let Some(Sample { status, .. }) = good.iter().find(|sample| sample.status >= 400) {
             self.add(format!("  expect: {{status: [2xx, {status}]}}"));
             self.notes.push(format!(
-                "Access was denied, so {status} counts as good. To test the page itself, set http.auth."
+                "Access was denied, so {status} counts as good. To test the page itself, \
+                 set http.auth."
             ));
             return;
         }
         if good.len() < GOOD_RUNS_MIN {
             return;
         }
-        let content =
+        let mut content =
             good.iter().fold(good[0].content.clone(), |all, s| all.shared_with(&s.content));
+        if may_be_headline(subject, good) {
+            content = content.shared_with(&Content::Bytes);
+        }
         if content == Content::ErrorPage {
             self.notes.push("The title looks like that of an error page: check it.".to_owned());
         }
@@ -180,7 +188,7 @@ impl Draft {
         self.add("  - downFor: 1m");
         if let Some(us) = slow_us {
             self.add(format!(
-                "  - {{slowerThan: {}, percentile: 50, for: 10m, severity: page}}  # most runs are slow",
+                "  - {{slowerThan: {}, percentile: 50, for: 10m, severity: page}}",
                 format_duration(us)
             ));
         }
@@ -202,6 +210,19 @@ impl Draft {
         };
         self.summary.push(format!("alerts when {when}"));
     }
+}
+
+/// Whether the only name in a title may be replaced soon: the page is not the front page, it
+/// changes or redirects, and its URL has no word of that name.
+fn may_be_headline(subject: &Subject, good: &[&Sample]) -> bool {
+    let Content::Names(names) = &good[0].content else { return false };
+    let [name] = names.as_slice() else { return false };
+    let (host, _, path) = subject.place();
+    let place = format!("{host}/{path}").to_lowercase();
+    let is_in_url =
+        name.split(' ').any(|word| word.len() > 3 && place.contains(&word.to_lowercase()));
+    let moves = good.iter().any(|one| one.is_redirected || one.body_hash != good[0].body_hash);
+    moves && !path.is_empty() && !is_in_url
 }
 
 /// A line of `expect`, and what it means.

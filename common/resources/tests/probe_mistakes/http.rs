@@ -32,7 +32,8 @@ fn http_methods_headers_and_bodies() {
     check_kind(
         "http",
         "bodyFile: /etc/passwd",
-        &["2:18: spec.http.bodyFile: is a single value, expected a mapping"],
+        &["2:18: spec.http.bodyFile: is a single value, expected a mapping (write {secretRef: \
+           NAME}, and put the value into the file NAME in secretsDir)"],
     );
     check_kind(
         "http",

@@ -433,7 +433,7 @@ spec:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       minDays:
-                        description: "Minimum remaining validity of every certificate in the chain, in days. Range: 0 to 3650. Default: 0, or 14 for the kind tls."
+                        description: "Minimum remaining validity of every certificate in the chain, in days. Range: 0 to 3650. Default: 0; for the kind tls 14, or a quarter of the lifetime if that is less."
                         nullable: true
                         type: integer
                       minVersion:
@@ -563,7 +563,7 @@ spec:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       minDays:
-                        description: "Minimum remaining validity of every certificate in the chain, in days. Range: 0 to 3650. Default: 0, or 14 for the kind tls."
+                        description: "Minimum remaining validity of every certificate in the chain, in days. Range: 0 to 3650. Default: 0; for the kind tls 14, or a quarter of the lifetime if that is less."
                         nullable: true
                         type: integer
                       minVersion:
@@ -630,6 +630,13 @@ spec:
                           username:
                             description: The user's name. Required.
                             nullable: true
+                            properties:
+                              secretRef:
+                                description: >-
+                                  The name of a file in the secrets directory of the host that uses the secret.
+                                  Required.
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
@@ -652,6 +659,13 @@ spec:
                           clientId:
                             description: The client's id. Required.
                             nullable: true
+                            properties:
+                              secretRef:
+                                description: >-
+                                  The name of a file in the secrets directory of the host that uses the secret.
+                                  Required.
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
                             x-kubernetes-preserve-unknown-fields: true
                           clientSecret:
                             description: "The client's secret. As {secretRef: NAME}. Required."
@@ -668,6 +682,13 @@ spec:
                           parameters:
                             additionalProperties:
                               nullable: true
+                              properties:
+                                secretRef:
+                                  description: >-
+                                    The name of a file in the secrets directory of the host that uses the secret.
+                                    Required.
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
                               x-kubernetes-preserve-unknown-fields: true
                             description: Further parameters of the token request, such as audience.
                             nullable: true
@@ -691,6 +712,13 @@ spec:
                   body:
                     description: Body to send.
                     nullable: true
+                    properties:
+                      secretRef:
+                        description: >-
+                          The name of a file in the secrets directory of the host that uses the secret.
+                          Required.
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
                   bodyFile:
                     description: "A file in the prober's secrets directory, whose content is sent without a final line break, as all secrets are. As {secretRef: NAME}."
@@ -862,6 +890,13 @@ spec:
                   form:
                     additionalProperties:
                       nullable: true
+                      properties:
+                        secretRef:
+                          description: >-
+                            The name of a file in the secrets directory of the host that uses the secret.
+                            Required.
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
                       x-kubernetes-preserve-unknown-fields: true
                     description: "Form fields to send, as NAME: VALUE, encoded as application/x-www-form-urlencoded."
                     nullable: true
@@ -870,8 +905,15 @@ spec:
                   headers:
                     additionalProperties:
                       nullable: true
+                      properties:
+                        secretRef:
+                          description: >-
+                            The name of a file in the secrets directory of the host that uses the secret.
+                            Required.
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
                       x-kubernetes-preserve-unknown-fields: true
-                    description: "Headers to send, as NAME: VALUE."
+                    description: "Headers to send, as NAME: VALUE. A value can be {secretRef: NAME}, or contain $(secrets.NAME); so can the values of form and json."
                     nullable: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -918,7 +960,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   requests:
-                    description: "Several requests in order, instead of a single one. In url, headers, body, form and json, $(captures.NAME) refers to a value that an earlier request captured. Items: 1 to 20. At most one of body, form, json, bodyFile."
+                    description: "Several requests in order, instead of a single one. In url, headers, body, form, json and expect, $(captures.NAME) refers to a value that an earlier request captured. Items: 1 to 20. At most one of body, form, json, bodyFile."
                     items:
                       nullable: true
                       properties:
@@ -945,6 +987,13 @@ spec:
                                 username:
                                   description: The user's name. Required.
                                   nullable: true
+                                  properties:
+                                    secretRef:
+                                      description: >-
+                                        The name of a file in the secrets directory of the host that uses the secret.
+                                        Required.
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
                                   x-kubernetes-preserve-unknown-fields: true
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
@@ -967,6 +1016,13 @@ spec:
                                 clientId:
                                   description: The client's id. Required.
                                   nullable: true
+                                  properties:
+                                    secretRef:
+                                      description: >-
+                                        The name of a file in the secrets directory of the host that uses the secret.
+                                        Required.
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
                                   x-kubernetes-preserve-unknown-fields: true
                                 clientSecret:
                                   description: "The client's secret. As {secretRef: NAME}. Required."
@@ -983,6 +1039,13 @@ spec:
                                 parameters:
                                   additionalProperties:
                                     nullable: true
+                                    properties:
+                                      secretRef:
+                                        description: >-
+                                          The name of a file in the secrets directory of the host that uses the secret.
+                                          Required.
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
                                     x-kubernetes-preserve-unknown-fields: true
                                   description: Further parameters of the token request, such as audience.
                                   nullable: true
@@ -1006,6 +1069,13 @@ spec:
                         body:
                           description: Body to send.
                           nullable: true
+                          properties:
+                            secretRef:
+                              description: >-
+                                The name of a file in the secrets directory of the host that uses the secret.
+                                Required.
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
                           x-kubernetes-preserve-unknown-fields: true
                         bodyFile:
                           description: "A file in the prober's secrets directory, whose content is sent without a final line break, as all secrets are. As {secretRef: NAME}."
@@ -1024,7 +1094,9 @@ spec:
                             nullable: true
                             properties:
                               header:
-                                description: Captures the value of this header.
+                                description: >-
+                                  Captures the value of this header. With matches, all headers of the name are
+                                  searched.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               jsonPath:
@@ -1190,6 +1262,13 @@ spec:
                         form:
                           additionalProperties:
                             nullable: true
+                            properties:
+                              secretRef:
+                                description: >-
+                                  The name of a file in the secrets directory of the host that uses the secret.
+                                  Required.
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
                             x-kubernetes-preserve-unknown-fields: true
                           description: "Form fields to send, as NAME: VALUE, encoded as application/x-www-form-urlencoded."
                           nullable: true
@@ -1198,8 +1277,15 @@ spec:
                         headers:
                           additionalProperties:
                             nullable: true
+                            properties:
+                              secretRef:
+                                description: >-
+                                  The name of a file in the secrets directory of the host that uses the secret.
+                                  Required.
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
                             x-kubernetes-preserve-unknown-fields: true
-                          description: "Headers to send, as NAME: VALUE."
+                          description: "Headers to send, as NAME: VALUE. A value can be {secretRef: NAME}, or contain $(secrets.NAME); so can the values of form and json."
                           nullable: true
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
@@ -1264,7 +1350,7 @@ spec:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       minDays:
-                        description: "Minimum remaining validity of every certificate in the chain, in days. Range: 0 to 3650. Default: 0, or 14 for the kind tls."
+                        description: "Minimum remaining validity of every certificate in the chain, in days. Range: 0 to 3650. Default: 0; for the kind tls 14, or a quarter of the lifetime if that is less."
                         nullable: true
                         type: integer
                       minVersion:
@@ -1561,6 +1647,10 @@ spec:
                 description: "Number of immediate retries after a failed attempt; the run is bad if all attempts fail. Range: 0 to 10. Default: 0."
                 nullable: true
                 type: integer
+              slo:
+                description: "The share of runs that must be good in 30 days, such as 99.9%. It creates the SLO NAME-availability, which is changed and deleted with the probe. Range: above 1 and below 100."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
               source:
                 description: Source address and network interface on the prober's host.
                 nullable: true
@@ -1576,13 +1666,11 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               target:
-                description: "The target, if there is only one: a URL, host or host:port. Other fields can refer to it as $(target.address). With an http:// or https:// URL, the kind is http by default."
+                description: "The target, if there is only one: a URL, host or host:port. Other fields can refer to it as $(target.address). A scheme, such as https:// or tcp://, selects the kind."
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               targets:
-                description: >-
-                  Several targets, instead of target. Each of them is a separate check. At most
-                  one of static, httpSD, fileSD, dnsSRV, kubernetes.
+                description: "Several targets, instead of target: a list, or a source. Each is a separate check."
                 nullable: true
                 properties:
                   dnsSRV:
@@ -1788,11 +1876,9 @@ spec:
                           nullable: true
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
-                      type: object
                       x-kubernetes-preserve-unknown-fields: true
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
-                type: object
                 x-kubernetes-preserve-unknown-fields: true
               tcp:
                 description: A TCP connection, optionally with TLS and a dialogue.
@@ -1814,6 +1900,13 @@ spec:
                         send:
                           description: Text to send.
                           nullable: true
+                          properties:
+                            secretRef:
+                              description: >-
+                                The name of a file in the secrets directory of the host that uses the secret.
+                                Required.
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
                           x-kubernetes-preserve-unknown-fields: true
                         startTls:
                           description: Continue with TLS.
@@ -1841,6 +1934,13 @@ spec:
                             Text that is then sent with a line feed. It may contain groups of the matched
                             line as ${1} or ${name}.
                           nullable: true
+                          properties:
+                            secretRef:
+                              description: >-
+                                The name of a file in the secrets directory of the host that uses the secret.
+                                Required.
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
                           x-kubernetes-preserve-unknown-fields: true
                         startTls:
                           description: Then continue with TLS.
@@ -1853,6 +1953,13 @@ spec:
                   send:
                     description: Text to send after connecting.
                     nullable: true
+                    properties:
+                      secretRef:
+                        description: >-
+                          The name of a file in the secrets directory of the host that uses the secret.
+                          Required.
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
                   starttls:
                     description: "Start in plain text, and switch to TLS with this protocol. Values: smtp, imap, pop3, ftp, ldap, postgres."
@@ -1895,7 +2002,7 @@ spec:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       minDays:
-                        description: "Minimum remaining validity of every certificate in the chain, in days. Range: 0 to 3650. Default: 0, or 14 for the kind tls."
+                        description: "Minimum remaining validity of every certificate in the chain, in days. Range: 0 to 3650. Default: 0; for the kind tls 14, or a quarter of the lifetime if that is less."
                         nullable: true
                         type: integer
                       minVersion:
@@ -1970,7 +2077,7 @@ spec:
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   minDays:
-                    description: "Minimum remaining validity of every certificate in the chain, in days. Range: 0 to 3650. Default: 0, or 14 for the kind tls."
+                    description: "Minimum remaining validity of every certificate in the chain, in days. Range: 0 to 3650. Default: 0; for the kind tls 14, or a quarter of the lifetime if that is less."
                     nullable: true
                     type: integer
                   minVersion:
@@ -2019,6 +2126,13 @@ spec:
                   send:
                     description: Text to send. Without it, the datagram is empty.
                     nullable: true
+                    properties:
+                      secretRef:
+                        description: >-
+                          The name of a file in the secrets directory of the host that uses the secret.
+                          Required.
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
                   sendHex:
                     description: Bytes to send, as hexadecimal digits. An alternative to send.
@@ -2064,10 +2178,24 @@ spec:
                         send:
                           description: Text message to send.
                           nullable: true
+                          properties:
+                            secretRef:
+                              description: >-
+                                The name of a file in the secrets directory of the host that uses the secret.
+                                Required.
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
                           x-kubernetes-preserve-unknown-fields: true
                         sendBinary:
                           description: Binary message to send, as text.
                           nullable: true
+                          properties:
+                            secretRef:
+                              description: >-
+                                The name of a file in the secrets directory of the host that uses the secret.
+                                Required.
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
                           x-kubernetes-preserve-unknown-fields: true
                         sendHex:
                           description: Binary message to send, as hexadecimal digits.
@@ -2105,6 +2233,13 @@ spec:
                   send:
                     description: Text message to send.
                     nullable: true
+                    properties:
+                      secretRef:
+                        description: >-
+                          The name of a file in the secrets directory of the host that uses the secret.
+                          Required.
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
                   subprotocols:
                     description: Subprotocols to offer. The server must choose one of them.
@@ -2150,7 +2285,7 @@ spec:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       minDays:
-                        description: "Minimum remaining validity of every certificate in the chain, in days. Range: 0 to 3650. Default: 0, or 14 for the kind tls."
+                        description: "Minimum remaining validity of every certificate in the chain, in days. Range: 0 to 3650. Default: 0; for the kind tls 14, or a quarter of the lifetime if that is less."
                         nullable: true
                         type: integer
                       minVersion:

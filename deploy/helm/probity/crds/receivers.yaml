@@ -640,6 +640,21 @@ spec:
                         type: string
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  headers:
+                    additionalProperties:
+                      nullable: true
+                      properties:
+                        secretRef:
+                          description: >-
+                            The name of a file in the secrets directory of the host that uses the secret.
+                            Required.
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: "Further headers. A value can be {secretRef: NAME}, or contain $(secrets.NAME)."
+                    nullable: true
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   hmac:
                     description: "Signs each request as in Standard Webhooks. As {secretRef: NAME}."
                     nullable: true

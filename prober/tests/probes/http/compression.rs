@@ -79,9 +79,9 @@ async fn compressed_bodies_are_decoded_within_limits() {
     for path in ["/gzip-bomb", "/nested-bomb", "/zstd-bomb", "/zstd-window"] {
         cases.push((get(path, "maxDecompressedBytes: 1MiB"), Reason::DecompressedTooLarge));
     }
-    // Without `compression` in the probe, the body is not decoded.
+    // Without `compression` in the probe, the body is decoded only for a search.
     cases.push((
-        format!("http: {{url: 'http://{a}/gzip', expect: {{body: [{{notContains: hello}}]}}}}"),
+        format!("http: {{url: 'http://{a}/gzip', expect: {{size: {{min: 6}}}}}}"),
         Reason::Good,
     ));
     assert_reasons(&cases).await;

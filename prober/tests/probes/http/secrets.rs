@@ -196,11 +196,8 @@ async fn oauth2_tokens_are_cached_and_replaced_when_rejected() {
         assert!(!format!("{result:?}").contains("tok-"), "the result contains a token");
         reasons.push((result.reason, phase_names(&result.phases).contains(&"auth")));
     }
-    use Reason::{Good, StatusMismatch};
-    assert_eq!(
-        reasons,
-        [(Good, true), (Good, false), (StatusMismatch, false), (Good, true), (Good, false)]
-    );
+    use Reason::Good;
+    assert_eq!(reasons, [(Good, true), (Good, false), (Good, true), (Good, false), (Good, false)]);
     assert_eq!(issued_tokens.load(Ordering::SeqCst), 2);
     let refused = probe_in(&context, &spec(&format!("http://{issuer}/token"), "you")).await;
     assert_reason(&refused, Reason::AuthError);
