@@ -16,6 +16,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes([".probity.v1.RaftEntry", ".probity.v1.AssignmentRecord", ".probity.v1.VoterRecord"])
         // Box this field: it is rarely set, but as large as all other fields of `Applied` together.
         .boxed(".probity.v1.Applied.token")
+        .boxed(".probity.v1.Command.browser_edit")
         // Most SLOs are plain, and a cluster can have 10,000.
         .boxed(".probity.v1.SloSpec.indicator")
         .boxed(".probity.v1.SloSpec.rules")

@@ -7,7 +7,7 @@
 use std::io::{ErrorKind, IsTerminal, Write};
 use std::sync::LazyLock;
 
-use probity_proto::text::{is_active, printable};
+use probity_proto::text::{is_active, json_safe, printable};
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
@@ -189,23 +189,6 @@ macro_rules! print_err {
 }
 
 pub(crate) use {print_err, print_out};
-
-/// Makes JSON text safe to print on a terminal. serde_json leaves some control characters
-/// unescaped, such as the mark that reverses the direction of text. This function writes them as
-/// `\uXXXX`. They only occur inside strings, so the JSON keeps its meaning.
-fn json_safe(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for c in text.chars() {
-        if c == '\n' || !is_active(c) && !matches!(c, '\u{fffe}' | '\u{ffff}') {
-            out.push(c);
-            continue;
-        }
-        for unit in c.encode_utf16(&mut [0; 2]) {
-            out.push_str(&format!("\\u{unit:04x}"));
-        }
-    }
-    out
-}
 
 /// A value as JSON on one line.
 pub(crate) fn json_line(value: &Value) -> String {

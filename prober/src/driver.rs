@@ -36,6 +36,7 @@ use crate::runs::{Runs, context_config};
 use crate::selfcheck::{self, SelfCheckResult};
 use crate::store_file;
 use crate::stream::{self, StreamEvent};
+use crate::trials::Trials;
 use announced::Announced;
 use inbox::Inbox;
 
@@ -76,6 +77,7 @@ struct Driver {
     next_heartbeat: tokio::time::Instant,
     stopping: bool,
     runs: Runs,
+    trials: Arc<Trials>,
     disk: Disk,
     /// How long to wait before the next write to the disk, if one is pending.
     disk_wait: Option<Duration>,
@@ -142,6 +144,7 @@ async fn drive(
     let mut inbox = Inbox { events, fault_events, checks };
     let mut driver = Driver {
         runs: Runs::new(context.clone(), health.clone(), &config).map_err(Error::Host)?,
+        trials: Trials::new(&config, &context, workers),
         config,
         session,
         clock: Clock::new(0),

@@ -353,6 +353,11 @@ async fn run(
     } else {
         kinds::run(&shared.context, check, &info).await
     };
+    outcome_of(result, started_at_us, lag_us)
+}
+
+/// The part of a result that coordinators get.
+pub(crate) fn outcome_of(result: RunResult, started_at_us: i64, lag_us: u64) -> RunDone {
     let path = result.facts.iter().find(|(name, _)| *name == "icmp.path");
     RunDone {
         http_status: result.http_status,

@@ -4,6 +4,9 @@ use std::fmt;
 
 use crate::key;
 
+/// The capability of a prober that runs checks on request, outside their schedule.
+pub const TRIAL_CAPABILITY: &str = "probe/trial";
+
 /// The name of a check, split into its parts: `namespace/probe/target`. The last part identifies
 /// the target. It is not escaped, so it can contain slashes, as a URL does.
 ///

@@ -49,6 +49,23 @@ pub fn printable_lines(text: &str) -> String {
     text.split('\n').map(printable).collect::<Vec<_>>().join("\n")
 }
 
+/// Makes JSON text safe to print on a terminal. serde_json leaves some control characters
+/// unescaped, such as the mark that reverses the direction of text. This function writes them as
+/// `\uXXXX`. They only occur inside strings, so the JSON keeps its meaning.
+pub fn json_safe(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    for c in text.chars() {
+        if c == '\n' || !is_active(c) && !matches!(c, '\u{fffe}' | '\u{ffff}') {
+            out.push(c);
+            continue;
+        }
+        for unit in c.encode_utf16(&mut [0; 2]) {
+            out.push_str(&format!("\\u{unit:04x}"));
+        }
+    }
+    out
+}
+
 /// Cuts a text to `max` characters, at the end of a word if possible. An ellipsis shows that
 /// something is missing.
 ///

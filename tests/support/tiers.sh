@@ -5,7 +5,8 @@ pure=(core replica resources seeds)
 basic_computing=(units "${pure[@]}")
 basic_waiting=(main-job stored-data)
 full_alone=(processes host-faults prober all-units stored-data)
-full_computing=("${pure[@]}" more-seeds parsers repository examples pages logins behind-nginx)
+full_computing=("${pure[@]}" more-seeds parsers repository examples pages logins behind-nginx
+    daily-work)
 full_waiting=(traces alertmanager alert-sources receivers blackbox toxiproxy odd-servers
     burn-alerts)
 system_alone=(deny put-back-bugs new-seeds fuzz upgrade bad-days game-day-kills differences vm
@@ -115,6 +116,7 @@ step_examples() {
     with promtool promtool check rules deploy/dashboards/alerts.yaml
 }
 step_pages() { with chromedriver tests/pages/run; }
+step_daily_work() { with chromedriver tests/pages/daily_work; }
 step_logins() { with chromedriver tests/pages/secure; }
 step_behind_nginx() { with "chromedriver nginx" tests/pages/behind_nginx; }
 step_traces() {

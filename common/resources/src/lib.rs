@@ -62,7 +62,7 @@ pub use problem::Problem;
 pub use read::choose;
 pub use receivers::http_proxy_url;
 pub use secret_name::secret_name;
-pub use status_page::STATUS_PAGE_PROBES_MAX;
+pub use status_page::{STATUS_PAGE_ORIGINS_MAX, STATUS_PAGE_PROBES_MAX, web_origin};
 pub use stored_document::current_form;
 
 use probity_input::{Node, Value, tree};

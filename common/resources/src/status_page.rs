@@ -12,6 +12,8 @@ use crate::urls::http_url;
 /// Maximum number of probes in all services of a status page together. The limit exists because
 /// rendering the page reads 90 days of history for each probe.
 pub const STATUS_PAGE_PROBES_MAX: usize = 100;
+/// Maximum number of origins in a list. Those for frames go into a header of each answer.
+pub const STATUS_PAGE_ORIGINS_MAX: usize = 20;
 /// Limit for the bytes of a title, a name or a headline.
 const LINE_BYTES_MAX: usize = 253;
 
@@ -27,6 +29,10 @@ fields! {
         regions: BTreeMap<String, String> = text_map(),
         /// Shows the uptime of each service in the last 90 days, as a percentage.
         show_uptime: bool = flag().or("false"),
+        /// Sites that may show the page in a frame, such as `https://shop.example.com`, or '*'.
+        frame_origins: Vec<String> = origins(),
+        /// Sites whose scripts may read the page and its JSON (CORS), or '*'.
+        cors_origins: Vec<String> = origins(),
         /// Services on the page, in this order.
         services: Vec<PublicService> =
             list_of(1..=STATUS_PAGE_PROBES_MAX, "services", object(service)).required(),
@@ -39,6 +45,8 @@ fields! {
         name: String = parsed(line, "Checkout").required(),
         /// Probes that must be up. They are in the namespace of the page.
         probes: Vec<String> = list_of(1..=STATUS_PAGE_PROBES_MAX, "probes", name()).required(),
+        /// Heading above the service. Services with the same section stand together.
+        section: String = parsed(line, "Shopping"),
         /// Headline of the page while only this service is down.
         when_down: String = parsed(line, "You cannot pay at the moment."),
     }
@@ -63,11 +71,40 @@ fn status_page(f: StatusPageFields, mistakes: &mut Mistakes) -> StatusPageSpec {
         f.here.mistake(mistakes, "services", format!("two services are named {name:?}"), hint);
     }
     let StatusPageFields { title, home_url, time_zone, regions, show_uptime, services, .. } = f;
-    StatusPageSpec { title, home_url, time_zone, regions, services, show_uptime }
+    StatusPageSpec {
+        title,
+        home_url,
+        time_zone,
+        regions,
+        services,
+        show_uptime,
+        frame_origins: f.frame_origins,
+        cors_origins: f.cors_origins,
+    }
 }
 
 fn service(f: ServiceFields, _: &mut Mistakes) -> PublicService {
-    PublicService { name: f.name, probes: f.probes, when_down: f.when_down }
+    PublicService { name: f.name, probes: f.probes, when_down: f.when_down, section: f.section }
+}
+
+fn origins() -> Type<Vec<String>> {
+    list_of(0..=STATUS_PAGE_ORIGINS_MAX, "origins", parsed(web_origin, "https://shop.example.com"))
+}
+
+/// Reads `*`, or the origin of a site. Returns it as browsers send it, which is safe in a header.
+pub fn web_origin(text: &str) -> Result<String, String> {
+    if text == "*" {
+        return Ok(text.to_owned());
+    }
+    if let Ok(url) = url::Url::parse(&line(text)?)
+        && matches!(url.scheme(), "http" | "https")
+        && let origin = url.origin().ascii_serialization()
+        && url.as_str().strip_suffix('/') == Some(&origin)
+        && origin.chars().all(|c| c.is_ascii_alphanumeric() || ":/.-[]".contains(c))
+    {
+        return Ok(origin);
+    }
+    Err(format!("invalid origin {text:?}: expected https://HOST[:PORT] without a path, or '*'"))
 }
 
 fn line(text: &str) -> Result<String, String> {

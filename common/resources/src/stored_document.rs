@@ -22,6 +22,7 @@ pub(super) const SERVER_METADATA: &[&str] = &[
     "createdAt",
     "updatedAt",
     "createdBy",
+    "fromBrowser",
     // Kubernetes sets these.
     "uid",
     "resourceVersion",

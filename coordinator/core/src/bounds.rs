@@ -31,6 +31,8 @@ use crate::refusal::refused;
 pub(crate) use crate::shortening::shortened;
 use texts::{has_text, texts};
 
+/// Maximum number of runs of one trial. A person reads all their results.
+pub const TRIAL_RUNS_MAX: usize = 20;
 /// Limit for cluster names, and for names that a command looks up. DNS names have the same limit.
 pub const NAME_BYTES_MAX: usize = 253;
 /// Limit for ids of requests, spools, tokens, certificates and traces. Probity's own ids have up to
@@ -271,7 +273,13 @@ impl FieldChecks {
         }
     }
 
+    fn record_trial(&mut self, op: &RecordTrial) {
+        self.valid(Name::check(&op.namespace)).name("the probe", &op.probe);
+        self.at_most("the trial", op.targets.len(), TRIAL_RUNS_MAX, "targets");
+    }
+
     fn publish_news(&mut self, op: &PublishNews) {
+        self.name("the probe", &op.probe);
         self.valid(Name::check(&op.namespace)).name("the headline", &op.headline);
         self.at_most("the text", op.text.len(), ANNOTATION_BYTES_MAX, "bytes");
     }
@@ -412,6 +420,7 @@ impl FieldChecks {
             }
             Op::Annotate(op) => self.annotate(op),
             Op::PublishNews(op) => self.publish_news(op),
+            Op::RecordTrial(op) => self.record_trial(op),
         }
     }
 

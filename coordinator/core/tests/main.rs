@@ -9,6 +9,7 @@ mod alert_truth;
 mod blind_audiences;
 mod blindness;
 mod bounds;
+mod browser;
 mod budget;
 mod clocks;
 mod commands;

@@ -4,11 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use jiff::Timestamp;
+pub(crate) use probity_api::OWNER;
 use probity_proto::ResourceKind;
 use serde_json::Value;
-
-/// The annotation by which an operator knows its resources. A label would also reach their alerts.
-pub(crate) const OWNER: &str = "probity.dev/owner";
 
 /// The settings of an operator.
 #[derive(Debug, Clone)]

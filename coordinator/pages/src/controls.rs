@@ -27,7 +27,7 @@ impl Namespaces {
         self.0.as_ref().is_none_or(|all| all.contains(namespace))
     }
 
-    fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.as_ref().is_some_and(BTreeSet::is_empty)
     }
 }
@@ -38,6 +38,8 @@ pub struct Permissions {
     /// The namespaces in which the viewer may acknowledge and silence alerts, and post updates on
     /// the public status page.
     pub publish: Namespaces,
+    /// Where the viewer may add, try, edit, pause and delete probes, and start a maintenance.
+    pub edit: Namespaces,
     /// Where the viewer may write notes.
     pub annotate: Namespaces,
     /// The namespaces in which the viewer may abort a game day. If there is at least one, the
@@ -45,6 +47,24 @@ pub struct Permissions {
     pub end_faults: Namespaces,
     /// Where the viewer may start drills.
     pub drill: Namespaces,
+}
+
+/// A button that sends the name of an object to `path`. Its id keeps a live update from turning it
+/// into the button of another object.
+pub(crate) fn object_button(path: &str, namespace: &str, name: &str, words: &str) -> Markup {
+    html! {
+        form id={ (path) "/" (namespace) "/" (name) } data-post=(path) data-result="result"
+            method="post" {
+            input type="hidden" name="namespace" value=(namespace);
+            input type="hidden" name="name" value=(name);
+            button.btn { (words) }
+        }
+    }
+}
+
+/// The link to the form for a new probe.
+pub(crate) fn add_probe_link(may: &Permissions) -> Markup {
+    html! { @if !may.edit.is_empty() { p.act { a.btn href="/probes/new" { "Add a probe" } } } }
 }
 
 /// Two buttons for a running game day. One aborts the game day, and the other halts all faults.

@@ -7,7 +7,7 @@ use maud::{Markup, html};
 
 use crate::marks::{Mark, mark};
 use crate::search::{Grouping, Search};
-use crate::shell::probe_path;
+use crate::shell::{Site, probe_path};
 use crate::trends::{Trend, folded};
 use crate::words::{count, text, thousands};
 
@@ -42,6 +42,7 @@ impl Group {
 
 /// Draws the groups of healthy probes. `up` is the total number of these probes.
 pub(crate) fn healthy(
+    site: &Site,
     up: usize,
     groups: &BTreeMap<String, Group>,
     trends: &[Trend],
@@ -49,6 +50,8 @@ pub(crate) fn healthy(
 ) -> Markup {
     let has_trends = trends.iter().any(|probe| !probe.groups.is_empty());
     let per_dot = groups.values().map(Group::all).fold(1, usize::max).div_ceil(8 * COLUMNS_MAX);
+    let groupings =
+        Grouping::ALL.into_iter().filter(|by| *by != Grouping::Zone || !site.is_one_host);
     let mut sorted: Vec<_> = groups.iter().collect();
     sorted.sort_by_key(|(_, group)| (group.down == 0, group.doubtful == 0));
     html! {
@@ -56,7 +59,7 @@ pub(crate) fn healthy(
             div.hh {
                 h2 { (count(up as u64, "probe")) @if up == 1 { " is up" } @else { " are up" } }
                 span.by role="group" aria-label="Group by" {
-                    @for by in Grouping::ALL {
+                    @for by in groupings {
                         a href=(Search { by, ..search.clone() }.path())
                             aria-current=[(by == search.by).then_some("true")] { (by.word()) }
                     }

@@ -41,17 +41,17 @@ pub fn incident(site: &Site, view: &Incident) -> String {
                 // Live updates match elements by position. The hidden placeholder keeps the later
                 // sections in place, so text typed into their forms is not lost.
                 @if view.is_over() { section hidden {} } @else { (advice(view)) }
-                (why(view, now))
+                (why(site, view))
                 (timeline(view, &note_form(&site.may, &view.whole), now))
             }
             div {
-                @if view.probe.is_some() { (for_whom(view, now)) } @else { section hidden {} }
+                @if view.probe.is_some() { (for_whom(site, view)) } @else { section hidden {} }
                 (who_knows(&handling, &silence_form(&site.may, &view.whole.status), now))
                 (cost(view, now))
                 (alerts(&view.whole.status))
                 @if let Some(probe) = view.present() {
                     @let trace_url = &view.around.trace_url;
-                    div.o6 { (newest_bad_runs(&probe.kind, probe.checks(), trace_url, now)) }
+                    div.o6 { (newest_bad_runs(&probe.kind, probe.checks(), trace_url, site)) }
                 }
             }
         }
@@ -64,14 +64,16 @@ pub fn incident(site: &Site, view: &Incident) -> String {
 /// Renders the section "For whom", which shows the locations that the incident affects. While the
 /// problem lasts, the section shows each prober's newest runs. Then it shows each zone's bad runs
 /// over time. It does not sum them, because a step of the history can include another failure.
-fn for_whom(view: &Incident, now: Now<'_>) -> Markup {
+fn for_whom(site: &Site, view: &Incident) -> Markup {
+    let now = site.now();
+    let title = if site.is_one_host { "Runs" } else { "For whom" };
     let mut axis = Axis::of(&view.history);
     axis.add_events(&view.around.events, now);
     let zones = html! {
         @for zone in &view.history.zones {
             @let shares = zone.bad_shares();
             @let value = html! { (readout("share of", &shares, percent)) " bad runs" };
-            @let name = zone_name(zone);
+            @let name = if site.is_one_host { "All runs".to_owned() } else { zone_name(zone) };
             (lane(&html! { (name) }, &strip(&shares, 0.01, 20, &name), &value))
         }
     };
@@ -80,13 +82,13 @@ fn for_whom(view: &Incident, now: Now<'_>) -> Markup {
             @if let Some(probe) = view.present().filter(|probe| is_job(probe)) {
                 (reports(probe, now))
             } @else if let Some(probe) = view.present() {
-                h2 { "For whom" small { (place(probe)) } }
-                (runs_by_prober(failing_check(view.checks(probe))))
+                h2 { (title) small { (place(probe)) } }
+                (runs_by_prober(site, failing_check(view.checks(probe))))
                 @let interval = duration(view.around.timing.interval_seconds);
                 p.note { "A run every " (interval) ", newest last." }
             } @else {
                 @let bad = view.outage().map(|outage| outage.bad_runs).filter(|bad| *bad > 0);
-                h2 { "For whom" @if let Some(bad) = bad { small { (count(bad, "bad run")) } } }
+                h2 { (title) @if let Some(bad) = bad { small { (count(bad, "bad run")) } } }
                 (axis.draw(now, "", &zones))
             }
         }
@@ -157,17 +159,19 @@ fn buttons(site: &Site, view: &Incident) -> Markup {
     }
 }
 
-fn why(view: &Incident, now: Now<'_>) -> Markup {
+fn why(site: &Site, view: &Incident) -> Markup {
     /// The head and the timeline say this, in the viewer's time zone.
     const IN_THE_HEAD: [FactKind; 2] = [FactKind::Since, FactKind::Now];
     /// The newest runs show this.
     const IN_THE_RUNS: [FactKind; 3] = [FactKind::HowBad, FactKind::SeenFrom, FactKind::Why];
+    let now = site.now();
     let (began, fine) = (view.began(), &view.around.fine_neighbours);
     let bad =
         view.present().and_then(|probe| Some((&probe.kind, newest_bad(view.checks(probe))?.1)));
     let bad = bad.filter(|(_, run)| run.at >= began);
     let mut ended = view.around.failures().filter_map(|event| Some((event, event.to?)));
     let facts = view.episode.status.explanation.iter().flat_map(|words| &words.facts);
+    let facts = facts.filter(|line| !site.is_one_host || line.kind != FactKind::SeenFrom);
     let is_shown = |kind| IN_THE_HEAD.contains(kind) || bad.is_some() && IN_THE_RUNS.contains(kind);
     html! {
         section.o3 {
@@ -204,6 +208,7 @@ fn who_knows(handling: &Handling<'_>, form: &Markup, now: Now<'_>) -> Markup {
                 }
             }
             (form)
+            p.note { a href="/alerting" { "Silences and receivers" } }
         }
     }
 }

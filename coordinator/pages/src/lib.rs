@@ -9,12 +9,14 @@
 //! ([`CONTENT_POLICY`]). The pages load one JavaScript file, but show all their content even
 //! without JavaScript.
 
+mod alerting;
 mod attention;
 mod charts;
 mod controls;
 mod digest;
 mod downtime;
 mod failures;
+mod fields;
 mod findings;
 mod fleet;
 mod gameday;
@@ -23,11 +25,13 @@ mod healthy;
 mod incident;
 mod lists;
 mod login;
+mod maintenance_form;
 mod marks;
 mod outages;
 mod overview;
 mod own_health;
 mod probe;
+mod probe_editor;
 pub mod public;
 mod recent;
 mod runs;
@@ -39,13 +43,16 @@ pub mod surroundings;
 mod tests;
 mod times;
 mod trends;
+mod trial;
 mod troubled;
 mod urgent;
 mod words;
 
+pub use alerting::{Alerting, alerting};
 pub use controls::{Namespaces, Permissions};
 pub use digest::{Digest, digest};
 pub use downtime::{Downtime, Timing};
+pub use fields::Choices;
 pub use findings::Overview;
 pub use fleet::{Fleet, fleet};
 pub use gameday::{gameday, gameday_report};
@@ -56,13 +63,16 @@ pub use lists::{
     PROBES_PER_PAGE, ProbeList, ProbeRow, ProbeState, drills, gamedays, incidents, probes, slos,
 };
 pub use login::{Login, login};
+pub use maintenance_form::new_maintenance;
 pub use overview::overview;
-pub use probe::{ProbePage, RANGES, probe};
+pub use probe::{ProbePage, RANGES, TargetUptime, probe, shown_targets};
+pub use probe_editor::{ProbeEditor, edit_probe, new_probe};
 pub use search::{Grouping, Search};
 pub use shell::{Site, Tone, message};
 pub use slo::{SloPage, slo, slo_report};
 pub use times::Zone;
 pub use trends::{FEW_PROBES, Trend};
+pub use trial::trial_result;
 
 /// The style sheet of all pages.
 pub const STYLE: &str = concat!(
@@ -72,7 +82,8 @@ pub const STYLE: &str = concat!(
     include_str!("drills.css")
 );
 /// The script of all pages. It adds live updates, keyboard shortcuts, and the sending of forms.
-pub const SCRIPT: &str = concat!(include_str!("live.js"), include_str!("charts.js"));
+pub const SCRIPT: &str =
+    concat!(include_str!("live.js"), include_str!("charts.js"), include_str!("forms.js"));
 /// The `Content-Security-Policy` header. It allows only [`STYLE`] and [`SCRIPT`], from the server
 /// itself.
 pub const CONTENT_POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; \

@@ -12,7 +12,7 @@ document.body.append(refusal);
 const all = (selector, root = document) => [...root.querySelectorAll(selector)];
 
 addEventListener("keydown", event => {
-  if (event.target.matches("input, textarea")) {
+  if (event.target.matches("input, textarea, select")) {
     if (event.key === "Escape") event.target.blur();
     return;
   }
@@ -49,7 +49,8 @@ async function post(path, fields) {
 addEventListener("submit", async event => {
   const { target: form, submitter } = event;
   const { post: path, ask } = form.dataset;
-  if (!path) return;
+  // forms.js sends the forms whose answer has a place on the page.
+  if (!path || form.dataset.result) return;
   event.preventDefault();
   if (form.ariaBusy || (ask && !confirm(ask))) return;
   const fields = Object.fromEntries(new FormData(form, submitter));
@@ -113,6 +114,10 @@ function show(html) {
   for (const details of all("details", page)) {
     details.open = choices.get(nameOf(details)) ?? details.open;
   }
+  // A cell keeps its value from the history, also if its row has moved.
+  for (const cell of all("td[data-keep]", page)) {
+    cell.textContent = (document.getElementById(cell.id) ?? cell).textContent;
+  }
   dispatchEvent(new Event("updating"));
   const link = document.activeElement?.getAttribute("href");
   for (const part of PARTS) patch(document.querySelector(part), page.querySelector(part));
@@ -162,5 +167,6 @@ if (isLive) {
   if (isZoneKnown && !document.hidden) listen();
   else connect();
   document.addEventListener("visibilitychange", connect);
+  addEventListener("changed", connect);
   setInterval(checkAge, 1000);
 }

@@ -7,6 +7,7 @@ use probity_api::{Outcomes, Voter};
 use probity_proto::reason::Class;
 use probity_proto::text::{printable, shorten};
 
+use crate::shell::Site;
 use crate::times::Now;
 use crate::words::text;
 
@@ -96,7 +97,7 @@ fn bad_runs(runs: &[Class]) -> String {
 }
 
 /// The newest runs of a target, a row for each prober.
-pub(crate) fn runs_by_prober(voters: &[Voter]) -> Markup {
+pub(crate) fn runs_by_prober(site: &Site, voters: &[Voter]) -> Markup {
     const ROWS: usize = 8;
     // A zone is a better label than a prober's name, unless several probers share the zone.
     let label = |voter: &Voter| match voter.zone.as_deref() {
@@ -107,7 +108,7 @@ pub(crate) fn runs_by_prober(voters: &[Voter]) -> Markup {
         ul.zt {
             @for voter in voters.iter().take(ROWS) {
                 li {
-                    span title=(text(&voter.prober)) { (label(voter)) }
+                    span title=(text(&voter.prober)) { @if !site.is_one_host { (label(voter)) } }
                     (ticks(voter))
                     span { (bad_runs(&newest(voter))) }
                 }

@@ -4,6 +4,7 @@ use maud::{Markup, html};
 use probity_api::{Metadata, Object, Problem, Status, Verdict};
 
 use crate::attention::{down_word, is_job, outage, pause};
+use crate::controls::add_probe_link;
 use crate::findings::{Condition, Findings, Firing, Overview};
 use crate::healthy::{TRENDS_MAX, healthy};
 use crate::marks::with_commands;
@@ -23,7 +24,7 @@ pub fn overview(site: &Site, view: &Overview) -> String {
     let is_few = view.total <= FEW_PROBES && !view.trends.is_empty();
     let main = html! {
         (last_hours(now, view))
-        (needs_you(now, &found))
+        (needs_you(site, &found))
         (not_paging(site, view, &found))
         @if !remarks.is_empty() {
             section {
@@ -33,7 +34,7 @@ pub fn overview(site: &Site, view: &Overview) -> String {
         }
         div.few[is_few].cols[!is_few && view.up() <= TRENDS_MAX] {
             @if view.up() == 0 { div {} } @else {
-                (healthy(view.up(), &view.groups, &view.trends, &view.search))
+                (healthy(site, view.up(), &view.groups, &view.trends, &view.search))
             }
             @if is_few && view.up() == view.total {
                 (coverage(&view.trends, &view.game_days, site))
@@ -80,6 +81,8 @@ pub(crate) fn head(site: &Site, view: &Overview, found: &Findings<'_>) -> Head {
     };
     if let Some(first) = named.first() {
         head.actions = actions(&site.may, first, found.urgent.len() > 1);
+    } else if view.total == 0 {
+        head.actions = add_probe_link(&site.may);
     }
     head
 }

@@ -1,7 +1,11 @@
 //! The page of a probe: what is wrong with it, and since when?
 
+mod buttons;
 pub(crate) mod job;
 mod past;
+mod targets;
+
+use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 use probity_api::{Alert, Check, History, List, Object, Outcome, Probe, Slo, Verdict};
@@ -10,17 +14,19 @@ use probity_proto::text::printable_lines;
 
 use crate::attention::{Handling, down_word, is_job, outage, pause, place, source};
 use crate::failures::failures;
-use crate::marks::{Mark, mark, ticks};
-use crate::outages::age;
-use crate::runs::{failure, newest_bad, newest_bad_runs, reach};
+use crate::fields::result_area;
+use crate::marks::{runs_by_prober, ticks};
+use crate::probe_editor::origin_sentence;
+use crate::runs::{failure, newest_bad, newest_bad_runs};
 use crate::shell::{Head, Section, Site, Tone, document, incident_path, slo_path};
 use crate::slo::outlook;
 use crate::surroundings::Surroundings;
 use crate::times::{Now, ago, moment};
-use crate::troubled::state_mark;
+use crate::troubled::failing_check;
 use crate::words::{between, capitalized, count, duration, optional, text, thousands};
 
 pub use past::RANGES;
+pub use targets::{TargetUptime, shown_targets};
 
 /// What the page of a probe shows.
 #[derive(Debug, Clone, Default)]
@@ -46,6 +52,8 @@ pub struct ProbePage {
     /// The key of the chosen time range in [`RANGES`]. Empty if the viewer selected a custom range
     /// in a chart.
     pub range: &'static str,
+    /// The uptime of each of several targets, by the name of its check. It is part of the history.
+    pub uptimes: BTreeMap<String, TargetUptime>,
 }
 
 impl ProbePage {
@@ -77,19 +85,33 @@ impl ProbePage {
 pub fn probe(site: &Site, view: &ProbePage) -> String {
     let (probe, now) = (&view.probe.status, site.now());
     let main = html! {
+        (result_area("result"))
+        (buttons::pause_dialog(&site.may, &view.probe.metadata))
         (of_history(view, "history", || html! {
             (past::uptime(&view.hours, &view.around.timing, now))
             (past::gaps(if view.chosen.missing_files > 0 { &view.chosen } else { &view.hours }))
             (past::chart(&view.chosen, view.range, &view.around.events, now))
         }))
-        @if probe.check_count > 1 { (targets(probe, now)) }
+        @if probe.check_count > 1 { (targets::table(probe, &view.uptimes, now)) }
         div.half {
             div {
-                (newest_bad_runs(&probe.kind, probe.checks(), &view.around.trace_url, now))
-                section { h2 { "Definition" } pre { code { (printable_lines(&view.definition)) } } }
+                (newest_bad_runs(&probe.kind, probe.checks(), &view.around.trace_url, site))
+                section {
+                    h2 { "Definition" }
+                    pre { code { (printable_lines(&view.definition)) } }
+                    p.note #origin { (origin_sentence(view.probe.metadata.origin())) }
+                }
             }
             div {
-                @if is_job(probe) { section { (job::reports(probe, now)) } } @else {
+                @if is_job(probe) { section { (job::reports(probe, now)) } }
+                @else if site.is_one_host {
+                    @if probe.check_count == 1 {
+                        section {
+                            h2 { "Newest runs" }
+                            (runs_by_prober(site, failing_check(probe.checks())))
+                        }
+                    }
+                } @else {
                     (probers(probe.checks(), now))
                     (of_history(view, "zones", || past::zone_counts(&view.chosen)))
                 }
@@ -98,7 +120,7 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
         }
         (failures(&view.around, now))
     };
-    document(site, &head(view, now), &main)
+    document(site, &head(site, view), &main)
 }
 
 /// Renders a `<div>` for content that is based on the probe's past runs. Normally `draw` fills the
@@ -108,7 +130,8 @@ fn of_history(view: &ProbePage, id: &str, draw: impl FnOnce() -> Markup) -> Mark
     html! { div id=(id) data-keep[view.keeps_history] { @if !view.keeps_history { (draw()) } } }
 }
 
-fn head(view: &ProbePage, now: Now<'_>) -> Head {
+fn head(site: &Site, view: &ProbePage) -> Head {
+    let now = site.now();
     let (metadata, probe) = (&view.probe.metadata, &view.probe.status);
     let name = text(&metadata.name);
     let alert = view.alert().map(Handling::of);
@@ -151,58 +174,26 @@ fn head(view: &ProbePage, now: Now<'_>) -> Head {
         @if is_job(probe) { (job::schedule(probe)) } @else {
             @if !probe.target.contains("://") { (text(&probe.kind)) " " }
             (text(&probe.target)) ", every " (duration(view.around.timing.interval_seconds))
-            " from " (count(probe.prober_count as u64, "prober")) "."
+            @if !site.is_one_host { " from " (count(probe.prober_count as u64, "prober")) } "."
+        }
+        @if let ([check], 1) = (probe.checks(), probe.check_count)
+            && let Some(end) = targets::certificate(check, now)
+        {
+            " Certificate " (end) "."
         }
     };
     head.actions = html! {
-        p.act {
+        div.act {
             @if let Some(path) = view.alert().and_then(incident_path) {
                 a.btn.one href=(path) { "Open the incident" }
             }
             @if let Some(slo) = view.slos().next() {
                 a.btn href=(slo_path(&slo.metadata)) { "SLO" }
             }
+            (buttons::buttons(&site.may, &view.probe))
         }
     };
     head
-}
-
-/// The targets of a probe that has several. Those that are not up come first.
-fn targets(probe: &Probe, now: Now<'_>) -> Markup {
-    const SHOWN: usize = 50;
-    let mut checks: Vec<&Check> = probe.checks().iter().collect();
-    checks.sort_by_key(|check| check.verdict == Verdict::Up);
-    html! {
-        section {
-            h2 { "Targets" small { (thousands(probe.check_count as u64)) } }
-            table.t {
-                thead { tr { th { "Target" } th { "For" } th { "Newest bad run" } } }
-                tbody {
-                    @for check in checks.iter().take(SHOWN) {
-                        tr {
-                            td { (mark(check_mark(check))) (text(&check.target)) }
-                            td.nw { (optional(&age(check.outage.as_ref(), check.since, now))) }
-                            td {
-                                @if let Some((_, run)) = newest_bad(std::slice::from_ref(check)) {
-                                    (reach(&probe.kind, run))
-                                }
-                            }
-                        }
-                    }
-                }
-            }
-            @if checks.len() > SHOWN {
-                p.note { "The first " (SHOWN) ". " code { "probity describe probe" } " shows all." }
-            }
-        }
-    }
-}
-
-fn check_mark(check: &Check) -> Mark {
-    match check.has_broken_path() {
-        true => Mark::Path,
-        false => state_mark(&check.verdict),
-    }
 }
 
 /// A table of the probers, each with its newest runs.

@@ -7,6 +7,7 @@ use probity_proto::reason::Class;
 use probity_proto::run_steps::RunStep;
 
 use crate::marks::{Mark, mark};
+use crate::shell::Site;
 use crate::times::{Now, clock, date};
 use crate::words::{duration, text};
 
@@ -109,9 +110,10 @@ pub(crate) fn newest_bad_runs(
     kind: &str,
     checks: &[Check],
     trace_url: &str,
-    now: Now<'_>,
+    site: &Site,
 ) -> Markup {
     const SHOWN: usize = 8;
+    let now = site.now();
     let mut bad = bad_runs(checks);
     // Only the first run of an outage traces the network path, so keep that run in the list.
     if let Some(traced) = bad.iter().position(|(_, run)| run.path.is_some()) {
@@ -129,7 +131,7 @@ pub(crate) fn newest_bad_runs(
                         @if now.at.as_second() - run.at.as_second() < 86_400 {
                             (clock(run.at, now))
                         } @else { (date(run.at, now)) }
-                        span { (text(&voter.prober)) }
+                        span { @if !site.is_one_host { (text(&voter.prober)) } }
                         span.bad-t { (failure(kind, run).1) }
                         (bar(run, longest))
                         span.num {

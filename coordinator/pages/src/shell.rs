@@ -26,9 +26,22 @@ pub struct Site {
     pub zone: Zone,
     /// What the viewer may change.
     pub may: Permissions,
+    /// Whether all parts run on one host, so that zones and the fleet mean nothing.
+    pub is_one_host: bool,
+    /// Whether this coordinator serves a public status page.
+    pub has_status_page: bool,
 }
 
 impl Site {
+    /// On one host, the fleet is worth a look only if something is wrong with it.
+    fn shows_fleet(&self) -> bool {
+        let Status { probers, runs, .. } = &self.status;
+        !self.is_one_host
+            || probers.alive < probers.total
+            || probers.sick > 0
+            || runs.unexplained != 0
+    }
+
     /// Returns the moment that the page treats as "now", together with the viewer's time zone. This
     /// moment is the timestamp of the cluster's status.
     pub(crate) fn now(&self) -> Now<'_> {
@@ -78,16 +91,18 @@ pub(crate) enum Section {
     Probes,
     Slos,
     Incidents,
+    Alerting,
     GameDays,
     Drills,
     Fleet,
 }
 
-const SECTIONS: [(Section, &str, &str); 7] = [
+const SECTIONS: [(Section, &str, &str); 8] = [
     (Section::Overview, "/", "Overview"),
     (Section::Probes, "/probes", "Probes"),
     (Section::Slos, "/slos", "SLOs"),
     (Section::Incidents, "/incidents", "Incidents"),
+    (Section::Alerting, "/alerting", "Alerting"),
     (Section::GameDays, "/gamedays", "Game days"),
     (Section::Drills, "/drills", "Drills"),
     (Section::Fleet, "/fleet", "Fleet"),
@@ -200,13 +215,16 @@ pub(crate) fn brand() -> Markup {
 fn header(site: &Site, head: &Head) -> Markup {
     let now = site.now();
     let time = clock(now.at, now);
+    let sections = SECTIONS
+        .into_iter()
+        .filter(|(section, ..)| *section != Section::Fleet || site.shows_fleet());
     html! {
         header {
             nav aria-label="Pages" {
                 (brand())
                 button.menu popovertarget="menu" { "Menu" }
                 div #menu popover {
-                    @for (section, path, name) in SECTIONS {
+                    @for (section, path, name) in sections {
                         a href=(path) aria-current=[(section == head.section).then_some("page")] {
                             (name)
                         }
@@ -230,7 +248,8 @@ fn header(site: &Site, head: &Head) -> Markup {
 }
 
 /// Shows how reliable the data is: its age, and the health of coordinators and probers.
-fn footer(Site { status, as_of, .. }: &Site) -> Markup {
+fn footer(site: &Site) -> Markup {
+    let Site { status, as_of, .. } = site;
     let reached = status.members.iter().filter(|m: &&Member| m.reachable == Some(true)).count();
     let coordinators = count(status.members.len() as u64, "coordinator");
     let probers = &status.probers;
@@ -239,14 +258,17 @@ fn footer(Site { status, as_of, .. }: &Site) -> Markup {
     html! {
         footer {
             span.age { "Live, " (duration(as_of.age_seconds)) " old" }
-            @if status.members.iter().all(|m| m.reachable.is_some()) {
-                span { (reached) " of " (coordinators) }
-            } @else {
-                span { (coordinators) ", health not known here" }
-            }
-            span { (healthy) " of " (count(probers.total, "prober")) " healthy" }
-            @if runs.planned > 0 {
-                span { (runs.unexplained) " of " (thousands(runs.planned)) " runs unexplained" }
+            @if site.shows_fleet() {
+                @if status.members.iter().all(|m| m.reachable.is_some()) {
+                    span { (reached) " of " (coordinators) }
+                } @else {
+                    span { (coordinators) ", health not known here" }
+                }
+                span { (healthy) " of " (count(probers.total, "prober")) " healthy" }
+                @if runs.planned > 0 {
+                    @let planned = thousands(runs.planned);
+                    span { (runs.unexplained) " of " (planned) " runs unexplained" }
+                }
             }
             @if let Some(halt) = &status.halt {
                 span { b { "Faults are halted: " (text(&halt.reason)) } }

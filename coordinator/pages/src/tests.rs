@@ -284,6 +284,7 @@ fn pages_for(site: Site, change: impl Fn(&mut Value)) -> Vec<(&'static str, Stri
         hours: samples::history(text),
         chosen: samples::history(text),
         range: "",
+        uptimes: Default::default(),
     };
     let objective = SloPage { slo: of(budget.clone()), ..samples::slo_page(text) };
     let case = Incident {
@@ -323,7 +324,11 @@ fn viewer_gets_no_control_that_would_be_refused() {
     assert_eq!(controls(Permissions::default()), 0);
     let other = Permissions { publish: elsewhere(), annotate: elsewhere(), ..Default::default() };
     assert_eq!(controls(other), 0);
-    assert_eq!(controls(site().may), 7, "three to acknowledge; note, silence, abort and halt");
+    assert_eq!(
+        controls(site().may),
+        10,
+        "three to acknowledge; note, silence, abort, halt, run, pause, end"
+    );
 }
 
 #[test]
@@ -359,4 +364,15 @@ fn hostile_text_does_nothing() {
         assert!(!page.contains(" style="), "{name}: {page}");
     }
     assert!(!CONTENT_POLICY.contains("unsafe"), "{CONTENT_POLICY}");
+}
+
+#[test]
+fn one_host_shows_its_fleet_only_if_a_prober_is_missing() {
+    for (is_one_host, alive, is_shown) in [(true, 3, false), (true, 2, true), (false, 3, true)] {
+        let status = of(json!({"probers": {"total": 3, "alive": alive}}));
+        let page = overview(&Site { status, is_one_host, ..site() }, &view(&[UP], &[]));
+        assert_eq!(page.contains("/fleet"), is_shown, "{page}");
+        assert_eq!(page.contains("probers healthy"), is_shown, "{page}");
+        assert_eq!(page.contains("by=zone"), !is_one_host, "{page}");
+    }
 }

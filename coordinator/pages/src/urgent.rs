@@ -9,7 +9,7 @@ use crate::controls::Permissions;
 use crate::findings::{Condition, Findings, Firing};
 use crate::marks::{Mark, mark, runs_by_prober};
 use crate::runs::{newest_bad, reach};
-use crate::shell::{Tone, incident_path};
+use crate::shell::{Site, Tone, incident_path};
 use crate::slo::outlook;
 use crate::times::Now;
 use crate::troubled::{failing_check, incident_or_list, what};
@@ -36,7 +36,7 @@ pub(crate) fn actions(may: &Permissions, firing: &Firing<'_>, is_one_of_several:
     }
 }
 
-pub(crate) fn needs_you(now: Now<'_>, found: &Findings<'_>) -> Markup {
+pub(crate) fn needs_you(site: &Site, found: &Findings<'_>) -> Markup {
     let title = |firing: &Firing<'_>| match firing.handling().tone() {
         Tone::Alarm => "Needs you now",
         Tone::Taken => "Being handled",
@@ -47,10 +47,10 @@ pub(crate) fn needs_you(now: Now<'_>, found: &Findings<'_>) -> Markup {
             section {
                 @if found.urgent.len() <= IN_DETAIL_MAX {
                     h2 { (title(&part[0])) }
-                    @for firing in part { (in_detail(now, firing)) }
+                    @for firing in part { (in_detail(site, firing)) }
                 } @else {
                     h2 { (title(&part[0])) small { (count(part.len() as u64, "incident")) } }
-                    (table(now, part))
+                    (table(site.now(), part))
                 }
             }
         }
@@ -106,7 +106,8 @@ fn table(now: Now<'_>, incidents: &[Firing<'_>]) -> Markup {
     }
 }
 
-fn in_detail(now: Now<'_>, firing: &Firing<'_>) -> Markup {
+fn in_detail(site: &Site, firing: &Firing<'_>) -> Markup {
+    let now = site.now();
     let failing = firing.probe.filter(|_| firing.condition() == Condition::Failing);
     let run = failing.and_then(|probe| newest_bad(probe.status.checks()).zip(Some(probe)));
     html! {
@@ -117,7 +118,7 @@ fn in_detail(now: Now<'_>, firing: &Firing<'_>) -> Markup {
             }
             div {
                 @if let Some(probe) = failing {
-                    (runs_by_prober(failing_check(probe.status.checks())))
+                    (runs_by_prober(site, failing_check(probe.status.checks())))
                 } @else {
                     p.dim { (firing.sentence(now)) }
                 }

@@ -95,6 +95,7 @@ impl Default for Config {
 
 /// Inputs of a member.
 #[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "the most frequent input, `Peer`, is large too")]
 pub enum Input {
     /// A tick has passed.
     Tick,

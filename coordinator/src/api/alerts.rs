@@ -186,7 +186,7 @@ pub(super) fn reach(state: &State, resource: &Resource) -> (Vec<wire::AlertReach
     (rules.into_iter().map(alert).collect(), silent)
 }
 
-fn receiver(r: &ReceiverReach) -> wire::ReceiverReach {
+pub(crate) fn receiver(r: &ReceiverReach) -> wire::ReceiverReach {
     wire::ReceiverReach {
         name: r.name.clone(),
         exists: r.exists,

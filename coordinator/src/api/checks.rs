@@ -278,7 +278,7 @@ fn details(v: &VoterRecord) -> impl DoubleEndedIterator<Item = RunDetail> + '_ {
     v.details.iter().filter_map(|bytes| RunDetail::decode(&bytes[..]).ok())
 }
 
-fn detail(d: RunDetail) -> wire::Run {
+pub(crate) fn detail(d: RunDetail) -> wire::Run {
     let expires_s = Some(d.certificate_expires_s).filter(|s| *s != 0);
     let phase = |p: Phase| wire::Phase {
         name: p.name,

@@ -156,6 +156,7 @@ pub(super) fn without_spec(r: &Resource) -> Resource {
         created_at_us: r.created_at_us,
         updated_at_us: r.updated_at_us,
         created_by: r.created_by.clone(),
+        from_browser: r.from_browser,
         ..Resource::default()
     }
 }
@@ -175,6 +176,7 @@ pub(super) fn document(r: Resource) -> Document {
             created_at: Some(timestamp(r.created_at_us)),
             updated_at: Some(timestamp(r.updated_at_us)),
             created_by: text(&r.created_by),
+            from_browser: r.from_browser,
             annotations: take("/metadata/annotations"),
             display_name: take("/metadata/displayName"),
         },

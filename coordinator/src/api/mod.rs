@@ -48,7 +48,9 @@ pub(crate) mod timing;
 mod totals;
 mod waiting;
 
+pub(crate) use alerts::receiver;
 pub(crate) use answer::{Answer, answer, answer_with, objects, slot};
+pub(crate) use checks::detail as run_detail;
 pub(crate) use convert::rfc3339;
 pub(crate) use diff::diff;
 pub(crate) use error::ViewError;

@@ -61,7 +61,7 @@ impl Scope {
     }
 
     /// Whether the reader may see objects in this namespace.
-    pub(super) fn may_read(&self, namespace: &str) -> bool {
+    pub(crate) fn may_read(&self, namespace: &str) -> bool {
         self.rights.namespaces.as_ref().is_none_or(|all| all.contains(namespace))
     }
 

@@ -18,8 +18,8 @@ mod unread;
 use std::sync::Arc;
 
 use probity_proto::names::Name;
-use probity_proto::v1::Command;
 use probity_proto::v1::command::Op;
+use probity_proto::v1::{BrowserEdit, Command};
 use probity_rpc::access::{Caller, Credential, Role, Rule, Scope, rule_of};
 use probity_rpc::enrol::{ANNOTATE_PREFIX, LOGIN_PREFIX, READ_PREFIX};
 use probity_server::connections::{Connections, Owner};
@@ -39,13 +39,27 @@ pub(crate) use services::AuthorizedServices;
 /// Normally, an OpenID Connect user has only two rights: to read data, and to add annotations. If
 /// browser login is configured, these methods are an exception. For them, the user has every role
 /// that `coordinator.yaml` grants to that user.
-const PAGE_METHODS: [&str; 6] = [
+const PAGE_METHODS: [&str; 10] = [
     "Operator/AcknowledgeAlert",
     "Operator/SilenceAlerts",
     "Operator/AbortGameDay",
     "Operator/Halt",
     "Operator/PublishNews",
     "Operator/StartDrill",
+    "Operator/EndSilence",
+    "Operator/EndMaintenance",
+    "Operator/TestReceiver",
+    "Operator/RunProbe",
+];
+
+/// The methods of the web pages that write resources, or contact a target of the caller's choice.
+/// They are like [`PAGE_METHODS`] only with `openid.login.changeResources`.
+const EDIT_METHODS: [&str; 5] = [
+    "Operator/SaveProbe",
+    "Operator/DeleteProbe",
+    "Operator/ProposeProbe",
+    "Operator/TryProbe",
+    "Operator/StartMaintenance",
 ];
 
 /// Leaves an OpenID Connect user with at most two rights: to read data, and to add annotations such
@@ -104,6 +118,12 @@ impl Authorizer {
     /// The identity provider, if browsers can log in there.
     pub(crate) fn login_provider(&self) -> Option<&Arc<OpenId>> {
         self.openid.as_ref().filter(|openid| openid.offers_login())
+    }
+
+    /// Whether a caller's roles also count for the forms that change resources.
+    pub(crate) fn lets_edit(&self, caller: &Caller) -> bool {
+        !matches!(caller.credential, Credential::OpenId { .. })
+            || self.openid.as_ref().is_some_and(|openid| openid.lets_change_resources())
     }
 
     /// Identifies the sender of a request, for actions on the web pages such as silencing an alert.
@@ -228,17 +248,27 @@ impl Authorizer {
                     credential: Credential::Absent,
                     origin: link.address.to_string(),
                 };
-                return Ok(Admitted { caller, rule, forwarded: false });
+                return Ok(Admitted { caller, rule, forwarded: false, browser_edit: None });
             }
             return Err(Status::unauthenticated(
                 "a client certificate is required (--tls-dir or PROBITY_TLS_DIR names the \
                  directory that `probity ca init` or `probity ca enrol` wrote)",
             ));
         };
-        let caller =
-            if PAGE_METHODS.contains(&rule.method) { caller } else { outside_pages(caller) };
+        let edits = EDIT_METHODS.contains(&rule.method);
+        if edits && !self.lets_edit(&caller) {
+            return Err(Status::permission_denied(
+                "an OpenID login may do this only if the coordinators have the setting \
+                 openid.login.changeResources",
+            ));
+        }
+        let caller = if edits || PAGE_METHODS.contains(&rule.method) {
+            caller
+        } else {
+            outside_pages(caller)
+        };
         caller.admitted(rule).map_err(Status::permission_denied)?;
-        Ok(Admitted { caller, rule, forwarded: false })
+        Ok(Admitted { caller, rule, forwarded: false, browser_edit: None })
     }
 }
 
@@ -249,6 +279,8 @@ pub(crate) struct Admitted {
     rule: &'static Rule,
     /// Another member forwarded the request, so it is not forwarded again.
     pub(crate) forwarded: bool,
+    /// Set if the caller changes resources with a form of the web pages.
+    pub(crate) browser_edit: Option<Box<BrowserEdit>>,
 }
 
 impl Admitted {
@@ -260,6 +292,7 @@ impl Admitted {
             actor: caller.name.clone(),
             origin: caller.origin.clone(),
             credential: caller.credential.to_string(),
+            browser_edit: self.browser_edit.clone(),
             op: Some(op),
             ..Command::default()
         }
@@ -278,7 +311,12 @@ impl Admitted {
     /// A caller that stands for this coordinator itself. `probity up` uses it to form the cluster.
     pub(crate) fn local() -> Admitted {
         let rule = rule_of("/probity.v1.Operator/InitCluster").expect("the table has it");
-        Admitted { caller: Caller::local(String::new()), rule, forwarded: false }
+        Admitted {
+            caller: Caller::local(String::new()),
+            rule,
+            forwarded: false,
+            browser_edit: None,
+        }
     }
 
     /// Whether the caller has this name, according to its certificate. In plain text on loopback,

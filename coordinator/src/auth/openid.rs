@@ -107,6 +107,11 @@ impl OpenId {
         self.config.login.is_some()
     }
 
+    /// Whether operators who log in here may change resources on the web pages.
+    pub(super) fn lets_change_resources(&self) -> bool {
+        self.config.login.as_ref().is_some_and(|login| login.change_resources)
+    }
+
     /// Returns the URL of the identity provider's login page, with the parameters for this login
     /// attempt. Fails if the provider's discovery document is unavailable or lacks a usable URL.
     pub(crate) async fn authorization_url(

@@ -253,6 +253,7 @@ impl FleetService {
         prober: &str,
         rows: mpsc::Sender<FromProber>,
     ) -> Result<(), Status> {
+        let trials = self.node.shared.fleet.trials.open(prober, tx.clone());
         while let Some(next) = incoming.message().await? {
             match next.message {
                 Some(FromProber::Heartbeat(mut heartbeat)) => {
@@ -305,6 +306,7 @@ impl FleetService {
                         return Ok(());
                     }
                 }
+                Some(FromProber::Trial(result)) => trials.on_result(result),
                 _ => return Err(Status::invalid_argument("unexpected message from the prober")),
             }
         }

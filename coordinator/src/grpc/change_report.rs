@@ -100,7 +100,8 @@ pub(super) fn would_change(state: &State, new: &Resource) -> (AppliedChange, Opt
         Some(old)
             if old.document_json == new.document_json
                 && old.spec == new.spec
-                && old.labels == new.labels =>
+                && old.labels == new.labels
+                && !old.from_browser =>
         {
             ("unchanged", old.generation)
         }

@@ -7,6 +7,7 @@ mod alerts;
 mod annotate;
 mod approvals;
 mod auto_members;
+mod browser_edits;
 mod change_report;
 mod changes;
 mod drills;
@@ -17,6 +18,7 @@ mod from_pages;
 mod game_day_notes;
 mod game_days;
 mod halt;
+mod maintenance_start;
 mod members;
 mod observed;
 mod owned_slos;
@@ -25,6 +27,8 @@ mod receiver_test;
 pub(crate) mod review;
 mod service;
 mod stop;
+mod takeover;
+mod trials;
 mod unusable_targets;
 mod watch_body;
 mod watches;
@@ -239,6 +243,8 @@ impl Operator for OperatorService {
             number: asked.number,
             headline: annotate::one_line(&asked.headline),
             text: annotate::one_line(&asked.text),
+            probe: asked.probe,
+            current_for_us: asked.current_for_us,
         });
         self.node.propose(admitted.command(&asked.request_id, op)).await.map_err(Status::from)?;
         Ok(Response::new(PublishNewsReply {}))
@@ -276,6 +282,48 @@ impl Operator for OperatorService {
         let op = Op::EndMaintenance(EndMaintenance { namespace, name });
         self.node.propose(admitted.command(&request_id, op)).await.map_err(Status::from)?;
         Ok(Response::new(EndMaintenanceReply {}))
+    }
+
+    async fn start_maintenance(
+        &self,
+        request: Request<StartMaintenanceRequest>,
+    ) -> Result<Response<ApplyReply>, Status> {
+        self.apply_maintenance(request).await.map(Response::new)
+    }
+
+    async fn save_probe(
+        &self,
+        request: Request<SaveProbeRequest>,
+    ) -> Result<Response<ApplyReply>, Status> {
+        self.save_from_browser(request).await.map(Response::new)
+    }
+
+    async fn delete_probe(
+        &self,
+        request: Request<DeleteProbeRequest>,
+    ) -> Result<Response<ApplyReply>, Status> {
+        self.delete_from_browser(request).await.map(Response::new)
+    }
+
+    async fn propose_probe(
+        &self,
+        request: Request<ProposeProbeRequest>,
+    ) -> Result<Response<ProposedProbe>, Status> {
+        self.look_at_target(request).await.map(Response::new)
+    }
+
+    async fn try_probe(
+        &self,
+        request: Request<TryProbeRequest>,
+    ) -> Result<Response<TrialReply>, Status> {
+        self.try_definition(request).await.map(Response::new)
+    }
+
+    async fn run_probe(
+        &self,
+        request: Request<RunProbeRequest>,
+    ) -> Result<Response<TrialReply>, Status> {
+        self.run_stored(request).await.map(Response::new)
     }
 
     async fn remove_prober(

@@ -74,6 +74,7 @@ pub(crate) struct Review {
     caller: Caller,
     request_id: String,
     dry_run: bool,
+    from_browser: bool,
     diff: bool,
     prune: Option<Prune>,
     /// The file positions of the applied resources, for error messages. The `resource` field of
@@ -148,6 +149,7 @@ impl Review {
             caller: admitted.caller.clone(),
             request_id: request_id.to_owned(),
             dry_run: false,
+            from_browser: admitted.browser_edit.is_some(),
             diff: false,
             prune: None,
             sources: Vec::new(),
@@ -331,6 +333,7 @@ impl Review {
         while let Some(new) = self.change.puts.get(self.next) {
             self.found.extend(admission::put_problems(state, &self.change, new));
             self.found.extend(fault_rights::of_put(state, &self.caller, new));
+            self.found.extend(super::takeover::problem(state, new, self.from_browser));
             self.found.extend(self.unusable.review(state, &self.change, &self.sources, self.next));
             let note = self.windows.get(&self.next).map(|if_new| {
                 let stored = stored_window(state, new, Timestamp::now());

@@ -10,6 +10,8 @@ use probity_proto::v1::{Heartbeat, Pod};
 use prost::Message;
 use tokio::sync::Notify;
 
+use super::trial_lines::TrialLines;
+
 /// The most pods that the leader keeps from one prober's heartbeat. `PODS_BYTES_MAX` limits their
 /// total size. Both limits are generous: by default, Kubernetes runs at most 110 pods on a node,
 /// and a pod has about 300 bytes of labels.
@@ -30,6 +32,7 @@ pub struct LastHeartbeat {
 /// What the leader keeps in memory about the probers.
 #[derive(Debug, Default)]
 pub(crate) struct FleetMemory {
+    pub(crate) trials: TrialLines,
     heard: Mutex<HashMap<String, LastHeartbeat>>,
     grace_from: Mutex<Option<Instant>>,
     /// The wake-up signals for each prober, one for each of its open gRPC streams. A signal tells

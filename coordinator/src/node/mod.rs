@@ -25,6 +25,7 @@ mod propose_error;
 pub(crate) mod pulse;
 pub(crate) mod query_times;
 pub(crate) mod trial_file;
+mod trial_lines;
 mod warnings;
 
 use std::collections::{BTreeMap, HashMap};

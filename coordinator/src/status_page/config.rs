@@ -9,7 +9,7 @@ use probity_proto::ResourceKind;
 use probity_proto::names::Name;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{PublicService, StatusPageSpec};
-use probity_resources::{Parsed, STATUS_PAGE_PROBES_MAX};
+use probity_resources::{Parsed, STATUS_PAGE_ORIGINS_MAX, STATUS_PAGE_PROBES_MAX, web_origin};
 use probity_rpc::config::{ListenAddress, WebUrl};
 use probity_rpc::config_object;
 
@@ -52,6 +52,10 @@ config_object! {
         regions: BTreeMap<String, String> = "{}",
         /// Shows the uptime of each service in the last 90 days, as a percentage.
         show_uptime: bool = "false",
+        /// Sites that may show the page in a frame, such as `https://shop.example.com`, or `*`.
+        frame_origins: Vec<String> = "[]",
+        /// Sites whose scripts may read the page and its JSON (CORS), or `*`.
+        cors_origins: Vec<String> = "[]",
         /// Services on the page, in this order.
         services: Vec<ServiceConfig> = "[]",
     }
@@ -63,6 +67,8 @@ config_object! {
         name: String,
         /// Probes that must be up, as `NAMESPACE/NAME`.
         probes: Vec<String>,
+        /// Heading above the service. Services with the same section stand together.
+        section: Option<String>,
         /// Headline of the page while only this service is down.
         when_down: Option<String>,
     }
@@ -74,8 +80,12 @@ pub(super) fn probes(service: &PublicService) -> impl Iterator<Item = (&str, &st
 }
 
 impl Page {
-    /// The name of the first service that has this probe.
+    /// The name of the first service that has this probe. No probe stands for the whole page, but
+    /// only in a namespace that has all its probes.
     pub(super) fn service_of(&self, namespace: &str, probe: &str) -> Option<&str> {
+        if probe.is_empty() && self.0.services.iter().flat_map(probes).all(|p| p.0 == namespace) {
+            return Some(&self.0.title);
+        }
         let has_it = |service: &&PublicService| probes(service).any(|p| p == (namespace, probe));
         self.0.services.iter().find(has_it).map(|service| service.name.as_str())
     }
@@ -108,9 +118,10 @@ fn split_name(text: &str) -> Option<(&str, &str)> {
 impl StatusPageFile {
     /// Validates the file. Every mistake is added to `problems`.
     pub(crate) fn checked(self, problems: &mut Vec<String>) -> StatusPageConfig {
-        let service = |ServiceConfig { name, probes, when_down }| PublicService {
+        let service = |ServiceConfig { name, probes, section, when_down }| PublicService {
             name,
             probes,
+            section: section.unwrap_or_default(),
             when_down: when_down.unwrap_or_default(),
         };
         let has_title = self.title.is_some();
@@ -121,6 +132,8 @@ impl StatusPageFile {
             regions: self.regions,
             services: self.services.into_iter().map(service).collect(),
             show_uptime: self.show_uptime,
+            frame_origins: checked_origins("frameOrigins", &self.frame_origins, problems),
+            cors_origins: checked_origins("corsOrigins", &self.cors_origins, problems),
         };
         let source = match self.resource {
             Some(resource) => checked_resource(&resource, &spec, problems),
@@ -132,6 +145,21 @@ impl StatusPageFile {
         };
         StatusPageConfig { listen: self.listen.0, source }
     }
+}
+
+fn checked_origins(key: &str, texts: &[String], problems: &mut Vec<String>) -> Vec<String> {
+    if texts.len() > STATUS_PAGE_ORIGINS_MAX {
+        problems
+            .push(format!("statusPage.{key}: expected at most {STATUS_PAGE_ORIGINS_MAX} origins"));
+    }
+    let mut origins = Vec::new();
+    for text in texts {
+        match web_origin(text) {
+            Ok(origin) => origins.push(origin),
+            Err(why) => problems.push(format!("statusPage.{key}: {why}")),
+        }
+    }
+    origins
 }
 
 fn checked_resource(resource: &str, others: &StatusPageSpec, problems: &mut Vec<String>) -> Source {
@@ -214,6 +242,7 @@ mod tests {
             ("resource: public, title: Shop", &["only listen", "NAMESPACE/NAME"]),
             ("showUptime: true", &["expected resource, or title"]),
             ("resource: shop/public", &[]),
+            ("corsOrigins: [shop.example]", &["corsOrigins: invalid origin", "or title"]),
         ] {
             let (_, problems) = checked(keys);
             assert_eq!(problems.len(), parts.len(), "{problems:?}");
@@ -230,6 +259,9 @@ mod tests {
             (format!("timeZone: Mars, services: [{service}]"), "unknown time zone \"Mars\""),
             (format!("services: [{service}, {service}]"), "two services are named \"A\""),
             (format!("homeUrl: 'javascript:a()', services: [{service}]"), "invalid URL"),
+            (format!("frameOrigins: ['https://a/b'], services: [{service}]"), "invalid origin"),
+            (format!("frameOrigins: ['https://a;b'], services: [{service}]"), "invalid origin"),
+            (format!("corsOrigins: ['https://*.a'], services: [{service}]"), "invalid origin"),
             ("services: [{name: A, probes: [other/web]}]".to_owned(), "other/web"),
         ] {
             let problems = parsed(&spec).problems;
@@ -249,6 +281,8 @@ mod tests {
         assert_eq!(problems[0].message, "no Probe \"web\" is defined");
         let served = checked("resource: shop/public").0.page(&state).expect("a page");
         assert_eq!(served.service_of("shop", "web"), Some("A"));
+        assert_eq!(served.service_of("shop", ""), Some("Shop"));
+        assert_eq!(served.service_of("other", ""), None);
         assert!(checked("resource: other/public").0.page(&state).is_none());
     }
 }

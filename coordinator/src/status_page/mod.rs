@@ -9,4 +9,4 @@ mod reading;
 
 pub use config::check_time_zones;
 pub(crate) use config::{StatusPageConfig, StatusPageFile};
-pub(crate) use reading::{editor, read};
+pub(crate) use reading::{Reading, desks, editor, read};

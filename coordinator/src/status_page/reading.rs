@@ -9,7 +9,9 @@ use probity_core::alerting::incidents::{self, Incident};
 use probity_core::alerting::outage::Status;
 use probity_core::verdict::{self, Finding};
 use probity_core::{State, checks, maintenance, news, pair_prefix, resource_key};
-use probity_pages::public::{News, NewsEditor, PlannedWork, PublicStatus, Service, ServiceState};
+use probity_pages::public::{
+    News, NewsDesk, NewsEditor, NewsSubject, PlannedWork, PublicStatus, Service, ServiceState,
+};
 use probity_proto::times::MINUTE_US;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -29,14 +31,22 @@ const PLANNED_MAX: usize = 5;
 /// The limit keeps the read of the state short.
 const TARGETS_IN_DETAIL: usize = 100;
 
+/// The content of the page, and the settings for serving it.
+pub(crate) struct Reading {
+    pub(crate) status: PublicStatus,
+    pub(crate) zone: TimeZone,
+    pub(crate) frame_origins: Vec<String>,
+    pub(crate) cors_origins: Vec<String>,
+}
+
 /// Gathers the data that the public status page shows: services with their daily downtime, news
-/// about incidents, and planned maintenance. Also returns the time zone of the page. Returns `None`
-/// if the resource of the page does not exist.
+/// about incidents, and planned maintenance. Returns `None` if the resource of the page does not
+/// exist.
 pub(crate) async fn read(
     node: &Node,
     config: &Arc<StatusPageConfig>,
     is_live: bool,
-) -> Result<Option<(PublicStatus, TimeZone)>, ProposeError> {
+) -> Result<Option<Reading>, ProposeError> {
     let config = config.clone();
     let look = move |state: &State, _: &Live<'_>| {
         config.page(state).map(|page| (state.now(), all_news(state, &page), Arc::new(page)))
@@ -60,7 +70,21 @@ pub(crate) async fn read(
     planned.truncate(PLANNED_MAX);
     let (title, home_url) = (page.0.title.clone(), page.0.home_url.clone());
     let as_of = dates::timestamp(now_us - dates::date_us(now_us) % MINUTE_US);
-    Ok(Some((PublicStatus { title, home_url, as_of, is_live, services, news, planned }, zone)))
+    Ok(Some(Reading {
+        status: PublicStatus {
+            title,
+            home_url,
+            as_of,
+            is_live,
+            services,
+            news,
+            planned,
+            shows_uptime: page.0.show_uptime,
+        },
+        zone,
+        frame_origins: page.0.frame_origins.clone(),
+        cors_origins: page.0.cors_origins.clone(),
+    }))
 }
 
 /// Returns the current status of a service for the status page. The service gets the status of its
@@ -74,6 +98,7 @@ fn service(state: &State, page: &Page, service: &PublicService) -> Service {
     let troubled_since = probes(service).filter_map(|probe| troubled_since_us(state, probe)).min();
     Service {
         name: service.name.clone(),
+        section: service.section.clone(),
         state: worst.unwrap_or(ServiceState::Unknown),
         when_down: service.when_down.clone(),
         regions: regions.into_iter().flatten().cloned().collect(),
@@ -199,6 +224,7 @@ fn piece(record: &NewsRecord, service: &str, is_current: bool) -> News {
         headline: record.headline.clone(),
         text: record.text.clone(),
         is_current,
+        until: (record.incident == 0).then(|| dates::timestamp(record.current_until_us)),
     }
 }
 
@@ -216,6 +242,9 @@ fn all_news(state: &State, page: &Page) -> Vec<News> {
     let mut told = BTreeSet::new();
     let public = records.into_iter().filter_map(|record| {
         let service = page.service_of(&record.namespace, &record.probe)?;
+        if record.incident == 0 {
+            return Some(piece(record, service, state.now() < record.current_until_us));
+        }
         let (incident, is_current) =
             *known.get(&record.incident).unwrap_or(&(record.incident, false));
         (told.insert((incident, service)) || is_current).then(|| piece(record, service, is_current))
@@ -224,8 +253,8 @@ fn all_news(state: &State, page: &Page) -> Vec<News> {
 }
 
 /// Gathers the data for the editor in which a person publishes updates about an incident. The data
-/// includes the updates published so far. Returns `None` if the incident's probe is not on the
-/// status page.
+/// includes the updates published so far. Returns `None` if no probe of the incident is on the
+/// status page. The cause, such as a database, often is not, so its dependents count too.
 pub(crate) async fn editor(
     node: &Node,
     config: Option<Arc<StatusPageConfig>>,
@@ -233,8 +262,14 @@ pub(crate) async fn editor(
 ) -> Result<Option<NewsEditor>, ProposeError> {
     let look = move |state: &State, _: &Live<'_>| {
         let page = config?.page(state)?;
-        let is_resolved = !goes_on(state, &incidents::of_episode(state, &episode));
-        let service = page.service_of(&episode.namespace, news::probe_of(state, &episode)?)?;
+        let incident = incidents::of_episode(state, &episode);
+        let is_resolved = !goes_on(state, &incident);
+        let own = incident.own().filter(|other| other.namespace == episode.namespace);
+        let public = own.chain([&episode]).filter_map(|one| {
+            Some((one, page.service_of(&one.namespace, news::probe_of(state, one)?)?))
+        });
+        let (episode, service) =
+            public.min_by_key(|(one, _)| (one.number != episode.number, one.number))?;
         let records = news::of_namespace(state, &episode.namespace).into_iter().rev();
         let records = records.filter(|record| record.incident == episode.number);
         Some(NewsEditor {
@@ -246,4 +281,36 @@ pub(crate) async fn editor(
         })
     };
     node.query(look).await
+}
+
+/// Gathers the data for the editor of news without an incident, for each namespace of the page.
+pub(crate) async fn desks(
+    node: &Node,
+    config: Option<Arc<StatusPageConfig>>,
+) -> Result<Vec<NewsDesk>, ProposeError> {
+    let look = move |state: &State, _: &Live<'_>| {
+        let Some(page) = config.and_then(|config| config.page(state)) else { return Vec::new() };
+        let namespaces: BTreeSet<_> =
+            page.0.services.iter().flat_map(probes).map(|(namespace, _)| namespace).collect();
+        namespaces.into_iter().map(|namespace| desk(state, &page, namespace)).collect()
+    };
+    node.query(look).await
+}
+
+fn desk(state: &State, page: &Page, namespace: &str) -> NewsDesk {
+    let own = page.0.services.iter().flat_map(probes).filter(|probe| probe.0 == namespace);
+    let subjects = std::iter::once("").chain(own.map(|(_, name)| name)).filter_map(|probe| {
+        let service = page.service_of(namespace, probe)?.to_owned();
+        Some(NewsSubject { service, probe: probe.to_owned() })
+    });
+    let records = news::of_namespace(state, namespace).into_iter().rev();
+    let news = records.filter(|record| record.incident == 0).filter_map(|record| {
+        let service = page.service_of(namespace, &record.probe)?;
+        Some(piece(record, service, state.now() < record.current_until_us))
+    });
+    NewsDesk {
+        namespace: namespace.to_owned(),
+        subjects: subjects.collect(),
+        news: news.take(NEWS_MAX).collect(),
+    }
 }

@@ -5,12 +5,11 @@
 //! which a page of another origin cannot send without CORS permission. [`refuse_foreign`] is a
 //! second defence.
 
-use axum::extract::{Extension, Request, State};
-use axum::http::{HeaderMap, Method, StatusCode};
+use axum::Router;
+use axum::extract::Request;
+use axum::http::Method;
 use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, post};
-use axum::{Json, Router};
+use axum::response::Response;
 use probity_api::{
     Changed, ErrorCode, NewAbort, NewAcknowledgement, NewAnnotation, NewDrill, NewHalt, NewNews,
     NewSilence,
@@ -19,45 +18,24 @@ use probity_proto::units::parse_duration;
 use probity_rpc::client::request_id;
 use probity_rpc::v1::operator_server::Operator;
 use probity_rpc::v1::*;
-use probity_server::listen::Link;
-use schemars::{JsonSchema, Schema, SchemaGenerator};
-use serde::de::DeserializeOwned;
-use tonic::{Code, Status};
+use tonic::Status;
 use tower_http::limit::RequestBodyLimitLayer;
 
-use super::cookies::credential;
+use super::change_route::{Author, Change, Post, on_leader, route};
 use super::errors::error;
-use super::login;
 use super::shared::Shared;
-use crate::auth::Admitted;
-use crate::auth::forward::Sender;
+use super::{alerting_changes, probe_changes};
+use crate::status_page;
 
 pub(super) const ANNOTATIONS: &str = "/api/v1/annotations";
 pub(super) const SILENCES: &str = "/api/v1/silences";
 pub(super) const DRILLS: &str = "/api/v1/drills";
-/// Size limit for a request body. It is enough for an annotation with the longest texts.
+/// Size limit for a request body. It is enough for the longest annotation, and for a usual probe.
 const BODY_BYTES_MAX: usize = 16 * 1_024;
 
-/// A route for POST.
-pub(super) struct Post {
-    pub(super) path: &'static str,
-    pub(super) summary: &'static str,
-    /// The schema of the request's body.
-    pub(super) body: fn(&mut SchemaGenerator) -> Schema,
-    handler: MethodRouter<Shared>,
-}
-
 /// The routes, for the router and for the OpenAPI document.
-pub(super) fn all() -> [Post; 7] {
-    fn route<C: Change>(path: &'static str, summary: &'static str) -> Post {
-        Post {
-            path,
-            summary,
-            body: SchemaGenerator::subschema_for::<C>,
-            handler: post(handle::<C>),
-        }
-    }
-    [
+pub(super) fn all() -> impl Iterator<Item = Post> {
+    let own = [
         route::<NewAnnotation>(ANNOTATIONS, "Announce a change, or add a note to an incident"),
         route::<NewAcknowledgement>("/api/v1/acknowledgements", "Acknowledge an alert"),
         route::<NewSilence>(SILENCES, "Silence alerts"),
@@ -65,12 +43,13 @@ pub(super) fn all() -> [Post; 7] {
         route::<NewHalt>("/api/v1/halts", "Halt all faults"),
         route::<NewDrill>(DRILLS, "Start a quick drill of all probes of a namespace"),
         route::<NewNews>("/api/v1/news", "Publish news on the status page"),
-    ]
+    ];
+    own.into_iter().chain(alerting_changes::all()).chain(probe_changes::all())
 }
 
 pub(super) fn router() -> Router<Shared> {
     let add = |router: Router<Shared>, change: Post| router.route(change.path, change.handler);
-    all().into_iter().fold(Router::new(), add).layer(RequestBodyLimitLayer::new(BODY_BYTES_MAX))
+    all().fold(Router::new(), add).layer(RequestBodyLimitLayer::new(BODY_BYTES_MAX))
 }
 
 /// Refuses a change if the browser says that a page of another origin has caused it.
@@ -81,63 +60,6 @@ pub(super) async fn refuse_foreign(request: Request, next: Next) -> Response {
         return error(ErrorCode::Forbidden, why);
     }
     next.run(request).await
-}
-
-type Author = (Admitted, Sender);
-
-/// The body of a request that changes something.
-trait Change: DeserializeOwned + JsonSchema + Send + 'static {
-    /// The equivalent method of the gRPC API. The sender needs the same roles as for that method.
-    const METHOD: &str;
-    /// The name of this kind of change, and an example body, for error messages.
-    const EXAMPLE: (&str, &str);
-    /// The error message for a sender without a credential.
-    const CREDENTIAL: &str = "a client certificate or a login is required \
-        (`probity ca token --login NAME=ROLE` makes a token)";
-
-    fn make(self, on: &Shared, by: Author) -> impl Future<Output = Result<Changed, Status>> + Send;
-}
-
-async fn handle<C: Change>(
-    State(shared): State<Shared>,
-    Extension(link): Extension<Link>,
-    headers: HeaderMap,
-    body: String,
-) -> Response {
-    let (method, authorization) =
-        (format!("/probity.v1.Operator/{}", C::METHOD), credential(&headers));
-    let author = match shared.gate.admit(&method, Some(&link), authorization.as_deref(), None).await
-    {
-        Ok((admitted, link)) => (admitted, Sender { link, authorization }),
-        Err(status) if status.code() == Code::Unauthenticated => {
-            return login::refuse(&headers, C::CREDENTIAL);
-        }
-        Err(status) => return refusal(&status),
-    };
-    let change: C = match serde_json::from_str(&body) {
-        Ok(change) => change,
-        Err(e) => {
-            let (name, example) = C::EXAMPLE;
-            let why = format!("invalid {name}: {e}; expected for example {example}");
-            return error(ErrorCode::BadRequest, why);
-        }
-    };
-    match change.make(&shared, author).await {
-        Ok(body) => (StatusCode::CREATED, Json(body)).into_response(),
-        Err(status) => refusal(&status),
-    }
-}
-
-/// Calls a method of the gRPC API on the leader, which may be this member.
-macro_rules! on_leader {
-    ($shared:ident.$method:ident($asked:expr, $author:expr)) => {
-        $shared.operator.change_over_http(
-            $author,
-            $asked,
-            |request| $shared.operator.$method(request),
-            |mut leader, request| async move { leader.$method(request).await },
-        )
-    };
 }
 
 impl Change for NewAnnotation {
@@ -259,20 +181,38 @@ impl Change for NewNews {
         ("news", r#"{"namespace": "shop", "incident": 7, "headline": "We know the cause."}"#);
 
     async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
-        let NewNews { namespace, incident, number, headline, text } = self;
+        let NewNews { namespace, incident, probe, length, number, headline, text } = self;
+        let current_for_us = length.as_deref().map(parse_duration).transpose();
+        let current_for_us =
+            current_for_us.map_err(|e| Status::invalid_argument(format!("for: {e}")))?;
+        if incident != 0 && length.is_some() || !probe.is_empty() && (incident, number) != (0, 0) {
+            return Err(Status::invalid_argument(
+                "for needs news without an incident, and probe also a new item",
+            ));
+        }
+        if (incident, number) == (0, 0) {
+            by.0.in_namespace(&namespace)?;
+            let desks =
+                status_page::desks(&on.node, on.operator.config.status_page.clone()).await?;
+            let own = desks.iter().filter(|desk| desk.namespace == namespace);
+            if !own.flat_map(|desk| &desk.subjects).any(|subject| subject.probe == probe) {
+                return Err(Status::not_found(format!(
+                    "the status page would not show this: probe {probe:?} of namespace {namespace} \
+                     is not on it"
+                )));
+            }
+        }
         let request_id = request_id();
-        let asked = PublishNewsRequest { request_id, namespace, incident, number, headline, text };
+        let asked = PublishNewsRequest {
+            request_id,
+            namespace,
+            incident,
+            number,
+            headline,
+            text,
+            probe,
+            current_for_us,
+        };
         on_leader!(on.publish_news(asked, by)).await.map(|_| Changed::default())
     }
-}
-
-fn refusal(status: &Status) -> Response {
-    let code = match status.code() {
-        Code::InvalidArgument | Code::FailedPrecondition => ErrorCode::BadRequest,
-        Code::NotFound => ErrorCode::NotFound,
-        Code::Unauthenticated => ErrorCode::Unauthenticated,
-        Code::PermissionDenied => ErrorCode::Forbidden,
-        _ => ErrorCode::NoQuorum,
-    };
-    error(code, status.message().to_owned())
 }

@@ -15,10 +15,13 @@
 //! The server has time-outs, and limits on connections, headers and bodies. It validates the Host
 //! header to prevent DNS rebinding.
 
+mod alerting_changes;
 mod assets;
+mod change_route;
 mod changes;
 mod cookies;
 mod errors;
+mod forms;
 mod lists;
 mod live;
 mod login;
@@ -28,6 +31,7 @@ mod openapi;
 mod packed;
 mod pages;
 mod past;
+mod probe_changes;
 pub(crate) mod public;
 mod push;
 mod reader;
@@ -73,7 +77,7 @@ const BODY_BYTES_MAX: usize = 1_024;
 /// The paths that accept POST.
 static WRITABLE: LazyLock<Vec<&str>> = LazyLock::new(|| {
     let changes = changes::all().map(|change| change.path);
-    changes.into_iter().chain([login::LOGIN, login::LOGOUT]).collect()
+    changes.chain([login::LOGIN, login::LOGOUT]).collect()
 });
 
 /// Builds the router. `names` are additional host names of this server.
@@ -103,6 +107,7 @@ pub(crate) fn router(
     let routes = Router::new()
         .merge(pages::router())
         .merge(lists::router())
+        .merge(forms::router())
         .route_layer(middleware::from_fn_with_state(shared.clone(), live::deliver))
         .route("/metrics", get(prometheus))
         .route("/api/v1/{*path}", get(api))
@@ -117,14 +122,14 @@ pub(crate) fn router(
         .route("/readyz", get(readiness::answer))
         .merge(assets::router())
         .layer(RequestBodyLimitLayer::new(BODY_BYTES_MAX))
-        .merge(changes::router())
         .merge(login::router())
         .layer(middleware::from_fn(changes::refuse_foreign))
         .merge(webhooks::router(webhooks))
         .merge(reports)
         .layer(TimeoutLayer::with_status_code(StatusCode::GATEWAY_TIMEOUT, Duration::from_secs(10)))
-        // A large apply can take longer, so these routes have their own time limits.
+        // A large apply or a trial can take longer, so these routes have their own time limits.
         .merge(resources::router())
+        .merge(changes::router().layer(middleware::from_fn(changes::refuse_foreign)))
         .with_state(shared);
     let guard =
         Guard::new(names, true).with_writable(&WRITABLE).except(&[webhooks::PATH, push::PATH]);
@@ -159,7 +164,12 @@ async fn admit(
         );
     }
     request.extensions_mut().insert(api::Scope::of(&caller));
-    let viewer = Viewer::new(&caller, &actor, cookies::zone(request.headers()));
+    let viewer = Viewer::new(
+        &caller,
+        &actor,
+        shared.gate.lets_edit(&actor),
+        cookies::zone(request.headers()),
+    );
     request.extensions_mut().insert(viewer);
     next.run(request).await
 }

@@ -13,7 +13,8 @@ use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Value, json};
 
-use super::changes::{self, Post};
+use super::change_route::Post;
+use super::changes;
 use super::packed::Packed;
 use super::resources::options::{ApplyOptions, DeleteOneOptions, DeleteOptions};
 use super::resources::{APPLY, DELETE, MEDIA_TYPES};

@@ -112,6 +112,7 @@ page!(probe(
         let age_s = reader.site.as_of.time.as_second() - created.as_second();
         let (range, period) = asked.period(age_s);
         view.range = range;
+        view.uptimes = reader.target_uptimes(&view.probe.status).await?;
         view.chosen = reader.history(&namespace, &name, period).await?;
     }
     Ok(probity_pages::probe(&reader.site, &view))

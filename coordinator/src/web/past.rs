@@ -4,13 +4,16 @@
 //! fetches its subject, such as a probe, through the read API. Only then does it call these
 //! functions.
 
-use probity_api::History;
+use std::collections::BTreeMap;
+
+use probity_api::{History, Probe};
 use probity_core::admission::Change;
 use probity_core::alerting::reach::{self, Answers};
 use probity_core::history::Tier;
 use probity_core::{State, checks, resource_key, slo};
 use probity_pages::surroundings::{Spending, Surroundings};
-use probity_pages::{Downtime, FEW_PROBES, Grouping, RANGES, Trend};
+use probity_pages::{Downtime, FEW_PROBES, Grouping, RANGES, TargetUptime, Trend, shown_targets};
+use probity_proto::check::CheckName;
 use probity_proto::severity::is_urgent;
 use probity_proto::v1::EpisodeRecord;
 use probity_proto::{ResourceKind, lower};
@@ -69,7 +72,42 @@ impl Reader {
         let of =
             HistoryOf { namespace: namespace.to_owned(), probe: probe.to_owned(), target: None };
         let _slot = api::slot(&self.scope).await?;
-        Ok(histories(&self.shared.node, vec![of], period).await?.pop().unwrap_or_default())
+        let mut history =
+            histories(&self.shared.node, vec![of], period).await?.pop().unwrap_or_default();
+        if self.site.is_one_host {
+            history.zones = vec![history.total.clone()];
+        }
+        Ok(history)
+    }
+
+    /// Reads the uptime of each target in the table of a probe's page, by the name of its check.
+    pub(super) async fn target_uptimes(
+        &self,
+        probe: &Probe,
+    ) -> Result<BTreeMap<String, TargetUptime>, Problem> {
+        if probe.check_count < 2 {
+            return Ok(BTreeMap::new());
+        }
+        let shown = shown_targets(probe);
+        let names: Vec<_> =
+            shown.iter().filter_map(|check| CheckName::parse(&check.check)).collect();
+        let of = |name: &CheckName<'_>| HistoryOf {
+            namespace: name.namespace.to_owned(),
+            probe: name.probe.to_owned(),
+            target: Some(name.target.to_owned()),
+        };
+        let all: Vec<_> = names.iter().map(of).collect();
+        let _slot = api::slot(&self.scope).await?;
+        let read = |steps, step_s| {
+            histories(&self.shared.node, all.clone(), Period::newest(steps * step_s, step_s))
+        };
+        let days = read(24, HOUR_S).await?;
+        let months = read(30, 24 * HOUR_S).await?;
+        let uptimes = days.iter().zip(&months).map(|(day, month)| TargetUptime {
+            day: day.total.uptime(24),
+            month: month.total.uptime(30),
+        });
+        Ok(names.iter().map(ToString::to_string).zip(uptimes).collect())
     }
 
     pub(super) async fn surroundings(

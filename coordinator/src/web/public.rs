@@ -4,15 +4,17 @@
 //! users causes no more reads of the state than a single one. Its connections have their own limit,
 //! so a crowd cannot displace probers or operators.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use probity_pages::public::{status_feed, status_page};
+use percent_encoding::percent_decode_str;
+use probity_pages::public::{badges, status_feed, status_page};
 use probity_server::connections::Connections;
 use probity_server::descriptors::{self, ConnectionLimits};
 use probity_server::{listen, web};
@@ -26,7 +28,7 @@ use super::memo::Memo;
 use super::packed::Packed;
 use super::reader::is_live;
 use crate::node::Node;
-use crate::status_page::{self, StatusPageConfig};
+use crate::status_page::{self, Reading, StatusPageConfig};
 
 /// The rendered status page stays in the cache for at least this long. If the page's data was slow
 /// to read, the page stays longer: `REST_FACTOR` times as long as the read took, up to `AGE_MAX`.
@@ -38,25 +40,37 @@ const REST_FACTOR: u32 = 20;
 /// copy while no coordinator answers.
 const CACHE_CONTROL: &str = "public, max-age=15, stale-if-error=86400";
 const CONTENT_POLICY: &str = "default-src 'none'; style-src 'self'; img-src data:; \
-                              form-action 'none'; base-uri 'none'; frame-ancestors 'none'";
+                              form-action 'none'; base-uri 'none'";
 /// Divide the limit on file descriptors by this number to get the connection limit of the public
 /// status page. The result is capped at `CONNECTIONS_MAX`.
 const DESCRIPTORS_PART: u64 = 16;
 const CONNECTIONS_MAX: u64 = 512;
-/// The URL paths of the status page, with their content types.
-const FILES: [(&str, &str); 3] = [
-    ("/", "text/html; charset=utf-8"),
-    ("/feed.atom", "application/atom+xml"),
-    ("/status.json", "application/json"),
-];
 
-/// The content and the entity tag of each of the `FILES`.
-type Files = Arc<[(Packed, String); 3]>;
+/// One rendering of all files of the page.
+struct Files {
+    /// The files by their paths, which are not percent-encoded.
+    all: HashMap<String, File>,
+    content_policy: String,
+    cors_origins: Vec<String>,
+}
+
+struct File {
+    content_type: &'static str,
+    content: Packed,
+    tag: String,
+}
+
+impl File {
+    fn new(content_type: &'static str, text: String) -> File {
+        let tag = format!("W/\"{:08x}\"", crc32c::crc32c(text.as_bytes()));
+        File { content_type, content: Packed::new(text), tag }
+    }
+}
 
 struct Public {
     node: Node,
     config: Arc<StatusPageConfig>,
-    files: Memo<(), Option<Files>>,
+    files: Memo<(), Option<Arc<Files>>>,
     /// How long the newest rendered page is reused.
     age: watch::Sender<Duration>,
 }
@@ -72,48 +86,76 @@ pub(crate) async fn serve(
     let limits = ConnectionLimits { outsiders, known: 0, each_name: 0, members: 0 };
     let incoming = listen::incoming(listener, None, Connections::new(limits), stop.clone());
     let mut router = assets::router();
-    for (file, (path, _)) in FILES.into_iter().enumerate() {
-        router = router.route(path, get(move |public, request| answer(public, request, file)));
+    for path in ["/", "/feed.atom", "/status.json", "/badge.svg", "/badges/{*name}"] {
+        router = router.route(path, get(answer));
     }
     let public =
         Arc::new(Public { node, config, files: Memo::default(), age: watch::Sender::new(AGE_MIN) });
     web::serve(incoming, Router::with_state(router, public), stop).await;
 }
 
-async fn answer(State(public): State<Arc<Public>>, request: HeaderMap, file: usize) -> Response {
+async fn answer(State(public): State<Arc<Public>>, request: HeaderMap, uri: Uri) -> Response {
     let since = Instant::now().checked_sub(*public.age.borrow()).unwrap_or_else(Instant::now);
     // Rendering continues if its client disconnects. Otherwise each client could restart it.
     let files = tokio::spawn(async move { public.files.get(&(), since, public.draw()).await });
     let Ok(Some(files)) = files.await else {
         return (StatusCode::SERVICE_UNAVAILABLE, "The status is not known.\n").into_response();
     };
-    let (content, tag) = &files[file];
+    let Some(file) = files.all.get(&*percent_decode_str(uri.path()).decode_utf8_lossy()) else {
+        return (StatusCode::NOT_FOUND, "The status page has no such badge.\n").into_response();
+    };
     let headers = [
-        (header::CONTENT_TYPE, FILES[file].1),
+        (header::CONTENT_TYPE, file.content_type),
         (header::CACHE_CONTROL, CACHE_CONTROL),
-        (header::ETAG, tag),
-        (header::CONTENT_SECURITY_POLICY, CONTENT_POLICY),
+        (header::ETAG, &file.tag),
+        (header::CONTENT_SECURITY_POLICY, &files.content_policy),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (
+            header::VARY,
+            if files.cors_origins.is_empty() {
+                "accept-encoding"
+            } else {
+                "accept-encoding, origin"
+            },
+        ),
     ];
-    if request.get(header::IF_NONE_MATCH).is_some_and(|known| known == tag) {
-        return (StatusCode::NOT_MODIFIED, headers).into_response();
+    let is_sender = |origin: &&String| {
+        *origin == "*" || request.get(header::ORIGIN).is_some_and(|sent| sent == *origin)
+    };
+    let cors = files
+        .cors_origins
+        .iter()
+        .find(is_sender)
+        .map(|origin| [(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin)]);
+    if request.get(header::IF_NONE_MATCH).is_some_and(|known| *known == file.tag) {
+        return (StatusCode::NOT_MODIFIED, headers, cors, ()).into_response();
     }
-    (headers, content.response(&request)).into_response()
+    (headers, cors, file.content.response(&request)).into_response()
 }
 
 impl Public {
-    async fn draw(&self) -> Option<Files> {
+    async fn draw(&self) -> Option<Arc<Files>> {
         let is_live = is_live(&self.node).await;
         let began = Instant::now();
-        let (status, zone) = status_page::read(&self.node, &self.config, is_live).await.ok()??;
+        let Reading { status, zone, frame_origins, cors_origins } =
+            status_page::read(&self.node, &self.config, is_live).await.ok()??;
         self.age.send_replace((began.elapsed() * REST_FACTOR).clamp(AGE_MIN, AGE_MAX));
         // Use a relative address, which also works if a proxy serves the page below a path prefix.
         let style = ASSETS[0].trim_start_matches('/');
         let page = status_page(&status, &zone.into(), style);
-        let texts = [page, status_feed(&status), serde_json::to_string(&status).ok()?];
-        Some(Arc::new(texts.map(|text| {
-            let tag = format!("W/\"{:08x}\"", crc32c::crc32c(text.as_bytes()));
-            (Packed::new(text), tag)
-        })))
+        let texts = [
+            ("/", "text/html; charset=utf-8", page),
+            ("/feed.atom", "application/atom+xml", status_feed(&status)),
+            ("/status.json", "application/json", serde_json::to_string(&status).ok()?),
+        ];
+        let mut all =
+            HashMap::from(texts.map(|(path, kind, text)| (path.to_owned(), File::new(kind, text))));
+        for (path, badge) in badges(&status) {
+            all.insert(path, File::new("image/svg+xml", badge));
+        }
+        let ancestors =
+            if frame_origins.is_empty() { "'none'".to_owned() } else { frame_origins.join(" ") };
+        let content_policy = format!("{CONTENT_POLICY}; frame-ancestors {ancestors}");
+        Some(Arc::new(Files { all, content_policy, cors_origins }))
     }
 }

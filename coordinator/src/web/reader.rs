@@ -41,6 +41,11 @@ pub(super) async fn is_live(node: &Node) -> bool {
     matches!(tokio::time::timeout(FRESH_TIMEOUT, node.read_index()).await, Ok(Ok(())))
 }
 
+/// Whether the cluster has one coordinator, and all its probers share a host.
+pub(super) fn is_one_host(state: &probity_core::State) -> bool {
+    state.members.len() == 1 && probity_core::placement::is_one_host(state)
+}
+
 impl From<api::ViewError> for Problem {
     fn from(e: api::ViewError) -> Problem {
         Problem { status: status_of(&e.code), message: e.message }
@@ -67,16 +72,19 @@ impl Reader {
     /// Creates the reader for one page. Also reads the cluster status, because every page shows it.
     pub(super) async fn begin(shared: Shared, viewer: Viewer) -> Result<Reader, Response> {
         let Viewer { scope, may, zone, since, keeps_history } = viewer;
-        let site = Site { assets: ASSETS.clone(), zone, may, ..Site::default() };
+        let has_status_page = shared.operator.config.status_page.is_some();
+        let site = Site { assets: ASSETS.clone(), zone, may, has_status_page, ..Site::default() };
         let mut reader = Reader { shared, scope, site, since, keeps_history };
         let read = async {
             let is_live = is_live(&reader.shared.node).await;
-            Ok((reader.read_status().await?, is_live))
+            let Answer { as_of, body: status } = reader.read_status().await?;
+            let is_one_host = reader.shared.node.query(|state, _| is_one_host(state)).await?;
+            Ok(Site { status, as_of, is_live, is_one_host, ..Site::default() })
         };
         let found = reader.shared.viewers.statuses.get(reader.scope.rights(), since, read).await;
         match found {
-            Ok((Answer { as_of, body: status }, is_live)) => {
-                reader.site = Site { status, as_of, is_live, ..reader.site };
+            Ok(Site { status, as_of, is_live, is_one_host, .. }) => {
+                reader.site = Site { status, as_of, is_live, is_one_host, ..reader.site };
             }
             Err(problem) => return Err(reader.refuse(&problem)),
         }
@@ -160,8 +168,10 @@ impl Reader {
             return Ok(None);
         }
         let editor = status_page::editor(&self.shared.node, config, episode.clone()).await?;
-        let url = format!("/incidents/{}/{}/news", episode.namespace, episode.number);
-        Ok(editor.map(|_| Link { name: "Tell users".to_owned(), url }))
+        Ok(editor.map(|editor| Link {
+            name: "Tell users".to_owned(),
+            url: format!("/incidents/{}/{}/news", editor.namespace, editor.incident),
+        }))
     }
 
     fn refuse(&self, problem: &Problem) -> Response {

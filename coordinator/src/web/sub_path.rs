@@ -12,7 +12,7 @@ use tower::ServiceExt;
 /// The attributes that hold addresses.
 const ATTRIBUTES: [&str; 4] = [" href", " src", " action", " data-post"];
 /// The first segments of the routes. A path that begins with one is ambiguous in a request, so only
-/// the proxy can remove it.
+/// the proxy can remove it. `alerting` is left out, because earlier releases served below it.
 const ROUTES: &str = "api assets drills fleet gamedays healthz incidents login logout metrics \
                       probes push readyz slos webhooks";
 

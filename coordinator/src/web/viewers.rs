@@ -4,8 +4,8 @@
 use std::sync::{Arc, OnceLock};
 
 use axum::http::{HeaderMap, StatusCode};
-use probity_api::{Answer, Page, Status};
-use probity_pages::{Namespaces, Permissions, Zone};
+use probity_api::Page;
+use probity_pages::{Namespaces, Permissions, Site, Zone};
 use probity_rpc::access::{ANNOTATE, CHANGE, Caller, END_FAULTS, START_FAULTS};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -52,9 +52,14 @@ impl Viewer {
     /// - `actor` has the rights that apply to the page's buttons.
     ///
     /// The two differ only for an OpenID user, who may have extra rights when pressing a button.
-    pub(super) fn new(reader: &Caller, actor: &Caller, zone: Zone) -> Viewer {
+    pub(super) fn new(reader: &Caller, actor: &Caller, may_edit: bool, zone: Zone) -> Viewer {
         let may = Permissions {
             publish: Namespaces(actor.namespaces(CHANGE)),
+            edit: if may_edit {
+                Namespaces(actor.namespaces(CHANGE))
+            } else {
+                Namespaces::default()
+            },
             annotate: Namespaces(reader.namespaces(ANNOTATE)),
             end_faults: Namespaces(actor.namespaces(END_FAULTS)),
             drill: Namespaces(actor.namespaces(START_FAULTS)),
@@ -95,9 +100,8 @@ pub(super) struct Drawing {
 #[derive(Debug)]
 pub(super) struct Viewers {
     pub(super) pages: Memo<PageKey, Arc<Drawing>>,
-    /// A cache of the cluster status that every page shows. The flag says whether a quorum has
-    /// confirmed the status.
-    pub(super) statuses: Memo<Rights, Result<(Answer<Status>, bool), Problem>>,
+    /// A cache of the cluster status that every page shows. It lacks the viewer's settings.
+    pub(super) statuses: Memo<Rights, Result<Site, Problem>>,
     pub(super) surveys: Surveys<Rights, Survey>,
     /// A cache for the lists of SLOs and alerts. All probe pages in a namespace need the same
     /// lists. The key is the viewer's access rights and the API path.

@@ -147,7 +147,8 @@ impl OpenRow {
     }
 }
 
-fn detail(n: u64, run: RunDone) -> RunDetail {
+/// Describes the run of slot `n` for people. Long texts are cut.
+pub fn detail(n: u64, run: RunDone) -> RunDetail {
     let phase = |p: run::Phase| Phase {
         name: p.name.to_owned(),
         start_us: p.start_us,

@@ -23,6 +23,7 @@ impl Driver {
         capabilities.push(probe("fail-on", ""));
         capabilities.push(probe("secrets", ""));
         capabilities.push(probe("drill", ""));
+        capabilities.push(probe("trial", ""));
         capabilities
             .push(probe("old-tls", if cfg!(feature = "openssl") { "" } else { NO_OPENSSL }));
         ProberHello {

@@ -98,6 +98,11 @@ impl Driver {
             FromCoordinator::AskToVouch(asked) => {
                 crate::vouch::call(&asked, self.config.tls.as_ref())
             }
+            FromCoordinator::Trial(order) => {
+                if let Some(outgoing) = &self.outgoing {
+                    self.trials.start(order, self.now(), outgoing.downgrade());
+                }
+            }
             FromCoordinator::FaultAck(ack) => self.session.faults.on_ack(&ack),
             FromCoordinator::NotLeader(_) => {}
         }

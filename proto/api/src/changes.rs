@@ -4,6 +4,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::daily_work::TriedRun;
+
 /// Announces a change such as a deploy, or adds a note to an incident.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -87,14 +89,21 @@ pub struct NewHalt {
     pub reason: String,
 }
 
-/// Publishes news about an incident on the status page.
+/// Publishes news on the status page.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewNews {
-    /// The namespace of the incident.
+    /// The namespace of the incident or the probe.
     pub namespace: String,
-    /// The number of the incident.
+    /// The number of the incident, if the news is about one.
+    #[serde(default)]
     pub incident: u64,
+    /// Without an incident: a probe of the service that new news is about. Default: all services.
+    #[serde(default)]
+    pub probe: String,
+    /// Without an incident: how long the news stays at the top, such as `8h`. `0s` ends that now.
+    #[serde(rename = "for")]
+    pub length: Option<String>,
     /// The number of an earlier news item, to correct that item.
     #[serde(default)]
     pub number: u64,
@@ -108,7 +117,7 @@ pub struct NewNews {
 /// The answer to a change. It can be empty.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Changed {
-    /// The name of the new annotation or silence.
+    /// The name of the new annotation, silence, maintenance or probe.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// The namespace of the new annotation.
@@ -117,7 +126,19 @@ pub struct Changed {
     /// A confirmation, for people.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-    /// Present if a halt is accepted, but not committed yet.
+    /// Present if a halt is accepted, but not committed yet, or if a test or a run has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
+    /// Details and effects, for people.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
+    /// The results of trying or running a probe.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub runs: Vec<TriedRun>,
+    /// The proposed probe, as YAML.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub definition: Option<String>,
+    /// The path of the web page that shows the result.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub page: Option<String>,
 }

@@ -120,12 +120,43 @@ pub struct Metadata {
     /// The person or program that created the resource.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created_by: Option<String>,
+    /// True if a form of the web pages wrote the resource.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub from_browser: bool,
     /// The `metadata.annotations` as they were applied.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub annotations: Option<Value>,
     /// The `metadata.displayName` as it was applied.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub display_name: Option<Value>,
+}
+
+/// The annotation by which a Kubernetes operator knows its resources: `OPERATOR/NAMESPACE/NAME`.
+/// A label would also reach their alerts.
+pub const OWNER: &str = "probity.dev/owner";
+
+/// Where a resource comes from, and so where people change it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ResourceOrigin {
+    /// `apply` or `up` has read it from a file.
+    Files,
+    /// The operator keeps it equal to an object of Kubernetes.
+    Kubernetes,
+    /// A form of the web pages wrote it.
+    Browser,
+}
+
+impl Metadata {
+    /// Where the resource comes from.
+    pub fn origin(&self) -> ResourceOrigin {
+        let owner = self.annotations.as_ref().and_then(|all| all[OWNER].as_str());
+        let own_name = format!("/{}/{}", self.namespace, self.name);
+        match owner {
+            Some(owner) if owner.ends_with(&own_name) => ResourceOrigin::Kubernetes,
+            _ if self.from_browser => ResourceOrigin::Browser,
+            _ => ResourceOrigin::Files,
+        }
+    }
 }
 
 /// The answer to a request that failed.

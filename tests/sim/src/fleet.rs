@@ -311,7 +311,7 @@ impl World {
                     ProberInput::Fault(ack),
                 )
             }
-            FromProber::Hello(_) | FromProber::Heartbeat(_) => return,
+            FromProber::Hello(_) | FromProber::Heartbeat(_) | FromProber::Trial(_) => return,
         };
         self.propose_for(m, stream, command(op), said);
     }

@@ -108,6 +108,17 @@ pub struct ReceiverReach {
 }
 
 impl ReceiverReach {
+    /// Describes a stored receiver.
+    pub fn of(state: &State, receiver: &Resource, answers: &Answers) -> ReceiverReach {
+        let Resource { namespace, name, .. } = receiver;
+        ReceiverReach {
+            name: name.clone(),
+            exists: true,
+            last: answers.get(namespace, name).cloned(),
+            problem: problem_of(state, namespace, name),
+        }
+    }
+
     /// Why the next notification will probably fail.
     pub fn failure(&self) -> Option<&str> {
         let last = self.last.as_ref().map(|last| last.error.as_str());

@@ -116,12 +116,7 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::RemoveMember(op) => members::remove(state, command, op.id)?,
         Op::RemoveProber(op) => remove_prober(state, command, &op.name)?,
         Op::CreateToken(op) => applied.token = Some(Box::new(access::create(state, command, op)?)),
-        Op::UseToken(op) => {
-            let token = access::use_token(state, command, op)?;
-            (applied.owed_since_us, applied.name_revoked_us) =
-                (token.used_at_us, access::name_revoked_us(state, &token.name));
-            applied.token = Some(Box::new(token));
-        }
+        Op::UseToken(op) => applied = use_token(state, index, command, op)?,
         Op::Revoke(op) => applied.name = access::revoke(state, command, op)?.to_owned(),
         Op::DiscoverTargets(op) => discovery::apply_discovery(state, op)?,
         Op::AcceptTargets(op) => discovery::accept(state, command, op)?,
@@ -140,6 +135,7 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::ReceiverEvent(op) => alerting::acknowledgements::on_event(state, command, op)?,
         Op::Annotate(op) => applied.name = annotations::add(state, command, op).to_string(),
         Op::PublishNews(op) => crate::alerting::news::publish(state, command, op)?,
+        Op::RecordTrial(op) => fleet::trials::record(state, command, op),
         Op::RecordIssue(op) => {
             access::record_issue(state, command, op)?;
             (applied.owed_since_us, applied.name_revoked_us) =
@@ -147,6 +143,22 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         }
     }
     Ok(applied)
+}
+
+fn use_token(
+    state: &mut State,
+    index: u64,
+    command: &Command,
+    op: &UseToken,
+) -> Result<Applied, Refused> {
+    let token = access::use_token(state, command, op)?;
+    Ok(Applied {
+        index,
+        owed_since_us: token.used_at_us,
+        name_revoked_us: access::name_revoked_us(state, &token.name),
+        token: Some(Box::new(token)),
+        ..Applied::default()
+    })
 }
 
 fn remove_prober(state: &mut State, command: &Command, name: &str) -> Result<(), Refused> {

@@ -36,6 +36,7 @@ pub(super) fn texts(op: &mut Op) -> Vec<&mut String> {
             .iter_mut()
             .flat_map(|c| [&mut c.error, &mut c.partial, &mut c.warning])
             .collect(),
+        Op::RecordTrial(op) => op.targets.iter_mut().collect(),
         Op::RecordIssue(op) => vec![&mut op.before, &mut op.after],
         Op::DiscoverTargets(op) => vec![&mut op.error, &mut op.note],
         Op::LeaderStarted(_)
@@ -93,6 +94,7 @@ pub(super) fn has_text(op: &Op) -> bool {
         | Op::AdvanceSchedule(_)
         | Op::ExternalAlerts(_)
         | Op::RecordIssue(_)
+        | Op::RecordTrial(_)
         | Op::InitCluster(_)
         | Op::DiscoverTargets(_)
         | Op::AddSilence(_)

@@ -20,6 +20,7 @@ pub(crate) mod prober_health;
 pub mod push;
 pub(crate) mod rebalance;
 pub mod rows;
+pub mod trials;
 
 use std::collections::BTreeSet;
 

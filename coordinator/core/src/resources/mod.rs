@@ -3,6 +3,7 @@
 //! concurrent change, or exceeds a limit.
 
 pub mod admission;
+mod browser_edits;
 pub mod capacity;
 pub(crate) mod check_sync;
 mod difference;
@@ -30,6 +31,9 @@ pub(crate) fn apply(
     command: &Command,
     op: &ApplyResources,
 ) -> Result<Vec<ResourceChange>, Refused> {
+    if let Some(edit) = &command.browser_edit {
+        browser_edits::admit(state, edit, op)?;
+    }
     // Other changes may have been committed since the validation, so the limits are always checked
     // here.
     let change = Change::new(op.put.as_slice(), op.delete.clone());
@@ -93,12 +97,13 @@ fn put(
 ) -> ResourceChange {
     let now = state.now();
     let key = resource_key(&new.kind, &new.namespace, &new.name);
+    let from_browser = command.browser_edit.is_some();
     let same = |old: &Resource| {
         old.spec == new.spec && old.labels == new.labels && old.document_json == new.document_json
     };
     let known = state.resources.get(&key);
     let (action, generation) = match known {
-        Some(old) if same(old) => ("unchanged", old.generation),
+        Some(old) if same(old) && old.from_browser == from_browser => ("unchanged", old.generation),
         Some(old) => ("configured", old.generation + u64::from(old.spec != new.spec)),
         None => ("created", 1),
     };
@@ -112,6 +117,7 @@ fn put(
             created_at_us,
             created_by,
             updated_at_us: now,
+            from_browser,
             ..new.clone()
         });
         if let Some(old) = &old {

@@ -104,6 +104,8 @@ rules! {
     SecretsPlace = 3;
     /// A drill cuts off no zone if all probers share one host.
     OneHostHasNoZones = 3;
+    /// News can be published without an incident.
+    NewsWithoutIncident = 3;
     /// A fed ledger packs its old buckets.
     PackedBuckets = 3;
     /// Probers that are sick or have no recent result do not count for a quorum.

@@ -55,6 +55,9 @@ pub fn incidents(site: &Site, incidents: &List<Incident>, words: &str) -> String
     };
     let worst = statuses().map(|incident| Handling::of_incident(incident).tone()).max();
     let mut head = Head::new(Section::Incidents, worst.unwrap_or_default(), "incidents", sentence);
+    if site.has_status_page && !site.may.publish.is_empty() {
+        head.actions = html! { p.act { a.btn href="/incidents/news" { "Publish news" } } };
+    }
     let ended = statuses().filter_map(|incident| incident.resolved_at).max();
     if let Some(at) = ended.filter(|_| open == 0) {
         head.more = html! { "Last resolved: " (ago(at, now)) "." };

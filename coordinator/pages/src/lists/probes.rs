@@ -7,6 +7,8 @@ use probity_proto::text::shorten;
 
 use super::table::{Columns, filter};
 use crate::attention::Handling;
+use crate::controls::add_probe_link;
+use crate::fields::result_area;
 use crate::marks::{Mark, mark, ticks};
 use crate::outages::age;
 use crate::shell::{Head, Section, Site, Tone, document, probe_path};
@@ -106,6 +108,7 @@ pub fn probes(site: &Site, list: &ProbeList) -> String {
     let tone = if list.down > 0 { tones.fold(Tone::Finding, Tone::max) } else { Tone::Fine };
     let pages = list.total.div_ceil(PROBES_PER_PAGE);
     let main = html! {
+        (result_area("result"))
         (filter("probes", &list.words, list.total))
         @for rows in list.rows.chunk_by(|a, b| a.state == b.state) {
             @let (title, _) = rows[0].state.title_and_mark();
@@ -120,7 +123,9 @@ pub fn probes(site: &Site, list: &ProbeList) -> String {
             }
         }
     };
-    document(site, &Head::new(Section::Probes, tone, "probes", sentence), &main)
+    let mut head = Head::new(Section::Probes, tone, "probes", sentence);
+    head.actions = add_probe_link(&site.may);
+    document(site, &head, &main)
 }
 
 fn row(probe: &ProbeRow, now: Now<'_>) -> Markup {

@@ -143,7 +143,7 @@ fn bad_runs(history: &History) -> Markup {
         (total.bad_shares(), format!("{} of {}", thousands(bad), thousands(good + bad)));
     // A step is red from 30 s of outage on, which is a tenth of a 5-minute step. For long steps,
     // the threshold does not fall below `BAD_DAY`.
-    let drawing = strip(&shares, (30.0 / step_s).max(BAD_DAY), 28, "All zones");
+    let drawing = strip(&shares, (30.0 / step_s).max(BAD_DAY), 28, "Bad runs");
     let name = html! { "Bad runs " small { "share in " (duration(step_s)) } };
     lane(&name, &drawing, &readout(&sum, &shares, percent))
 }

@@ -46,11 +46,14 @@ pub fn news_editor(site: &Site, editor: &NewsEditor) -> String {
     let draft = News { headline, text: more, ..News::default() };
     let main = html! {
         @if site.may.publish.contains(&editor.namespace) {
-            section #draft .first { h2 { "New" } (form(editor, &draft)) }
+            section #draft .first {
+                h2 { "New" }
+                (form(&editor.namespace, editor.incident, &draft, &html! {}))
+            }
             @for news in &editor.news {
                 section.published {
                     h2 { "Published at " (moment(news.at, site.now())) }
-                    (form(editor, news))
+                    (form(&editor.namespace, editor.incident, news, &html! {}))
                 }
             }
         } @else {
@@ -60,20 +63,25 @@ pub fn news_editor(site: &Site, editor: &NewsEditor) -> String {
     document(site, &head, &main)
 }
 
-fn form(editor: &NewsEditor, news: &News) -> Markup {
+/// The form of one news item. `more` has further fields.
+pub(super) fn form(namespace: &str, incident: u64, news: &News, more: &Markup) -> Markup {
     html! {
         form.fields data-post="/api/v1/news" method="post" {
-            input type="hidden" name="namespace" value=(editor.namespace);
-            input type="number" hidden name="incident" value=(editor.incident);
+            input type="hidden" name="namespace" value=(namespace);
+            input type="number" hidden name="incident" value=(incident);
             input type="number" hidden name="number" value=(news.number);
             label { "Headline" input name="headline" required value=(news.headline); }
             label { "Text" textarea name="text" rows="3" { (news.text) } }
+            (more)
             p {
                 @if news.number == 0 {
                     button.btn.main { "Publish" }
                 } @else {
                     button.btn { "Correct" } " "
                     button.btn name="headline" value="" formnovalidate { "Withdraw" }
+                    @if news.is_current && news.until.is_some() {
+                        " " button.btn name="for" value="0s" { "It is over" }
+                    }
                 }
             }
         }

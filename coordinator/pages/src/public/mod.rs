@@ -3,10 +3,14 @@
 //! The users of a service read this page, so it has no names of probes, hosts or people.
 //! Its data model contains only publishable fields, and is also served as JSON.
 
+mod badges;
+mod desks;
 mod editor;
 mod model;
 mod page;
 
+pub use badges::badges;
+pub use desks::{NewsDesk, NewsSubject, news_desks};
 pub use editor::{NewsEditor, news_editor};
 pub use model::{Day, News, PlannedWork, PublicStatus, Service, ServiceState};
 pub use page::{status_feed, status_page};

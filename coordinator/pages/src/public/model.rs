@@ -21,6 +21,9 @@ pub struct PublicStatus {
     pub news: Vec<News>,
     /// Running and planned maintenance, earliest first.
     pub planned: Vec<PlannedWork>,
+    /// Whether the uptime of the services is public.
+    #[serde(skip)]
+    pub shows_uptime: bool,
 }
 
 /// Whether users can use a service. The variants are ordered from best to worst.
@@ -42,12 +45,27 @@ pub enum ServiceState {
     Down,
 }
 
+impl ServiceState {
+    pub(super) fn words(self) -> &'static str {
+        match self {
+            ServiceState::Working => "Working",
+            ServiceState::Maintenance => "Planned work",
+            ServiceState::Unknown => "Not known",
+            ServiceState::Partly => "Partly working",
+            ServiceState::Down => "Not working",
+        }
+    }
+}
+
 /// A service on the status page.
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Service {
     /// The name by which users know the service.
     pub name: String,
+    /// The heading above the service. Empty if not configured.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub section: String,
     /// Whether it works.
     pub state: ServiceState,
     /// A custom headline for the status page. The page uses it when this service is down and no
@@ -81,7 +99,7 @@ pub struct Day {
     pub had_game_day: bool,
 }
 
-/// A news item about an incident, which a person wrote for the users.
+/// A news item, which a person wrote for the users.
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct News {
@@ -96,8 +114,11 @@ pub struct News {
     pub headline: String,
     /// The text after the headline.
     pub text: String,
-    /// Whether the incident is still open.
+    /// Whether the incident is still open, or `until` is still ahead.
     pub is_current: bool,
+    /// Only for an item without an incident: until when it is current.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub until: Option<Timestamp>,
 }
 
 /// A window of a maintenance.

@@ -29,7 +29,7 @@ pub fn status_page(status: &PublicStatus, zone: &Zone, style: &str) -> String {
         body.(tone.class()).public.old[!status.is_live] {
             header {
                 nav {
-                    a.brand href=(home) { (text(&status.title)) }
+                    a.brand href=(home) target="_top" { (text(&status.title)) }
                     span.live { (now.format(now.at, "%R %Z, %-d %B")) }
                 }
                 @if !status.is_live {
@@ -38,22 +38,24 @@ pub fn status_page(status: &PublicStatus, zone: &Zone, style: &str) -> String {
                     }
                 }
                 h1 { (sentence) }
-                @if !current.is_empty() { p.more { "We are working on it." } }
+                @if current.iter().any(|news| news.until.is_none()) {
+                    p.more { "We are working on it." }
+                }
             }
             main {
                 @if !current.is_empty() {
                     section.first aria-label="News" {
                         ol.news {
                             @for news in current {
-                                li { (moment(news.at, now)) (entry(&news.headline, &news.text)) }
+                                li {
+                                    (moment(news.at, now))
+                                    (entry(&headline(status, news), &news.text))
+                                }
                             }
                         }
                     }
                 }
-                section {
-                    h2 { "Services" }
-                    ul.comps { @for one in &status.services { (service(one)) } }
-                }
+                (sections(&status.services))
                 (planned(status, now))
                 (earlier(status, now))
             }
@@ -84,11 +86,36 @@ fn answer(status: &PublicStatus) -> (Tone, String) {
         }
         ServiceState::Maintenance => (Tone::Fine, format!("We are doing planned work on {who}.")),
         ServiceState::Working => match status.news.iter().find(|news| news.is_current) {
+            Some(news) if news.until.is_some() => (Tone::Finding, text(&headline(status, news))),
             Some(news) => {
                 (Tone::Finding, format!("There is a problem with {}.", text(&news.service)))
             }
             None => (Tone::Fine, "Everything is working.".to_owned()),
         },
+    }
+}
+
+/// The headline of a news item. Without an incident, only this names the item's service.
+fn headline(status: &PublicStatus, news: &News) -> String {
+    if news.until.is_none() || news.service == status.title {
+        return news.headline.clone();
+    }
+    format!("{}: {}", news.service, news.headline)
+}
+
+/// The services below their headings. A section stands where its first service is listed.
+fn sections(services: &[Service]) -> Markup {
+    let mut seen = std::collections::BTreeSet::new();
+    let headings = services.iter().map(|one| &one.section).filter(|name| seen.insert(*name));
+    html! {
+        @for heading in headings {
+            section {
+                h2 { @if heading.is_empty() { "Services" } @else { (text(heading)) } }
+                ul.comps {
+                    @for one in services { @if one.section == *heading { (service(one)) } }
+                }
+            }
+        }
     }
 }
 
@@ -100,7 +127,8 @@ fn entry(headline: &str, more: &str) -> Markup {
 fn past_entry(news: &News, now: Now<'_>) -> Markup {
     html! {
         div {
-            "This is over. At " (now.format(news.at, "%R")) " we wrote: "
+            @if news.until.is_none() { "This is over. " }
+            "At " (now.format(news.at, "%R")) " we wrote: "
             q { (text(&news.headline)) @if !news.text.is_empty() { " " (text(&news.text)) } }
         }
     }
@@ -113,14 +141,15 @@ fn downtime(day: &Day) -> Option<Downtime> {
 
 fn service(service: &Service) -> Markup {
     let regions = format!("Not working in {}", names(service.regions.iter().map(String::as_str)));
-    let (colour, shape, words) = match service.state {
-        ServiceState::Working => ("", "up", "Working"),
-        ServiceState::Maintenance => ("", "past", "Planned work"),
-        ServiceState::Unknown => ("dim", "unk", "Not known"),
-        ServiceState::Partly if service.regions.is_empty() => ("warn-t", "path", "Partly working"),
-        ServiceState::Partly => ("warn-t", "path", regions.as_str()),
-        ServiceState::Down => ("bad-t", "down", "Not working"),
+    let (colour, shape) = match service.state {
+        ServiceState::Working => ("", "up"),
+        ServiceState::Maintenance => ("", "past"),
+        ServiceState::Unknown => ("dim", "unk"),
+        ServiceState::Partly => ("warn-t", "path"),
+        ServiceState::Down => ("bad-t", "down"),
     };
+    let is_regional = service.state == ServiceState::Partly && !service.regions.is_empty();
+    let words = if is_regional { &regions } else { service.state.words() };
     let total = match service.days.iter().filter_map(downtime).reduce(Downtime::plus) {
         None => "no data yet".to_owned(),
         Some(down) if down.seconds > 0.0 => format!("did not work for {}", down.words()),

@@ -96,6 +96,7 @@ pub(super) fn site() -> Site {
         assets: ["/a.css".to_owned(), "/a.js".to_owned()],
         may: Permissions {
             publish: Namespaces(None),
+            edit: Namespaces(None),
             annotate: Namespaces(None),
             end_faults: Namespaces(None),
             drill: Namespaces(None),

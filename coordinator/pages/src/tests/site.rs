@@ -159,3 +159,27 @@ fn hostile_text_does_nothing() {
         }
     }
 }
+
+#[test]
+fn badge_is_not_green_without_a_quorum_and_keeps_the_uptime_private() {
+    for (is_live, expected) in [(true, "&lt;a&gt;: Working"), (false, "&lt;a&gt;: Not known")] {
+        let services = vec![Service { name: "<a>".into(), ..Service::default() }];
+        let all = badges(&PublicStatus { is_live, services, ..PublicStatus::default() });
+        assert_eq!(all.len(), 2, "{all:?}");
+        assert!(all[1].1.contains(expected), "{all:?}");
+    }
+}
+
+#[test]
+fn news_without_an_incident_claims_no_problem() {
+    let until = Some(jiff::Timestamp::MAX);
+    let news = vec![News {
+        headline: "We have moved.".into(),
+        is_current: true,
+        until,
+        ..News::default()
+    }];
+    let page = status_page(&PublicStatus { news, ..PublicStatus::default() }, &Zone::default(), "");
+    assert_eq!(sentence(&page), "We have moved.");
+    assert!(!page.contains("working on it"), "{page}");
+}

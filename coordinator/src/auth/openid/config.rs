@@ -58,6 +58,9 @@ probity_rpc::config_object! {
         client_secret: Option<SecretRef>,
         /// Scopes to ask for, besides `openid`.
         pub(super) scopes: Vec<String> = "[profile, email]",
+        /// Lets operators add, try, edit, pause and delete probes on the web pages, and start a
+        /// maintenance.
+        pub(super) change_resources: bool = "false",
     }
 }
 

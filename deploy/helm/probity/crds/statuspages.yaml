@@ -37,6 +37,20 @@ spec:
           spec:
             nullable: true
             properties:
+              corsOrigins:
+                description: "Sites whose scripts may read the page and its JSON (CORS), or '*'. Items: at most 20."
+                items:
+                  nullable: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              frameOrigins:
+                description: "Sites that may show the page in a frame, such as `https://shop.example.com`, or '*'. Items: at most 20."
+                items:
+                  nullable: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
               homeUrl:
                 description: URL to which the title links.
                 nullable: true
@@ -63,6 +77,10 @@ spec:
                       items:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    section:
+                      description: Heading above the service. Services with the same section stand together.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     whenDown:

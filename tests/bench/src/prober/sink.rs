@@ -121,7 +121,7 @@ impl Sink {
                                         send(&tx, ToProber::Ack(ack)).await?;
                                     }
                                 }
-                                FromProber::Fault(_) => {}
+                                FromProber::Fault(_) | FromProber::Trial(_) => {}
                             },
                             changed = desired.changed(), if welcomed => {
                                 changed.ok()?;

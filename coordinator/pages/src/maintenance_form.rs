@@ -1,0 +1,45 @@
+//! The page that starts a maintenance.
+
+use maud::html;
+
+use crate::fields::{Choices, duration_field, missing_right, namespace_field, result_area};
+use crate::shell::{Head, Section, Site, Tone, document};
+
+const OPTIONS: [(&str, &str); 3] = [
+    ("dependents", "Also cover the probes that depend on it"),
+    ("excludeBudget", "Spend no error budget"),
+    ("pauseProbing", "Pause the probes"),
+];
+
+/// Builds the page. `selector` is the first value of its main field.
+pub fn new_maintenance(site: &Site, choices: &Choices, selector: &str) -> String {
+    let sentence = "What are you working on?".to_owned();
+    let mut head = Head::new(Section::Alerting, Tone::Fine, "start a maintenance", sentence);
+    head.is_still = true;
+    head.more = html! {
+        "A maintenance holds back notifications. You hear of whatever still fails at its end."
+    };
+    if site.may.edit.is_empty() {
+        return document(site, &head, &missing_right(&site.may));
+    }
+    let main = html! {
+        form #start .fields data-post="/api/v1/maintenance-starts" data-result="refused"
+            action="/alerting" method="post" {
+            label {
+                "Probe or SLO"
+                input name="selector" required list="probes" autocapitalize="off" value=(selector);
+                small { "Or a label such as team=payments, or * for all" }
+            }
+            datalist #probes { @for name in &choices.probes { option value=(name) {} } }
+            (namespace_field(choices))
+            (duration_field("For", "30m"))
+            label { "Reason" input name="reason"; }
+            @for (name, words) in OPTIONS {
+                label.check { input type="checkbox" name=(name); (words) }
+            }
+            button.btn.main { "Start now" }
+        }
+        (result_area("refused"))
+    };
+    document(site, &head, &main)
+}

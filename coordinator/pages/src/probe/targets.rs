@@ -1,0 +1,97 @@
+//! The table of a probe's targets, each with its uptime and its certificate.
+
+use std::collections::BTreeMap;
+
+use maud::{Markup, html};
+use probity_api::{Check, Probe, Verdict};
+
+use crate::marks::{Mark, mark};
+use crate::outages::age;
+use crate::runs::{newest_bad, reach};
+use crate::times::Now;
+use crate::troubled::state_mark;
+use crate::words::{optional, percent, text, thousands};
+
+const SHOWN: usize = 100;
+const COLUMNS: [&str; 6] =
+    ["Target", "For", "Up in 24 h", "Up in 30 days", "Certificate", "Newest bad run"];
+
+/// The share of good runs of one target. `None`: there were no runs.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct TargetUptime {
+    /// In the last 24 hours.
+    pub day: Option<f64>,
+    /// In the last 30 days.
+    pub month: Option<f64>,
+}
+
+/// The targets in the table. Those that are not up come first.
+pub fn shown_targets(probe: &Probe) -> Vec<&Check> {
+    let mut checks: Vec<&Check> = probe.checks().iter().collect();
+    checks.sort_by_key(|check| check.verdict == Verdict::Up);
+    checks.truncate(SHOWN);
+    checks
+}
+
+/// Says when the certificate of a target ends: the earliest of those that its probers saw last.
+pub(super) fn certificate(check: &Check, now: Now<'_>) -> Option<Markup> {
+    let seen = check
+        .probers
+        .iter()
+        .filter_map(|voter| voter.details.iter().rev().find_map(|run| run.certificate_expires_at));
+    let end = seen.min()?;
+    let date = now.format(end, "%-d\u{a0}%b\u{a0}%Y");
+    Some(html! { @if end > now.at { "valid until " (date) } @else { b { "expired on " (date) } } })
+}
+
+/// Draws the table. If `uptimes` is empty, the browser keeps those that it shows.
+pub(super) fn table(
+    probe: &Probe,
+    uptimes: &BTreeMap<String, TargetUptime>,
+    now: Now<'_>,
+) -> Markup {
+    html! {
+        section {
+            h2 { "Targets" small { (thousands(probe.check_count as u64)) } }
+            table.t.targets {
+                thead { tr { @for name in COLUMNS { th { (name) } } } }
+                tbody {
+                    @for check in shown_targets(probe) {
+                        (row(&probe.kind, check, uptimes.get(&check.check), now))
+                    }
+                }
+            }
+            @if probe.check_count > SHOWN {
+                p.note { "The first " (SHOWN) ". " code { "probity describe probe" } " shows all." }
+            }
+        }
+    }
+}
+
+fn row(kind: &str, check: &Check, uptime: Option<&TargetUptime>, now: Now<'_>) -> Markup {
+    let TargetUptime { day, month } = uptime.copied().unwrap_or_default();
+    html! {
+        tr {
+            td { (mark(check_mark(check))) (text(&check.target)) }
+            td.nw { (optional(&age(check.outage.as_ref(), check.since, now))) }
+            @for (id, label, share) in [("day", "24 h", day), ("month", "30 days", month)] {
+                td.nw id={ (id) "/" (check.check) } data-l=(label) data-keep[uptime.is_none()] {
+                    (share.map_or("–".to_owned(), percent))
+                }
+            }
+            td data-l="certificate" { (certificate(check, now).unwrap_or_default()) }
+            td {
+                @if let Some((_, run)) = newest_bad(std::slice::from_ref(check)) {
+                    (reach(kind, run))
+                }
+            }
+        }
+    }
+}
+
+fn check_mark(check: &Check) -> Mark {
+    match check.has_broken_path() {
+        true => Mark::Path,
+        false => state_mark(&check.verdict),
+    }
+}

@@ -1,0 +1,91 @@
+//! The routes that start and end a maintenance, end a silence, and test a receiver.
+
+use std::time::Duration;
+
+use probity_api::{Changed, MaintenanceEnd, MaintenanceStart, ReceiverTest, SilenceEnd};
+use probity_rpc::client::request_id;
+use probity_rpc::v1::operator_server::Operator;
+use probity_rpc::v1::*;
+use tonic::Status;
+
+use super::change_route::{Author, Change, Post, on_leader, route};
+use super::shared::Shared;
+
+pub(super) fn all() -> [Post; 4] {
+    [
+        route::<MaintenanceStart>("/api/v1/maintenance-starts", "Start a maintenance or a pause"),
+        route::<MaintenanceEnd>("/api/v1/maintenance-ends", "End a maintenance or a pause"),
+        route::<SilenceEnd>("/api/v1/silence-ends", "End a silence"),
+        route::<ReceiverTest>("/api/v1/receiver-tests", "Send a test notification"),
+    ]
+}
+
+impl Change for MaintenanceStart {
+    const METHOD: &str = "StartMaintenance";
+    const EXAMPLE: (&str, &str) =
+        ("maintenance", r#"{"namespace": "shop", "selector": "web", "for": "20m"}"#);
+
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        let message = Some(format!("It has started, and ends in {}.", self.length));
+        let asked = StartMaintenanceRequest {
+            request_id: request_id(),
+            namespace: self.namespace,
+            selector: self.selector,
+            duration: self.length,
+            reason: self.reason,
+            pause_probing: self.pause_probing,
+            exclude_budget: self.exclude_budget,
+            suppress_dependents: self.dependents,
+        };
+        let reply = on_leader!(on.start_maintenance(asked, by)).await?;
+        let name = reply.changes.into_iter().find_map(|change| change.key).map(|key| key.name);
+        Ok(Changed { name, message, notes: reply.notes, ..Changed::default() })
+    }
+}
+
+impl Change for MaintenanceEnd {
+    const METHOD: &str = "EndMaintenance";
+    const EXAMPLE: (&str, &str) = ("maintenance", r#"{"namespace": "shop", "name": "work-1"}"#);
+
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        let MaintenanceEnd { namespace, name } = self;
+        let message = Some(format!("Maintenance {name} has ended."));
+        let asked = EndMaintenanceRequest { request_id: request_id(), namespace, name };
+        on_leader!(on.end_maintenance(asked, by)).await?;
+        Ok(Changed { message, ..Changed::default() })
+    }
+}
+
+impl Change for SilenceEnd {
+    const METHOD: &str = "EndSilence";
+    const EXAMPLE: (&str, &str) = ("silence", r#"{"namespace": "shop", "name": "s-1"}"#);
+
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        let SilenceEnd { namespace, name: id } = self;
+        let message = Some(format!("Silence {id} has ended."));
+        let asked = EndSilenceRequest { request_id: request_id(), namespace, id };
+        on_leader!(on.end_silence(asked, by)).await?;
+        Ok(Changed { message, ..Changed::default() })
+    }
+}
+
+impl Change for ReceiverTest {
+    const METHOD: &str = "TestReceiver";
+    const EXAMPLE: (&str, &str) = ("test", r#"{"namespace": "shop", "name": "chat"}"#);
+    const TIMEOUT: Duration = Duration::from_secs(60);
+
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        let ReceiverTest { namespace, name } = self;
+        let asked = TestReceiverRequest { request_id: request_id(), namespace, name: name.clone() };
+        let TestReceiverReply { accepted, error, .. } =
+            on_leader!(on.test_receiver(asked, by)).await?;
+        if accepted && error.is_empty() {
+            let message = format!("{name} accepted the test message. Check that it has arrived.");
+            return Ok(Changed { message: Some(message), ..Changed::default() });
+        }
+        let how = if accepted { "only partly accepted" } else { "did not accept" };
+        let warning =
+            format!("{name} {how} the test message: {}", probity_proto::text::printable(&error));
+        Ok(Changed { warning: Some(warning), ..Changed::default() })
+    }
+}

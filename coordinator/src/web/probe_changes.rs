@@ -1,0 +1,127 @@
+//! The routes that propose, try, save, run and delete a probe.
+
+use std::time::Duration;
+
+use probity_api::{Changed, ProbeDeletion, ProbeEdit, ProbeRun, ProbeTrial, TargetLook, TriedRun};
+use probity_proto::ResourceKind;
+use probity_proto::text::printable;
+use probity_proto::v1::trial_result::Outcome;
+use probity_rpc::client::request_id;
+use probity_rpc::v1::operator_server::Operator;
+use probity_rpc::v1::*;
+use tonic::Status;
+
+use super::change_route::{Author, Change, Post, on_leader, route};
+use super::reader::is_one_host;
+use super::shared::Shared;
+use crate::api;
+
+pub(super) fn all() -> [Post; 5] {
+    [
+        route::<TargetLook>("/api/v1/looks", "Look at a target, and propose a probe"),
+        route::<ProbeTrial>("/api/v1/probe-trials", "Run a probe once without storing it"),
+        route::<ProbeRun>("/api/v1/probe-runs", "Run a stored probe now"),
+        route::<ProbeEdit>("/api/v1/probe-edits", "Save a probe of the web pages"),
+        route::<ProbeDeletion>("/api/v1/probe-deletions", "Delete a probe of the web pages"),
+    ]
+}
+
+impl Change for TargetLook {
+    const METHOD: &str = "ProposeProbe";
+    const EXAMPLE: (&str, &str) =
+        ("look", r#"{"namespace": "shop", "target": "https://shop.example.com"}"#);
+    const TIMEOUT: Duration = Duration::from_secs(60);
+
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        let asked = ProposeProbeRequest { namespace: self.namespace, target: self.target };
+        let proposed = on_leader!(on.propose_probe(asked, by)).await?;
+        // The first comment is about the file that `probity add` writes.
+        let lines = proposed.definition.split_inclusive('\n');
+        let definition = Some(lines.skip_while(|line| line.starts_with('#')).collect());
+        let notes = proposed.note.lines().map(|line| printable(line).into_owned()).collect();
+        let message = Some(printable(&proposed.summary).into_owned());
+        Ok(Changed { message, notes, definition, ..Changed::default() })
+    }
+}
+
+impl Change for ProbeTrial {
+    const METHOD: &str = "TryProbe";
+    const EXAMPLE: (&str, &str) = ("trial", r#"{"namespace": "shop", "definition": "YAML"}"#);
+    const TIMEOUT: Duration = Duration::from_secs(60);
+
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        let asked = TryProbeRequest { namespace: self.namespace, definition: self.definition };
+        describe_trial(on, on_leader!(on.try_probe(asked, by)).await?).await
+    }
+}
+
+impl Change for ProbeRun {
+    const METHOD: &str = "RunProbe";
+    const EXAMPLE: (&str, &str) = ("run", r#"{"namespace": "shop", "name": "web"}"#);
+    const TIMEOUT: Duration = Duration::from_secs(60);
+
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        let asked = RunProbeRequest { namespace: self.namespace, name: self.name };
+        describe_trial(on, on_leader!(on.run_probe(asked, by)).await?).await
+    }
+}
+
+impl Change for ProbeEdit {
+    const METHOD: &str = "SaveProbe";
+    const EXAMPLE: (&str, &str) = ("probe", r#"{"namespace": "shop", "definition": "YAML"}"#);
+
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        let ProbeEdit { namespace, definition, name, version: updated_at_us } = self;
+        let asked = SaveProbeRequest {
+            request_id: request_id(),
+            namespace,
+            definition,
+            name,
+            updated_at_us,
+        };
+        let reply = on_leader!(on.save_probe(asked, by)).await?;
+        let mut keys = reply.changes.into_iter().filter_map(|change| change.key);
+        let key = keys.find(|key| key.kind == ResourceKind::Probe).unwrap_or_default();
+        Ok(Changed {
+            message: Some(format!("Saved {}.", key.name)),
+            page: Some(on.sub_path.join(&format!("/probes/{}/{}", key.namespace, key.name))),
+            name: Some(key.name),
+            notes: reply.notes,
+            ..Changed::default()
+        })
+    }
+}
+
+impl Change for ProbeDeletion {
+    const METHOD: &str = "DeleteProbe";
+    const EXAMPLE: (&str, &str) =
+        ("deletion", r#"{"namespace": "shop", "name": "web", "version": 1}"#);
+
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        let ProbeDeletion { namespace, name, version: updated_at_us } = self;
+        let message = Some(format!("Deleted {name}."));
+        let asked = DeleteProbeRequest { request_id: request_id(), namespace, name, updated_at_us };
+        let notes = on_leader!(on.delete_probe(asked, by)).await?.notes;
+        Ok(Changed {
+            message,
+            notes,
+            page: Some(on.sub_path.join("/probes")),
+            ..Changed::default()
+        })
+    }
+}
+
+async fn describe_trial(on: &Shared, reply: TrialReply) -> Result<Changed, Status> {
+    let is_one_host = on.node.query(|state, _| is_one_host(state)).await?;
+    let runs = reply.runs.into_iter().map(tried_run).collect();
+    Ok(probity_pages::trial_result(runs, reply.targets_left_out, is_one_host))
+}
+
+fn tried_run(TrialRun { target, prober, result }: TrialRun) -> TriedRun {
+    let (run, error) = match result.and_then(|result| result.outcome) {
+        Some(Outcome::Run(run)) => (Some(api::run_detail(run)), None),
+        Some(Outcome::Error(why)) => (None, Some(why)),
+        Some(Outcome::Proposal(_)) | None => (None, Some("the prober sent no run".to_owned())),
+    };
+    TriedRun { target, prober, run, error }
+}
