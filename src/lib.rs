@@ -20,7 +20,7 @@ mod trace;
 
 use std::process::ExitCode;
 
-use clap::FromArgMatches;
+use clap::Parser;
 
 pub(crate) use outcome::{Fail, Outcome, exit};
 
@@ -43,8 +43,10 @@ pub fn command_line() -> clap::Command {
 /// Runs the command given on the command line, and returns its exit code. `commit` is the commit
 /// from which the program was built, if that is known.
 pub fn run(commit: Option<&str>) -> ExitCode {
-    let matches = args::help::grouped(command_line()).get_matches();
-    let cli = args::Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let cli = args::Cli::try_parse().unwrap_or_else(|error| {
+        // Only a call that ends with help or an error pays for rendering the groups.
+        args::help::grouped(command_line()).try_get_matches().err().unwrap_or(error).exit()
+    });
     allocator::configure(&cli.command);
     let runtime = match start_runtime(&cli.command) {
         Ok(runtime) => runtime,

@@ -133,11 +133,13 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         std::fs::write(dir.path().join("marked"), "\u{feff}k1\r\n").expect("a file");
         std::fs::write(dir.path().join("empty"), "\n").expect("a file");
+        std::fs::write(dir.path().join("spaced"), "k1 \n  \n").expect("a file");
         let secrets = Secrets::new(Some(dir.path().to_owned()), false, BTreeMap::new());
 
         for (name, purpose, expected) in [
             ("marked", Purpose::Token, Ok("k1")),
             ("marked", Purpose::Body, Ok("\u{feff}k1")),
+            ("spaced", Purpose::Token, Ok("k1")),
             ("empty", Purpose::Text, Ok("")),
             (
                 "empty",

@@ -362,3 +362,23 @@ async fn websocket_works_over_tls() {
     );
     assert_reason(&probe(&format!("target: {url}\nwebsocket: {{}}")).await, Reason::TlsUntrusted);
 }
+
+#[tokio::test]
+async fn websocket_message_can_have_a_secret() {
+    let secrets = tempfile::tempdir().expect("a directory");
+    std::fs::write(secrets.path().join("key"), "12\"34\n").expect("a file");
+    let policy = probity_prober::policy::AddressPolicy::Anywhere;
+    let context = context_with(policy, Some(secrets.path().to_owned()));
+    let fields = r#"send: '{"k": "$(secrets.key)"}', expect: '12\\"34'"#;
+
+    let spec = format!("target: ws://{}/\nwebsocket: {{{fields}}}", websocket_server().await);
+
+    assert_reason(&probe_in(&context, &spec).await, Reason::Good);
+}
+
+#[tokio::test]
+async fn plain_grpc_to_a_tls_port_suggests_tls() {
+    let alert = answer(*b"\x15\x03\x03\x00\x02\x02\x32").await;
+    let result = probe(&format!("target: grpc://{alert}")).await;
+    assert!(result.message.contains("use grpcs://"), "{result:?}");
+}

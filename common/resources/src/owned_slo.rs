@@ -36,11 +36,12 @@ pub fn owner(resource: &Resource) -> Option<&str> {
 /// Reads an objective such as `99.9%` or `99.9`, and returns it with its sign.
 pub fn slo_percent(text: &str) -> Result<String, String> {
     let percent = format!("{}%", text.trim().strip_suffix('%').unwrap_or(text).trim());
-    // 0.999 is surely meant as a ratio, and would never alert as a percentage.
+    // The default rule with a burn rate of 14.4 can never fire for an objective of 93 %.
     match units::parse_percent_ppm(&percent) {
-        Ok(10_001..1_000_000) => Ok(percent),
+        Ok(940_001..1_000_000) => Ok(percent),
         Ok(_) | Err(_) => Err(format!(
-            "invalid objective {text:?}: expected a percentage between 1 and 100, such as 99.9%"
+            "invalid objective {text:?}: expected a percentage above 94 and below 100, such as \
+             99.9% (a lower one needs an SLO with its own alert policy)"
         )),
     }
 }
@@ -50,8 +51,8 @@ pub(crate) fn objective() -> Type<String> {
     let shape = TextShape {
         format: Format::NumberOrPercent,
         example: "99.9%",
-        range: "above 1 and below 100".to_owned(),
-        above: Some(1),
+        range: "above 94 and below 100".to_owned(),
+        above: Some(94),
         below: Some(100),
         at_most: None,
     };

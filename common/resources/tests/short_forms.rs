@@ -78,7 +78,7 @@ fn mistakes_in_short_forms_have_their_place() {
         ("target: ping://a?cuont=1", "1:9: spec.icmp.cuont: unknown key"),
         ("target: ping://a?count=1\nicmp: {count: 2}", "1:9: spec.target: the target sets"),
         ("target: http://a\nslo: 0.999", "2:6: spec.slo: invalid objective"),
-        ("target: http://a\nslo: 100%", "2:6: spec.slo: invalid objective"),
+        ("target: http://a\nslo: 90%", "2:6: spec.slo: invalid objective"),
         ("target: http://$(secrets.k)/", "1:9: spec.target: a secret cannot stand here"),
         ("target: http://a/$(secrets.../k)", "1:9: spec.target: \"../k\" is not a valid name"),
         ("target: a:1\ntcp: {expect: $(secrets.k)}", "2:15: spec.tcp.expect: a secret cannot"),

@@ -323,6 +323,13 @@ mod tests {
         assert!(allow_same_checks(&[], &with(FAIL_ON), false));
         assert!(!allow_same_checks(&[], &with(FAIL_ON), true));
         assert!(!allow_same_checks(&[], &with(HTTP3), false));
+        assert!(allow_same_checks(&[], &with(SECRETS), true), "that waits for version 3");
+    }
+
+    #[test]
+    fn check_with_secrets_in_its_texts_needs_a_prober_that_inserts_them() {
+        let spec = CheckSpec { secrets: vec!["key".to_owned()], ..CheckSpec::default() };
+        assert_eq!(needs(&spec), [SECRETS]);
     }
 
     #[test]

@@ -17,7 +17,8 @@ use super::probe_alerts::evidence::{certificate_expires_us, count_slow, runs_of}
 use super::{HasSource, context, outage};
 use crate::checks::{assign, verdict};
 use crate::slo::{self, bad_runs, buckets, burn, policy};
-use crate::state::State;
+use crate::state::hosts::is_one_host;
+use crate::state::{Rule, State};
 use crate::table::{pair_key, path_key};
 
 /// Maximum number of failure reasons that an alert names.
@@ -249,7 +250,10 @@ fn observe(
     votes.sort_by_key(|(_, voter)| Reverse(voter.last_bad_at_us));
     let probers: BTreeSet<&str> = votes.iter().map(|(_, voter)| voter.prober.as_str()).collect();
     let zone = |name: &&str| state.probers.get(name)?.labels.get("zone").cloned();
-    let zones: BTreeSet<String> = probers.iter().filter_map(zone).collect();
+    let mut zones: BTreeSet<String> = probers.iter().filter_map(zone).collect();
+    if state.follows(Rule::OneHostHasNoZones) && is_one_host(state) {
+        zones.clear();
+    }
     let example = example(&votes);
     Observed {
         reasons: common_reasons(&votes),

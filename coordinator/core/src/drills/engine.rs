@@ -15,9 +15,8 @@ use super::stages::Turn;
 use super::{commands, ending};
 use crate::checks::{self, assign, verdict};
 use crate::fleet::placement::is_one_host;
-use crate::state::Rule;
-use crate::state::State;
 use crate::state::facts::Fact;
+use crate::state::{Rule, State};
 use crate::table::{Key, Record, path_key};
 
 /// Maximum number of probes that are drilled at once. The others wait.

@@ -103,7 +103,8 @@ fn gap(
         DrillGap::Unseen => unseen(drill, finding.mode(), spec),
         DrillGap::OnlySlow => ("slow runs do not page", unseen(drill, finding.mode(), spec).1),
         DrillGap::NoAlert if finding.mode() == DrillMode::PartialErrors => {
-            ("no rule pages at this error rate", fix("apply this SLO", slo(drill)))
+            // Its default rules page after about 4 minutes in which one run in five fails.
+            ("no rule pages at this error rate", set("spec", "slo: 99.9%"))
         }
         DrillGap::NoAlert => {
             let line = "alerts: [{name: outage, downFor: 1m}]";
@@ -140,19 +141,6 @@ fn gap(
         return (why.to_owned(), fix);
     }
     (format!("{alert} fires, but only as a {severity}"), fix)
-}
-
-/// An SLO whose default rules page after about 4 minutes in which one run in five fails.
-fn slo(DrillRecord { namespace, probe, .. }: &DrillRecord) -> String {
-    let source =
-        |more| format!("{{metricSource: {{type: probity, spec: {{probe: {probe:?}{more}}}}}}}");
-    let (good, total) = (source(", outcome: good"), source(""));
-    format!(
-        "{{apiVersion: openslo/v1, kind: SLO, metadata: {{name: {probe:.56}-errors, namespace: \
-         {namespace:?}}}, spec: {{service: {probe:?}, indicator: {{spec: {{ratioMetric: {{good: \
-         {good}, total: {total}}}}}}}, timeWindow: [{{duration: 30d, isRolling: true}}], \
-         objectives: [{{target: 0.999}}]}}}}"
-    )
 }
 
 /// Explains why a probe counts a failure as a good run.

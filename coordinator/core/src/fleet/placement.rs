@@ -19,14 +19,8 @@ use crate::maintenance;
 use crate::ranking::{
     CachedScores, Candidate, choose, choose_ranked, needed_capabilities, prober_count, selects,
 };
+pub use crate::state::hosts::is_one_host;
 use crate::state::{State, presence};
-
-/// Whether all probers run on one machine, as those of `probity up` do. Their zones then cannot
-/// fail separately.
-pub fn is_one_host(state: &State) -> bool {
-    let mut hosts = state.probers.iter().map(|p| p.labels.get(probity_proto::names::HOST_LABEL));
-    hosts.next().flatten().is_some_and(|first| hosts.all(|host| host == Some(first)))
-}
 
 /// Explains to an operator why no known prober can ever run a check with this placement. Returns
 /// `None` if a suitable prober exists, even one that is absent now.

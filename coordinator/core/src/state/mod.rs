@@ -6,6 +6,7 @@ pub(crate) mod desired_changes;
 pub(crate) mod desired_log;
 pub mod events;
 pub(crate) mod facts;
+pub(crate) mod hosts;
 pub(crate) mod index;
 pub(crate) mod log_gap;
 pub(crate) mod presence;

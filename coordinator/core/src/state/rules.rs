@@ -102,7 +102,7 @@ rules! {
     SliceCountsOnce = 3;
     /// A check with `$(secrets.NAME)` needs a prober that replaces it.
     SecretsPlace = 3;
-    /// A drill cuts off no zone if all probers share one host.
+    /// Drills and alerts name no zone if all probers share one host.
     OneHostHasNoZones = 3;
     /// News can be published without an incident.
     NewsWithoutIncident = 3;

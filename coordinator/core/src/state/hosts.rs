@@ -1,0 +1,12 @@
+//! Tells whether the zones of the probers are separate places.
+
+use probity_proto::names::HOST_LABEL;
+
+use super::State;
+
+/// Whether all probers run on one machine, as those of `probity up` do. Their zones then cannot
+/// fail separately.
+pub fn is_one_host(state: &State) -> bool {
+    let mut hosts = state.probers.iter().map(|p| p.labels.get(HOST_LABEL));
+    hosts.next().flatten().is_some_and(|first| hosts.all(|host| host == Some(first)))
+}
