@@ -16,11 +16,12 @@ use tokio::time::Instant;
 use crate::kinds::{self, http};
 use crate::run::{Attempt, Failure, ProbeContext, Procedure, RunInfo, RunResult};
 
-const RUNS: usize = 6;
+/// Enough to see, nine times in ten, a variant of the page that one visitor in five gets.
+const RUNS: usize = 12;
 /// A target whose first runs all fail is down.
 const FAILURES_MAX: usize = 2;
 /// The runs span two seconds, so that a clock on the page changes.
-const PAUSE: Duration = Duration::from_millis(400);
+const PAUSE: Duration = Duration::from_millis(200);
 /// No run begins after this time.
 const TIME_MAX: Duration = Duration::from_secs(9);
 

@@ -164,7 +164,7 @@ mod tests {
         );
         assert!(dns.tls.is_some_and(|t| t.skip_verify));
         let Ok(Kind::Dns(dns)) =
-            parse_target("dns", "1.1.1.1/example.com?expect={rcodes: [NXDOMAIN]}")
+            parse_target("dns", "1.1.1.1/example.com?expect={rcodes:%20[NXDOMAIN]}")
         else {
             panic!("dns")
         };

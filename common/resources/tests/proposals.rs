@@ -29,6 +29,9 @@ fn only_names_in_a_title_are_expected() {
         ("Rain ahead &ndash; The Post", "", r#"contain "Rain ahead" or "The Post""#),
         ("Rain - The Post", "Sun - The Post", r#"contain "The Post""#),
         ("\n (3) Inbox\n", "", r#"contain "Inbox""#),
+        ("Channel 4 - Storm", "", r#"contain "Channel 4" or "Storm""#),
+        ("The Old Town Daily Post | Storm", "", r#"contain "The Old Town Daily Post" or "Storm""#),
+        ("Storm | X", "", "not be empty"),
         ("Rain", "Sun", "not be empty"),
         ("Menu for Tuesday", "", "not be empty"),
         ("12 new offers", "", "not be empty"),
@@ -63,6 +66,7 @@ fn limits_follow_what_was_seen() {
     let lifetime = |days: i64| Sample { certificate_lifetime_s: Some(days * 86_400), ..good("") };
     for (sample, line) in [
         (lifetime(90), "certificateExpiresWithin: 14d"),
+        (good("<title>Acme</title>"), "notMatches: \"(?i)<title>"),
         (lifetime(6), "certificateExpiresWithin: 1d12h"),
         (Sample { duration_us: 9_000_000, ..good("") }, "slowerThan: 25s"),
         (Sample { body_bytes: 900_000, ..good("x") }, "maxBodyBytes: 9MiB"),

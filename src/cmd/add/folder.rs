@@ -53,7 +53,9 @@ impl Folder {
         let paths = other.iter().map(PathBuf::as_path).chain([dir]);
         for path in paths.filter(|path| path.is_dir() || path.is_file()) {
             let files = files::read_with_places(path, &mut BTreeSet::new())?;
-            apply::check_shape(&files)?;
+            apply::check_shape(&files).map_err(|fail| {
+                Fail::no(format!("{} in {}; nothing was written", fail.message, path.display()))
+            })?;
             for parsed in
                 probity_resources::parse(&apply::parser_files(&files), "default").resources
             {

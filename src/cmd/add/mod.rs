@@ -5,8 +5,10 @@ mod chat;
 mod folder;
 mod list;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use futures_util::StreamExt;
 use probity_prober::ProbeContext;
@@ -14,16 +16,22 @@ use probity_prober::kinds::ContextConfig;
 use probity_prober::policy::AddressPolicy;
 use probity_resources::proposal::{Options, Sample, Subject, propose};
 use serde::Serialize;
+use serde_json::Value;
 
+use crate::api::Api;
 use crate::args::{AddArgs, Global, NewFiles};
+use crate::kind::Kind;
+use crate::local_up::LocalUp;
 use crate::output::{invoked, print_err, print_result};
-use crate::settings::Contexts;
+use crate::settings::{Contexts, Settings};
 use crate::{Fail, Outcome};
 use chat::Chat;
 use folder::{Folder, Known};
 
 /// The targets of a list often share one server, which must not get a burst.
 const LOOKS_MAX: usize = 8;
+/// `add` works without a server, so it does not wait long for one.
+const SERVER_TIMEOUT: Duration = Duration::from_secs(3);
 const PROGRESS_EVERY: usize = 50;
 /// More files than this are counted, and not named.
 const NAMED_MAX: usize = 5;
@@ -35,6 +43,8 @@ pub(super) struct Surroundings<'a> {
     pub(super) other_files: &'a [PathBuf],
     pub(super) address_policy: AddressPolicy,
     pub(super) is_one_host: bool,
+    /// The probes of a running server, by name, each with its `target`.
+    pub(super) running: BTreeMap<String, Value>,
 }
 
 /// What the files have for the given targets and URLs.
@@ -69,11 +79,17 @@ pub(super) async fn run(args: AddArgs, global: &Global) -> Outcome {
     if global.namespace.as_ref().is_some_and(|name| name != "default") {
         print_err!("warning: the files name no namespace: pass it to `probity apply`");
     }
+    let mut running = BTreeMap::new();
+    if !is_one_host || Path::new("probity-data/coordinator").exists() || LocalUp::find().is_some() {
+        let answer = tokio::time::timeout(SERVER_TIMEOUT, running_probes(global)).await;
+        running = answer.ok().and_then(Result::ok).unwrap_or_default();
+    }
     let surroundings = Surroundings {
         secrets_dir: &args.secrets_dir,
         other_files: &[],
         address_policy: AddressPolicy::Anywhere,
         is_one_host,
+        running,
     };
     let added = write_files(&args.new, &surroundings).await?;
     print_result(global.output.format(), &serde_json::json!(added), || {
@@ -91,6 +107,16 @@ pub(super) async fn run(args: AddArgs, global: &Global) -> Outcome {
         lines
     });
     Ok(ExitCode::SUCCESS)
+}
+
+/// A file would replace a probe of its name that somebody has created in another way.
+async fn running_probes(global: &Global) -> Result<BTreeMap<String, Value>, Fail> {
+    let mut api = Api::new(&Settings::resolve(global)?)?;
+    let list = api.read(&format!("{}&checks=false", api.list_path(Kind::PROBE))).await?;
+    let entry = |probe: &Value| {
+        Some((probe["metadata"]["name"].as_str()?.to_owned(), probe["spec"]["target"].clone()))
+    };
+    Ok(list["items"].as_array().into_iter().flatten().filter_map(entry).collect())
 }
 
 /// Writes the files that are missing. After any mistake, it writes none.
@@ -123,7 +149,8 @@ pub(super) async fn write_files(new: &NewFiles, around: &Surroundings<'_>) -> Re
         });
     }
     for (subject, samples) in missing.iter().zip(look_at(&missing, around.address_policy).await) {
-        let name = subject.name(|name| folder.is_taken(name));
+        let is_of_other = |name: &str| around.running.get(name).is_some_and(|t| t != subject.url());
+        let name = subject.name(|name| folder.is_taken(name) || is_of_other(name));
         let options = Options { name, slo: new.slo.clone(), one_prober: around.is_one_host };
         let proposal = propose(subject, &samples, &options);
         let Known { name, file } = folder.plan(&options.name, proposal.yaml);

@@ -18,6 +18,7 @@ pub(super) async fn add(args: &mut UpArgs, config: &UpConfig) -> Result<Added, F
         secrets_dir: config.coordinator.secrets_dir.as_deref().unwrap_or(&config.data_dir),
         other_files: &args.file,
         address_policy: config.coordinator.address_policy,
+        running: Default::default(),
         is_one_host: config.coordinator.other_members.is_empty(),
     };
     let added = add::write_files(&args.new, &surroundings).await?;

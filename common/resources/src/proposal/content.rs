@@ -13,7 +13,7 @@ use serde_json::Value;
 /// A longer part of a title is a headline or a slogan.
 const NAME_WORDS_MAX: usize = 4;
 const NAME_BYTES_MAX: usize = 48;
-const NAMES_MAX: usize = 4;
+const NAMES_MAX: usize = 6;
 /// A larger JSON document is not a report of health.
 const HEALTH_BYTES_MAX: usize = 64 << 10;
 const HEALTH_KEYS: [&str; 5] = ["status", "health", "healthy", "ok", "state"];
@@ -35,8 +35,12 @@ static DATED: LazyLock<Regex> = LazyLock::new(|| {
 });
 /// An alert must not fire when such a page is repaired.
 static BROKEN: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(r"(?i)\b(error|maintenance|unavailable|not found|coming soon|just a moment)\b")
+    pattern(r"(?i)\b(error|maintenance|unavailable|not found|coming soon|just a moment)")
 });
+
+/// Finds an error page that has the name of the site too. A single word could be in a headline.
+pub(super) const ERROR_TITLE: &str =
+    "(?i)<title>[^<]*((down for|under) maintenance|service unavailable|(server|database) error)";
 
 fn pattern(text: &str) -> Regex {
     Regex::new(text).expect("a valid pattern")
@@ -81,8 +85,7 @@ impl Content {
         if BROKEN.is_match(&title[1]) {
             return Content::ErrorPage;
         }
-        let names = SEPARATOR.split(&title[1]).map(str::trim).filter(|part| is_name(part));
-        Content::Names(names.take(NAMES_MAX).map(str::to_owned).collect())
+        Content::Names(names(&title[1]))
     }
 
     /// What two answers have in common.
@@ -116,13 +119,27 @@ fn health(text: &str) -> Option<Content> {
     Some(Content::Health(key.to_owned(), document[key].clone()))
 }
 
-fn is_name(part: &str) -> bool {
-    (3..=NAME_BYTES_MAX).contains(&part.len())
+/// The parts of a title, if one of them looks like a name. None is left out, because a short
+/// headline can stand beside a long name.
+fn names(title: &str) -> Vec<String> {
+    let is_common = |part: &str| COMMON_TITLES.iter().any(|word| word.eq_ignore_ascii_case(part));
+    let parts = SEPARATOR.split(title).map(str::trim);
+    let parts = parts.filter(|part| part.contains(char::is_alphabetic) && !is_common(part));
+    let parts: Vec<&str> = parts.take(NAMES_MAX + 1).collect();
+    if parts.len() > NAMES_MAX || !parts.iter().all(is_searchable) || !parts.iter().any(is_name) {
+        return Vec::new();
+    }
+    parts.iter().map(|part| part.chars().take(NAME_BYTES_MAX).collect()).collect()
+}
+
+fn is_searchable(part: &&str) -> bool {
+    part.len() >= 3 && !part.contains(|c| is_active(c) || c == char::REPLACEMENT_CHARACTER)
+}
+
+fn is_name(part: &&str) -> bool {
+    part.len() <= NAME_BYTES_MAX
         && part.split_whitespace().count() <= NAME_WORDS_MAX
-        && part.contains(char::is_alphabetic)
-        && !part.contains(|c| is_active(c) || c == char::REPLACEMENT_CHARACTER)
         && !DATED.is_match(part)
-        && !COMMON_TITLES.iter().any(|common| common.eq_ignore_ascii_case(part))
 }
 
 /// The name that is also a label of the host, as "Example" is of `shop.example.com`.

@@ -141,6 +141,10 @@ impl Draft {
     }
 
     fn add_http(&mut self, subject: &Subject, good: &[&Sample]) {
+        if subject.has_key_in_query() {
+            self.notes
+                .push("The URL seems to hold a key: write $(secrets.NAME) for it.".to_owned());
+        }
         self.add("http:");
         self.add(format!("  followRedirects: {REDIRECTS}"));
         if let Some(Sample { status, .. }) = good.iter().find(|sample| sample.status >= 400) {
@@ -162,6 +166,7 @@ impl Draft {
         if content == Content::ErrorPage {
             self.notes.push("The title looks like that of an error page: check it.".to_owned());
         }
+        let is_page = good.iter().all(|sample| matches!(sample.content, Content::Names(_)));
         let Some((expect, words)) = expectation(content, subject.place().0) else { return };
         let largest = good.iter().map(|sample| sample.body_bytes).max().unwrap_or(0);
         let room = largest.saturating_mul(GROWTH).min(crate::BODY_BYTES_MAX);
@@ -169,7 +174,17 @@ impl Draft {
             self.add(format!("  maxBodyBytes: {}MiB", room.div_ceil(1 << 20)));
         }
         self.add("  expect:  # besides a status of 2xx");
-        self.add(format!("    {expect}"));
+        if expect.is_none() {
+            self.add("    size: {min: 1}");
+        }
+        let mut assertions = Vec::from_iter(expect);
+        if is_page {
+            assertions.push(format!("notMatches: {}", quoted(content::ERROR_TITLE)));
+        }
+        if !assertions.is_empty() {
+            self.add("    body:");
+        }
+        self.lines.extend(assertions.iter().map(|assertion| format!("      - {{{assertion}}}")));
         self.summary.push(words);
     }
 
@@ -225,11 +240,10 @@ fn may_be_headline(subject: &Subject, good: &[&Sample]) -> bool {
     moves && !path.is_empty() && !is_in_url
 }
 
-/// A line of `expect`, and what it means.
-fn expectation(content: Content, host: &str) -> Option<(String, String)> {
-    let body = |assertion: String| format!("body: [{{{assertion}}}]");
+/// An assertion, and what it means. Without an assertion, the body must only not be empty.
+fn expectation(content: Content, host: &str) -> Option<(Option<String>, String)> {
     let contains = |text: &str| {
-        (body(format!("contains: {}", quoted(text))), format!("must contain {}", quoted(text)))
+        (Some(format!("contains: {}", quoted(text))), format!("must contain {}", quoted(text)))
     };
     Some(match content {
         Content::Unknown | Content::ErrorPage => return None,
@@ -242,14 +256,14 @@ fn expectation(content: Content, host: &str) -> Option<(String, String)> {
                 let any =
                     names.iter().map(|name| regex::escape(name)).collect::<Vec<_>>().join("|");
                 let words = names.iter().map(|name| quoted(name)).collect::<Vec<_>>().join(" or ");
-                (body(format!("matches: {}", quoted(&any))), format!("must contain {words}"))
+                (Some(format!("matches: {}", quoted(&any))), format!("must contain {words}"))
             }
         },
-        Content::Names(_) | Content::Bytes => ("size: {min: 1}".into(), "must not be empty".into()),
-        Content::Json => (body("jsonPath: $, exists: true".into()), "must be JSON".into()),
+        Content::Names(_) | Content::Bytes => (None, "must not be empty".into()),
+        Content::Json => (Some("jsonPath: $, exists: true".into()), "must be JSON".into()),
         Content::Health(key, value) => {
             let path = quoted(&format!("$.{key}"));
-            (body(format!("jsonPath: {path}, equals: {value}")), format!("{key} must be {value}"))
+            (Some(format!("jsonPath: {path}, equals: {value}")), format!("{key} must be {value}"))
         }
     })
 }

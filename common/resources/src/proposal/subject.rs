@@ -33,10 +33,11 @@ impl Subject {
             return Err(format!("the target is too long: expected at most {BYTES_MAX} bytes"));
         }
         let typed = typed.trim();
-        if typed.contains("$(") || typed.contains(is_active) {
-            return Err(format!(
-                "invalid target {typed:?}: it has $(...) or an invisible character"
-            ));
+        if typed.contains("$(") {
+            return Err("a new target cannot have $(...): write that into its probe later".into());
+        }
+        if typed.contains(is_active) {
+            return Err(format!("invalid target {typed:?}: it has an invisible character"));
         }
         let (scheme, rest) = target_url::split(typed)?;
         let url = format!("{scheme}://{rest}");
@@ -98,6 +99,12 @@ impl Subject {
         let numbered = (2..100_000).map(|number| format!("{short}-{number}"));
         let mut all = [short.clone(), longer].into_iter().chain(numbered);
         all.find(|name| !is_taken(name)).unwrap_or_default()
+    }
+
+    /// Whether a parameter has a name such as `api_key`.
+    pub(super) fn has_key_in_query(&self) -> bool {
+        let query = self.url.split_once('?').unwrap_or_default().1.to_ascii_lowercase();
+        ["key=", "token=", "secret=", "password="].iter().any(|name| query.contains(name))
     }
 
     /// The host without `www.`, the port, and the path.

@@ -1648,7 +1648,7 @@ spec:
                 nullable: true
                 type: integer
               slo:
-                description: "The share of runs that must be good in 30 days, such as 99.9%. It creates the SLO NAME-availability, which is changed and deleted with the probe. Range: above 1 and below 100."
+                description: "The share of runs that must be good in 30 days, such as 99.9%. It creates the SLO NAME-availability, which is changed and deleted with the probe. Range: above 94 and below 100."
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               source:
