@@ -438,6 +438,9 @@ fn check(command: &Command) -> Result<(), Refused> {
         .actor("the address of the caller", &command.origin)
         .actor("the credential of the caller", &command.credential);
     command.op.iter().for_each(|op| checks.op(op));
+    if let Some(key) = command.browser_edit.as_ref().and_then(|edit| edit.key.as_ref()) {
+        checks.name("the kind", &key.kind).resource(&key.namespace, &key.name);
+    }
     checks.done()
 }
 
