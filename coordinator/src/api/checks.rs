@@ -111,7 +111,7 @@ impl ProbeSum {
             }));
         }
         account::add_check(state, &c.check, t, &mut self.account);
-        for v in state.voters.prefix(&c.check).filter(|v| v.check == c.check) {
+        for v in state.voters.prefix(&probity_core::pair_prefix(&c.check)) {
             if self.newest.as_ref().is_none_or(|n| v.last_at_us >= n.at_us) {
                 let last = details(v).rev().find(|d| d.reason == v.last_reason);
                 let (duration_us, message) = last

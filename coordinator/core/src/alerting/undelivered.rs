@@ -11,7 +11,7 @@ use probity_proto::ResourceKind;
 use probity_proto::v1::*;
 
 use super::routes::{self, Audience};
-use crate::state::{State, events, resource_key};
+use crate::state::{Rule, State, events, resource_key};
 use crate::table::{Key, Record};
 
 /// Whether a notification is undelivered. It becomes undelivered when an attempt to send it fails,
@@ -81,18 +81,18 @@ pub(super) fn record_given_up(state: &mut State, row: &OutboxRecord) {
 /// reply can get lost.
 pub(super) fn replace_earlier(state: &mut State, key: &str) {
     let Some(new) = state.outbox.get(key) else { return };
-    let Some((alert, _)) = new.episode.rsplit_once('#') else { return };
-    if routes::audience(state, &new.namespace, &new.receiver) != Some(Audience::Readers) {
+    if routes::audience(state, &new.namespace, &new.receiver) != Some(Audience::Readers)
+        || new.episode.contains('%') && !state.follows(Rule::EscapedAlertsReplace)
+    {
         return;
     }
     let is_replaced = |row: &&OutboxRecord| {
-        row.receiver == new.receiver
-            && row.episode != new.episode
+        row.episode != new.episode
             && row.resolved
             && row.delivered_revision == 0
             && is_undelivered(row)
     };
-    let earlier = state.outbox.prefix(&format!("{alert}#")).filter(is_replaced);
+    let earlier = super::outbox::of_same_alert(state, new).map(|(row, _)| row).filter(is_replaced);
     let keys: Vec<Key> = earlier.map(Record::key).collect();
     let replaced: Vec<OutboxRecord> =
         keys.iter().filter_map(|key| state.outbox.remove(key)).collect();

@@ -80,6 +80,8 @@ rules! {
     MembersWarn = 3;
     /// An incident ends with its outage, and an acknowledgement covers only what had failed.
     IncidentIsOutage = 3;
+    /// A new notification replaces undelivered ones also if the name of its target is escaped.
+    EscapedAlertsReplace = 3;
     /// A pause excuses only the reports of a job that are due in it.
     PauseExcusesDueReports = 3;
     /// Log time can be ahead of calendar time, and a gap in it deletes nothing for a day.
