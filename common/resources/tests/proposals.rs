@@ -31,6 +31,8 @@ fn only_names_in_a_title_are_expected() {
         ("\n (3) Inbox\n", "", r#"contain "Inbox""#),
         ("Channel 4 - Storm", "", r#"contain "Channel 4" or "Storm""#),
         ("The Old Town Daily Post | Storm", "", r#"contain "The Old Town Daily Post" or "Storm""#),
+        ("Storm hits coast", "", "not be empty"),
+        ("Bank of England", "", r#"contain "Bank of England""#),
         ("Storm | X", "", "not be empty"),
         ("Rain", "Sun", "not be empty"),
         ("Menu for Tuesday", "", "not be empty"),
@@ -107,7 +109,7 @@ fn names_are_short_and_differ() {
 
 #[test]
 fn lone_title_of_an_inner_page_that_moves_is_not_expected() {
-    let page = good("<title>Rain ahead</title>");
+    let page = good("<title>Rain Ahead</title>");
     for (target, last, is_expected) in [
         ("a.test/latest", page.clone(), true),
         ("a.test/latest", Sample { is_redirected: true, ..page.clone() }, false),
@@ -116,6 +118,6 @@ fn lone_title_of_an_inner_page_that_moves_is_not_expected() {
     ] {
         let samples = [page.clone(), page.clone(), last];
         let proposal = propose(&Subject::parse(target).unwrap(), &samples, &Options::default());
-        assert_eq!(proposal.yaml.contains("Rain ahead"), is_expected, "{}", proposal.yaml);
+        assert_eq!(proposal.yaml.contains("Rain Ahead"), is_expected, "{}", proposal.yaml);
     }
 }

@@ -140,6 +140,13 @@ fn is_name(part: &&str) -> bool {
     part.len() <= NAME_BYTES_MAX
         && part.split_whitespace().count() <= NAME_WORDS_MAX
         && !DATED.is_match(part)
+        && !is_sentence(part)
+}
+
+/// "Storm hits coast" is a sentence, and "Bank of England" is not.
+fn is_sentence(part: &str) -> bool {
+    let last_word = part.split_whitespace().next_back().unwrap_or_default();
+    part.starts_with(char::is_uppercase) && last_word.starts_with(char::is_lowercase)
 }
 
 /// The name that is also a label of the host, as "Example" is of `shop.example.com`.
