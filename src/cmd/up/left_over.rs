@@ -124,6 +124,7 @@ async fn prune(api: &mut Api, left: &mut Entries) -> Result<(), Fail> {
     for key in reply.changes.iter().filter_map(|change| change.key.as_ref()).take(ROWS_MAX) {
         print_out!("  {}/{} deleted", key.kind.to_ascii_lowercase(), key.name);
     }
+    crate::cmd::apply::print_notes(&reply);
     left.retain(|_, created| created.is_none());
     Ok(())
 }
