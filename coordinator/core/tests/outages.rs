@@ -258,6 +258,72 @@ fn scatter(on_call: &mut OnCall, [jobs, home]: [u64; 2], seconds: u64) -> usize 
     pages
 }
 
+/// Gives the SLO of `resources` the target 99.9 %, and the workbook's fastest rule over 15 min.
+fn with_workbook(mut resources: Vec<Resource>) -> OnCall {
+    let mut policy = probity_core::slo::policy::workbook();
+    policy.rules.truncate(1);
+    policy.rules[0].long_us = 900 * S as u64;
+    resources[1].spec = Some(Spec::BurnRatePolicy(policy));
+    if let Some(Spec::Slo(slo)) = &mut resources[2].spec {
+        slo.target_ppm = 999_000;
+    }
+    OnCall::new(to(&["pager"]), resources)
+}
+
+fn newest_summary(on_call: &OnCall) -> String {
+    let state = &on_call.world.state;
+    words::of(state, state.episodes.iter().max_by_key(|episode| episode.number).unwrap()).summary
+}
+
+#[test]
+fn full_outage_pages_although_its_scattered_errors_were_acknowledged() {
+    let mut on_call = with_workbook([vec![probe("web", S)], burning("web", "page")].concat());
+    for second in 0..300 {
+        // The first two bad runs are so close that all are one outage.
+        on_call.break_(if second == 2 || second % 7 == 0 { &["web"] } else { &[] });
+        on_call.run(1);
+    }
+    on_call.acknowledge("default", 1, false);
+    on_call.run(1);
+
+    on_call.break_(&["web"]);
+    on_call.run(40);
+
+    assert_eq!(keys(&on_call), 2);
+}
+
+#[test]
+fn page_for_a_further_target_names_it() {
+    let mut resources = list(false);
+    if let Some(Spec::Probe(spec)) = &mut resources[0].spec {
+        let http = HttpCheck { url: "http://$(target.address)".to_owned(), ..HttpCheck::default() };
+        spec.kind = Some(CheckKind { kind: Some(check_kind::Kind::Http(http)) });
+        spec.targets.iter_mut().for_each(|target| target.address.clone_from(&target.key));
+    }
+    let mut on_call = with_workbook(resources);
+    scatter(&mut on_call, [1_000, 0], 100);
+    on_call.acknowledge("default", 1, false);
+
+    assert_eq!(scatter(&mut on_call, [1_000, 250], 200), 1);
+
+    let summary = newest_summary(&on_call);
+    assert!(summary.contains("; worse since") && summary.ends_with("http://home"), "{summary}");
+}
+
+#[test]
+fn regular_short_failures_are_no_recovery() {
+    let mut on_call = with_workbook(list(false));
+    on_call.break_(&[JOBS, HOME]);
+    on_call.run(30);
+    for second in 1..60 {
+        on_call.break_(if second % 8 == 0 { &[JOBS] } else { &[] });
+        on_call.run(1);
+        assert!(second < 30 || newest_summary(&on_call).contains("is failing"), "{second}");
+    }
+    on_call.run(20);
+    assert!(newest_summary(&on_call).contains("has recovered"));
+}
+
 #[test]
 fn scattered_failures_page_again_only_if_they_are_new_and_would_page_alone() {
     for (acknowledged, later, pages) in [
@@ -268,15 +334,7 @@ fn scattered_failures_page_again_only_if_they_are_new_and_would_page_alone() {
         ([1_000, 0], [1_000, 10], 0),
         ([100, 100], [100, 100], 0),
     ] {
-        let mut resources = list(false);
-        let mut policy = probity_core::slo::policy::workbook();
-        policy.rules.truncate(1);
-        policy.rules[0].long_us = 900 * S as u64;
-        resources[1].spec = Some(Spec::BurnRatePolicy(policy));
-        if let Some(Spec::Slo(slo)) = &mut resources[2].spec {
-            slo.target_ppm = 999_000;
-        }
-        let mut on_call = OnCall::new(to(&["pager"]), resources);
+        let mut on_call = with_workbook(list(false));
         assert_eq!(scatter(&mut on_call, acknowledged, 300), 1, "{acknowledged:?}");
         on_call.acknowledge("default", 1, false);
 

@@ -165,6 +165,13 @@ impl Timing {
         lived.filter(|seconds| *seconds > 0.0).unwrap_or(period.end - period.start)
     }
 
+    /// For how long any of these probes had an outage in the hour that begins at `from_s`.
+    pub fn any_down_seconds(probes: &[&Timing], from_s: f64) -> f64 {
+        let outages: Vec<_> = probes.iter().flat_map(|probe| probe.outages.clone()).collect();
+        let overlap = |o: Range<f64>| (o.end.min(from_s + HOUR_S) - o.start.max(from_s)).max(0.0);
+        Timing::merged(&outages).into_iter().map(overlap).sum()
+    }
+
     /// The outages in seconds since 1970, without overlaps.
     fn merged(outages: &[Range<Timestamp>]) -> Vec<Range<f64>> {
         let seconds = |at: Timestamp| at.as_microsecond() as f64 / 1e6;

@@ -1,8 +1,9 @@
 //! Computes how long a service was down on each of the last 90 days, from the history of its
 //! probes.
 //!
-//! In each hour, the service gets the downtime of its worst probe. Failures during a game day count
-//! as bad runs. Failures that are excused by a maintenance do not.
+//! A service is down while any of its probes is. Estimates have no exact times, so of those only
+//! the worst counts in each hour. Failures during a game day count as bad runs. Failures that are
+//! excused by a maintenance do not.
 
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan};
@@ -82,11 +83,11 @@ fn sum_days(
     let downtimes: Vec<_> = probes.iter().zip(timings).map(|(p, t)| downtimes(p, t)).collect();
     let mut sums: Vec<Option<Downtime>> = vec![None; days.len()];
     for hour in 0..first.total.good.len() {
-        let of_probes = downtimes.iter().filter_map(|hours| *hours.get(hour)?);
-        let worst = of_probes.max_by(|a, b| a.seconds.total_cmp(&b.seconds));
-        let day = day_of(&days, first.from.as_second() + hour as i64 * HOUR_S);
-        if let (Some(worst), Some(day)) = (worst, day) {
-            sums[day] = Some(sums[day].unwrap_or_default().plus(worst));
+        let from_s = first.from.as_second() + hour as i64 * HOUR_S;
+        let of_probes = downtimes.iter().map(|hours| *hours.get(hour)?).zip(timings);
+        let known: Vec<_> = of_probes.filter_map(|(down, timing)| Some((down?, timing))).collect();
+        if let (Some(down), Some(day)) = (of_service(&known, from_s), day_of(&days, from_s)) {
+            sums[day] = Some(sums[day].unwrap_or_default().plus(down));
         }
     }
     for (day, sum) in days.iter_mut().zip(&sums) {
@@ -98,6 +99,16 @@ fn sum_days(
     let watched = downtimes.iter().map(|of| of.iter().flatten().map(|h| h.watched_seconds).sum());
     let watched_seconds = watched.fold(0.0, f64::max);
     (days, total.map(|total| Downtime { watched_seconds, ..total }.uptime()))
+}
+
+/// The downtime of a service in the hour that begins at `from_s`, from that of its probes.
+fn of_service(probes: &[(Downtime, &Timing)], from_s: i64) -> Option<Downtime> {
+    let worst =
+        probes.iter().map(|(down, _)| *down).max_by(|a, b| a.seconds.total_cmp(&b.seconds))?;
+    let exact = probes.iter().filter(|(down, _)| down.seconds > 0.0 && !down.is_estimate);
+    let exact: Vec<&Timing> = exact.map(|(_, timing)| *timing).collect();
+    let seconds = Timing::any_down_seconds(&exact, from_s as f64).max(worst.seconds);
+    Some(Downtime { seconds, ..worst })
 }
 
 /// The downtime of a probe in each hour, without the single bad runs of probers.
@@ -130,6 +141,18 @@ mod tests {
         let (_, uptime) = sum_days(&probes, &timings, from + 96.hours(), &TimeZone::UTC);
 
         assert_eq!(uptime.map(|share| (share * 1e3).round()), Some(750.0));
+    }
+
+    #[test]
+    fn service_is_down_while_any_of_its_probes_is() {
+        let at = |second| Timestamp::from_second(second).expect("a time");
+        let [first, second] = [at(0)..at(100), at(60)..at(160)]
+            .map(|outage| Timing { outages: vec![outage], ..Timing::default() });
+        let down = Downtime { seconds: 100.0, ..Downtime::default() };
+
+        let both = of_service(&[(down, &first), (down, &second)], 0);
+
+        assert_eq!(both.map(Downtime::whole_seconds), Some(160));
     }
 
     #[test]

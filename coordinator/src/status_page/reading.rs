@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use jiff::tz::TimeZone;
 use probity_core::alerting::course::Course;
+use probity_core::alerting::dependents;
 use probity_core::alerting::incidents::{self, Incident};
 use probity_core::alerting::outage::Status;
 use probity_core::verdict::{self, Finding};
@@ -179,7 +180,9 @@ fn probe_state(state: &State, probe: (&str, &str), broken: &mut BTreeSet<String>
     let pages = episodes.any(|e| pages_now(e) && news::probe_of(state, e) == Some(name));
     match (up, down) {
         (1.., 0) if !is_cut_off && !pages => ServiceState::Working,
-        _ if is_planned => ServiceState::Maintenance,
+        _ if is_planned || dependents::is_covered(state, namespace, name) => {
+            ServiceState::Maintenance
+        }
         (0, 0) if !is_cut_off => ServiceState::Unknown,
         (0, 1..) => ServiceState::Down,
         _ => ServiceState::Partly,

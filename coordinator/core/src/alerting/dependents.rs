@@ -55,9 +55,20 @@ fn explains(check: &CheckRecord, runs: &BadRuns, now: i64) -> bool {
     const WAIT_MAX_US: i64 = 5 * MINUTE_US;
     let rounds = u64::from(check.rule.map_or(1, |rule| rule.down_after)) + 1;
     let verdict_us = rounds * check.interval_us + check.spec.as_ref().map_or(0, |s| s.timeout_us);
-    let is_too_new = now - runs.first_us < WAIT_MAX_US.min(verdict_us as i64);
-    // After the repair, only a further bad run shows that the dependent has a fault of its own.
-    check.verdict() == Verdict::Down || is_too_new || runs.last_us <= check.verdict_since_us
+    let wait_us = WAIT_MAX_US.min(verdict_us as i64);
+    // After the repair, the dependent gets the same time to reconnect.
+    check.verdict() == Verdict::Down
+        || now - runs.first_us < wait_us
+        || runs.last_us <= check.verdict_since_us + wait_us
+}
+
+/// Whether something that `probe` depends on is down in a maintenance that covers its dependents.
+pub fn is_covered(state: &State, namespace: &str, probe: &str) -> bool {
+    maintenance::running(state, namespace)
+        .filter(|(_, spec)| spec.suppress_dependents)
+        .flat_map(|(_, spec)| selected_by(state, spec, namespace, (namespace, probe)))
+        .flat_map(|needed| checks::records_of_probe(state, namespace, &needed.name))
+        .any(|check| check.verdict() == Verdict::Down)
 }
 
 /// Any run can end such a hold, so each command examines the namespaces that can have one.

@@ -14,7 +14,7 @@ use probity_proto::v1::*;
 use prost::Message;
 
 use super::probe_alerts::evidence::{certificate_expires_us, count_slow, runs_of};
-use super::{HasSource, context, outage};
+use super::{HasSource, context, course, outage};
 use crate::checks::{assign, verdict};
 use crate::slo::{self, bad_runs, buckets, burn, policy};
 use crate::state::hosts::is_one_host;
@@ -137,7 +137,25 @@ pub(super) fn present(state: &State, episode: &EpisodeRecord) -> Option<AlertEvi
         blind.examples = still_blind.cloned().collect();
     }
     measure(state, &episode.namespace, episode, episode.outage.as_ref(), &mut evidence);
+    if let Some(Problem::Burn(burn)) = &evidence.problem
+        && course::has_spread(episode)
+    {
+        evidence.observed = observe_spread(state, episode, burn).or(evidence.observed);
+    }
     Some(evidence)
+}
+
+/// Observes the worst of the targets to which an outage has spread. People know of the others.
+fn observe_spread(state: &State, episode: &EpisodeRecord, burn: &Burn) -> Option<Observed> {
+    let checks = outage::checks_of(state, &episode.namespace, episode.source()).into_iter();
+    let failing = checks.filter_map(|c| Some((c, c.failures.get(&burn.max_duration_us)?)));
+    let new = failing.filter(|(_, runs)| runs.first_us >= episode.onset_us);
+    let (worst, _) = new.max_by_key(|(_, runs)| runs.bad)?;
+    let since_us = state.now() - burn.period_us as i64;
+    let observed = observe(state, &[worst], |a, voter| {
+        voter.last_bad_at_us >= since_us || was_slow(a, voter, burn.max_duration_us)
+    });
+    Some(observed).filter(|observed| observed.probers_bad > 0)
 }
 
 /// Puts the present numbers and observations into `evidence`.
@@ -205,7 +223,10 @@ fn measure_burn(
     b: &mut Burn,
 ) {
     let age_us = |outage: &BadRuns| (state.now() - outage.first_us).max(0) as u64;
-    if let Some(young) = outage.filter(|o| age_us(o) < b.short_us && b.unit() == CountUnit::Runs) {
+    // A single bad run has no share.
+    let has_share = |outage: &&BadRuns| outage.bad > 1 || !state.follows(Rule::IncidentIsOutage);
+    let young = outage.filter(has_share).filter(|outage| age_us(outage) < b.short_us);
+    if let Some(young) = young.filter(|_| b.unit() == CountUnit::Runs) {
         b.runs = young.bad + young.good_between + young.good_after;
         (b.bad, b.period_us) = (young.bad, age_us(young));
         return;

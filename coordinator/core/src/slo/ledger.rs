@@ -60,14 +60,11 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     });
 }
 
-/// Follows the failures of one target of a list, which the sums of a ledger do not tell apart.
+/// Follows the failures of one target, which the sums of a ledger do not tell apart.
 fn follow_target(state: &mut State, span: &SlotSpan<'_>) {
     let Some(check) = state.checks.get(&span.assignment.check) else { return };
     let is_fine = span.reason.class() != Class::Bad && span.slower_than == 0;
-    if check.target_key.is_empty()
-        || is_fine && check.failures.is_empty()
-        || !state.follows(Rule::IncidentIsOutage)
-    {
+    if is_fine && check.failures.is_empty() || !state.follows(Rule::IncidentIsOutage) {
         return;
     }
     let slos = of_probe(state, &check.namespace, &check.probe).map(|(_, slo)| slo.max_duration_us);

@@ -1,4 +1,4 @@
-//! Follows the present failure of each target in a list, which the sums of a ledger do not tell
+//! Follows the present failure of each target of a probe, which the sums of a ledger do not tell
 //! apart. Its start decides whether a page or an acknowledgement was about it.
 //!
 //! Scattered bad runs are one failure until they stop. If their share rises steeply, a new failure

@@ -6,6 +6,7 @@
 
 use probity_core::alerting::incidents;
 use probity_core::alerting::routes::BY_INCIDENT;
+use probity_core::alerting::words::STILL_FAILING;
 use probity_proto::text::{printable, shorten};
 use probity_proto::v1::{Ending, EpisodeRecord, OutboxRecord};
 
@@ -101,7 +102,8 @@ impl Notification {
         if self.more.is_empty() || is_one_incident {
             let more = and_more(count - 1);
             texts.title += &more;
-            texts.heading += &more;
+            let end = texts.heading.rfind(STILL_FAILING).unwrap_or(texts.heading.len());
+            texts.heading.insert_str(end, &more);
             let mut names = self.first.other_names();
             names.extend(self.more.iter().map(|part| part.name.as_str()));
             names.dedup();

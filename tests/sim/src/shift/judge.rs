@@ -113,7 +113,9 @@ fn noise(script: &Script, log: &Log, page: &Page) -> Option<&'static str> {
     };
     let is_flap = |new: &&Failure| {
         own().any(|old| {
+            // In a list, another kind of failure is the business of another alert.
             old.thing == new.thing
+                && (old.one_in == new.one_in || new.thing.1.is_empty())
                 && (old.until_s..old.until_s + FLAPS_WITHIN_S).contains(&new.from_s)
         }) && !has_acted(series_start_s(script, new), new.until_s)
             && widened(script, new).is_none()

@@ -12,7 +12,7 @@ use super::outages;
 use crate::alerting::course::{self, Course};
 use crate::alerting::incidents::closing;
 use crate::alerting::outage::{self, Status};
-use crate::alerting::{episodes, evidence, news};
+use crate::alerting::{HasSource, episodes, evidence, news};
 use crate::slo::buckets::{self, scaled};
 use crate::slo::burn::{self, Burn};
 use crate::slo::{bad_runs, counts_runs, policy, recency, target_failures};
@@ -91,6 +91,7 @@ fn untold(
     let newest = episode.outage?;
     let ledger = state.ledgers.get(&path_key([&episode.namespace, &episode.slo]))?;
     let acknowledged_us = course::acknowledged_until_us(episode);
+    let targets = || outage::checks_of(state, &episode.namespace, episode.source());
     let (told_us, periods) = match acknowledged_us {
         _ if episode.is_over() => {
             (newest.last_us, vec![outage_after(state, ledger, judged, newest.last_us)?])
@@ -100,6 +101,8 @@ fn untold(
             let (seen, later): (Vec<_>, Vec<_>) = all.partition(|runs| runs.first_us <= until_us);
             (seen.last().map_or(until_us, |runs| runs.last_us), later)
         }
+        // A full outage of the only target cannot grow.
+        _ if newest.good_between == 0 && targets().len() == 1 => return None,
         Some(_) | None => {
             // The probers reach the targets of one outage over a whole interval.
             let round_us = newest.first_us.max(episode.onset()) + 2 * newest.interval_us as i64;

@@ -18,7 +18,7 @@ use probity_proto::times::duration;
 use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
-use super::course::Course;
+use super::course::{self, Course};
 use super::outage::{self, Outage, Status};
 use super::{HasSource, evidence};
 use crate::slo::bad_runs;
@@ -106,6 +106,9 @@ pub fn of(state: &State, episode: &EpisodeRecord) -> Words {
     words
 }
 
+/// The start of what [`add_still_failing`] adds to a heading.
+pub const STILL_FAILING: &str = "; STILL FAILING: ";
+
 /// Adds to the words about a resolved episode what still fails in its incident. Without that, the
 /// newest message of a chat would say that all is well.
 pub fn add_still_failing(state: &State, episode: &EpisodeRecord, words: &mut Words) {
@@ -114,15 +117,21 @@ pub fn add_still_failing(state: &State, episode: &EpisodeRecord, words: &mut Wor
         other.incident == episode.incident
             && other.incident != 0
             && outage::newest(state, other).is_some_and(|o| o.status == Status::Failing)
-            && other.outage.is_some_and(|runs| !bad_runs::seems_over(&runs))
+            && (other.outage.is_some_and(|runs| !bad_runs::seems_over(&runs))
+                || outage::keeps_returning(state, other))
     });
-    let names: BTreeSet<String> = others.map(problem::subject).collect();
+    let name = |other: &EpisodeRecord| {
+        let found = other.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
+        let how = if matches!(found, Some(Problem::Slow(_))) { " (slow)" } else { "" };
+        format!("{}{how}", problem::subject(other))
+    };
+    let names: BTreeSet<String> = others.map(name).collect();
     if names.is_empty() {
         return;
     }
     let named: Vec<&str> = names.iter().take(NAMED_MAX).map(String::as_str).collect();
     let more = if names.len() > NAMED_MAX { " and more" } else { "" };
-    words.heading += &format!("; STILL FAILING: {}{more}", named.join(", "));
+    words.heading += &format!("{STILL_FAILING}{}{more}", named.join(", "));
 }
 
 /// Returns the title that an episode had when it fired.
@@ -150,7 +159,7 @@ fn from_evidence(
 ) -> Words {
     let is_present = episode.resolved_at_us == 0
         && outage.is_none_or(|o| o.status == Status::Failing)
-        && !seems_over(episode);
+        && !seems_over(state, episode);
     let present = if is_present { evidence::present(state, episode) } else { None };
     let evidence = present.as_ref().unwrap_or(stored);
     let mut parts = problem::describe(episode, evidence, Some(state).filter(|_| is_present));
@@ -190,7 +199,7 @@ fn from_evidence(
     };
     let runbook = own.get(RUNBOOK).filter(|_| !parts.next_step.is_empty());
     Words {
-        summary: parts.summary(&headline),
+        summary: parts.summary(&headline) + &worse(state, present.as_ref(), episode),
         label: parts.label(&headline),
         headline,
         facts,
@@ -199,6 +208,17 @@ fn from_evidence(
         observed: observed.cloned(),
         ..Words::default()
     }
+}
+
+/// Says what is new about a burn alert that has fired because its outage grew.
+fn worse(state: &State, present: Option<&AlertEvidence>, episode: &EpisodeRecord) -> String {
+    let observed = present.and_then(|evidence| evidence.observed.as_ref());
+    let Some(observed) = observed.filter(|o| course::has_spread(episode) && !o.target.is_empty())
+    else {
+        return String::new();
+    };
+    let since = state.calendar().moment(episode.onset(), state.now());
+    format!("; worse since {since} at {}", observed.target)
 }
 
 /// Says when a problem began, and when it last came back.
@@ -251,7 +271,7 @@ fn say_status(words: &mut Words, episode: &EpisodeRecord, outage: &Outage, state
     let fired = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
     let has_runs = !matches!(fired, Some(Problem::Burn(burn)) if burn.probe.is_empty());
     let (headline, detail, consequence) = match outage.status {
-        Status::Failing if seems_over(episode) => {
+        Status::Failing if seems_over(state, episode) => {
             let last = state.calendar().moment(outage.last_bad_us, state.now());
             let detail =
                 format!("the newest runs are good, after a problem of {length} until {last}");
@@ -321,10 +341,11 @@ fn say_resolved(words: &mut Words, episode: &EpisodeRecord, outage: Option<Outag
 }
 
 /// Whether the newest runs of a burn alert are good, but too few to prove a recovery.
-fn seems_over(episode: &EpisodeRecord) -> bool {
+fn seems_over(state: &State, episode: &EpisodeRecord) -> bool {
     let fired = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
     matches!(fired, Some(Problem::Burn(burn)) if burn.unit() == CountUnit::Runs)
         && episode.outage.as_ref().is_some_and(bad_runs::seems_over)
+        && !outage::keeps_returning(state, episode)
 }
 
 /// Rewrites the words about an episode that has ended without a recovery, and returns their title.

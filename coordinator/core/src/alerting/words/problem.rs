@@ -1,7 +1,7 @@
 //! Words for each kind of problem: what is broken, how badly, why, and what to do.
 
 use probity_proto::check::CheckName;
-use probity_proto::times::{duration, moment};
+use probity_proto::times::{duration, exact, moment};
 use probity_proto::units;
 use probity_proto::v1::alert_evidence::{
     Blind, Burn, MemberSilent, Problem, Slow, StateDiffers, TargetsHeld,
@@ -171,7 +171,7 @@ fn down(episode: &EpisodeRecord, subject: &str, observed: &Observed, next_step: 
 
 fn slow(subject: &str, counted: &Slow, next_step: String) -> Parts {
     let rule = counted.rule.unwrap_or_default();
-    let (limit, window) = (duration(rule.limit_us), duration(rule.window_us));
+    let (limit, window) = (exact(rule.limit_us), duration(rule.window_us));
     let allowed = units::decimal(100_000u64.saturating_sub(rule.percentile_milli.into()), 1_000);
     let share = percent(counted.slow, counted.runs);
     Parts {
@@ -199,7 +199,7 @@ fn certificate(subject: &str, expires_at_us: i64, now: i64) -> Parts {
 
 fn burn(episode: &EpisodeRecord, b: &Burn, observed: &Observed, state: Option<&State>) -> Parts {
     let (problem, why) = match observed.reasons.is_empty() && b.max_duration_us > 0 {
-        true => ("slow", format!("took longer than {}", duration(b.max_duration_us))),
+        true => ("slow", format!("took longer than {}", exact(b.max_duration_us))),
         false => ("failing", reasons(observed)),
     };
     let (probe, namespace) = (&b.probe, &episode.namespace);
