@@ -21,8 +21,7 @@ pub(crate) fn configure(command: &Command) {
 /// With huge pages, the first byte that a thread touches costs 2 MB.
 fn avoid_huge_pages() {
     if env::var_os("MIMALLOC_ALLOW_THP").is_none() {
-        // A kernel that refuses only leaves the process larger.
-        let _ = nix::sys::prctl::set_thp_disable(true);
+        probity_os::avoid_huge_pages();
     }
 }
 

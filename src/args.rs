@@ -7,6 +7,7 @@ mod blackbox;
 mod ca;
 mod cluster;
 mod drill;
+#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 mod fault;
 mod gameday;
 pub(crate) mod help;
@@ -22,6 +23,7 @@ mod proxy;
 mod server;
 mod slo;
 mod slo_export;
+#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 mod up;
 
 use std::path::PathBuf;

@@ -45,7 +45,7 @@ pub(crate) enum Step {
 
 /// Finds a process by its id.
 pub(crate) fn find_process(pid: i32) -> Option<Process> {
-    Process::from_stat(&std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
+    Some(Process { pid, started: probity_os::process_start(pid)? })
 }
 
 /// The journal of one process.
@@ -89,10 +89,7 @@ impl Journal {
                 }
             }
         }
-        let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id")
-            .unwrap_or_default()
-            .trim()
-            .to_owned();
+        let boot = probity_os::boot_id();
         Ok((Journal { file, boot }, open.into_values().collect(), ago))
     }
 

@@ -402,14 +402,8 @@ impl ProberConfig {
 
 impl File {
     fn into_config(self) -> ProberConfig {
-        let host = || {
-            std::fs::read_to_string("/proc/sys/kernel/hostname")
-                .unwrap_or_default()
-                .trim()
-                .to_owned()
-        };
         ProberConfig {
-            name: self.name.unwrap_or_else(host),
+            name: self.name.unwrap_or_else(probity_os::host_name),
             coordinators: self.coordinators.into_iter().map(|address| address.0).collect(),
             labels: self.labels,
             data_dir: self.data_dir,

@@ -10,10 +10,9 @@ use std::collections::VecDeque;
 use std::io;
 use std::time::{Duration, Instant};
 
+use probity_os::Alarm;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc;
-
-use crate::precise_timer::Alarm;
 
 /// How many batches of slots can wait for one lane (a thread that executes runs). The scheduler
 /// sends at most one batch each time it wakes up, and it normally sleeps for 10 ms or more. So the

@@ -32,28 +32,7 @@ const PAGE_BYTES_MAX: usize = 1 << 20;
 /// choose that port meanwhile. So each port has a lock, which the kernel releases when this process
 /// ends.
 #[derive(Default)]
-pub(super) struct Ports(BTreeMap<u16, PortLock>);
-
-/// Reserves a port number, so that another `probity up` process does not choose it too. The lock is
-/// an abstract Unix socket (a socket without a file), named after the port. Only one process in a
-/// network namespace can bind that name. Only Linux has abstract sockets, so the lock does nothing
-/// on other systems.
-#[cfg(target_os = "linux")]
-type PortLock = std::os::unix::net::UnixListener;
-#[cfg(not(target_os = "linux"))]
-type PortLock = ();
-
-#[cfg(target_os = "linux")]
-fn lock(port: u16) -> std::io::Result<PortLock> {
-    use std::os::linux::net::SocketAddrExt;
-    let name = std::os::unix::net::SocketAddr::from_abstract_name(format!("probity-port-{port}"))?;
-    PortLock::bind_addr(&name)
-}
-
-#[cfg(not(target_os = "linux"))]
-fn lock(_port: u16) -> std::io::Result<PortLock> {
-    Ok(())
-}
+pub(super) struct Ports(BTreeMap<u16, std::os::fd::OwnedFd>);
 
 impl Ports {
     /// Returns the first port, starting at `wanted`, that is free for TCP and UDP. Prints a message
@@ -65,7 +44,7 @@ impl Ports {
             if self.0.contains_key(&port) {
                 return None;
             }
-            let lock = lock(port).ok()?;
+            let lock = probity_os::reserve_port(port).ok()?;
             let is_free = TcpListener::bind(at(port)).is_ok() && UdpSocket::bind(at(port)).is_ok();
             is_free.then_some((port, lock))
         };

@@ -140,7 +140,7 @@ fn observation(args: &ObserveArgs, commands: Commands) -> Result<Observation, Fa
     if !expects_outage && args.within.or(args.recovers_within).is_some() {
         return Err(Fail::misuse("--within and --recovers-within need --expect down"));
     }
-    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let host = probity_os::host_name();
     Ok(Observation {
         probes: args.probes.clone(),
         run: commands.run,

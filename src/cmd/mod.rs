@@ -23,6 +23,7 @@ mod demo;
 mod describe;
 mod drill;
 mod drill_report;
+#[cfg_attr(not(target_os = "linux"), path = "fault/portable.rs")]
 mod fault;
 mod files;
 mod gameday;

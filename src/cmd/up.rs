@@ -2,8 +2,6 @@
 //! cluster.
 
 mod certificates;
-#[cfg(target_os = "linux")]
-mod changes;
 mod first_tests;
 mod left_over;
 mod new_files;
@@ -210,8 +208,7 @@ fn complete_config(
     };
     let http = choose("web page", http, args.http_port, HTTP_PORT)?;
     let grpc = choose("gRPC API", grpc, args.grpc_port, GRPC_PORT)?;
-    let host = std::fs::read_to_string("/proc/sys/kernel/hostname");
-    let host = host.as_deref().map_or("localhost", str::trim);
+    let host = &probity_os::host_name();
     let mut config = file.complete(name, host, [http, grpc]).map_err(Fail::misuse)?;
     let coordinator = &mut config.coordinator;
     if !http.ip().is_loopback() || !grpc.ip().is_loopback() {

@@ -10,7 +10,7 @@ full_computing=("${pure[@]}" more-seeds parsers repository examples pages logins
 full_waiting=(traces alertmanager alert-sources receivers blackbox toxiproxy odd-servers
     burn-alerts)
 system_alone=(deny put-back-bugs new-seeds fuzz upgrade bad-days game-day-kills differences vm
-    packages crates kubernetes live-burn-alerts)
+    packages crates cross kubernetes live-burn-alerts)
 declare -A steps_of=(
     [basic]="build ${basic_computing[*]} ${basic_waiting[*]}"
     [full]="install full-build ${full_alone[*]} ${full_computing[*]} ${full_waiting[*]}"
@@ -188,4 +188,11 @@ step_packages() {
     with "mmdebstrap jq man containerd micromamba rpm qemu-system-x86_64" tests/packages/run
 }
 step_crates() { tests/packages/crates --features full; }
+step_cross() {
+    if command -v micromamba >/dev/null; then
+        tests/cross
+    else
+        tests/support/skip tests/cross "micromamba is not installed"
+    fi
+}
 step_kubernetes() { with "" tests/kubernetes/run; }

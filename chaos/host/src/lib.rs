@@ -6,32 +6,53 @@
 //! fault ends when this worker ends, or when its lease is not renewed. [`Record`] lists faults, and
 //! undoes them after their processes have died. [`Injector`] injects faults for processes without
 //! the rights of root, as far as the owner of the host allows.
+//!
+//! All this needs Linux. On other systems, the crate only refuses each fault.
 
-mod crash_point;
-mod faults;
-mod injector;
-mod lines;
-mod lookup;
-mod netfilter;
+mod injector_file;
+mod interface;
+#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 mod observation;
+#[cfg(any(test, not(target_os = "linux")))]
+#[cfg_attr(target_os = "linux", allow(dead_code, unreachable_pub))]
+mod portable;
+
+#[cfg(target_os = "linux")]
+mod crash_point;
+#[cfg(target_os = "linux")]
+mod faults;
+#[cfg(target_os = "linux")]
+mod injector;
+#[cfg(target_os = "linux")]
+mod lines;
+#[cfg(target_os = "linux")]
+mod lookup;
+#[cfg(target_os = "linux")]
+mod netfilter;
+#[cfg(target_os = "linux")]
 mod plan;
+#[cfg(target_os = "linux")]
 mod wait;
+#[cfg(target_os = "linux")]
 mod worker;
 
-pub use faults::support::{Support, supported, try_pods};
-pub use injector::Injector;
-pub use injector::client::{RemoteFault, SOCKET, ask_offer, join_problems, verify_undone};
-pub use injector::config::{EXAMPLE, InjectorConfig, docs};
-pub use injector::questions::{Offer, OfferedPod};
-pub use lookup::cgroup_files::memory_limit_bytes;
-pub use lookup::container::in_network_of;
-pub use lookup::host::Host;
-pub use lookup::process_view::ProcessView;
-pub use lookup::{HostFiles, TEST_AUTHORITY};
-pub use netfilter::firewall::Firewall;
+pub use injector_file::{EXAMPLE, InjectorConfig, docs};
+pub use interface::*;
 pub use observation::{Deed, EffectSeen, Observation, Skipped};
-pub use plan::{Plan, Wish};
-pub use worker::records::{RECORDS, Record, State};
-pub use worker::running::{Running, Status};
-pub use worker::supervisor::{Supervised, Supervisor};
-pub use worker::{LEASE, run_worker};
+#[cfg(not(target_os = "linux"))]
+pub use portable::*;
+#[cfg(target_os = "linux")]
+pub use {
+    faults::support::{Support, supported, try_pods},
+    injector::Injector,
+    injector::client::{RemoteFault, ask_offer, verify_undone},
+    lookup::cgroup_files::memory_limit_bytes,
+    lookup::container::in_network_of,
+    lookup::host::Host,
+    lookup::process_view::ProcessView,
+    netfilter::firewall::Firewall,
+    plan::Plan,
+    worker::records::{Record, State},
+    worker::run_worker,
+    worker::supervisor::{Supervised, Supervisor},
+};

@@ -1,7 +1,6 @@
 //! Plans a fault before the host is touched: checks its parameters against this host, and finds all
 //! problems at once.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use probity_proto::units::format_duration;
@@ -10,10 +9,9 @@ use probity_scenario::host::{
     Container, Effect, Fault, Parsed, Peer, Problem, Protocol, Traffic, kind, parse_peer,
 };
 use probity_scenario::{Claim, similar_kinds, undo_class, undo_word};
-use serde::de::Error as _;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
-use crate::lookup::HostFiles;
+use crate::interface::{HostFiles, Wish};
 use crate::lookup::container::in_network_of;
 use crate::lookup::host::Host;
 use crate::lookup::resolve::addresses_of;
@@ -26,44 +24,6 @@ use crate::netfilter::treatment::Treatment;
 pub(crate) const LENGTH_MAX_US: u64 = 3_600_000_000;
 /// Limit for a fault's ports times the host's addresses. Each pair needs rules of its own.
 const OWN_ENDS_MAX: usize = 256;
-
-/// A request for a fault, from a person or a scenario. It has not been checked yet.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct Wish {
-    /// The kind of fault, such as `network.loss`.
-    pub kind: String,
-    /// Its parameters, as text.
-    pub parameters: BTreeMap<String, String>,
-    /// How long the fault lasts.
-    pub length_us: u64,
-    /// The least reliable undo class that the requester accepts. For example, `supervised` also
-    /// allows `automatic` faults, but not `permanent` ones.
-    #[serde(serialize_with = "write_undo", deserialize_with = "read_undo")]
-    pub undo: UndoClass,
-    /// HOST:PORT of the coordinators and OTLP collectors that this host must still reach.
-    pub coordinators: Vec<String>,
-    /// NAME:PORT of those `coordinators` that the requester has replaced by their addresses.
-    #[serde(default)]
-    pub resolved_names: Vec<String>,
-    /// Peers that no fault may disturb. Only the injector sets them.
-    #[serde(skip)]
-    pub protected_peers: Vec<String>,
-    /// The paths of the container runtime's socket and of the CA file for TLS faults. A client does
-    /// not send this field. The injector fills it in from the injector's configuration.
-    #[serde(skip)]
-    pub files: HostFiles,
-    /// The id of the fault in its game day. Empty if a person requests the fault outside a game
-    /// day.
-    pub label: String,
-}
-
-fn write_undo<S: Serializer>(undo: &UndoClass, output: S) -> Result<S::Ok, S::Error> {
-    (*undo as i32).serialize(output)
-}
-
-fn read_undo<'de, D: Deserializer<'de>>(input: D) -> Result<UndoClass, D::Error> {
-    UndoClass::try_from(i32::deserialize(input)?).map_err(D::Error::custom)
-}
 
 /// A fault that can be injected into this host.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -119,7 +119,7 @@ impl Thread {
         if let Err(error) = fault.inject() {
             return self.report(News::Applied(Err(error.to_string())));
         }
-        self.report(News::Applied(Ok(fault.plan.text())));
+        self.report(News::Applied(Ok(fault.text())));
         let mut renewed_at = Instant::now();
         while self.permits.recv().is_ok() {
             let is_seen = fault.observation().is_some_and(|o| o.effect() == EffectSeen::Seen);

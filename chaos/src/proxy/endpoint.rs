@@ -11,7 +11,7 @@ use std::time::Duration;
 use mio::event::Event;
 use mio::unix::SourceFd;
 use mio::{Interest, Registry, Token};
-use nix::sys::socket::MsgFlags;
+use nix::libc::MSG_NOSIGNAL;
 use socket2::Socket;
 
 use super::buffer::with_buffer;
@@ -142,7 +142,7 @@ impl Endpoint {
 
     /// Writes as much as the kernel accepts now. Returns the number of bytes.
     pub(super) fn write(&mut self, data: &[u8]) -> io::Result<usize> {
-        self.write_with(|socket| socket.send_with_flags(data, MsgFlags::MSG_NOSIGNAL.bits()))
+        self.write_with(|socket| socket.send_with_flags(data, MSG_NOSIGNAL))
     }
 
     /// Writes to the socket with the system call in `call`, and returns the number of bytes

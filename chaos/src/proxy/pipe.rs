@@ -4,7 +4,7 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use nix::fcntl::{FcntlArg, OFlag, SpliceFFlags, fcntl, splice};
+use probity_os::{open_pipe, splice};
 
 use super::buffer::CHUNK_BYTES;
 use super::endpoint::Endpoint;
@@ -22,17 +22,11 @@ pub(super) struct Pipe {
     bytes: usize,
 }
 
-fn flags() -> SpliceFFlags {
-    SpliceFFlags::SPLICE_F_MOVE | SpliceFFlags::SPLICE_F_NONBLOCK
-}
-
 impl Pipe {
     /// Creates a pipe. Fails if the kernel allows only a small one, which would not be faster than
     /// copying.
     pub(super) fn new() -> io::Result<Pipe> {
-        let (read, write) = nix::unistd::pipe2(OFlag::O_NONBLOCK | OFlag::O_CLOEXEC)?;
-        let resize = |bytes| fcntl(&write, FcntlArg::F_SETPIPE_SZ(bytes));
-        resize(PIPE_BYTES).or_else(|_| resize(CHUNK_BYTES as i32))?;
+        let (read, write) = open_pipe(PIPE_BYTES, CHUNK_BYTES as i32)?;
         Ok(Pipe { read, write, bytes: 0 })
     }
 
@@ -49,8 +43,7 @@ impl Pipe {
     ) -> io::Result<Option<usize>> {
         debug_assert!(self.is_empty(), "a full pipe would look like an empty socket");
         let size = PIPE_BYTES as usize;
-        let moved =
-            from.read_with(|from| Ok(splice(from, None, &self.write, None, size, flags())?))?;
+        let moved = from.read_with(|from| splice(from, &self.write, size))?;
         self.bytes = moved.unwrap_or(0);
         received.fetch_add(self.bytes as u64, Ordering::Relaxed);
         Ok(moved)
@@ -59,8 +52,7 @@ impl Pipe {
     /// Moves the content into a socket, until the pipe is empty or the socket is full.
     pub(super) fn drain(&mut self, to: &mut Endpoint, sent: &AtomicU64) -> io::Result<()> {
         while !self.is_empty() && to.can_write() {
-            let moved =
-                to.write_with(|to| Ok(splice(&self.read, None, to, None, self.bytes, flags())?))?;
+            let moved = to.write_with(|to| splice(&self.read, to, self.bytes))?;
             self.bytes -= moved;
             sent.fetch_add(moved as u64, Ordering::Relaxed);
         }

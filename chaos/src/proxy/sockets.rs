@@ -9,8 +9,8 @@ use mio::unix::SourceFd;
 use mio::{Interest, Registry, Token};
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use nix::sys::socket::{MsgFlags, SockFlag};
-use socket2::{Domain, Socket, Type};
+use probity_os::open_tcp;
+use socket2::Socket;
 
 /// How many connections the kernel keeps until the proxy accepts them.
 const BACKLOG: i32 = 1_024;
@@ -22,7 +22,7 @@ pub(super) struct Listener(Socket);
 impl Listener {
     /// Listens on an address. Accepted connections inherit the listener's socket options.
     pub(super) fn bind(address: SocketAddr) -> io::Result<Listener> {
-        let socket = open(address)?;
+        let socket = open_tcp(address)?;
         socket.set_reuse_address(true)?;
         socket.bind(&address.into())?;
         socket.listen(BACKLOG)?;
@@ -46,8 +46,8 @@ impl Listener {
         if poll(&mut waiting, PollTimeout::ZERO) == Ok(0) {
             return Ok(None);
         }
-        match self.0.accept4((SockFlag::SOCK_NONBLOCK | SockFlag::SOCK_CLOEXEC).bits()) {
-            Ok((client, _)) => Ok(Some(client)),
+        match probity_os::accept(&self.0) {
+            Ok(client) => Ok(Some(client)),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
             Err(error) => Err(error).inspect_err(warn_if_out_of_files),
         }
@@ -60,24 +60,8 @@ impl Listener {
 /// A successful write proves that the connection is established. If no bytes were written, the
 /// connection attempt may still fail.
 pub(super) fn connect(address: SocketAddr, first: &[u8]) -> io::Result<(Socket, usize)> {
-    let socket = open(address).inspect_err(warn_if_out_of_files)?;
-    if !first.is_empty() {
-        // Delay the last ACK of the handshake, so that it travels with the data. If there were no
-        // data, this would delay a server that speaks first by 200 ms.
-        socket.set_tcp_quickack(false)?;
-    }
-    match socket.connect(&address.into()) {
-        Err(error) if error.raw_os_error() != Some(Errno::EINPROGRESS as i32) => return Err(error),
-        _ => {}
-    }
-    // If the upstream is on this host, the handshake has usually ended by now.
-    let sent = match first {
-        [] => 0,
-        _ => match socket.send_with_flags(first, MsgFlags::MSG_NOSIGNAL.bits()) {
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => 0,
-            sent => sent?,
-        },
-    };
+    let socket = open_tcp(address).inspect_err(warn_if_out_of_files)?;
+    let sent = probity_os::connect_and_send(&socket, address, first)?;
     Ok((socket, sent))
 }
 
@@ -94,15 +78,4 @@ fn warn_if_out_of_files(error: &io::Error) {
             );
         });
     }
-}
-
-fn open(address: SocketAddr) -> io::Result<Socket> {
-    let socket = Socket::new(Domain::for_address(address), Type::STREAM.nonblocking(), None)?;
-    socket.set_tcp_nodelay(true)?;
-    if address.ip().to_canonical().is_loopback() {
-        // Many hosts use BBR congestion control, which paces packets with timers. Loopback needs no
-        // pacing. Switch to Reno before the handshake, in which BBR turns the pacing on.
-        let _ = socket.set_tcp_congestion(b"reno");
-    }
-    Ok(socket)
 }

@@ -51,7 +51,7 @@ pub(crate) struct Environment {
 
 impl Environment {
     pub(crate) fn of_process() -> Environment {
-        let host_name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+        let host_name = probity_os::host_name();
         Environment {
             local_domain: std::env::var("LOCALDOMAIN").ok(),
             options: std::env::var("RES_OPTIONS").unwrap_or_default(),

@@ -6,6 +6,7 @@
 //! coordinators, run probes and open its store.
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use probity_os::OPEN_FILES_MAX;
 
 /// The limit of open files that is assumed if the host does not report one. It is the usual soft
 /// limit on POSIX systems.
@@ -118,13 +119,14 @@ pub fn limit() -> u64 {
 /// before they open any files.
 pub fn raise_limit() {
     if let Ok((soft, hard)) = getrlimit(Resource::RLIMIT_NOFILE)
-        && soft < hard
-        && let Err(error) = setrlimit(Resource::RLIMIT_NOFILE, hard, hard)
+        && let wanted = OPEN_FILES_MAX.map_or(hard, |most| hard.min(most))
+        && soft < wanted
+        && let Err(error) = setrlimit(Resource::RLIMIT_NOFILE, wanted, hard)
     {
         tracing::warn!(soft, hard, %error, "cannot raise the limit of open files");
     }
     let limit = limit();
-    if limit < LOW_LIMIT {
+    if limit < OPEN_FILES_MAX.unwrap_or(LOW_LIMIT) {
         tracing::warn!(
             limit,
             "the limit of open files is low, so fewer connections are accepted: raise the hard \

@@ -7,7 +7,6 @@ use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
 
 use nix::errno::Errno;
-use nix::unistd::{AccessFlags, eaccess};
 
 /// What a check found if the server can start.
 #[derive(Debug, Default)]
@@ -22,7 +21,7 @@ pub struct Report {
 /// Checks that this process can create files in `dir`, or can create `dir` if it is missing.
 pub fn check_directory(dir: &Path) -> io::Result<()> {
     match dir.metadata() {
-        Ok(found) if found.is_dir() => Ok(eaccess(dir, AccessFlags::W_OK | AccessFlags::X_OK)?),
+        Ok(found) if found.is_dir() => probity_os::check_writable(dir),
         Ok(_) => Err(Errno::ENOTDIR.into()),
         // A link that points to nothing cannot be created as a directory.
         Err(error) if error.kind() != io::ErrorKind::NotFound || dir.is_symlink() => Err(error),

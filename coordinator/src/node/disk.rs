@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use probity_replica::{LOG_FILE_NAMES, LogFile, Medium, StoreFiles};
 use redb::backends::FileBackend;
 use redb::{BackendError, DatabaseError, StorageBackend};
@@ -156,8 +155,8 @@ impl DataFiles {
     fn open_file(&self, path: &Path) -> Result<TimedFile, DatabaseError> {
         let mut options = std::fs::OpenOptions::new();
         let file = options.read(true).write(true).create(true).mode(0o600).open(path)?;
-        // Reading ahead makes large folios too. This is only advice, so it may fail.
-        let _ = posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_RANDOM);
+        // Reading ahead makes large folios too.
+        probity_os::avoid_read_ahead(&file);
         Ok(TimedFile { file: FileBackend::new(file)?, times: self.times.clone() })
     }
 }

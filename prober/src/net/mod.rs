@@ -375,7 +375,7 @@ pub(crate) async fn tcp(net: &NetOptions, address: SocketAddr) -> io::Result<Tcp
 /// Binds a socket to the source address and interface of the probe, if it names them.
 pub(crate) fn bind(socket: &socket2::Socket, net: &NetOptions, peer: IpAddr) -> io::Result<()> {
     if !net.source_interface.is_empty() {
-        socket.bind_device(Some(net.source_interface.as_bytes()))?;
+        probity_os::bind_interface(socket, &net.source_interface, peer)?;
     }
     if let Ok(source) = net.source_address.parse::<IpAddr>() {
         if source.is_ipv4() != peer.is_ipv4() {

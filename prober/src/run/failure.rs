@@ -47,9 +47,12 @@ pub(crate) fn error_with_causes(error: &(dyn std::error::Error + 'static)) -> St
 /// descriptors, the reason blames the prober and not the target.
 pub(crate) fn io_reason(error: &io::Error, otherwise: Reason) -> Reason {
     use io::ErrorKind::*;
-    // EMFILE, ENFILE, ENOBUFS, ENOMEM, EADDRNOTAVAIL, ENODEV (no such interface), EAGAIN (bind and
-    // connect found no free port)
-    if let Some(24 | 23 | 105 | 12 | 99 | 19 | 11) = error.raw_os_error() {
+
+    use nix::libc::{EADDRNOTAVAIL, EAGAIN, EMFILE, ENFILE, ENOBUFS, ENODEV, ENOMEM};
+    // ENODEV: no such interface. EAGAIN: bind and connect found no free port.
+    if let Some(EMFILE | ENFILE | ENOBUFS | ENOMEM | EADDRNOTAVAIL | ENODEV | EAGAIN) =
+        error.raw_os_error()
+    {
         return Reason::ProberError;
     }
     match error.kind() {

@@ -143,7 +143,7 @@ impl Resources {
         }
         loop {
             let Reading { hash, places, .. } = self.read();
-            let change = next_change(places);
+            let change = probity_os::next_change(places);
             tokio::time::sleep(QUIET).await;
             if !self.apply_if_steady(api, hash, hints).await {
                 continue;
@@ -173,18 +173,6 @@ impl Resources {
         }
         true
     }
-}
-
-/// Begins to watch at once. The future ends at the first change.
-#[cfg(target_os = "linux")]
-fn next_change(places: BTreeSet<PathBuf>) -> impl Future<Output = std::io::Result<()>> {
-    let changes = super::changes::Changes::watch(places);
-    async { changes?.next().await }
-}
-
-#[cfg(not(target_os = "linux"))]
-fn next_change(_places: BTreeSet<PathBuf>) -> impl Future<Output = std::io::Result<()>> {
-    std::future::pending()
 }
 
 pub(super) fn print_refusal(fail: &Fail) {

@@ -11,10 +11,11 @@ use probity_scenario::host::{Effect, Fault, KINDS, Kind, Problem, Space, Target}
 use super::held::Held;
 use super::proxy_path::{REMEDY, find_blocked_peer};
 use super::unit::find_systemd;
+use crate::interface::HostFiles;
 use crate::lookup::cgroup::files_to_join;
 use crate::lookup::container::{in_network_of, running_pods};
+use crate::lookup::cri;
 use crate::lookup::host::find_process;
-use crate::lookup::{HostFiles, cri};
 use crate::netfilter::nft::QueueForm;
 use crate::plan::Plan;
 

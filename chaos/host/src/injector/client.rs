@@ -10,15 +10,13 @@ use std::time::Duration;
 use probity_scenario::host::Problem;
 use socket2::{Domain, SockAddr, Socket, Type};
 
-use super::questions::{Answer, Offer, Question};
+use super::questions::{Answer, Question};
+use crate::interface::{Offer, Running, Status, Wish, join_problems};
 use crate::lines::{read_line, write_line};
 use crate::observation::Observation;
-use crate::plan::{Plan, Wish};
+use crate::plan::Plan;
 use crate::worker::Order;
-use crate::worker::running::{Holder, Running, Status};
-
-/// The usual socket of the injector.
-pub const SOCKET: &str = "/run/probity/injector.sock";
+use crate::worker::running::Holder;
 
 /// How long to wait for a plan or an injection. Both can be slow: planning resolves names and tests
 /// whether the host supports the fault, and an injection can wait for a systemd unit to stop.
@@ -67,12 +65,6 @@ fn problems_in(answer: Answer) -> Vec<Problem> {
     }
 }
 
-/// Joins problems into one line. Parameters are named as in a scenario: `delay`, not `--delay`.
-pub fn join_problems(problems: &[Problem]) -> String {
-    let text = |problem: &Problem| problem.to_string().trim_start_matches("--").to_owned();
-    problems.iter().map(text).collect::<Vec<_>>().join("; ")
-}
-
 /// Asks what the host supports and allows.
 pub fn ask_offer(socket: &Path) -> Result<Offer, String> {
     match ask(socket, &Question::Offer, ANSWER_TIMEOUT)?.0 {
@@ -109,6 +101,11 @@ impl RemoteFault {
         let clone = || stream.try_clone().map_err(|error| problem(error.to_string()));
         let injector = Holder::new("the injector", clone()?, clone()?);
         Ok(RemoteFault { plan: *plan, injector, stream })
+    }
+
+    /// Describes the planned fault.
+    pub fn text(&self) -> String {
+        self.plan.text()
     }
 
     /// Asks the injector to inject the planned fault. Call it soon after planning, because the

@@ -7,52 +7,16 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use nix::unistd::User;
-use probity_proto::docs::FieldRow;
-use probity_rpc::config::{Time, file_docs};
-use probity_rpc::config_object;
 use probity_scenario::host::{Fault, Problem, Traffic};
 use probity_scenario::{allows, check_allowed};
 
 use crate::faults::unit::names_of;
-use crate::lookup::HostFiles;
+use crate::injector_file::InjectorConfig;
+use crate::interface::{HostFiles, Wish};
 use crate::lookup::container::in_network_of;
 use crate::lookup::host::listeners_on;
 use crate::lookup::select::{names_with_units, processes_in, short_names};
-use crate::plan::{Plan, Wish};
-
-/// An example configuration with which the injector can start.
-pub const EXAMPLE: &str = include_str!("../../injector.yaml");
-
-/// The documentation of all keys of `injector.yaml`.
-pub fn docs() -> Vec<FieldRow> {
-    file_docs::<InjectorConfig>("injector", "The configuration of the injector: injector.yaml.")
-}
-
-config_object! {
-    /// What the owner of the host allows.
-    pub struct InjectorConfig {
-        /// Allowed kinds of faults, for example `[network.*, process.pause]`.
-        pub allow: Vec<String>,
-        /// Users who may ask for faults, besides root, by name or by number.
-        pub users: Vec<String> = "[]",
-        /// Maximum duration of a fault, at most 1h.
-        pub max_duration: Time = "10m",
-        /// Maximum number of faults that are active at the same time.
-        pub max_faults: usize = "5",
-        /// Peers that no fault disturbs, for example `["10.0.0.9", "db.example.com:5432"]`.
-        pub protected_peers: Vec<String> = "[]",
-        /// Names of processes and units that no fault disturbs.
-        pub protected_processes: Vec<String> = "[]",
-        /// Socket on which the injector listens.
-        pub socket: PathBuf = "/run/probity/injector.sock",
-        /// Socket of the container runtime (CRI), which lists the pods.
-        pub runtime_socket: Option<PathBuf> => "the usual sockets",
-        /// File with the certificate and key of a certificate authority. The programs on this host
-        /// must trust that authority. Only the faults `tls.expired` and `tls.wrong-name` need the
-        /// file.
-        pub test_authority: PathBuf = "/etc/probity/test-authority.pem",
-    }
-}
+use crate::plan::Plan;
 
 /// The id of a user. A number needs no entry in `/etc/passwd`, which many containers lack.
 fn user_id(user: &str) -> Option<u32> {

@@ -26,17 +26,17 @@ use probity_proto::v1::Pod;
 use probity_scenario::host::{KINDS, Problem};
 
 use crate::faults::support::try_kind;
+use crate::injector_file::InjectorConfig;
+use crate::interface::{LEASE, Offer, OfferedPod, Running, Status, Wish};
 use crate::lines::{read_line, read_lines, write_line};
 use crate::lookup::container::running_pods;
 use crate::lookup::host::Host;
-use crate::plan::{LENGTH_MAX_US, Plan, Wish};
+use crate::plan::{LENGTH_MAX_US, Plan};
 use crate::wait::wait_until;
 use crate::worker::records::{Owner, Record, State};
-use crate::worker::running::{Running, Status};
 use crate::worker::supervisor::{Supervised, Supervisor};
-use crate::worker::{LEASE, Order, Report, us};
-use config::InjectorConfig;
-use questions::{Answer, Offer, OfferedPod, Question};
+use crate::worker::{Order, Report, us};
+use questions::{Answer, Question};
 
 /// How often the injector checks whether an active fault must end, for example because the fault's
 /// lease has expired.

@@ -1,11 +1,10 @@
 //! The first two lines on a connection to the injector: the client's question, and the answer.
 
-use std::collections::BTreeMap;
-
 use probity_scenario::host::Problem;
 use serde::{Deserialize, Serialize};
 
-use crate::plan::{Plan, Wish};
+use crate::interface::{Offer, Wish};
+use crate::plan::Plan;
 
 /// The first line that a client writes.
 #[derive(Debug, Serialize, Deserialize)]
@@ -29,30 +28,4 @@ pub(crate) enum Answer {
     Offer(Offer),
     IsLeft(bool),
     Refused(Vec<Problem>),
-}
-
-/// The injector's answer when a client asks which faults it can request on this host.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Offer {
-    /// Maps each kind of fault to the technique that injects it, such as "nftables" or "ptrace". An
-    /// error says why the injector refuses that kind.
-    pub mechanisms: BTreeMap<String, Result<String, String>>,
-    /// The maximum duration of a fault on this host.
-    pub duration_max_us: u64,
-    /// The pods of the host, or why they cannot be listed.
-    pub pods: Result<Vec<OfferedPod>, String>,
-}
-
-/// A Kubernetes pod on the injector's host. The injector lists these pods in its `Offer`, so that a
-/// client knows which pods it could disturb.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct OfferedPod {
-    /// Its namespace in Kubernetes.
-    pub namespace: String,
-    /// Its name.
-    pub name: String,
-    /// Its labels.
-    pub labels: BTreeMap<String, String>,
-    /// Whether it uses the network of the host.
-    pub host_network: bool,
 }

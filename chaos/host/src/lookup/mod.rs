@@ -12,28 +12,11 @@ pub(crate) mod small_file;
 
 use std::io;
 use std::net::IpAddr;
-use std::path::PathBuf;
 
 use probity_scenario::host::{Cgroup, Container, Lookup, PodSelector, Space, Target};
-use serde::{Deserialize, Serialize};
 
 use crate::faults::{fill, unit};
-
-/// The default path of the test CA's certificate and key, which some TLS faults sign with.
-pub const TEST_AUTHORITY: &str = "/etc/probity/test-authority.pem";
-
-/// The paths of two files that some faults need: the container runtime's socket and a test CA. Only
-/// root may configure these paths. Scenarios and the injector's clients cannot set them.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct HostFiles {
-    /// The path of the container runtime's socket. If `None`, Probity tries the default sockets of
-    /// k3s, CRI-O, containerd and cri-dockerd.
-    pub runtime_socket: Option<PathBuf>,
-    /// The path of a PEM file that contains a test CA's certificate and key. Some TLS faults use
-    /// this CA to sign a bad certificate, such as an expired one. The programs on this host must
-    /// trust the CA.
-    pub test_authority: PathBuf,
-}
+use crate::interface::HostFiles;
 
 impl Lookup for HostFiles {
     fn resolve(&self, name: &str) -> io::Result<Vec<IpAddr>> {

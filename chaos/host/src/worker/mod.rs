@@ -26,13 +26,11 @@ use probity_scenario::Lease;
 use serde::{Deserialize, Serialize};
 
 use crate::crash_point::crash_point;
+use crate::interface::LEASE;
 use crate::lines::{read_line, read_lines, write_line};
 use crate::observation::Observation;
 use crate::plan::Plan;
 use follow::Placed;
-
-/// A fault ends after this time unless the parent renews its lease.
-pub const LEASE: Duration = Duration::from_secs(5);
 
 /// How long the worker gets to exit by itself after its lease has ended. Then the kernel kills it.
 const GRACE: Duration = Duration::from_millis(500);

@@ -26,9 +26,6 @@ use crate::netfilter::nft::{PREFIX, delete_table, forget_connections, own_tables
 use crate::plan::Plan;
 use crate::wait::wait_until;
 
-/// The usual directory of the records.
-pub const RECORDS: &str = "/var/lib/probity/faults";
-
 /// The format of the records that this build writes. Raise it when an earlier build would undo a
 /// fault only in part.
 const FORMAT: u32 = 1;

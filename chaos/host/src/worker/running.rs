@@ -6,35 +6,13 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use super::{Order, Report};
+use crate::interface::Status;
 use crate::lines::{read_lines, write_line};
 use crate::observation::Observation;
 
 /// How long to wait for an answer after asking another process to renew a fault's lease. After this
 /// time, that process is considered hung.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// A fault that is in force. It ends at the latest when this process ends.
-pub trait Running {
-    /// The id of the fault on this host.
-    fn id(&self) -> &str;
-    /// The effect of the fault, as of the last renewal.
-    fn observation(&self) -> Option<Observation>;
-    /// Renews the lease. Call it at least once a second.
-    fn renew(&mut self) -> Status;
-    /// Ends the fault, and verifies that nothing of it is left.
-    fn end(&mut self) -> io::Result<()>;
-}
-
-/// Whether a fault is still in force.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Status {
-    /// It is in force.
-    Active,
-    /// The fault has reached the end of its duration, and is undone.
-    Undone,
-    /// The fault has ended too early, for this reason.
-    Lost(String),
-}
 
 /// A connection for controlling a fault that runs in another process. That process is called the
 /// holder. It is either the injector or a worker (a child process that runs one fault).

@@ -16,9 +16,10 @@ use std::time::{Duration, Instant};
 use probity_scenario::{Lease, Lifecycle, Step};
 
 use super::records::{Owner, Record};
-use super::running::{Holder, Running, Status};
-use super::{LEASE, Start, us};
+use super::running::Holder;
+use super::{Start, us};
 use crate::crash_point::crash_point;
+use crate::interface::{LEASE, Running, Status};
 use crate::lookup::host::find_process;
 use crate::observation::Observation;
 use crate::plan::Plan;

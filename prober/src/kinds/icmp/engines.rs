@@ -4,8 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::engine::Engine;
-use super::socket::{IcmpSocket, permission_hint};
+use super::system::{Engine, may_ping, permission_hint};
 
 /// All ICMP sockets of the prober. Each socket is opened on first use, and serves many runs.
 ///
@@ -50,7 +49,7 @@ impl Sockets {
     /// Returns a hint that tells the user how to allow pings. Empty if this process may already
     /// ping.
     pub(crate) fn hint() -> String {
-        if IcmpSocket::open(false, false).is_ok() { String::new() } else { permission_hint() }
+        if may_ping() { String::new() } else { permission_hint() }
     }
 
     pub(super) fn get(&self, v6: bool, dont_fragment: bool) -> Option<Arc<Engine>> {

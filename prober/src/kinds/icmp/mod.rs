@@ -1,15 +1,19 @@
-//! ICMP echo (ping) probes for IPv4 and IPv6. Probity handles the ICMP sockets itself and does not
-//! use a ping library. The documentation of [`engine`] explains why.
+//! ICMP echo (ping) probes for IPv4 and IPv6. On Linux, Probity handles the sockets itself, and
+//! `linux/engine.rs` explains why. Other systems use those of surge-ping.
 
-mod engine;
 mod engines;
 mod hop;
+mod interface;
+#[cfg(target_os = "linux")]
+mod linux;
+#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 mod packet;
 mod path;
-mod queue;
-mod socket;
+#[cfg(any(test, not(target_os = "linux")))]
+#[cfg_attr(target_os = "linux", allow(dead_code))]
+mod portable;
 mod stats;
-mod transport;
+mod system;
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -19,13 +23,12 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::net;
 use crate::run::{Attempt, Failure, ProbeContext};
-use engine::Session;
 pub(crate) use engines::Sockets;
 pub use hop::Hop;
-pub(crate) use socket::permission_hint;
-pub(crate) use socket::queue;
-use socket::{PacketOptions, send_failure};
+use interface::{PacketOptions, send_failure};
 use stats::Stats;
+use system::Session;
+pub(crate) use system::{permission_hint, queue};
 
 /// A run ends this long before its time-out, so that it can report a precise reason.
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(10);
@@ -35,6 +38,9 @@ const TIMEOUT_MARGIN: Duration = Duration::from_millis(10);
 const PATH_TIME_MAX: Duration = Duration::from_secs(3);
 
 pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &IcmpCheck) -> Result<(), Failure> {
+    if let Some(option) = system::unsupported_option(check) {
+        return Err(Failure::new(Reason::Unsupported, format!("{option} needs a prober on Linux")));
+    }
     let to = attempt.one_address(&check.host, 0).await?;
     let ip = to.ip();
     attempt.peer = net::host_text(to);

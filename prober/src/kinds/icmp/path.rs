@@ -14,10 +14,9 @@ use futures_util::stream::FuturesUnordered;
 use probity_proto::v1::{NetOptions, Reason, TraceOptions, TraceProtocol};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::engine::{Engine, EventKind};
 use super::hop::{Hop, HopReply};
-use super::socket::{PacketOptions, permission_hint, send_failure};
-use super::transport;
+use super::interface::{EventKind, PacketOptions, send_failure};
+use super::system::{Engine, permission_hint, transport};
 use crate::net;
 use crate::run::Failure;
 

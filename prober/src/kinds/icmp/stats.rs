@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use probity_proto::v1::{IcmpCheck, Reason};
 
-use super::engine::{Event, EventKind, Stamps};
+use super::interface::{Event, EventKind, Stamps};
 use super::packet::IcmpError;
 use crate::run::Failure;
 

@@ -13,11 +13,9 @@ use nix::sys::socket::{
     setsockopt,
 };
 use nix::{getsockopt_impl, libc, setsockopt_impl, sockopt_impl};
-use probity_proto::v1::Reason;
 use socket2::{Domain, Protocol, SockFilter, Socket, Type};
 
-use crate::run::Failure;
-use crate::run::failure::io_reason;
+use crate::kinds::icmp::interface::{PacketOptions, ReceiveQueue};
 
 /// Tells the user how to allow this process to ping. A pod has its own setting, which
 /// `sysctl` on its node does not change.
@@ -97,19 +95,6 @@ impl AsRawFd for IcmpSocket {
     fn as_raw_fd(&self) -> RawFd {
         self.fd.as_raw_fd()
     }
-}
-
-/// How one packet is sent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct PacketOptions {
-    /// Time to live, or hop limit.
-    pub(crate) ttl: u8,
-    /// Type of service, or traffic class: DSCP and ECN.
-    pub(crate) tos: u8,
-    /// The source address. `None`: the routes of the host decide.
-    pub(crate) source: Option<IpAddr>,
-    /// The index of the interface. 0: the routes of the host decide.
-    pub(crate) interface: u32,
 }
 
 impl IcmpSocket {
@@ -236,15 +221,6 @@ impl IcmpSocket {
     }
 }
 
-/// The receive queue of a socket.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct ReceiveQueue {
-    /// The number of packets that the kernel dropped because the queue was full.
-    pub(crate) dropped: u32,
-    /// An upper bound on the number of packets that the queue can hold.
-    pub(crate) packets_max: u32,
-}
-
 /// Returns the drop count and the capacity of a socket's receive queue. If the kernel does not
 /// report them, the count is 0 and the capacity is unlimited.
 pub(crate) fn queue(socket: &impl AsFd) -> ReceiveQueue {
@@ -323,16 +299,4 @@ fn filter_v6(id: u16) -> [SockFilter; 10] {
         SockFilter::new(RETURN, 0, 0, WHOLE),
         SockFilter::new(RETURN, 0, 0, 0),
     ]
-}
-
-pub(super) fn send_failure(error: &std::io::Error, ip: IpAddr, sending: &PacketOptions) -> Failure {
-    // EMSGSIZE: the packet is too big for the first link, so there is no ICMP message of a router.
-    let reason = match (io_reason(error, Reason::IcmpUnreachable), error.raw_os_error()) {
-        (_, Some(90)) => Reason::IcmpTooBig,
-        // EINVAL: the source address does not belong to this host.
-        (_, Some(22)) if sending.source.is_some() => Reason::ProberError,
-        (Reason::ConnectUnreachable, _) => Reason::IcmpUnreachable,
-        (reason, _) => reason,
-    };
-    Failure::new(reason, format!("{ip}: {error}"))
 }

@@ -15,7 +15,7 @@ use tokio::io::unix::AsyncFd;
 
 /// One timer, for one sleep at a time.
 #[derive(Debug)]
-pub(crate) struct Alarm {
+pub struct Alarm {
     timer: TimerFd,
     /// A duplicate of the timer's descriptor, registered with tokio.
     ready: AsyncFd<OwnedFd>,
@@ -25,12 +25,13 @@ pub(crate) struct Alarm {
 }
 
 impl Alarm {
+    /// Creates the timer. Must be called on a tokio runtime.
     #[expect(
         deprecated,
         reason = "the safe constructor is unsound for types that change or close their descriptor, \
             which an OwnedFd cannot"
     )]
-    pub(crate) fn new() -> io::Result<Alarm> {
+    pub fn new() -> io::Result<Alarm> {
         let timer = TimerFd::new(
             ClockId::CLOCK_MONOTONIC,
             TimerFlags::TFD_NONBLOCK | TimerFlags::TFD_CLOEXEC,
@@ -42,7 +43,7 @@ impl Alarm {
 
     /// Sleeps until `end`. This replaces the deadline of an earlier sleep that was cancelled. If
     /// the timerfd fails, tokio's less precise timer is used.
-    pub(crate) async fn sleep_until(&self, end: Instant) {
+    pub async fn sleep_until(&self, end: Instant) {
         if let Err(error) = self.sleep(end).await {
             if !self.failure_logged.swap(true, Ordering::Relaxed) {
                 tracing::error!(%error, "the precise timer failed; runs may start up to 1 ms late");

@@ -9,9 +9,9 @@ use nix::errno::Errno;
 use nix::sys::socket::{ControlMessageOwned, MsgFlags, MultiHeaders, SockaddrStorage, recvmmsg};
 use nix::sys::time::TimeSpec;
 
-use super::packet;
-use super::packet::IcmpMessage;
 use super::socket::IcmpSocket;
+use crate::kinds::icmp::packet;
+use crate::kinds::icmp::packet::IcmpMessage;
 
 /// Maximum number of messages that one system call reads.
 const BATCH_MAX: usize = 32;

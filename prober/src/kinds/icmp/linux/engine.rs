@@ -22,16 +22,14 @@ use tokio::io::unix::AsyncFd;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 
-use super::packet;
-use super::packet::{Echo, IcmpError, IcmpMessage};
 use super::queue::{Queue, ReadResults};
-use super::socket::{IcmpSocket, PacketOptions};
+use super::socket::IcmpSocket;
+use crate::kinds::icmp::interface::{EVENTS_PER_PACKET, Event, EventKind, PacketOptions, Stamps};
+use crate::kinds::icmp::packet;
+use crate::kinds::icmp::packet::{Echo, IcmpMessage};
 
 /// How many batches the reader processes before it yields to other tasks of the thread.
 const BATCHES_PER_TURN: usize = 16;
-/// How many events a run can queue for each packet that it sends. Duplicate replies can fill the
-/// queue, and further events are then dropped.
-pub(crate) const EVENTS_PER_PACKET: usize = 8;
 /// Maximum number of tries to send one packet. When an ICMP error arrives on a datagram socket, the
 /// kernel reports it by failing the next call on that socket. So a send can fail with a stale error
 /// about an earlier packet, and succeed on the next try.
@@ -46,33 +44,6 @@ const CATCH_UP_PAUSE: Duration = Duration::from_millis(1);
 const STAMP_SLACK_NS: i64 = 50_000;
 /// A shorter wait before a packet leaves, as for an ARP answer, is not part of its round trip.
 const QUEUED_NS_MIN: i64 = 500_000;
-
-/// An answer or error for one packet of a run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Event {
-    /// Index of the packet in its run.
-    pub(crate) index: u32,
-    /// The host that sent the answer or error.
-    pub(crate) from: IpAddr,
-    /// The answer or error itself.
-    pub(crate) what: EventKind,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum EventKind {
-    Reply { rtt: Duration, stamps: Stamps },
-    Trouble { trouble: IcmpError, rtt: Duration },
-}
-
-/// Which time stamps of a round trip come from the kernel.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Stamps {
-    pub(crate) transmit_by_kernel: bool,
-    pub(crate) receive_by_kernel: bool,
-    /// The time to live (TTL) in the reply's IP header, or `None` if it is unknown. This is not a
-    /// time stamp, but it arrives with the reply too.
-    pub(crate) ttl: Option<u8>,
-}
 
 #[derive(Debug)]
 struct Pending {

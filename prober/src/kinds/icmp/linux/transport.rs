@@ -14,8 +14,8 @@ use probity_proto::v1::NetOptions;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::{TcpSocket, UdpSocket};
 
-use super::hop::HopReply;
-use super::packet::{self, IcmpError};
+use crate::kinds::icmp::hop::HopReply;
+use crate::kinds::icmp::packet::{self, IcmpError};
 use crate::net::{bind, with_port};
 
 /// The size of the buffer for the control messages of `recvmsg`. The buffer must hold one ICMP
@@ -44,7 +44,7 @@ fn open(
 }
 
 /// Sends a datagram to a port that is probably unused. The target then answers with an ICMP error.
-pub(super) async fn udp(
+pub(in crate::kinds::icmp) async fn udp(
     net: &NetOptions,
     address: SocketAddr,
     port: u16,
@@ -70,7 +70,7 @@ pub(super) async fn udp(
 ///
 /// Returns which host answered, and how quickly. A router answers with an ICMP error. The target
 /// answers by accepting or refusing the connection.
-pub(super) async fn tcp(
+pub(in crate::kinds::icmp) async fn tcp(
     net: &NetOptions,
     address: SocketAddr,
     port: u16,

@@ -1,0 +1,76 @@
+//! What a ping run and the sockets of its system tell each other.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use nix::libc::{EINVAL, EMSGSIZE};
+use probity_proto::v1::Reason;
+
+use super::packet::IcmpError;
+use crate::run::Failure;
+use crate::run::failure::io_reason;
+
+/// How many events a run can queue for each packet that it sends. Duplicate replies can fill the
+/// queue, and further events are then dropped.
+pub(crate) const EVENTS_PER_PACKET: usize = 8;
+
+/// An answer or error for one packet of a run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Event {
+    /// Index of the packet in its run.
+    pub(crate) index: u32,
+    /// The host that sent the answer or error.
+    pub(crate) from: IpAddr,
+    /// The answer or error itself.
+    pub(crate) what: EventKind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum EventKind {
+    Reply { rtt: Duration, stamps: Stamps },
+    Trouble { trouble: IcmpError, rtt: Duration },
+}
+
+/// Which time stamps of a round trip come from the kernel.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Stamps {
+    pub(crate) transmit_by_kernel: bool,
+    pub(crate) receive_by_kernel: bool,
+    /// The time to live (TTL) in the reply's IP header, or `None` if it is unknown. This is not a
+    /// time stamp, but it arrives with the reply too.
+    pub(crate) ttl: Option<u8>,
+}
+
+/// How one packet is sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct PacketOptions {
+    /// Time to live, or hop limit.
+    pub(crate) ttl: u8,
+    /// Type of service, or traffic class: DSCP and ECN.
+    pub(crate) tos: u8,
+    /// The source address. `None`: the routes of the host decide.
+    pub(crate) source: Option<IpAddr>,
+    /// The index of the interface. 0: the routes of the host decide.
+    pub(crate) interface: u32,
+}
+
+/// The receive queue of a socket.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ReceiveQueue {
+    /// The number of packets that the kernel dropped because the queue was full.
+    pub(crate) dropped: u32,
+    /// An upper bound on the number of packets that the queue can hold.
+    pub(crate) packets_max: u32,
+}
+
+pub(super) fn send_failure(error: &std::io::Error, ip: IpAddr, sending: &PacketOptions) -> Failure {
+    // EMSGSIZE: the packet is too big for the first link, so there is no ICMP message of a router.
+    let reason = match (io_reason(error, Reason::IcmpUnreachable), error.raw_os_error()) {
+        (_, Some(EMSGSIZE)) => Reason::IcmpTooBig,
+        // EINVAL: the source address does not belong to this host.
+        (_, Some(EINVAL)) if sending.source.is_some() => Reason::ProberError,
+        (Reason::ConnectUnreachable, _) => Reason::IcmpUnreachable,
+        (reason, _) => reason,
+    };
+    Failure::new(reason, format!("{ip}: {error}"))
+}
