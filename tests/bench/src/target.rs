@@ -50,13 +50,14 @@ pub(crate) fn secure_nginx(dir: &Path, name: &str, port: u16) -> Result<(Process
     Ok((nginx, made.cert.pem()))
 }
 
-fn start_nginx(dir: &Path, listen: &str) -> std::io::Result<Process> {
+/// Starts nginx with these directives in its `server` block.
+pub(crate) fn start_nginx(dir: &Path, server: &str) -> std::io::Result<Process> {
     let at = dir.display();
     let config = format!(
         "master_process off; worker_rlimit_nofile 32768; daemon off; pid {at}/pid; error_log \
          {at}/error.log;\nevents {{ worker_connections 16384; }}\nhttp {{ access_log off; \
          client_body_temp_path {at}/b; proxy_temp_path {at}/p; fastcgi_temp_path {at}/f; \
-         uwsgi_temp_path {at}/u; scgi_temp_path {at}/s;\n server {{ {listen} location / {{ \
+         uwsgi_temp_path {at}/u; scgi_temp_path {at}/s;\n server {{ {server} location / {{ \
          default_type application/json; return 200 '{BODY}'; }} }} }}\n"
     );
     let file = dir.join("nginx.conf");

@@ -3,6 +3,7 @@
 //! `probity up`, a cluster of three, and Prometheus with blackbox_exporter probe the same nginx at
 //! the same time, so other load on the machine affects all of them.
 
+mod site;
 mod systems;
 mod usage;
 
@@ -10,10 +11,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use probity_test_support::free_ports;
 
 use crate::stats::print_table;
-use crate::target;
+use site::{Scheme, Site};
 use systems::{Kind, System};
 use usage::Usage;
 
@@ -22,8 +22,11 @@ type Error = Box<dyn std::error::Error>;
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
     /// Numbers of probes
-    #[arg(long, value_delimiter = ',', default_value = "10,1000,10000")]
+    #[arg(long, value_delimiter = ',', default_value = "20,1000")]
     probes: Vec<usize>,
+    /// What the probes request
+    #[arg(long, value_delimiter = ',', value_enum, default_value = "http,https")]
+    schemes: Vec<Scheme>,
     /// The systems to measure
     #[arg(long, value_delimiter = ',', value_enum, default_value = "up,cluster,prometheus")]
     systems: Vec<Kind>,
@@ -36,21 +39,17 @@ pub(crate) struct Options {
 }
 
 pub(crate) async fn run(probity: &Path, options: Options) -> Result<(), Error> {
-    let (dir, port) = (tempfile::tempdir()?, free_ports(1)[0]);
-    let hosts = target::addresses(target::ADDRESSES);
-    let _nginx =
-        target::nginx(dir.path(), &hosts, port).map_err(|e| format!("cannot start nginx: {e}"))?;
-    target::answers("127.0.0.1", port).await?;
     for count in &options.probes {
-        let url = |i| format!("http://{}:{port}/{i}", hosts[i % hosts.len()]);
-        let urls: Vec<String> = (0..*count).map(url).collect();
-        let mut systems = Vec::new();
-        for kind in &options.systems {
-            systems.push(System::start(*kind, probity, &urls).await?);
+        for scheme in &options.schemes {
+            let site = Site::start(*scheme, *count).await?;
+            let mut systems = Vec::new();
+            for kind in &options.systems {
+                systems.push(System::start(*kind, probity, &site).await?);
+            }
+            println!("\n{count} probes over {}, measured for {} s", scheme.name(), options.seconds);
+            tokio::time::sleep(Duration::from_secs(options.warm_up)).await;
+            measure(&systems, Duration::from_secs(options.seconds)).await?;
         }
-        println!("\n{count} probes, measured for {} s", options.seconds);
-        tokio::time::sleep(Duration::from_secs(options.warm_up)).await;
-        measure(&systems, Duration::from_secs(options.seconds)).await?;
     }
     Ok(())
 }
@@ -66,7 +65,7 @@ async fn measure(systems: &[System], length: Duration) -> Result<(), Error> {
             part.name.to_owned(),
             format!("{:.2}", usage.written_bytes_per_s * 60.0 / 1e6),
             usage.syncs_per_s.map_or("-".to_owned(), |syncs| format!("{syncs:.2}")),
-            format!("{:.2}", usage.cores * 100.0),
+            format!("{:.3}", usage.cores * 100.0),
             format!("{:.0}", usage.memory_bytes / 1e6),
             usage.traffic_bytes_per_s.map_or("-".to_owned(), |b| format!("{:.0}", b * 60.0 / 1e3)),
         ]);

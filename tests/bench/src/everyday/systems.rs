@@ -10,9 +10,10 @@ use probity_test_support::free_ports;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use super::site::Site;
 use super::usage::Part;
 use crate::cluster::{Cluster, Process};
-use crate::pages::system::{Error, apply, start_prober, wait_for};
+use crate::pages::system::{Error, apply, prober_command, wait_for};
 use crate::target::{answers, spawn_quiet};
 
 const ZONES: [&str; 3] = ["a", "b", "c"];
@@ -42,12 +43,12 @@ pub(super) struct System {
 }
 
 impl System {
-    pub(super) async fn start(kind: Kind, probity: &Path, urls: &[String]) -> Result<Self, Error> {
+    pub(super) async fn start(kind: Kind, probity: &Path, site: &Site) -> Result<Self, Error> {
         let dir = tempfile::tempdir()?;
         match kind {
-            Kind::Up => start_up(probity, dir, urls).await,
-            Kind::Cluster => start_cluster(probity, dir, urls).await,
-            Kind::Prometheus => start_prometheus(dir, urls).await,
+            Kind::Up => start_up(probity, dir, site).await,
+            Kind::Cluster => start_cluster(probity, dir, site).await,
+            Kind::Prometheus => start_prometheus(dir, site).await,
         }
     }
 
@@ -94,11 +95,11 @@ fn probe_files(urls: &[String]) -> Vec<String> {
     probes.chunks(PROBES_PER_FILE).map(<[String]>::concat).collect()
 }
 
-async fn start_up(probity: &Path, dir: TempDir, urls: &[String]) -> Result<System, Error> {
-    std::fs::write(dir.path().join("probes.yaml"), probe_files(urls).concat())?;
+async fn start_up(probity: &Path, dir: TempDir, site: &Site) -> Result<System, Error> {
+    std::fs::write(dir.path().join("probes.yaml"), probe_files(&site.urls).concat())?;
     let ports = free_ports(2);
     let mut up = Command::new(probity.canonicalize()?);
-    up.current_dir(dir.path()).args(["up", "-f", "probes.yaml"]);
+    up.current_dir(dir.path()).args(["up", "-f", "probes.yaml"]).envs(site.trust.clone());
     up.args(["--http-port", &ports[0].to_string(), "--grpc-port", &ports[1].to_string()]);
     let processes = vec![spawn_quiet(&mut up)?];
     answers("127.0.0.1", ports[1]).await?;
@@ -107,12 +108,15 @@ async fn start_up(probity: &Path, dir: TempDir, urls: &[String]) -> Result<Syste
     Ok(System { parts, _processes: processes, account: Account::Up(server), _dir: dir })
 }
 
-async fn start_cluster(probity: &Path, dir: TempDir, urls: &[String]) -> Result<System, Error> {
+async fn start_cluster(probity: &Path, dir: TempDir, site: &Site) -> Result<System, Error> {
     let cluster = Cluster::start(probity).await?;
-    let probers = ZONES.iter().map(|zone| start_prober(probity, dir.path(), &cluster, zone, ""));
-    let probers = probers.collect::<Result<Vec<_>, _>>()?;
+    let mut probers = Vec::new();
+    for zone in ZONES {
+        let mut prober = prober_command(probity, dir.path(), &cluster, zone, "")?;
+        probers.push(Process(prober.envs(site.trust.clone()).spawn()?));
+    }
     wait_for(&cluster, "the probers", |status| status["probers"]["alive"] == ZONES.len()).await?;
-    for file in probe_files(urls) {
+    for file in probe_files(&site.urls) {
         apply(&cluster, file).await?;
     }
     let parts = vec![
@@ -122,7 +126,7 @@ async fn start_cluster(probity: &Path, dir: TempDir, urls: &[String]) -> Result<
     Ok(System { parts, _processes: probers, account: Account::Cluster(cluster), _dir: dir })
 }
 
-async fn start_prometheus(dir: TempDir, urls: &[String]) -> Result<System, Error> {
+async fn start_prometheus(dir: TempDir, site: &Site) -> Result<System, Error> {
     let ports = free_ports(2);
     let exporter = format!("127.0.0.1:{}", ports[0]);
     let job = |zone| {
@@ -130,7 +134,7 @@ async fn start_prometheus(dir: TempDir, urls: &[String]) -> Result<System, Error
             "job_name": zone,
             "scrape_interval": "1m",
             "metrics_path": "/probe",
-            "static_configs": [{"targets": urls}],
+            "static_configs": [{"targets": site.urls}],
             "relabel_configs": [
                 {"source_labels": ["__address__"], "target_label": "__param_target"},
                 {"source_labels": ["__address__"], "target_label": "instance"},
@@ -147,7 +151,7 @@ async fn start_prometheus(dir: TempDir, urls: &[String]) -> Result<System, Error
         std::fs::write(dir.path().join(format!("{program}.yml")), config.to_string())?;
         let mut command = Command::new(program);
         command.current_dir(dir.path()).arg(format!("--config.file={program}.yml"));
-        command.arg(format!("--web.listen-address=127.0.0.1:{port}"));
+        command.arg(format!("--web.listen-address=127.0.0.1:{port}")).envs(site.trust.clone());
         if program == "prometheus" {
             command.arg("--storage.tsdb.path=data");
         }

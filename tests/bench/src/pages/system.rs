@@ -117,6 +117,17 @@ pub(crate) fn start_prober(
     zone: &str,
     more: &str,
 ) -> Result<Process, Error> {
+    Ok(Process(prober_command(probity, dir, cluster, zone, more)?.spawn()?))
+}
+
+/// Writes a prober's configuration, and returns the command that starts it.
+pub(crate) fn prober_command(
+    probity: &Path,
+    dir: &Path,
+    cluster: &Cluster,
+    zone: &str,
+    more: &str,
+) -> Result<Command, Error> {
     let config = dir.join(format!("{zone}.yaml"));
     let text = format!(
         "name: {zone}-1\nlabels: {{zone: {zone}}}\ncoordinators: {:?}\ndataDir: {}\n\
@@ -127,5 +138,6 @@ pub(crate) fn start_prober(
     std::fs::write(&config, text)?;
     let mut command = Command::new(probity);
     command.args(["prober", "--insecure", "--config"]).arg(config).env("RUST_LOG", "error");
-    Ok(Process(command.stdin(Stdio::null()).stdout(Stdio::null()).spawn()?))
+    command.stdin(Stdio::null()).stdout(Stdio::null());
+    Ok(command)
 }
