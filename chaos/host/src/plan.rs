@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::interface::{HostFiles, Wish};
 use crate::lookup::container::in_network_of;
 use crate::lookup::host::Host;
-use crate::lookup::resolve::addresses_of;
+use crate::lookup::resolve::{addresses_of, names_in};
 use crate::netfilter::firewall::Firewall;
 use crate::netfilter::nft::QueueForm;
 use crate::netfilter::rules::{DHCP_PORTS, DNS_PORT, Surroundings};
@@ -38,6 +38,12 @@ pub struct Plan {
     pub length_us: u64,
     /// The container or pod that the fault disturbs.
     pub container: Option<Container>,
+    /// Whether the pod was chosen by labels, which the container runtime does not keep up to date.
+    #[serde(default)]
+    pub has_pod_labels: bool,
+    /// The parts of `to` that are names.
+    #[serde(default)]
+    pub(crate) names: Vec<String>,
     pub(crate) label: String,
     pub(crate) files: HostFiles,
     pub(crate) surroundings: Surroundings,
@@ -104,6 +110,8 @@ impl Plan {
             fault,
             length_us: wish.length_us,
             container,
+            has_pod_labels: wish.parameters.get("pod").is_some_and(|pod| pod.contains('=')),
+            names: names_in(wish.parameters.get("to").map_or("", String::as_str)),
             label: wish.label.clone(),
             files: wish.files.clone(),
             surroundings,
@@ -119,6 +127,8 @@ impl Plan {
             fault,
             length_us: 0,
             container: None,
+            has_pod_labels: false,
+            names: Vec::new(),
             label: String::new(),
             files: HostFiles::default(),
             surroundings: Surroundings::default(),
@@ -229,7 +239,10 @@ fn interface_problem(traffic: &Traffic, host: &Host) -> Option<Problem> {
 ///
 /// A fault may name a whole network that contains a coordinator, for example. The packet filter
 /// then leaves the coordinator's traffic alone.
-fn control_path_problems(traffic: &Traffic, surroundings: &Surroundings) -> Vec<Problem> {
+pub(crate) fn control_path_problems(
+    traffic: &Traffic,
+    surroundings: &Surroundings,
+) -> Vec<Problem> {
     let mut problems = Vec::new();
     for peer in &traffic.peers {
         let Some(port) = peer.port else { continue };

@@ -140,6 +140,11 @@ pub(super) fn plan_lines(plan: &Plan) -> Vec<Line> {
         format!("undo      {}: {}", undo_word(plan.undo()), promise(plan.undo())).into(),
     ];
     lines.extend(own_port_note(plan).map(Line::from));
+    if plan.has_pod_labels {
+        lines.push(
+            "note      the pod had these labels at its start, and may have others now".into(),
+        );
+    }
     lines
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
-use probity_scenario::host::{Effect, Peer, Traffic, Way};
+use probity_scenario::host::{Effect, Fault, Peer, Traffic, Way};
 
 use super::proxy_path::REMEDY;
 use super::redirect::Redirect;
@@ -35,6 +35,7 @@ pub(crate) struct NetworkFault {
     tables: Vec<Table>,
     queues: Vec<Queue>,
     redirect: Option<Redirect>,
+    handler: Option<Handler>,
     /// The conntrack mark that tags each connection redirected to the fault's proxy. The undo uses
     /// this mark to find those connections in the kernel.
     mark: u32,
@@ -103,11 +104,30 @@ impl NetworkFault {
             tables,
             queues,
             redirect,
+            handler,
             mark,
             deed: deed(effect),
             open_connections,
             dropped_attempts: Some(0),
         })
+    }
+
+    /// Extends the fault to the peers that its plan has got since. The rules for peers end their
+    /// chains, so the new ones are appended, and the counters of the others go on.
+    pub(crate) fn add_peers(&mut self, plan: &Plan) -> io::Result<()> {
+        let Plan { id, fault: Fault::Network { effect, traffic }, surroundings, .. } = plan else {
+            return Ok(());
+        };
+        let tables = Rules { id, effect, traffic, surroundings, handler: self.handler }.tables();
+        let mut requests = Vec::new();
+        for (new, old) in tables.iter().zip(&self.tables) {
+            for (chain, before) in new.chains.iter().zip(&old.chains) {
+                let added = chain.rules.iter().filter(|rule| !before.rules.contains(rule));
+                requests.extend(added.map(|rule| new.create_rule(chain.name, rule)));
+            }
+        }
+        self.tables = tables;
+        self.netfilter.change(&requests)
     }
 
     fn change(&mut self, requests: fn(&Table) -> Vec<Request>) -> io::Result<()> {

@@ -1,6 +1,6 @@
 //! Asks the container runtime which pods run on this host, using the Container Runtime Interface
-//! (CRI). The runtime also knows each pod's labels, because the kubelet passes them on. So Probity
-//! needs no Kubernetes permissions.
+//! (CRI). The runtime also knows the labels that each pod had at its start. For a game day, the
+//! leader confirms them at the API server.
 //!
 //! The existing CRI crates need `protoc` to build. Probity only lists pods and containers, so this
 //! module declares the gRPC messages by hand, with only the fields that Probity reads.

@@ -352,7 +352,7 @@ impl Table {
         self.request(NEW_CHAIN, CREATE, attributes)
     }
 
-    fn create_rule(&self, chain: &str, rule: &[Expression]) -> Request {
+    pub(crate) fn create_rule(&self, chain: &str, rule: &[Expression]) -> Request {
         let expressions = rule.iter().fold(empty(), |all, expression| {
             let (name, attributes) = expression.encode();
             all.nested(1, empty().text(1, name).nested(2, attributes))

@@ -1,6 +1,6 @@
 //! Decides what happens to a fault when its pod or container ends. Normally the fault ends too.
 //! With the parameter `follow`, it moves to a successor: the first new pod on this host that
-//! matches the fault's pod selector.
+//! matches the fault's pod selector. A fault on a name also follows that name to new addresses.
 
 use std::io;
 use std::os::linux::net::SocketAddrExt;
@@ -8,6 +8,7 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 
 use probity_scenario::host::{Container, Fault, Successors};
 
+use super::names::{Names, add_peers};
 use crate::faults::held::Held;
 use crate::lookup::container::{in_network_of, running_pods};
 use crate::lookup::host::{Host, is_alive};
@@ -26,16 +27,18 @@ pub(crate) struct Placed {
     /// that pod, so a second fault of the same kind cannot move there too. The socket is named
     /// after the kind of fault, and a name can be bound only once per pod.
     reservation: Option<UnixDatagram>,
+    names: Names,
 }
 
 impl Placed {
     pub(crate) fn inject(plan: Plan, lease_ms: u64) -> io::Result<Placed> {
+        let names = Names::follow(plan.names.clone())?;
         let held = Some(Held::inject(&plan, lease_ms)?);
-        Ok(Placed { plan, held, earlier: None, reservation: None })
+        Ok(Placed { plan, held, earlier: None, reservation: None, names })
     }
 
-    /// Renews the lease. Returns a reason if the fault must end because its container is gone, or
-    /// because a firewall is in its way.
+    /// Renews the lease. Returns a reason if the fault must end because its container is gone, a
+    /// firewall is in its way, or it cannot follow a name.
     pub(crate) fn renew(&mut self, lease_ms: u64) -> io::Result<Option<String>> {
         if let Some(held) = &mut self.held {
             held.renew(lease_ms)?;
@@ -43,6 +46,13 @@ impl Placed {
                 && let Some(reason) = fault.find_obstacle()?
             {
                 return Ok(Some(reason));
+            }
+        }
+        for (name, peers) in self.names.answers() {
+            match (add_peers(&mut self.plan, peers), &mut self.held) {
+                (Err(why), _) => return Ok(Some(format!("the fault cannot follow {name}: {why}"))),
+                (Ok(true), Some(Held::Network(fault))) => fault.add_peers(&self.plan)?,
+                (Ok(_), _) => {}
             }
         }
         let ended = self.plan.container.clone().filter(|container| !is_alive(container.sandbox));

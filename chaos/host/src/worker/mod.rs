@@ -10,6 +10,7 @@
 //! - The worker hangs. The kernel also tracks the lease, and ends the fault when the lease expires.
 
 mod follow;
+mod names;
 pub(crate) mod records;
 pub(crate) mod running;
 pub(crate) mod supervisor;
