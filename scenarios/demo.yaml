@@ -100,6 +100,7 @@ spec:
       for: 30s
       undo: automatic
   abortIf:
+    - {page: unexpected}
     - {slo: shop-availability, budgetSpent: 10%}
     - {probe: shop-tcp, verdict: down}
   expect:
@@ -127,6 +128,7 @@ spec:
       for: 20s
       undo: automatic
   abortIf:
+    - {page: unexpected}
     - {slo: shop-availability, budgetSpent: 10%}
   expect:
     - {probe: shop-http, verdict: up}
@@ -150,6 +152,7 @@ spec:
       for: 15s
       undo: automatic
   abortIf:
+    - {page: unexpected}
     - {slo: shop-availability, budgetSpent: 10%}
   expect:
     - {probe: shop-http, verdict: down, within: 5s, recoversWithin: 5s}

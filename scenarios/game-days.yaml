@@ -15,9 +15,11 @@ spec:
   steps:
     - {name: slow, fault: proxy.latency, target: proxy, with: {proxy: web, delay: $(params.delay)}, after: 1m, for: 10m, undo: automatic}
   abortIf:
+    - {page: unexpected}
     - {slo: web-availability, budgetSpent: 5%}
   expect:
     - {probe: web, verdict: up}
+    - {alert: web-latency/page-1h, firesWithin: 11m}
     - {alert: web-availability/page-1h, fires: never}
 ---
 apiVersion: probity/v1
@@ -34,6 +36,7 @@ spec:
   steps:
     - {name: outage, fault: proxy.reset, target: proxy, with: {proxy: web}, after: 1m, for: 4m, undo: automatic}
   abortIf:
+    - {page: unexpected}
     - {slo: web-availability, budgetSpent: 25%}
   expect:
     - {probe: web, verdict: down, within: 2m, recoversWithin: 2m}
@@ -50,6 +53,7 @@ spec:
   steps:
     - {name: hang, fault: proxy.blackhole, target: proxy, with: {proxy: web}, after: 30s, for: 3m, undo: automatic}
   abortIf:
+    - {page: unexpected}
     - {slo: web-availability, budgetSpent: 25%}
   expect:
     - {probe: web, verdict: down, within: 2m, recoversWithin: 2m}

@@ -61,6 +61,7 @@ spec:
       with: {to: "10.0.0.7:5432", delay: $(params.delay)}
       for: $(params.length)
       undo: automatic
+  abortIf: [{page: unexpected}]
   expect:
     - {probe: database, verdict: down, within: 30s, recoversWithin: 30s}
     - {probe: shop, verdict: up}
@@ -83,6 +84,7 @@ spec:
       with: {to: 10.0.2.0/24, percent: $(params.loss)}
       for: $(params.length)
       undo: automatic
+  abortIf: [{page: unexpected}]
   expect:
     - {probe: zone-b, verdict: down, within: 30s, recoversWithin: 30s}
     - {probe: database, verdict: up}
@@ -104,6 +106,7 @@ spec:
       with: {to: "0.0.0.0/0,::/0"}
       for: $(params.length)
       undo: automatic
+  abortIf: [{page: unexpected}]
   expect:
     - {probe: shop, verdict: down, within: 30s, recoversWithin: 30s}
     - {probe: database, verdict: up}
@@ -125,6 +128,7 @@ spec:
       with: {name: "*.example.com"}
       for: $(params.length)
       undo: automatic
+  abortIf: [{page: unexpected}]
   expect:
     - {probe: shop-name, verdict: down, within: 30s, recoversWithin: 30s}
     - {probe: shop, verdict: up}
@@ -147,6 +151,7 @@ spec:
       with: {percent: $(params.load)}
       for: $(params.length)
       undo: automatic
+  abortIf: [{page: unexpected}]
   expect:
     - {probe: shop, verdict: up}
 ---
@@ -167,5 +172,6 @@ spec:
       with: {process: ":8080"}
       for: $(params.length)
       undo: permanent
+  abortIf: [{page: unexpected}]
   expect:
     - {probe: shop, verdict: down, within: 30s, recoversWithin: 30s}

@@ -13,6 +13,7 @@ const PROBER: &str = "prober";
 const MEMBER: &str = "member";
 const TARGETS: &str = "targets";
 const DRILLS: &str = "drills";
+const SCENARIO: &str = "scenario";
 const PROBE: &str = "probe";
 const FLEET: &str = "fleet";
 const PROBERS: &str = "probers";
@@ -34,6 +35,8 @@ pub enum AlertSource<'a> {
     Targets(&'a str),
     /// The scheduled drills of the probe with this name.
     Drills(&'a str),
+    /// The scheduled game days of the scenario with this name.
+    Scenario(&'a str),
     /// A target of a probe, with its key. The key is empty for a probe with one unnamed target.
     Probe {
         /// The name of the probe.
@@ -78,6 +81,7 @@ impl<'a> AlertSource<'a> {
             SourceKind::Probe => AlertSource::Probe { probe: name, target: &record.target },
             SourceKind::Targets => AlertSource::Targets(name),
             SourceKind::Drills => AlertSource::Drills(name),
+            SourceKind::Scenario => AlertSource::Scenario(name),
             SourceKind::Prober => AlertSource::Prober(name),
             SourceKind::Fleet => AlertSource::Fleet,
             SourceKind::Member => AlertSource::Member(name),
@@ -91,6 +95,7 @@ impl<'a> AlertSource<'a> {
             AlertSource::Probe { probe, target } => (SourceKind::Probe, probe, target),
             AlertSource::Targets(name) => (SourceKind::Targets, name, ""),
             AlertSource::Drills(name) => (SourceKind::Drills, name, ""),
+            AlertSource::Scenario(name) => (SourceKind::Scenario, name, ""),
             AlertSource::Prober(name) => (SourceKind::Prober, name, ""),
             AlertSource::Fleet => (SourceKind::Fleet, PROBERS, ""),
             AlertSource::Member(name) => (SourceKind::Member, name, ""),
@@ -108,6 +113,7 @@ impl<'a> AlertSource<'a> {
             Some((MEMBER, name)) => AlertSource::Member(name),
             Some((TARGETS, probe)) => AlertSource::Targets(probe),
             Some((DRILLS, probe)) => AlertSource::Drills(probe),
+            Some((SCENARIO, name)) => AlertSource::Scenario(name),
             Some((PROBE, name)) => {
                 let (probe, target) = name.split_once('/').unwrap_or((name, ""));
                 AlertSource::Probe { probe, target }
@@ -122,6 +128,7 @@ impl<'a> AlertSource<'a> {
         match self {
             AlertSource::Slo(name) => format!("SLO/{name}"),
             AlertSource::Prober(name) => format!("Prober/{name}"),
+            AlertSource::Scenario(name) => format!("Scenario/{name}"),
             AlertSource::Fleet => "Cluster/cluster".to_owned(),
             AlertSource::Member(name) => format!("Member/{name}"),
             AlertSource::Targets(probe)
@@ -137,6 +144,7 @@ impl<'a> AlertSource<'a> {
         match self {
             AlertSource::Slo(name) => ("slo", name),
             AlertSource::Prober(name) => ("prober", name),
+            AlertSource::Scenario(name) => (SCENARIO, name),
             AlertSource::Fleet => (FLEET, PROBERS),
             AlertSource::Member(name) => ("member", name),
             AlertSource::Targets(probe)
@@ -155,6 +163,7 @@ impl<'a> AlertSource<'a> {
             | AlertSource::Fleet
             | AlertSource::Member(_)
             | AlertSource::Drills(_)
+            | AlertSource::Scenario(_)
             | AlertSource::Targets(_) => key::joined(&[&self.to_string(), rule]).into(),
         }
     }
@@ -165,6 +174,7 @@ impl fmt::Display for AlertSource<'_> {
         match self {
             AlertSource::Slo(name) => f.write_str(name),
             AlertSource::Prober(name) => write!(f, "{PROBER}:{name}"),
+            AlertSource::Scenario(name) => write!(f, "{SCENARIO}:{name}"),
             AlertSource::Fleet => write!(f, "{FLEET}:{PROBERS}"),
             AlertSource::Member(name) => write!(f, "{MEMBER}:{name}"),
             AlertSource::Targets(probe) => write!(f, "{TARGETS}:{probe}"),
@@ -188,6 +198,7 @@ mod tests {
             (AlertSource::Member("c1"), "member:c1"),
             (AlertSource::Targets("tills"), "targets:tills"),
             (AlertSource::Drills("tills"), "drills:tills"),
+            (AlertSource::Scenario("outage"), "scenario:outage"),
             (AlertSource::Probe { probe: "web", target: "" }, "probe:web"),
             (AlertSource::Probe { probe: "web", target: "http://a/b" }, "probe:web/http://a/b"),
         ] {

@@ -17,6 +17,22 @@ pub const CAPABILITY: &str = "probe/drill";
 pub const SLOW_US: u64 = 2_000_000;
 /// In [`DrillMode::PartialErrors`], one of this many consecutive slots of a prober fails.
 pub const PARTIAL_ONE_IN: u64 = 5;
+/// A later page is a gap, unless the probe sets its own limit.
+pub const PAGE_WITHIN_US: u64 = 3_600_000_000;
+/// How long a prober keeps a connection without use. Servers commonly close theirs after 60 s.
+pub const IDLE_US_MAX: u64 = 55_000_000;
+/// The name of the mode in which only the probers of one zone meet an outage.
+pub const ONE_ZONE: &str = "one_zone";
+/// The name of the mode in which the resolver of all probers fails.
+pub const RESOLVER_FAILURE: &str = "resolver_failure";
+/// Begins the message of a good run of a copy. The requests that did not notice the fault follow.
+pub const UNNOTICED_BY: &str = "not noticed by ";
+
+/// The names of all ways to fail.
+pub fn names() -> Vec<String> {
+    let others = [RESOLVER_FAILURE, ONE_ZONE].map(str::to_owned);
+    DrillMode::FAULTS.into_iter().map(DrillMode::label).chain(others).collect()
+}
 
 /// Returns the modes that make sense for the kind of a check. A mode with an obstacle cannot be
 /// shown to this check.

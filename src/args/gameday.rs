@@ -89,6 +89,9 @@ pub(crate) struct ObserveArgs {
     /// Alert that must page, or with --expect up must not fire; repeatable
     #[arg(long = "alert", value_name = "SOURCE/RULE")]
     pub(crate) alerts: Vec<String>,
+    /// With --expect up: the highest share of bad runs, such as 1%
+    #[arg(long, value_name = "PERCENT", value_parser = probity_proto::units::parse_percent_ppm)]
+    pub(crate) max_errors: Option<u32>,
     /// Time from the command's exit to the undo [default: what the probes and their own alerts
     /// need, at least 30s]
     #[arg(long = "for", value_name = "DURATION", value_parser = positive_duration)]

@@ -60,7 +60,7 @@ pub(super) async fn run(api: &mut Api, args: DrillArgs, format: Format) -> Outco
         print_result(format, &as_list(&started), || vec![line]);
         return Ok(ExitCode::SUCCESS);
     }
-    let hint = if args.quick { "" } else { "; --quick does not wait for the pages" };
+    let hint = if args.quick { "" } else { "; --quick finds the same gaps in seconds" };
     print_err!("drilling copies of {subject}{hint}");
     let drills = follow(api, &probes, number, signals).await?;
     print_result(format, &as_list(&drills), || match drills.as_slice() {

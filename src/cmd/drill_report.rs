@@ -9,6 +9,9 @@ use probity_api::{
 use crate::cells::{joined, optional, remaining, seconds};
 use crate::output::{Line, Table, paint};
 
+/// How many changes the map of several probes suggests, and how many probes it names for each.
+const SUGGESTIONS_MAX: usize = 3;
+
 /// How many ways to fail would page, such as `4 of 6`.
 pub(super) fn score(drill: &Drill) -> String {
     format!("{} of {}", drill.count(&DrillOutcome::Paged), drill.shown())
@@ -29,6 +32,7 @@ fn time(mode: &DrilledMode, after: Option<f64>) -> String {
     }
     let word = match mode.outcome {
         DrillOutcome::Gap => "never",
+        DrillOutcome::Accepted => "accepted",
         DrillOutcome::Running => "...",
         DrillOutcome::NotShown => "-",
         DrillOutcome::Paged | DrillOutcome::Unknown | DrillOutcome::Other(_) => "?",
@@ -37,18 +41,27 @@ fn time(mode: &DrilledMode, after: Option<f64>) -> String {
 }
 
 fn paged(mode: &DrilledMode) -> String {
-    time(mode, mode.fired_seconds.filter(|_| mode.outcome == DrillOutcome::Paged))
+    match (&mode.outcome, mode.paged_seconds) {
+        // An older coordinator only says when the alert fires.
+        (DrillOutcome::Paged, paged) => time(mode, paged.or(mode.fired_seconds)),
+        (DrillOutcome::Gap, Some(_)) => "late".to_owned(),
+        _ => time(mode, None),
+    }
 }
 
-fn told(DrillReceiver { receiver, state, status, .. }: &DrillReceiver) -> String {
-    match state {
+fn told(told: &DrillReceiver) -> String {
+    let DrillReceiver { receiver, state, status, .. } = told;
+    let mut text = match state {
         DrillReceiverState::Accepted => format!("{receiver} {}", optional(status)),
         DrillReceiverState::Worked => format!("would tell {receiver} (worked last time)"),
         DrillReceiverState::Untested => format!("would tell {receiver} (never tested)"),
         DrillReceiverState::Sending | DrillReceiverState::Broken | DrillReceiverState::Other(_) => {
             format!("{receiver} is {state}")
         }
-    }
+    };
+    text.extend(told.routed_to.iter().map(|to| format!(", which routes it to {to}")));
+    text.extend(told.wait_seconds.map(|wait| format!(" after a wait of {}", seconds(wait))));
+    text
 }
 
 /// The report about one probe.
@@ -63,6 +76,7 @@ pub(super) fn of_one(object: &Object<Drill>) -> Vec<Line> {
     let mut table = Table::new(&["MODE", "SEEN", "PAGED", "TOLD"]);
     for mode in shown(drill) {
         let last = match &mode.why {
+            Some(why) if mode.paged_seconds.is_some() => why.clone(),
             Some(why) if mode.regressed => format!("nobody, but it used to page: {why}"),
             Some(why) if mode.outcome == DrillOutcome::Gap => format!("nobody: {why}"),
             Some(why) => why.clone(),
@@ -79,7 +93,7 @@ pub(super) fn of_one(object: &Object<Drill>) -> Vec<Line> {
         lines.push(format!("Not shown, because {why}: {}.", titles.join(", ")).into());
     }
     let drills = std::slice::from_ref(object);
-    lines.extend(fixes(drills, |_, mode| &mode.title));
+    lines.extend(fixes(drills, usize::MAX, |_, mode| &mode.title));
     lines.extend(notes(drills));
     let result = drill.result.as_ref().map_or("running", |result| result.as_str());
     let reason = drill.reason.as_ref().map(|reason| format!("{reason}; ")).unwrap_or_default();
@@ -108,7 +122,7 @@ pub(super) fn map(drills: &[Object<Drill>]) -> Vec<Line> {
     }
     let mut lines = table.lines();
     lines.extend(doubts.into_iter().map(Line::from));
-    lines.extend(fixes(drills, |drill, _| &drill.metadata.name));
+    lines.extend(fixes(drills, SUGGESTIONS_MAX, |drill, _| &drill.metadata.name));
     lines.extend(notes(drills));
     lines.push(format!("{} `probity describe drill NAME` has details.", total(drills)).into());
     lines
@@ -118,15 +132,19 @@ fn total(drills: &[Object<Drill>]) -> String {
     let count = |outcome| drills.iter().map(|d| d.status.count(&outcome)).sum::<usize>();
     let (paged, gaps) = (count(DrillOutcome::Paged), count(DrillOutcome::Gap));
     let all: usize = drills.iter().map(|drill| drill.status.shown()).sum();
-    match all - paged - gaps {
-        0 => format!("{paged} of {all} would wake somebody."),
-        open => format!("{paged} of {all} would wake somebody, {gaps} would not, {open} unknown."),
-    }
+    let accepted = count(DrillOutcome::Accepted);
+    let choice = if accepted == 0 { String::new() } else { format!(" Accepted gaps: {accepted}.") };
+    let rest = match all - paged - gaps - accepted {
+        0 => String::new(),
+        open => format!(", {gaps} would not, {open} unknown"),
+    };
+    format!("{paged} of {all} would wake somebody{rest}.{choice}")
 }
 
-/// Lists each change once, with the names of what it closes.
+/// Lists the changes that close most gaps, each with the names of what it closes.
 fn fixes<'a>(
     drills: &'a [Object<Drill>],
+    listed_max: usize,
     name: fn(&'a Object<Drill>, &'a DrilledMode) -> &'a str,
 ) -> Vec<Line> {
     let mut all: BTreeMap<(&String, &String), Vec<&str>> = BTreeMap::new();
@@ -138,10 +156,20 @@ fn fixes<'a>(
         }
     }
     let mut lines = vec![Line::default(); usize::from(!all.is_empty())];
+    let mut all = Vec::from_iter(all);
+    all.sort_by_key(|(_, gaps)| std::cmp::Reverse(gaps.len()));
+    let others = all.split_off(all.len().min(listed_max));
     for ((action, line), mut names) in all {
         names.dedup();
-        lines.push(format!("For \"{}\", {action}:", names.join("\", \"")).into());
+        let more = match names.split_off(names.len().min(listed_max)).len() {
+            0 => String::new(),
+            more => format!(" and {more} more"),
+        };
+        lines.push(format!("For \"{}\"{more}, {action}:", names.join("\", \"")).into());
         lines.push(Line::from(line.clone()).indented());
+    }
+    if !others.is_empty() {
+        lines.push(format!("Further changes that close fewer gaps: {}.", others.len()).into());
     }
     lines
 }
@@ -169,5 +197,10 @@ fn notes(drills: &[Object<Drill>]) -> Vec<Line> {
     let notes = notes.into_iter().filter(|(applies, _)| *applies).map(|(_, note)| note.to_owned());
     let next = drills.iter().filter_map(|drill| drill.status.next_at).min();
     let next = next.map(|at| format!("A schedule repeats the drill in {}.", remaining(at)));
-    notes.chain(next).map(Line::from).collect()
+    let told = drills.iter().flat_map(|drill| &drill.status.modes).flat_map(|mode| &mode.told);
+    let unread = told.filter_map(|told| Some((&told.receiver, told.routes_error.as_ref()?)));
+    let unread = BTreeMap::from_iter(unread).into_iter().map(|(name, why)| {
+        format!("Not proved: that {name} passes the pages on; its routes are unknown: {why}.")
+    });
+    notes.chain(unread).chain(next).map(Line::from).collect()
 }

@@ -11,7 +11,7 @@ pub(super) mod trend;
 use std::io::{BufRead, IsTerminal};
 use std::process::ExitCode;
 
-use probity_api::{GameDay, GameDayPhase, GameDayResult, Object, Status};
+use probity_api::{GameDay, GameDayPhase, GameDayResult, Object, Plan, Status};
 use probity_proto::commands::{self, Commands};
 use probity_rpc::v1::{Observation, StartGameDayReply, StartGameDayRequest};
 use serde_json::Value;
@@ -39,7 +39,7 @@ fn start_request(
         parameters: named_values(&args.parameters)?,
         seed: args.seed,
         dry_run,
-        observe: None,
+        ..StartGameDayRequest::default()
     })
 }
 
@@ -77,13 +77,20 @@ pub(super) fn confirm(question: &str) -> Result<bool, Fail> {
 }
 
 pub(super) async fn run(api: &mut Api, args: GameDayRunArgs, output: Output) -> Outcome {
-    print_progress(output, plan_lines(&parse(&planned(api, &args).await?)?));
-    if !args.yes && !confirm("run this plan?")? {
+    let plan: Plan = parse(&planned(api, &args).await?)?;
+    print_progress(output, plan_lines(&plan));
+    let needs_confirmed_labels = plan.unconfirmed_labels.is_none();
+    let question = match needs_confirmed_labels {
+        true => "run this plan?",
+        false => "do these pods still have their labels, and should this plan run?",
+    };
+    if !args.yes && !confirm(question)? {
         return Err(Fail::no("not run"));
     }
     // From here on, a signal must not end the command and leave the game day running.
     let interrupts = Interrupts::listen()?;
-    let request = start_request(api, &args, false)?;
+    let request =
+        StartGameDayRequest { needs_confirmed_labels, ..start_request(api, &args, false)? };
     let mut reply = api.call(async |mut c| c.start_game_day(request.clone()).await).await?;
     if reply.request != 0 {
         if args.detach {
@@ -120,6 +127,12 @@ pub(super) async fn observe(api: &mut Api, args: ObserveArgs, output: Output) ->
         observe: Some(observation),
         ..StartGameDayRequest::default()
     };
+    if args.max_errors.is_some() {
+        let dry = StartGameDayRequest { dry_run: true, ..request.clone() };
+        if !api.call(async |mut c| c.start_game_day(dry.clone()).await).await?.limits_errors {
+            return Err(Fail::no("the cluster does not know --max-errors: upgrade it first"));
+        }
+    }
     let (interrupts, own_interrupts) = (Interrupts::listen()?, Interrupts::with_hangup()?);
     let reply = api.call(async |mut c| c.start_game_day(request.clone()).await).await?;
     let mut lines = vec![format!("{}: {} must {goal}", reply.name, args.probes.join(", ")).into()];
@@ -140,6 +153,9 @@ fn observation(args: &ObserveArgs, commands: Commands) -> Result<Observation, Fa
     if !expects_outage && args.within.or(args.recovers_within).is_some() {
         return Err(Fail::misuse("--within and --recovers-within need --expect down"));
     }
+    if expects_outage && args.max_errors.is_some() {
+        return Err(Fail::misuse("--max-errors needs --expect up"));
+    }
     let host = probity_os::host_name();
     Ok(Observation {
         probes: args.probes.clone(),
@@ -152,6 +168,7 @@ fn observation(args: &ObserveArgs, commands: Commands) -> Result<Observation, Fa
         within_us: args.within.unwrap_or(0),
         recovers_within_us: args.recovers_within.unwrap_or(0),
         timeout_us: args.timeout,
+        errors_max_ppm: args.max_errors,
     })
 }
 

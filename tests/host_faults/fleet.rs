@@ -10,7 +10,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::common::{Client, Cluster, CommandOutput, Server, wait_for};
+use crate::common::{Client, Cluster, CommandOutput, Server, inside, wait_for};
 use crate::effects::name_server;
 use crate::host::{echo_server, in_network_of, sh};
 use crate::injector::RunningInjector;
@@ -142,6 +142,13 @@ impl Fleet {
         let arguments = ["get", "gameday", &format!("{scenario}-1"), "-n", "hosts"];
         wait_json(&self.client, scenario, &arguments, |day| is_wanted(&day["status"]))["status"]
             .take()
+    }
+
+    /// Starts the coordinator again, as the last arguments of `wrapper`.
+    pub(crate) fn restart_coordinator_in(&mut self, wrapper: Command) {
+        self.coordinator.stop();
+        self.coordinator =
+            self.cluster.spawn("wrapped", inside(wrapper, &self.cluster.coordinator_command(0)));
     }
 
     pub(crate) fn restart_shop(&mut self) {

@@ -16,6 +16,7 @@ mod host;
 mod injector;
 mod killed;
 mod matrix;
+mod moving;
 mod objects;
 mod ordinary;
 mod pods;

@@ -14,7 +14,7 @@ const LIMIT: Duration = Duration::from_secs(2);
 
 type Inject<'i> = &'i dyn Fn(&str) -> RunningFault;
 
-fn answers(pod: &Pod) -> bool {
+pub(crate) fn answers(pod: &Pod) -> bool {
     let ask = || {
         let mut stream = connect(pod.address, LIMIT)?;
         stream.set_read_timeout(Some(LIMIT))?;
@@ -25,7 +25,7 @@ fn answers(pod: &Pod) -> bool {
 }
 
 /// Runs a test with a containerd, and with a function that injects a fault.
-fn with_containerd(test: fn(&mut Containerd, Inject<'_>)) {
+pub(crate) fn with_containerd(test: fn(&mut Containerd, Inject<'_>)) {
     on_own_host(move || {
         let Some(mut containerd) = Containerd::start() else { return };
         let records = tempfile::tempdir().expect("a directory");
@@ -133,6 +133,7 @@ fn game_day_disturbs_a_percentage_of_the_pods() {
         assert!(wait_until(|| plan().out.contains("pod shop/web-4 on a")), "{:?}", plan());
 
         let started = fleet.run("gameday run half --yes --detach");
+        assert!(started.out.contains("may have others now"), "{started:?}");
         fleet.wait_for_day("half", |day| (0..2).all(|n| day["faults"][n]["state"] == "active"));
         for (number, pod) in (1..).zip(&pods) {
             let is_chosen = started.out.contains(&format!("web-{number} on a  gets it"));

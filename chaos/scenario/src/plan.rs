@@ -69,6 +69,7 @@ pub fn plan(
         steps,
         abort_if: spec.abort_if.clone(),
         expect: spec.expect.clone(),
+        unconfirmed_labels: String::new(),
     };
     Ok(Planned { plan, candidates })
 }

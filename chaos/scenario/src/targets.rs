@@ -129,11 +129,7 @@ fn candidates_on(host: &FleetHost, group: &TargetGroup, need: &Need<'_>) -> Vec<
         is_chosen: false,
     };
     let Some(pods) = &group.pods else { return vec![itself] };
-    let selector = PodSelector {
-        namespace: Some(pods.namespace.clone()).filter(|namespace| !namespace.is_empty()),
-        name: None,
-        labels: pods.match_labels.clone(),
-    };
+    let selector = PodSelector::of_group(pods);
     let candidate = |pod: &Pod| {
         let (namespace, name) = (Some(pod.namespace.clone()), Some(pod.name.clone()));
         let mut candidate = itself.clone();

@@ -37,12 +37,12 @@ fields! {
         targets: BTreeMap<String, TargetFields> = map_of(LIST_MAX, None, object(as_written)),
         /// Conditions that must hold before the first step. All but those about a budget must hold
         /// again after the last.
-        steady_state: Vec<Condition> = list_of(0..=LIST_MAX, "conditions", object(condition)),
+        steady_state: Vec<Condition> = list_of(0..=LIST_MAX, "conditions", object(steady)),
         /// Steps that run in order.
         steps: Vec<ScenarioStep> =
             list_of(1..=LIST_MAX, "steps", scenario_steps::step()).required(),
         /// Conditions that abort the game day immediately, also if they cannot be checked.
-        abort_if: Vec<Condition> = list_of(0..=LIST_MAX, "conditions", object(condition)),
+        abort_if: Vec<Condition> = list_of(0..=LIST_MAX, "conditions", object(guard)),
         /// Expected effects.
         expect: Vec<Expectation> = list_of(0..=LIST_MAX, "expectations", object(expectation)),
     }
@@ -127,8 +127,9 @@ fn target((name, f): (String, TargetFields)) -> TargetGroup {
     TargetGroup { name, selector: Some(f.selector), percent: f.percent, max: f.max, pods: f.pods }
 }
 
+const BUDGET_KEYS: &[&str] = &["budgetLeft", "budgetSpent", "budgetBelow"];
 const CONDITION_FORMS: &str = "{probe, verdict}, {slo, budgetLeft}, {slo, budgetSpent}, \
-    {promql, above}, {promql, below} or {alert: SLO/RULE}";
+    {slo, budgetBelow}, {page: unexpected}, {promql, above}, {promql, below} or {alert: SLO/RULE}";
 
 fields! {
     struct ConditionFields {
@@ -136,16 +137,20 @@ fields! {
         probe: String = text_like("web"),
         /// The probe has this verdict.
         verdict: Option<Verdict> = words(VERDICTS),
-        /// Name of an SLO, for budgetLeft or budgetSpent.
+        /// Name of an SLO, for budgetLeft, budgetBelow or budgetSpent.
         slo: String = text_like("web"),
         /// At least this much of the error budget is left.
         budget_left: Option<u32> = percent(),
+        /// Less than this much of the error budget is left.
+        budget_below: Option<u32> = percent(),
         /// The game day has spent this much of the error budget.
         budget_spent: Option<u32> = percent(),
         /// This alert fires, as SLO/RULE or PROBE/RULE.
         alert: String = text_like("web/fast"),
         /// With false, the condition is that the alert does not fire.
         firing: bool = flag().or("true"),
+        /// For abortIf: an urgent alert fires, and the scenario does not expect its probe to fail.
+        page: bool = words(&[("unexpected", true)]),
         /// A query in PromQL, for above or below.
         promql: String = promql(),
         /// The result of the query is above this number.
@@ -156,10 +161,12 @@ fields! {
         source: String = name().or("prometheus"),
     }
     rules [
-        Rule::any_of(&["probe", "slo", "alert", "promql"], "is not a condition")
+        Rule::any_of(&["probe", "slo", "alert", "promql", "page"], "is not a condition")
             .hint(CONDITION_FORMS),
         Rule::requires("probe", "verdict").without("slo").without("alert").without("promql"),
-        Rule::one_of("limit", &["budgetLeft", "budgetSpent"])
+        Rule::excludes("page", &["probe", "slo", "alert", "promql"]),
+        Rule::need(&["budgetBelow"], "slo"),
+        Rule::one_of("limit", BUDGET_KEYS)
             .with("slo")
             .without("probe")
             .without("alert")
@@ -172,14 +179,31 @@ fields! {
     ]
 }
 
+fn steady(f: ConditionFields, mistakes: &mut Mistakes) -> Condition {
+    if f.page {
+        f.here.mistake(mistakes, "page", "is not a steady state", "move it to abortIf");
+    }
+    condition(f, mistakes)
+}
+
+fn guard(f: ConditionFields, mistakes: &mut Mistakes) -> Condition {
+    if f.budget_left.is_some() && !f.slo.is_empty() {
+        let (path, place) = f.here.at().locate("budgetLeft");
+        let hint = "to abort when less is left, write budgetBelow";
+        mistakes.warn(&path, place, "aborts while at least this much is left", hint);
+    }
+    condition(f, mistakes)
+}
+
 fn condition(f: ConditionFields, mistakes: &mut Mistakes) -> Condition {
     let has = |key| f.here.has(key);
     let is_query = has("promql") && has("above") != has("below");
-    let forms: [(bool, &[&str]); 4] = [
+    let forms: [(bool, &[&str]); 5] = [
+        (f.page, &["page"]),
         (!f.probe.is_empty() && has("verdict"), &["probe", "verdict"]),
         (
-            !f.slo.is_empty() && has("budgetLeft") != has("budgetSpent"),
-            &["slo", "budgetLeft", "budgetSpent"],
+            !f.slo.is_empty() && BUDGET_KEYS.iter().filter(|key| f.here.has(key)).count() == 1,
+            &["slo", "budgetLeft", "budgetSpent", "budgetBelow"],
         ),
         (f.alert.contains('/'), &["alert", "firing"]),
         (is_query, &["promql", "above", "below", "source"]),
@@ -201,6 +225,9 @@ fn condition(f: ConditionFields, mistakes: &mut Mistakes) -> Condition {
         slo: f.slo,
         budget_left_ppm: f.budget_left,
         budget_spent_ppm: f.budget_spent,
+        budget_below_ppm: f.budget_below,
+        unexpected_page: f.page,
+        chosen_pods: Vec::new(),
         alert: f.alert,
         not_firing: !f.firing,
         promql: Some(query).filter(|_| is_query),
@@ -217,8 +244,10 @@ fields! {
         step: String = name(),
         /// An alert, as SLO/RULE or PROBE/RULE.
         alert: Option<String> = string(rule_name, "web/fast"),
-        /// The alert must reach a receiver within this time of the injection.
+        /// Each routed receiver must accept the alert within this time of the injection.
         fires_within: u64 = duration(),
+        /// For firesWithin, only this receiver counts.
+        receiver: String = name(),
         /// The alert must stop firing within this time of the undo.
         resolves_within: u64 = duration(),
         /// The alert must not fire.
@@ -231,6 +260,8 @@ fields! {
         within: u64 = duration(),
         /// The probe must be up again within this time of the undo.
         recovers_within: u64 = duration(),
+        /// For a probe that must stay up: the highest share of bad runs during a fault.
+        max_errors: Option<u32> = percent(),
         /// Name of an SLO.
         slo: String = text(),
         /// The game day may cost at most this much of the error budget.
@@ -241,7 +272,9 @@ fields! {
         Rule::any_of(ALERT_KEYS, ALERT_HAS_NO_GOAL).with("alert").hint(ALERT_GOALS),
         Rule::need(ALERT_KEYS, "alert"),
         Rule::requires("probe", "verdict"),
-        Rule::need(&["verdict", "within", "recoversWithin"], "probe"),
+        Rule::need(&["verdict", "within", "recoversWithin", "maxErrors"], "probe"),
+        Rule::excludes("maxErrors", &["within", "recoversWithin"]),
+        Rule::need(&["receiver"], "firesWithin"),
         Rule::requires("slo", "budgetSpent"),
         Rule::need(&["budgetSpent"], "slo"),
         Rule::excludes("step", &["slo"]).hint("budgetSpent counts all steps together"),
@@ -265,13 +298,24 @@ fn expectation(f: ExpectationFields, mistakes: &mut Mistakes) -> Expectation {
         } else if fires_within_us == 0 && resolves_within_us == 0 && f.here.keeps_rules {
             f.here.mistake(mistakes, "", ALERT_HAS_NO_GOAL, ALERT_GOALS);
         }
-        Expect::Alert(AlertExpectation { alert, never, fires_within_us, resolves_within_us })
+        Expect::Alert(AlertExpectation {
+            alert,
+            never,
+            fires_within_us,
+            resolves_within_us,
+            receiver: f.receiver,
+        })
     } else if let Some(probe) = f.probe {
+        if f.max_errors.is_some() && f.verdict != Verdict::Up && f.here.keeps_rules {
+            let message = "is only for a probe that stays up";
+            f.here.mistake(mistakes, "maxErrors", message, "expected verdict: up");
+        }
         Expect::Verdict(VerdictExpectation {
             probe,
             verdict: f.verdict.into(),
             within_us: f.within,
             recovers_within_us: f.recovers_within,
+            errors_max_ppm: f.max_errors,
         })
     } else {
         Expect::Budget(BudgetExpectation { slo: f.slo, at_most_ppm: f.budget_spent })

@@ -62,8 +62,17 @@ pub(super) fn schedule() -> Type<ScenarioSchedule> {
     })
 }
 
-/// Warns of options that apply to nothing.
+/// Reports options that apply to nothing.
 pub(super) fn check(spec: &ScenarioSpec, here: &Here, mistakes: &mut Mistakes) {
+    for (index, expectation) in spec.expect.iter().enumerate() {
+        if let Some(expectation::Expect::Alert(e)) = &expectation.expect
+            && !e.receiver.is_empty()
+            && footprint::external(&spec.alert_sources, &e.alert).is_some()
+        {
+            let key = format!("expect[{index}].receiver");
+            here.mistake(mistakes, &key, "is only for the alerts of Probity", "remove it");
+        }
+    }
     let mut warn = |key: &str| {
         let (path, place) = here.at().locate(key);
         let message = "applies to nothing, because the scenario expects no probe to fail";

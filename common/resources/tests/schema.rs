@@ -19,6 +19,8 @@ const BEYOND_SCHEMA: &[&str] = &[
     "the target is the server",
     // Whether a condition is complete depends on a slash in its `alert`.
     "is not a condition",
+    // Guards and the steady state share one definition.
+    "is not a steady state",
     "without TLS, anyone on the path",
     "but the run ends after",
     "this maintenance changes nothing",
@@ -296,6 +298,9 @@ fn schema_and_parser_accept_the_same_documents() {
         }
         let forms = match name {
             "SLO" => slo_forms(),
+            "Probe" => {
+                vec![(with(&seed(name), "", "drill", &json!({"accept": {"slow": "a"}})), "/drill")]
+            }
             "SLI" => indicators().into_iter().skip(1).map(|spec| (spec, "")).collect(),
             _ => Vec::new(),
         };

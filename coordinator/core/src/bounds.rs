@@ -357,6 +357,7 @@ impl FieldChecks {
         match op {
             Op::Tick(_)
             | Op::SetClock(_)
+            | Op::OnwardAnswer(_)
             | Op::LeaderStarted(_)
             | Op::AnnounceStop(_)
             | Op::SetHalt(_)
@@ -388,9 +389,7 @@ impl FieldChecks {
             Op::PutMember(PutMember { member }) | Op::AddMember(AddMember { member }) => {
                 member.iter().for_each(|member| self.member(member));
             }
-            Op::RemoveProber(op) => {
-                self.name("the name of a prober", &op.name);
-            }
+            Op::RemoveProber(op) => _ = self.name("the name of a prober", &op.name),
             Op::CreateToken(op) => op.token.iter().for_each(|token| self.token(token)),
             Op::UseToken(op) => self.use_token(op),
             Op::Revoke(op) => {

@@ -78,7 +78,13 @@ fn result_follows_from_the_answers_of_the_own_source() {
         for (never, result) in [(false, if_expected), (true, if_forbidden)] {
             let (alert, fires_within_us) =
                 ("am/Down".to_owned(), u64::from(!never) * 28 * S as u64);
-            let alert = AlertExpectation { alert, never, fires_within_us, resolves_within_us: 0 };
+            let alert = AlertExpectation {
+                receiver: String::new(),
+                alert,
+                never,
+                fires_within_us,
+                resolves_within_us: 0,
+            };
             let expect = vec![expectation(Expect::Alert(alert))];
 
             let day = run(GameDayPlan { expect, ..plan() }, source);

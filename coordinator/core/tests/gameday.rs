@@ -303,6 +303,7 @@ fn deliver_notifications(world: &mut World, status: u32) {
 fn run_outage(world: &mut World, alert: &str, status: u32) -> GameDayRecord {
     report_for(world, 5, Reason::Good);
     let outage = Expect::Verdict(VerdictExpectation {
+        errors_max_ppm: None,
         probe: "web".to_owned(),
         verdict: Verdict::Down as i32,
         within_us: 30 * S as u64,

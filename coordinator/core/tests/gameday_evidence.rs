@@ -11,7 +11,7 @@ use crate::common::game_day::*;
 use crate::common::{S, paging_rule, resource, slo};
 
 /// Adds the SLO `sales` on `shop`, whose alert `sales/fast` cools down for 10 s.
-fn stage_with_slo() -> Stage {
+pub(crate) fn stage_with_slo() -> Stage {
     let mut stage = Stage::new();
     let rules = vec![paging_rule("fast", 10 * S)];
     let policy = Spec::BurnRatePolicy(BurnRatePolicySpec { rules, ..Default::default() });
@@ -223,7 +223,7 @@ fn probe_that_was_down_before_need_not_come_back() {
 fn scenario_that_measures_nothing_does_not_pass() {
     let (mut stage, blind) = (Stage::new(), plan(vec![step("a", "shop", 5)], vec![]));
     let warnings = preview::warnings(&stage.world.state, &blind);
-    assert_eq!(warnings, ["the scenario measures nothing, so it cannot pass"]);
+    assert_eq!(warnings, [UNGUARDED, "the scenario measures nothing, so it cannot pass"]);
     assert_result(&stage.run(blind), Inconclusive, NOTHING_MEASURED);
 }
 
@@ -359,6 +359,7 @@ fn preview_names_what_cannot_be_met_and_the_cost() {
     let expect = vec![goes_down("shop", S / 5), pages("sales/fast"), cheap()];
     let (stage, short) = (stage_with_slo(), plan(vec![step("a", "shop", 5)], expect));
     let warnings = [
+        UNGUARDED,
         "step a: recoversWithin is 200ms, but the verdict up of shop can take 2s",
         "step a: the fault lasts 5s, but a full outage fires sales/fast after about 8.64s",
         "expect allows 0.5% of the budget of sales, but a full outage costs 0.5787%",

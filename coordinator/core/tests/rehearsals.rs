@@ -19,6 +19,7 @@ pub(crate) fn expectation(expect: Expect) -> Expectation {
 
 fn verdict(probe: &str, verdict: Verdict, recovers_within: i64) -> Expectation {
     expectation(Expect::Verdict(VerdictExpectation {
+        errors_max_ppm: None,
         probe: probe.to_owned(),
         verdict: verdict.into(),
         within_us: 0,

@@ -33,6 +33,7 @@ pub(crate) fn subject(source: AlertSource<'_>) -> String {
         AlertSource::Fleet => "the probers".to_owned(),
         AlertSource::Member(name) => format!("coordinator {}", text(name)),
         AlertSource::Targets(probe) => format!("the targets of {}", text(probe)),
+        AlertSource::Scenario(name) => format!("the game days of {}", text(name)),
         AlertSource::Drills(probe) => format!("the drills of {}", text(probe)),
     }
 }

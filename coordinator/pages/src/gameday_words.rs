@@ -1,15 +1,20 @@
 //! What a report says about a game day. The web page and all formats of the command take their
 //! words from here. The texts are plain, and the caller escapes them.
 
+use std::collections::BTreeSet;
+
 use probity_api::HappeningKind::{CommandStarted, Delivered, EffectSeen, Injected};
 use probity_api::{
     FaultState, GameDay, GameDayNotifications, GameDayPage, GameDayPhase, GameDayResult, Happening,
-    Measured, PlannedStep,
+    Measured, MeasuredKind, PlannedStep,
 };
 use probity_proto::commands::{OBSERVED_KIND, join};
 use probity_proto::severity::is_urgent;
 
-use crate::words::{count, duration, text};
+use crate::words::{capitalized, count, duration, text};
+
+/// How many alerts or probes the first line of a result names.
+const NAMED_MAX: usize = 3;
 
 /// The result of one expectation, from the worst to the best.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,7 +36,7 @@ impl Judgement {
             Judgement::Unknown
         } else if measured.ok {
             Judgement::Met
-        } else if is_judged(day) {
+        } else if is_judged(day) || measured.proved {
             Judgement::Missed
         } else {
             Judgement::Unknown
@@ -117,7 +122,32 @@ pub fn sentence(day: &GameDay) -> String {
     } else {
         ""
     };
-    format!("{state}{}", paging(day))
+    let caveats = caveats(day).into_iter().map(|caveat| format!(" {}.", capitalized(&caveat)));
+    format!("{state}{}{}", paging(day), caveats.collect::<String>())
+}
+
+/// What a reader must know even if the game day has passed: unexpected pages, and bad runs.
+pub fn caveats(day: &GameDay) -> Vec<String> {
+    let pages = day.pages.iter().flatten().filter(|page| page.outside_footprint);
+    let pages = pages.map(|page| text(page.alert.as_deref().unwrap_or("in another namespace")));
+    let errors = day.measured.iter().filter_map(|m| {
+        Some(format!("{} of {} for {}", m.bad_runs?, m.runs?, text(m.subject.as_ref()?)))
+    });
+    let lists = [("unexpected pages", BTreeSet::from_iter(pages)), ("bad runs", errors.collect())];
+    let describe = |(what, all): (&str, BTreeSet<String>)| {
+        let more = match all.len().saturating_sub(NAMED_MAX) {
+            0 => String::new(),
+            more => format!(" and {more} more"),
+        };
+        format!("{what}: {}{more}", Vec::from_iter(all.into_iter().take(NAMED_MAX)).join(", "))
+    };
+    lists.into_iter().filter(|(_, all)| !all.is_empty()).map(describe).collect()
+}
+
+/// Whether an alert was sent, but did not get to each person who should have it.
+fn lacks_receiver(day: &GameDay, page: &GameDayPage) -> bool {
+    let mut lines = day.measured.iter().filter(|m| m.subject == page.alert && m.step == page.step);
+    lines.any(|m| m.kind == Some(MeasuredKind::Paged) && !m.unknown && m.measured_seconds.is_none())
 }
 
 fn paging(day: &GameDay) -> String {
@@ -130,6 +160,9 @@ fn paging(day: &GameDay) -> String {
         let who = match (page, &day.plan.diverted_to) {
             (Some(page), Some(to)) if page.receivers.iter().all(|receiver| receiver == to) => {
                 format!("A diverted alert reached {}", text(to))
+            }
+            (Some(page), _) if lacks_receiver(day, page) => {
+                format!("An alert reached {}", text(&page.receivers.join(", ")))
             }
             _ => "On-call was paged".to_owned(),
         };
@@ -149,6 +182,9 @@ fn paging(day: &GameDay) -> String {
             format!("Alertmanager routed {} to its receivers.", text(alert))
         }
         Some(_) => "An alert that is not urgent was sent.".to_owned(),
+        None if pages.iter().any(|page| !page.receivers.is_empty()) => {
+            "An alert fired again while its receivers still had it.".to_owned()
+        }
         None if !pages.is_empty()
             && day.plan.notifications == Some(GameDayNotifications::Suppress) =>
         {
@@ -195,6 +231,9 @@ pub fn alert(page: &GameDayPage) -> String {
 /// The receivers that accepted an alert.
 pub fn told(page: &GameDayPage) -> String {
     match page.told_at {
+        None if !page.receivers.is_empty() => {
+            format!("{} had it already", page.receivers.join(", "))
+        }
         None => "nobody".to_owned(),
         Some(_) if page.receivers.is_empty() => "a receiver".to_owned(),
         Some(_) => page.receivers.join(", "),

@@ -70,7 +70,10 @@ impl ProbePage {
             | AlertSource::Targets(probe)
             | AlertSource::Drills(probe) => probe == self.probe.metadata.name,
             AlertSource::Slo(name) => self.slos().any(|slo| slo.metadata.name == name),
-            AlertSource::Prober(_) | AlertSource::Fleet | AlertSource::Member(_) => false,
+            AlertSource::Prober(_)
+            | AlertSource::Fleet
+            | AlertSource::Member(_)
+            | AlertSource::Scenario(_) => false,
         }
     }
 

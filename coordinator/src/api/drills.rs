@@ -48,13 +48,17 @@ fn mode(drill: &DrillRecord, finding: &DrillFinding, spec: &CheckSpec) -> wire::
     let outcome = match finding.outcome {
         None => DrillOutcome::Running,
         Some(Outcome::Paged(_)) => DrillOutcome::Paged,
+        Some(Outcome::Gap(_)) if !finding.accepted.is_empty() => DrillOutcome::Accepted,
         Some(Outcome::Gap(_)) => DrillOutcome::Gap,
         Some(Outcome::Unknown(_)) => DrillOutcome::Unknown,
         Some(Outcome::Obstacle(_) | Outcome::Unsupported(_)) => DrillOutcome::NotShown,
     };
+    let arrives = outcome == DrillOutcome::Paged
+        || finding.outcome == Some(Outcome::Gap(DrillGap::TooLate as i32));
     wire::DrilledMode {
         regressed: outcome == DrillOutcome::Gap && drill.regressed.contains(&mode),
         mode,
+        paged_seconds: drills::paged_us(finding).filter(|_| arrives).map(seconds_u),
         title: words::title(finding, spec),
         outcome,
         seen_seconds: finding.seen_us.map(seconds_u),
@@ -78,6 +82,9 @@ fn receiver(told: &DrillTold) -> wire::DrillReceiver {
             Status::Accepted => DrillReceiverState::Accepted,
             Status::Broken | Status::Missing => DrillReceiverState::Broken,
         },
+        wait_seconds: Some(drills::wait_us(told)).filter(|us| *us > 0).map(seconds_u),
+        routed_to: told.onward.as_ref().and_then(|route| text(&route.receivers)),
+        routes_error: told.onward.as_ref().and_then(|route| text(&route.error)),
         status: Some(told.code).filter(|code| *code != 0),
         error: text(if is_missing { "the receiver does not exist" } else { &told.error }),
     }

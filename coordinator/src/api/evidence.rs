@@ -19,6 +19,7 @@ pub(super) fn source(episode: &EpisodeRecord) -> wire::Source {
             SourceKind::Slo => wire::SourceKind::Slo,
             SourceKind::Probe => wire::SourceKind::Probe,
             SourceKind::Targets => wire::SourceKind::Targets,
+            SourceKind::Scenario => wire::SourceKind::Scenario,
             SourceKind::Drills => wire::SourceKind::Drills,
             SourceKind::Prober => wire::SourceKind::Prober,
             SourceKind::Member => wire::SourceKind::Member,

@@ -75,6 +75,7 @@ pub(super) fn plan(cluster: &str, plan: &GameDayPlan, candidates: &[Vec<Candidat
         scenario: plan.scenario.clone(),
         parameters: plan.parameters.clone(),
         seed: plan.seed,
+        unconfirmed_labels: text(&plan.unconfirmed_labels),
         notifications: plan.notifications.as_ref().and_then(|n| match n.mode() {
             NotificationMode::Deliver => None,
             NotificationMode::Mark => Some(wire::GameDayNotifications::Mark),
@@ -95,7 +96,7 @@ pub(crate) fn plan_json(state: &State, of: &GameDayPlan, candidates: &[Vec<Candi
         slo: cost.slo,
         full_outage_ppm: cost.full_outage_ppm,
         left_ppm: cost.left_ppm,
-        excluded: of.exclude_budget,
+        excluded: cost.is_excluded,
     };
     let previewed = wire::Plan {
         warnings: gameday::preview::warnings(state, of),
@@ -131,6 +132,7 @@ fn fault_status(f: &FaultRecord) -> wire::Fault {
         wanted: f.wanted,
         detail: text(&f.detail),
         fence: f.fence,
+        level: None,
         not_after: time(f.not_after_us),
         active_at: time(f.active_at_us),
         seen_at: time(f.seen_at_us),
@@ -162,6 +164,10 @@ pub(super) fn game_day(state: &State, d: &GameDayRecord) -> Object<wire::GameDay
         bad: b.bad_end.saturating_sub(b.bad_start),
     });
     let faults = || state.faults.iter().filter(|f| f.game_day == key);
+    let with_level = |f: &FaultRecord| wire::Fault {
+        level: gameday::ramps::of_fault(&stored, &f.id),
+        ..fault_status(f)
+    };
     let by_command = |f: &FaultRecord| f.spec.as_ref().is_some_and(|spec| is_command(&spec.kind));
     let is_injected = faults().any(|f| !by_command(f) || f.seen_at_us != 0);
     let is_left = faults().any(|f| by_command(f) && f.state() == FaultState::Unknown);
@@ -202,7 +208,7 @@ pub(super) fn game_day(state: &State, d: &GameDayRecord) -> Object<wire::GameDay
         pages_omitted: d.pages_dropped,
         accounts: d.accounts.iter().filter_map(account).collect(),
         budgets: budgets.collect(),
-        faults: faults().map(fault_status).collect(),
+        faults: faults().map(with_level).collect(),
         tested_ppm: gameday::tested_ppm(faults()),
         lanes: None,
     })
@@ -219,6 +225,7 @@ fn page(state: &State, plan: &GameDayPlan, page: &GameDayPage) -> wire::GameDayP
         alert: text(&page.alert),
         severity: text(&page.severity),
         expected: page.expected,
+        outside_footprint: page.outside_footprint,
         step: text(&page.step),
         fired_at: timestamp(page.fired_at_us),
         fired_after_seconds: after(page.fired_at_us),
@@ -233,6 +240,9 @@ fn measured(m: &Measured) -> wire::Measured {
         what: m.what.clone(),
         ok: m.ok,
         unknown: m.unknown,
+        proved: m.proved,
+        bad_runs: (m.bad_runs > 0).then_some(m.bad_runs),
+        runs: (m.bad_runs > 0).then_some(m.runs),
         kind: match m.kind() {
             MeasuredKind::Unspecified => None,
             MeasuredKind::Detection => Some(wire::MeasuredKind::Detection),

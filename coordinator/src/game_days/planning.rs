@@ -11,6 +11,7 @@ use tonic::Status;
 use crate::api;
 use crate::leader::alert_sources::{self, SourceClients};
 use crate::node::{Live, Node};
+use crate::pods::labels;
 use crate::tasks::run_blocking;
 
 /// Returns the plan, and its JSON for the read API. If the scenario cannot be planned, the error
@@ -42,15 +43,20 @@ pub(crate) async fn plan(
     };
     let probers =
         api::fold(node, |state| &state.probers, Vec::new(), take).await.map_err(Status::from)?;
+    let (present, error) = match labels::relabel(&scenario, &probers).await {
+        Ok(present) => (present, None),
+        Err(error) => (probers.clone(), Some(error)),
+    };
     let planned = run_blocking(move || {
-        let plan = probity_scenario::plan(&scenario, &parameters, &probers, seed);
+        let plan = probity_scenario::plan(&scenario, &parameters, &present, seed);
         plan.map_err(|problems| {
             problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
         })
     })
     .await
     .map_err(|e| Status::internal(e.to_string()))?;
-    let planned = planned.map_err(Status::failed_precondition)?;
+    let mut planned = planned.map_err(Status::failed_precondition)?;
+    labels::confirm(node, &mut planned.plan, &probers, error).await;
     alert_sources::refresh(node, clients, &planned.plan).await;
     let preview = move |state: &State, _: &Live<'_>| {
         let json = api::plan_json(state, &planned.plan, &planned.candidates);

@@ -142,6 +142,12 @@ impl Due {
                 Ok((plan, _)) if plan.encoded_len() > PLAN_BYTES_MAX => {
                     op.problem = format!("the plan has more than {PLAN_BYTES_MAX} bytes");
                 }
+                // A schedule cannot ask a person.
+                Ok((GameDayPlan { unconfirmed_labels: why, .. }, _))
+                    if !why.is_empty() && crate::pods::labels::has_api_server() =>
+                {
+                    op.problem = format!("the labels of the pods are not confirmed: {why}");
+                }
                 Ok((plan, _)) => op.plan = Some(plan),
                 Err(e) if e.code() == Code::FailedPrecondition => op.problem = e.message().into(),
                 Err(e) => return Err(e),

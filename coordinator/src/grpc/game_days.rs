@@ -31,6 +31,12 @@ impl OperatorService {
         if asked.dry_run {
             return Ok(StartGameDayReply { name: String::new(), plan_json, ..Default::default() });
         }
+        if asked.needs_confirmed_labels && !plan.unconfirmed_labels.is_empty() {
+            let why = &plan.unconfirmed_labels;
+            return Err(Status::failed_precondition(format!(
+                "the labels of the pods are no longer confirmed: {why}; try again"
+            )));
+        }
         let op = Op::StartGameDay(StartGameDay {
             plan: Some(plan),
             trace_id: probity_otel::new_trace_id(),

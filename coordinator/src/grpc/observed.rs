@@ -4,7 +4,7 @@
 //! commands went. Its calls renew a lease, so the game day notices if the caller vanishes.
 
 use probity_core::gameday::{OBSERVER_LEASE_US, probe_of_alert};
-use probity_core::{State, path_key, resource_key};
+use probity_core::{Rule, State, path_key, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::commands::{self, Commands};
 use probity_proto::text::shorten;
@@ -44,6 +44,12 @@ fn check(state: &State, namespace: &str, asked: &Observation) -> Result<(), Stri
     let durations = [asked.hold_us, asked.within_us, asked.recovers_within_us, asked.timeout_us];
     if durations.iter().any(|us| *us > DURATION_US_MAX) {
         return Err("a duration is too long: expected at most 24h".to_owned());
+    }
+    if asked.errors_max_ppm.is_some_and(|ppm| asked.expects_outage || ppm > 1_000_000) {
+        return Err("a limit on errors is at most 100%, and only for probes that stay up".into());
+    }
+    if asked.errors_max_ppm.is_some() && !state.follows(Rule::StrictResults) {
+        return Err("a limit on errors needs all members: finish the upgrade first".to_owned());
     }
     match asked.alerts.iter().find(|alert| probe_of_alert(state, namespace, alert).is_none()) {
         Some(alert) => {
@@ -118,11 +124,12 @@ fn expectations(asked: &Observation, limits_us: (u64, u64)) -> Vec<Expectation> 
         let verdict = verdict.into();
         if asked.expects_outage && asked.undo_by.is_empty() {
             // Without an undo, the recovery counts from the start of the command.
-            let down = VerdictExpectation { probe, verdict, within_us, recovers_within_us: 0 };
+            let down = VerdictExpectation { probe, verdict, within_us, ..Default::default() };
             let (verdict, within_us) = (Verdict::Up.into(), recovers_within_us);
             return vec![down.clone(), VerdictExpectation { verdict, within_us, ..down }];
         }
-        vec![VerdictExpectation { probe, verdict, within_us, recovers_within_us }]
+        let errors_max_ppm = asked.errors_max_ppm;
+        vec![VerdictExpectation { probe, verdict, within_us, recovers_within_us, errors_max_ppm }]
     });
     let alerts = asked.alerts.iter().cloned().map(|alert| AlertExpectation {
         alert,
@@ -154,12 +161,13 @@ impl OperatorService {
         self.must_lead_or_hint().await?;
         let StartGameDayRequest { request_id, namespace, dry_run, .. } = request.into_inner();
         admitted.in_namespace(&namespace)?;
+        let limits_errors = observation.errors_max_ppm.is_some();
         let look = move |state: &State, _: &Live<'_>| {
             plan(state, &namespace, &observation).map(|p| (api::plan_json(state, &p, &[]), p))
         };
         let (plan_json, plan) =
             self.node.query(look).await?.map_err(Status::failed_precondition)?;
-        let mut reply = StartGameDayReply { plan_json, ..Default::default() };
+        let mut reply = StartGameDayReply { plan_json, limits_errors, ..Default::default() };
         if !dry_run {
             let start = StartGameDay { plan: Some(plan), trace_id: probity_otel::new_trace_id() };
             let command = admitted.command(&request_id, Op::StartGameDay(start));

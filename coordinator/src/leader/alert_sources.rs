@@ -1,5 +1,5 @@
-//! Asks the Alertmanagers in a scenario's `alertSources` for their alerts, and Prometheus for the
-//! values of its conditions. Commits the answers.
+//! Asks the Alertmanagers in a scenario's `alertSources` for their alerts, Prometheus for the
+//! values of its conditions, and Kubernetes for the labels of its pods. Commits the answers.
 //!
 //! The leader asks before a game day starts, and each second while it runs. It commits unchanged
 //! answers too, because the core takes an old answer as unknown. Requests take the way of
@@ -21,11 +21,12 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::prometheus::client::Client;
-use super::promql_conditions;
+use super::{alertmanager_routes, promql_conditions};
 use crate::egress::{encode, host_of};
 use crate::node::{Live, Node};
 use crate::notify::endpoints::{Endpoint, Endpoints};
 use crate::notify::http_endpoint::HttpEndpoint;
+use crate::pods::labels::Guard;
 
 const ASK_EVERY: Duration = Duration::from_secs(1);
 /// The time for one replica, including the lookup of its name.
@@ -79,6 +80,7 @@ struct Question {
 enum Subject {
     Alerts(Box<Alerts>),
     Promql(PromqlCondition),
+    Pods(Guard),
 }
 
 /// The alerts that a plan names in one Alertmanager.
@@ -99,7 +101,9 @@ impl Question {
         });
         let values = probity_core::gameday::promql_conditions(plan);
         let values = values.map(|(name, condition)| (name, Subject::Promql(condition.clone())));
-        alerts.chain(values).map(|(source, about)| Question {
+        let pods = Guard::of(plan)
+            .map(|guard| (probity_core::gameday::pod_labels_source(plan), Subject::Pods(guard)));
+        alerts.chain(values).chain(pods).map(|(source, about)| Question {
             about,
             answer: ExternalAlertsRecord {
                 namespace: plan.namespace.clone(),
@@ -119,6 +123,7 @@ impl Question {
                 let listed = alerts.ask(namespace, &clients.endpoints, &hidden).await;
                 listed.map(|listed| answer.firing = alerts.summarize(&listed, &hidden))
             }
+            Subject::Pods(guard) => guard.ask(&node).await.map(|found| answer.promql = Some(found)),
             Subject::Promql(condition) => {
                 let value =
                     promql_conditions::ask(&node, &clients.prometheus, namespace, condition).await;
@@ -163,12 +168,13 @@ impl Alerts {
                 alert.label("alertname") == name
                     && self.source.match_labels.iter().all(|(key, value)| alert.label(key) == value)
             });
-            let best = own.max_by_key(|alert| alert.is_routed())?;
+            let best = own.max_by_key(|alert| (alert.is_routed(), alert.is_active()))?;
             let receivers: Vec<&str> = best.receivers.iter().map(|r| r.name.as_str()).collect();
             Some(ExternalAlert {
                 name: name.clone(),
                 routed: best.is_routed(),
                 receiver: shorten(&printable(&hidden.text(receivers.join(", "))), NAME_BYTES_MAX),
+                is_dead_end: best.is_active() && !best.is_routed(),
                 since_us: 0,
             })
         };
@@ -191,7 +197,18 @@ async fn list(replica: HttpEndpoint, path: String) -> Result<Vec<Listed>, String
         Ok(Err(failure)) => Err(failure.text),
         Err(_) => Err(format!("no answer within {TIMEOUT:?}")),
     };
-    listed.map_err(|error| format!("{}: {error}", host_of(&replica.url)))
+    let mut listed: Vec<Listed> =
+        listed.map_err(|error| format!("{}: {error}", host_of(&replica.url)))?;
+    if listed.iter().any(Listed::is_active) {
+        let read = alertmanager_routes::read(&replica, |routes| Ok(routes.dead_ends()));
+        let read = tokio::time::timeout(TIMEOUT, read).await.ok().and_then(Result::ok);
+        // Without the configuration, only the customary name shows that a receiver is empty.
+        let dead_ends = read.unwrap_or_else(|| ["null".to_owned()].into());
+        for receiver in listed.iter_mut().flat_map(|alert| &mut alert.receivers) {
+            receiver.is_dead_end = dead_ends.contains(&receiver.name);
+        }
+    }
+    Ok(listed)
 }
 
 /// An alert in Alertmanager's answer. Alertmanager lists only those that have not ended.
@@ -205,6 +222,8 @@ struct Listed {
 #[derive(Deserialize)]
 struct ListedReceiver {
     name: String,
+    #[serde(skip)]
+    is_dead_end: bool,
 }
 
 #[derive(Deserialize)]
@@ -218,7 +237,11 @@ impl Listed {
     }
 
     /// A silenced or inhibited alert has the state `suppressed`.
-    fn is_routed(&self) -> bool {
+    fn is_active(&self) -> bool {
         self.status.state == "active"
+    }
+
+    fn is_routed(&self) -> bool {
+        self.is_active() && self.receivers.iter().any(|receiver| !receiver.is_dead_end)
     }
 }

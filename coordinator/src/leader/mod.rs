@@ -3,8 +3,10 @@
 //! heartbeats.
 
 pub(crate) mod alert_sources;
+mod alertmanager_routes;
 pub(crate) mod discovery;
 pub(crate) mod maintenance;
+pub(crate) mod onward;
 pub(crate) mod periods;
 pub(crate) mod prometheus;
 mod promql_conditions;

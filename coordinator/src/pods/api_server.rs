@@ -91,7 +91,12 @@ impl ApiServer {
     /// Reads an object of this pod's namespace. Returns `None` if it does not exist.
     pub(super) async fn get(&self, plural: &str, name: &str) -> Result<Option<Value>, String> {
         let path = format!("{}/{name}", self.path_of(plural));
-        match self.send(self.request(Method::GET, &path)).await? {
+        self.read(self.request(Method::GET, &path)).await
+    }
+
+    /// Sends a request for an object or a list. Returns `None` if that does not exist.
+    pub(super) async fn read(&self, request: RequestBuilder) -> Result<Option<Value>, String> {
+        match self.send(request).await? {
             (StatusCode::NOT_FOUND, status) if status["reason"] == "NotFound" => Ok(None),
             answer => accepted(answer).map(Some),
         }

@@ -1,11 +1,13 @@
 //! What a cluster needs when its hosts are pods, which come and go without a person.
 //!
 //! A pod proves its identity with the token of its service account, and the leader removes a prober
-//! whose pod is gone. Only these two steps need Kubernetes' API server: probes, alerts and the
-//! renewal of certificates go on while it is down.
+//! whose pod is gone. Only these steps and game days on pods need Kubernetes' API server: probes,
+//! alerts and the renewal of certificates go on while it is down.
 
 pub(crate) mod accounts;
 pub(crate) mod api_server;
 pub mod authority;
 pub mod config;
 pub(crate) mod departures;
+pub(crate) mod labels;
+mod present_labels;

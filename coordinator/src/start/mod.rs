@@ -335,6 +335,7 @@ impl Member {
         self.spawn(maintenance::run(node.clone(), stop.clone()));
         self.spawn(crate::game_days::schedules::run(node.clone(), clients.clone(), stop.clone()));
         self.spawn(leader::alert_sources::run(node.clone(), clients.clone(), stop.clone()));
+        self.spawn(leader::onward::run(node.clone(), endpoints.clone(), stop.clone()));
         self.spawn(leader::periods::run(node.clone(), stop.clone()));
         let prometheus = clients.prometheus.clone();
         self.spawn(leader::prometheus::feeder::run(node.clone(), prometheus, stop.clone()));

@@ -74,8 +74,8 @@ impl Copies {
             return Err(Failure::new(Reason::Unsupported, obstacle.describe()));
         }
         let is_spared = mode == DrillMode::PartialErrors && !is_failing_slot(info);
-        let result =
-            self.show(spec, if is_spared { DrillMode::Baseline } else { mode }, info).await?;
+        let shown = if is_spared { DrillMode::Baseline } else { mode };
+        let result = self.show_to_each_request(spec, shown, info).await?;
         if mode == DrillMode::EmptyBody
             && result.reason == Reason::Good
             && self.run_real(spec, info).await.as_ref().is_some_and(is_good_and_empty)
@@ -96,6 +96,31 @@ impl Copies {
             check.reuse = false;
         }
         Some(kinds::run_boxed(&self.context, &spec, info).await)
+    }
+
+    /// Breaks one request at a time. The run is good if any request does not notice its fault.
+    async fn show_to_each_request(
+        &self,
+        spec: &CheckSpec,
+        mode: DrillMode,
+        info: &RunInfo<'_>,
+    ) -> Result<RunResult, Failure> {
+        let mut unnoticed = Vec::new();
+        let mut found = None;
+        for (name, single) in scene::single_requests(spec, mode) {
+            let result = self.show(&single, mode, info).await?;
+            if result.reason == Reason::Good {
+                unnoticed.push(name);
+                let message = format!("{}{}", drill_mode::UNNOTICED_BY, unnoticed.join(" and "));
+                found = Some(RunResult { message, ..result });
+            } else {
+                found.get_or_insert(result);
+            }
+        }
+        match found {
+            Some(result) => Ok(result),
+            None => self.show(spec, mode, info).await,
+        }
     }
 
     /// Runs the check against a stand-in.

@@ -121,6 +121,21 @@ impl Scene {
     }
 }
 
+/// If the fault can hit a single page, returns a check for each request, with the request's name.
+pub(super) fn single_requests(spec: &CheckSpec, mode: DrillMode) -> Vec<(&str, CheckSpec)> {
+    let Some(Kind::Http(check)) = drill_mode::kind(spec) else { return Vec::new() };
+    if !changes_answer(mode) || mode == DrillMode::WrongAddress {
+        return Vec::new();
+    }
+    let is_of_body = matches!(mode, DrillMode::WrongBody | DrillMode::EmptyBody);
+    let alone = |step: &HttpStep| {
+        let kind = Some(Kind::Http(HttpCheck { steps: vec![step.clone()], ..check.clone() }));
+        CheckSpec { kind: Some(CheckKind { kind }), ..spec.clone() }
+    };
+    let steps = drill_mode::faulty_steps(check).filter(|step| !is_of_body || step.method != "HEAD");
+    steps.map(|step| (step.name.as_str(), alone(step))).collect()
+}
+
 /// Whether a run failed because an answer came late or never.
 pub(super) fn is_late(reason: Reason) -> bool {
     use Reason::*;

@@ -89,6 +89,9 @@ pub struct DrilledMode {
     pub fix: Option<DrillFix>,
     /// Whether this gap paged in an earlier drill.
     pub regressed: bool,
+    /// The time from the start of the failure until the last receiver would have the alert.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub paged_seconds: Option<f64>,
 }
 
 words! {
@@ -96,10 +99,12 @@ words! {
     DrillOutcome {
         /// The drill is still at it.
         Running = "running",
-        /// An urgent alert fires, and a route leads to a receiver that is not known to be broken.
+        /// An urgent alert fires, and reaches its receivers in time. None is known to be broken.
         Paged = "paged",
         /// Nobody would be woken.
         Gap = "gap",
+        /// Nobody would be woken, and the probe accepts that. `why` has its reason.
+        Accepted = "accepted",
         /// The evidence is missing.
         Unknown = "unknown",
         /// The failure cannot be shown to this probe. It does not count.
@@ -121,6 +126,15 @@ pub struct DrillReceiver {
     /// Why it is broken.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// How long the alert waits for its group, in Probity and in an Alertmanager.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wait_seconds: Option<f64>,
+    /// For an Alertmanager: the receivers that it chooses.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub routed_to: Option<String>,
+    /// For an Alertmanager: why its routes are not known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub routes_error: Option<String>,
 }
 
 words! {

@@ -32,6 +32,8 @@ words! {
         Targets = "targets",
         /// The scheduled drills of a probe.
         Drills = "drills",
+        /// The scheduled game days of a scenario.
+        Scenario = "scenario",
         /// A prober.
         Prober = "prober",
         /// A coordinator.

@@ -34,8 +34,11 @@ pub struct GameDayPage {
     /// The same time, counted from the injection of `step`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub told_after_seconds: Option<f64>,
-    /// Up to 10 receivers that accepted the alert.
+    /// Up to 10 receivers that accepted the alert, or still had it when it fired again.
     pub receivers: Vec<String>,
+    /// Whether it is an unexpected page: urgent, not held back, and not of a probe that must fail.
+    #[serde(default)]
+    pub outside_footprint: bool,
 }
 
 words! {
@@ -55,7 +58,7 @@ words! {
     MeasuredKind {
         /// The time from the injection until the probe is down.
         Detection = "detection",
-        /// The time from the injection until a receiver accepts the alert.
+        /// The time from the injection until each routed receiver has accepted the alert.
         Paged = "paged",
         /// The time from the undo until the probe is up.
         Recovery = "recovery",
@@ -115,4 +118,13 @@ pub struct Measured {
     /// Further detail, such as why an expected alert reached no receiver.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
+    /// Whether it was missed in a step that ran as planned, whatever happened later.
+    #[serde(default)]
+    pub proved: bool,
+    /// The bad runs of a probe that stayed up without a limit on errors. Absent if it had none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bad_runs: Option<u64>,
+    /// With `badRuns`: all runs during that fault.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub runs: Option<u64>,
 }

@@ -151,6 +151,9 @@ pub struct Plan {
     /// What the plan can cost. Empty once the game day has started.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub costs: Vec<PlannedCost>,
+    /// Why Kubernetes has not confirmed the labels of the chosen pods.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unconfirmed_labels: Option<String>,
 }
 
 /// What a plan costs one SLO of a probe that the scenario refers to.
@@ -426,6 +429,9 @@ pub struct Fault {
     /// The measured duration. Present once the fault has ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub in_force_seconds: Option<f64>,
+    /// In a game day's status: the level of its ramp, with the values.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub level: Option<String>,
 }
 
 words! {

@@ -50,6 +50,12 @@ pub(crate) fn plan_lines(plan: &Plan) -> Vec<Line> {
         }
     }
     lines.extend(plan.costs.iter().map(cost_line));
+    lines.extend(plan.unconfirmed_labels.iter().map(|why| {
+        Line::from(format!(
+            "warning: these pods had the labels at their start, and may have others now ({why}): \
+             check with `kubectl get pods --show-labels`"
+        ))
+    }));
     lines.extend(plan.warnings.iter().map(|warning| Line::from(format!("warning: {warning}"))));
     lines
 }
@@ -110,7 +116,9 @@ pub(super) fn result_lines(day: &GameDay) -> Vec<Line> {
         lines.push(Line::default());
     }
     if day.phase == GameDayPhase::Ended {
-        let reason = day.reason.as_ref().map(|reason| format!("  {reason}")).unwrap_or_default();
+        let parts: Vec<String> = day.reason.iter().cloned().chain(words::caveats(day)).collect();
+        let reason =
+            if parts.is_empty() { String::new() } else { format!("  {}", parts.join("; ")) };
         lines.push(paint(&optional(&day.result).to_uppercase()).then(reason));
     } else {
         lines.push(format!("{}: still running", day.phase).into());

@@ -23,6 +23,8 @@ const EARLIER_MAX: usize = 10;
 const RUN_JITTER_S: f64 = 0.1;
 /// How much the evaluation of an alert and its delivery may vary.
 const PAGE_JITTER_S: f64 = 1.0;
+/// Stands for the interval of an alert without a probe: Prometheus evaluates rules once a minute.
+const RULE_INTERVAL_S: f64 = 60.0;
 
 /// From the best to the worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -133,10 +135,10 @@ fn compare(newest: &Measured, before: Vec<&Measured>) -> Comparison {
     times.sort_by(|a, b| a.0.total_cmp(&b.0));
     // Of two middle values, the lower one counts, so that one slow run cannot excuse the next.
     let median = times.get(times.len().saturating_sub(1) / 2);
-    let tolerance_seconds = median.and_then(|(_, m)| {
+    let tolerance_seconds = median.map(|(_, m)| {
         let jitter = if m.kind == Some(MeasuredKind::Paged) { PAGE_JITTER_S } else { RUN_JITTER_S };
         let clocks = m.error_seconds.unwrap_or(0.0) + newest.error_seconds.unwrap_or(0.0);
-        Some(m.interval_seconds? + jitter + clocks)
+        m.interval_seconds.unwrap_or(RULE_INTERVAL_S) + jitter + clocks
     });
     let before_seconds = median.map(|(time, _)| *time);
     let change = match (before_seconds, newest.measured_seconds, tolerance_seconds) {
@@ -175,6 +177,15 @@ mod tests {
         let earlier = [day(90.0), day(20.0), day(19.0)];
         for (now, change) in [(31.0, Change::Same), (31.2, Change::Slower), (8.0, Change::Faster)] {
             assert_eq!(trend(&day(now), &earlier).change, change, "{now}");
+        }
+    }
+
+    #[test]
+    fn alert_without_a_probe_has_a_trend() {
+        let mut earlier = day(7.9);
+        earlier.status.measured[0].interval_seconds = None;
+        for (now, change) in [(9.9, Change::Same), (90.0, Change::Slower)] {
+            assert_eq!(trend(&day(now), &[earlier.clone()]).change, change, "{now}");
         }
     }
 

@@ -59,7 +59,7 @@ pub(super) async fn drill(api: &mut Api, added: &Added, hints: &CommandHints, we
     let count = |outcome| drills.iter().map(|drill| drill.status.count(&outcome)).sum::<usize>();
     let all: usize = drills.iter().map(|drill| drill.status.shown()).sum();
     let paged = count(DrillOutcome::Paged);
-    let unknown = match all - paged - count(DrillOutcome::Gap) {
+    let unknown = match all - paged - count(DrillOutcome::Gap) - count(DrillOutcome::Accepted) {
         0 => String::new(),
         unknown => format!(", and {unknown} are unknown"),
     };

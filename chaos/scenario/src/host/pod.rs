@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use probity_proto::v1::Pod;
+use probity_proto::v1::{Pod, PodTargets};
 use serde::{Deserialize, Serialize};
 
 /// Selects pods by labels or by name: `app=checkout,tier=web`, `checkout-1` or `shop/checkout-1`.
@@ -45,6 +45,15 @@ impl PodSelector {
             selector.name = Some(split.map_or(part, |(_, name)| name).to_owned());
         }
         Ok(selector)
+    }
+
+    /// The selector of a target group in a scenario.
+    pub fn of_group(pods: &PodTargets) -> PodSelector {
+        PodSelector {
+            namespace: Some(pods.namespace.clone()).filter(|namespace| !namespace.is_empty()),
+            name: None,
+            labels: pods.match_labels.clone(),
+        }
     }
 
     /// Whether a pod has everything that the selector names.

@@ -6,6 +6,7 @@ mod assertion;
 mod discovery;
 mod dns;
 mod dns_types;
+mod drill;
 pub(crate) mod fields;
 mod grpc;
 mod http;
@@ -104,6 +105,8 @@ fields! {
         /// Probes that this one needs, as NAME or NAMESPACE/NAME. While one of them is down, the
         /// alerts of this probe join its incident.
         depends_on: Vec<String> = list_of(0..=20, "probes", parsed(dependency, "database")),
+        /// What a drill of this probe counts as a gap.
+        drill: Option<DrillGoals> = drill::goals(),
         /// An HTTP(S) request, or several requests in order.
         http: Option<Kind> = object(http::http).map(Kind::Http),
         /// A TCP connection, optionally with TLS and a dialogue.
@@ -128,6 +131,7 @@ fields! {
         Rule::excludes("targets", &["target"]),
         Rule::at_most_one("kinds of probe", &KINDS),
         Rule::excludes("push", &push::PROBER_KEYS).hint("no prober runs a push check"),
+        Rule::excludes("push", &["drill"]).hint("a push check cannot be drilled"),
         Rule::any_of(BARE_KINDS, KIND_IS_MISSING)
             .counting(Counts::Written)
             .without("target")
@@ -213,6 +217,7 @@ fn probe(f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
         alerts: Vec::new(),
         fail_on: f.fail_on,
         depends_on: f.depends_on,
+        drill: f.drill,
         secrets: Vec::new(),
     };
     spec.secrets = secrets::names(&spec, &here.at(), mistakes);

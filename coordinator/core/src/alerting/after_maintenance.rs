@@ -111,6 +111,7 @@ fn still_matters(state: &State, episode: &EpisodeRecord) -> bool {
         | AlertSource::Fleet
         | AlertSource::Member(_)
         | AlertSource::Drills(_)
+        | AlertSource::Scenario(_)
         | AlertSource::Targets(_) => true,
     }
 }

@@ -42,6 +42,7 @@ pub(super) fn around(state: &State, alert: &AlertRecord, start_us: i64) -> Alert
         | AlertSource::Fleet
         | AlertSource::Member(_)
         | AlertSource::Drills(_)
+        | AlertSource::Scenario(_)
         | AlertSource::Targets(_) => {
             return AlertContext::default();
         }

@@ -73,6 +73,10 @@ pub(super) fn add_of_source(
         AlertSource::Probe { probe, .. }
         | AlertSource::Targets(probe)
         | AlertSource::Drills(probe) => Some(probe),
+        AlertSource::Scenario(name) => {
+            let key = resource_key(ResourceKind::Scenario.name(), namespace, name);
+            return add_of_probe(state, labels, state.resources.get(&key));
+        }
         AlertSource::Prober(_) | AlertSource::Fleet | AlertSource::Member(_) => None,
     };
     let key = name.map(|name| resource_key(ResourceKind::Probe.name(), namespace, name));

@@ -112,7 +112,21 @@ fn can_match(after: &After<'_>, namespace: &str, wanted: &Labels) -> bool {
     tickets::can_have(namespace, wanted)
         || candidates(ResourceKind::Probe, "probe").any(|probe| of_probe(after, probe, wanted))
         || candidates(ResourceKind::Slo, "slo").any(of_slo)
+        || candidates(ResourceKind::Scenario, "scenario")
+            .flat_map(|scenario| of_schedule(after.state, scenario))
+            .any(|labels| labels::has_all(&labels, wanted))
         || episodes.any(|e| e.resolved_at_us == 0 && labels::has_all(&e.labels, wanted))
+}
+
+/// The labels of the alert about the failed game days of a scenario, if it has a schedule.
+pub(super) fn of_schedule(state: &State, scenario: &Resource) -> Option<Labels> {
+    let Resource { namespace, name, spec: Some(Spec::Scenario(spec)), .. } = scenario else {
+        return None;
+    };
+    spec.schedule.as_ref()?;
+    let mut labels = tickets::labels_of(Ticket::GameDayFailed { namespace, scenario: name });
+    labels::add_of_probe(state, &mut labels, Some(scenario));
+    Some(labels)
 }
 
 fn of_probe(after: &After<'_>, probe: &Resource, wanted: &Labels) -> bool {

@@ -23,6 +23,7 @@ pub(crate) mod migration;
 mod named;
 pub mod news;
 pub mod no_quorum;
+pub mod onward;
 pub mod outage;
 pub mod outbox;
 pub(crate) mod outlasting;

@@ -315,6 +315,7 @@ pub(super) fn checks_of<'a>(
         | AlertSource::Fleet
         | AlertSource::Member(_)
         | AlertSource::Drills(_)
+        | AlertSource::Scenario(_)
         | AlertSource::Targets(_) => Vec::new(),
     }
 }
@@ -409,6 +410,7 @@ pub(super) fn reconstruct(state: &State, episode: &EpisodeRecord) -> Option<BadR
         | AlertSource::Fleet
         | AlertSource::Member(_)
         | AlertSource::Drills(_)
+        | AlertSource::Scenario(_)
         | AlertSource::Targets(_) => false,
     };
     let voters = || checks.iter().flat_map(|c| state.voters.prefix(&pair_prefix(&c.check)));

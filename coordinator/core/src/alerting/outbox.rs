@@ -77,6 +77,17 @@ fn missing_rows(
         .collect()
 }
 
+/// The receivers that an alert would get if it fired now, each with the `groupWait` of its route.
+pub(crate) fn foresee(state: &State, episode: &EpisodeRecord) -> Vec<(String, u64)> {
+    let new =
+        EpisodeRecord { id: String::new(), resolved_at_us: 0, over_at_us: 0, ..episode.clone() };
+    let with_wait = |row: OutboxRecord| {
+        let route = routes::of_namespace(state, &row.namespace).find(|(r, _)| r.name == row.route);
+        (row.receiver, route.map_or(0, |(_, route)| route.group_wait_us))
+    };
+    missing_rows(state, &new, None).into_iter().map(with_wait).collect()
+}
+
 /// Adds the receivers of a new or changed route to the alerts that are already firing. Otherwise
 /// these receivers would never hear of an alert that fired before the route was applied.
 pub(super) fn follow_route(state: &mut State, namespace: &str, name: &str) {

@@ -174,7 +174,7 @@ impl fmt::Display for Obstacle {
 }
 
 /// Returns the routes and receivers for each alert rule of `resource`, as they will be after
-/// `change` is applied. The result is empty unless `resource` is an SLO or a probe.
+/// `change` is applied. The result is empty unless `resource` is an SLO, a probe or a scenario.
 pub fn of_resource(
     state: &State,
     change: &Change<'_>,
@@ -185,6 +185,10 @@ pub fn of_resource(
     match &resource.spec {
         Some(Spec::Slo(_)) => of_rules(&after, resource, answers),
         Some(Spec::Probe(spec)) => of_probe(&after, resource, spec, answers),
+        Some(Spec::Scenario(_)) => {
+            let reach = |labels| of_alert(&after, &resource.namespace, "failed", labels, answers);
+            Vec::from_iter(matchable::of_schedule(state, resource).map(reach))
+        }
         _ => Vec::new(),
     }
 }
@@ -326,7 +330,13 @@ pub fn silent_rules(resource: &Resource, rules: &[RuleReach]) -> Vec<Note> {
     }
     let line = |(obstacle, rules): (&Obstacle, Vec<&str>)| {
         let (noun, rules) = (if rules.len() == 1 { "alert" } else { "alerts" }, rules.join(", "));
-        let kind = if resource.kind == ResourceKind::Probe { "probe" } else { "SLO" };
+        let kind = if resource.kind == ResourceKind::Probe {
+            "probe"
+        } else if resource.kind == ResourceKind::Scenario {
+            "scenario"
+        } else {
+            "SLO"
+        };
         let problem = format!(" cannot notify anybody: {obstacle}");
         Note::new(&format!("{noun} {rules} of "), kind, &resource.name, problem)
     };
@@ -445,6 +455,11 @@ pub fn unused_receiver(state: &State, change: &Change<'_>, resource: &Resource) 
 
 /// Returns why the alert `SLO/RULE` or `PROBE/RULE` cannot notify any receiver now.
 pub(crate) fn obstacle_of(state: &State, namespace: &str, alert: &str) -> Option<Obstacle> {
+    of_name(state, namespace, alert)?.obstacle
+}
+
+/// Returns the routes and receivers of the alert `SLO/RULE` or `PROBE/RULE`.
+pub(crate) fn of_name(state: &State, namespace: &str, alert: &str) -> Option<RuleReach> {
     let (name, rule) = alert.split_once('/')?;
     let answers = Answers::of(state);
     let probe = state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, name));
@@ -452,5 +467,5 @@ pub(crate) fn obstacle_of(state: &State, namespace: &str, alert: &str) -> Option
     let rules = resources.into_iter().flatten().flat_map(|resource| {
         of_resource(state, &Change::default(), resource, &answers).into_iter()
     });
-    rules.into_iter().find(|r| r.rule == rule)?.obstacle
+    rules.into_iter().find(|r| r.rule == rule)
 }

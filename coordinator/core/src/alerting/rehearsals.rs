@@ -56,6 +56,16 @@ pub(super) fn explains(state: &State, day: &GameDayRecord, episode: &EpisodeReco
         && !lacks_recovery(state, day, episode)
 }
 
+/// Whether a plan expects the probe of an alert to fail, and does not forbid that alert.
+pub(crate) fn is_in_footprint(state: &State, plan: &GameDayPlan, episode: &EpisodeRecord) -> bool {
+    let is_of_slo = matches!(episode.source(), AlertSource::Slo(_));
+    let slo = slos::find(state, &plan.namespace, &episode.slo).filter(|_| is_of_slo);
+    let probe = slo.map(|(slo, _)| fault_periods::subject(slo)).or(news::probe_of(state, episode));
+    plan.namespace == episode.namespace
+        && !is_forbidden(plan, episode)
+        && probe.is_some_and(|probe| fault_periods::recovery_us(state, plan, probe).is_some())
+}
+
 /// Whether a game day is over, and runs are missing where the service should have recovered.
 pub(super) fn lacks_recovery(state: &State, day: &GameDayRecord, episode: &EpisodeRecord) -> bool {
     day.phase() == GameDayPhase::Ended

@@ -40,6 +40,8 @@ pub(crate) enum Ticket<'a> {
     TargetsHeld { namespace: &'a str, probe: &'a str },
     /// A way to fail that paged in an earlier drill no longer does.
     DrillRegressed { namespace: &'a str, probe: &'a str },
+    /// A scheduled game day did not pass.
+    GameDayFailed { namespace: &'a str, scenario: &'a str },
     /// The state of a member differed from that of the others.
     StateDiffers { namespace: &'a str, member: &'a str },
 }
@@ -95,6 +97,12 @@ impl<'a> Ticket<'a> {
                 rule: "regressed",
                 alert_name: "ProbityDrillRegressed",
             },
+            Ticket::GameDayFailed { namespace, scenario } => Identity {
+                namespace,
+                source: AlertSource::Scenario(scenario),
+                rule: "failed",
+                alert_name: "ProbityGameDayFailed",
+            },
             Ticket::StateDiffers { namespace, member } => Identity {
                 namespace,
                 source: AlertSource::Member(member),
@@ -112,6 +120,7 @@ impl<'a> Ticket<'a> {
             | Ticket::ProberSilent { .. }
             | Ticket::MemberSilent { .. }
             | Ticket::DrillRegressed { .. }
+            | Ticket::GameDayFailed { .. }
             | Ticket::TargetsHeld { .. } => severity::TICKET,
             Ticket::Blind { .. } | Ticket::StateDiffers { .. } => severity::PAGE,
         }

@@ -98,6 +98,7 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::PlanPeriods(op) => crate::slo::periods::plan(state, &op.plans),
         Op::AdvanceSchedule(op) => launch::advance_schedule(state, index, op)?,
         Op::ExternalAlerts(op) => gameday::on_external_alerts(state, op),
+        Op::OnwardAnswer(op) => alerting::onward::on_answer(state, op),
         Op::DecideGameDay(op) => applied.name = launch::decide(state, command, op)?,
         Op::StartGameDay(op) => applied = launch::start_or_request(state, index, command, op)?,
         Op::NoteGameDay(op) => gameday::note(state, command, op)?,
@@ -197,6 +198,18 @@ fn follow_up(state: &mut State, before: i64) {
     silent_members::alert_due(state);
     blindness::version_2::page_due(state);
     drills::advance(state);
+    follow_alerts(state);
+    // A game day that has just ended can have fired or resolved its ticket.
+    if !state.current.facts.is_empty() {
+        follow_alerts(state);
+    }
+    history::advance(state);
+    launch::expire_requests(state);
+    requests::prune(state);
+}
+
+/// Routes the alerts that have changed, and shows the facts so far to the game days.
+fn follow_alerts(state: &mut State) {
     alerting::incidents::joining::update(state);
     alerting::incidents::closing::update(state);
     alerting::outlasting::update(state);
@@ -204,9 +217,6 @@ fn follow_up(state: &mut State, before: i64) {
     alerting::holds::update(state);
     alerting::routing::update(state);
     gameday::advance(state);
-    history::advance(state);
-    launch::expire_requests(state);
-    requests::prune(state);
 }
 
 fn effects_done(state: &mut State, done: &[EffectDone]) {

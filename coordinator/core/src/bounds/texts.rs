@@ -31,6 +31,9 @@ pub(super) fn texts(op: &mut Op) -> Vec<&mut String> {
         Op::InitCluster(op) => op.members.iter_mut().flat_map(member_texts).collect(),
         Op::AdvanceSchedule(op) => vec![&mut op.problem],
         Op::ExternalAlerts(op) => vec![&mut op.error],
+        Op::OnwardAnswer(op) => {
+            op.route.iter_mut().flat_map(|r| [&mut r.receivers, &mut r.error]).collect()
+        }
         Op::PutCounts(op) => op
             .objectives
             .iter_mut()
@@ -93,6 +96,7 @@ pub(super) fn has_text(op: &Op) -> bool {
         | Op::AddMember(_)
         | Op::AdvanceSchedule(_)
         | Op::ExternalAlerts(_)
+        | Op::OnwardAnswer(_)
         | Op::RecordIssue(_)
         | Op::RecordTrial(_)
         | Op::InitCluster(_)

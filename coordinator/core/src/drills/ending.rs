@@ -26,6 +26,9 @@ pub(super) fn end(state: &mut State, mut drill: DrillRecord, stop: Option<DrillD
                 drill.regressed.retain(|other| *other != name);
                 drill.have_paged.push(name);
             }
+            Outcome::Gap(_) if !finding.accepted.is_empty() => {
+                drill.regressed.retain(|other| *other != name);
+            }
             // A person has chosen the hold, and it ends by itself.
             Outcome::Gap(gap) if *gap == DrillGap::Held as i32 => {}
             Outcome::Gap(_) if drill.have_paged.contains(&name) => drill.regressed.push(name),

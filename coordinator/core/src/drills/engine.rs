@@ -7,16 +7,14 @@ use probity_proto::drill_mode;
 use probity_proto::times::SECOND_US;
 use probity_proto::v1::drill_copy::Stage;
 use probity_proto::v1::drill_doubt::Cause;
-use probity_proto::v1::drill_finding::Outcome;
 use probity_proto::v1::*;
 
 use super::records::{self, doubt};
 use super::stages::Turn;
-use super::{commands, ending};
+use super::{commands, ending, modes};
 use crate::checks::{self, assign, verdict};
-use crate::fleet::placement::is_one_host;
+use crate::state::State;
 use crate::state::facts::Fact;
-use crate::state::{Rule, State};
 use crate::table::{Key, Record, path_key};
 
 /// Maximum number of probes that are drilled at once. The others wait.
@@ -108,7 +106,9 @@ fn begin(state: &mut State, mut drill: DrillRecord) {
     drill.probers = open.take(PROBERS_MAX + 1).map(|a| a.prober.clone()).collect();
     drill.probers.sort();
     drill.check = check;
-    drill.findings = spec.as_ref().map(|spec| findings(state, &drill, spec)).unwrap_or_default();
+    if let Some(spec) = &spec {
+        modes::choose(state, &mut drill, spec);
+    }
     if let Err(stop) = check_footing(state, &drill) {
         return ending::end(state, drill, Some(stop));
     }
@@ -117,29 +117,6 @@ fn begin(state: &mut State, mut drill: DrillRecord) {
     let mut turn = Turn { state, drill, run, work: &mut 1 };
     turn.add_copy(Stage::Baseline, 0);
     store(turn, None);
-}
-
-fn findings(state: &State, drill: &DrillRecord, spec: &CheckSpec) -> Vec<DrillFinding> {
-    let finding = |(mode, obstacle): (DrillMode, Option<DrillObstacle>)| DrillFinding {
-        mode: mode as i32,
-        outcome: obstacle.map(|obstacle| Outcome::Obstacle(obstacle as i32)),
-        ..DrillFinding::default()
-    };
-    let mut all: Vec<DrillFinding> = drill_mode::modes(spec).into_iter().map(finding).collect();
-    if state.follows(Rule::OneHostHasNoZones) && is_one_host(state) {
-        return all;
-    }
-    let mut zones: BTreeMap<&String, usize> = BTreeMap::new();
-    for zone in drill.probers.iter().filter_map(|p| records::zone_of(state, &drill.check, p)) {
-        *zones.entry(zone).or_default() += 1;
-    }
-    let outage = all.iter().find(|finding| finding.mode() == drill_mode::outage(spec)).cloned();
-    // The zone with the fewest probers is the hardest to notice.
-    let smallest = zones.iter().min_by_key(|(_, probers)| **probers).filter(|_| zones.len() > 1);
-    if let Some((outage, (zone, _))) = outage.zip(smallest) {
-        all.push(DrillFinding { zone: Some((*zone).clone()), ..outage });
-    }
-    all
 }
 
 /// Checks that the copies still stand for the real check.

@@ -3,7 +3,7 @@
 use probity_proto::v1::drill_doubt::Cause;
 use probity_proto::v1::drill_finding::Outcome;
 use probity_proto::v1::*;
-use probity_proto::{ResourceKind, key};
+use probity_proto::{ResourceKind, drill_mode, key};
 
 use crate::state::{State, resource_key, slos};
 use crate::table::path_key;
@@ -19,18 +19,37 @@ pub(super) fn wake(state: &mut State) {
 
 /// The name of a way to fail, in labels and JSON.
 pub fn mode_name(finding: &DrillFinding) -> String {
-    if finding.zone.is_some() { "one_zone".to_owned() } else { finding.mode().label() }
+    if finding.zone.is_some() {
+        drill_mode::ONE_ZONE.to_owned()
+    } else if finding.of_resolver {
+        drill_mode::RESOLVER_FAILURE.to_owned()
+    } else {
+        finding.mode().label()
+    }
 }
 
-/// The result of a drill. It passes only if each mode that can be shown pages (rule R15).
+/// How long an alert waits for its group, in Probity and in an Alertmanager.
+pub fn wait_us(told: &DrillTold) -> u64 {
+    told.wait_us.saturating_add(told.onward.as_ref().map_or(0, |route| route.wait_us))
+}
+
+/// The time from the start of the fault until the last receiver would have the alert.
+pub fn paged_us(finding: &DrillFinding) -> Option<u64> {
+    Some(finding.fired_us?.saturating_add(finding.told.iter().map(wait_us).max()?))
+}
+
+/// The result of a drill. It passes only if each mode that can be shown pages (rule R15), or is an
+/// accepted gap.
 pub fn result(drill: &DrillRecord) -> GameDayResult {
     let outcomes = || drill.findings.iter().filter_map(|finding| finding.outcome.as_ref());
+    let is_gap =
+        |f: &DrillFinding| matches!(f.outcome, Some(Outcome::Gap(_))) && f.accepted.is_empty();
     if drill.ended_at_us == 0 {
         GameDayResult::None
     } else if let Some(stop) = &drill.stop {
         let is_abort = matches!(stop.cause(), Cause::Aborted | Cause::Halted | Cause::RealPage);
         if is_abort { GameDayResult::Aborted } else { GameDayResult::Inconclusive }
-    } else if outcomes().any(|outcome| matches!(outcome, Outcome::Gap(_))) {
+    } else if drill.findings.iter().any(is_gap) {
         GameDayResult::Failed
     } else if outcomes().any(|outcome| matches!(outcome, Outcome::Unknown(_)))
         || !outcomes().any(|outcome| matches!(outcome, Outcome::Paged(_)))

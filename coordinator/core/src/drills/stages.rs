@@ -8,6 +8,7 @@
 
 use probity_proto::drill_mode;
 use probity_proto::reason::Class;
+use probity_proto::severity::is_urgent;
 use probity_proto::times::SECOND_US;
 use probity_proto::v1::drill_copy::Stage;
 use probity_proto::v1::drill_doubt::Cause;
@@ -16,11 +17,13 @@ use probity_proto::v1::drill_told::Status;
 use probity_proto::v1::*;
 
 use super::assignments::{self, is_sampled};
-use super::records::doubt;
+use super::paging::Paging;
+use super::records::{self, doubt};
 use super::sandbox::Sandbox;
-use super::{forecast, notices, paging};
+use super::{forecast, notices};
+use crate::alerting::onward;
 use crate::pair_prefix;
-use crate::state::State;
+use crate::state::{Rule, State};
 
 /// The time in which a prober must hear of a copy.
 const LEAD_US: i64 = SECOND_US;
@@ -130,7 +133,14 @@ impl Turn<'_> {
         let real = self.voters().map(|voter| voter.last_duration_us);
         self.drill.usual_us = durations.chain(real).max().unwrap_or_default();
         for index in 0..self.drill.findings.len() {
-            if self.drill.findings[index].outcome.is_none() {
+            if self.drill.findings[index].of_resolver {
+                let stage = Stage::Compute as i32;
+                self.run.copies.push(DrillCopy {
+                    finding: index as u32,
+                    stage,
+                    ..Default::default()
+                });
+            } else if self.drill.findings[index].outcome.is_none() {
                 self.add_copy(Stage::Sample, index as u32);
             }
         }
@@ -151,6 +161,11 @@ impl Turn<'_> {
             a.certificate_expires_s == 0 && a.sample.iter().all(assignments::is_clean)
         };
         if copy.assignments.iter().all(is_unseen) {
+            let requests = copy
+                .assignments
+                .iter()
+                .find_map(|a| a.message.strip_prefix(drill_mode::UNNOTICED_BY));
+            self.drill.findings[copy.finding as usize].requests.extend(requests);
             return Some(Outcome::Gap(DrillGap::Unseen as i32));
         }
         // The copy may have seen a real failure, and not the drill's.
@@ -175,27 +190,54 @@ impl Turn<'_> {
         }
     }
 
-    fn page(&mut self, sandbox: &Sandbox, copy: &DrillCopy) -> Result<EpisodeRecord, DrillGap> {
-        let delivery = self.delivery();
-        let finding = &mut self.drill.findings[copy.finding as usize];
-        paging::find_page(self.state, (sandbox, copy.since_us), delivery, finding)
+    fn paging(&mut self, copy: &DrillCopy) -> Paging<'_> {
+        Paging {
+            delivery: self.delivery(),
+            real: self.state,
+            within_us: self.drill.page_within_us,
+            questions: &mut self.run.questions,
+            finding: &mut self.drill.findings[copy.finding as usize],
+        }
+    }
+
+    /// Whether the leader has yet to say where an Alertmanager passes an alert on.
+    fn awaits_route(&self) -> bool {
+        self.run.questions.iter().any(|question| onward::is_open(self.state, question))
+    }
+
+    fn compute_blindness(&mut self, copy: &mut DrillCopy) -> Option<Outcome> {
+        let check = self.drill.check.clone();
+        let has_alert = records::rules(self.state, &self.drill).iter().any(|rules| {
+            let Some(resource::Spec::Probe(probe)) = &rules.spec else { return true };
+            probe.alerts.iter().any(|alert| is_urgent(&alert.severity))
+        });
+        match self.paging(copy).find_blind_page(&check, has_alert) {
+            _ if self.awaits_route() => None,
+            Ok(page) => self.deliver(copy, page),
+            Err(gap) => Some(Outcome::Gap(gap as i32)),
+        }
     }
 
     fn compute(&mut self, copy: &mut DrillCopy) -> Option<Outcome> {
-        if *self.work == 0 {
+        if *self.work == 0 || self.awaits_route() {
             return None;
         }
+        if self.drill.findings[copy.finding as usize].of_resolver {
+            return self.compute_blindness(copy);
+        }
+        let mut may_have_answer = !self.run.questions.is_empty();
         let mut sandbox = Sandbox::load(copy);
         while *self.work > 0 {
             let known = sandbox.fired().len();
             *self.work = self.work.saturating_sub(STEP_WORK + forecast::jump(&mut sandbox, copy));
             self.note_seen(&sandbox, copy);
             let is_over = sandbox.0.now() >= copy.deadline_us;
-            if !is_over && sandbox.fired().len() == known {
+            if !std::mem::take(&mut may_have_answer) && !is_over && sandbox.fired().len() == known {
                 continue;
             }
             let is_cut = forecast::horizon_us(&sandbox) > (copy.deadline_us - copy.since_us) as u64;
-            match self.page(&sandbox, copy) {
+            match self.paging(copy).find_page(&sandbox, copy.since_us) {
+                _ if self.awaits_route() => break,
                 Ok(page) => return self.on_computed(copy, page),
                 Err(_) if !is_over => {}
                 Err(_) if is_cut => return Some(Outcome::Unknown(doubt(Cause::WindowTooLong, ""))),
@@ -223,8 +265,8 @@ impl Turn<'_> {
         assignments::assign(self.state, of, copy, interval_us, until_us);
         Sandbox::new(self.state, &self.drill, copy).store(copy);
         let finding = &mut self.drill.findings[copy.finding as usize];
-        let (mode, zone) = (finding.mode, finding.zone.take());
-        *finding = DrillFinding { mode, zone, ..DrillFinding::default() };
+        let DrillFinding { mode, zone, accepted, .. } = std::mem::take(finding);
+        *finding = DrillFinding { mode, zone, accepted, ..DrillFinding::default() };
         None
     }
 
@@ -237,7 +279,8 @@ impl Turn<'_> {
         let mut sandbox = Sandbox::load(copy);
         sandbox.step(now, &[]);
         self.note_seen(&sandbox, copy);
-        match self.page(&sandbox, copy) {
+        match self.paging(copy).find_page(&sandbox, copy.since_us) {
+            _ if self.awaits_route() => None,
             Ok(page) => self.deliver(copy, page),
             Err(_) if now < copy.deadline_us => {
                 sandbox.store(copy);
@@ -265,9 +308,11 @@ impl Turn<'_> {
     fn delivered(&self, copy: &DrillCopy) -> Option<Outcome> {
         let told = &self.drill.findings[copy.finding as usize].told;
         let any = |status| told.iter().any(|told| told.status() == status);
+        let lacks_one =
+            self.state.follows(Rule::StrictDrills) && (any(Status::Broken) || any(Status::Sending));
         if any(Status::Sending) && self.state.now() < copy.deadline_us {
             None
-        } else if any(Status::Accepted) {
+        } else if any(Status::Accepted) && !lacks_one {
             Some(Outcome::Paged(DrillPaged {}))
         } else if any(Status::Sending) || self.delivery() == DrillDelivery::Diverted {
             Some(Outcome::Unknown(doubt(Cause::NotDelivered, "")))

@@ -2,12 +2,16 @@
 //! changes this.
 
 use probity_proto::drill_mode::{self, SLOW_US};
-use probity_proto::units::format_duration;
+use probity_proto::units::{SECOND_US, format_duration};
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::drill_doubt::Cause;
 use probity_proto::v1::drill_finding::Outcome;
 use probity_proto::v1::drill_told::Status;
 use probity_proto::v1::*;
+
+use super::paging::is_dead_end;
+use super::records::paged_us;
+use crate::alerting::onward;
 
 /// A change that closes a gap.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,6 +34,7 @@ fn set(place: &str, line: impl Into<String>) -> Option<Fix> {
 pub fn title(finding: &DrillFinding, spec: &CheckSpec) -> String {
     match &finding.zone {
         Some(zone) => format!("only zone {zone} is cut off"),
+        None if finding.of_resolver => "the resolver is dead".to_owned(),
         None => finding.mode().describe(spec).to_owned(),
     }
 }
@@ -80,6 +85,7 @@ pub fn explain(
 ) -> Option<(String, Option<Fix>)> {
     Some(match finding.outcome.as_ref()? {
         Outcome::Paged(_) => return None,
+        Outcome::Gap(_) if !finding.accepted.is_empty() => (finding.accepted.clone(), None),
         Outcome::Gap(found) => gap(DrillGap::try_from(*found).ok()?, drill, finding, spec),
         Outcome::Unknown(found) => (doubt(found), None),
         Outcome::Obstacle(found) => {
@@ -100,8 +106,8 @@ fn gap(
 ) -> (String, Option<Fix>) {
     let (namespace, DrillFinding { alert, severity, .. }) = (&drill.namespace, finding);
     let (why, fix) = match gap {
-        DrillGap::Unseen => unseen(drill, finding.mode(), spec),
-        DrillGap::OnlySlow => ("slow runs do not page", unseen(drill, finding.mode(), spec).1),
+        DrillGap::Unseen => unseen(drill, finding, spec),
+        DrillGap::OnlySlow => ("slow runs do not page", unseen(drill, finding, spec).1),
         DrillGap::NoAlert if finding.mode() == DrillMode::PartialErrors => {
             // Its default rules page after about 4 minutes in which one run in five fails.
             ("no rule pages at this error rate", set("spec", "slo: 99.9%"))
@@ -120,16 +126,15 @@ fn gap(
             let action = "apply a Receiver (see `probity explain receiver`) and this Route";
             return (format!("{alert} fires, but no route matches it"), fix(action, route));
         }
-        DrillGap::BrokenReceiver => {
-            let told = finding.told.first().cloned().unwrap_or_default();
-            let name = &told.receiver;
-            let test = format!("probity receiver test {name} -n {namespace}");
-            if told.status() == Status::Missing {
-                let fix = fix("apply the receiver, then run", test);
-                return (format!("receiver {name} does not exist"), fix);
-            }
-            let fix = fix("correct the receiver, then run", test);
-            return (format!("receiver {name} fails: {}", told.error), fix);
+        DrillGap::BrokenReceiver => return broken_receiver(namespace, finding),
+        DrillGap::DeadEnd => return dead_end(finding),
+        DrillGap::TooLate => return too_late(drill, finding),
+        DrillGap::SickProber => {
+            let action = "run two probers in each zone, and set in the probe's spec";
+            ("the prober that sees it would count as sick", fix(action, "placement: {count: all}"))
+        }
+        DrillGap::KeptConnection => {
+            ("a kept connection needs no lookup", set("spec.http", "reuse: false"))
         }
         DrillGap::Held => {
             let why = format!("a silence or a maintenance holds {alert} back");
@@ -143,23 +148,69 @@ fn gap(
     (format!("{alert} fires, but only as a {severity}"), fix)
 }
 
+fn broken_receiver(namespace: &str, finding: &DrillFinding) -> (String, Option<Fix>) {
+    let is_broken = |told: &&DrillTold| matches!(told.status(), Status::Broken | Status::Missing);
+    let told = finding.told.iter().find(is_broken).cloned().unwrap_or_default();
+    let name = &told.receiver;
+    let test = format!("probity receiver test {name} -n {namespace}");
+    if told.status() == Status::Missing {
+        return (
+            format!("receiver {name} does not exist"),
+            fix("apply the receiver, then run", test),
+        );
+    }
+    (format!("receiver {name} fails: {}", told.error), fix("correct the receiver, then run", test))
+}
+
+fn dead_end(finding: &DrillFinding) -> (String, Option<Fix>) {
+    let told = finding.told.iter().find(|told| is_dead_end(told)).cloned().unwrap_or_default();
+    let route = format!(
+        "{{matchers: [alertname=~Probity.*, severity={}], receiver: RECEIVER, continue: true}}",
+        finding.severity
+    );
+    let why = onward::describe(&told.receiver, &told.onward.unwrap_or_default());
+    (why, fix("put first into route.routes of alertmanager.yml", route))
+}
+
+fn too_late(drill: &DrillRecord, finding: &DrillFinding) -> (String, Option<Fix>) {
+    let after_us = paged_us(finding).unwrap_or_default().next_multiple_of(SECOND_US);
+    let [after, limit] = [after_us, drill.page_within_us].map(format_duration);
+    // The next failure begins at another point of the interval.
+    let enough = format_duration((2 * after_us).next_multiple_of(60 * SECOND_US));
+    let action = "shorten the rule, the interval or groupWait, or else set in the probe's spec";
+    let why = format!("{} pages after {after}, not within {limit}", finding.alert);
+    (why, fix(action, format!("drill: {{pageWithin: {enough}}}")))
+}
+
+/// Suggests three times the usual duration, but at most half the way to that of the fault.
+fn limit_duration(drill: &DrillRecord, kind: &Kind) -> Option<Fix> {
+    const STEP_US: u64 = 100_000;
+    let answers =
+        if let Kind::Http(check) = kind { drill_mode::faulty_steps(check).count() } else { 1 };
+    let slow_us = answers.max(1) as u64 * SLOW_US;
+    let limit_us = (3 * drill.usual_us).max(8 * STEP_US).min(drill.usual_us.midpoint(slow_us));
+    match limit_us.next_multiple_of(STEP_US) {
+        us if us < slow_us => set("spec", format!("maxDuration: {}", format_duration(us))),
+        _ => set("spec", "drill: {accept: {slow: good answers take as long}}"),
+    }
+}
+
 /// Explains why a probe counts a failure as a good run.
-fn unseen(drill: &DrillRecord, mode: DrillMode, spec: &CheckSpec) -> (&'static str, Option<Fix>) {
+fn unseen(
+    drill: &DrillRecord,
+    finding: &DrillFinding,
+    spec: &CheckSpec,
+) -> (&'static str, Option<Fix>) {
     use DrillMode as Mode;
     const GOOD: &str = "the runs count as good";
     let Some(kind) = drill_mode::kind(spec) else { return (GOOD, None) };
-    match (mode, kind) {
-        (Mode::Slow, _) => {
-            // Three times the usual duration, in steps of 100 ms, and between that and the fault.
-            let limit_us = (3 * drill.usual_us).max(800_000).min(drill.usual_us + SLOW_US / 2);
-            let limit = format_duration(limit_us.next_multiple_of(100_000));
-            ("slow answers count as good", set("spec", format!("maxDuration: {limit}")))
-        }
+    match (finding.mode(), kind) {
+        (Mode::Slow, _) => ("slow answers count as good", limit_duration(drill, kind)),
         (Mode::PartialErrors, _) if spec.retries > 0 => {
             ("a retry hides the errors", set("spec", "retries: 0"))
         }
         (Mode::PartialErrors, Kind::Http(check)) => {
-            ("status 500 counts as good", in_http(check, "expect: {status: [2xx]}"))
+            ("status 500 counts as good", in_http(check, finding, "expect: {status: [2xx]}"))
         }
         (Mode::CertificateExpired | Mode::CertificateWrongName | Mode::CertificateUntrusted, _) => {
             ("the certificate is not verified", set("tls", "skipVerify: false"))
@@ -174,22 +225,27 @@ fn unseen(drill: &DrillRecord, mode: DrillMode, spec: &CheckSpec) -> (&'static s
             | Mode::LoginRedirect
             | Mode::WrongAddress,
             _,
-        ) => ("the answer is not checked for it", expect_answer(kind)),
-        (Mode::Refused | Mode::PartialErrors | Mode::DnsFailure, _) => (GOOD, expect_answer(kind)),
+        ) => ("the answer is not checked for it", expect_answer(kind, finding)),
+        (Mode::Refused | Mode::PartialErrors | Mode::DnsFailure, _) => {
+            (GOOD, expect_answer(kind, finding))
+        }
         (Mode::None | Mode::Baseline, _) => (GOOD, None),
     }
 }
 
-fn in_http(check: &HttpCheck, line: &str) -> Option<Fix> {
+fn in_http(check: &HttpCheck, finding: &DrillFinding, line: &str) -> Option<Fix> {
     match check.steps.is_empty() {
         true => set("spec", format!("http: {{{line}}}")),
-        false => set("last request", line),
+        false if finding.requests.is_empty() => set("last request", line),
+        false => set(&format!("request {}", finding.requests), line),
     }
 }
 
-fn expect_answer(kind: &Kind) -> Option<Fix> {
+fn expect_answer(kind: &Kind, finding: &DrillFinding) -> Option<Fix> {
     match kind {
-        Kind::Http(check) => in_http(check, "expect: {body: [{contains: TEXT OF A GOOD PAGE}]}"),
+        Kind::Http(check) => {
+            in_http(check, finding, "expect: {body: [{contains: TEXT OF A GOOD PAGE}]}")
+        }
         Kind::Dns(_) => set("spec.dns", "expect: {answer: {contains: [A GOOD RECORD]}}"),
         Kind::Tcp(_) => set("spec", "tcp: {send: REQUEST, expect: A GOOD ANSWER}"),
         Kind::Udp(_) => set("spec.udp", "expect: A GOOD ANSWER"),

@@ -4,7 +4,7 @@ use probity_proto::percent;
 use probity_proto::v1::*;
 
 use super::metrics::Metric;
-use super::{external, readings, step_runs};
+use super::{external, pages, readings, step_runs};
 use crate::checks::verdict::verdict_label;
 use crate::slo;
 use crate::state::{Rule, State};
@@ -35,6 +35,16 @@ pub(super) fn read(
     if let Some(promql) = &condition.promql {
         return external::read_promql(state, day, promql);
     }
+    if !condition.chosen_pods.is_empty() {
+        return external::read_pod_labels(state, day);
+    }
+    if condition.unexpected_page {
+        return match pages::unexpected(day).next().map(|page| page.alert.as_str()) {
+            Some("") => (Some(true), "unexpected page in another namespace".to_owned()),
+            Some(alert) => (Some(true), format!("unexpected page {alert}")),
+            None => (Some(false), "no unexpected page".to_owned()),
+        };
+    }
     if !probe.is_empty() {
         if !is_strict {
             let now = verdict_of_probe(state, namespace, probe);
@@ -58,11 +68,12 @@ pub(super) fn read(
     if is_strict && !readings::is_slo_known(state, namespace, name) {
         return (None, format!("slo {name} has no data"));
     }
-    if let Some(left) = condition.budget_left_ppm {
+    if let Some(left) = condition.budget_left_ppm.or(condition.budget_below_ppm) {
         let spent = slo::budget_spent_ppm(state, namespace, name).unwrap_or(0);
         let now = 1_000_000u64.saturating_sub(spent);
         let what = format!("slo {name} has {} of its budget left", percent::exact(now));
-        return (Some(now >= u64::from(left)), what);
+        let is_below = now < u64::from(left);
+        return (Some(is_below == condition.budget_below_ppm.is_some()), what);
     }
     let here = spent_ppm(state, day, name);
     let what = format!("slo {name} spent {} of its budget in this game day", percent::exact(here));

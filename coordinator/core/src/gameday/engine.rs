@@ -9,8 +9,8 @@ use super::observe::observe;
 use super::readiness::{self, Obstacle};
 use super::timeline::{self, Event, note};
 use super::{
-    KEPT, RUNNING_MAX, clocks, conditions, end_of_steps_us, faults, judge, key, lanes, overlap,
-    report, steps, traces, undo, version_1,
+    KEPT, RUNNING_MAX, clocks, conditions, end_of_steps_us, failure_ticket, faults, judge, key,
+    lanes, overlap, report, steps, traces, undo, version_1,
 };
 use crate::alerting::watched;
 use crate::refusal::refused;
@@ -323,6 +323,7 @@ fn end(state: &mut State, day: &mut GameDayRecord, result: GameDayResult, reason
     day.ended_at_us = state.now();
     state.index.add_game_day(day);
     report::close(state, day);
+    failure_ticket::update(state, day);
     let Some(plan) = &day.plan else { return };
     traces::traces_changed(state, &plan.namespace, &watched::probes(state, plan));
     let reason = &day.result_reason;

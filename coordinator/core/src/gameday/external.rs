@@ -17,6 +17,12 @@ pub(super) const FRESH_US: i64 = 10 * 1_000_000;
 /// How much of a query the timeline and the report quote.
 pub(super) const QUERY_SHOWN_BYTES: usize = 200;
 
+/// The name under which the answer about the labels of a plan's pods is stored. Each game day has
+/// its own, so an answer from before its approval does not count.
+pub fn pod_labels_source(plan: &GameDayPlan) -> String {
+    format!("pods:{}", plan.name)
+}
+
 fn record<'a>(
     state: &'a State,
     plan: &GameDayPlan,
@@ -77,6 +83,34 @@ pub(super) fn read_promql(
         Some((_, error)) => (None, format!("{query} has no data ({error})")),
         None => (None, format!("{query} has no data (no leader has asked its source recently)")),
     }
+}
+
+/// Returns whether a pod has lost the labels by which the plan chose it, and a text about it.
+pub(super) fn read_pod_labels(state: &State, day: &GameDayRecord) -> (Option<bool>, String) {
+    let answer = day.plan.as_ref().and_then(|plan| record(state, plan, &pod_labels_source(plan)));
+    match answer.filter(|answer| state.now() - answer.read_at_us <= FRESH_US) {
+        Some(ExternalAlertsRecord { promql: Some(found), .. }) => {
+            (Some(found.holds), found.value.clone())
+        }
+        Some(answer) => (None, format!("the labels of the pods are unknown ({})", answer.error)),
+        None => (None, "the labels of the pods are not confirmed".to_owned()),
+    }
+}
+
+/// The way of another system's alert, if it fires and its receivers there notify nobody.
+pub(super) fn dead_end(state: &State, plan: &GameDayPlan, alert: &str) -> Option<PageDelivery> {
+    let (source, name) = footprint::external(&plan.alert_sources, alert)?;
+    let mut firing = record(state, plan, &source.name)?.firing.iter();
+    let found = firing.find(|found| found.name == name && found.is_dead_end)?;
+    let route =
+        OnwardRoute { receivers: found.receiver.clone(), is_dead_end: true, ..Default::default() };
+    Some(PageDelivery {
+        alert: alert.to_owned(),
+        fired_at_us: found.since_us,
+        receiver: source.name.clone(),
+        onward: Some(OnwardQuestion { answer: Some(route), ..Default::default() }),
+        ..PageDelivery::default()
+    })
 }
 
 /// Says why the silence of another system's alert proves nothing, or returns `None`.

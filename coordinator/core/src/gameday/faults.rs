@@ -5,15 +5,18 @@ use probity_proto::v1::*;
 
 use super::commands::{self, OBSERVER_LEASE_US};
 use super::timeline::{Event, note};
-use super::{LEASE_US, key};
+use super::{LEASE_US, key, ramps};
 use crate::state::facts::Moment;
-use crate::state::{State, desired_changes, events};
+use crate::state::{Rule, State, desired_changes, events};
 
 /// A prober must confirm a fault within this time after the order.
 pub(super) const CONFIRM_US: i64 = 15 * 1_000_000;
 /// Extra time in a fault's deadline, on top of its planned duration and the time to confirm it. The
 /// margin is needed because the leader's messages take time to reach the prober.
 const MARGIN_US: i64 = 5 * 1_000_000;
+/// A fault may end this much earlier than planned and still count as complete. The prober's clock
+/// error is allowed on top, because the prober's clock may differ from the leader's.
+const EARLY_TOLERANCE_US: u64 = 500_000;
 
 /// Returns the faults of a game day.
 pub(super) fn of_game_day<'a>(
@@ -26,6 +29,13 @@ pub(super) fn of_game_day<'a>(
 /// The name of a fault's kind as shown to people, such as `proxy.reset`.
 pub(super) fn kind_of(fault: &FaultRecord) -> &str {
     fault.spec.as_ref().map_or("?", |s| s.kind.as_str())
+}
+
+/// Whether a fault ended before its planned time: because its lease ended, or because its prober
+/// stopped or died.
+pub(super) fn ended_early(fault: &FaultRecord) -> bool {
+    let tolerance_us = EARLY_TOLERANCE_US.saturating_add(fault.clock_error_us);
+    fault.in_force_us.saturating_add(tolerance_us) < fault.hold_us
 }
 
 /// Asks the probers to inject the faults of a step.
@@ -191,6 +201,10 @@ fn has_ended(state: FaultState) -> bool {
 fn tell_game_day(state: &mut State, fault: &FaultRecord, event: Event, at_us: i64, detail: String) {
     let Some(mut day) = state.game_days.get(&fault.game_day).cloned() else { return };
     let at = Moment { at_us, clock_error_us: fault.clock_error_us };
+    let detail = match day.plan.as_ref().and_then(|plan| ramps::of_fault(plan, &fault.id)) {
+        Some(level) if state.follows(Rule::StrictResults) => format!("{level}: {detail}"),
+        Some(_) | None => detail,
+    };
     note(&mut day, state.now(), event, at, detail);
     let namespace = day.plan.as_ref().map(|p| p.namespace.clone()).unwrap_or_default();
     state.game_days.put(day);

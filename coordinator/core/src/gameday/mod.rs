@@ -15,9 +15,11 @@
 mod clocks;
 mod commands;
 mod conditions;
+mod deliveries;
 mod engine;
 mod external;
 mod external_answers;
+mod failure_ticket;
 mod faults;
 mod judge;
 pub mod lanes;
@@ -30,6 +32,7 @@ mod overlap;
 mod pages;
 mod people;
 pub mod preview;
+pub mod ramps;
 mod readiness;
 mod readings;
 mod report;
@@ -45,7 +48,7 @@ pub use commands::OBSERVER_LEASE_US;
 pub(crate) use engine::{
     abort, abort_for_upgrade, advance, mark_cut_by_upgrade, next_deadline, on_halt,
 };
-pub use external::promql_conditions;
+pub use external::{pod_labels_source, promql_conditions};
 pub(crate) use external_answers::on_external_alerts;
 pub(crate) use faults::on_reports;
 pub use names::{probe_of_alert, unknown_alerts};

@@ -11,10 +11,10 @@ use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
 use super::timeline::{self, Event, note};
-use super::{late, pages, running, sightings};
+use super::{deliveries, late, pages, running, sightings};
 use crate::alerting::{HasSource, watched};
-use crate::state::State;
 use crate::state::facts::{Fact, Moment};
+use crate::state::{Rule, State};
 
 /// A timeline of this length takes no more events of probes and alerts. The result does not depend
 /// on them.
@@ -33,7 +33,15 @@ pub(super) fn observe_in(
     facts: &[Fact],
     is_meant: &dyn Fn(&GameDayPlan) -> bool,
 ) {
+    // Many targets of a probe can fire together, and each record searches the episodes.
+    let mut fired = BTreeSet::new();
     for fact in facts {
+        if let Fact::AlertFired { namespace, alert } = fact
+            && !fired.insert((namespace, alert))
+            && state.follows(Rule::StrictResults)
+        {
+            continue;
+        }
         pages::record(state, fact, is_meant);
         if let Fact::LateSlots(slots) = fact {
             late::correct(state, slots);
@@ -53,6 +61,7 @@ pub(super) fn observe_in(
         }
         let mut day = observer.day;
         sightings::record(state, &mut day, plan, facts);
+        deliveries::record(state, &mut day, plan, facts);
         if *old != day {
             state.game_days.put(day);
         }

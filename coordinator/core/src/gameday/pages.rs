@@ -2,13 +2,15 @@
 //! wake a person through an alert that the scenario does not name. It can also do so after the end
 //! of the game day, above all after an abort, which does not wait for alerts.
 
+use probity_proto::severity::is_urgent;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
 use super::{clocks, key};
-use crate::alerting;
-use crate::state::State;
+use crate::alerting::{self, AlertSource, HasSource, holds, rehearsals};
 use crate::state::facts::Fact;
+use crate::state::{Rule, State};
+use crate::table::pair_prefix;
 
 /// How many alerts a report lists.
 const PAGES_MAX: usize = 100;
@@ -31,6 +33,10 @@ pub(super) fn record(state: &mut State, fact: &Fact, is_meant: &dyn Fn(&GameDayP
         | Fact::VerdictChanged { .. }
         | Fact::LateSlots(_) => return,
     };
+    // The ticket about a result is not an effect of the faults.
+    if matches!(AlertSource::parse(alert), AlertSource::Scenario(_)) {
+        return;
+    }
     let ran = |day: &&GameDayRecord| {
         day.evidence.is_some()
             && day.plan.as_ref().is_some_and(is_meant)
@@ -48,12 +54,15 @@ pub(super) fn record(state: &mut State, fact: &Fact, is_meant: &dyn Fn(&GameDayP
         let Some(day) = state.game_days.get_mut(&day) else { continue };
         let known = day.pages.iter().position(|p| p.alert == new.alert && p.step == new.step);
         let index = known.unwrap_or(day.pages.len());
-        if index >= PAGES_MAX {
+        // A full list must not switch off the guard.
+        let is_first_unexpected = new.outside_footprint && unexpected(day).next().is_none();
+        if known.is_none() && index >= PAGES_MAX && !is_first_unexpected {
             day.pages_dropped += u64::from(told.is_none());
             continue;
         }
-        if known.is_none() {
-            day.pages.push(new);
+        match known {
+            Some(index) => day.pages[index].outside_footprint |= new.outside_footprint,
+            None => day.pages.push(new),
         }
         let (page, Some((receiver, at_us))) = (&mut day.pages[index], told) else { continue };
         if page.told_at_us == 0 {
@@ -64,6 +73,45 @@ pub(super) fn record(state: &mut State, fact: &Fact, is_meant: &dyn Fn(&GameDayP
             page.receivers.push(receiver.clone());
         }
     }
+}
+
+/// The urgent alerts that fired outside the footprint of a game day, in any namespace.
+pub(super) fn unexpected(day: &GameDayRecord) -> impl Iterator<Item = &GameDayPage> {
+    day.pages.iter().filter(|page| page.outside_footprint)
+}
+
+/// The episodes of an alert that fired, or fired again, at this time.
+fn fired_at<'a>(
+    state: &'a State,
+    namespace: &str,
+    alert: &'a str,
+    at_us: i64,
+) -> impl Iterator<Item = &'a EpisodeRecord> {
+    let is_relapse = move |event: &EpisodeEvent| {
+        event.at_us == at_us && event.kind() == EpisodeEventKind::FiredAgain
+    };
+    state.episodes.prefix(&probity_proto::key::prefix(&[namespace])).filter(move |episode| {
+        (episode.fired_at_us == at_us || episode.timeline.iter().any(is_relapse))
+            && episode.source().alert_name(&episode.rule) == alert
+    })
+}
+
+/// Whether an episode needs a person, and no game day causes it on purpose.
+fn is_unexpected(state: &State, plan: &GameDayPlan, episode: &EpisodeRecord) -> bool {
+    let running = state.game_days.iter().filter(|day| day.ended_at_us == 0);
+    let mut plans = running.flat_map(|day| &day.plan).chain([plan]);
+    is_urgent(episode.severity_text())
+        && episode.rehearsal.is_none()
+        && holds::of_episode(state, episode).is_empty()
+        && !plans.any(|plan| rehearsals::is_in_footprint(state, plan, episode))
+}
+
+/// The receivers that still have an alert which fires again. They get no second notification.
+fn told_before(state: &State, episode: &EpisodeRecord, at_us: i64) -> Vec<String> {
+    let rows = state.outbox.prefix(&pair_prefix(&episode.id));
+    let told = rows
+        .filter(|row| !row.resolved && row.delivered_revision != 0 && episode.fired_at_us < at_us);
+    told.take(RECEIVERS_MAX).map(|row| row.receiver.clone()).collect()
 }
 
 /// Whether an alert that fired after the end of a game day is about an outage that began between
@@ -103,7 +151,14 @@ fn page(
         clocks::ordered_at_us(state, std::slice::from_ref(*step)).is_some_and(|at| at < fired_at_us)
     };
     let step = plan.steps.iter().rfind(had_begun).map_or("", clocks::round_name).to_owned();
-    let page = GameDayPage { fired_at_us, step, ..GameDayPage::default() };
+    let mut page = GameDayPage { fired_at_us, step, ..GameDayPage::default() };
+    if state.follows(Rule::StrictResults) {
+        let episodes = || fired_at(state, namespace, alert, fired_at_us);
+        page.outside_footprint = episodes().any(|episode| is_unexpected(state, plan, episode));
+        if let Some(episode) = episodes().find(|episode| episode.namespace == plan.namespace) {
+            page.receivers = told_before(state, episode, fired_at_us);
+        }
+    }
     // A reader of this report may have no role in the other namespace.
     if namespace != plan.namespace {
         return page;

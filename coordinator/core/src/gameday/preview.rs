@@ -10,7 +10,7 @@ use super::{clocks, conditions, external, judge, metrics, overlap, readiness, re
 use crate::alerting::{reach, watched};
 use crate::checks::{self, verdict};
 use crate::slo;
-use crate::state::{State, slos};
+use crate::state::{Rule, State, slos};
 
 /// More warnings than this would not be read.
 const WARNINGS_MAX: usize = 30;
@@ -24,6 +24,8 @@ pub struct Cost {
     pub full_outage_ppm: u64,
     /// The share of the budget that is left now.
     pub left_ppm: u64,
+    /// Whether `budget: exclude` covers this SLO.
+    pub is_excluded: bool,
 }
 
 /// The costs for the SLOs that a plan refers to, also through their probes.
@@ -36,6 +38,7 @@ pub fn costs(state: &State, plan: &GameDayPlan) -> Vec<Cost> {
             slo: name.to_owned(),
             full_outage_ppm: (u128::from(faults_us) * 1_000_000 / whole_us) as u64,
             left_ppm: 1_000_000u64.saturating_sub(spent),
+            is_excluded: slo::fault_periods::spares(state, plan, name),
         })
     };
     let (probes, metrics) = (watched::probes(state, plan), metrics::all(state, plan));
@@ -62,7 +65,8 @@ fn in_force_us(steps: &[PlannedStep]) -> u64 {
 
 /// The reasons why a plan may prove less than its author expects.
 pub fn warnings(state: &State, plan: &GameDayPlan) -> Vec<String> {
-    let mut found = of_present(state, plan);
+    let mut found = of_guards(state, plan);
+    found.extend(of_present(state, plan));
     let has_probes = !watched::probes(state, plan).is_empty();
     if plan.expect.is_empty() && plan.steady_state.is_empty() && !has_probes {
         found.push("the scenario measures nothing, so it cannot pass".into());
@@ -87,9 +91,8 @@ pub fn warnings(state: &State, plan: &GameDayPlan) -> Vec<String> {
             && !e.never
             && e.fires_within_us > 0
             && probity_proto::footprint::external(&plan.alert_sources, &e.alert).is_none()
-            && let Some(obstacle) = reach::obstacle_of(state, &plan.namespace, &e.alert)
         {
-            found.push(format!("alert {} may reach no receiver: {obstacle}", e.alert));
+            found.extend(of_receivers(state, plan, e));
         }
     }
     found.extend(of_budgets(state, plan));
@@ -100,6 +103,34 @@ pub fn warnings(state: &State, plan: &GameDayPlan) -> Vec<String> {
         found.push(format!("{more} more warnings"));
     }
     found
+}
+
+/// The guards that are missing, or that do the opposite of what most people mean.
+fn of_guards(state: &State, plan: &GameDayPlan) -> Vec<String> {
+    let mut found = Vec::new();
+    let mut faults = plan.steps.iter().flat_map(|step| &step.faults).flat_map(|f| &f.spec);
+    if faults.any(|fault| fault.kind != probity_proto::commands::OBSERVED_KIND)
+        && !plan.abort_if.iter().any(|guard| guard.unexpected_page)
+        && state.follows(Rule::StrictResults)
+    {
+        found.push("other pages do not stop it: add {page: unexpected} to abortIf".into());
+    }
+    for Condition { slo, .. } in plan.abort_if.iter().filter(|c| c.budget_left_ppm.is_some()) {
+        found.push(format!("budgetLeft aborts while {slo} has that much left: write budgetBelow"));
+    }
+    found
+}
+
+/// The receivers that would keep an expected alert from counting as a page.
+fn of_receivers(state: &State, plan: &GameDayPlan, expected: &AlertExpectation) -> Vec<String> {
+    let AlertExpectation { alert, receiver: only, .. } = expected;
+    let Some(reach) = reach::of_name(state, &plan.namespace, alert) else { return Vec::new() };
+    if let Some(obstacle) = reach.obstacle {
+        return vec![format!("alert {alert} may reach no receiver: {obstacle}")];
+    }
+    let needed = reach.receivers.iter().filter(|r| only.is_empty() || r.name == *only);
+    let failing = needed.filter_map(|r| Some((&r.name, r.failure()?)));
+    failing.map(|(name, error)| format!("alert {alert} may not reach {name}: {error}")).collect()
 }
 
 /// What would delay or stop the game day if it started now.

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use probity_proto::units::SECOND_US;
 use probity_proto::v1::*;
 
+use super::faults::ended_early;
 use super::sightings::SIGHTINGS_MAX;
 use super::{faults, judge, version_1};
 use crate::alerting::watched;
@@ -13,9 +14,6 @@ use crate::checks::account;
 use crate::slo;
 use crate::state::State;
 
-/// A fault may end this much earlier than planned and still count as complete. The prober's clock
-/// error is allowed on top, because the prober's clock may differ from the leader's.
-const EARLY_TOLERANCE_US: u64 = SECOND_US / 2;
 /// When faults end early, the game day's report describes at most this many of them. It sums up the
 /// rest, as in "2 more faults ended early".
 const EARLY_NAMED_MAX: usize = 3;
@@ -57,13 +55,6 @@ pub(crate) fn budgets_at_start(state: &State, plan: &GameDayPlan) -> Vec<BudgetS
             ..BudgetSpent::default()
         })
         .collect()
-}
-
-/// Whether a fault ended before its planned time: because its lease ended, or because its prober
-/// stopped or died.
-fn ended_early(fault: &FaultRecord) -> bool {
-    let tolerance_us = EARLY_TOLERANCE_US.saturating_add(fault.clock_error_us);
-    fault.in_force_us.saturating_add(tolerance_us) < fault.hold_us
 }
 
 /// Describes a fault that ended early. The text begins like "proxy.reset on p1 was in force for
@@ -115,7 +106,7 @@ pub(crate) fn result(
     if !doubts.is_empty() {
         return (GameDayResult::Inconclusive, doubts.join("; "));
     }
-    let failed = describe_failures(&day.measured);
+    let failed = describe_failures(&day.measured, is_missed);
     if !failed.is_empty() {
         return (GameDayResult::Failed, failed.join("; "));
     }
@@ -164,9 +155,13 @@ pub(crate) fn close(state: &State, day: &mut GameDayRecord) {
         day.measured = measure(state, day, &plan);
     }
     // An earlier step has missed an expectation, whatever kept a later step from beginning.
-    let failed = describe_failures(&day.measured);
     let was_blocked = day.waiting_since_us != 0 && day.result() == GameDayResult::Inconclusive;
-    if was_blocked && !failed.is_empty() && doubts(state, day).is_empty() {
+    let is_beyond_doubt = was_blocked && doubts(state, day).is_empty();
+    let failed = describe_failures(&day.measured, |m| m.proved || is_beyond_doubt && is_missed(m));
+    if day.result() == GameDayResult::Inconclusive && !failed.is_empty() {
+        for line in day.measured.iter_mut().filter(|m| is_missed(m) && !m.proved) {
+            line.unknown = !is_beyond_doubt;
+        }
         day.result = GameDayResult::Failed as i32;
         day.result_reason = format!("{}; {}", failed.join("; "), day.result_reason);
     }
@@ -189,9 +184,13 @@ fn measure(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Vec<Measur
     }
 }
 
+fn is_missed(line: &Measured) -> bool {
+    !line.ok && !line.unknown
+}
+
 /// Names the lines of a report that failed. A name has the step and the subject if another line has
 /// the same words.
-fn describe_failures(lines: &[Measured]) -> Vec<String> {
+fn describe_failures(lines: &[Measured], has_failed: impl Fn(&Measured) -> bool) -> Vec<String> {
     let describe = |m: &Measured| {
         let mut twins = lines.iter().filter(|other| other.what == m.what);
         let mut text = m.what.clone();
@@ -206,5 +205,5 @@ fn describe_failures(lines: &[Measured]) -> Vec<String> {
         }
         text
     };
-    lines.iter().filter(|m| !m.ok && !m.unknown).map(describe).collect()
+    lines.iter().filter(|m| has_failed(m)).map(describe).collect()
 }

@@ -11,7 +11,7 @@ use probity_proto::v1::*;
 use super::{clocks, commands};
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::{self, verdict};
-use crate::state::State;
+use crate::state::{Rule, State};
 
 /// How many pairs of a step and a check are counted separately. Each report writes them again.
 const ENTRIES_MAX: usize = 1_000;
@@ -37,11 +37,14 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
             let first = span.first_n.max(schedule.first_at_or_after(time.start));
             let end = (span.first_n + span.count).min(schedule.first_at_or_after(time.end));
             if first < end {
-                found.push((super::key(day), index as u32, end - first));
+                found.push((super::key(day), index as u32, first..end));
             }
         }
     }
-    for (day, step, count) in found {
+    let is_bad = span.reason.class() == Class::Bad || span.slower_than > 0;
+    let keeps_times = is_bad && state.follows(Rule::StrictResults);
+    for (day, step, slots) in found {
+        let count = slots.end - slots.start;
         let evidence = state.game_days.get_mut(&day).and_then(|day| day.evidence.as_mut());
         let Some(evidence) = evidence else { continue };
         let runs = entry(&mut evidence.runs, step, name.probe, check);
@@ -52,6 +55,13 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
         }
         if span.slower_than > 0 {
             runs.slow += count;
+        }
+        if keeps_times {
+            let first_us = schedule.due(slots.start);
+            if runs.first_bad_us == 0 || first_us < runs.first_bad_us {
+                runs.first_bad_us = first_us;
+            }
+            runs.last_bad_us = runs.last_bad_us.max(schedule.due(slots.end - 1));
         }
     }
 }

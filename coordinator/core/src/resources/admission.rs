@@ -314,11 +314,15 @@ fn scenario_references(scenario: &ScenarioSpec) -> Vec<(String, &'static str, St
     }
     for (i, expectation) in scenario.expect.iter().enumerate() {
         match &expectation.expect {
-            Some(expectation::Expect::Alert(e)) => add(
-                format!("spec.expect[{i}].alert"),
-                "alert",
-                e.alert.split('/').next().unwrap_or(""),
-            ),
+            Some(expectation::Expect::Alert(e)) => {
+                let source = e.alert.split('/').next().unwrap_or("");
+                add(format!("spec.expect[{i}].alert"), "alert", source);
+                add(
+                    format!("spec.expect[{i}].receiver"),
+                    ResourceKind::Receiver.name(),
+                    &e.receiver,
+                );
+            }
             Some(expectation::Expect::Verdict(e)) => {
                 add(format!("spec.expect[{i}].probe"), ResourceKind::Probe.name(), &e.probe)
             }

@@ -70,6 +70,19 @@ pub(crate) fn of(state: &State, day: &GameDayRecord, recovery_us: u64) -> Vec<Ra
     faults.filter(|fault| fault.active_at_us != 0 || fault.wanted).map(period).collect()
 }
 
+/// Like [`recovery_us`], for the probes that `budget: exclude` covers.
+fn excluded_recovery_us(state: &State, plan: &GameDayPlan, probe: &str) -> Option<u64> {
+    let spends = footprint::spending(&plan.expect, &plan.abort_if)
+        .any(|slo| probe_behind(state, plan, slo) == probe);
+    recovery_us(state, plan, probe).or(spends.then_some(0))
+}
+
+/// Whether a plan excludes its faults from the budget of an SLO.
+pub(crate) fn spares(state: &State, plan: &GameDayPlan, slo: &str) -> bool {
+    plan.exclude_budget
+        && excluded_recovery_us(state, plan, probe_behind(state, plan, slo)).is_some()
+}
+
 /// Returns the periods that game days exclude from the budgets of `probe`, if they have not ended
 /// before `from_us`. The periods can overlap.
 fn excluded(state: &State, namespace: &str, probe: &str, from_us: i64) -> Vec<Range<i64>> {
@@ -77,9 +90,7 @@ fn excluded(state: &State, namespace: &str, probe: &str, from_us: i64) -> Vec<Ra
     for day in state.game_days.iter().filter(|d| d.ended_at_us == 0 || d.ended_at_us > from_us) {
         let plan = day.plan.as_ref().filter(|p| p.exclude_budget && p.namespace == namespace);
         let Some(plan) = plan.filter(|_| state.follows(Rule::FaultsSpareBudget)) else { continue };
-        let spends = footprint::spending(&plan.expect, &plan.abort_if)
-            .any(|slo| probe_behind(state, plan, slo) == probe);
-        if let Some(recovery_us) = recovery_us(state, plan, probe).or(spends.then_some(0)) {
+        if let Some(recovery_us) = excluded_recovery_us(state, plan, probe) {
             periods.extend(of(state, day, recovery_us));
         }
     }

@@ -106,6 +106,12 @@ rules! {
     SecretsPlace = 3;
     /// Drills and alerts name no zone if all probers share one host.
     OneHostHasNoZones = 3;
+    /// Each routed receiver must accept the page of a game day, an unexpected page fails `observe`,
+    /// a proved failure stays one, and a scheduled game day that does not pass gets a ticket.
+    StrictResults = 3;
+    /// A drill knows of sick probers, kept connections, waits and the routes of Alertmanager. Each
+    /// receiver must work, and a page must come in time.
+    StrictDrills = 3;
     /// News can be published without an incident.
     NewsWithoutIncident = 3;
     /// A fed ledger packs its old buckets.

@@ -10,13 +10,16 @@ pub const PROBERS: [&str; 2] = ["p0", "p1"];
 pub const NOTHING_MEASURED: &str = "nothing was measured: name a probe in steadyState or expect";
 
 /// The probes `shop` and `cart` run each second, and page after 3 s. The fault of a step breaks the
-/// probe that its proxy is named after. The host `injector` runs no probe.
+/// probe that its proxy is named after. The host `injector` runs no probe, and refuses faults on
+/// the proxy `forbidden`.
 pub struct Stage {
     pub world: World,
     /// A probe that fails without a fault.
     pub broken: Option<&'static str>,
     pub probers_report: bool,
     pub receiver_works: bool,
+    /// A receiver that answers with 400.
+    pub refusing: Option<&'static str>,
 }
 
 pub fn alerting_probe(name: &str, interval_us: i64, down_after: u32) -> Resource {
@@ -47,7 +50,13 @@ impl Stage {
             resource("Receiver", "pager", Spec::Receiver(ReceiverSpec::default())),
             resource("Route", "all", Spec::Route(route)),
         ]);
-        let mut stage = Stage { world, broken: None, probers_report: true, receiver_works: true };
+        let mut stage = Stage {
+            world,
+            broken: None,
+            probers_report: true,
+            receiver_works: true,
+            refusing: None,
+        };
         stage.play(5);
         stage
     }
@@ -104,6 +113,9 @@ impl Stage {
     fn follow_orders(&mut self) {
         let next = |fault: &FaultRecord| match (fault.wanted, fault.state()) {
             _ if fault.prober != "injector" => None,
+            (true, _) if fault.id.ends_with("/forbidden") => {
+                Some((fault.id.clone(), FaultState::Refused))
+            }
             (true, FaultState::Wanted) => Some((fault.id.clone(), FaultState::Active)),
             (true, FaultState::Active) => Some((fault.id.clone(), FaultState::Seen)),
             (false, _) if fault.ended_at_us == 0 => Some((fault.id.clone(), FaultState::Undone)),
@@ -126,7 +138,8 @@ impl Stage {
             episode: row.episode.clone(),
             receiver: row.receiver.clone(),
             revision: row.revision,
-            delivered: true,
+            delivered: self.refusing != Some(&row.receiver),
+            error: String::from_iter((self.refusing == Some(&row.receiver)).then_some("400")),
             status: 200,
             at_us,
             ..EffectDone::default()
@@ -169,8 +182,11 @@ pub fn goes_down(probe: &str, recovers_within_us: i64) -> Expect {
         verdict: Verdict::Down as i32,
         within_us: 5 * S as u64,
         recovers_within_us: recovers_within_us as u64,
+        errors_max_ppm: None,
     })
 }
+
+pub const UNGUARDED: &str = "other pages do not stop it: add {page: unexpected} to abortIf";
 
 pub fn pages(alert: &str) -> Expect {
     let (alert, fires_within_us) = (alert.to_owned(), 15 * S as u64);

@@ -16,6 +16,8 @@ pub(super) struct Bench {
     pub(super) probers: Vec<&'static str>,
     /// How the real target fails.
     pub(super) real: DrillMode,
+    /// Only the probers whose names begin with this meet the real failure.
+    pub(super) zone: &'static str,
     pub(super) runs_copies: bool,
 }
 
@@ -44,23 +46,31 @@ pub(super) fn objective(target_ppm: u32, max_duration_us: u64) -> Resource {
 impl Bench {
     /// Three probers in three zones, and a route to the receiver `pager`.
     pub(super) fn new(mut resources: Vec<Resource>) -> Bench {
-        let (mut world, probers) = (World::new(), vec!["a", "b", "c"]);
-        for name in &probers {
-            world.join(name, name);
-            let able =
-                Capability { name: CAPABILITY.into(), available: true, ..Default::default() };
-            world.state.probers.get_mut(name).expect("joined").capabilities.push(able);
-        }
         let receiver = Some(receiver_spec::Receiver::Webhook(WebhookReceiver::default()));
         let receiver = Spec::Receiver(ReceiverSpec { receiver, ..ReceiverSpec::default() });
         let route = RouteSpec { receivers: vec!["pager".to_owned()], ..RouteSpec::default() };
         resources.push(resource("Receiver", "pager", receiver.clone()));
         resources.push(resource("Receiver", "chat", receiver));
         resources.push(resource("Route", "all", Spec::Route(route)));
-        world.put(resources);
-        let mut bench = Bench { world, probers, real: DrillMode::None, runs_copies: true };
+        let mut bench = Bench {
+            world: World::new(),
+            probers: Vec::new(),
+            real: DrillMode::None,
+            zone: "",
+            runs_copies: true,
+        };
+        ["a", "b", "c"].into_iter().for_each(|name| bench.join(name));
+        bench.world.put(resources);
         bench.run(70);
         bench
+    }
+
+    /// Adds a prober. The first letter of its name is its zone.
+    pub(super) fn join(&mut self, name: &'static str) {
+        self.world.join(name, &name[..1]);
+        let able = Capability { name: CAPABILITY.into(), available: true, ..Default::default() };
+        self.world.state.probers.get_mut(name).expect("joined").capabilities.push(able);
+        self.probers.push(name);
     }
 
     pub(super) fn run(&mut self, seconds: i64) {
@@ -88,8 +98,8 @@ impl Bench {
             return None;
         }
         let is_real = matches!(mode, DrillMode::None | DrillMode::Baseline);
-        let mode = if is_real { self.real } else { mode };
-        let fails = matches!(mode, DrillMode::Refused | DrillMode::Hangs)
+        let mode = if is_real && prober.starts_with(self.zone) { self.real } else { mode };
+        let fails = matches!(mode, DrillMode::Refused | DrillMode::Hangs | DrillMode::DnsFailure)
             || mode == DrillMode::PartialErrors && n.is_multiple_of(5);
         let reason = if fails { Reason::ConnectRefused } else { Reason::Good };
         let mut row = self.world.next_row(prober, a.id, n, &[(1, reason)]);

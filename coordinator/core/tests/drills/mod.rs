@@ -1,6 +1,7 @@
 //! Drills say what a real failure would do, and change nothing real.
 
 mod bench;
+mod oracle;
 
 use probity_core::desired::desired_set;
 use probity_core::{Record, State};

@@ -386,6 +386,7 @@ fn plan(prober: &str) -> GameDayPlan {
         expect: vec![Expectation {
             step: String::new(),
             expect: Some(expectation::Expect::Verdict(VerdictExpectation {
+                errors_max_ppm: None,
                 probe: "web".to_owned(),
                 verdict: Verdict::Down as i32,
                 within_us: 5 * S as u64,

@@ -87,8 +87,8 @@ fn bars(axis: &Axis, name: &str, all: &[Bar]) -> Markup {
 fn fault(axis: &Axis, fault: &Fault) -> Markup {
     let to = fault.ended_at.map_or(axis.to, seconds);
     let bar = fault.active_at.map(seconds).map(|from| (from, to, "made", duration(to - from)));
-    let name =
-        html! { b { "Fault" } " " small { (text(&fault.kind)) " on " (text(&fault.prober)) } };
+    let what = fault.level.as_ref().unwrap_or(&fault.kind);
+    let name = html! { b { "Fault" } " " small { (text(what)) " on " (text(&fault.prober)) } };
     let state = match &fault.state {
         FaultState::Undone if fault.undo == UndoClass::Permanent => "permanent".to_owned(),
         FaultState::Undone if is_command(&fault.kind) => "undone".to_owned(),

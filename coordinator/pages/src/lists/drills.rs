@@ -53,6 +53,7 @@ fn head(site: &Site, all: &[Object<Drill>]) -> Head {
     let total = |outcome| drills().map(|drill| drill.count(&outcome)).sum::<usize>();
     let shown: usize = drills().map(Drill::shown).sum();
     let (gaps, paged) = (total(DrillOutcome::Gap), total(DrillOutcome::Paged));
+    let accepted = total(DrillOutcome::Accepted);
     let failures = count(shown as u64, "failure");
     let is_running = drills().any(|drill| drill.result.is_none());
     let outdated = drills().filter(|drill| drill.outdated).count();
@@ -66,8 +67,10 @@ fn head(site: &Site, all: &[Object<Drill>]) -> Head {
         (Tone::Finding, format!("{gaps} of {failures} {would} nobody."))
     } else if shown == 0 {
         (Tone::Finding, "No failure could be shown.".to_owned())
-    } else if paged < shown {
-        (Tone::Finding, format!("It is unknown whether {} of {failures} {would}.", shown - paged))
+    } else if let open @ 1.. = shown - paged - accepted {
+        (Tone::Finding, format!("It is unknown whether {open} of {failures} {would}."))
+    } else if accepted > 0 {
+        (Tone::Fine, format!("{paged} of {failures} {would} somebody, and the rest is accepted."))
     } else {
         (Tone::Fine, format!("All {failures} {would} somebody."))
     };
@@ -206,8 +209,13 @@ fn cell(title: &str, mode: Option<&DrilledMode>) -> Markup {
     let (class, word) = match mode.map(|mode| (&mode.outcome, mode)) {
         None | Some((DrillOutcome::NotShown, _)) => ("unshown", "–".to_owned()),
         Some((DrillOutcome::Paged, mode)) => {
-            let time = mode.fired_seconds.map_or("pages".to_owned(), duration);
+            let time =
+                mode.paged_seconds.or(mode.fired_seconds).map_or("pages".to_owned(), duration);
             ("pages", if mode.computed { format!("~{time}") } else { time })
+        }
+        Some((DrillOutcome::Accepted, _)) => ("unshown", "accepted".to_owned()),
+        Some((DrillOutcome::Gap, mode)) if mode.paged_seconds.is_some() => {
+            ("unpaged", "late".to_owned())
         }
         Some((DrillOutcome::Gap, mode)) if mode.regressed => ("unpaged", "no longer".to_owned()),
         Some((DrillOutcome::Gap, _)) => ("unpaged", "never".to_owned()),

@@ -471,6 +471,24 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              drill:
+                description: What a drill of this probe counts as a gap.
+                nullable: true
+                properties:
+                  accept:
+                    additionalProperties:
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: "Gaps that do not fail a drill: the name of a mode, such as one_zone, and your reason. Entries: at most 32."
+                    nullable: true
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  pageWithin:
+                    description: "A page that comes later after the start of a failure is a gap. Range: 1s to 365d. Default: 1h."
+                    nullable: true
+                    type: string
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               failOn:
                 description: "Oddities that make a run bad, such as tls-old-cipher, or any. Other oddities only appear in the facts of the run. Items: at most 128."
                 items:

@@ -52,6 +52,10 @@ spec:
                       description: The result of the query is below this number.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
+                    budgetBelow:
+                      description: Less than this much of the error budget is left.
+                      nullable: true
+                      type: string
                     budgetLeft:
                       description: At least this much of the error budget is left.
                       nullable: true
@@ -64,6 +68,10 @@ spec:
                       description: "With false, the condition is that the alert does not fire. Default: true."
                       nullable: true
                       type: boolean
+                    page:
+                      description: "For abortIf: an urgent alert fires, and the scenario does not expect its probe to fail. Values: unexpected."
+                      nullable: true
+                      type: string
                     probe:
                       description: Name of a probe, for verdict.
                       nullable: true
@@ -73,7 +81,7 @@ spec:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     slo:
-                      description: Name of an SLO, for budgetLeft or budgetSpent.
+                      description: Name of an SLO, for budgetLeft, budgetBelow or budgetSpent.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     source:
@@ -252,11 +260,19 @@ spec:
                       nullable: true
                       type: string
                     firesWithin:
-                      description: The alert must reach a receiver within this time of the injection.
+                      description: Each routed receiver must accept the alert within this time of the injection.
+                      nullable: true
+                      type: string
+                    maxErrors:
+                      description: "For a probe that must stay up: the highest share of bad runs during a fault."
                       nullable: true
                       type: string
                     probe:
                       description: Name of a probe.
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    receiver:
+                      description: For firesWithin, only this receiver counts.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     recoversWithin:
@@ -369,6 +385,10 @@ spec:
                       description: The result of the query is below this number.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
+                    budgetBelow:
+                      description: Less than this much of the error budget is left.
+                      nullable: true
+                      type: string
                     budgetLeft:
                       description: At least this much of the error budget is left.
                       nullable: true
@@ -381,6 +401,10 @@ spec:
                       description: "With false, the condition is that the alert does not fire. Default: true."
                       nullable: true
                       type: boolean
+                    page:
+                      description: "For abortIf: an urgent alert fires, and the scenario does not expect its probe to fail. Values: unexpected."
+                      nullable: true
+                      type: string
                     probe:
                       description: Name of a probe, for verdict.
                       nullable: true
@@ -390,7 +414,7 @@ spec:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     slo:
-                      description: Name of an SLO, for budgetLeft or budgetSpent.
+                      description: Name of an SLO, for budgetLeft, budgetBelow or budgetSpent.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     source:

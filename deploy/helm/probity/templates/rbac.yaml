@@ -31,6 +31,11 @@ metadata: {{- include "probity.metadata" (list . "coordinator") | nindent 2 }}
 {{- $rules = list "{apiGroups: [''], resources: [pods], verbs: [get]}" }}
 {{- include "probity.grant" (dict "root" . "purpose" "probers" "rules" $rules "namespace" .Release.Namespace) }}
 
+{{- if .Values.injector.enabled }}
+{{- $rules = list "{apiGroups: [''], resources: [pods], verbs: [get, list]}" }}
+{{- include "probity.grant" (dict "root" . "purpose" "game-days" "rules" $rules) }}
+{{- end }}
+
 {{- if .Values.discovery.enabled }}
 {{- $rules = list
   "{apiGroups: [''], resources: [services], verbs: [list]}"

@@ -27,9 +27,8 @@ static POOLED_MAX: LazyLock<usize> = LazyLock::new(|| {
     usize::try_from(probity_server::descriptors::limit() / 8).map_or(1_024, |part| part.min(1_024))
 });
 
-/// How long a connection is kept without use. Servers commonly close idle connections after 60 to
-/// 75 s.
-const IDLE_MAX: Duration = Duration::from_secs(55);
+/// How long a connection is kept without use.
+const IDLE_MAX: Duration = Duration::from_micros(probity_proto::drill_mode::IDLE_US_MAX);
 
 pub(super) type Body = Full<Bytes>;
 

@@ -102,6 +102,7 @@ fn plan(claim: Claim, probers: usize) -> GameDayPlan {
         ..PlannedStep::default()
     };
     let outage = Expect::Verdict(VerdictExpectation {
+        errors_max_ppm: None,
         probe: "steady".to_owned(),
         verdict: Verdict::Down as i32,
         within_us: OUTAGE_US,

@@ -61,6 +61,35 @@ pub(crate) fn tell_of_slo(
     }
 }
 
+/// The pages that a check would fire in its namespace if all its probers were sick. `None` if a
+/// silence or a maintenance would hold them back.
+pub(crate) fn foresee(state: &State, check: &CheckRecord) -> Option<Vec<EpisodeRecord>> {
+    let blind = BlindCheckRecord { cause: BlindCause::NoProber.into(), ..Default::default() };
+    let mut found = audiences::find(state, check, &blind, &mut NewProbes::default());
+    found
+        .audiences
+        .retain(|audience| audience.is_urgent() && audience.namespace == check.namespace);
+    if found.is_held && found.audiences.is_empty() {
+        return None;
+    }
+    let episode = |audience: Audience| EpisodeRecord {
+        slo: audience.source(),
+        source: Some(AlertSource::Fleet.record()),
+        rule: audience.rule().to_owned(),
+        labels: audience.labels(),
+        inherited_labels: audience.inherited.into_keys().collect(),
+        namespace: audience.namespace,
+        severity_text: audience.severity,
+        inheritance: Some(Inheritance {
+            receiver: audience.receiver,
+            routes: audience.routes.into_iter().collect(),
+            ..Default::default()
+        }),
+        ..EpisodeRecord::default()
+    };
+    Some(found.audiences.into_iter().map(episode).collect())
+}
+
 fn is_due(state: &State, blind: &BlindCheckRecord) -> bool {
     blind.told_revision != state.meta().resource_revision && recency::now(state) >= blind.tell_at_us
 }

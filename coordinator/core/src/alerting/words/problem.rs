@@ -117,6 +117,12 @@ pub(super) fn describe(
              drill {name} -n {namespace}`",
             found.modes.join(", ")
         ),
+        Some(Problem::GameDayFailed(alert_evidence::GameDayFailed { game_day, reason })) => {
+            format!(
+                "the scheduled game day {game_day} did not pass ({reason}): see `probity gameday \
+             report {game_day} -n {namespace}`"
+            )
+        }
         Some(Problem::StateDiffers(difference)) => state_differs(name, difference),
         Some(Problem::Blind(counted)) => return blind(namespace, counted),
         Some(Problem::PastOutage(outage)) => format!(

@@ -7,7 +7,7 @@ use crate::checks;
 use crate::gameday::clocks::Clock;
 use crate::gameday::metrics::Metric;
 use crate::gameday::sightings::{self, reading_of};
-use crate::gameday::{clocks, commands, readings, step_runs};
+use crate::gameday::{clocks, commands, faults, ramps, readings, step_runs};
 use crate::state::State;
 
 /// How long a game day keeps waiting after a time limit. An event may have happened in time, while
@@ -21,6 +21,8 @@ pub(super) struct Line {
     pub(super) is_open: bool,
     /// The index of its step in the plan.
     pub(super) position: usize,
+    /// Whether its step ran as planned, and the line does not depend on later steps.
+    pub(super) stands_alone: bool,
 }
 
 impl Line {
@@ -28,7 +30,7 @@ impl Line {
     pub(super) fn new(kind: MeasuredKind, subject: &str, what: String) -> Line {
         let (kind, subject) = (kind as i32, subject.to_owned());
         let measured = Measured { what, kind, subject, ..Measured::default() };
-        Line { measured, is_open: false, position: usize::MAX }
+        Line { measured, is_open: false, position: usize::MAX, stands_alone: false }
     }
 
     pub(super) fn judged(mut self, ok: bool, text: &str, note: String) -> Line {
@@ -61,13 +63,50 @@ impl Case<'_> {
     pub(super) fn line(&self, kind: MeasuredKind, what: impl Into<String>) -> Line {
         let mut line = Line::new(kind, self.subject, what.into());
         line.measured.step = self.clock.name.to_owned();
+        line.stands_alone = self.ran_as_planned();
         line.position = self.clock.entries.start;
         line.measured.interval_us = self.interval_us();
         line
     }
 
+    /// Whether each fault of the step had an effect, lasted for its time, and was undone.
+    fn ran_as_planned(&self) -> bool {
+        let is_whole = |fault: &FaultRecord| {
+            fault.state() == FaultState::Undone
+                && fault.seen_at_us != 0
+                && !faults::ended_early(fault)
+        };
+        let mut planned =
+            self.plan.steps[self.clock.entries.clone()].iter().flat_map(|s| &s.faults);
+        planned.all(|fault| self.state.faults.get(&fault.fault_id).is_some_and(is_whole))
+    }
+
+    /// The bad runs and all runs during one entry of the plan.
+    pub(super) fn errors_in(&self, entry: usize) -> (u64, u64) {
+        let own = self.runs().filter(|runs| runs.step as usize == entry);
+        own.fold((0, 0), |(bad, all), runs| (bad + runs.bad, all + runs.bad + runs.good))
+    }
+
+    /// The level of a ramp at which the subject turned bad. A verdict takes some runs, so the
+    /// failures can have begun at an earlier level.
+    pub(super) fn breaking_level(&self) -> Option<String> {
+        let turned_us = self.first(Reading::Bad).map(|sighting| sighting.at_us);
+        let ordered_us =
+            |entry: usize| clocks::ordered_at_us(self.state, &self.plan.steps[entry..=entry]);
+        let mut levels =
+            self.clock.entries.clone().filter(|entry| self.plan.steps[*entry].level > 0);
+        let mostly_bad = |entry: &usize| {
+            self.runs().any(|runs| runs.step as usize == *entry && runs.bad > runs.good)
+        };
+        let by_runs = levels.clone().find(mostly_bad);
+        let by_verdict =
+            levels.rfind(|entry| ordered_us(*entry).is_some_and(|at| Some(at) < turned_us));
+        let entry = by_runs.into_iter().chain(by_verdict).min()?;
+        ramps::describe(self.plan, &self.plan.steps[entry])
+    }
+
     /// The interval of the probe, or 0 without one.
-    fn interval_us(&self) -> u64 {
+    pub(super) fn interval_us(&self) -> u64 {
         let check = |name| checks::records_of_probe(self.state, &self.plan.namespace, name).next();
         self.probe.and_then(check).map_or(0, |check| check.interval_us)
     }

@@ -5,7 +5,9 @@
 
 mod case;
 mod ending;
+mod receivers;
 mod rehearsed;
+mod siblings;
 mod steady;
 mod timed;
 
@@ -14,8 +16,8 @@ use std::borrow::Cow;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
-use super::{clocks, external, metrics, names, readings, sightings};
-use crate::state::State;
+use super::{clocks, commands, external, metrics, names, readings, sightings};
+use crate::state::{Rule, State};
 use case::{Case, Line, MARGIN_US};
 pub(super) use timed::{predicted_note, predicted_us};
 
@@ -77,52 +79,93 @@ pub(super) fn measure(state: &State, day: &GameDayRecord, plan: &GameDayPlan) ->
     let mut lines = lines(state, day, plan);
     lines.retain(|line| !(day.abort_asked && line.is_open && line.measured.unknown));
     lines.sort_by_key(|line| (line.position, line.measured.kind));
+    let is_complete = day.evidence.as_ref().is_some_and(|evidence| evidence.sightings_dropped == 0);
+    if state.follows(Rule::StrictResults) && is_complete && !day.cut_by_upgrade {
+        for Line { measured, stands_alone, is_open, .. } in &mut lines {
+            measured.proved = *stands_alone && !*is_open && !measured.ok && !measured.unknown;
+        }
+    }
     lines.into_iter().map(|line| line.measured).collect()
 }
 
 fn lines(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Vec<Line> {
-    let mut lines = Vec::new();
-    let is_over = day.phase() != GameDayPhase::Steps;
-    for expectation in &plan.expect {
-        let subject =
-            sightings::subject_of(state, &plan.namespace, expectation).unwrap_or_default();
-        let subject = &*subject;
-        let probe = probe_of(state, plan, expectation);
-        let case = |clock| Case { state, day, plan, clock, subject, probe };
-        let cases: Vec<Case<'_>> =
-            clocks::of_step(state, plan, &expectation.step).into_iter().map(case).collect();
-        // Without `step`, an outage is expected of the steps that disturb the probe, if any does.
-        let may_skip = expectation.step.is_empty()
-            && expects_outage(expectation)
-            && (!is_over || !cases.iter().all(Case::is_undisturbed));
-        match &expectation.expect {
-            Some(Expect::Budget(e)) => lines.extend(steady::budget(&cases, e)),
-            Some(Expect::Verdict(e)) if e.within_us == 0 && e.recovers_within_us == 0 => {
-                match (e.verdict(), cases.last()) {
-                    (Verdict::Up, _) => lines.extend(cases.iter().map(steady::stays_up)),
-                    (other, Some(last)) if is_over || !expectation.step.is_empty() => {
-                        lines.push(steady::ends_as(last, other));
-                    }
-                    (Verdict::Down | Verdict::Unknown, _) => {}
-                }
+    let of_each = plan.expect.iter().flat_map(|e| of_expectation(state, day, plan, e));
+    let mut lines: Vec<Line> = of_each.collect();
+    if clocks::faults_of(state, &plan.steps).any(commands::is_observed) {
+        for page in steady::unexpected_pages(day) {
+            if !lines.iter().any(|line| line.measured.subject == page.measured.subject) {
+                lines.push(page);
             }
-            Some(Expect::Alert(e)) if e.never => {
-                lines.extend(cases.iter().map(steady::never_fires));
-            }
-            Some(expect) => {
-                for case in &cases {
-                    if may_skip && case.is_undisturbed() {
-                        lines.push(steady::undisturbed(case));
-                    } else {
-                        lines.extend(timed::lines(case, expect));
-                    }
-                }
-            }
-            None => {}
         }
     }
-    if is_over && !day.abort_asked {
+    if day.phase() != GameDayPhase::Steps && !day.abort_asked {
         lines.extend(ending::lines(state, day, plan, &lines));
     }
     lines
+}
+
+fn of_expectation(
+    state: &State,
+    day: &GameDayRecord,
+    plan: &GameDayPlan,
+    expectation: &Expectation,
+) -> Vec<Line> {
+    let mut lines = Vec::new();
+    let is_over = day.phase() != GameDayPhase::Steps;
+    let names_step = !expectation.step.is_empty();
+    let subject = sightings::subject_of(state, &plan.namespace, expectation).unwrap_or_default();
+    let subject = &*subject;
+    let probe = probe_of(state, plan, expectation);
+    let case = |clock| Case { state, day, plan, clock, subject, probe };
+    let cases: Vec<Case<'_>> =
+        clocks::of_step(state, plan, &expectation.step).into_iter().map(case).collect();
+    // Without `step`, an outage is expected of the steps that disturb the probe, if any does.
+    let may_skip = !names_step
+        && expects_outage(expectation)
+        && (!is_over || !cases.iter().all(Case::is_undisturbed));
+    match &expectation.expect {
+        Some(Expect::Budget(e)) => lines.extend(steady::budget(&cases, e)),
+        Some(Expect::Verdict(e)) if e.within_us == 0 && e.recovers_within_us == 0 => {
+            match (e.verdict(), cases.last()) {
+                (Verdict::Up, _) => {
+                    lines.extend(cases.iter().map(|case| steady::stays_up(case, e.errors_max_ppm)))
+                }
+                (other, Some(last)) if is_over || names_step => {
+                    let line = steady::ends_as(last, other);
+                    lines.push(Line { stands_alone: line.stands_alone && names_step, ..line });
+                }
+                (Verdict::Down | Verdict::Unknown, _) => {}
+            }
+        }
+        Some(Expect::Alert(e)) if e.never => lines.extend(cases.iter().map(steady::never_fires)),
+        Some(expect) => {
+            for case in &cases {
+                if may_skip && case.is_undisturbed() {
+                    lines.push(steady::undisturbed(case));
+                    continue;
+                }
+                for mut line in timed::lines(case, expect) {
+                    // The outage may have been meant for a step that did not run.
+                    line.stands_alone &= names_step || !case.is_undisturbed();
+                    lines.push(line);
+                }
+            }
+        }
+        None => {}
+    }
+    if state.follows(Rule::StrictResults) {
+        cases.iter().for_each(|case| note_breaking_level(case, &mut lines));
+    }
+    lines
+}
+
+/// Names the level at which a ramp broke the service, in the first line about that step.
+fn note_breaking_level(case: &Case<'_>, lines: &mut [Line]) {
+    let first = lines.iter_mut().find(|line| line.position == case.clock.entries.start);
+    if let Some(Line { measured, .. }) = first.filter(|line| !line.measured.unknown)
+        && let Some(level) = case.breaking_level()
+    {
+        let separator = if measured.note.is_empty() { "" } else { "; " };
+        measured.note = format!("broke at {level}{separator}{}", measured.note);
+    }
 }

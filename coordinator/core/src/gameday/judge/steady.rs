@@ -7,7 +7,8 @@ use probity_proto::v1::*;
 
 use super::case::{Case, Line};
 use crate::gameday::conditions;
-use crate::gameday::{external, readings, step_runs};
+use crate::gameday::{external, pages, ramps, readings, step_runs};
+use crate::state::Rule;
 use crate::{alerting, slo};
 
 /// An alert is evaluated shortly after its last bad run, so it is watched this long after the undo.
@@ -22,8 +23,9 @@ pub(super) fn counts(case: &Case<'_>) -> String {
     format!("runs during the fault: {} good, {} bad", sum(|r| r.good), sum(|r| r.bad))
 }
 
-pub(super) fn stays_up(case: &Case<'_>) -> Line {
-    let line = case.line(MeasuredKind::Verdict, format!("{} stays up", case.subject));
+pub(super) fn stays_up(case: &Case<'_>, errors_max_ppm: Option<u32>) -> Line {
+    let mut line = case.line(MeasuredKind::Verdict, format!("{} stays up", case.subject));
+    line.measured.limit.extend(errors_max_ppm.map(|ppm| errors_text(ppm.into())));
     if case.was(Reading::Bad) {
         return line.judged(false, "was down", counts(case));
     }
@@ -34,7 +36,41 @@ pub(super) fn stays_up(case: &Case<'_>) -> Line {
         let note = format!("{}; too short for the verdict down", counts(case));
         return line.judged(false, "was failing", note);
     }
+    let mut entries = case.clock.entries.clone().map(|entry| (entry, case.errors_in(entry)));
+    let share_ppm = |(bad, all): (u64, u64)| (bad * 1_000_000).div_ceil(all.max(1));
+    if let Some(max_ppm) = errors_max_ppm {
+        if let Some((entry, (bad, all))) = entries.find(|(_, e)| share_ppm(*e) > max_ppm.into()) {
+            let level = ramps::describe(case.plan, &case.plan.steps[entry]);
+            let note = format!(
+                "{bad} of {all} runs were bad during {}",
+                level.as_deref().unwrap_or("the fault")
+            );
+            return line.judged(
+                false,
+                &errors_text(share_ppm((bad, all)).next_multiple_of(100)),
+                note,
+            );
+        }
+    } else if case.state.follows(Rule::StrictResults) {
+        // The members of a parallel step count the same runs, so the worst fault stands for all.
+        let (bad, all) = entries.map(|(_, errors)| errors).max().unwrap_or_default();
+        line.measured.bad_runs = bad;
+        line.measured.runs = all;
+    }
     line.judged(true, "up", counts(case))
+}
+
+fn errors_text(ppm: u64) -> String {
+    format!("{} errors", percent::exact(ppm))
+}
+
+/// One missed line for each unexpected page of the namespace since the first fault.
+pub(super) fn unexpected_pages(day: &GameDayRecord) -> impl Iterator<Item = Line> {
+    let own = pages::unexpected(day).filter(|page| !page.alert.is_empty() && !page.step.is_empty());
+    own.map(|GameDayPage { alert, .. }| {
+        let line = Line::new(MeasuredKind::NeverFires, alert, format!("{alert} never fires"));
+        line.judged(false, "fired", "an unexpected page".to_owned())
+    })
 }
 
 /// Judges a verdict other than "up" that has no time limit: the probe has it at the undo.

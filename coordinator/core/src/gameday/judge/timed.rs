@@ -3,11 +3,11 @@
 
 use probity_proto::units::format_duration;
 use probity_proto::v1::expectation::Expect;
-use probity_proto::v1::sighting::What;
 use probity_proto::v1::*;
 
 use super::case::{Case, Line, MARGIN_US};
-use super::{rehearsed, steady};
+use super::receivers::Receivers;
+use super::{rehearsed, siblings, steady};
 use crate::alerting::{HasSource, holds, probe_alerts, reach};
 use crate::gameday::clocks::{self, Clock};
 use crate::gameday::sightings::reading_of;
@@ -27,7 +27,7 @@ pub(super) fn lines(case: &Case<'_>, expect: &Expect) -> Vec<Line> {
         }
         Expect::Alert(e) => {
             if e.fires_within_us > 0 {
-                lines.push(paged(case, e.fires_within_us));
+                lines.push(paged(case, e));
             }
             (MeasuredKind::Resolution, "resolved after undo", e.resolves_within_us)
         }
@@ -114,6 +114,11 @@ fn onset(case: &Case<'_>, line: Line, event: Option<&Sighting>, within_us: u64) 
         let (probe, step) = (case.probe.unwrap_or(case.subject), case.clock.name);
         return line.unknown(format!("{probe} failed only after the undo of step {step}"));
     }
+    if line.measured.ok
+        && let Some(doubt) = siblings::doubt(case)
+    {
+        return line.unknown(doubt);
+    }
     line
 }
 
@@ -127,7 +132,7 @@ fn reaches(case: &Case<'_>, e: &VerdictExpectation) -> Line {
         // With `recoversWithin`, "up" is the verdict after the recovery.
         Reading::Good if e.recovers_within_us == 0 => match case.was(Reading::Bad) {
             true => recovered(case, line, case.clock.injected, e.within_us),
-            false => steady::stays_up(case),
+            false => steady::stays_up(case, None),
         },
         Reading::Good | Reading::Bad => {
             let line = case.line(MeasuredKind::Detection, "detected after injection");
@@ -140,8 +145,9 @@ fn reaches(case: &Case<'_>, e: &VerdictExpectation) -> Line {
     }
 }
 
-/// Measures how soon a receiver accepted the alert. Before that, no person has been paged.
-fn paged(case: &Case<'_>, within_us: u64) -> Line {
+/// Measures how soon the receivers accepted the alert. Before that, no person has been paged.
+fn paged(case: &Case<'_>, expected: &AlertExpectation) -> Line {
+    let within_us = expected.fires_within_us;
     if let Some(note) = rehearsed::suppressed(case) {
         let line = case.line(MeasuredKind::Detection, "fired after injection");
         let mut line = onset(case, line, case.first(Reading::Bad), within_us);
@@ -150,18 +156,20 @@ fn paged(case: &Case<'_>, within_us: u64) -> Line {
         }
         return line;
     }
-    let is_page = |s: &&Sighting| matches!(s.what, Some(What::ToldOfUs(at)) if case.covers(at));
-    let page = case.sightings().find(is_page);
+    let receivers = Receivers::of(case, expected);
+    let page = receivers.page();
     let line = case.line(MeasuredKind::Paged, "paged after injection");
-    let mut line = onset(case, line, page, within_us);
+    let mut line = onset(case, line, page.as_ref(), within_us);
     if !line.measured.unknown {
         line.measured.note = match page {
             Some(_) => rehearsed::diverted(case)
                 .or_else(|| external::told_note(case.plan, case.subject))
+                .or_else(|| receivers.note())
                 .unwrap_or_else(|| predicted_note(case.state, &case.plan.namespace, case.subject)),
-            None => why_not_paged(case),
+            None => receivers.note().unwrap_or_else(|| why_not_paged(case)),
         };
     }
+    line.is_open |= receivers.awaits_route();
     line
 }
 

@@ -9,7 +9,7 @@ use probity_proto::{ResourceKind, commands, key};
 
 use super::obstacles;
 use super::records::{self, attempt};
-use crate::gameday::engine;
+use crate::gameday::{engine, failure_ticket};
 use crate::refusal::refused;
 use crate::state::{State, audit, events};
 use crate::table::{Record, path_key};
@@ -115,6 +115,9 @@ fn start(
     if let Some(day) = state.game_days.get_mut(&path_key([namespace, &name])) {
         day.scheduled = scheduled;
         day.approved_by = approved_by.to_owned();
+        // Without its steady state, the game day has ended already.
+        let day = day.clone();
+        failure_ticket::update(state, &day);
     }
     Ok(name)
 }

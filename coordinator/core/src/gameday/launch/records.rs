@@ -5,6 +5,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, percent};
 
+use crate::alerting::tickets::{self, Ticket};
 use crate::state::{State, events, resource_key};
 use crate::table::path_key;
 
@@ -36,6 +37,10 @@ pub(super) fn get_or_new(state: &State, namespace: &str, name: &str) -> Scenario
 pub(crate) fn on_resources_changed(state: &mut State, changed: &[&ResourceKey], actor: &str) {
     for changed in changed.iter().filter(|key| key.kind == ResourceKind::Scenario) {
         let key = path_key([&changed.namespace, &changed.name]);
+        let ResourceKey { namespace, name, .. } = changed;
+        if scenario(state, namespace, name).is_none_or(|(_, spec)| spec.schedule.is_none()) {
+            tickets::resolve(state, Ticket::GameDayFailed { namespace, scenario: name });
+        }
         let Some((generation, spec)) = scenario(state, &changed.namespace, &changed.name) else {
             state.scenarios.remove(&key);
             continue;

@@ -1,0 +1,77 @@
+//! Chooses the ways to fail of a drill. Two gaps are known before any run, because a copy could not
+//! show them: it keeps no connection, and its failures make no prober sick.
+
+use std::collections::BTreeMap;
+
+use probity_proto::v1::check_kind::Kind;
+use probity_proto::v1::drill_finding::Outcome;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+use probity_proto::{ResourceKind, drill_mode};
+
+use super::records::{mode_name, zone_of};
+use crate::fleet::placement::is_one_host;
+use crate::fleet::prober_health::would_be_sick;
+use crate::state::{Rule, State, resource_key};
+
+/// Gives a drill its findings, and the goals of its probe.
+pub(super) fn choose(state: &State, drill: &mut DrillRecord, spec: &CheckSpec) {
+    let finding = |(mode, obstacle): (DrillMode, Option<DrillObstacle>)| DrillFinding {
+        mode: mode as i32,
+        outcome: obstacle.map(|obstacle| Outcome::Obstacle(obstacle as i32)),
+        ..DrillFinding::default()
+    };
+    drill.findings = drill_mode::modes(spec).into_iter().map(finding).collect();
+    drill.findings.extend(one_zone(state, drill, spec));
+    if !state.follows(Rule::StrictDrills) {
+        return;
+    }
+    let key = resource_key(ResourceKind::Probe.name(), &drill.namespace, &drill.probe);
+    let Some(Resource { spec: Some(Spec::Probe(probe)), .. }) = state.resources.get(&key) else {
+        return;
+    };
+    let is_lookup = |f: &DrillFinding| f.mode() == DrillMode::DnsFailure && f.outcome.is_none();
+    if let Some(index) = drill.findings.iter().position(is_lookup) {
+        let resolver = DrillFinding { of_resolver: true, ..drill.findings[index].clone() };
+        drill.findings.insert(index + 1, resolver);
+    }
+    let goals = probe.drill.as_ref();
+    drill.page_within_us = goals.map_or(drill_mode::PAGE_WITHIN_US, |goals| goals.page_within_us);
+    let keeps_connection = probe.interval_us <= drill_mode::IDLE_US_MAX
+        && matches!(drill_mode::kind(spec), Some(Kind::Http(check)) if check.reuse);
+    for finding in &mut drill.findings {
+        let reason = goals.and_then(|goals| goals.accepted.get(&mode_name(finding)));
+        finding.accepted = reason.cloned().unwrap_or_default();
+        let is_of_name = matches!(finding.mode(), DrillMode::DnsFailure | DrillMode::WrongAddress);
+        if keeps_connection && is_of_name && !finding.of_resolver {
+            finding.outcome.get_or_insert(Outcome::Gap(DrillGap::KeptConnection as i32));
+        }
+    }
+}
+
+/// An outage for the zone in which it is hardest to notice.
+fn one_zone(state: &State, drill: &DrillRecord, spec: &CheckSpec) -> Option<DrillFinding> {
+    if state.follows(Rule::OneHostHasNoZones) && is_one_host(state) {
+        return None;
+    }
+    let mut zones: BTreeMap<&String, Vec<&String>> = BTreeMap::new();
+    for prober in &drill.probers {
+        if let Some(zone) = zone_of(state, &drill.check, prober) {
+            zones.entry(zone).or_default().push(prober);
+        }
+    }
+    if zones.len() < 2 {
+        return None;
+    }
+    let is_discarded = |(zone, probers): &(&&String, &Vec<&String>)| {
+        let is_cut = |prober: &str| zone_of(state, &drill.check, prober) == Some(zone);
+        state.follows(Rule::StrictDrills) && probers.iter().all(|p| would_be_sick(state, p, is_cut))
+    };
+    let mut outage = drill.findings.iter().find(|f| f.mode() == drill_mode::outage(spec))?.clone();
+    let discarded = zones.iter().find(is_discarded);
+    if discarded.is_some() {
+        outage.outcome.get_or_insert(Outcome::Gap(DrillGap::SickProber as i32));
+    }
+    let (zone, _) = discarded.or(zones.iter().min_by_key(|(_, probers)| probers.len()))?;
+    Some(DrillFinding { zone: Some((*zone).clone()), ..outage })
+}
