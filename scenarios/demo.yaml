@@ -1,5 +1,6 @@
 # The resources of `probity up --demo`: what it watches, who is notified, and a game day that breaks it.
 # Probers reach the shop's HTTP service through a fault proxy (127.0.0.1:18080 -> 18070), so the game day needs no root.
+# The shop reaches its stock and its reviews through two more, for `probity gameday explore shop`.
 apiVersion: probity/v1
 kind: Probe
 metadata: {name: shop-http, labels: {app: shop}}

@@ -7,6 +7,7 @@ mod blackbox;
 mod ca;
 mod cluster;
 mod drill;
+mod explore;
 #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 mod fault;
 mod gameday;
@@ -38,6 +39,7 @@ pub(crate) use ca::{
 };
 pub(crate) use cluster::{ClusterCommand, ClusterCreateArgs};
 pub(crate) use drill::{DrillArgs, Every};
+pub(crate) use explore::ExploreArgs;
 pub(crate) use fault::{FaultCommand, FaultRunArgs, InjectorArgs};
 pub(crate) use gameday::{
     ApproveArgs, ChaosToolkitArgs, Expected, GameDayCommand, GameDayRunArgs, ObserveArgs,

@@ -131,6 +131,7 @@ impl Engine {
                 Err(finding) => (FaultState::Unknown, finding),
             };
             let _ = events_tx.try_send(FaultEvent {
+                contacts: Vec::new(),
                 fault_id: entry.fault.clone(),
                 state,
                 detail,

@@ -416,6 +416,7 @@ impl Driver {
         tracing::info!(prober, fault, state = ?event.state, detail, "fault changed its state");
         self.fault_orders.on_event(&event);
         self.session.faults.on_event(&event.fault_id, event.state, event.detail, event.undo, at);
+        self.session.faults.add_contacts(&event.contacts);
         self.session.save_faults();
     }
 }

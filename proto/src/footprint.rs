@@ -8,6 +8,9 @@ use std::collections::BTreeSet;
 use crate::v1::expectation::Expect;
 use crate::v1::*;
 
+/// The fault `network.watch` reports at most this many servers.
+pub const CONTACTS_MAX: usize = 128;
+
 /// Something that a scenario expects to fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Failing<'a> {
@@ -35,6 +38,14 @@ pub fn failing<'a>(
             Some(Failing::AlertOf(e.alert.split_once('/')?.0))
         }
         Expect::Verdict(_) | Expect::Alert(_) | Expect::Budget(_) => None,
+    })
+}
+
+/// Returns the expectations with `verdict: any`, which make a scenario an exploration.
+pub fn explored(expect: &[Expectation]) -> impl Iterator<Item = &VerdictExpectation> + Clone {
+    expect.iter().filter_map(|expectation| match expectation.expect.as_ref()? {
+        Expect::Verdict(e) => e.explores.then_some(e),
+        Expect::Alert(_) | Expect::Budget(_) => None,
     })
 }
 

@@ -23,6 +23,14 @@ pub(crate) enum GameDayCommand {
             -f slow.yaml' -- kubectl apply -f slow.yaml\n  probity gameday observe checkout cart \
             --for 2m -- ./deploy v42\n\nExit codes: 0 passed, 1 failed, 4 aborted, 5 inconclusive")]
     Observe(ObserveArgs),
+    /// Find what a service connects to, and what happens when each of those is cut or slow
+    #[command(
+        after_help = "Without --pods, --hosts, --unit or --container, it explores the fault \
+            proxies.\n\nExamples:\n  probity gameday explore checkout --pods app=checkout\n  probity \
+            gameday explore shop --unit shop.service --write shop-dependencies.yaml\n\nExit codes: \
+            0 all is known, 1 nothing was run, 4 aborted, 5 something is unknown"
+    )]
+    Explore(Box<super::ExploreArgs>),
     /// Compare the newest game day of a scenario with earlier ones
     #[command(after_help = "Exit codes: 0 not slower, 1 detection or paging got slower, 5 unknown")]
     Trend {
@@ -71,7 +79,7 @@ impl GameDayCommand {
             Self::Run(GameDayRunArgs { detach: false, .. })
                 | Self::Observe(_)
                 | Self::Report { .. }
-        )
+        ) || matches!(self, Self::Explore(args) if !args.list)
     }
 }
 

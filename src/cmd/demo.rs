@@ -15,7 +15,7 @@ use serde::Deserialize;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::shop::Shop;
+use super::shop::{Shop, Suppliers};
 use crate::Fail;
 use crate::cells::{cell, optional};
 use crate::output::{Line, paint, print_lines, print_out};
@@ -66,6 +66,7 @@ pub(super) struct Demo {
     tcp: SocketAddr,
     dns: SocketAddr,
     pager: SocketAddr,
+    suppliers: Suppliers,
 }
 
 impl Demo {
@@ -76,16 +77,26 @@ impl Demo {
             tcp: ports.free("shop's TCP service", 18_081)?,
             dns: ports.free("shop's DNS service", 18_053)?,
             pager: ports.free("pager", 18_090)?,
+            suppliers: Suppliers {
+                stock: ports.free("shop's stock", 18_110)?,
+                reviews: ports.free("shop's reviews", 18_120)?,
+            },
         })
     }
 
-    /// The configuration of the fault proxy in front of the shop. A prober runs this proxy.
-    pub(super) fn proxy(&self) -> ProxyConfig {
-        ProxyConfig {
-            name: PROXY.to_owned(),
-            listen: ProxyAddress::tcp(self.proxy),
-            upstream: self.http.to_string(),
-        }
+    /// The fault proxies in front of the shop and of its suppliers. A prober runs them.
+    pub(super) fn proxies(&self) -> [ProxyConfig; 3] {
+        let Suppliers { stock, reviews } = self.suppliers;
+        let all = [
+            ("stock", stock, self.tcp),
+            ("reviews", reviews, self.tcp),
+            (PROXY, self.proxy, self.http),
+        ];
+        all.map(|(name, listen, upstream)| ProxyConfig {
+            name: name.to_owned(),
+            listen: ProxyAddress::tcp(listen),
+            upstream: upstream.to_string(),
+        })
     }
 
     /// Returns `scenarios/demo.yaml`, with its default ports replaced by the ports that were
@@ -111,7 +122,8 @@ impl Demo {
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> Result<(), Fail> {
-        let shop = Shop::bind(self.http, self.tcp, self.dns).await?;
+        let mut shop = Shop::bind(self.http, self.tcp, self.dns).await?;
+        shop.suppliers = Some(self.suppliers);
         let listener = tokio::net::TcpListener::bind(self.pager).await;
         let listener = listener
             .map_err(|e| Fail::no(format!("cannot listen on {} for the pager: {e}", self.pager)))?;
@@ -196,7 +208,9 @@ mod tests {
     #[test]
     fn demo_resources_are_valid_and_use_the_assigned_ports() {
         let at = |port: u16| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        let demo = Demo { proxy: at(1), http: at(2), tcp: at(3), dns: at(4), pager: at(5) };
+        let suppliers = Suppliers { stock: at(7), reviews: at(8) };
+        let demo =
+            Demo { suppliers, proxy: at(1), http: at(2), tcp: at(3), dns: at(4), pager: at(5) };
         let file = demo.resources(at(6));
         assert!(!file.text.contains(":18") && !file.text.contains(":7600"), "{}", file.text);
         let parsed = probity_resources::parse(

@@ -1,5 +1,6 @@
 //! The command `gameday`: runs a scenario, follows its progress, and prints the measurements.
 
+pub(super) mod explore;
 mod follow;
 mod junit;
 mod markdown;

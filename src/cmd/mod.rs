@@ -218,6 +218,7 @@ async fn run_game_day(api: &mut Api, command: GameDayCommand, output: Output) ->
         GameDayCommand::Plan(args) => gameday::plan(api, args, format).await,
         GameDayCommand::Run(args) => gameday::run(api, args, output).await,
         GameDayCommand::Observe(args) => gameday::observe(api, args, output).await,
+        GameDayCommand::Explore(args) => gameday::explore::run(api, &args, output).await,
         GameDayCommand::Trend { scenario } => gameday::trend::show(api, &scenario, format).await,
         GameDayCommand::List => get::plain(api, Kind::GameDay, format).await,
         GameDayCommand::Report { name, html } => gameday::report(api, &name, html, output).await,

@@ -1,5 +1,5 @@
-//! The command `shop`: three small services to practise on. They always answer correctly and
-//! quickly.
+//! The command `shop`: three small services to practise on. They answer correctly and quickly,
+//! unless the demo gives the shop suppliers and one of them fails.
 
 use std::net::SocketAddr;
 use std::process::ExitCode;
@@ -26,6 +26,22 @@ pub(super) struct Shop {
     tcp: TcpListener,
     dns_udp: UdpSocket,
     dns_tcp: TcpListener,
+    pub(super) suppliers: Option<Suppliers>,
+}
+
+/// The servers that the shop asks for each request. Each greets as the shop's TCP service does.
+#[derive(Clone, Copy)]
+pub(super) struct Suppliers {
+    /// The shop cannot sell without it.
+    pub(super) stock: SocketAddr,
+    /// The shop waits only briefly for it.
+    pub(super) reviews: SocketAddr,
+}
+
+async fn answers(supplier: SocketAddr, within_ms: u64) -> bool {
+    let greeting = async { TcpStream::connect(supplier).await?.read_u8().await };
+    let limit = std::time::Duration::from_millis(within_ms);
+    matches!(tokio::time::timeout(limit, greeting).await, Ok(Ok(_)))
 }
 
 /// Limit for the connections that are served at once. Further ones wait in the kernel.
@@ -48,6 +64,7 @@ impl Shop {
             tcp: TcpListener::bind(tcp).await.map_err(taken("TCP", tcp))?,
             dns_udp: UdpSocket::bind(dns).await.map_err(taken("DNS", dns))?,
             dns_tcp: TcpListener::bind(dns).await.map_err(taken("DNS", dns))?,
+            suppliers: None,
         })
     }
 
@@ -67,7 +84,7 @@ impl Shop {
         };
         tokio::select! {
             () = stop.cancelled() => {}
-            () = accept(self.http, &tracker, &stop, http) => {}
+            () = accept(self.http, &tracker, &stop, move |stream| http(stream, self.suppliers)) => {}
             () = accept(self.tcp, &tracker, &stop, greet) => {}
             () = accept(self.dns_tcp, &tracker, &stop, dns_tcp) => {}
             () = dns_udp => {}
@@ -81,7 +98,7 @@ async fn accept<F>(
     listener: TcpListener,
     tracker: &TaskTracker,
     stop: &CancellationToken,
-    serve: fn(TcpStream) -> F,
+    serve: impl Fn(TcpStream) -> F + Copy + Send + 'static,
 ) where
     F: Future<Output = ()> + Send + 'static,
 {
@@ -105,15 +122,20 @@ async fn accept<F>(
     }
 }
 
-async fn http(stream: TcpStream) {
+async fn http(stream: TcpStream, suppliers: Option<Suppliers>) {
     let _ = hyper::server::conn::http1::Builder::new()
-        .serve_connection(TokioIo::new(stream), service_fn(sell))
+        .serve_connection(TokioIo::new(stream), service_fn(|_| sell(suppliers)))
         .await;
 }
 
 async fn sell(
-    _request: hyper::Request<hyper::body::Incoming>,
+    suppliers: Option<Suppliers>,
 ) -> Result<hyper::Response<Full<Bytes>>, hyper::http::Error> {
+    if let Some(Suppliers { stock, reviews }) = suppliers
+        && let (false, _) = tokio::join!(answers(stock, 5_000), answers(reviews, 100))
+    {
+        return hyper::Response::builder().status(503).body(Full::from("the stock is unknown\n"));
+    }
     let body = Full::new(Bytes::from_static(b"{\"status\":\"ok\",\"open\":true}\n"));
     hyper::Response::builder().header("content-type", "application/json").body(body)
 }

@@ -295,7 +295,7 @@ impl System {
             let has_proxy = zone == ZONES[0];
             let mut proxies = Vec::new();
             if has_proxy {
-                proxies.extend(demo.as_ref().map(Demo::proxy));
+                proxies.extend(demo.iter().flat_map(Demo::proxies));
                 proxies.extend(self.args.proxy.iter().cloned());
             }
             let config = self.prober_config(zone, http, proxies)?;

@@ -43,6 +43,28 @@ fn partition_cuts_a_peer_and_no_other() {
 }
 
 #[test]
+fn watch_lists_short_and_lasting_connections_but_no_client() {
+    on_own_host(|| {
+        let records = tempfile::tempdir().expect("a directory");
+        let [lasting, short] = SERVERS.map(echo_server);
+        let _open = connect(lasting, SHORT).expect("a connection");
+        let fault = RunningFault::start(records.path(), "network.watch --for 1m");
+        connect(short, SHORT).expect("nothing is disturbed");
+        let socket = UdpSocket::bind("127.0.0.1:0").expect("a free port");
+        socket.send_to(b"x", "127.0.0.9:8125").expect("it is sent");
+
+        fault.signal(Signal::SIGINT);
+
+        let output = fault.finish().output;
+        for words in ["in use: 3,", "127.0.0.9:8125/udp", &lasting.to_string(), &short.to_string()]
+        {
+            assert!(output.contains(words), "expected {words:?} in {output}");
+        }
+        assert_eq!(packet_filter(), "");
+    });
+}
+
+#[test]
 fn reject_resets_old_and_new_connections() {
     on_own_host(|| {
         let records = tempfile::tempdir().expect("a directory");

@@ -10,7 +10,7 @@ full_computing=("${pure[@]}" more-seeds parsers repository examples pages logins
 full_waiting=(traces alertmanager alert-sources receivers blackbox toxiproxy odd-servers
     burn-alerts)
 system_alone=(deny put-back-bugs new-seeds fuzz upgrade bad-days game-day-kills differences vm
-    drills packages crates cross kubernetes live-burn-alerts)
+    drills explore packages crates cross kubernetes live-burn-alerts)
 declare -A steps_of=(
     [basic]="build ${basic_computing[*]} ${basic_waiting[*]}"
     [full]="install full-build ${full_alone[*]} ${full_computing[*]} ${full_waiting[*]}"
@@ -176,6 +176,7 @@ step_upgrade() { PROBITY_NEW=${PROBITY:-$built_program} with "python3 git" tests
 step_bad_days() { with "prometheus-alertmanager python3" tests/bad_days/run; }
 step_game_day_kills() { with python3 tests/game_day_kills.py "${PROBITY:-$built_program}"; }
 step_drills() { with "prometheus-alertmanager openssl python3" tests/drills/run; }
+step_explore() { with "python3 nginx dnsmasq redis-server" tests/explore/run; }
 step_differences() { with python3 tests/differences/run; }
 step_vm() {
     if [ "$(uname -m)" = x86_64 ] && apt-cache show linux-image-cloud-amd64 >/dev/null 2>&1; then

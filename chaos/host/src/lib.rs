@@ -38,7 +38,7 @@ mod worker;
 
 pub use injector_file::{EXAMPLE, InjectorConfig, docs};
 pub use interface::*;
-pub use observation::{Deed, EffectSeen, Observation, Skipped};
+pub use observation::{Deed, EffectSeen, Observation, SeenServer, Skipped};
 #[cfg(not(target_os = "linux"))]
 pub use portable::*;
 #[cfg(target_os = "linux")]

@@ -2,11 +2,14 @@
 //! nothing has tested nothing.
 
 use std::fmt;
+use std::net::SocketAddr;
 
+use probity_proto::footprint::CONTACTS_MAX;
+use probity_proto::v1::Contact;
 use serde::{Deserialize, Serialize};
 
 /// What a fault has done so far.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "of", rename_all = "lowercase")]
 pub enum Observation {
     /// A fault on the network.
@@ -65,6 +68,11 @@ pub enum Observation {
         /// How many times a thread was paused because it exceeded the rate.
         pauses: u64,
     },
+    /// What `network.watch` has found.
+    Servers {
+        /// The servers that were in use.
+        servers: Vec<SeenServer>,
+    },
     /// A load on the processors.
     Load {
         /// The requested load, in percent of all processors.
@@ -72,6 +80,27 @@ pub enum Observation {
         /// The measured load, in percent of all processors.
         measured: f64,
     },
+}
+
+/// A server that programs have connected to.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SeenServer {
+    /// The address that they have dialed.
+    pub address: SocketAddr,
+    /// Whether it got datagrams.
+    pub udp: bool,
+    /// Its DNS name.
+    pub name: Option<String>,
+    /// Whether a fault on this host can use that name.
+    pub name_resolves: bool,
+}
+
+impl fmt::Display for SeenServer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", self.address, if self.udp { "/udp" } else { "" })?;
+        self.name.as_ref().map_or(Ok(()), |name| write!(f, " ({name})"))
+    }
 }
 
 /// The connections to the peers of an HTTP or TLS fault that do not go through its proxy.
@@ -163,7 +192,12 @@ impl Observation {
     /// Adds the packet or request counts of `earlier` to this observation. A fault can move to a
     /// new pod when its pod is replaced, and the totals must include the old pod.
     pub(crate) fn add(&mut self, earlier: Observation) {
-        use Observation::{Packets, Requests};
+        use Observation::{Packets, Requests, Servers};
+        if let (Servers { servers }, Servers { servers: before }) = (&mut *self, &earlier) {
+            servers.retain(|server| !before.contains(server));
+            servers.extend_from_slice(before);
+            servers.truncate(CONTACTS_MAX);
+        }
         let (Packets { matched, disturbed, .. } | Requests { matched, disturbed, .. }) = earlier
         else {
             return;
@@ -179,9 +213,23 @@ impl Observation {
         }
     }
 
+    /// The servers that the fault has found, for the report to the coordinators.
+    pub fn contacts(&self) -> Vec<Contact> {
+        let Observation::Servers { servers } = self else { return Vec::new() };
+        let contact = |server: &SeenServer| Contact {
+            address: server.address.to_string(),
+            udp: server.udp,
+            name: server.name.clone().unwrap_or_default(),
+            name_resolves: server.name_resolves,
+        };
+        servers.iter().map(contact).collect()
+    }
+
     /// Whether the fault had an effect.
     pub fn effect(&self) -> EffectSeen {
         match self {
+            Observation::Servers { servers } if servers.is_empty() => EffectSeen::NothingMatched,
+            Observation::Servers { .. } => EffectSeen::Seen,
             Observation::Requests { matched: 0, skipped, .. } if *skipped != Skipped::default() => {
                 EffectSeen::WithoutEffect
             }
@@ -212,6 +260,11 @@ impl Observation {
 impl fmt::Display for Observation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Observation::Servers { servers } => {
+                const NAMED_MAX: usize = 10;
+                write!(f, "servers in use: {}", servers.len())?;
+                servers.iter().take(NAMED_MAX).try_for_each(|server| write!(f, ", {server}"))
+            }
             Observation::Packets { matched: 0, .. } => write!(f, "0 packets matched"),
             Observation::Packets { matched, disturbed, deed } => {
                 write!(f, "{disturbed} of {matched} packets {}", deed.word())

@@ -243,8 +243,9 @@ fn plan_step(
         PlannedFault { fault_id, prober: target.prober.clone(), spec: Some(spec) }
     };
     let faults = candidates.iter().filter(|c| c.is_chosen).enumerate().map(plan_fault).collect();
-    let name = step.name.clone();
-    Some((PlannedStep { name, after_us, hold_us, faults, ..PlannedStep::default() }, candidates))
+    let (name, dependency) = (step.name.clone(), step.dependency.clone());
+    let planned = PlannedStep { name, dependency, after_us, hold_us, faults, ..Default::default() };
+    Some((planned, candidates))
 }
 
 #[cfg(test)]

@@ -46,6 +46,7 @@ pub fn validate(spec: &ScenarioSpec) -> Vec<SpecProblem> {
         }
     }
     check_names(spec, &mut found);
+    found.extend(crate::exploration::problems(spec).into_iter().take(PROBLEMS_MAX));
     let time = |text: &str| units::parse_duration(text).ok();
     let total: u64 = spec.steps.iter().filter_map(|step| steps::duration_us(step, &time)).sum();
     if total > spec.max_duration_us {

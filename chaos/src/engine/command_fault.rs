@@ -84,7 +84,14 @@ pub(super) async fn undo_leftovers(
             }
         };
         let detail = format!("{detail} (the prober was restarted)");
-        events.push(FaultEvent { fault_id, state, detail, undo, ago: begin.elapsed() });
+        events.push(FaultEvent {
+            fault_id,
+            state,
+            detail,
+            undo,
+            ago: begin.elapsed(),
+            contacts: Vec::new(),
+        });
     }
     Ok(events)
 }

@@ -58,6 +58,8 @@ pub struct FaultEvent {
     /// An upper bound for the time since the change. The end of a fault is reported late: after its
     /// undo is verified, and sometimes only after the prober has restarted.
     pub ago: Duration,
+    /// At the end of `network.watch`: the servers that it has found.
+    pub contacts: Vec<probity_proto::v1::Contact>,
 }
 
 #[derive(Debug)]

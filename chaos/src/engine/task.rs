@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use probity_host_faults::{EffectSeen, LEASE, Wish};
 use probity_proto::commands::{Commands, join};
-use probity_proto::v1::{FaultState, UndoClass};
+use probity_proto::v1::{Contact, FaultState, UndoClass};
 use probity_scenario::{AnyKind, Claim, Fault, Lease, Lifecycle, Step, allows, undo_class};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -58,6 +58,7 @@ struct Active {
     state: FaultState,
     /// The effect so far, in words.
     effect: Option<String>,
+    contacts: Vec<Contact>,
     /// When the fault was last known to be in force.
     confirmed_at: Instant,
     /// When the fault ended, or `None` while it lasts. If the exact time is unknown, this is the
@@ -100,7 +101,7 @@ fn us(duration: Duration) -> u64 {
 
 fn event(order: &FaultOrder, state: FaultState, detail: String) -> FaultEvent {
     let (fault_id, undo) = (order.fault_id.clone(), undo_class(&order.spec.kind));
-    FaultEvent { fault_id, state, detail, undo, ago: Duration::ZERO }
+    FaultEvent { fault_id, state, detail, undo, ago: Duration::ZERO, contacts: Vec::new() }
 }
 
 impl Task {
@@ -182,6 +183,7 @@ impl Task {
                     applied: None,
                     state,
                     effect: None,
+                    contacts: Vec::new(),
                     confirmed_at: Instant::now(),
                     undo_at: None,
                 };
@@ -321,7 +323,12 @@ impl Task {
     async fn on_news(&mut self, id: &str, news: News) {
         match news {
             News::Applied(result) => self.on_applied(id, result).await,
-            News::Observed(seen) => self.on_observed(id, seen.effect(), seen.to_string()).await,
+            News::Observed(seen) => {
+                if let Some(active) = self.active.get_mut(id) {
+                    active.contacts = seen.contacts();
+                }
+                self.on_observed(id, seen.effect(), seen.to_string()).await;
+            }
             News::Lost(reason) => self.rules.end(id, &reason, self.now_us()),
             News::CommandExited(result) => self.on_command_exited(id, result).await,
             News::CommandUndone(result) => self.on_undone(id, result).await,
@@ -376,7 +383,9 @@ impl Task {
             Err(finding) => (FaultState::Unknown, format!("{finding}{effect} ({reason})")),
         };
         let ago = active.undo_at.map(|at| at.elapsed()).unwrap_or_default();
-        let _ = self.events.send(FaultEvent { ago, ..event(&active.order, state, detail) }).await;
+        let contacts = active.contacts.clone();
+        let end = FaultEvent { ago, contacts, ..event(&active.order, state, detail) };
+        let _ = self.events.send(end).await;
         self.rules.finish_step(id, result.map(drop), self.now_us());
     }
 

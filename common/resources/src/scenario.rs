@@ -17,6 +17,12 @@ const LIST_MAX: usize = 100;
 
 const VERDICTS: &[(&str, Verdict)] =
     &[("up", Verdict::Up), ("down", Verdict::Down), ("unknown", Verdict::Unknown)];
+const EXPECTED_VERDICTS: &[(&str, Option<Verdict>)] = &[
+    ("up", Some(Verdict::Up)),
+    ("down", Some(Verdict::Down)),
+    ("unknown", Some(Verdict::Unknown)),
+    ("any", None),
+];
 
 fields! {
     struct ScenarioFields {
@@ -254,8 +260,11 @@ fields! {
         fires: bool = words(&[("never", true)]),
         /// Name of a probe.
         probe: Option<String> = text(),
-        /// The verdict that the probe must have.
-        verdict: Verdict = words(VERDICTS),
+        /// The verdict that the probe must have. any explores: each fault ends once the probe is
+        /// down, or has been good for the time in within.
+        verdict: Option<Verdict> = words(EXPECTED_VERDICTS),
+        /// With verdict: any, the steps in which all runs must be good.
+        survives: Vec<String> = list_of(0..=LIST_MAX, "steps", name()),
         /// The probe must have the verdict within this time of the injection.
         within: u64 = duration(),
         /// The probe must be up again within this time of the undo.
@@ -272,7 +281,7 @@ fields! {
         Rule::any_of(ALERT_KEYS, ALERT_HAS_NO_GOAL).with("alert").hint(ALERT_GOALS),
         Rule::need(ALERT_KEYS, "alert"),
         Rule::requires("probe", "verdict"),
-        Rule::need(&["verdict", "within", "recoversWithin", "maxErrors"], "probe"),
+        Rule::need(&["verdict", "within", "recoversWithin", "maxErrors", "survives"], "probe"),
         Rule::excludes("maxErrors", &["within", "recoversWithin"]),
         Rule::need(&["receiver"], "firesWithin"),
         Rule::requires("slo", "budgetSpent"),
@@ -306,13 +315,15 @@ fn expectation(f: ExpectationFields, mistakes: &mut Mistakes) -> Expectation {
             receiver: f.receiver,
         })
     } else if let Some(probe) = f.probe {
-        if f.max_errors.is_some() && f.verdict != Verdict::Up && f.here.keeps_rules {
+        if f.max_errors.is_some() && f.verdict != Some(Verdict::Up) && f.here.keeps_rules {
             let message = "is only for a probe that stays up";
             f.here.mistake(mistakes, "maxErrors", message, "expected verdict: up");
         }
         Expect::Verdict(VerdictExpectation {
             probe,
-            verdict: f.verdict.into(),
+            verdict: f.verdict.unwrap_or(Verdict::Down).into(),
+            explores: f.verdict.is_none(),
+            survives: f.survives,
             within_us: f.within,
             recovers_within_us: f.recovers_within,
             errors_max_ppm: f.max_errors,

@@ -30,7 +30,7 @@ const EARLIER_UNDO: &[(&str, UndoClass)] = &[
     ("irreversible", UndoClass::Permanent),
 ];
 
-const FAULT_KEYS: &[&str] = &["target", "with", "ramp", "for", "undo"];
+const FAULT_KEYS: &[&str] = &["target", "with", "ramp", "for", "undo", "dependency"];
 
 fields! {
     struct FaultFields {
@@ -50,6 +50,8 @@ fields! {
         /// Parameters that take several values in turn, each for an equal share of the step.
         ramp: BTreeMap<String, Vec<String>> =
             map_of(PARAMETERS_MAX, None, list_of(1..=PARTS_MAX, "values", text())),
+        /// With verdict: any, the name that the report gives to what the step disturbs.
+        dependency: String = text_like("redis.shop:6379"),
         /// How long to wait before the step: a duration or a parameter.
         after: String = string(time, "30s").or("0s"),
         /// How long the fault lasts: a duration or a parameter.
@@ -99,6 +101,7 @@ fn fault(mut f: FaultFields, mistakes: &mut Mistakes) -> ScenarioStep {
         fault: f.fault,
         target: f.target,
         with: f.with,
+        dependency: f.dependency,
         ramp: f.ramp.into_iter().map(|(name, values)| RampParameter { name, values }).collect(),
         after: f.after,
         r#for: f.r#for,

@@ -21,6 +21,7 @@ mod texts;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use probity_proto::footprint::CONTACTS_MAX;
 use probity_proto::names::{self, LABEL_BYTES_MAX, LABELS_MAX, Name};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::resource::Spec;
@@ -340,6 +341,11 @@ impl FieldChecks {
         for report in &op.reports {
             let id = report.report.as_ref().map_or("", |r| &r.fault_id);
             self.name("the name of a prober", &report.prober).actor("the fault id", id);
+            let contacts = report.report.as_ref().map_or(&[][..], |report| &report.contacts);
+            self.at_most("the report", contacts.len(), CONTACTS_MAX, "servers");
+            for contact in contacts {
+                self.name("an address", &contact.address).name("a DNS name", &contact.name);
+            }
         }
     }
 

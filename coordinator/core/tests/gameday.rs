@@ -308,6 +308,7 @@ fn run_outage(world: &mut World, alert: &str, status: u32) -> GameDayRecord {
         verdict: Verdict::Down as i32,
         within_us: 30 * S as u64,
         recovers_within_us: 30 * S as u64,
+        ..Default::default()
     });
     let page = Expect::Alert(AlertExpectation {
         alert: alert.to_owned(),

@@ -22,6 +22,7 @@ mod fleet;
 mod gameday;
 mod gameday_commands;
 mod gameday_evidence;
+mod gameday_exploration;
 mod gameday_strict;
 mod history;
 mod holds;

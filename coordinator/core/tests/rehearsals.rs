@@ -24,6 +24,7 @@ fn verdict(probe: &str, verdict: Verdict, recovers_within: i64) -> Expectation {
         verdict: verdict.into(),
         within_us: 0,
         recovers_within_us: (recovers_within * S) as u64,
+        ..Default::default()
     }))
 }
 

@@ -59,9 +59,16 @@ pub fn gameday(site: &Site, day: &Object<GameDay>, all: &List<GameDay>) -> Strin
     };
     let main = html! {
         (body(status, &trend(status, all, now), now))
-        @if status.phase == GameDayPhase::Ended && !is_observed(status) { (again(day)) }
+        @if status.phase == GameDayPhase::Ended && has_scenario(status) { (again(day)) }
     };
     document(site, &head, &main)
+}
+
+/// `gameday observe` has no scenario, and `gameday explore` deletes its own.
+fn has_scenario(day: &GameDay) -> bool {
+    let watches = day.plan.steps.iter().all(|step| step.fault == "network.watch");
+    let explores = crate::exploration_words::explores(day);
+    !(is_observed(day) || watches || explores && day.plan.scenario.starts_with("explore-"))
 }
 
 /// Shows the CLI command that runs the scenario again. Pages can only end faults. Starting them
@@ -130,7 +137,8 @@ fn body(day: &GameDay, trend: &Markup, now: Now<'_>) -> Markup {
         day.faults.iter().filter(|f| f.active_at.is_some()).map(|f| f.prober.as_str()).collect();
     let is_undone = |f: &Fault| f.state == FaultState::Undone && f.undo != UndoClass::Permanent;
     html! {
-        (went(day))
+        @if crate::exploration_words::explores(day) { (tables::dependencies(day)) }
+        @else { (went(day)) }
         (chart::chart(day, now))
         @if !day.measured.is_empty() { (tables::expected(day)) }
         (tables::pages(day))

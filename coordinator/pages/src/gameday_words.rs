@@ -11,6 +11,7 @@ use probity_api::{
 use probity_proto::commands::{OBSERVED_KIND, join};
 use probity_proto::severity::is_urgent;
 
+use crate::exploration_words;
 use crate::words::{capitalized, count, duration, text};
 
 /// How many alerts or probes the first line of a result names.
@@ -122,8 +123,10 @@ pub fn sentence(day: &GameDay) -> String {
     } else {
         ""
     };
+    let explores = exploration_words::explores(day);
+    let main = if explores { exploration_words::sentence(day) } else { paging(day) };
     let caveats = caveats(day).into_iter().map(|caveat| format!(" {}.", capitalized(&caveat)));
-    format!("{state}{}{}", paging(day), caveats.collect::<String>())
+    format!("{state}{main}{}", caveats.collect::<String>())
 }
 
 /// What a reader must know even if the game day has passed: unexpected pages, and bad runs.

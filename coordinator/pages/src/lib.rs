@@ -15,6 +15,7 @@ mod charts;
 mod controls;
 mod digest;
 mod downtime;
+pub mod exploration_words;
 mod failures;
 mod fields;
 mod findings;

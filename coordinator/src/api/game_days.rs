@@ -13,6 +13,7 @@ use probity_scenario::Candidate;
 use serde_json::Value;
 
 use super::convert::{milli, seconds, seconds_u, text, time, timestamp, undo};
+use super::exploration;
 use super::item::named;
 
 /// A game day's plan lists, for each step, all targets that get the fault. It also lists candidates
@@ -51,6 +52,7 @@ fn step(step: &PlannedStep, candidates: &[Candidate]) -> wire::PlannedStep {
         group: text(&step.group),
         level: Some(step.level).filter(|level| *level > 0),
         gate: text(&step.gate),
+        dependency: text(&step.dependency),
         run,
         undo_by,
         undo: undo(spec.undo()),
@@ -131,6 +133,7 @@ fn fault_status(f: &FaultRecord) -> wire::Fault {
         },
         wanted: f.wanted,
         detail: text(&f.detail),
+        contacts: f.contacts.iter().map(exploration::contact).collect(),
         fence: f.fence,
         level: None,
         not_after: time(f.not_after_us),
@@ -205,6 +208,7 @@ pub(super) fn game_day(state: &State, d: &GameDayRecord) -> Object<wire::GameDay
             .evidence
             .as_ref()
             .map(|_| d.pages.iter().map(|p| page(state, &stored, p)).collect()),
+        impacts: exploration::impacts(d),
         pages_omitted: d.pages_dropped,
         accounts: d.accounts.iter().filter_map(account).collect(),
         budgets: budgets.collect(),

@@ -11,6 +11,7 @@ mod diff;
 mod drills;
 mod error;
 mod evidence;
+mod exploration;
 #[cfg(any(test, feature = "fuzz"))]
 mod fixed_state;
 mod game_days;

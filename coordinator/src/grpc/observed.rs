@@ -129,7 +129,14 @@ fn expectations(asked: &Observation, limits_us: (u64, u64)) -> Vec<Expectation> 
             return vec![down.clone(), VerdictExpectation { verdict, within_us, ..down }];
         }
         let errors_max_ppm = asked.errors_max_ppm;
-        vec![VerdictExpectation { probe, verdict, within_us, recovers_within_us, errors_max_ppm }]
+        vec![VerdictExpectation {
+            probe,
+            verdict,
+            within_us,
+            recovers_within_us,
+            errors_max_ppm,
+            ..Default::default()
+        }]
     });
     let alerts = asked.alerts.iter().cloned().map(|alert| AlertExpectation {
         alert,

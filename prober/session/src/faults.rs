@@ -343,6 +343,13 @@ impl FaultBook {
         }
     }
 
+    /// Adds the servers that a fault has found to the report that [`Self::on_event`] has just made.
+    pub fn add_contacts(&mut self, contacts: &[Contact]) {
+        for (_, report) in self.unsaved.last_mut().into_iter().chain(self.reports.last_mut()) {
+            report.contacts = contacts.to_vec();
+        }
+    }
+
     fn mark_used(&mut self, fault_id: &str) {
         if self.used_ids.insert(fault_id.to_owned()) && !bugs::is_active(Bug::EndedIdForgotten) {
             self.new_used_ids.push(fault_id.to_owned());
@@ -398,6 +405,7 @@ impl FaultBook {
             clock_error_us: self.clock_error_us,
             detail,
             undo: undo as i32,
+            contacts: Vec::new(),
         };
         self.unsaved.push((self.next_number, report.clone()));
         self.reports.push((self.next_number, report));

@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::exploration::{Contact, Impact};
 use crate::game_day_results::{GameDayNotifications, GameDayPage, Measured};
 use crate::objects::Labels;
 use crate::probes::Outcome;
@@ -57,6 +58,9 @@ pub struct GameDay {
     pub timeline: Vec<Happening>,
     /// The expectations of the scenario, with the measured values.
     pub measured: Vec<Measured>,
+    /// In an exploration: what each finished step has done to each probe.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub impacts: Vec<Impact>,
     /// Up to 100 alerts that fired. Absent in game days of earlier releases, which kept no list.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pages: Option<Vec<GameDayPage>>,
@@ -185,6 +189,9 @@ pub struct PlannedStep {
     /// The question, if the step is a gate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gate: Option<String>,
+    /// In an exploration: what the step disturbs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dependency: Option<String>,
     /// The kind of fault. Empty for a gate.
     pub fault: String,
     /// The command that makes the fault, if another tool does.
@@ -409,6 +416,9 @@ pub struct Fault {
     pub detail: Option<String>,
     /// How reliably the fault is undone.
     pub undo: UndoClass,
+    /// The servers that `network.watch` has seen in use, once it has ended.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub contacts: Vec<Contact>,
     /// The log index by which the prober rejects outdated commands.
     pub fence: u64,
     /// When the fault ends at the latest.

@@ -132,8 +132,8 @@ pub(super) fn run(plan: &Plan, place: &Place, args: &FaultRunArgs, format: Forma
         format!("undone after {took}, verified: nothing is left behind")
     };
     printer.line(format!("{word:<9} {result}{after}"));
-    let effect = observation.map_or(EffectSeen::NothingMatched, |seen| seen.effect());
-    let text = observation.map(|seen| format!(": {seen}")).unwrap_or_default();
+    let effect = observation.as_ref().map_or(EffectSeen::NothingMatched, |seen| seen.effect());
+    let text = observation.as_ref().map(|seen| format!(": {seen}")).unwrap_or_default();
     printer.line(format!("effect    {}{text}", effect.word()));
     let result = result_json(plan, observation, effect, &observed, &ending);
     match format {

@@ -9,7 +9,7 @@ use probity_rpc::v1::AbortGameDayRequest;
 use serde_json::Value;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use super::terminal::timeline_line;
+use super::terminal::progress_lines;
 use crate::api::{Api, Watch, parse, request_id};
 use crate::args::Output;
 use crate::kind::Kind;
@@ -105,8 +105,9 @@ pub(super) async fn follow(
             continue;
         };
         let day = parse::<Object<GameDay>>(&value).map_err(|f| not_followed(name, &f))?.status;
-        print_progress(output, day.timeline.iter().skip(printed).map(timeline_line).collect());
-        printed = day.timeline.len().max(printed);
+        let new: Vec<Line> = progress_lines(&day).into_iter().skip(printed).collect();
+        printed += new.len();
+        print_progress(output, new);
         if day.phase == GameDayPhase::Ended {
             return Ok(value);
         }

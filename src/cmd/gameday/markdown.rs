@@ -1,7 +1,7 @@
 //! Writes the report of a game day as Markdown with GitHub's tables, for a pull request or a wiki.
 
 use probity_api::{GameDay, Happening, Object};
-use probity_pages::gameday_words as words;
+use probity_pages::{exploration_words, gameday_words as words};
 use probity_proto::text::printable;
 
 use super::tables;
@@ -24,6 +24,7 @@ pub(super) fn report(Object { metadata, status: day, .. }: &Object<GameDay>) -> 
     }
     let mut timeline = day.timeline.clone();
     timeline.sort_by_key(|event| event.at);
+    out += &table("Dependencies", tables::DEPENDENCIES, &exploration_words::rows(day));
     out += &table("Expected and measured", tables::EXPECTATIONS, &tables::rows(day));
     out += &table("Alerts that fired", tables::PAGES, day.pages.as_deref().unwrap_or_default());
     out += &table("Steps", tables::STEPS, &day.plan.steps);

@@ -2,6 +2,7 @@
 //! and JUnit all take it from here, so that they say the same.
 
 use probity_api::{FaultState, GameDay, GameDayPage, Measured, PlannedStep};
+use probity_pages::exploration_words;
 use probity_pages::gameday_words::{self as words, Judgement};
 
 use crate::cells::{cell, date_time, duration, optional, pairs, seconds};
@@ -20,6 +21,14 @@ pub(super) const PAGES: &[Column<GameDayPage>] = &[
     ("FIRED AFTER", |page| duration(page.fired_after_seconds)),
     ("TOLD AFTER", |page| duration(page.told_after_seconds)),
     ("TOLD", words::told),
+];
+
+pub(super) const DEPENDENCIES: &[Column<exploration_words::Row>] = &[
+    ("DEPENDENCY", |row| row.dependency.clone()),
+    ("CUT", |row| row.cut.clone()),
+    ("SLOWED", |row| row.slowed.clone()),
+    ("BACK AFTER", |row| row.back_after.clone()),
+    ("WOULD PAGE", |row| row.would_page.clone()),
 ];
 
 /// An expectation with its result.
@@ -76,12 +85,15 @@ pub(super) fn facts(day: &GameDay) -> Vec<(&'static str, String)> {
 
 /// The lines below the result: undos that need a person, and the runs of each probe.
 pub(super) fn remarks(day: &GameDay) -> Vec<String> {
-    let mut remarks = Vec::new();
+    let mut remarks = exploration_words::undeclared(day);
     for fault in day.faults.iter().filter(|fault| fault.state == FaultState::Unknown) {
         remarks.push(format!("check {}: {}", fault.prober, optional(&fault.detail)));
     }
     if day.pages_omitted > 0 {
         remarks.push(format!("{} more alerts fired", day.pages_omitted));
+    }
+    if exploration_words::explores(day) {
+        return remarks;
     }
     for probity_api::Account { probe, planned, good, bad, missed, pending } in &day.accounts {
         let pending = if *pending > 0 { format!(" + {pending} pending") } else { String::new() };

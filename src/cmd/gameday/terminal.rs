@@ -1,7 +1,7 @@
 //! Writes the plan, the timeline and the report of a game day for a terminal.
 
-use probity_api::{GameDay, GameDayPhase, Happening, HappeningKind, Object, Plan};
-use probity_pages::gameday_words as words;
+use probity_api::{GameDay, GameDayPhase, Happening, HappeningKind, Object, Plan, PlannedStep};
+use probity_pages::{exploration_words, gameday_words as words};
 
 use super::tables;
 use crate::cells::{cell, optional, seconds};
@@ -50,7 +50,12 @@ pub(crate) fn plan_lines(plan: &Plan) -> Vec<Line> {
         }
     }
     lines.extend(plan.costs.iter().map(cost_line));
-    lines.extend(plan.unconfirmed_labels.iter().map(|why| {
+    lines.extend(warning_lines(plan));
+    lines
+}
+
+pub(super) fn warning_lines(plan: &Plan) -> Vec<Line> {
+    let mut lines = Vec::from_iter(plan.unconfirmed_labels.iter().map(|why| {
         Line::from(format!(
             "warning: these pods had the labels at their start, and may have others now ({why}): \
              check with `kubectl get pods --show-labels`"
@@ -68,7 +73,21 @@ fn cost_line(cost: &probity_api::PlannedCost) -> Line {
     format!("budget of {}: a full outage {verb} {full}%{but}; {left:.1}% is left", cost.slo).into()
 }
 
-pub(super) fn timeline_line(entry: &Happening) -> Line {
+/// The lines for a person who waits. Later lines only add to the earlier ones.
+pub(super) fn progress_lines(day: &GameDay) -> Vec<Line> {
+    if !exploration_words::explores(day) {
+        return day.timeline.iter().map(timeline_line).collect();
+    }
+    let is_done = |step: &&PlannedStep| day.impacts.iter().any(|impact| impact.step == step.name);
+    let line = |step: &PlannedStep| {
+        let how = if exploration_words::delay(step).is_some() { "slowed" } else { "cut" };
+        let outcome = exploration_words::outcome(day, &[step]);
+        format!("  {} {how}: {outcome}", optional(&step.dependency)).into()
+    };
+    day.plan.steps.iter().filter(is_done).map(line).collect()
+}
+
+fn timeline_line(entry: &Happening) -> Line {
     use HappeningKind as What;
     let offset = format!("+{:.1} s", entry.offset_seconds);
     let word = match &entry.what {
@@ -110,9 +129,16 @@ pub(crate) fn report_lines(Object { metadata, status: day, .. }: &Object<GameDay
 
 /// The end of the report, which follows the timeline.
 pub(super) fn result_lines(day: &GameDay) -> Vec<Line> {
-    let mut lines = table(tables::PAGES, day.pages.as_deref().unwrap_or_default());
-    lines.extend(table(tables::EXPECTATIONS, &tables::rows(day)));
-    if day.measured.is_empty() {
+    let (mut pages, mut rows) = (day.pages.clone().unwrap_or_default(), tables::rows(day));
+    if exploration_words::explores(day) {
+        // Its own table has the rest.
+        pages.retain(|page| page.told_at.is_some());
+        rows.retain(|(measured, _)| !measured.ok && !measured.unknown);
+    }
+    let mut lines = table(tables::PAGES, &pages);
+    lines.extend(table(tables::DEPENDENCIES, &exploration_words::rows(day)));
+    lines.extend(table(tables::EXPECTATIONS, &rows));
+    if rows.is_empty() {
         lines.push(Line::default());
     }
     if day.phase == GameDayPhase::Ended {

@@ -105,6 +105,7 @@ pub(super) async fn print(api: &mut Api, hints: &CommandHints, is_demo: bool, st
     if is_demo {
         suggest("drill shop-http", "            # what would page?");
         suggest("gameday run shop-outage", "    # 1 minute");
+        suggest("gameday explore shop", "       # what does it need?");
     }
     let is_service = std::env::var("SYSTEMD_EXEC_PID") == Ok(std::process::id().to_string());
     if !is_service {

@@ -233,3 +233,24 @@ fn abort_interrupt_and_halt_undo_faults_at_once() {
     assert_eq!(client.run(&["halt", "lift"]).code, 0);
     assert_eq!(server.stop(), 0, "{}", server.log());
 }
+
+#[test]
+fn exploring_the_demo_finds_that_the_shop_needs_its_stock() {
+    let _ports = take_shop_ports();
+    let dir = tempfile::tempdir().expect("a directory");
+    let (_server, client) = up(dir.path());
+    client
+        .wait_json("the shop", &["get", "probes", "shop-http"], |p| p["status"]["verdict"] == "up");
+    let explore = |flags: &str| {
+        client.run(&format!("gameday explore shop {flags}").split(' ').collect::<Vec<_>>())
+    };
+
+    let listed = explore("--list");
+    let said = explore("--probe shop-http --only stock --delays 2s --yes");
+
+    assert!(listed.out.contains("reviews") && !listed.out.contains("shop-http"), "{listed:?}");
+    for words in ["shop-http down at 2 s", "demo-pager", "shop-http needs stock", "PASSED"] {
+        assert!(said.out.contains(words), "{words:?} is not in {said:?}");
+    }
+    assert!(!client.run(&["get", "scenarios"]).out.contains("explore"));
+}

@@ -5,7 +5,7 @@
 use std::io;
 
 use nix::sys::signal::Signal;
-use probity_scenario::host::Fault;
+use probity_scenario::host::{Effect, Fault};
 
 use super::fill::{Filled, fill};
 use super::load::Load;
@@ -14,6 +14,7 @@ use super::pause::Paused;
 use super::slow_disk::SlowDisk;
 use super::throttle::Throttle;
 use super::unit;
+use super::watch::Watch;
 use crate::lookup::cgroup::join_cgroups_of;
 use crate::lookup::container::in_network_of;
 use crate::lookup::host::{is_alive, send_signal};
@@ -24,6 +25,7 @@ use crate::plan::Plan;
 #[derive(Debug)]
 pub(crate) enum Held {
     Network(NetworkFault),
+    Watch(Watch),
     Paused(Paused),
     /// The number of killed processes.
     Killed(usize),
@@ -48,6 +50,10 @@ impl Held {
             join_cgroups_of(container.main)?;
         }
         match &plan.fault {
+            Fault::Network { effect: Effect::Watch, traffic } => {
+                let begin = || Watch::begin(plan, traffic, lease_ms);
+                in_network_of(plan.container.as_ref(), begin).map(Held::Watch)
+            }
             Fault::Network { effect, traffic } => {
                 let inject = || NetworkFault::inject(plan, effect, traffic, lease_ms);
                 in_network_of(plan.container.as_ref(), inject).map(Held::Network)
@@ -80,6 +86,7 @@ impl Held {
     pub(crate) fn renew(&mut self, lease_ms: u64) -> io::Result<()> {
         match self {
             Held::Network(fault) => fault.renew(lease_ms),
+            Held::Watch(watch) => watch.renew(lease_ms),
             Held::Paused(_)
             | Held::Killed(_)
             | Held::Throttle(_)
@@ -94,6 +101,7 @@ impl Held {
     pub(crate) fn observe(&mut self) -> io::Result<Observation> {
         Ok(match self {
             Held::Network(fault) => fault.observe()?,
+            Held::Watch(watch) => watch.observe()?,
             Held::Paused(paused) => {
                 Observation::Processes { number: paused.number(), deed: Deed::Paused }
             }
@@ -116,6 +124,7 @@ impl Held {
     pub(crate) fn undo(self) -> io::Result<()> {
         match self {
             Held::Network(fault) => fault.undo(),
+            Held::Watch(watch) => watch.undo(),
             Held::Paused(paused) => {
                 drop(paused);
                 Ok(())

@@ -15,3 +15,4 @@ pub(crate) mod support;
 mod throttle;
 mod tls_proxy;
 pub(crate) mod unit;
+mod watch;

@@ -10,7 +10,7 @@ use probity_scenario::host::{Effect, Fault, Peer, Traffic, Way};
 use super::proxy_path::REMEDY;
 use super::redirect::Redirect;
 use crate::crash_point::crash_point;
-use crate::lookup::host::{sockets_of, tcp_sockets};
+use crate::lookup::host::{TcpSocket, sockets_of, tcp_sockets};
 use crate::lookup::select::processes_in;
 use crate::netfilter::marked::connection_mark;
 use crate::netfilter::netlink::{Netfilter, Request};
@@ -47,14 +47,19 @@ pub(crate) struct NetworkFault {
     dropped_attempts: Option<u64>,
 }
 
-/// Counts the open TCP connections from programs on this host to the peers.
-fn count_open_connections(traffic: &Traffic) -> u64 {
-    let mut sockets = tcp_sockets();
+/// Keeps the sockets of the programs that a fault is about.
+pub(super) fn in_scope(mut sockets: Vec<TcpSocket>, traffic: &Traffic) -> Vec<TcpSocket> {
     if let Some(cgroup) = &traffic.cgroup {
         let held: BTreeSet<String> =
             processes_in(&cgroup.path).into_iter().flat_map(sockets_of).collect();
         sockets.retain(|socket| held.contains(&socket.id));
     }
+    sockets
+}
+
+/// Counts the open TCP connections from programs on this host to the peers.
+fn count_open_connections(traffic: &Traffic) -> u64 {
+    let sockets = in_scope(tcp_sockets(), traffic);
     let is_chosen = |remote: &Peer| traffic.peers.iter().any(|peer| peer.covers(remote));
     sockets.iter().filter_map(|socket| socket.connected_to).filter(is_chosen).count() as u64
 }
@@ -66,7 +71,9 @@ fn deed(effect: &Effect) -> Deed {
         Effect::Duplicate { .. } => Deed::Duplicated,
         Effect::Reject => Deed::Rejected,
         Effect::Bandwidth { .. } => Deed::Paced,
-        Effect::Corrupt { .. } | Effect::Dns { .. } | Effect::Proxy(_) => Deed::Changed,
+        Effect::Corrupt { .. } | Effect::Dns { .. } | Effect::Proxy(_) | Effect::Watch => {
+            Deed::Changed
+        }
     }
 }
 

@@ -66,6 +66,7 @@ fn remedy(fault: &Fault, error: &Error) -> &'static str {
             Effect::Loss { .. } | Effect::Partition => {
                 "it needs Linux 5.13; try `modprobe -a nf_tables nft_numgen nft_ct nft_queue`"
             }
+            Effect::Watch => "it needs CAP_NET_RAW; try `modprobe nf_tables`",
             Effect::Reject => "try `modprobe -a nft_reject_inet nft_ct`",
             Effect::Proxy(_) => {
                 "try `modprobe -a nft_chain_nat nft_redir nft_ct nf_conntrack_netlink`"

@@ -122,7 +122,7 @@ impl Running for RemoteFault {
     }
 
     fn observation(&self) -> Option<Observation> {
-        self.injector.observation
+        self.injector.observation.clone()
     }
 
     fn renew(&mut self) -> Status {

@@ -8,6 +8,7 @@ pub(crate) mod host;
 pub(crate) mod process_view;
 pub(crate) mod resolve;
 pub(crate) mod select;
+pub(crate) mod server_names;
 pub(crate) mod small_file;
 
 use std::io;

@@ -21,7 +21,7 @@ const DELETE_TABLE: u16 = 2;
 const NEW_CHAIN: u16 = 3;
 const NEW_RULE: u16 = 6;
 const GET_RULE: u16 = 7;
-const NEW_SET: u16 = 9;
+pub(super) const NEW_SET: u16 = 9;
 const NEW_ELEMENT: u16 = 12;
 const DELETE_ELEMENT: u16 = 14;
 const DELETE_CONNECTION: u16 = 2;
@@ -153,6 +153,10 @@ pub(crate) enum Expression {
     /// Checks the fault's lease. If the lease has expired, the kernel skips the remaining steps of
     /// the rule.
     Alive,
+    /// Loads the destination port behind a loaded address of this many bytes.
+    AppendPort(u32),
+    /// Adds the loaded value to the set with this name.
+    AddTo(&'static str),
     /// Counts the packet.
     Count,
     Drop,
@@ -279,6 +283,13 @@ impl Expression {
                     .nested(3, empty().bytes(1, value)),
             ),
             Expression::Alive => ("lookup", empty().text(1, ALIVE).number(2, REGISTER)),
+            // The kernel also numbers the registers in words of 4 bytes, from 8.
+            Expression::AppendPort(after) => {
+                ("payload", empty().number(1, 8 + after / 4).number(2, 2).number(3, 2).number(4, 2))
+            }
+            Expression::AddTo(set) => {
+                ("dynset", empty().text(1, set).number(3, 0).number(4, REGISTER))
+            }
             Expression::Count => ("counter", empty()),
             Expression::Drop => verdict(VERDICT_DROP, None),
             Expression::Return => verdict(VERDICT_RETURN, None),
@@ -309,7 +320,7 @@ impl QueueTarget {
 }
 
 impl Table {
-    fn request(&self, message: u16, flags: u16, attributes: Attributes) -> Request {
+    pub(super) fn request(&self, message: u16, flags: u16, attributes: Attributes) -> Request {
         let family = self.family as u8;
         Request { subsystem: NFTABLES, message, flags, family, resource: 0, attributes }
     }

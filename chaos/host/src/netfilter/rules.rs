@@ -197,7 +197,7 @@ impl Rules<'_> {
 
     /// Tests that the lease is valid, and that the packet has the fault's interface and cgroup.
     /// The `netdev` family needs no interface test: its chains see only the named interface.
-    fn is_in_scope(&self, way: Way, family: Family) -> Rule {
+    pub(super) fn is_in_scope(&self, way: Way, family: Family) -> Rule {
         let mut rule = lease_is_valid();
         if let (Family::Inet, Some(interface)) = (family, &self.traffic.interface) {
             rule.extend(interface_is(way, interface));
@@ -324,6 +324,7 @@ impl Rules<'_> {
             }
             Effect::Partition => self.drop_rules(way),
             Effect::Reject => reject_rules(),
+            Effect::Watch => Vec::new(),
         }
     }
 

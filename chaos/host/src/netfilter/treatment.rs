@@ -60,7 +60,7 @@ impl Treatment {
             Effect::Corrupt { ppm } => Some(Treatment::Corrupt(*ppm)),
             Effect::Duplicate { ppm } => Some(Treatment::Duplicate(*ppm)),
             Effect::Loss { .. } | Effect::Partition => Some(Treatment::Drop),
-            Effect::Reject | Effect::Proxy(_) => None,
+            Effect::Reject | Effect::Proxy(_) | Effect::Watch => None,
         }
     }
 

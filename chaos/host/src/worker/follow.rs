@@ -98,9 +98,9 @@ impl Placed {
     /// Returns the fault's total effect so far. A fault can move to a new pod when its pod is
     /// replaced, and the total includes the previous pods.
     pub(crate) fn observe(&mut self) -> io::Result<Option<Observation>> {
-        let Some(held) = &mut self.held else { return Ok(self.earlier) };
+        let Some(held) = &mut self.held else { return Ok(self.earlier.clone()) };
         let mut observation = held.observe()?;
-        if let Some(earlier) = self.earlier {
+        if let Some(earlier) = self.earlier.clone() {
             observation.add(earlier);
         }
         Ok(Some(observation))

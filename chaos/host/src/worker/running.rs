@@ -62,7 +62,7 @@ impl Holder {
                 Status::Active
             }
             Ok(Report::Undone { observation, lost }) => {
-                self.observation = observation.or(self.observation);
+                self.observation = observation.or(self.observation.take());
                 self.is_undone = true;
                 lost.map_or(Status::Undone, Status::Lost)
             }

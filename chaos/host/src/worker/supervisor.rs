@@ -164,7 +164,7 @@ impl Running for Supervised {
     }
 
     fn observation(&self) -> Option<Observation> {
-        self.worker.as_ref().and_then(|(_, holder)| holder.observation)
+        self.worker.as_ref().and_then(|(_, holder)| holder.observation.clone())
     }
 
     fn renew(&mut self) -> Status {

@@ -58,7 +58,7 @@ pub enum Protocol {
 }
 
 /// The packets that a fault disturbs.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Traffic {
     /// The hosts or networks at the other end of the traffic. With `ports`, empty means all.
     pub peers: Vec<Peer>,
@@ -157,6 +157,8 @@ pub enum Effect {
     },
     /// Connections are redirected to a proxy, which injects an HTTP or TLS fault.
     Proxy(Proxied),
+    /// The packets pass, and the servers that they go to are listed.
+    Watch,
     /// DNS answers for some names are changed.
     Dns {
         /// The domain names whose answers are changed.
@@ -276,6 +278,7 @@ impl fmt::Display for Effect {
             Effect::Duplicate { ppm } => {
                 write!(f, "arrive twice with a chance of {} %", decimal(u64::from(*ppm), 10_000))
             }
+            Effect::Watch => write!(f, "are watched"),
             Effect::Partition => write!(f, "are lost"),
             Effect::Proxy(proxied) => write!(f, "{proxied}"),
             Effect::Reject => write!(f, "are rejected with a TCP reset or ICMP"),
@@ -336,6 +339,9 @@ impl fmt::Display for Fault {
                 };
                 let peers: Vec<String> = traffic.peers.iter().map(Peer::to_string).collect();
                 write!(f, "{what} to {} {proxied}", peers.join(", "))
+            }
+            Fault::Network { effect: effect @ Effect::Watch, .. } => {
+                write!(f, "outgoing connections {effect}")
             }
             Fault::Network { effect, traffic } => write!(f, "{traffic} {effect}"),
             Fault::Pause { processes } => write!(f, "{} is paused", names(processes)),

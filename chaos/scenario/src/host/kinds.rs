@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use probity_proto::v1::UndoClass;
 
-use super::fault::{Direction, DnsEffect, Effect, Fault};
+use super::fault::{Direction, DnsEffect, Effect, Fault, Traffic};
 use super::objects::{Container, Lookup, Space};
 use super::parameters::{Parameter, Problem, Reader, optional, required};
 use super::proxied::{HttpEffect, Proxied, TlsFault};
@@ -119,6 +119,17 @@ pub const KINDS: &[Kind] = &[
         text: "resets connections with a peer (TCP RST), and answers other packets with ICMP \
                \"port unreachable\"",
         build: |read| read.network(Effect::Reject, Direction::Both),
+    },
+    Kind {
+        name: "network.watch",
+        parameters: &[],
+        scope: Scope::Network,
+        undo: UndoClass::Automatic,
+        text: "disturbs nothing, and lists the servers that programs connect to",
+        build: |read| Fault::Network {
+            effect: Effect::Watch,
+            traffic: Traffic { cgroup: read.cgroup(), ..Traffic::default() },
+        },
     },
     Kind {
         name: "network.bandwidth",

@@ -223,6 +223,7 @@ pub(crate) fn advance(state: &mut State) {
 fn advance_one(state: &mut State, day: &mut GameDayRecord) {
     let now = state.now();
     let Some(plan) = day.plan.clone() else { return };
+    super::explore::advance(state, day, &plan);
     if let Some(reason) = reason_to_abort(state, day, &plan) {
         undo::abort(state, day, Event::Aborted, &reason);
     }

@@ -182,6 +182,7 @@ fn update(fault: &mut FaultRecord, report: &FaultReport) -> Option<(Event, Strin
     fault.detail.clone_from(&report.detail);
     if has_ended(report.state()) {
         fault.ended_at_us = report.at_us.max(1);
+        fault.contacts.clone_from(&report.contacts);
         fault.wanted = false;
         fault.in_force_us = in_force_us(fault, fault.ended_at_us);
     }

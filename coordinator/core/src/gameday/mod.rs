@@ -17,6 +17,7 @@ mod commands;
 mod conditions;
 mod deliveries;
 mod engine;
+mod explore;
 mod external;
 mod external_answers;
 mod failure_ticket;

@@ -218,9 +218,11 @@ fn of_budgets(state: &State, plan: &GameDayPlan) -> Vec<String> {
         Some(Expect::Alert(_) | Expect::Verdict(_)) | None => None,
     });
     let costs = costs(state, plan);
+    // Its faults end long before their time.
+    let explores = probity_proto::footprint::explored(&plan.expect).next().is_some();
     let warning = |(list, name, limit_ppm): (&str, &String, u32)| {
         let (_, spec) = slo::find(state, &plan.namespace, name)?;
-        let mut outages = plan.expect.iter().filter(|e| judge::expects_outage(e));
+        let mut outages = plan.expect.iter().filter(|e| judge::expects_outage(e) && !explores);
         outages.find(|e| judge::probe_of(state, plan, e) == Some(&spec.probe))?;
         let cost = costs.iter().find(|c| c.slo == *name && c.full_outage_ppm > limit_ppm.into())?;
         let [limit, cost] = [limit_ppm.into(), cost.full_outage_ppm].map(percent::exact);

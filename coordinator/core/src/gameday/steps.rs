@@ -4,7 +4,7 @@
 use probity_proto::v1::*;
 
 use super::timeline::{Event, note};
-use super::{clocks, commands, faults, readiness, undo};
+use super::{clocks, commands, explore, faults, readiness, undo};
 use crate::state::State;
 use crate::state::facts::Moment;
 
@@ -77,6 +77,7 @@ pub(super) fn advance(state: &mut State, day: &mut GameDayRecord, plan: &GameDay
         None if now < day.deadline_us => return,
         None if !first.gate.is_empty() => return ask(day, plan, first, now),
         None if day.evidence.is_none() => now,
+        None if explore::is_needless(day, plan) => return begin_next_round(day, now),
         None if readiness::await_round(state, day, plan) => {
             day.first_bad_seen.clear();
             now

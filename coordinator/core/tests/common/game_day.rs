@@ -16,6 +16,7 @@ pub struct Stage {
     pub world: World,
     /// A probe that fails without a fault.
     pub broken: Option<&'static str>,
+    pub has_traffic: bool,
     pub probers_report: bool,
     pub receiver_works: bool,
     /// A receiver that answers with 400.
@@ -56,6 +57,7 @@ impl Stage {
             probers_report: true,
             receiver_works: true,
             refusing: None,
+            has_traffic: true,
         };
         stage.play(5);
         stage
@@ -111,13 +113,14 @@ impl Stage {
     }
 
     fn follow_orders(&mut self) {
+        let has_traffic = self.has_traffic;
         let next = |fault: &FaultRecord| match (fault.wanted, fault.state()) {
             _ if fault.prober != "injector" => None,
             (true, _) if fault.id.ends_with("/forbidden") => {
                 Some((fault.id.clone(), FaultState::Refused))
             }
             (true, FaultState::Wanted) => Some((fault.id.clone(), FaultState::Active)),
-            (true, FaultState::Active) => Some((fault.id.clone(), FaultState::Seen)),
+            (true, FaultState::Active) if has_traffic => Some((fault.id.clone(), FaultState::Seen)),
             (false, _) if fault.ended_at_us == 0 => Some((fault.id.clone(), FaultState::Undone)),
             _ => None,
         };
@@ -182,7 +185,7 @@ pub fn goes_down(probe: &str, recovers_within_us: i64) -> Expect {
         verdict: Verdict::Down as i32,
         within_us: 5 * S as u64,
         recovers_within_us: recovers_within_us as u64,
-        errors_max_ppm: None,
+        ..Default::default()
     })
 }
 

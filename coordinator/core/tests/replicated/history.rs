@@ -391,6 +391,7 @@ fn plan(prober: &str) -> GameDayPlan {
                 verdict: Verdict::Down as i32,
                 within_us: 5 * S as u64,
                 recovers_within_us: 5 * S as u64,
+                ..Default::default()
             })),
         }],
         ..GameDayPlan::default()

@@ -4,6 +4,7 @@ use maud::{Markup, html};
 use probity_api::{GameDay, Measured};
 use probity_proto::text::printable;
 
+use crate::exploration_words;
 use crate::gameday_words::{self as words, Judgement};
 use crate::marks::{Mark, mark};
 use crate::words::{count, duration, optional, text, thousands};
@@ -40,6 +41,32 @@ pub(super) fn expected(day: &GameDay) -> Markup {
                     }
                 }
             }
+        }
+    }
+}
+
+pub(super) fn dependencies(day: &GameDay) -> Markup {
+    html! {
+        section {
+            h2 { "Dependencies" }
+            table.t {
+                thead { tr {
+                    th { "Dependency" } th { "Cut" } th { "Slowed" } th { "Back after" }
+                    th { "Would page" }
+                } }
+                tbody {
+                    @for row in exploration_words::rows(day) {
+                        tr {
+                            td { (text(&row.dependency)) }
+                            td.wide data-l="cut" { (printable(&row.cut)) }
+                            td.wide data-l="slowed" { (printable(&row.slowed)) }
+                            td data-l="back after" { (row.back_after) }
+                            td data-l="would page" { (printable(&row.would_page)) }
+                        }
+                    }
+                }
+            }
+            @for sentence in exploration_words::undeclared(day) { p.note { (printable(&sentence)) } }
         }
     }
 }

@@ -5,6 +5,7 @@
 
 mod case;
 mod ending;
+mod explored;
 mod receivers;
 mod rehearsed;
 mod siblings;
@@ -57,6 +58,9 @@ pub(super) fn patience_us(state: &State, day: &GameDayRecord, plan: &GameDayPlan
 /// Whether the steps so far are judged, or have had all their time.
 pub(super) fn is_settled(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> bool {
     let Some(last) = clocks::of_step(state, plan, "").pop() else { return true };
+    if super::explore::is_open(day, plan, last.entries.start) {
+        return false;
+    }
     let limit_us = |e: &Expectation| match &e.expect {
         Some(Expect::Alert(e)) => e.fires_within_us.max(e.resolves_within_us),
         Some(Expect::Verdict(e)) => e.within_us.max(e.recovers_within_us),
@@ -90,7 +94,7 @@ pub(super) fn measure(state: &State, day: &GameDayRecord, plan: &GameDayPlan) ->
 
 fn lines(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Vec<Line> {
     let of_each = plan.expect.iter().flat_map(|e| of_expectation(state, day, plan, e));
-    let mut lines: Vec<Line> = of_each.collect();
+    let mut lines: Vec<Line> = of_each.chain(explored::lines(day, plan)).collect();
     if clocks::faults_of(state, &plan.steps).any(commands::is_observed) {
         for page in steady::unexpected_pages(day) {
             if !lines.iter().any(|line| line.measured.subject == page.measured.subject) {
@@ -124,6 +128,7 @@ fn of_expectation(
         && expects_outage(expectation)
         && (!is_over || !cases.iter().all(Case::is_undisturbed));
     match &expectation.expect {
+        Some(Expect::Verdict(e)) if e.explores => {}
         Some(Expect::Budget(e)) => lines.extend(steady::budget(&cases, e)),
         Some(Expect::Verdict(e)) if e.within_us == 0 && e.recovers_within_us == 0 => {
             match (e.verdict(), cases.last()) {

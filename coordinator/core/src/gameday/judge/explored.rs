@@ -1,0 +1,37 @@
+//! Judges the impacts that an exploration has recorded. An outage is no failure there, unless the
+//! probe had to survive the step, or did not come back.
+
+use probity_proto::footprint;
+use probity_proto::v1::*;
+
+use super::case::Line;
+use crate::gameday::explore;
+
+pub(super) fn lines(day: &GameDayRecord, plan: &GameDayPlan) -> Vec<Line> {
+    explore::impacts(day).iter().filter_map(|impact| line(plan, impact)).collect()
+}
+
+fn line(plan: &GameDayPlan, impact: &Impact) -> Option<Line> {
+    let Impact { probe, good, bad, .. } = impact;
+    let step = plan.steps.get(impact.step as usize)?;
+    let expected = footprint::explored(&plan.expect).find(|e| e.probe == *probe)?;
+    let must_survive = expected.survives.contains(&step.name);
+    let what = match must_survive {
+        _ if impact.stuck => format!("{probe} recovers"),
+        true => format!("{probe} survives"),
+        false => format!("{probe} is explored"),
+    };
+    let mut line = Line::new(MeasuredKind::Verdict, probe, what);
+    line.measured.step.clone_from(&step.name);
+    line.stands_alone = true;
+    line.position = impact.step as usize;
+    let counts = format!("runs during the fault: {good} good, {bad} bad");
+    Some(match impact.fate() {
+        _ if impact.stuck => line.judged(false, "no", counts),
+        Fate::Unknown => line.unknown(impact.doubt.clone()),
+        _ if !must_survive => return None,
+        Fate::Survives => line.judged(true, "up", counts),
+        Fate::Failing => line.judged(false, "was failing", counts),
+        Fate::Down => line.judged(false, "was down", counts),
+    })
+}
