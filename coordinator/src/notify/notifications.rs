@@ -1,6 +1,6 @@
 //! Reads from the replicated state what is due, and everything that a message about it needs.
 
-use probity_core::alerting::{outbox, words};
+use probity_core::alerting::{firings, words};
 use probity_core::{Record, State, resource_key};
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
@@ -116,7 +116,7 @@ fn successor<'a>(
     row: &OutboxRecord,
     episode: &EpisodeRecord,
 ) -> Option<&'a EpisodeRecord> {
-    let same = outbox::of_same_alert(state, row);
+    let same = firings::of_same_alert(state, row);
     let sent = same.filter(|(other, _)| other.attempted_at_us != 0).map(|(_, other)| other);
     sent.filter(|other| other.number > episode.number).max_by_key(|other| other.number)
 }

@@ -14,6 +14,7 @@ pub mod course;
 pub mod dependents;
 pub(crate) mod episodes;
 pub(crate) mod evidence;
+pub mod firings;
 pub mod holds;
 pub mod hours;
 pub mod incidents;

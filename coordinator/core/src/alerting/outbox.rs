@@ -130,17 +130,6 @@ fn of_episode(state: &State, episode: &str) -> Vec<Key> {
     state.outbox.prefix(&pair_prefix(episode)).map(crate::Record::key).collect()
 }
 
-/// All episodes of the alert of `row`, each with its notification to the same receiver.
-pub fn of_same_alert<'a>(
-    state: &'a State,
-    row: &OutboxRecord,
-) -> impl Iterator<Item = (&'a OutboxRecord, &'a EpisodeRecord)> {
-    let alert = row.episode.trim_end_matches(|c: char| c.is_ascii_digit());
-    let is_own = move |episode: &&EpisodeRecord| episode.id[alert.len()..].parse::<u64>().is_ok();
-    let episodes = state.episodes.prefix(alert).filter(is_own);
-    episodes.filter_map(|e| Some((state.outbox.get(&pair_key(&e.id, &row.receiver))?, e)))
-}
-
 /// Holds back or releases the notifications of a firing episode. Notifications to a receiver that
 /// already knows of the alert are never held back.
 pub(super) fn hold_or_release(state: &mut State, episode: &str, is_held: bool) {

@@ -92,7 +92,7 @@ pub(super) fn replace_earlier(state: &mut State, key: &str) {
             && row.delivered_revision == 0
             && is_undelivered(row)
     };
-    let earlier = super::outbox::of_same_alert(state, new).map(|(row, _)| row).filter(is_replaced);
+    let earlier = super::firings::of_same_alert(state, new).map(|(row, _)| row).filter(is_replaced);
     let keys: Vec<Key> = earlier.map(Record::key).collect();
     let replaced: Vec<OutboxRecord> =
         keys.iter().filter_map(|key| state.outbox.remove(key)).collect();
