@@ -28,7 +28,7 @@ pub(crate) enum GameDayCommand {
         after_help = "Without --pods, --hosts, --unit or --container, it explores the fault \
             proxies.\n\nExamples:\n  probity gameday explore checkout --pods app=checkout\n  probity \
             gameday explore shop --unit shop.service --write shop-dependencies.yaml\n\nExit codes: \
-            0 all is known, 1 nothing was run, 4 aborted, 5 something is unknown"
+            0 all is known, 1 an error, 4 aborted, 5 a cell is unknown or a host refused"
     )]
     Explore(Box<super::ExploreArgs>),
     /// Compare the newest game day of a scenario with earlier ones

@@ -59,7 +59,7 @@ fn each_fault_ends_with_its_answer_and_pages_nobody() {
 fn optional_dependency_that_has_become_required_fails() {
     let day = Stage::new().run(exploration(&["cart"]));
 
-    assert_result(&day, GameDayResult::Failed, "cart survives");
+    assert_result(&day, GameDayResult::Failed, "cart must survive");
 }
 
 #[test]
@@ -76,6 +76,23 @@ fn next_fault_waits_for_the_recovery() {
     assert_result(&day, GameDayResult::Passed, "");
     assert_eq!(impacts(&day)[0].back_us.map(|us| us / S as u64), Some(15));
     assert!(!has_paged(&stage));
+}
+
+#[test]
+fn real_outage_during_a_fault_is_not_blamed_on_it() {
+    let mut stage = Stage::new();
+    let mut plan = exploration(&["shop"]);
+    plan.steps.truncate(1);
+    stage.start(plan);
+    stage.broken = Some("cart");
+    stage.play(18);
+    stage.broken = None;
+
+    let day = stage.finish();
+
+    assert_eq!(day.result(), GameDayResult::Aborted);
+    assert!(day.result_reason.contains("survived its second try"), "{}", day.result_reason);
+    assert_eq!(fates(&day)[2..], [Fate::Down, Fate::Survives]);
 }
 
 #[test]

@@ -40,6 +40,11 @@ fn impacts_of<'a>(day: &'a GameDay, step: &PlannedStep) -> Vec<&'a Impact> {
     day.impacts.iter().filter(|impact| impact.step == step.name).collect()
 }
 
+fn has_begun(day: &GameDay, step: &PlannedStep) -> bool {
+    let mut injected = day.faults.iter().filter(|fault| fault.active_at.is_some());
+    injected.any(|fault| fault.id.starts_with(&format!("{}/{}/", fault.game_day, step.name)))
+}
+
 fn is_hit(impact: &&Impact) -> bool {
     matches!(impact.fate, Fate::Down | Fate::Failing)
 }
@@ -56,6 +61,10 @@ pub fn outcome(day: &GameDay, steps: &[&PlannedStep]) -> String {
         let all = impacts.len();
         impacts.retain(|impact| !down.contains(&impact.probe));
         let at = delay(step).map(|delay| format!(" at {delay}")).unwrap_or_default();
+        if all == 0 && has_begun(day, step) {
+            let word = if day.phase == GameDayPhase::Ended { "interrupted" } else { "under way" };
+            parts.push(format!("{word}{at}"));
+        }
         let with = |fate: Fate| impacts.iter().copied().filter(move |impact| impact.fate == fate);
         for (fate, word) in [(Fate::Down, "down"), (Fate::Unknown, "unknown")] {
             match with(fate.clone()).count() {

@@ -16,8 +16,10 @@ pub(super) fn contact(contact: &Contact) -> wire::Contact {
 
 pub(super) fn impacts(day: &GameDayRecord) -> Vec<wire::Impact> {
     let convert = |impact: &Impact| {
-        Some(wire::Impact {
-            step: day.plan.as_ref()?.steps.get(impact.step as usize)?.name.clone(),
+        let step = day.plan.as_ref()?.steps.get(impact.step as usize)?;
+        // Only the second try of a step counts.
+        (!step.dependency.is_empty()).then(|| wire::Impact {
+            step: step.name.clone(),
             probe: impact.probe.clone(),
             fate: match impact.fate() {
                 Fate::Unknown => wire::Fate::Unknown,

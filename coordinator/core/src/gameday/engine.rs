@@ -224,6 +224,9 @@ fn advance_one(state: &mut State, day: &mut GameDayRecord) {
     let now = state.now();
     let Some(plan) = day.plan.clone() else { return };
     super::explore::advance(state, day, &plan);
+    if day.plan.as_ref().is_some_and(|grown| grown.steps.len() > plan.steps.len()) {
+        return;
+    }
     if let Some(reason) = reason_to_abort(state, day, &plan) {
         undo::abort(state, day, Event::Aborted, &reason);
     }

@@ -168,10 +168,12 @@ fn page(
         Some(Expect::Alert(e)) => e.alert == alert && !e.never,
         Some(Expect::Verdict(_) | Expect::Budget(_)) | None => false,
     };
+    let is_explored = probity_proto::footprint::explored(&plan.expect).next().is_some()
+        && fired_at(state, namespace, alert, fired_at_us).any(|e| e.rehearsal.is_some());
     GameDayPage {
         alert: alert.to_owned(),
         severity: records.first().map_or("", |record| record.severity_text()).to_owned(),
-        expected: plan.expect.iter().any(expects),
+        expected: plan.expect.iter().any(expects) || is_explored,
         ..page
     }
 }

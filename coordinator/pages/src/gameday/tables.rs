@@ -113,7 +113,10 @@ pub(super) fn steps(day: &GameDay) -> Markup {
                             td { (text(&words::step_name(step))) }
                             td.wide { (printable(&words::action(step))) }
                             @if step.gate.is_none() {
-                                td data-l="for" { (duration(step.hold_seconds)) }
+                                td data-l="for" {
+                                    @if exploration_words::explores(day) { "up to " }
+                                    (duration(step.hold_seconds))
+                                }
                                 td.wide data-l="on" { (text(&step.hosts.join(", "))) }
                             } @else { td {} td {} }
                         }

@@ -5,6 +5,7 @@
 //! day, and with it the hold on its pages.
 
 mod consequences;
+mod second_try;
 mod trial;
 
 use probity_proto::footprint::explored;
@@ -85,10 +86,11 @@ pub(super) fn advance(state: &mut State, day: &mut GameDayRecord, plan: &GameDay
         format!("{probe} was not seen to recover within {limit} after step {name}")
     });
     let found: Vec<Impact> = trials.iter().map(Trial::impact).collect();
-    day.evidence.get_or_insert_default().impacts.extend(found);
-    if let Some(reason) = reason {
-        undo::abort(state, day, Event::Aborted, &reason);
+    match reason.or_else(|| second_try::real_outage(plan, step, impacts(day), &found)) {
+        Some(reason) => undo::abort(state, day, Event::Aborted, &reason),
+        None => second_try::add_if_needed(day, step, &found),
     }
+    day.evidence.get_or_insert_default().impacts.extend(found);
 }
 
 /// These faults have then lasted as long as they were meant to.

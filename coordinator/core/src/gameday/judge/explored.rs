@@ -13,12 +13,12 @@ pub(super) fn lines(day: &GameDayRecord, plan: &GameDayPlan) -> Vec<Line> {
 
 fn line(plan: &GameDayPlan, impact: &Impact) -> Option<Line> {
     let Impact { probe, good, bad, .. } = impact;
-    let step = plan.steps.get(impact.step as usize)?;
+    let step = plan.steps.get(impact.step as usize).filter(|step| !step.dependency.is_empty())?;
     let expected = footprint::explored(&plan.expect).find(|e| e.probe == *probe)?;
     let must_survive = expected.survives.contains(&step.name);
     let what = match must_survive {
-        _ if impact.stuck => format!("{probe} recovers"),
-        true => format!("{probe} survives"),
+        _ if impact.stuck => format!("{probe} must recover"),
+        true => format!("{probe} must survive"),
         false => format!("{probe} is explored"),
     };
     let mut line = Line::new(MeasuredKind::Verdict, probe, what);
