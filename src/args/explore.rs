@@ -36,7 +36,8 @@ pub(crate) struct ExploreArgs {
     #[arg(long, value_name = "DURATION", value_parser = positive_duration, default_value = "60s")]
     pub(crate) watch: u64,
     /// Only list the dependencies, and break nothing
-    #[arg(long, conflicts_with_all = ["write", "hold", "delays", "recovers_within", "budget", "max"])]
+    #[arg(long, conflicts_with_all = ["write", "hold", "delays"])]
+    #[arg(conflicts_with_all = ["recovers_within", "budget", "max"])]
     pub(crate) list: bool,
     /// Explore only this dependency; repeatable
     #[arg(long, value_name = "DEPENDENCY")]

@@ -24,12 +24,11 @@ pub(crate) enum GameDayCommand {
             --for 2m -- ./deploy v42\n\nExit codes: 0 passed, 1 failed, 4 aborted, 5 inconclusive")]
     Observe(ObserveArgs),
     /// Find what a service connects to, and what happens when each of those is cut or slow
-    #[command(
-        after_help = "Without --pods, --hosts, --unit or --container, it explores the fault \
-            proxies.\n\nExamples:\n  probity gameday explore checkout --pods app=checkout\n  probity \
-            gameday explore shop --unit shop.service --write shop-dependencies.yaml\n\nExit codes: \
-            0 all is known, 1 an error, 4 aborted, 5 a cell is unknown or a host refused"
-    )]
+    #[command(after_help = "Without --pods, --hosts, --unit or --container, it explores the \
+            fault proxies.\n\nExamples:\n  probity gameday explore checkout --pods app=checkout\n  \
+            probity gameday explore shop --unit shop.service --write shop-dependencies.yaml\n\n\
+            Exit codes: 0 all is known, 1 an error, 4 aborted, 5 a cell is unknown or a host \
+            refused")]
     Explore(Box<super::ExploreArgs>),
     /// Compare the newest game day of a scenario with earlier ones
     #[command(after_help = "Exit codes: 0 not slower, 1 detection or paging got slower, 5 unknown")]

@@ -71,6 +71,7 @@ impl Shop {
     /// Serves connections until `stop`.
     pub(super) async fn serve(self, stop: CancellationToken) {
         let tracker = TaskTracker::new();
+        let sell = move |stream| http(stream, self.suppliers);
         let udp = self.dns_udp;
         let dns_udp = async move {
             let mut buffer = [0u8; 4096];
@@ -84,7 +85,7 @@ impl Shop {
         };
         tokio::select! {
             () = stop.cancelled() => {}
-            () = accept(self.http, &tracker, &stop, move |stream| http(stream, self.suppliers)) => {}
+            () = accept(self.http, &tracker, &stop, sell) => {}
             () = accept(self.tcp, &tracker, &stop, greet) => {}
             () = accept(self.dns_tcp, &tracker, &stop, dns_tcp) => {}
             () = dns_udp => {}

@@ -66,7 +66,9 @@ pub(super) fn dependencies(day: &GameDay) -> Markup {
                     }
                 }
             }
-            @for sentence in exploration_words::undeclared(day) { p.note { (printable(&sentence)) } }
+            @for sentence in exploration_words::undeclared(day) {
+                p.note { (printable(&sentence)) }
+            }
         }
     }
 }

@@ -88,8 +88,10 @@ async fn explore(
     let code = conclude(api, &reply, &day, output).await?;
     if let Some(path) = &args.write {
         let day = parse::<Object<GameDay>>(&day)?.status;
+        let is_whole =
+            day.step as usize == day.plan.steps.len() && day.result != Some(GameDayResult::Aborted);
         match exploration.expecting(&api.namespace, &day.impacts)? {
-            Some(scenario) if day.step as usize == day.plan.steps.len() => write(path, &scenario)?,
+            Some(scenario) if is_whole => write(path, &scenario)?,
             _ => print_err!("wrote no file: the exploration ended early, or nothing survived"),
         }
     }
