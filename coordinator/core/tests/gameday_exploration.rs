@@ -96,6 +96,20 @@ fn real_outage_during_a_fault_is_not_blamed_on_it() {
 }
 
 #[test]
+fn blips_with_another_cause_are_no_dependency() {
+    for (every_s, result) in [(10, GameDayResult::Aborted), (100, GameDayResult::Passed)] {
+        let mut stage = Stage::new();
+        stage.start(exploration(&["shop"]));
+        for second in 0..60 {
+            stage.broken = (second % every_s == 3).then_some("cart");
+            stage.play(1);
+        }
+
+        assert_eq!(stage.finish().result(), result);
+    }
+}
+
+#[test]
 fn outage_that_outlasts_the_limit_pages_and_ends_it() {
     for broken in ["shop", "cart"] {
         let mut stage = Stage::new();

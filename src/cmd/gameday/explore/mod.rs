@@ -80,12 +80,15 @@ async fn explore(
     let plan = prepare(api, &exploration.exploring()?, stored).await?;
     print_progress(output, announcement(args, &service, &plan, places));
     // The watch has taken over Ctrl-C, which must still end the question.
-    let mut interrupts = Interrupts::listen()?;
+    let mut interrupts = Interrupts::with_hangup()?;
     if !args.yes && !ask(&mut interrupts).await? {
         return Err(Fail::no("not run"));
     }
     let (reply, day) = play(api, &plan, output, interrupts).await?;
     let code = conclude(api, &reply, &day, output).await?;
+    if thinning > 1 {
+        print_err!("note: only {} of {places} had the faults; --max sets that", args.max);
+    }
     if let Some(path) = &args.write {
         let day = parse::<Object<GameDay>>(&day)?.status;
         let is_whole =
@@ -143,7 +146,7 @@ async fn watch(
     let places = serving.count() + if is_named { step.targets_omitted } else { 0 };
     let line = format!("Watching {} for {}.", chosen(args, &step, places), duration(args.watch));
     print_progress(output, vec![line.into()]);
-    let (reply, day) = play(api, &plan, Output::Json, Interrupts::listen()?).await?;
+    let (reply, day) = play(api, &plan, Output::Json, Interrupts::with_hangup()?).await?;
     let day = parse::<Object<GameDay>>(&day)?.status;
     let is_whole = day.tested_ppm > Some(900_000)
         && day.faults.iter().all(|fault| fault.state == FaultState::Undone);

@@ -102,11 +102,11 @@ fn plan(claim: Claim, probers: usize) -> GameDayPlan {
         ..PlannedStep::default()
     };
     let outage = Expect::Verdict(VerdictExpectation {
-        errors_max_ppm: None,
         probe: "steady".to_owned(),
         verdict: Verdict::Down as i32,
         within_us: OUTAGE_US,
         recovers_within_us: if claim == Claim::RecoversAtOnce { 200_000 } else { 2 * OUTAGE_US },
+        ..VerdictExpectation::default()
     });
     let page = Expect::Alert(AlertExpectation {
         alert: "steady/down".to_owned(),

@@ -1,5 +1,5 @@
-//! Tries a step again if a probe came back slowly. A real outage that began during the fault looks
-//! the same, but does not return with the fault.
+//! Tries a step again if a probe came back slowly, or failed only now and then. A real outage
+//! during the fault looks the same, but does not return with the fault.
 
 use probity_proto::footprint::explored;
 use probity_proto::times::duration;
@@ -17,7 +17,8 @@ fn is_slow(plan: &GameDayPlan, impact: &Impact) -> bool {
 /// Makes a copy of the finished `step` the next one, if its impacts need that.
 pub(super) fn add_if_needed(day: &mut GameDayRecord, step: usize, found: &[Impact]) {
     let Some(plan) = &mut day.plan else { return };
-    if is_second(plan, step) || !found.iter().any(|impact| is_slow(plan, impact)) {
+    let is_partial = |impact: &Impact| impact.back_us.is_some() && impact.good > impact.bad;
+    if is_second(plan, step) || !found.iter().any(|one| is_slow(plan, one) || is_partial(one)) {
         return;
     }
     let mut second = plan.steps[step].clone();

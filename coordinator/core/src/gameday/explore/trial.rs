@@ -60,6 +60,12 @@ impl Trial<'_> {
         (at_us >= self.ordered_us()).then_some(at_us)
     }
 
+    /// The good and the bad runs during the faults.
+    fn counts(&self) -> (u64, u64) {
+        let runs = step_runs::of_probe(self.day, &self.expected.probe, self.step..self.step + 1);
+        runs.fold((0, 0), |(good, bad), runs| (good + runs.good, bad + runs.bad))
+    }
+
     fn is_reported(&self, until_us: i64) -> bool {
         self.state.now() >= until_us
             && readings::is_reported(
@@ -105,15 +111,17 @@ impl Trial<'_> {
     pub(super) fn recovery(&self) -> Recovery {
         let Trial { state, day, plan, expected, .. } = *self;
         let limit_us = self.undone_us().saturating_add_unsigned(expected.recovers_within_us);
-        let good_until_us = self.last_bad_us().map_or(0, |at_us| at_us + calm_us(expected));
+        let (good, bad) = self.counts();
+        // Failures that were rare during the fault need longer to show that they are over.
+        let calm_us = calm_us(expected) * if good > bad { 4 } else { 1 };
+        let good_until_us = self.last_bad_us().map_or(0, |at_us| at_us + calm_us);
         if self.last_bad_us() > Some(limit_us) {
             Recovery::Stuck
         } else if readings::probe(state, &plan.namespace, &expected.probe) == Reading::Good
             && self.is_reported(good_until_us.max(self.undone_us()))
         {
             Recovery::Done
-        } else if state.now() - limit_us > calm_us(expected) + judge::patience_us(state, day, plan)
-        {
+        } else if state.now() - limit_us > calm_us + judge::patience_us(state, day, plan) {
             Recovery::Unseen
         } else {
             Recovery::Awaited
@@ -144,8 +152,7 @@ impl Trial<'_> {
 
     pub(super) fn impact(&self) -> Impact {
         let (probe, namespace) = (&self.expected.probe, &self.plan.namespace);
-        let runs = step_runs::of_probe(self.day, probe, self.step..self.step + 1);
-        let (good, bad) = runs.fold((0, 0), |(good, bad), runs| (good + runs.good, bad + runs.bad));
+        let (good, bad) = self.counts();
         let (doubt, recovery) = (self.doubt(bad), self.recovery());
         let fate = match doubt {
             Some(_) => Fate::Unknown,
