@@ -229,3 +229,12 @@ fn findings_separate_target_path_and_prober() {
         [Finding::TargetDown { probers: names(&["p0", "p1", "p2"]) }, sick]
     );
 }
+
+#[test]
+fn first_prober_to_see_an_outage_is_not_sick() {
+    let mut world = watched(&THREE);
+
+    seconds(&mut world, 4, &["p0", "p1", "p2"], Reason::ConnectRefused, &CHECKS);
+
+    assert_eq!(world.account().missed.get(&SICK), None);
+}

@@ -110,6 +110,12 @@ impl Compared {
 }
 
 fn compare_votes(state: &State, prober: &str) -> Compared {
+    // In each outage, some prober has its vote before the others.
+    let may_be_first = state.follows(Rule::SicknessNeedsBadRuns)
+        && state.probers.get(prober).is_some_and(|prober| !prober.lonely);
+    let has_just_failed = |other: &AssignmentRecord| {
+        state.voters.get(&pair_key(&other.check, &other.prober)).is_some_and(|v| v.bad_streak > 0)
+    };
     let mut found = Compared::default();
     for a in assign::of_prober(state, prober).filter(|a| a.until_us == 0) {
         let Some(vote) =
@@ -119,7 +125,10 @@ fn compare_votes(state: &State, prober: &str) -> Compared {
         };
         let others: Vec<Verdict> = assign::of_check(state, &a.check)
             .filter(|o| o.until_us == 0 && o.prober != prober)
-            .map(|o| verdict::effective_vote(state, &a.check, &o.prober))
+            .map(|o| match verdict::effective_vote(state, &a.check, &o.prober) {
+                Verdict::Up if may_be_first && has_just_failed(o) => Verdict::Down,
+                vote => vote,
+            })
             .filter(|v| *v != Verdict::Unknown)
             .collect();
         if others.len() < OTHERS_MIN {

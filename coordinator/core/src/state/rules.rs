@@ -122,6 +122,6 @@ rules! {
     PastOutageTicket = 3;
     /// After a recovery, `downFor` counts from a bad run, and not from missed runs before it.
     RelapseNeedsBadRun = 3;
-    /// A prober that is only the last to see a recovery is not sick.
+    /// A prober that is only the first to see an outage, or the last to see its end, is not sick.
     SicknessNeedsBadRuns = 3;
 }
