@@ -13,9 +13,11 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::BoxFuture;
 use probity_chaos::{Engine, EngineConfig, FaultEvent};
+use probity_os::Alarm;
 use probity_proto::reason::Class;
 use probity_proto::v1::prober_message::Message as ToCoordinator;
 use probity_proto::v1::*;
+use probity_server::beat;
 use probity_server::connections::Connections;
 use probity_server::descriptors::{self, ConnectionLimits};
 use probity_session::{Clock, Config, Session, StoreError, Written};
@@ -75,6 +77,8 @@ struct Driver {
     welcomed: bool,
     heartbeat: Duration,
     next_heartbeat: tokio::time::Instant,
+    /// A timer of tokio would often wake the thread twice for one sleep.
+    alarm: Alarm,
     stopping: bool,
     runs: Runs,
     trials: Arc<Trials>,
@@ -159,6 +163,7 @@ async fn drive(
         welcomed: false,
         heartbeat: HEARTBEAT,
         next_heartbeat: tokio::time::Instant::now(),
+        alarm: Alarm::new().map_err(Error::Host)?,
         stopping: false,
         disk: Disk::new(),
         disk_wait: None,
@@ -272,7 +277,7 @@ impl Driver {
         let heartbeat = self.next_heartbeat.saturating_duration_since(now);
         let sleep = self.sleep().min(heartbeat).max(WAKE_INTERVAL_MIN);
         tokio::select! {
-            () = tokio::time::sleep(sleep) => {}
+            () = self.alarm.sleep_until((now + sleep).into_std()) => {}
             () = self.runs.wait_for_trouble(now + WAKE_INTERVAL_MIN) => {}
             Some(event) = inbox.events.recv() => self.on_stream(event),
             Some(event) = inbox.fault_events.recv() => self.on_fault(event),
@@ -281,7 +286,7 @@ impl Driver {
         }
         if tokio::time::Instant::now() >= self.next_heartbeat {
             self.send_heartbeat();
-            self.next_heartbeat = tokio::time::Instant::now() + self.heartbeat;
+            self.next_heartbeat = beat::next(self.heartbeat);
         }
         Ok(())
     }

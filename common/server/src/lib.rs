@@ -5,6 +5,7 @@
 //! many file descriptors the connections may use. It writes metrics for Prometheus, and ends the
 //! process after any panic.
 
+pub mod beat;
 mod coalescing_stream;
 mod connection_table;
 pub mod connections;

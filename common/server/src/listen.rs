@@ -18,7 +18,7 @@ use probity_rpc::tls::{Certified, Stamp, TlsError, TlsFiles};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, MissedTickBehavior, Sleep};
+use tokio::time::{Instant, Sleep};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
@@ -341,10 +341,8 @@ async fn accept(listener: TcpListener, acceptor: &Arc<Acceptor>) {
 }
 
 async fn close_idle(connections: &Connections) {
-    let mut look = tokio::time::interval(CLOSE_IDLE_INTERVAL);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        look.tick().await;
+        crate::beat::wait(CLOSE_IDLE_INTERVAL).await;
         connections.close_idle();
     }
 }

@@ -189,6 +189,22 @@ impl<C> Driver<C> {
         Ok(actions)
     }
 
+    /// For how long the caller may put off its ticks if no other event arrives. Only a member that
+    /// is alone in its cluster, and has no work in progress, may rest. `now_us` is cluster time.
+    pub fn rest_us(&self, now_us: i64) -> Option<u64> {
+        let is_idle = self.phase == Phase::Leading(TickCommand::Idle)
+            && self.waiting.is_empty()
+            && !self.proposals.is_due(0)
+            && !self.disk_full
+            && !self.replica.is_applying()
+            && !self.replica.is_saving();
+        if !is_idle || !self.replica.is_alone() {
+            return None;
+        }
+        let until_us = next_deadline(self.replica.state()).unwrap_or(i64::MAX);
+        u64::try_from(until_us.saturating_sub(now_us)).ok()
+    }
+
     fn leadership(&self) -> Leadership {
         let leading = matches!(self.phase, Phase::Leading(_));
         Leadership { leading, term: self.term, leader: self.leader }

@@ -337,6 +337,11 @@ impl Replica {
         }
     }
 
+    /// Whether the cluster has no other voter, and no learner.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.raft.as_ref().is_some_and(|raft| raft.raft.prs().iter().len() == 1)
+    }
+
     /// Whether this member could elect itself before all its log entries are on disk, which would
     /// make raft panic.
     ///

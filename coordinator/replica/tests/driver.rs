@@ -28,6 +28,10 @@ struct Group {
 
 impl Group {
     fn with_clocks(off_us: [i64; 3]) -> Group {
+        Group::of(&[1, 2, 3], off_us)
+    }
+
+    fn of(members: &[u64], off_us: [i64; 3]) -> Group {
         let mut group = Group {
             drivers: BTreeMap::new(),
             mono_us: 0,
@@ -37,11 +41,11 @@ impl Group {
             notices: Vec::new(),
             leaderships: Vec::new(),
         };
-        for id in 1..=3 {
+        for &id in members {
             let files = Disk::default().files().expect("a store");
             let config = Config { new_id: id, ..Config::default() };
             let mut replica = Replica::open(config, files, id).expect("it opens");
-            replica.form(&formation(CLUSTER, 1, &[1, 2, 3])).expect("it forms");
+            replica.form(&formation(CLUSTER, 1, members)).expect("it forms");
             group.drivers.insert(id, Driver::new(replica, group.host_time(id)));
         }
         group
@@ -83,7 +87,7 @@ impl Group {
     fn ticks(&mut self, n: usize) {
         for _ in 0..n {
             self.mono_us += 50_000;
-            for id in 1..=3 {
+            for id in 1..=self.drivers.len() as u64 {
                 let driver = self.drivers.get_mut(&id).expect("a driver");
                 driver.replica_mut().set_election_timeout(10 + 3 * id as usize);
                 self.step(id, DriverEvent::Tick);
@@ -110,6 +114,18 @@ fn halt() -> Draft {
 
 fn change(caller: &'static str) -> Event {
     DriverEvent::Propose(Proposal::Command(halt()), caller)
+}
+
+#[test]
+fn only_a_leader_without_other_members_may_rest() {
+    let rest_us = |group: &Group, id| group.drivers[&id].rest_us(group.host_time(id).wall_us);
+    let mut alone = Group::of(&[1], [0; 3]);
+    assert_eq!(rest_us(&alone, 1), None);
+    alone.ticks(60);
+    assert!(rest_us(&alone, 1).is_some());
+
+    let (three, _) = Group::led();
+    assert_eq!([1, 2, 3].map(|id| rest_us(&three, id)), [None; 3]);
 }
 
 #[test]

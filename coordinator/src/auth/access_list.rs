@@ -15,6 +15,7 @@ use probity_proto::v1::{RevocationRecord, TokenRecord, TokenUse};
 use probity_rpc::access::{Caller, Credential, Grant, READ, Role};
 use probity_rpc::enrol::secret_hash;
 use probity_rpc::tls::{Certified, format_time};
+use probity_server::beat;
 use probity_server::connections::Connections;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -171,7 +172,7 @@ async fn follow_access_list(
     connections: Arc<Connections>,
 ) {
     let mut changed = node.changed();
-    let mut look = tokio::time::interval(LOOK_EVERY);
+    let mut look = tokio::time::interval_at(beat::next(LOOK_EVERY), LOOK_EVERY);
     loop {
         tokio::select! {
             end = changed.changed() => {

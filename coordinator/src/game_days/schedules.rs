@@ -22,6 +22,7 @@ use tonic::{Code, Status};
 use super::planning;
 use crate::calendar::cron::{self, SEARCHED_YEARS};
 use crate::leader::alert_sources::SourceClients;
+use crate::node::agenda::LookTimer;
 use crate::node::{Live, Node};
 use crate::{api, dates};
 
@@ -68,10 +69,11 @@ fn next_at_us(
 
 /// Advances the schedules while this member leads.
 pub(crate) async fn run(node: Node, clients: SourceClients, stop: CancellationToken) {
+    let mut timer = LookTimer::new(&node, LOOK_EVERY);
     let rounds = async {
         let mut followed_at = Instant::now();
         loop {
-            crate::beat::wait(LOOK_EVERY).await;
+            timer.wait(node.agenda().has_scenarios).await;
             if !node.leadership.borrow().leading {
                 followed_at = Instant::now();
                 continue;

@@ -16,6 +16,7 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::*;
 use probity_rpc::redact::Redactor;
+use probity_server::beat;
 use serde::Deserialize;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -49,7 +50,7 @@ pub(crate) async fn run(node: Node, clients: SourceClients, stop: CancellationTo
         // A slow source must not delay the measurement of another.
         let (mut tasks, mut busy) = (JoinSet::new(), BTreeMap::new());
         loop {
-            crate::beat::wait(ASK_EVERY).await;
+            beat::wait(ASK_EVERY).await;
             while tasks.try_join_next().is_some() {}
             busy.retain(|_, task: &mut tokio::task::AbortHandle| !task.is_finished());
             if !node.leadership.borrow().leading {

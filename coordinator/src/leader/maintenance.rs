@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::calendar::maintenance::windows;
 use crate::dates;
+use crate::node::agenda::LookTimer;
 use crate::node::{Node, ProposeError};
 
 /// How often the leader checks whether resources have changed.
@@ -27,12 +28,13 @@ const PLANS_MAX: usize = 100;
 
 /// Plans windows while this member leads.
 pub(crate) async fn run(node: Node, stop: CancellationToken) {
+    let mut timer = LookTimer::new(&node, LOOK_EVERY);
     // The resource revision for which all windows are planned, and when to check again.
     let mut planned: Option<(u64, Instant)> = None;
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
-            () = crate::beat::wait(LOOK_EVERY) => {}
+            () = timer.wait(planned.is_none()) => {}
         }
         if !node.leadership.borrow().leading {
             planned = None;
@@ -44,6 +46,7 @@ pub(crate) async fn run(node: Node, stop: CancellationToken) {
         if planned.is_some_and(|(seen, until)| seen == revision && Instant::now() < until) {
             continue;
         }
+        planned = None;
         if let Ok(true) = plan_next(&node).await {
             planned = Some((revision, Instant::now() + PLAN_EVERY));
         }

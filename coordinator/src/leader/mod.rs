@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use probity_core::State;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{FleetChange, ProberRecord, ProberSickness};
+use probity_server::beat;
 use tokio_util::sync::CancellationToken;
 
 use crate::api;
@@ -30,6 +31,10 @@ use traces::GameDayTraces;
 /// The leader's main loop runs whenever the state changes. If nothing changes, the loop runs anyway
 /// after this time.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// The same while no notification waits, and all probers send their heartbeats in time.
+const CALM_LOOK_EVERY: Duration = Duration::from_secs(1);
+/// A prober that was heard this recently cannot count as silent before the next calm look.
+const RECENT: Duration = SILENT.saturating_sub(CALM_LOOK_EVERY).saturating_sub(LOOK_EVERY);
 /// The pause after each iteration of the leader's main loop. Every commit wakes that loop, so
 /// without a pause a busy leader would read its outbox after each commit.
 const REST: Duration = Duration::from_millis(10);
@@ -66,12 +71,15 @@ pub(crate) async fn run(
     let mut fleet_seen_at: Option<Instant> = None;
     loop {
         let rested_at = tokio::time::Instant::now() + REST;
+        let is_calm = fleet.is_calm && !node.agenda().has_notifications;
         tokio::select! {
             () = stop.cancelled() => break,
             _ = changed.changed() => tokio::time::sleep_until(rested_at).await,
-            () = crate::beat::wait(LOOK_EVERY) => {}
+            () = node.shared.fleet.sickness_changed.notified(), if is_calm => fleet.is_calm = false,
+            () = beat::wait(if is_calm { CALM_LOOK_EVERY } else { LOOK_EVERY }) => {}
         }
         if !node.leadership.borrow().leading {
+            fleet.is_calm = false;
             traces.on_not_leading();
             continue;
         }
@@ -91,6 +99,8 @@ pub(crate) async fn run(
 struct Seen {
     silent: Vec<String>,
     sickness: Vec<ProberSickness>,
+    /// Whether a prober was not heard within [`RECENT`].
+    is_overdue: bool,
 }
 
 /// Monitors the probers' heartbeats for the leader. Proposes a command when a prober disappears,
@@ -103,6 +113,8 @@ struct FleetDuties {
     /// The start of the leader's current overload, or `None` if it is not overloaded. The leader
     /// counts as overloaded while a scan of all probers takes longer than `LATE`.
     late_since: Option<Instant>,
+    /// Whether the last scan found nothing to report or to wait for.
+    is_calm: bool,
 }
 
 impl FleetDuties {
@@ -118,6 +130,7 @@ impl FleetDuties {
             if prober.alive {
                 let heard = live.fleet.get(&prober.name);
                 let last = heard.map(|heard| heard.at).max(grace);
+                seen.is_overdue |= last.is_some_and(|at| at.elapsed() > RECENT);
                 if last.is_some_and(|at| at.elapsed() > SILENT) {
                     seen.silent.push(prober.name.clone());
                 }
@@ -125,7 +138,8 @@ impl FleetDuties {
             }
         };
         let seen = api::fold(node, |state| &state.probers, Seen::default(), see).await;
-        let Ok(Seen { silent: mut left, sickness }) = seen else { return };
+        let Ok(Seen { silent: mut left, sickness, is_overdue }) = seen else { return };
+        self.is_calm = !is_overdue && sickness.is_empty();
         self.late_since = (asked.elapsed() > LATE).then(|| self.late_since.unwrap_or(asked));
         let late = self.late_since.is_some_and(|since| since.elapsed() < LATE_MAX);
         // Probers often fail together, so wait briefly for more of them to fall silent.

@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::calendar::cron;
 use crate::dates;
+use crate::node::agenda::LookTimer;
 use crate::node::{Live, Node, ProposeError};
 
 /// How often the leader checks whether resources have changed.
@@ -29,11 +30,12 @@ const AHEAD: i64 = 3;
 
 /// Plans periods while this member leads.
 pub(crate) async fn run(node: Node, stop: CancellationToken) {
+    let mut timer = LookTimer::new(&node, LOOK_EVERY);
     let rounds = async {
         // The resource revision for which all periods are planned, and when to check again.
         let mut planned: Option<(u64, Instant)> = None;
         loop {
-            crate::beat::wait(LOOK_EVERY).await;
+            timer.wait(planned.is_none()).await;
             if !node.leadership.borrow().leading {
                 planned = None;
                 continue;
@@ -41,10 +43,9 @@ pub(crate) async fn run(node: Node, stop: CancellationToken) {
             let Ok(revision) = node.query(|state, _| state.meta().resource_revision).await else {
                 continue;
             };
-            if planned.is_none_or(|(seen, until)| seen != revision || Instant::now() >= until)
-                && plan_all(&node).await.is_ok()
-            {
-                planned = Some((revision, Instant::now() + PLAN_EVERY));
+            if planned.is_none_or(|(seen, until)| seen != revision || Instant::now() >= until) {
+                let done = plan_all(&node).await.ok();
+                planned = done.map(|()| (revision, Instant::now() + PLAN_EVERY));
             }
         }
     };

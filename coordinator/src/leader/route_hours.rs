@@ -12,21 +12,26 @@ use probity_proto::v1::{Resource, RouteHoursRecord, SwitchRoutes};
 use tokio_util::sync::CancellationToken;
 
 use crate::calendar::route_hours::state_at;
+use crate::node::agenda::LookTimer;
 use crate::node::{Live, Node, ProposeError};
 use crate::{api, dates};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(node: Node, stop: CancellationToken) {
-    while stop.run_until_cancelled(crate::beat::wait(LOOK_EVERY)).await.is_some() {
+    let mut timer = LookTimer::new(&node, LOOK_EVERY);
+    let mut has_work = true;
+    while stop.run_until_cancelled(timer.wait(has_work)).await.is_some() {
         if node.leadership.borrow().leading {
             // The next look finds what was not committed.
-            let _ = stop.run_until_cancelled(switch_due(&node)).await;
+            let has_hours = stop.run_until_cancelled(switch_due(&node)).await;
+            has_work = !matches!(has_hours, Some(Ok(false)));
         }
     }
 }
 
-async fn switch_due(node: &Node) -> Result<(), ProposeError> {
+/// Returns whether any route has hours.
+async fn switch_due(node: &Node) -> Result<bool, ProposeError> {
     let add = |all: &mut Vec<_>, state: &State, _: &Live<'_>, resource: &Resource| {
         if let Some(Spec::Route(route)) = &resource.spec
             && route.hours.is_some()
@@ -42,6 +47,7 @@ async fn switch_due(node: &Node) -> Result<(), ProposeError> {
         }
     };
     let all = api::fold_kind(node, ResourceKind::Route, Vec::new(), add).await?;
+    let has_hours = !all.is_empty();
     let now = dates::timestamp(node.now_us());
     let switched = |known: RouteHoursRecord| {
         let found = state_at(known.hours.as_ref()?, now);
@@ -59,5 +65,5 @@ async fn switch_due(node: &Node) -> Result<(), ProposeError> {
     if !routes.is_empty() {
         node.propose(Node::command(Op::SwitchRoutes(SwitchRoutes { routes }))).await?;
     }
-    Ok(())
+    Ok(has_hours)
 }

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use probity_proto::times::duration;
 use probity_proto::units::SECOND_US;
 use probity_proto::v1::WarningKind;
+use probity_server::beat;
 use tokio_util::sync::CancellationToken;
 
 use crate::node::Node;
@@ -21,7 +22,7 @@ const ENDS_AFTER: Duration = Duration::from_secs(10);
 pub(crate) async fn watch(node: Node, stop: CancellationToken) {
     let mut is_warning = false;
     let mut confirmed_at = Instant::now();
-    while stop.run_until_cancelled(crate::beat::wait(LOOK_EVERY)).await.is_some() {
+    while stop.run_until_cancelled(beat::wait(LOOK_EVERY)).await.is_some() {
         let Ok(off_us) = node.query(|_, live| live.status.clock_off_us).await else { continue };
         let differs = off_us != 0;
         let patience = if is_warning { ENDS_AFTER } else { BEGINS_AFTER };

@@ -19,15 +19,14 @@ use probity_replica::{
 };
 use probity_rpc::refusal::Refusal;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
 use crate::dates;
+use crate::node::agenda::Agenda;
 use crate::node::disk::SyncTimes;
+use crate::node::ticker::{TICK, Ticker};
 use crate::node::{Caller, Event, Live, Node, Peers, ProposeError, Query, Request};
 
-/// Interval between Raft ticks.
-const TICK: Duration = Duration::from_millis(50);
 /// How often the disk's p99 sync time is read and passed to the replica, which reports it to the
 /// leader.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
@@ -179,13 +178,19 @@ impl ReplicaThread {
 
     /// Runs until `stop`, or until the store fails.
     pub(crate) async fn run(mut self, stop: CancellationToken) -> Result<(), Fatal> {
-        let mut ticks = tokio::time::interval(TICK);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = Ticker::new();
         // Whether the last step left work to do.
         let mut more = false;
         self.learn_addresses();
         while let Some(events) = self.gather(&stop, &mut ticks, more).await? {
+            let has_ticked = matches!(events.first(), Some(Event::Tick));
+            if more || !events.is_empty() || !self.backups.is_empty() {
+                ticks.end_rest();
+            }
             more = self.step(events)?;
+            if has_ticked && let Some(us) = self.driver.rest_us(self.node.now_us()) {
+                ticks.rest(Duration::from_micros(us));
+            }
             self.node.shared.pulse.beat();
             let is_applying = self.driver.replica().is_applying();
             self.node.shared.applying.send_if_modified(|applying| {
@@ -203,7 +208,7 @@ impl ReplicaThread {
     async fn gather(
         &mut self,
         stop: &CancellationToken,
-        ticks: &mut Interval,
+        ticks: &mut Ticker,
         more: bool,
     ) -> Result<Option<Vec<Event>>, Fatal> {
         // Requests need the state, so they wait in their channel while a large change is applied.
@@ -215,7 +220,7 @@ impl ReplicaThread {
             // `biased` polls the tick before messages and requests, so they cannot delay it.
             biased;
             () = stop.cancelled() => return Ok(None),
-            _ = ticks.tick() => self.tick(&mut events),
+            count = ticks.next() => (0..count).for_each(|_| self.tick(&mut events)),
             Some(message) = self.channels.messages.recv() => events.push(message),
             request = self.channels.requests.recv(), if !applying => match request {
                 Some(request) => {
@@ -349,6 +354,8 @@ impl ReplicaThread {
         if let Ok(mut revisions) = shared.revisions.lock() {
             *revisions = state.revisions();
         }
+        let agenda = Agenda::of(state);
+        shared.agenda.send_if_modified(|known| std::mem::replace(known, agenda) != agenda);
         self.channels.applied.send_replace(self.driver.replica().applied());
     }
 

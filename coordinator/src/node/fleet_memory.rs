@@ -33,6 +33,8 @@ pub struct LastHeartbeat {
 #[derive(Debug, Default)]
 pub(crate) struct FleetMemory {
     pub(crate) trials: TrialLines,
+    /// Signals that a prober may have become sick, or may have recovered.
+    pub(crate) sickness_changed: Notify,
     heard: Mutex<HashMap<String, LastHeartbeat>>,
     grace_from: Mutex<Option<Instant>>,
     /// The wake-up signals for each prober, one for each of its open gRPC streams. A signal tells
@@ -87,6 +89,10 @@ impl FleetMemory {
         let announced = heartbeat.pods.take().map(|list| limit_pods(prober, list.pods));
         let mut heard = self.lock();
         let pods = announced.or_else(|| Some(heard.get(prober)?.pods.clone())).unwrap_or_default();
+        let before = heard.get(prober).map(|last| &last.heartbeat);
+        if before.is_none_or(|before| before.sent_us == 0 || before.sick != heartbeat.sick) {
+            self.sickness_changed.notify_one();
+        }
         heard.insert(prober.to_owned(), LastHeartbeat { at: Instant::now(), heartbeat, pods });
     }
 

@@ -8,6 +8,7 @@
 //! the probers would retry. With 1,000 probers, such retries were measured at two thirds of the
 //! leader's time.
 
+pub(crate) mod agenda;
 pub(crate) mod clock;
 pub(crate) mod commit_trace;
 pub(crate) mod disk;
@@ -24,6 +25,7 @@ pub(crate) mod peers;
 mod propose_error;
 pub(crate) mod pulse;
 pub(crate) mod query_times;
+mod ticker;
 pub(crate) mod trial_file;
 mod trial_lines;
 mod warnings;
@@ -164,6 +166,7 @@ pub(crate) struct Shared {
     /// The current revision (version number) of each table in the state. A task compares these
     /// numbers over time to see which tables have changed.
     pub(crate) revisions: Mutex<Revisions>,
+    pub(crate) agenda: watch::Sender<agenda::Agenda>,
     /// When commands were applied, for traces.
     pub(crate) apply_times: ApplyTimes,
     /// Whether this member is applying a large change, which can take many seconds.
@@ -390,6 +393,10 @@ impl Node {
             }
         }
         Err(last)
+    }
+
+    pub(crate) fn agenda(&self) -> agenda::Agenda {
+        *self.shared.agenda.borrow()
     }
 
     /// The current revisions of the tables.

@@ -19,14 +19,16 @@ use super::notifier::Notifier;
 use super::receivers::{Notification, Part, kind};
 use crate::config::LinkConfig;
 use crate::node::Node;
+use crate::node::agenda::LookTimer;
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// Maximum number of concurrent messages, so that real ones always find room.
 const AT_ONCE_MAX: usize = 8;
 
 pub(crate) async fn run(node: Node, notifier: Notifier, stop: CancellationToken) {
+    let mut timer = LookTimer::new(&node, LOOK_EVERY);
     let mut sending = JoinSet::new();
-    while stop.run_until_cancelled(crate::beat::wait(LOOK_EVERY)).await.is_some() {
+    while stop.run_until_cancelled(timer.wait(node.agenda().has_drill_notices)).await.is_some() {
         while sending.try_join_next().is_some() {}
         if !node.leadership.borrow().leading {
             continue;

@@ -16,6 +16,7 @@ use probity_rpc::redact::Redactor;
 use probity_rpc::tls::TlsFiles;
 use probity_rpc::v1::LeaderSignRequest;
 use probity_rpc::v1::peer_client::PeerClient;
+use probity_server::beat;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -130,7 +131,7 @@ pub(crate) async fn run(node: Node, notifier: Notifier, mut urgent: Urgent, data
             sending.spawn(attempt(notifier.clone(), page));
         }
         let mut ended = tokio::select! {
-            () = crate::beat::wait(LOOK_EVERY) => None,
+            () = beat::wait(LOOK_EVERY) => None,
             Some(ended) = sending.join_next() => Some(ended),
         };
         while let Some(Ok((page, outcome))) = ended {

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use probity_core::State;
 use probity_core::alerting::urgent::UrgentReceivers;
 use probity_proto::v1::Resource;
+use probity_server::beat;
 use tokio::sync::watch;
 
 use crate::api;
@@ -31,7 +32,7 @@ pub(crate) async fn follow(node: Node, found: watch::Sender<Arc<UrgentReceivers>
             found.send_replace(Arc::new(receivers));
             tokio::time::sleep(REST_MAX.min(began.elapsed() * REST_FACTOR)).await;
         }
-        crate::beat::wait(LOOK_EVERY).await;
+        beat::wait(LOOK_EVERY).await;
     }
 }
 

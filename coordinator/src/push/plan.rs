@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::schedule::due_times_us;
 use super::tokens::{Table, Tokens};
+use crate::node::agenda::LookTimer;
 use crate::node::{Live, Node, ProposeError};
 use crate::{api, dates, tasks};
 
@@ -20,10 +21,11 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// Plans the push checks while this member leads.
 pub(crate) async fn run(node: Node, tokens: Tokens, stop: CancellationToken) {
+    let mut timer = LookTimer::new(&node, LOOK_EVERY);
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
-            () = crate::beat::wait(LOOK_EVERY) => {}
+            () = timer.wait(node.agenda().has_push_checks) => {}
         }
         if node.leadership.borrow().leading {
             // The next look finds what was not committed.

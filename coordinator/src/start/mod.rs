@@ -37,6 +37,7 @@ use crate::members::find::find_members;
 use crate::members::records::keep_own_record;
 use crate::members::upkeep;
 use crate::node::Peers;
+use crate::node::agenda::Agenda;
 use crate::node::clock::ClusterClock;
 use crate::node::commit_trace::ApplyTimes;
 use crate::node::disk::{DataFiles, SyncTimes, create_store};
@@ -299,6 +300,7 @@ impl Member {
             leader_signs: Default::default(),
             looks: Default::default(),
             revisions: std::sync::Mutex::new(replica.state().revisions()),
+            agenda: watch::Sender::new(Agenda::of(replica.state())),
             apply_times,
             applying: watch::Sender::new(false),
         });

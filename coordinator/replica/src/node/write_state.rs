@@ -69,6 +69,11 @@ impl Replica {
         }
     }
 
+    /// Whether the next tick writes a piece of the state.
+    pub(crate) fn is_saving(&self) -> bool {
+        self.round.is_some() || self.raft.as_ref().is_some_and(|r| r.store().has_useless_pieces())
+    }
+
     /// Begins a save if the schedule has one at the entry that was just applied. All members do so
     /// at the same entries, and so get hashes that they can compare.
     pub(super) fn save_if_scheduled(&mut self, load: EntryLoad) {

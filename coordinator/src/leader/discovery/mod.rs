@@ -33,6 +33,7 @@ use tracing::{Instrument, Span, info_span, instrument};
 
 use crate::api;
 use crate::egress::Policy;
+use crate::node::agenda::LookTimer;
 use crate::node::{Live, Node};
 use crate::secrets::Secrets;
 pub(crate) use sources::Sources;
@@ -90,6 +91,7 @@ struct Planned {
 
 /// Discovers targets while this member leads.
 pub(crate) async fn run(node: Node, sources: Sources, stop: CancellationToken) {
+    let mut timer = LookTimer::new(&node, LOOK_EVERY);
     let mut planned: BTreeMap<(String, String), Planned> = BTreeMap::new();
     let mut seen_revision = None;
     let mut asked: JoinSet<()> = JoinSet::new();
@@ -100,7 +102,7 @@ pub(crate) async fn run(node: Node, sources: Sources, stop: CancellationToken) {
                 let id = done.map_or_else(|e| e.id(), |(id, ())| id);
                 planned.values_mut().filter(|p| p.asked == Some(id)).for_each(|p| p.asked = None);
             }
-            () = crate::beat::wait(LOOK_EVERY) => {}
+            () = timer.wait(!planned.is_empty()) => {}
         }
         if !node.leadership.borrow().leading {
             (planned, seen_revision) = (BTreeMap::new(), None);

@@ -23,6 +23,7 @@ use super::hints::Hints;
 use super::plan::Objective;
 use super::reading::{Reading, empty_counts, read};
 use super::schedule::{Pace, Progress};
+use crate::node::agenda::LookTimer;
 use crate::node::{Live, Node, ProposeError};
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
@@ -35,10 +36,11 @@ type Name = (String, String);
 
 /// Reads and commits counts while this member leads.
 pub(crate) async fn run(node: Node, client: Client, stop: CancellationToken) {
+    let mut timer = LookTimer::new(&node, LOOK_EVERY);
     let rounds = async {
         let mut feeder = Feeder::default();
         loop {
-            crate::beat::wait(LOOK_EVERY).await;
+            timer.wait(!feeder.jobs.is_empty()).await;
             if !node.leadership.borrow().leading {
                 feeder = Feeder::default();
                 continue;
