@@ -59,6 +59,8 @@ const WAKE_INTERVAL_MIN: Duration = Duration::from_millis(10);
 /// least `WAKE_INTERVAL_MIN` at a time, so it can wake up late by that much. Twice that interval
 /// lets the run still start on time.
 const AHEAD_US: i64 = 2 * WAKE_INTERVAL_MIN.as_micros() as i64;
+/// A driver that is awake also hands out the runs that would end its next sleep early.
+const SOON_US: i64 = OUTCOME_WAIT_MAX.as_micros() as i64 + AHEAD_US;
 
 struct Driver {
     config: ProberConfig,
@@ -329,7 +331,8 @@ impl Driver {
     async fn process_due(&mut self) {
         let now = self.now();
         self.runs.follow(&self.session);
-        let slots = self.session.due(now);
+        let mut slots = self.session.due(now);
+        slots.extend(self.session.due_soon(now, now + SOON_US));
         if !slots.is_empty() {
             self.runs.start(slots, now);
         }

@@ -163,6 +163,12 @@ impl Assignment {
         doubted.into_iter().chain(self.row_due_at(flush_us, unsteady_flush_us)).min()
     }
 
+    /// Whether this is a real check whose runs are far apart.
+    pub(crate) fn is_rare(&self) -> bool {
+        const INTERVAL_MIN_US: u64 = 10_000_000;
+        !self.is_copy && self.schedule.interval_us >= INTERVAL_MIN_US
+    }
+
     /// When the open row is to be sent. A drill waits for good and missed runs too.
     pub(crate) fn row_due_at(&self, flush_us: u64, unsteady_flush_us: u64) -> Deadline {
         let is_awaited = self.is_copy || self.is_watched;

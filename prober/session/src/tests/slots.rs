@@ -92,6 +92,21 @@ fn slots_are_handed_out_ahead_of_time_and_still_run_when_late() {
 }
 
 #[test]
+fn only_rare_slots_are_handed_out_early_and_only_once() {
+    let mut session = open_session(119 * SECOND);
+    let rare = AssignmentSpec { interval_us: 60_000_000, next_n: 2, ..assignment_spec(1, 120) };
+    session.on_desired(desired(vec![rare, assignment_spec(2, 120)]), 119 * SECOND);
+    let now_us = 120 * SECOND - 100_000;
+    assert!(session.due_soon(now_us, 120 * SECOND - 1).is_empty());
+
+    let early = session.due_soon(now_us, 120 * SECOND);
+    let on_time = session.due(120 * SECOND);
+
+    assert_eq!(Vec::from_iter(early.iter().map(|s| (s.assignment, s.due_us))), [(1, 120 * SECOND)]);
+    assert_eq!(Vec::from_iter(on_time.iter().map(|s| s.assignment)), [2]);
+}
+
+#[test]
 fn assignment_that_ended_before_it_arrived_is_reported_as_missed() {
     let mut session = open_session(100 * SECOND);
     session.on_desired(
