@@ -29,7 +29,7 @@ const AT_ONCE_MAX: usize = 32;
 pub(crate) async fn run(node: Node, endpoints: Endpoints, stop: CancellationToken) {
     let mut tasks = JoinSet::new();
     let mut busy: BTreeMap<u64, AbortHandle> = BTreeMap::new();
-    while stop.run_until_cancelled(crate::beat::wait(LOOK_EVERY)).await.is_some() {
+    while stop.run_until_cancelled(probity_server::beat::wait(LOOK_EVERY)).await.is_some() {
         while tasks.try_join_next().is_some() {}
         busy.retain(|_, task| !task.is_finished());
         if !node.leadership.borrow().leading {
