@@ -45,6 +45,7 @@ fn paged(mode: &DrilledMode) -> String {
         // An older coordinator only says when the alert fires.
         (DrillOutcome::Paged, paged) => time(mode, paged.or(mode.fired_seconds)),
         (DrillOutcome::Gap, Some(_)) => "late".to_owned(),
+        _ if !mode.still_told.is_empty() => "partly".to_owned(),
         _ => time(mode, None),
     }
 }
@@ -77,6 +78,9 @@ pub(super) fn of_one(object: &Object<Drill>) -> Vec<Line> {
     for mode in shown(drill) {
         let last = match &mode.why {
             Some(why) if mode.paged_seconds.is_some() => why.clone(),
+            Some(why) if !mode.still_told.is_empty() => {
+                format!("only {}: {why}", mode.still_told.join(", "))
+            }
             Some(why) if mode.regressed => format!("nobody, but it used to page: {why}"),
             Some(why) if mode.outcome == DrillOutcome::Gap => format!("nobody: {why}"),
             Some(why) => why.clone(),
@@ -138,7 +142,9 @@ fn total(drills: &[Object<Drill>]) -> String {
         0 => String::new(),
         open => format!(", {gaps} would not, {open} unknown"),
     };
-    format!("{paged} of {all} would wake somebody{rest}.{choice}")
+    let is_partial = drills.iter().any(|drill| drill.status.has_partial_gap());
+    let goal = if is_partial { "reach each receiver in time" } else { "wake somebody" };
+    format!("{paged} of {all} would {goal}{rest}.{choice}")
 }
 
 /// Lists the changes that close most gaps, each with the names of what it closes.

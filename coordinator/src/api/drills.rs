@@ -66,9 +66,23 @@ fn mode(drill: &DrillRecord, finding: &DrillFinding, spec: &CheckSpec) -> wire::
         computed: finding.computed,
         alert: text(&finding.alert),
         told: finding.told.iter().map(receiver).collect(),
+        still_told: still_told(finding),
         why,
         fix: fix.flatten().map(|fix| wire::DrillFix { action: fix.action, line: fix.line }),
     }
+}
+
+fn still_told(finding: &DrillFinding) -> Vec<String> {
+    let gaps =
+        [DrillGap::BrokenReceiver, DrillGap::DeadEnd].map(|gap| Some(Outcome::Gap(gap as i32)));
+    if !gaps.contains(&finding.outcome) || !finding.accepted.is_empty() {
+        return Vec::new();
+    }
+    let works = |told: &&DrillTold| {
+        !matches!(told.status(), Status::Broken | Status::Missing)
+            && told.onward.as_ref().is_none_or(|route| !route.is_dead_end)
+    };
+    finding.told.iter().filter(works).map(|told| told.receiver.clone()).collect()
 }
 
 fn receiver(told: &DrillTold) -> wire::DrillReceiver {

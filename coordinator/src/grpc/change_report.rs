@@ -249,8 +249,8 @@ pub(super) fn stored_window(state: &State, new: &Resource, now: Timestamp) -> Op
 }
 
 /// Returns the reasons why `resource` may fail to notify anyone. For example, a route may match no
-/// alert. `probity apply` prints the reasons as warnings. Only SLOs, probes, routes and receivers
-/// are checked.
+/// alert. `probity apply` prints the reasons as warnings. Only SLOs, probes, routes, receivers
+/// and scenarios are checked.
 pub(super) fn silent_notes(
     state: &State,
     change: &Change<'_>,

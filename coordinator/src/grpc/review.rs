@@ -350,6 +350,7 @@ impl Review {
                     ResourceKind::Slo
                         | ResourceKind::Probe
                         | ResourceKind::Route
+                        | ResourceKind::Scenario
                         | ResourceKind::Receiver
                 )
             ) {

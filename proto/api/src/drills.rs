@@ -52,6 +52,12 @@ impl Drill {
         self.modes.iter().filter(|mode| mode.outcome == *outcome).count()
     }
 
+    /// Whether a gap would still tell somebody: too late, or only some of its receivers.
+    pub fn has_partial_gap(&self) -> bool {
+        let mut gaps = self.modes.iter().filter(|mode| mode.outcome == DrillOutcome::Gap);
+        gaps.any(|mode| mode.paged_seconds.is_some() || !mode.still_told.is_empty())
+    }
+
     /// The number of modes that can be shown to the probe.
     pub fn shown(&self) -> usize {
         self.modes.len() - self.count(&DrillOutcome::NotShown)
@@ -92,6 +98,9 @@ pub struct DrilledMode {
     /// The time from the start of the failure until the last receiver would have the alert.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub paged_seconds: Option<f64>,
+    /// If the gap is that another receiver fails: the receivers that still work.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub still_told: Vec<String>,
 }
 
 words! {

@@ -40,7 +40,7 @@ pub(crate) enum Ask {
     Put(Vec<Resource>),
     Delete(ResourceKey),
     Read(String),
-    StartDay(GameDayPlan),
+    StartDay(Box<GameDayPlan>),
     AbortDay(String),
     Halt,
     Lift,
@@ -222,7 +222,9 @@ impl World {
                 namespace: "default".to_owned(),
                 name: format!("p{}", rng.below(3)),
             }),
-            83..93 if days => Ask::StartDay(crate::setup::game_day(rng, c, self.plan.probers)),
+            83..93 if days => {
+                Ask::StartDay(crate::setup::game_day(rng, c, self.plan.probers).into())
+            }
             93..95 if days => self.clients[c].days.pop().map_or(Ask::Read(key), Ask::AbortDay),
             95..97 if days => Ask::Halt,
             97..99 if days => Ask::Lift,

@@ -63,6 +63,8 @@ fn head(site: &Site, all: &[Object<Drill>]) -> Head {
     } else if is_running {
         let tone = if gaps > 0 { Tone::Finding } else { Tone::Fine };
         (tone, format!("A drill is running: {} so far.", count(gaps as u64, "gap")))
+    } else if drills().any(Drill::has_partial_gap) {
+        (Tone::Finding, format!("{gaps} of {failures} {would} too few receivers, or too late."))
     } else if gaps > 0 {
         (Tone::Finding, format!("{gaps} of {failures} {would} nobody."))
     } else if shown == 0 {
@@ -216,6 +218,9 @@ fn cell(title: &str, mode: Option<&DrilledMode>) -> Markup {
         Some((DrillOutcome::Accepted, _)) => ("unshown", "accepted".to_owned()),
         Some((DrillOutcome::Gap, mode)) if mode.paged_seconds.is_some() => {
             ("unpaged", "late".to_owned())
+        }
+        Some((DrillOutcome::Gap, mode)) if !mode.still_told.is_empty() => {
+            ("unpaged", "partly".to_owned())
         }
         Some((DrillOutcome::Gap, mode)) if mode.regressed => ("unpaged", "no longer".to_owned()),
         Some((DrillOutcome::Gap, _)) => ("unpaged", "never".to_owned()),

@@ -49,7 +49,7 @@ impl World {
         let mut rng = Rng::new(self.seed, "game day");
         let claim = *rng.pick(&[BothPage, BothPage, ShortOnePages, RecoversAtOnce, StaysUp]);
         let victim = *rng.pick(&[Victim::Prober, Victim::Leader, Victim::Receivers]);
-        let start = Ask::StartDay(plan(claim, self.probers.len()));
+        let start = Ask::StartDay(plan(claim, self.probers.len()).into());
         self.clients[0].script.extend([Ask::Lift, start]);
         let victim = rng.percent(60).then_some(victim);
         GameDayTrial { claim, victim, dies_at_s: rng.between(1, 20) }

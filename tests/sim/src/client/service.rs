@@ -103,9 +103,10 @@ impl World {
                     ..ApplyResources::default()
                 })
             }
-            Ask::StartDay(plan) => {
-                Op::StartGameDay(StartGameDay { plan: Some(plan.clone()), trace_id: String::new() })
-            }
+            Ask::StartDay(plan) => Op::StartGameDay(StartGameDay {
+                plan: Some(*plan.clone()),
+                trace_id: String::new(),
+            }),
             Ask::AbortDay(name) => Op::AbortGameDay(AbortGameDay {
                 namespace: "default".to_owned(),
                 name: name.clone(),
