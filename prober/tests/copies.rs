@@ -72,7 +72,8 @@ async fn http_probe_sees_the_modes_that_its_expectations_cover() {
         ("target: https://bücher.test./\nfamily: both\nmaxDuration: {tls: 1ms}", lax),
         ("target: http://CLOSED/\nhttp: {version: '2'}", lax),
         (steps, lax),
-        (&steps.replace("login.test", "shop.test"), lax),
+        // Only the first request checks its answer. Three slow answers exceed the timeout.
+        (&steps.replace("login.test", "shop.test"), &[WrongBody, EmptyBody]),
         (&of("version: '3', expect: {version: ['3'], headers: [{name: x-a, equals: b}]}"), lax),
         (&of("tls: {PIN, requireStaple: true, clientCertificate: {secretRef: c}}"), lax),
         (&of("proxy: {url: 'http://CLOSED'}, auth: {bearer: {secretRef: t}}"), lax),
