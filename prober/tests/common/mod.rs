@@ -148,9 +148,11 @@ pub(crate) fn ok(body: &str) -> String {
     format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{body}", body.len())
 }
 
-/// An address on loopback where no socket listens.
+/// An address on loopback where no socket listens. The port stays bound, so no other test gets it.
 pub(crate) async fn closed_port() -> SocketAddr {
-    TcpListener::bind("127.0.0.1:0").await.expect("a free port").local_addr().expect("its address")
+    let socket = Box::leak(Box::new(TcpSocket::new_v4().expect("a socket")));
+    socket.bind(([127, 0, 0, 1], 0).into()).expect("a free port");
+    socket.local_addr().expect("its address")
 }
 
 /// An address where connections are never accepted or refused: the accept queue is full, so the
