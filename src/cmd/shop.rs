@@ -29,7 +29,7 @@ pub(super) struct Shop {
     pub(super) suppliers: Option<Suppliers>,
 }
 
-/// The servers that the shop asks for each request. Each greets as the shop's TCP service does.
+/// The servers that the shop asks for its front page. Each greets as the shop's TCP service does.
 #[derive(Clone, Copy)]
 pub(super) struct Suppliers {
     /// The shop cannot sell without it.
@@ -125,14 +125,16 @@ async fn accept<F>(
 
 async fn http(stream: TcpStream, suppliers: Option<Suppliers>) {
     let _ = hyper::server::conn::http1::Builder::new()
-        .serve_connection(TokioIo::new(stream), service_fn(|_| sell(suppliers)))
+        .serve_connection(TokioIo::new(stream), service_fn(|request| sell(request, suppliers)))
         .await;
 }
 
 async fn sell(
+    request: hyper::Request<hyper::body::Incoming>,
     suppliers: Option<Suppliers>,
 ) -> Result<hyper::Response<Full<Bytes>>, hyper::http::Error> {
     if let Some(Suppliers { stock, reviews }) = suppliers
+        && request.uri().path() == "/"
         && let (false, _) = tokio::join!(answers(stock, 5_000), answers(reviews, 100))
     {
         return hyper::Response::builder().status(503).body(Full::from("the stock is unknown\n"));
