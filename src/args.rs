@@ -7,6 +7,7 @@ mod blackbox;
 mod ca;
 mod cluster;
 mod drill;
+mod durations;
 mod explore;
 #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 mod fault;

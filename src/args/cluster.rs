@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::gameday::positive_duration;
+use super::durations::positive_duration;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use probity_proto::units::parse_percent_ppm;
 
-use super::gameday::positive_duration;
+use super::durations::positive_duration;
 
 #[derive(Debug, Args)]
 pub(crate) struct ExploreArgs {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand, ValueEnum};
-use probity_proto::units::parse_duration;
 
+use super::durations::positive_duration;
 use crate::Fail;
 
 #[derive(Debug, Subcommand)]
@@ -124,13 +124,6 @@ pub(crate) enum Expected {
     Down,
     /// Stay up
     Up,
-}
-
-pub(super) fn positive_duration(text: &str) -> Result<u64, String> {
-    match parse_duration(text)? {
-        0 => Err("expected a duration above 0".to_owned()),
-        us => Ok(us),
-    }
 }
 
 #[derive(Debug, Args)]

@@ -5,8 +5,6 @@ use probity_proto::footprint;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
-use crate::validate::SpecProblem;
-
 /// The faults that cut or slow a dependency.
 const KINDS: [&str; 7] = [
     "network.reject",
@@ -25,17 +23,15 @@ fn flaw(message: &str, hint: &str) -> Option<Flaw> {
     Some((message.to_owned(), hint.to_owned()))
 }
 
-pub(crate) fn problems(spec: &ScenarioSpec) -> Vec<SpecProblem> {
+/// The flaws, each with its path.
+pub(crate) fn flaws(spec: &ScenarioSpec) -> Vec<(String, Flaw)> {
     let explores = footprint::explored(&spec.expect).next().is_some();
     let steps = spec.steps.iter().enumerate();
     let steps = steps.map(|(i, step)| (format!("spec.steps[{i}]"), of_step(spec, step, explores)));
     let expected = spec.expect.iter().enumerate();
     let expected =
         expected.map(|(i, e)| (format!("spec.expect[{i}]"), of_expectation(spec, e, explores)));
-    let problem = |(path, flaw): (String, Option<Flaw>)| {
-        flaw.map(|(message, hint)| SpecProblem { path, message, hint })
-    };
-    steps.chain(expected).filter_map(problem).collect()
+    steps.chain(expected).filter_map(|(path, flaw)| Some((path, flaw?))).collect()
 }
 
 fn of_step(spec: &ScenarioSpec, step: &ScenarioStep, explores: bool) -> Option<Flaw> {
@@ -64,7 +60,7 @@ fn of_expectation(spec: &ScenarioSpec, expected: &Expectation, explores: bool) -
             }
             let is_unknown = |name: &&String| spec.steps.iter().all(|step| step.name != **name);
             let unknown = e.survives.iter().find(is_unknown)?;
-            flaw(&format!("survives names {unknown:?}, which is no step"), "see spec.steps")
+            flaw(&format!("survives names {unknown:?}, which is not a step"), "see spec.steps")
         }
         Expect::Verdict(e) if !e.survives.is_empty() => {
             flaw("survives needs verdict: any", "or write {step: NAME, verdict: up}")

@@ -46,7 +46,8 @@ pub fn validate(spec: &ScenarioSpec) -> Vec<SpecProblem> {
         }
     }
     check_names(spec, &mut found);
-    found.extend(crate::exploration::problems(spec).into_iter().take(PROBLEMS_MAX));
+    let flaws = crate::exploration::flaws(spec).into_iter().take(PROBLEMS_MAX);
+    found.extend(flaws.map(|(path, (message, hint))| SpecProblem { path, message, hint }));
     let time = |text: &str| units::parse_duration(text).ok();
     let total: u64 = spec.steps.iter().filter_map(|step| steps::duration_us(step, &time)).sum();
     if total > spec.max_duration_us {

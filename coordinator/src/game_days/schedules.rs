@@ -22,7 +22,7 @@ use tonic::{Code, Status};
 use super::planning;
 use crate::calendar::cron::{self, SEARCHED_YEARS};
 use crate::leader::alert_sources::SourceClients;
-use crate::node::agenda::LookTimer;
+use crate::node::look_timer::LookTimer;
 use crate::node::{Live, Node};
 use crate::{api, dates};
 

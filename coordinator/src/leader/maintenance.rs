@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::calendar::maintenance::windows;
 use crate::dates;
-use crate::node::agenda::LookTimer;
+use crate::node::look_timer::LookTimer;
 use crate::node::{Node, ProposeError};
 
 /// How often the leader checks whether resources have changed.

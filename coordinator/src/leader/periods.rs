@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::calendar::cron;
 use crate::dates;
-use crate::node::agenda::LookTimer;
+use crate::node::look_timer::LookTimer;
 use crate::node::{Live, Node, ProposeError};
 
 /// How often the leader checks whether resources have changed.

@@ -12,7 +12,7 @@ use probity_proto::v1::{Resource, RouteHoursRecord, SwitchRoutes};
 use tokio_util::sync::CancellationToken;
 
 use crate::calendar::route_hours::state_at;
-use crate::node::agenda::LookTimer;
+use crate::node::look_timer::LookTimer;
 use crate::node::{Live, Node, ProposeError};
 use crate::{api, dates};
 

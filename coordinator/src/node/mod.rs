@@ -19,6 +19,7 @@ pub(crate) mod halt_latch;
 mod halts;
 pub(crate) mod history_files;
 pub(crate) mod leader_signs;
+pub(crate) mod look_timer;
 mod outcome;
 pub(crate) mod peer_runtime;
 pub(crate) mod peers;

@@ -19,7 +19,7 @@ use super::notifier::Notifier;
 use super::receivers::{Notification, Part, kind};
 use crate::config::LinkConfig;
 use crate::node::Node;
-use crate::node::agenda::LookTimer;
+use crate::node::look_timer::LookTimer;
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// Maximum number of concurrent messages, so that real ones always find room.

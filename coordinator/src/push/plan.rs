@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::schedule::due_times_us;
 use super::tokens::{Table, Tokens};
-use crate::node::agenda::LookTimer;
+use crate::node::look_timer::LookTimer;
 use crate::node::{Live, Node, ProposeError};
 use crate::{api, dates, tasks};
 

@@ -211,6 +211,11 @@ fn verdict(code: u32, chain: Option<&str>) -> (&'static str, Attributes) {
     ("immediate", empty().number(1, VERDICT_REGISTER).nested(2, data))
 }
 
+fn load(register: u32, header: Header, offset: u32, length: u32) -> (&'static str, Attributes) {
+    let place = empty().number(1, register).number(2, header as u32);
+    ("payload", place.number(3, offset).number(4, length))
+}
+
 fn load_constant(bytes: &[u8]) -> (&'static str, Attributes) {
     ("immediate", empty().number(1, REGISTER).nested(2, empty().bytes(1, bytes)))
 }
@@ -246,14 +251,7 @@ impl Expression {
             Expression::Redirect => ("redir", empty().number(1, REGISTER).number(2, REGISTER)),
             Expression::LoadInputInterface => meta(6),
             Expression::LoadOutputInterface => meta(7),
-            Expression::Load(header, offset, length) => (
-                "payload",
-                empty()
-                    .number(1, REGISTER)
-                    .number(2, *header as u32)
-                    .number(3, *offset)
-                    .number(4, *length),
-            ),
+            Expression::Load(header, offset, length) => load(REGISTER, *header, *offset, *length),
             Expression::LoadRandom(limit) => {
                 ("numgen", empty().number(1, REGISTER).number(2, *limit).number(3, 1).number(4, 0))
             }
@@ -284,9 +282,7 @@ impl Expression {
             ),
             Expression::Alive => ("lookup", empty().text(1, ALIVE).number(2, REGISTER)),
             // The kernel also numbers the registers in words of 4 bytes, from 8.
-            Expression::AppendPort(after) => {
-                ("payload", empty().number(1, 8 + after / 4).number(2, 2).number(3, 2).number(4, 2))
-            }
+            Expression::AppendPort(after) => load(8 + after / 4, Header::Transport, 2, 2),
             Expression::AddTo(set) => {
                 ("dynset", empty().text(1, set).number(3, 0).number(4, REGISTER))
             }

@@ -223,7 +223,8 @@ pub(crate) fn advance(state: &mut State) {
 fn advance_one(state: &mut State, day: &mut GameDayRecord) {
     let now = state.now();
     let Some(plan) = day.plan.clone() else { return };
-    super::explore::advance(state, day, &plan);
+    let patience_us = judge::patience_us(state, day, &plan);
+    super::explore::advance(state, day, &plan, patience_us);
     if day.plan.as_ref().is_some_and(|grown| grown.steps.len() > plan.steps.len()) {
         return;
     }

@@ -74,10 +74,9 @@ pub(super) fn obstacle(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -
     });
     let expected = plan.expect.iter().filter(|e| clocks::select(plan, &round, &e.step).is_some());
     let expected = expected.filter_map(|e| of_expectation(state, day, plan, e));
-    guards
-        .chain(expected)
-        .chain(super::explore::obstacle(state, day, plan))
-        .min_by_key(|obstacle| obstacle.patience_us)
+    let explored = super::explore::obstacle(state, plan)
+        .map(|what| Obstacle { what, patience_us: judge::patience_us(state, day, plan) });
+    guards.chain(expected).chain(explored).min_by_key(|obstacle| obstacle.patience_us)
 }
 
 fn of_expectation(

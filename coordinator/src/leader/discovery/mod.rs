@@ -33,7 +33,7 @@ use tracing::{Instrument, Span, info_span, instrument};
 
 use crate::api;
 use crate::egress::Policy;
-use crate::node::agenda::LookTimer;
+use crate::node::look_timer::LookTimer;
 use crate::node::{Live, Node};
 use crate::secrets::Secrets;
 pub(crate) use sources::Sources;

@@ -23,7 +23,7 @@ use super::hints::Hints;
 use super::plan::Objective;
 use super::reading::{Reading, empty_counts, read};
 use super::schedule::{Pace, Progress};
-use crate::node::agenda::LookTimer;
+use crate::node::look_timer::LookTimer;
 use crate::node::{Live, Node, ProposeError};
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);

@@ -291,8 +291,15 @@ spec:
                       description: "The step that this is expected of. Without it: of each step."
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
+                    survives:
+                      description: "With verdict: any, the steps in which all runs must be good. Items: at most 100."
+                      items:
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
                     verdict:
-                      description: "The verdict that the probe must have. Values: up, down, unknown."
+                      description: "The verdict that the probe must have. any explores: each fault ends once the probe is down, or has been good for the time in within. Values: up, down, unknown, any."
                       nullable: true
                       type: string
                     within:
@@ -438,6 +445,10 @@ spec:
                       description: "How long to wait before the step: a duration or a parameter. Default: 0s."
                       nullable: true
                       type: string
+                    dependency:
+                      description: "With verdict: any, the name that the report gives to what the step disturbs."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
                     fault:
                       description: The kind of fault, such as network.loss.
                       nullable: true
@@ -463,6 +474,10 @@ spec:
                             description: "How long to wait before the step: a duration or a parameter. Default: 0s."
                             nullable: true
                             type: string
+                          dependency:
+                            description: "With verdict: any, the name that the report gives to what the step disturbs."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
                           fault:
                             description: The kind of fault, such as network.loss.
                             nullable: true

@@ -12,9 +12,8 @@ use probity_proto::footprint::explored;
 use probity_proto::units::{format_duration, parse_duration};
 use probity_proto::v1::*;
 
-use super::readiness::Obstacle;
 use super::timeline::Event;
-use super::{clocks, faults, judge, undo};
+use super::{clocks, faults, undo};
 use crate::state::State;
 use trial::{Recovery, Trial, last_bad_us};
 
@@ -30,12 +29,11 @@ pub(super) fn is_open(day: &GameDayRecord, plan: &GameDayPlan, step: usize) -> b
 }
 
 /// A probe with bad runs of its own cannot show what a fault does.
-pub(super) fn obstacle(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Option<Obstacle> {
+pub(super) fn obstacle(state: &State, plan: &GameDayPlan) -> Option<String> {
     let restless = explored(&plan.expect).find(|e| {
         state.now() - last_bad_us(state, &plan.namespace, &e.probe) < trial::calm_us(e)
     })?;
-    let what = format!("probe {} has bad runs without a fault", restless.probe);
-    Some(Obstacle { what, patience_us: judge::patience_us(state, day, plan) })
+    Some(format!("probe {} has bad runs without a fault", restless.probe))
 }
 
 /// Whether the current step slows a dependency that has taken all probes down with a shorter delay.
@@ -53,7 +51,12 @@ pub(super) fn is_needless(day: &GameDayRecord, plan: &GameDayPlan) -> bool {
 }
 
 /// Ends the faults of the newest step, or records its impacts, if either is due.
-pub(super) fn advance(state: &mut State, day: &mut GameDayRecord, plan: &GameDayPlan) {
+pub(super) fn advance(
+    state: &mut State,
+    day: &mut GameDayRecord,
+    plan: &GameDayPlan,
+    patience_us: i64,
+) {
     let faults_of = |step: usize| clocks::faults_of(state, &plan.steps[step..=step]);
     let newest = (0..plan.steps.len()).rfind(|step| faults_of(*step).next().is_some());
     let Some(step) = newest.filter(|step| !day.abort_asked && is_open(day, plan, *step)) else {
@@ -63,7 +66,7 @@ pub(super) fn advance(state: &mut State, day: &mut GameDayRecord, plan: &GameDay
     if faults.iter().any(|fault| fault.active_at_us == 0) {
         return;
     }
-    let trial = |expected| Trial { state, day, plan, step, faults: &faults, expected };
+    let trial = |expected| Trial { state, day, plan, step, faults: &faults, expected, patience_us };
     let trials: Vec<Trial<'_>> = explored(&plan.expect).map(trial).collect();
     let name = &plan.steps[step].name;
     if let Some(early) = trials.iter().find(|trial| trial.failed_before()) {

@@ -4,7 +4,7 @@ use probity_proto::v1::*;
 
 use super::consequences;
 use crate::checks::{self, assign};
-use crate::gameday::{judge, readings, sightings, step_runs};
+use crate::gameday::{readings, sightings, step_runs};
 use crate::pair_key;
 use crate::state::State;
 
@@ -17,6 +17,8 @@ pub(super) struct Trial<'a> {
     /// The faults of the step. All of them have been injected.
     pub(super) faults: &'a [FaultRecord],
     pub(super) expected: &'a VerdictExpectation,
+    /// How long to wait for missing runs.
+    pub(super) patience_us: i64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -109,7 +111,7 @@ impl Trial<'_> {
     }
 
     pub(super) fn recovery(&self) -> Recovery {
-        let Trial { state, day, plan, expected, .. } = *self;
+        let Trial { state, plan, expected, .. } = *self;
         let limit_us = self.undone_us().saturating_add_unsigned(expected.recovers_within_us);
         let (good, bad) = self.counts();
         // Failures that were rare during the fault need longer to show that they are over.
@@ -121,7 +123,7 @@ impl Trial<'_> {
             && self.is_reported(good_until_us.max(self.undone_us()))
         {
             Recovery::Done
-        } else if state.now() - limit_us > calm_us + judge::patience_us(state, day, plan) {
+        } else if state.now() - limit_us > calm_us + self.patience_us {
             Recovery::Unseen
         } else {
             Recovery::Awaited

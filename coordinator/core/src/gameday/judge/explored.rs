@@ -1,4 +1,4 @@
-//! Judges the impacts that an exploration has recorded. An outage is no failure there, unless the
+//! Judges the impacts that an exploration has recorded. An outage fails it only if the
 //! probe had to survive the step, or did not come back.
 
 use probity_proto::footprint;
