@@ -43,6 +43,9 @@ pub fn command_line() -> clap::Command {
 /// Runs the command given on the command line, and returns its exit code. `commit` is the commit
 /// from which the program was built, if that is known.
 pub fn run(commit: Option<&str>) -> ExitCode {
+    if let Some(code) = probity_runner::run_if_helper() {
+        return code;
+    }
     let cli = args::Cli::try_parse().unwrap_or_else(|error| {
         // Only a call that ends with help or an error pays for rendering the groups.
         args::help::grouped(command_line()).try_get_matches().err().unwrap_or(error).exit()

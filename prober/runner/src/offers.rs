@@ -1,0 +1,73 @@
+//! Describes what a configuration offers on this host, and what is missing for it.
+
+use std::fs::File;
+use std::hash::{Hash, Hasher};
+use std::io::{self, Read};
+use std::path::Path;
+
+use siphasher::sip::SipHasher13;
+
+use crate::config::{Access, CommandEntry, JourneyEntry, RunnerConfig};
+use crate::journey::project::{self, Entry};
+use crate::messages::{Offer, Offers};
+use crate::tools::{Tools, check_node_version, find_program};
+
+/// How much of each file the digest covers.
+const HASHED_BYTES_MAX: u64 = 1 << 20;
+
+pub(crate) fn survey(config: &RunnerConfig, isolation: String) -> Offers {
+    let tools = std::cell::LazyCell::new(|| check_node_version(&Tools::find(config)?.node));
+    let command = |entry: &CommandEntry| offer(entry.access(), hash_command(entry));
+    let journey = |entry: &JourneyEntry| {
+        offer(entry.access(), tools.clone().and_then(|()| hash_project(&entry.dir)))
+    };
+    Offers {
+        isolation,
+        commands: config.commands.iter().map(command).collect(),
+        journeys: config.journeys.iter().map(journey).collect(),
+        commands_max: config.limits.commands,
+        journeys_max: config.limits.journeys,
+    }
+}
+
+fn offer(entry: Access, hash: Result<u64, String>) -> Offer {
+    Offer {
+        name: entry.name.to_owned(),
+        namespaces: entry.namespaces.to_vec(),
+        digest: hash.as_ref().map(|hash| format!("{:08x}", hash >> 32)).unwrap_or_default(),
+        obstacle: hash.err(),
+    }
+}
+
+/// Covers a script, but not a compiled program, which differs between kinds of processors.
+fn hash_command(entry: &CommandEntry) -> Result<u64, String> {
+    let mut hasher = SipHasher13::new();
+    let program = find_program(&entry.run[0])?;
+    (program.file_name(), &entry.run[1..], &entry.format).hash(&mut hasher);
+    for parameter in entry.parameters.values() {
+        parameter.default.hash(&mut hasher);
+    }
+    if read_start(&program, 2).is_ok_and(|start| start == b"#!") {
+        read_start(&program, HASHED_BYTES_MAX).ok().hash(&mut hasher);
+    }
+    Ok(hasher.finish())
+}
+
+fn hash_project(dir: &Path) -> Result<u64, String> {
+    let mut hasher = SipHasher13::new();
+    for (path, entry) in project::list(dir)? {
+        if entry == Entry::File {
+            let file = dir.join(&path);
+            let data = read_start(&file, HASHED_BYTES_MAX)
+                .map_err(|error| format!("cannot read {}: {error}", file.display()))?;
+            (path.to_string_lossy(), data).hash(&mut hasher);
+        }
+    }
+    Ok(hasher.finish())
+}
+
+fn read_start(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
+    let mut data = Vec::new();
+    File::open(path)?.take(bytes_max).read_to_end(&mut data)?;
+    Ok(data)
+}
