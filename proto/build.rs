@@ -17,6 +17,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         // Box this field: it is rarely set, but as large as all other fields of `Applied` together.
         .boxed(".probity.v1.Applied.token")
         .boxed(".probity.v1.Command.browser_edit")
+        .boxed(".probity.v1.RunDetail.journey")
+        .boxed(".probity.v1.DrillAssignment.journey")
         // Most SLOs are plain, and a cluster can have 10,000.
         .boxed(".probity.v1.SloSpec.indicator")
         .boxed(".probity.v1.SloSpec.rules")

@@ -69,6 +69,8 @@ pub struct ProberConfig {
     pub faults_commands: Vec<AllowedCommand>,
     /// The socket of the injector.
     pub injector: PathBuf,
+    /// The socket of the runner.
+    pub runner: Option<PathBuf>,
     /// The fault proxies to run.
     pub proxies: Vec<ProxyConfig>,
     /// If set, the prober serves the API of Toxiproxy for its fault proxies.
@@ -136,6 +138,8 @@ config_object! {
         /// How the prober tests its own network. While this self-check fails, the prober's results
         /// do not count.
         self_check: SelfCheck = "{}",
+        /// Socket of `probity runner`, which probes of the kinds `command` and `browser` need.
+        runner: Option<PathBuf>,
         /// Faults that game days can inject on this host.
         faults: Faults = "{}",
         /// Proxies that can inject faults into connections and datagrams.
@@ -420,6 +424,7 @@ impl File {
             faults_allow: self.faults.allow,
             faults_commands: self.faults.commands.into_iter().map(|line| line.0).collect(),
             injector: self.faults.injector,
+            runner: self.runner,
             proxies: self
                 .proxies
                 .into_iter()

@@ -126,6 +126,7 @@ async fn drive(
     workers: Handle,
     stop: CancellationToken,
 ) -> Result<(), Error> {
+    let offers = crate::runner_offers::follow(config.runner.clone()).await;
     let start_wall_us =
         SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64;
     let session = open_session(&config, start_wall_us as i64)?;
@@ -157,7 +158,7 @@ async fn drive(
         start: Instant::now(),
         start_wall_us,
         context,
-        announced: Announced::new(engine.announcement()),
+        announced: Announced::new(engine.announcement(), offers),
         engine,
         fault_orders: FaultOrders::default(),
         outgoing: None,
@@ -265,6 +266,8 @@ impl Services {
             events,
             stop.clone(),
         ));
+        let recordings = crate::recordings::Recordings::new(&config.data_dir);
+        tokio::spawn(stop.clone().run_until_cancelled_owned(recordings.prune_hourly()));
         if config.self_check.is_on() {
             tokio::spawn(selfcheck::run(config.self_check, doubt, checks, stop));
         }

@@ -6,11 +6,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::Instant;
 
 use probity_proto::check::CheckName;
 use probity_proto::reason::Class;
 use probity_proto::v1::Reason;
 use probity_server::metrics::{Histogram, Scrape};
+
+use crate::readings::{LastRun, Readings};
 
 probity_server::metrics! {
     /// The metrics that each prober exports.
@@ -32,6 +35,12 @@ probity_server::metrics! {
         "Slots whose outcome was dropped from the spool.";
     BODY_BYTES: Gauge "probity_prober_body_bytes" [prober]
         "Memory for response bodies, without the first 64 KiB of each.";
+    VALUE: Gauge "probity_probe_value" [prober, namespace, probe, target, name, unit]
+        "A web vital of a journey, or the performance data of a command, in the last run.";
+    STEP: Gauge "probity_probe_step_duration_seconds" [prober, namespace, probe, target, step]
+        "Duration of a step in the last run of a journey.";
+    DROPPED_VALUES: Counter "probity_prober_dropped_values_total" [prober]
+        "Values and steps beyond the limit of 50,000 series.";
 }
 
 /// Upper bounds of the duration buckets, in microseconds. They cover 1 ms to 10 s, the usual
@@ -64,6 +73,7 @@ struct Shown {
     lag: [u64; LAG_BUCKETS_US.len() + 1],
     lag_sum_us: u64,
     failed_attempts: u64,
+    readings: Readings,
 }
 
 /// Finished runs of one probe.
@@ -133,6 +143,13 @@ impl Health {
         shown.failed_attempts += failed_attempts as u64;
     }
 
+    /// Replaces the values of a command or a journey.
+    pub(crate) fn set_readings(&self, check: &str, run: LastRun) {
+        if let Ok(mut shown) = self.0.lock() {
+            shown.readings.put(check, run, Instant::now());
+        }
+    }
+
     pub(crate) fn text(&self, body_bytes: u64) -> String {
         // Copy the metrics, so that the thread that keeps the schedule does not wait for the lock
         // while the text is written.
@@ -165,8 +182,29 @@ impl Health {
         out.add(&SPOOL_BYTES, [([prober], spool_bytes as f64)]);
         out.add(&DROPPED_SLOTS, [([prober], dropped_slots)]);
         out.add(&BODY_BYTES, [([prober], body_bytes as f64)]);
+        add_readings(&mut out, prober, &shown.readings);
         out.into_text()
     }
+}
+
+fn add_readings(out: &mut Scrape, prober: &str, readings: &Readings) {
+    let mut values = Vec::new();
+    let mut steps = Vec::new();
+    for (check, run) in readings.present(Instant::now()) {
+        let Some(CheckName { namespace, probe, target }) = CheckName::parse(check) else {
+            continue;
+        };
+        for found in &run.readings {
+            values
+                .push(([prober, namespace, probe, target, &found.name, &found.unit], found.value));
+        }
+        for (title, us) in &run.steps_us {
+            steps.push(([prober, namespace, probe, target, title], *us as f64 / 1e6));
+        }
+    }
+    out.add(&VALUE, values);
+    out.add(&STEP, steps);
+    out.add(&DROPPED_VALUES, [([prober], readings.dropped)]);
 }
 
 #[cfg(test)]

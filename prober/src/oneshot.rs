@@ -131,6 +131,7 @@ fn speaks_tls(kind: &Kind) -> bool {
         Kind::Websocket(websocket) => websocket.url.starts_with("wss://"),
         Kind::Dns(dns) => matches!(dns.transport(), DnsTransport::Tls | DnsTransport::Https),
         Kind::Icmp(_) | Kind::Udp(_) | Kind::Push(_) => false,
+        Kind::Command(_) | Kind::Browser(_) => false,
     }
 }
 

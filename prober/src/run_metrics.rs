@@ -1,5 +1,7 @@
 //! Describes runs for the metrics that are exported to OpenTelemetry.
 
+use std::collections::BTreeMap;
+
 use probity_otel::{Measured, Run};
 use probity_proto::lower;
 use probity_proto::reason::Class;
@@ -41,7 +43,23 @@ fn measure(result: &RunResult, is_http: bool) -> Measured {
         phases_us,
         http_status: status.or(is_http.then_some(0)),
         certificate_expires_s: result.certificate_expires_s,
+        readings: result.readings.clone(),
+        steps_us: steps_us(result),
     }
+}
+
+/// The time in the steps of a journey, by their titles.
+pub(crate) fn steps_us(result: &RunResult) -> Vec<(String, u64)> {
+    let mut all: BTreeMap<String, u64> = BTreeMap::new();
+    for step in &result.steps {
+        // A test can have the title of its only step.
+        let parent = step.parent.and_then(|index| result.steps.get(index as usize));
+        if parent.is_none_or(|parent| parent.title != step.title) {
+            let us = all.entry(step.title.clone()).or_default();
+            *us = us.saturating_add(step.duration_us);
+        }
+    }
+    all.into_iter().collect()
 }
 
 #[cfg(test)]

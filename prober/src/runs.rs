@@ -19,6 +19,8 @@ use crate::config::ProberConfig;
 use crate::copies::Copies;
 use crate::health::Health;
 use crate::kinds;
+use crate::readings::LastRun;
+use crate::recordings::Recordings;
 use crate::run::{ContextConfig, ProbeContext, RunInfo, RunResult};
 use crate::run_metrics;
 use crate::run_threads::{Lanes, Scheduled};
@@ -74,6 +76,7 @@ pub(crate) fn context_config(config: &ProberConfig) -> ContextConfig {
         own_secrets: config.http_token.iter().cloned().collect(),
         bodies_bytes_max: config.bodies_bytes_max,
         otel: config.otel.clone(),
+        runner: config.runner.clone(),
         ..ContextConfig::default()
     }
 }
@@ -86,6 +89,7 @@ struct Shared {
     copies: OnceLock<Copies>,
     config: ContextConfig,
     health: Health,
+    recordings: Recordings,
     prober: String,
     /// How far cluster time is ahead of the dates in traces.
     ahead_us: AtomicI64,
@@ -165,6 +169,7 @@ impl Runs {
         let shared = Shared {
             context,
             health,
+            recordings: Recordings::new(&config.data_dir),
             copies: OnceLock::new(),
             config: context_config(config),
             prober: config.name.clone(),
@@ -348,11 +353,27 @@ async fn run(
     };
     let default = CheckSpec::default();
     let check = spec.spec.as_ref().unwrap_or(&default);
-    let result = if slot.is_copy {
+    let mut result = if slot.is_copy {
         shared.copies.get_or_init(|| Copies::new(shared.config.clone())).run(check, &info).await
     } else {
         kinds::run(&shared.context, check, &info).await
     };
+    if probity_proto::runner::wait_us(check.kind.as_ref()).is_none() {
+        return outcome_of(result, started_at_us, lag_us);
+    }
+    if !slot.is_copy {
+        let last = LastRun {
+            steps_us: run_metrics::steps_us(&result),
+            readings: std::mem::take(&mut result.readings),
+            until: Instant::now() + Duration::from_micros(spec.interval_us + check.longest_us()),
+        };
+        shared.health.set_readings(&spec.check, last);
+        if let Some(recording) = result.recording.take() {
+            shared.recordings.keep(result.trace_id, recording);
+        }
+    }
+    // The run began when it had left the runner's queue.
+    let started_at_us = started_at_us + result.offset.as_micros() as i64;
     outcome_of(result, started_at_us, lag_us)
 }
 
@@ -360,6 +381,7 @@ async fn run(
 pub(crate) fn outcome_of(result: RunResult, started_at_us: i64, lag_us: u64) -> RunDone {
     let path = result.facts.iter().find(|(name, _)| *name == "icmp.path");
     RunDone {
+        journey: result.journey,
         http_status: result.http_status,
         body_excerpt: result.body_excerpt,
         path: path.map(|(_, hops)| hops.clone()).unwrap_or_default(),

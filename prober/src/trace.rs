@@ -47,6 +47,7 @@ pub(crate) fn export(
     }
     if result.failed.is_empty() {
         export_phases(otel, info, result, root);
+        export_steps(otel, info, result, root);
     } else {
         export_attempt(otel, info, result, result.failed.len() + 1, root);
     }
@@ -105,10 +106,21 @@ fn run_attributes(
         attributes.push(KeyValue::new("network.peer.address", result.peer.clone()));
     }
     attributes.extend(result.facts.iter().map(|(name, value)| fact_attribute(name, value)));
+    if let (Some(Kind::Http(_)), resent @ 1..) = (&kind.kind, resend_count(result)) {
+        attributes.push(KeyValue::new("http.request.resend_count", resent));
+    }
     if class == Class::Bad {
         attributes.push(KeyValue::new("error.type", result.reason.label()));
     }
     attributes
+}
+
+/// How often a request was sent again, for a redirect or a retry.
+fn resend_count(result: &RunResult) -> i64 {
+    let facts = result.failed.iter().chain([result]).flat_map(|attempt| &attempt.facts);
+    let redirects = facts.filter(|(name, _)| *name == "http.redirects");
+    let redirects: i64 = redirects.filter_map(|(_, count)| count.parse::<i64>().ok()).sum();
+    redirects + result.failed.len() as i64
 }
 
 fn start_us(info: &RunInfo<'_>, attempt: &RunResult) -> i64 {
@@ -170,6 +182,29 @@ fn export_phases(otel: &Otel, info: &RunInfo<'_>, attempt: &RunResult, parent: S
     }
 }
 
+/// Exports the tests of a journey, with their steps as children.
+fn export_steps(otel: &Otel, info: &RunInfo<'_>, run: &RunResult, root: SpanIds) {
+    let mut exported: Vec<SpanIds> = Vec::new();
+    for step in &run.steps {
+        let ids = root.child();
+        let parent = step.parent.and_then(|index| exported.get(index as usize)).unwrap_or(&root);
+        let start_us = start_us(info, run).saturating_add_unsigned(step.start_us);
+        otel.export(Span {
+            trace_id: ids.trace_id(),
+            span_id: ids.span_id(),
+            parent_id: parent.span_id(),
+            name: Cow::Owned(step.title.clone()),
+            client: false,
+            start_us,
+            end_us: start_us.saturating_add_unsigned(step.duration_us),
+            attributes: Vec::new(),
+            links: Vec::new(),
+            error: step.has_failed.then(String::new),
+        });
+        exported.push(ids);
+    }
+}
+
 /// The name of the root span. For HTTP and gRPC probes it is the request's method, as
 /// OpenTelemetry's semantic conventions require.
 fn span_name(kind: &CheckKind) -> Cow<'static, str> {
@@ -214,6 +249,16 @@ fn kind_attributes(kind: &CheckKind) -> Vec<KeyValue> {
             [method, server(&grpc.address)].concat()
         }
         Some(Kind::Websocket(websocket)) => url_attributes(&websocket.url),
+        Some(Kind::Command(command)) => {
+            vec![KeyValue::new("probity.command", command.name.clone())]
+        }
+        Some(Kind::Browser(browser)) => {
+            let mut attributes = vec![KeyValue::new("probity.journey", browser.journey.clone())];
+            if !browser.base_url.is_empty() {
+                attributes.extend(url_attributes(&browser.base_url));
+            }
+            attributes
+        }
         Some(Kind::Push(_)) | None => Vec::new(),
     }
 }
@@ -241,12 +286,13 @@ fn url_attributes(url: &str) -> Vec<KeyValue> {
 
 /// A run reports details, such as the TLS cipher, as named values called facts. The facts in this
 /// list already follow OpenTelemetry's semantic conventions, so they keep their names in a span.
-const CONVENTIONAL_FACTS: [&str; 10] = [
+const CONVENTIONAL_FACTS: [&str; 11] = [
     "http.response.body.size",
     "http.response.status_code",
     "network.protocol.version",
     "network.transport",
     "network.type",
+    "process.exit.code",
     "tls.cipher",
     "tls.protocol.version",
     "tls.server.issuer",
@@ -323,6 +369,17 @@ mod tests {
             let attributes = texts(&kind_attributes(&kind));
             assert!(attributes.ends_with(&server.map(str::to_owned)), "{attributes:?}");
         }
+    }
+
+    #[test]
+    fn redirects_and_retries_count_as_resent_requests() {
+        let facts = vec![("http.redirects", "2".to_owned())];
+        let result = RunResult { facts, failed: vec![RunResult::default()], ..Default::default() };
+        let kind = CheckKind { kind: Some(Kind::Http(HttpCheck::default())) };
+
+        let found = texts(&run_attributes(&kind, String::new(), &RunInfo::default(), &result));
+
+        assert!(found.contains(&"http.request.resend_count=3".to_owned()), "{found:?}");
     }
 
     #[test]

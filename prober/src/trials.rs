@@ -19,6 +19,7 @@ use tokio::sync::mpsc::WeakSender;
 use crate::config::ProberConfig;
 use crate::kinds;
 use crate::look::look;
+use crate::recordings::Recordings;
 use crate::run::body_budget::BodyBudget;
 use crate::run::{ContextConfig, ProbeContext, RunInfo};
 use crate::runs::{context_config, outcome_of};
@@ -32,6 +33,7 @@ pub(crate) struct Trials {
     bodies: Arc<BodyBudget>,
     /// Made for the first trial.
     context: OnceLock<ProbeContext>,
+    recordings: Recordings,
     running: Semaphore,
     workers: Handle,
 }
@@ -42,6 +44,7 @@ impl Trials {
             config: ContextConfig { otel: Otel::default(), ..context_config(config) },
             bodies: planned.bodies.clone(),
             context: OnceLock::new(),
+            recordings: Recordings::new(&config.data_dir),
             running: Semaphore::new(RUNS_MAX),
             workers,
         })
@@ -71,6 +74,10 @@ impl Trials {
         let Ok(_permit) = self.running.try_acquire() else {
             return Outcome::Error(format!("the prober is busy with {RUNS_MAX} trials: try again"));
         };
+        if let Some(asked) = &order.recording {
+            let missing = || Outcome::Error("this prober does not have the recording".to_owned());
+            return self.recordings.read(asked).await.map_or_else(missing, Outcome::Recording);
+        }
         let context = self.context.get_or_init(|| ProbeContext {
             bodies: self.bodies.clone(),
             ..ProbeContext::new(self.config.clone())

@@ -70,7 +70,7 @@ pub fn changes_target(spec: &CheckSpec) -> bool {
             use web_socket_step::Step::{Send, SendBinary};
             matches!(s.step, Some(Send(_) | SendBinary(_)))
         }),
-        Kind::Udp(_) => true,
+        Kind::Udp(_) | Kind::Command(_) | Kind::Browser(_) => true,
         Kind::Dns(_) | Kind::Icmp(_) | Kind::Tls(_) | Kind::Grpc(_) | Kind::Push(_) => false,
     })
 }
@@ -118,6 +118,7 @@ pub fn uses_tls(kind: &Kind) -> bool {
         Kind::Grpc(check) => check.tls.is_some(),
         Kind::Tls(_) => true,
         Kind::Icmp(_) | Kind::Udp(_) | Kind::Push(_) => false,
+        Kind::Command(_) | Kind::Browser(_) => false,
     }
 }
 
@@ -138,7 +139,7 @@ fn address(kind: &Kind) -> &str {
         Kind::Grpc(check) => &check.address,
         Kind::Dns(check) => &check.server,
         Kind::Icmp(check) => &check.host,
-        Kind::Push(_) => "",
+        Kind::Push(_) | Kind::Command(_) | Kind::Browser(_) => "",
     }
 }
 
@@ -163,6 +164,8 @@ fn applies(mode: DrillMode, kind: &Kind) -> bool {
         }
         Kind::Icmp(_) => is_common,
         Kind::Push(_) => mode == Hangs,
+        // The modes of a journey follow from the hosts of its baseline.
+        Kind::Command(_) | Kind::Browser(_) => false,
     }
 }
 
@@ -195,6 +198,7 @@ fn obstacle(mode: DrillMode, spec: &CheckSpec, kind: &Kind) -> Option<DrillObsta
             .then_some(DrillObstacle::NeedsNetwork),
         Kind::Push(_) => Some(DrillObstacle::Job),
         Kind::Tls(_) | Kind::Udp(_) | Kind::Grpc(_) => None,
+        Kind::Command(_) | Kind::Browser(_) => None,
     }
 }
 

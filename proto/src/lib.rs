@@ -27,6 +27,7 @@ pub mod reason;
 pub mod receiver_kind;
 mod resource_kind;
 pub mod run_steps;
+pub mod runner;
 pub mod secret_refs;
 pub mod severity;
 pub mod slots;

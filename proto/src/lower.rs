@@ -167,6 +167,14 @@ fn resolved_kind(probe: &ProbeSpec, lookup: Lookup<'_>) -> Result<CheckKind, Low
         }
         Kind::Icmp(icmp) => resolve(&mut icmp.host)?,
         Kind::Push(_) => {}
+        Kind::Command(command) => {
+            resolve(&mut command.address)?;
+            command.parameters.values_mut().try_for_each(resolve)?;
+        }
+        Kind::Browser(browser) => {
+            resolve(&mut browser.base_url)?;
+            browser.own_hosts.iter_mut().try_for_each(resolve)?;
+        }
         Kind::Udp(udp) => resolve(&mut udp.address)?,
         Kind::Grpc(grpc) => {
             resolve(&mut grpc.address)?;
@@ -302,6 +310,14 @@ pub fn describe(kind: &CheckKind) -> (&'static str, String) {
             ("push", format!("every {}", crate::units::format_duration(push.every_us)))
         }
         Some(Kind::Push(push)) => ("push", format!("{} {}", push.cron, push.time_zone)),
+        Some(Kind::Command(command)) if command.address.is_empty() => {
+            ("command", command.name.clone())
+        }
+        Some(Kind::Command(command)) => ("command", command.address.clone()),
+        Some(Kind::Browser(browser)) if browser.base_url.is_empty() => {
+            ("browser", browser.journey.clone())
+        }
+        Some(Kind::Browser(browser)) => ("browser", browser.base_url.clone()),
         None => ("unknown", String::new()),
     }
 }

@@ -34,6 +34,10 @@ pub enum RunStep {
     Response,
     /// Reading and checking the body.
     Body,
+    /// A step of a journey.
+    Journey,
+    /// The command of a runner.
+    Command,
 }
 
 impl Reason {
@@ -57,6 +61,8 @@ impl Reason {
             | IcmpDuplicate | IcmpReordered | IcmpTooBig => Some(RunStep::Ping),
             GrpcStatus | GrpcNotServing => Some(RunStep::Grpc),
             WebsocketRefused => Some(RunStep::WebSocket),
+            JourneyFailed | JourneyTimeout => Some(RunStep::Journey),
+            CommandFailed | CommandTimeout | CommandUnknown => Some(RunStep::Command),
             RequestTimeout => Some(RunStep::Request),
             ResponseTimeout => Some(RunStep::Response),
             TransferTimeout | BodyMismatch | BodyTooLarge => Some(RunStep::Body),
@@ -65,7 +71,8 @@ impl Reason {
             | DecompressedTooLarge | RedirectLoop | VersionMismatch | CaptureMissing
             | HeadersTooLarge | Oddity | NoPermission | AddressForbidden | SecretMissing
             | ProberError | ProberOff | ProberLost | ProberSick | Overloaded | AssignedLate
-            | SpoolDropped | SpoolReplaced | Unsupported | NotListening => None,
+            | SpoolDropped | SpoolReplaced | Unsupported | NotListening | RunnerError
+            | RunnerRefused => None,
         }
     }
 }

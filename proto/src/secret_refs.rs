@@ -70,6 +70,7 @@ fn sent_texts(kind: &Kind) -> Vec<&str> {
         Kind::Udp(udp) => texts.extend(str::from_utf8(&udp.send)),
         Kind::Grpc(grpc) => texts.extend(values(&grpc.metadata)),
         Kind::Dns(_) | Kind::Icmp(_) | Kind::Tls(_) | Kind::Push(_) => {}
+        Kind::Command(_) | Kind::Browser(_) => {}
     }
     texts
 }

@@ -36,6 +36,13 @@ pub(crate) struct ProbeFilesArgs {
     /// Directory with one file for each secret that the probes name
     #[arg(long, conflicts_with = "targets", value_name = "DIR", help_heading = FILES)]
     pub(crate) secrets_dir: Option<PathBuf>,
+    /// Run the commands and journeys of this runner.yaml, with the rights of this user
+    #[arg(long, conflicts_with = "targets", value_name = "FILE", help_heading = FILES)]
+    pub(crate) runner: Option<PathBuf>,
+    /// Directory for the screenshots and traces of failed journeys
+    #[arg(long, requires = "runner", conflicts_with = "targets", value_name = "DIR")]
+    #[arg(help_heading = FILES)]
+    pub(crate) recordings: Option<PathBuf>,
     /// Directory with the files that fileSD names
     #[arg(long, default_value = ".", conflicts_with = "targets", value_name = "DIR")]
     #[arg(help_heading = FILES)]

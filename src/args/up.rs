@@ -48,6 +48,9 @@ pub(crate) struct UpArgs {
     pub(crate) allow_command: Vec<probity_proto::commands::AllowedCommand>,
     #[command(flatten)]
     pub(crate) records: fault::RecordsDir,
+    /// Run the commands and journeys of this runner.yaml, with the rights of this user
+    #[arg(long, value_name = "FILE")]
+    pub(crate) runner: Option<PathBuf>,
     /// Directory for all data [default: ./probity-data]
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,

@@ -34,7 +34,7 @@ fn time(mode: &DrilledMode, after: Option<f64>) -> String {
         DrillOutcome::Gap => "never",
         DrillOutcome::Accepted => "accepted",
         DrillOutcome::Running => "...",
-        DrillOutcome::NotShown => "-",
+        DrillOutcome::NotShown | DrillOutcome::Survived => "-",
         DrillOutcome::Paged | DrillOutcome::Unknown | DrillOutcome::Other(_) => "?",
     };
     word.to_owned()
@@ -72,9 +72,11 @@ pub(super) fn of_one(object: &Object<Drill>) -> Vec<Line> {
     let mut lines = vec![Line::from(format!(
         "{} ways to fail, shown only to copies of {name}{target}. Users, verdicts and budgets are \
          not touched.",
-        drill.shown()
+        shown(drill).count()
     ))];
-    let mut table = Table::new(&["MODE", "SEEN", "PAGED", "TOLD"]);
+    let is_journey = drill.modes.iter().any(|mode| mode.host.is_some());
+    let mut table =
+        Table::new(&["MODE", if is_journey { "BREAKS" } else { "SEEN" }, "PAGED", "TOLD"]);
     for mode in shown(drill) {
         let last = match &mode.why {
             Some(why) if mode.paged_seconds.is_some() => why.clone(),
@@ -84,9 +86,11 @@ pub(super) fn of_one(object: &Object<Drill>) -> Vec<Line> {
             Some(why) if mode.regressed => format!("nobody, but it used to page: {why}"),
             Some(why) if mode.outcome == DrillOutcome::Gap => format!("nobody: {why}"),
             Some(why) => why.clone(),
+            None if mode.outcome == DrillOutcome::Survived => "the journey passes".to_owned(),
             None => joined(mode.told.iter().map(told), ", "),
         };
-        table.row([mode.title.clone(), time(mode, mode.seen_seconds), paged(mode), last]);
+        let seen = if is_journey { optional(&mode.step) } else { time(mode, mode.seen_seconds) };
+        table.row([mode.title.clone(), seen, paged(mode), last]);
     }
     lines.extend(table.lines());
     let mut left_out: BTreeMap<String, Vec<&str>> = BTreeMap::new();
@@ -116,9 +120,8 @@ pub(super) fn map(drills: &[Object<Drill>]) -> Vec<Line> {
         ["PROBE", "PAGED"].into_iter().chain(heads.iter().map(|h| &**h)).collect();
     let (mut table, mut doubts) = (Table::new(&heads), BTreeSet::new());
     for Object { metadata, status: drill, .. } in drills {
-        let cells = modes.iter().map(|name| {
-            shown(drill).find(|mode| mode.mode == **name).map_or_else(|| "-".to_owned(), paged)
-        });
+        let cells =
+            modes.iter().map(|name| drill.worst(name).map_or_else(|| "-".to_owned(), paged));
         table.row([metadata.name.clone(), score(drill)].into_iter().chain(cells));
         let unknown = shown(drill).filter(|mode| mode.outcome == DrillOutcome::Unknown);
         let reasons = unknown.filter_map(|mode| mode.why.as_ref()).chain(&drill.reason);

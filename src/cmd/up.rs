@@ -82,6 +82,7 @@ pub(super) async fn run(mut args: UpArgs) -> Outcome {
     {
         tokio::spawn(own.keep_renewed());
     }
+    let runner = super::own_runner::start(args.runner.as_deref()).await?;
     print_head(&config);
     // The coordinator stops after the probers, so that it receives their last results.
     let coordinator_stop = CancellationToken::new();
@@ -106,6 +107,7 @@ pub(super) async fn run(mut args: UpArgs) -> Outcome {
         tasks: TaskTracker::new(),
         probers: JoinSet::new(),
         injector: None,
+        runner,
     };
     // Either end causes the other. So a service manager sees it if the coordinator's store fails.
     let (outcome, ended) = tokio::join!(
@@ -250,6 +252,7 @@ struct System {
     tasks: TaskTracker,
     probers: JoinSet<Result<(), probity_prober::Error>>,
     injector: Option<OwnInjector>,
+    runner: Option<probity_runner::OwnRunner>,
 }
 
 impl System {
@@ -425,6 +428,11 @@ impl System {
             injector: match &self.injector {
                 Some(injector) => injector.socket.clone(),
                 None => probity_host_faults::SOCKET.into(),
+            },
+            // Three runs of a journey on one host would show no more than one.
+            runner: match &self.runner {
+                Some(runner) if zone == ZONES[0] => Some(runner.socket().to_owned()),
+                Some(_) | None => None,
             },
             proxies,
             toxiproxy: None,

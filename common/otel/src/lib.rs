@@ -9,16 +9,17 @@
 
 mod exporters;
 mod metrics;
+mod scope;
 pub mod work;
 
 use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use opentelemetry::KeyValue;
 use opentelemetry::trace::{
     Link, SpanContext, SpanId, SpanKind, Status, TraceFlags, TraceId, TraceState,
 };
-use opentelemetry::{InstrumentationScope, KeyValue};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::{
     BatchSpanProcessor, SpanData, SpanEvents, SpanLinks, SpanProcessor,
@@ -26,7 +27,7 @@ use opentelemetry_sdk::trace::{
 
 pub use exporters::OtelError;
 use exporters::{Signal, duration, variable};
-pub use metrics::{Measured, Metrics, Run};
+pub use metrics::{Measured, Metrics, Reading, Run};
 
 /// The time limit for sending the remaining spans and metrics at shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
@@ -204,9 +205,7 @@ impl Otel {
             events: SpanEvents::default(),
             links,
             status: span.error.map_or(Status::Unset, Status::error),
-            instrumentation_scope: InstrumentationScope::builder("probity")
-                .with_version(env!("CARGO_PKG_VERSION"))
-                .build(),
+            instrumentation_scope: scope::of_spans(),
         });
     }
 

@@ -17,9 +17,9 @@ use std::io::IsTerminal;
 use std::sync::Arc;
 use std::time::Duration;
 
+use opentelemetry::Context;
 use opentelemetry::propagation::TextMapPropagator;
 use opentelemetry::trace::{SpanContext, Status, TraceContextExt, TracerProvider};
-use opentelemetry::{Context, InstrumentationScope};
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::trace::{BatchSpanProcessor, SdkTracerProvider, SpanData, SpanProcessor};
@@ -95,11 +95,8 @@ impl Otel {
     fn layer(&self) -> Option<Box<dyn Layer<Registry> + Send + Sync>> {
         let queue = Queue(self.spans.clone()?);
         let provider = SdkTracerProvider::builder().with_span_processor(queue).build();
-        let scope = InstrumentationScope::builder("probity")
-            .with_version(env!("CARGO_PKG_VERSION"))
-            .build();
         let exported = tracing_opentelemetry::layer()
-            .with_tracer(provider.tracer_with_scope(scope))
+            .with_tracer(provider.tracer_with_scope(crate::scope::of_spans()))
             .with_context_activation(false)
             .with_location(false)
             .with_target(false)

@@ -74,6 +74,9 @@ oddities! {
     RedirectLocation, "redirect-location", "a Location is not a valid URL as it is written";
     RedirectStatus, "redirect-status", "a redirect has a status other than 301-303, 307 or 308";
     UrlUnencoded, "url-unencoded", "the probe's URL has a space, or a % that begins no escape";
+
+    // Commands.
+    CommandWarning, "command-warning", "a Nagios plugin reports WARNING";
 }
 
 /// The word in `failOn` that stands for all oddities.

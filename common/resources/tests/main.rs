@@ -12,6 +12,7 @@ mod promql;
 mod proposals;
 mod receiver_mistakes;
 mod reference;
+mod runner_probes;
 mod schema;
 mod short_forms;
 mod spellings;

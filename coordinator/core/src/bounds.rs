@@ -51,6 +51,8 @@ const WARNINGS_MAX: usize = 32;
 /// Maximum number of capabilities of a prober. A prober has one capability per kind of probe or
 /// fault, and there are about 50 kinds.
 pub const CAPABILITIES_MAX: usize = 256;
+/// Maximum number of namespaces that one command or journey of a runner lists.
+const OFFER_NAMESPACES_MAX: usize = 32;
 /// Maximum number of routes that one command opens or closes.
 pub const SWITCHED_ROUTES_MAX: usize = 1_000;
 /// Maximum number of fault proxies of a prober.
@@ -184,6 +186,18 @@ impl FieldChecks {
                 TEXT_BYTES_MAX,
                 "bytes",
             );
+            if let Some(offer) = &capability.offer {
+                self.id("the digest of an offer", &offer.digest);
+                self.at_most(
+                    "an offer",
+                    offer.namespaces.len(),
+                    OFFER_NAMESPACES_MAX,
+                    "namespaces",
+                );
+                for namespace in &offer.namespaces {
+                    self.name("a namespace of an offer", namespace);
+                }
+            }
         }
         for proxy in &hello.proxies {
             self.name("the name of a fault proxy", &proxy.name)

@@ -11,6 +11,8 @@ use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::*;
 use siphasher::sip::SipHasher13;
 
+use crate::offers;
+
 /// How many probers run a check whose placement has no count.
 pub(crate) const DEFAULT_COUNT: usize = 3;
 /// The prober label that names a prober's zone. Placement spreads the probers of a check over
@@ -90,6 +92,7 @@ fn tls_options(kind: &Kind) -> Option<&TlsOptions> {
         Kind::Websocket(check) => check.tls.as_ref(),
         Kind::Grpc(check) => check.tls.as_ref(),
         Kind::Icmp(_) | Kind::Udp(_) | Kind::Push(_) => None,
+        Kind::Command(_) | Kind::Browser(_) => None,
     }
 }
 
@@ -125,6 +128,7 @@ pub(crate) struct Candidate {
     pub(crate) name: String,
     labels: BTreeMap<String, String>,
     able: Vec<&'static str>,
+    pub(crate) offers: Vec<Capability>,
     hash: u64,
     /// Hash of the value of the label [`SPREAD_BY`].
     pub(crate) zone: u64,
@@ -138,6 +142,7 @@ impl Candidate {
             name: prober.name.clone(),
             labels: prober.labels.clone(),
             able: needed_capabilities(&prober.capabilities),
+            offers: offers::usable(&prober.capabilities).cloned().collect(),
             hash: hash(&prober.name),
             zone,
         }
@@ -151,9 +156,11 @@ impl Candidate {
         }
     }
 
-    fn fits(&self, placement: &Placement) -> bool {
-        selects(placement, &self.labels)
-            && placement.needs.iter().all(|need| self.able.contains(&need.as_str()))
+    pub(crate) fn fits(&self, placement: &Placement) -> bool {
+        let is_met = |need: &String| {
+            self.able.contains(&need.as_str()) || offers::find(&self.offers, need).is_some()
+        };
+        selects(placement, &self.labels) && placement.needs.iter().all(is_met)
     }
 }
 

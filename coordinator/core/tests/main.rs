@@ -42,6 +42,7 @@ mod replicated;
 mod route_hours;
 mod routing;
 mod rows;
+mod runners;
 mod sickness;
 mod slo_sources;
 mod undelivered;

@@ -42,6 +42,7 @@ pub fn incident(site: &Site, view: &Incident) -> String {
                 // sections in place, so text typed into their forms is not lost.
                 @if view.is_over() { section hidden {} } @else { (advice(view)) }
                 (why(site, view))
+                (recording(site, view))
                 (timeline(view, &note_form(&site.may, &view.whole), now))
             }
             div {
@@ -93,6 +94,15 @@ fn for_whom(site: &Site, view: &Incident) -> Markup {
             }
         }
     }
+}
+
+/// Shows the newest bad run of a journey. After the outage, it shows the run of the alert.
+fn recording(site: &Site, view: &Incident) -> Markup {
+    let Some(probe) = &view.probe else { return html! {} };
+    let newest = view.present().and_then(|probe| newest_bad(view.checks(probe)));
+    let newest = newest.map(|(_, run)| run).filter(|run| run.at >= view.began());
+    let run = newest.map_or(&view.episode.status.trace_id, |run| &run.trace_id);
+    crate::recording::section(site, probe, run.as_deref())
 }
 
 fn cost(view: &Incident, now: Now<'_>) -> Markup {

@@ -35,6 +35,7 @@ mod probe;
 mod probe_editor;
 pub mod public;
 mod recent;
+mod recording;
 mod runs;
 mod search;
 mod shell;
@@ -68,6 +69,7 @@ pub use maintenance_form::new_maintenance;
 pub use overview::overview;
 pub use probe::{ProbePage, RANGES, TargetUptime, probe, shown_targets};
 pub use probe_editor::{ProbeEditor, edit_probe, new_probe};
+pub use recording::recording;
 pub use search::{Grouping, Search};
 pub use shell::{Site, Tone, message};
 pub use slo::{SloPage, slo, slo_report};
@@ -83,8 +85,12 @@ pub const STYLE: &str = concat!(
     include_str!("drills.css")
 );
 /// The script of all pages. It adds live updates, keyboard shortcuts, and the sending of forms.
-pub const SCRIPT: &str =
-    concat!(include_str!("live.js"), include_str!("charts.js"), include_str!("forms.js"));
+pub const SCRIPT: &str = concat!(
+    include_str!("live.js"),
+    include_str!("charts.js"),
+    include_str!("forms.js"),
+    include_str!("recording.js")
+);
 /// The `Content-Security-Policy` header. It allows only [`STYLE`] and [`SCRIPT`], from the server
 /// itself.
 pub const CONTENT_POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; \

@@ -99,6 +99,8 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
         div.half {
             div {
                 (newest_bad_runs(&probe.kind, probe.checks(), &view.around.trace_url, site))
+                @let run = newest_bad(probe.checks()).and_then(|(_, run)| run.trace_id.as_deref());
+                (crate::recording::section(site, &view.probe, run))
                 section {
                     h2 { "Definition" }
                     pre { code { (printable_lines(&view.definition)) } }

@@ -23,6 +23,11 @@ pub(crate) fn failure(kind: &str, run: &Run) -> (&'static str, String) {
     let has = |phase: &str| run.phases.iter().any(|p| p.name == phase);
     let (step, rest) = match step {
         Some(RunStep::Job) => ("Job", detail),
+        Some(RunStep::Journey) => {
+            let step = run.step.as_ref().map(|step| format!(" at “{}”", text(step)));
+            return ("journey", format!("{detail}{}", step.unwrap_or_default()));
+        }
+        Some(RunStep::Command) => ("command", detail),
         Some(RunStep::Dns) => ("DNS", detail),
         Some(RunStep::Connect) => ("TCP", detail),
         Some(RunStep::StartTls) => ("STARTTLS", detail),

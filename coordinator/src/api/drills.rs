@@ -44,20 +44,23 @@ pub(super) fn drill(state: &State, drill: &DrillRecord) -> Object<wire::Drill> {
 
 fn mode(drill: &DrillRecord, finding: &DrillFinding, spec: &CheckSpec) -> wire::DrilledMode {
     let (why, fix) = words::explain(drill, finding, spec).unzip();
-    let mode = drills::mode_name(finding);
+    let name = drills::finding_name(finding);
     let outcome = match finding.outcome {
         None => DrillOutcome::Running,
         Some(Outcome::Paged(_)) => DrillOutcome::Paged,
         Some(Outcome::Gap(_)) if !finding.accepted.is_empty() => DrillOutcome::Accepted,
         Some(Outcome::Gap(_)) => DrillOutcome::Gap,
+        Some(Outcome::Survived(_)) => DrillOutcome::Survived,
         Some(Outcome::Unknown(_)) => DrillOutcome::Unknown,
         Some(Outcome::Obstacle(_) | Outcome::Unsupported(_)) => DrillOutcome::NotShown,
     };
     let arrives = outcome == DrillOutcome::Paged
         || finding.outcome == Some(Outcome::Gap(DrillGap::TooLate as i32));
     wire::DrilledMode {
-        regressed: outcome == DrillOutcome::Gap && drill.regressed.contains(&mode),
-        mode,
+        regressed: outcome == DrillOutcome::Gap && drill.regressed.contains(&name),
+        mode: drills::mode_name(finding),
+        host: text(&finding.host),
+        step: text(&finding.step),
         paged_seconds: drills::paged_us(finding).filter(|_| arrives).map(seconds_u),
         title: words::title(finding, spec),
         outcome,

@@ -39,7 +39,7 @@ pub(crate) use services::AuthorizedServices;
 /// Normally, an OpenID Connect user has only two rights: to read data, and to add annotations. If
 /// browser login is configured, these methods are an exception. For them, the user has every role
 /// that `coordinator.yaml` grants to that user.
-const PAGE_METHODS: [&str; 10] = [
+const PAGE_METHODS: [&str; 11] = [
     "Operator/AcknowledgeAlert",
     "Operator/SilenceAlerts",
     "Operator/AbortGameDay",
@@ -50,6 +50,7 @@ const PAGE_METHODS: [&str; 10] = [
     "Operator/EndMaintenance",
     "Operator/TestReceiver",
     "Operator/RunProbe",
+    "Operator/GetRecording",
 ];
 
 /// The methods of the web pages that write resources, or contact a target of the caller's choice.

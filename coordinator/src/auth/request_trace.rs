@@ -30,7 +30,9 @@ pub(super) fn begin(admitted: &Admitted, headers: &mut HeaderMap) -> Span {
         "request",
         otel.name = rule.method,
         otel.kind = "server",
-        rpc.system = "grpc"
+        rpc.system = "grpc",
+        rpc.system.name = "grpc",
+        rpc.method = format!("probity.v1.{}", rule.method)
     );
     if let Some(sender) = headers.get(TRACEPARENT).and_then(|header| header.to_str().ok()) {
         join(&span, sender);

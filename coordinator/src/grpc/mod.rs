@@ -24,6 +24,7 @@ mod observed;
 mod owned_slos;
 mod reads;
 mod receiver_test;
+mod recordings;
 pub(crate) mod review;
 mod service;
 mod stop;
@@ -324,6 +325,13 @@ impl Operator for OperatorService {
         request: Request<RunProbeRequest>,
     ) -> Result<Response<TrialReply>, Status> {
         self.run_stored(request).await.map(Response::new)
+    }
+
+    async fn get_recording(
+        &self,
+        request: Request<RecordingRequest>,
+    ) -> Result<Response<Recording>, Status> {
+        self.fetch_recording(request).await.map(Response::new)
     }
 
     async fn remove_prober(

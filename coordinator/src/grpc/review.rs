@@ -15,7 +15,7 @@ use probity_core::alerting::reach::{self, Answers};
 use probity_core::notes::{self, Note};
 use probity_core::slo::losses;
 use probity_core::{
-    Key, Record, State, bounds, capacity, checks, placement, requests, resource_key,
+    Key, Record, State, bounds, capacity, checks, placement, requests, resource_key, runner_notes,
 };
 use probity_proto::ResourceKind;
 use probity_proto::lower;
@@ -314,6 +314,7 @@ impl Review {
                         return None;
                     }
                 }
+                self.losses.extend(runner_notes::of_change(state, &self.change));
                 Some(Stage::Stays)
             }
             Stage::Stays if !self.change.concerns_others() && !self.change.reroutes() => {
@@ -479,8 +480,9 @@ impl Review {
 /// in the change.
 fn placements((number, resource): (usize, &Resource)) -> Vec<(usize, Placement)> {
     let Some(Spec::Probe(probe)) = &resource.spec else { return Vec::new() };
-    let placed =
-        |target: &Target| checks::placement_of(probe, &lower::check_spec(probe, target)?, target);
+    let placed = |target: &Target| {
+        checks::placement_of(&resource.namespace, probe, &lower::check_spec(probe, target)?, target)
+    };
     let targets = probe.targets.iter().filter(|_| lower::push(probe.kind.as_ref()).is_none());
     let distinct: BTreeSet<Vec<u8>> =
         targets.filter_map(|t| placed(t).ok()).map(|p| p.encode_to_vec()).collect();

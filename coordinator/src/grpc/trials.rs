@@ -43,7 +43,9 @@ impl OperatorService {
         match self.node.shared.fleet.trials.ask(&prober, order).await {
             Outcome::Proposal(proposal) => Ok(proposal),
             Outcome::Error(why) => Err(Status::failed_precondition(why)),
-            Outcome::Run(_) => Err(Status::internal("the prober has not proposed a probe")),
+            Outcome::Run(_) | Outcome::Recording(_) => {
+                Err(Status::internal("the prober has not proposed a probe"))
+            }
         }
     }
 

@@ -54,17 +54,28 @@ pub(super) trait Change: DeserializeOwned + JsonSchema + Send + 'static {
     fn make(self, on: &Shared, by: Author) -> impl Future<Output = Result<Changed, Status>> + Send;
 }
 
+/// Admits the sender of a request as for a method of the gRPC API.
+pub(super) async fn admit(
+    shared: &Shared,
+    method: &str,
+    link: &Link,
+    headers: &HeaderMap,
+) -> Result<Author, Status> {
+    let method = format!("/probity.v1.Operator/{method}");
+    let authorization = credential(headers);
+    let (admitted, link) =
+        shared.gate.admit(&method, Some(link), authorization.as_deref(), None).await?;
+    Ok((admitted, Sender { link, authorization }))
+}
+
 async fn handle<C: Change>(
     State(shared): State<Shared>,
     Extension(link): Extension<Link>,
     headers: HeaderMap,
     body: String,
 ) -> Response {
-    let (method, authorization) =
-        (format!("/probity.v1.Operator/{}", C::METHOD), credential(&headers));
-    let author = match shared.gate.admit(&method, Some(&link), authorization.as_deref(), None).await
-    {
-        Ok((admitted, link)) => (admitted, Sender { link, authorization }),
+    let author = match admit(&shared, C::METHOD, &link, &headers).await {
+        Ok(author) => author,
         Err(status) if status.code() == Code::Unauthenticated => {
             return login::refuse(&headers, C::CREDENTIAL);
         }
@@ -97,7 +108,7 @@ macro_rules! on_leader {
 }
 pub(super) use on_leader;
 
-fn refusal(status: &Status) -> Response {
+pub(super) fn refusal(status: &Status) -> Response {
     let code = match status.code() {
         Code::InvalidArgument | Code::FailedPrecondition => ErrorCode::BadRequest,
         Code::NotFound => ErrorCode::NotFound,

@@ -36,6 +36,7 @@ pub(crate) mod public;
 mod push;
 mod reader;
 mod readiness;
+mod recordings;
 mod resources;
 mod shared;
 mod sub_path;
@@ -129,6 +130,7 @@ pub(crate) fn router(
         .layer(TimeoutLayer::with_status_code(StatusCode::GATEWAY_TIMEOUT, Duration::from_secs(10)))
         // A large apply or a trial can take longer, so these routes have their own time limits.
         .merge(resources::router())
+        .merge(recordings::router())
         .merge(changes::router().layer(middleware::from_fn(changes::refuse_foreign)))
         .with_state(shared);
     let guard =

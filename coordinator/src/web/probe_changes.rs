@@ -121,7 +121,9 @@ fn tried_run(TrialRun { target, prober, result }: TrialRun) -> TriedRun {
     let (run, error) = match result.and_then(|result| result.outcome) {
         Some(Outcome::Run(run)) => (Some(api::run_detail(run)), None),
         Some(Outcome::Error(why)) => (None, Some(why)),
-        Some(Outcome::Proposal(_)) | None => (None, Some("the prober sent no run".to_owned())),
+        Some(Outcome::Proposal(_) | Outcome::Recording(_)) | None => {
+            (None, Some("the prober sent no run".to_owned()))
+        }
     };
     TriedRun { target, prober, run, error }
 }

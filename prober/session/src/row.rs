@@ -172,6 +172,7 @@ pub fn detail(n: u64, run: RunDone) -> RunDetail {
         certificate_expires_s: run.certificate_expires_s,
         http_status: run.http_status.into(),
         body_excerpt: truncate(run.body_excerpt),
+        journey: run.journey,
         path: if run.reason == Reason::Good {
             String::new()
         } else {

@@ -68,4 +68,6 @@ pub struct RunDone {
     pub http_status: u16,
     /// The start of the body that came with an error status, as one line.
     pub body_excerpt: String,
+    /// The failed step or the hosts of a journey.
+    pub journey: Option<Box<JourneyDetail>>,
 }

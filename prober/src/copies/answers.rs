@@ -80,6 +80,7 @@ pub(super) async fn converse(
             wire.shutdown().await
         }
         Kind::Tls(_) | Kind::Udp(_) | Kind::Icmp(_) | Kind::Push(_) => Ok(()),
+        Kind::Command(_) | Kind::Browser(_) => Ok(()),
     }
 }
 

@@ -63,6 +63,10 @@ impl Copies {
     }
 
     async fn run_mode(&self, spec: &CheckSpec, info: &RunInfo<'_>) -> Result<RunResult, Failure> {
+        // A journey needs its real site, and its proxy makes the fault.
+        if probity_proto::runner::capability(spec.kind.as_ref()).is_some() {
+            return Ok(kinds::run_boxed(&self.context, spec, info).await);
+        }
         let mode = spec.drill_mode();
         if mode == DrillMode::Baseline {
             let healthy = self.show(spec, mode, info).await?;

@@ -53,6 +53,7 @@ impl Scene {
                 None
             }
             Kind::Push(_) => None,
+            Kind::Command(_) | Kind::Browser(_) => None,
         };
         let tls_name = options.filter(|_| drill_mode::uses_tls(original)).map(|options| {
             let options = options.get_or_insert_default();
@@ -148,6 +149,7 @@ fn single_error(kind: &Kind) -> DrillMode {
     match kind {
         Kind::Http(_) | Kind::Grpc(_) | Kind::Push(_) => DrillMode::PartialErrors,
         Kind::Tcp(_) | Kind::Tls(_) | Kind::Udp(_) | Kind::Websocket(_) => DrillMode::Refused,
+        Kind::Command(_) | Kind::Browser(_) => DrillMode::Refused,
         Kind::Dns(_) => DrillMode::DnsFailure,
         Kind::Icmp(_) => DrillMode::Hangs,
     }

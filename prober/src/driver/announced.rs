@@ -8,13 +8,17 @@ use tokio::sync::watch;
 /// The capabilities and pods that the prober has announced on the current stream.
 pub(super) struct Announced {
     newest: watch::Receiver<Announcement>,
+    of_runner: watch::Receiver<Vec<Capability>>,
     capabilities: Vec<Capability>,
     pods: Vec<Pod>,
 }
 
 impl Announced {
-    pub(super) fn new(newest: watch::Receiver<Announcement>) -> Announced {
-        Announced { newest, capabilities: Vec::new(), pods: Vec::new() }
+    pub(super) fn new(
+        newest: watch::Receiver<Announcement>,
+        of_runner: watch::Receiver<Vec<Capability>>,
+    ) -> Announced {
+        Announced { newest, of_runner, capabilities: Vec::new(), pods: Vec::new() }
     }
 
     /// Prepares for a new stream to the leader. Returns the capabilities for the stream's first
@@ -24,13 +28,15 @@ impl Announced {
     /// pods again.
     pub(super) fn start_stream(&mut self) -> Vec<Capability> {
         self.capabilities.clone_from(&self.newest.borrow().capabilities);
+        self.capabilities.extend_from_slice(&self.of_runner.borrow());
         self.pods.clear();
         self.capabilities.clone()
     }
 
     /// Whether the capabilities have changed since the last hello.
     pub(super) fn needs_hello(&self) -> bool {
-        self.newest.borrow().capabilities != self.capabilities
+        let of_runner = self.of_runner.borrow();
+        self.newest.borrow().capabilities.iter().chain(of_runner.iter()).ne(&self.capabilities)
     }
 
     /// Returns the pods if they have changed since they were last sent on this stream.

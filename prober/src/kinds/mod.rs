@@ -7,11 +7,11 @@ pub mod fuzz;
 mod grpc;
 pub(crate) mod http;
 pub(crate) mod icmp;
+mod runner;
 mod tcp;
 mod udp;
 pub(crate) mod websocket;
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -26,9 +26,7 @@ use tokio::time::Instant;
 
 use crate::run::memory::admit_run;
 pub use crate::run::memory::{is_memory_scarce, runs_max};
-use crate::run::phases::Phases;
 use crate::run::stalls::Stalls;
-use crate::run::work::OwnWork;
 use crate::run::{Attempt, Failure, Procedure, oddities, outcome_rules};
 pub use crate::run::{ContextConfig, ProbeContext, RunInfo, RunResult};
 use crate::tls::{Effects, Fallback};
@@ -74,6 +72,9 @@ pub(crate) async fn run_with(
         if let Err(message) = &admission {
             let (reason, message) = (Reason::Overloaded, message.clone());
             break RunResult { reason, message, ..RunResult::default() };
+        }
+        if let Some(task) = runner::Task::of(spec) {
+            break Box::pin(runner::run(context, spec, task, info, scope.span)).await;
         }
         let now = Instant::now();
         let until = match spec.attempt_timeout_us {
@@ -184,28 +185,15 @@ async fn attempt(
     let default = NetOptions::default();
     let net = spec.net.as_ref().unwrap_or(&default);
     let start = Instant::now();
-    let own_work = OwnWork::default();
-    let mut stalls = Stalls::begin(own_work.clone());
-    let mut attempt = Attempt {
-        context,
-        namespace: scope.namespace,
-        secrets: &spec.secrets,
-        has_default_days: false,
-        net,
-        family,
-        detour: None,
-        deadline,
-        phases: Phases::start(),
-        peer: String::new(),
-        facts: Vec::new(),
-        oddities: BTreeSet::new(),
-        certificate_expires_s: None,
-        path: Vec::new(),
-        fallback: Fallback::new(scope.check),
-        own_work,
-        hidden: scope.hidden.cloned().unwrap_or_default(),
-        span: scope.span,
-    };
+    let mut attempt = Attempt::new(context, net, deadline, scope.span);
+    attempt.namespace = scope.namespace;
+    attempt.secrets = &spec.secrets;
+    attempt.family = family;
+    attempt.fallback = Fallback::new(scope.check);
+    if let Some(hidden) = scope.hidden {
+        attempt.hidden = hidden.clone();
+    }
+    let mut stalls = Stalls::begin(attempt.own_work.clone());
     let kind = spec.kind.as_ref().and_then(|k| k.kind.as_ref());
     let work = run_kind(&mut attempt, kind, scope.procedure, &spec.fail_on);
     let mut outcome = match stalls.watch(deadline, work).await {
@@ -266,6 +254,7 @@ fn effects(kind: &Kind) -> Effects {
         Kind::Http(_) => Effects::Request,
         Kind::Dns(_) | Kind::Tls(_) | Kind::Grpc(_) | Kind::Icmp(_) | Kind::Udp(_) => Effects::None,
         Kind::Push(_) => Effects::None,
+        Kind::Command(_) | Kind::Browser(_) => Effects::Request,
     }
 }
 
@@ -284,7 +273,7 @@ pub(crate) async fn try_kind(
         Some(Kind::Udp(check)) => Box::pin(udp::run(attempt, check)).await,
         Some(Kind::Grpc(check)) => Box::pin(grpc::run(attempt, check)).await,
         Some(Kind::Websocket(check)) => Box::pin(websocket::run(attempt, check)).await,
-        Some(Kind::Push(_)) | None => Err(Failure::new(
+        Some(Kind::Push(_) | Kind::Command(_) | Kind::Browser(_)) | None => Err(Failure::new(
             Reason::Unsupported,
             "this prober does not support this kind of probe",
         )),
@@ -302,6 +291,7 @@ fn uses_datagrams(kind: &Kind) -> bool {
         Kind::Dns(check) => check.transport() == DnsTransport::Udp,
         Kind::Http(_) | Kind::Tcp(_) | Kind::Tls(_) | Kind::Icmp(_) => false,
         Kind::Grpc(_) | Kind::Websocket(_) | Kind::Push(_) => false,
+        Kind::Command(_) | Kind::Browser(_) => false,
     }
 }
 

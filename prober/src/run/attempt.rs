@@ -64,7 +64,36 @@ pub(crate) struct Attempt<'c> {
     pub(crate) span: (SpanIds, bool),
 }
 
-impl Attempt<'_> {
+impl<'c> Attempt<'c> {
+    /// An attempt that has found nothing yet.
+    pub(crate) fn new(
+        context: &'c ProbeContext,
+        net: &'c NetOptions,
+        deadline: Instant,
+        span: (SpanIds, bool),
+    ) -> Attempt<'c> {
+        Attempt {
+            context,
+            namespace: "",
+            secrets: &[],
+            has_default_days: false,
+            net,
+            family: net.family(),
+            detour: None,
+            deadline,
+            phases: Phases::start(),
+            peer: String::new(),
+            facts: Vec::new(),
+            oddities: BTreeSet::new(),
+            certificate_expires_s: None,
+            path: Vec::new(),
+            fallback: Fallback::new(""),
+            own_work: OwnWork::default(),
+            hidden: Redactor::default(),
+            span,
+        }
+    }
+
     /// The `traceparent` header, which tells the target which trace a request belongs to (W3C Trace
     /// Context).
     pub(crate) fn traceparent(&self) -> String {

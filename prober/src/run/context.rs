@@ -31,6 +31,7 @@ pub struct ProbeContext {
     pub(crate) bad_checks: BadChecks,
     pub(crate) bodies: Arc<BodyBudget>,
     pub(crate) otel: Otel,
+    pub(crate) runner: Option<probity_runner::Client>,
     /// A hint that tells the user how to allow pings. Empty if this process may already ping.
     pub(crate) ping_hint: String,
 }
@@ -53,6 +54,8 @@ pub struct ContextConfig {
     pub bodies_bytes_max: Option<u64>,
     /// Where spans and metrics are exported to.
     pub otel: Otel,
+    /// The socket of the runner.
+    pub runner: Option<PathBuf>,
 }
 
 impl ProbeContext {
@@ -73,6 +76,7 @@ impl ProbeContext {
             bad_checks: BadChecks::default(),
             bodies: memory::body_budget(config.bodies_bytes_max),
             otel: config.otel,
+            runner: config.runner.map(probity_runner::Client::new),
         }
     }
 

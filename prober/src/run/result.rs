@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use probity_proto::v1::Reason;
+use probity_otel::Reading;
+use probity_proto::v1::{JourneyDetail, JourneyStep, Reason, Recording};
 use probity_resources::oddity::Oddity;
 use probity_rpc::redact::Redactor;
 use probity_session::Phase;
@@ -72,4 +73,12 @@ pub struct RunResult {
     pub failed: Vec<RunResult>,
     /// The path to the target, if it was traced.
     pub path: Vec<Hop>,
+    /// The web vitals of a journey, or the performance data of a command.
+    pub readings: Vec<Reading>,
+    /// The tests of a journey and their steps.
+    pub steps: Vec<JourneyStep>,
+    /// What the coordinators learn about a journey.
+    pub journey: Option<Box<JourneyDetail>>,
+    /// What the browser saw in a journey that is bad.
+    pub recording: Option<Box<Recording>>,
 }

@@ -58,9 +58,17 @@ impl Drill {
         gaps.any(|mode| mode.paged_seconds.is_some() || !mode.still_told.is_empty())
     }
 
-    /// The number of modes that can be shown to the probe.
+    /// The result of a mode. A journey has one for each host, and the worst stands for all.
+    pub fn worst(&self, mode: &str) -> Option<&DrilledMode> {
+        use DrillOutcome::{Accepted, Gap, Paged, Running, Unknown};
+        let order = [Paged, Accepted, Running, Unknown, Gap];
+        let rank = |found: &&DrilledMode| order.iter().position(|known| *known == found.outcome);
+        self.modes.iter().filter(|found| found.mode == mode).max_by_key(rank)
+    }
+
+    /// The number of modes that can be shown to the probe, and should page.
     pub fn shown(&self) -> usize {
-        self.modes.len() - self.count(&DrillOutcome::NotShown)
+        self.modes.len() - self.count(&DrillOutcome::NotShown) - self.count(&DrillOutcome::Survived)
     }
 }
 
@@ -101,6 +109,12 @@ pub struct DrilledMode {
     /// If the gap is that another receiver fails: the receivers that still work.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub still_told: Vec<String>,
+    /// For a journey: the host that fails.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
+    /// For a journey: the step that breaks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub step: Option<String>,
 }
 
 words! {
@@ -114,6 +128,8 @@ words! {
         Gap = "gap",
         /// Nobody would be woken, and the probe accepts that. `why` has its reason.
         Accepted = "accepted",
+        /// The journey passes without this third party. It does not count.
+        Survived = "survived",
         /// The evidence is missing.
         Unknown = "unknown",
         /// The failure cannot be shown to this probe. It does not count.

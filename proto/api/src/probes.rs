@@ -345,6 +345,9 @@ pub struct Run {
     /// The id of the run's trace.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trace_id: Option<String>,
+    /// The step at which a journey failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub step: Option<String>,
     /// The address that was probed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer: Option<String>,

@@ -387,6 +387,7 @@ pub const RULES: &[Rule] = &[
     write("Operator/ProposeProbe", CHANGE, Scope::Namespace),
     write("Operator/TryProbe", CHANGE, Scope::Namespace),
     write("Operator/RunProbe", CHANGE, Scope::Namespace),
+    write("Operator/GetRecording", CHANGE, Scope::Namespace),
     write("Operator/RemoveProber", CHANGE, Scope::Cluster),
     write("Operator/Annotate", ANNOTATE, Scope::Namespace),
     rule("Operator/Backup", ADMINISTER, Scope::Cluster),

@@ -99,6 +99,10 @@ enum Part {
     Rows,
     Row,
     Detail,
+    Capability,
+    Trial,
+    /// A message whose own lists are counted, and whose items have none.
+    Flat,
 }
 
 impl Part {
@@ -110,7 +114,12 @@ impl Part {
             (Part::Message, 3) => Some(Part::Rows),
             (Part::Rows, 1) => Some(Part::Row),
             (Part::Row, 8) => Some(Part::Detail),
+            (Part::Message, 340) => Some(Part::Trial),
+            (Part::Trial, 2) => Some(Part::Detail),
+            (Part::Hello, 6) => Some(Part::Capability),
+            (Part::Detail | Part::Capability | Part::Trial, 510) => Some(Part::Flat),
             (Part::Message | Part::Hello | Part::Rows | Part::Row | Part::Detail, _) => None,
+            (Part::Capability | Part::Trial | Part::Flat, _) => None,
         }
     }
 }

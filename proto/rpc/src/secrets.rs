@@ -113,6 +113,7 @@ impl Allowed {
             return Err("may not be used in this namespace");
         }
         match (&self.hosts, host) {
+            (Some(_), Some("")) => Err("is limited to some hosts, and could be sent to any"),
             (Some(hosts), Some(host)) if !hosts.iter().any(|h| matches(h, host)) => {
                 Err("may not be sent to this host")
             }

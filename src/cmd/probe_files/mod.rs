@@ -15,7 +15,9 @@ use probity_prober::policy::AddressPolicy;
 use probity_prober::{ProbeContext, RunInfo};
 use tokio::sync::Semaphore;
 
+use super::own_runner;
 use crate::args::{Global, ProbeFilesArgs};
+use crate::output::print_error;
 use crate::{Outcome, exit};
 use checks::Planned;
 use report::Report;
@@ -26,9 +28,12 @@ pub(super) async fn run(args: &ProbeFilesArgs, global: &Global) -> Outcome {
     probity_server::descriptors::raise_limit();
     let mut report = Report::begin(global.output);
     let probes = checks::read_probes(args, global).inspect_err(|fail| report.refuse(fail))?;
+    let runner = own_runner::start(args.runner.as_deref()).await;
+    let runner = runner.inspect_err(|fail| report.refuse(fail))?;
     let context = Arc::new(ProbeContext::new(ContextConfig {
         address_policy: AddressPolicy::Anywhere,
         secrets_dir: args.secrets_dir.clone(),
+        runner: runner.as_ref().map(|runner| runner.socket().to_owned()),
         ..ContextConfig::default()
     }));
     let turns = Arc::new(Semaphore::new(runs_max().min(args.parallel.into())));
@@ -38,8 +43,14 @@ pub(super) async fn run(args: &ProbeFilesArgs, global: &Global) -> Outcome {
         tasks.push((id, task));
     }
     // The results come in the order of the files, so that two reports can be compared.
-    for (id, task) in tasks {
+    for (number, (id, task)) in (1..).zip(tasks) {
         let finding = task.await.unwrap_or_else(|error| Finding::NotRun(error.to_string()));
+        if let (Some(dir), Finding::Ran(_, run)) = (&args.recordings, &finding)
+            && let Some(recording) = &run.recording
+            && let Err(error) = own_runner::save(dir, number, recording)
+        {
+            print_error(format!("cannot save the recording of {id} in {}: {error}", dir.display()));
+        }
         report.add(CheckResult { id, finding });
     }
     Ok(if report.finish() { ExitCode::SUCCESS } else { ExitCode::from(exit::NO) })

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::cells::seconds;
 use crate::cmd::junit::{Case, CaseResult};
-use crate::cmd::probe;
+use crate::cmd::{own_runner, probe};
 use crate::output::{Line, paint};
 
 #[derive(Debug, Clone)]
@@ -75,6 +75,8 @@ impl CheckResult {
         let mut message = format!("{kind} {target}  {}", seconds(run.duration.as_secs_f64()));
         if run.reason.class() != Class::Good {
             message += &format!("  {}: {}", run.reason.label(), run.message);
+        } else if kind == "command" && !run.message.is_empty() {
+            message += &format!("  {}", run.message);
         }
         if run.reason == Reason::SecretMissing {
             message += " (see --secrets-dir)";
@@ -90,7 +92,11 @@ impl CheckResult {
     /// The phases and facts of the run.
     pub(super) fn details(&self) -> Vec<Line> {
         match &self.finding {
-            Finding::Ran(spec, run) => probe::lines(spec, run).split_off(1),
+            Finding::Ran(spec, run) => {
+                let mut lines = probe::lines(spec, run).split_off(1);
+                lines.extend(own_runner::lines(run).iter().map(|line| Line::from(line).indented()));
+                lines
+            }
             Finding::NotRun(_) | Finding::Push => Vec::new(),
         }
     }
@@ -102,6 +108,9 @@ impl CheckResult {
                 json!({"outcome": word(self.result()), "message": self.message()})
             }
         };
+        if let Finding::Ran(_, run) = &self.finding {
+            own_runner::add_json(&mut item, run);
+        }
         item["check"] = json!(self.id.to_string());
         item["file"] = json!(self.id.file);
         item
@@ -122,6 +131,7 @@ impl CheckResult {
                 let took = seconds(phase.duration_us as f64 / 1e6);
                 case.details.push(format!("{}: {took}", phase.name));
             }
+            case.details.extend(own_runner::lines(run));
             case.details.extend(run.facts.iter().map(|(name, value)| format!("{name}: {value}")));
         }
         case

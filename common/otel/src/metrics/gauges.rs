@@ -19,6 +19,21 @@ pub struct Measured {
     pub http_status: Option<u16>,
     /// The Unix time at which the server's chain of certificates expires.
     pub certificate_expires_s: Option<i64>,
+    /// The values that a command or a journey reported. Each name appears once.
+    pub readings: Vec<Reading>,
+    /// The duration of each step of a journey. Each title appears once.
+    pub steps_us: Vec<(String, u64)>,
+}
+
+/// A web vital, or a value in the performance data of a command.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Reading {
+    /// Such as `lcp`.
+    pub name: String,
+    /// Such as `s`. Empty for a plain number.
+    pub unit: String,
+    /// A finite number.
+    pub value: f64,
 }
 
 pub(super) fn seconds(us: u64) -> f64 {
@@ -41,12 +56,23 @@ pub(super) fn next_request(
         .build();
     let status = meter
         .i64_gauge("probity.http.status_code")
+        .with_unit("{status}")
         .with_description("The HTTP status of the last run, or 0 without an answer.")
         .build();
     let expiry = meter
         .i64_gauge("probity.certificate.expiry")
         .with_unit("s")
         .with_description("The earliest expiry in the last run's certificate chain, in Unix time.")
+        .build();
+    let value = meter
+        .f64_gauge("probity.check.value")
+        .with_unit("{value}")
+        .with_description("A web vital or a command's value in the last run, in probity.unit.")
+        .build();
+    let step = meter
+        .f64_gauge("probity.journey.step.duration")
+        .with_unit("s")
+        .with_description("How long each step of the last run took.")
         .build();
     let mut points = 0;
     for (labels, run) in std::iter::once(first).chain(runs) {
@@ -60,7 +86,15 @@ pub(super) fn next_request(
         if let Some(time) = run.certificate_expires_s {
             expiry.record(time, &labels);
         }
-        points += run.phases_us.len() + 2;
+        points += run.phases_us.len() + run.readings.len() + run.steps_us.len() + 2;
+        for Reading { name, unit, value: number } in run.readings {
+            let own = [KeyValue::new("probity.name", name), KeyValue::new("probity.unit", unit)];
+            value.record(number, &[&labels[..], &own].concat());
+        }
+        for (title, us) in run.steps_us {
+            let title = [KeyValue::new("probity.step", title)];
+            step.record(seconds(us), &[&labels[..], &title].concat());
+        }
         if points >= POINTS_MAX {
             break;
         }

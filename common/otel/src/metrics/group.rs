@@ -35,6 +35,7 @@ impl Group {
         count_provider
             .meter()
             .u64_observable_counter("probity.runs")
+            .with_unit("{run}")
             .with_description("Finished runs, by outcome and reason.")
             .with_callback(move |counter| {
                 let counts: Vec<_> = lock(&observed).iter().filter_map(Weak::upgrade).collect();

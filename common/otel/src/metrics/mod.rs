@@ -24,8 +24,8 @@ use opentelemetry_sdk::metrics::exporter::PushMetricExporter;
 use tokio::sync::oneshot;
 
 use crate::exporters::OtelError;
-pub use gauges::Measured;
 use gauges::seconds;
+pub use gauges::{Measured, Reading};
 use group::lock;
 use provider::{Origin, Provider};
 pub use store::Run;

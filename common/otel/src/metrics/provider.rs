@@ -43,7 +43,7 @@ impl Provider {
     }
 
     pub(super) fn meter(&self) -> Meter {
-        self.sdk.meter("probity")
+        self.sdk.meter_with_scope(crate::scope::of_metrics())
     }
 
     /// Returns the present points, or `None` if there are none.

@@ -85,6 +85,7 @@ fn good(check: &str) -> Run<'_> {
         phases_us: vec![("connect", 250_000)],
         http_status: Some(200),
         certificate_expires_s: Some(1_800_000_000),
+        ..Measured::default()
     };
     let (prober, kind, outcome) = ("p1", "http", "good");
     let (assignment, measured) = (Some(0), Some(measured));

@@ -110,6 +110,7 @@ fn may_have_certificate(kind: &Kind) -> bool {
         Kind::Websocket(websocket) => is_secure(&websocket.url, "wss://"),
         Kind::Dns(dns) => matches!(dns.transport(), DnsTransport::Tls | DnsTransport::Https),
         Kind::Icmp(_) | Kind::Udp(_) | Kind::Push(_) => false,
+        Kind::Command(_) | Kind::Browser(_) => false,
     }
 }
 

@@ -15,6 +15,7 @@ mod icmp;
 mod net;
 mod placement;
 mod push;
+mod runner;
 mod schemes;
 mod secrets;
 mod target_check;
@@ -58,9 +59,10 @@ pub const DEFAULT_INTERVAL: &str = "30s";
 pub const DEFAULT_TIMEOUT: &str = "10s";
 /// The highest `retries`.
 pub const RETRIES_MAX: u32 = 10;
-const KINDS: [&str; 9] = ["http", "tcp", "dns", "icmp", "tls", "udp", "grpc", "websocket", "push"];
-/// The kinds that may be written without a value: all but `push`, which has required keys.
-const BARE_KINDS: &[&str] = KINDS.split_at(KINDS.len() - 1).0;
+const KINDS: [&str; 11] =
+    ["http", "tcp", "dns", "icmp", "tls", "udp", "grpc", "websocket", "push", "command", "browser"];
+/// The kinds that may be written without a value: all but the last three, which have required keys.
+const BARE_KINDS: &[&str] = KINDS.split_at(KINDS.len() - 3).0;
 const KIND_IS_MISSING: &str = "the kind of probe is missing";
 
 fields! {
@@ -72,10 +74,10 @@ fields! {
         target: Option<String> = text_like("https://example.com/"),
         /// Several targets, instead of target: a list, or a source. Each is a separate check.
         targets: Option<(Vec<Target>, Option<Discovery>)> = discovery::list_or_source(),
-        /// Time between two runs on one prober.
+        /// Time between two runs on one prober. The default of a journey is 5m.
         interval: u64 = duration_in("100ms", "1d").or(DEFAULT_INTERVAL),
         /// A run that takes longer, with its retries, is bad. It is at most the interval, and so is
-        /// its default.
+        /// its default. The default of a journey is 30s.
         timeout: u64 = duration_in("1ms", "1d").or(DEFAULT_TIMEOUT),
         /// Timeout of a single attempt, so that time is left for retries; at most the timeout.
         attempt_timeout: u64 = duration_in("1ms", "1d").by_default("timeout"),
@@ -126,17 +128,28 @@ fields! {
         websocket: Option<Kind> = object(websocket::websocket).map(Kind::Websocket).switch(),
         /// A push check: a job, such as a backup, calls /push/TOKEN on a coordinator.
         push: Option<Kind> = object(push::push).map(Kind::Push),
+        /// A command that a runner offers, such as a Nagios plugin.
+        command: Option<Kind> = object(runner::command).map(Kind::Command),
+        /// A journey: a Playwright test file that a runner offers. The target is its baseURL.
+        browser: Option<Kind> = object(runner::browser).map(Kind::Browser),
     }
     rules [
         Rule::excludes("targets", &["target"]),
         Rule::at_most_one("kinds of probe", &KINDS),
         Rule::excludes("push", &push::PROBER_KEYS).hint("no prober runs a push check"),
         Rule::excludes("push", &["drill"]).hint("a push check cannot be drilled"),
+        Rule::excludes("command", &runner::ATTEMPT_KEYS).hint("a command runs once"),
+        Rule::excludes("command", &runner::NET_KEYS).hint("a command opens its own connections"),
+        Rule::excludes("command", &["drill"]).hint("a command cannot be drilled"),
+        Rule::excludes("browser", &runner::ATTEMPT_KEYS).hint("a journey runs once"),
+        Rule::excludes("browser", &["failOn"]).hint("a journey reports no oddities"),
         Rule::any_of(BARE_KINDS, KIND_IS_MISSING)
             .counting(Counts::Written)
             .without("target")
             .without("targets")
             .without("push")
+            .without("command")
+            .without("browser")
             .hint(format!("expected one of {}", KINDS.join(", "))),
     ]
 }
@@ -185,10 +198,28 @@ fn is_url(target: &str) -> bool {
     target.starts_with("http://") || target.starts_with("https://")
 }
 
-fn probe(f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
+fn probe(mut f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
     static USUAL_HTTP: LazyLock<HttpCheck> = LazyLock::new(|| object(http::http).value_of("{}"));
     let here = &f.here;
-    let given = [f.http, f.tcp, f.dns, f.icmp, f.tls, f.udp, f.grpc, f.websocket, f.push];
+    if f.browser.is_some() && !here.has("interval") {
+        f.interval = runner::JOURNEY_INTERVAL_US;
+    }
+    if f.browser.is_some() && !here.has("timeout") {
+        f.timeout = runner::JOURNEY_TIMEOUT_US;
+    }
+    let given = [
+        f.http,
+        f.tcp,
+        f.dns,
+        f.icmp,
+        f.tls,
+        f.udp,
+        f.grpc,
+        f.websocket,
+        f.push,
+        f.command,
+        f.browser,
+    ];
     let url = f.target.clone().filter(|target| is_url(target));
     let by_url = || Some(Kind::Http(HttpCheck { url: url?, ..USUAL_HTTP.clone() }));
     let kind = given.into_iter().flatten().next().or_else(by_url);
@@ -222,6 +253,7 @@ fn probe(f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
     };
     spec.secrets = secrets::names(&spec, &here.at(), mistakes);
     push::complete(&mut spec);
+    runner::complete(&mut spec, here, mistakes);
     spec.alerts = alerts::alerts(&f.alerts, &spec, mistakes);
     let kind = spec.kind.as_ref()?.kind.as_ref().filter(|_| here.keeps_rules)?;
     if mistakes.is_empty() {

@@ -16,8 +16,7 @@ pub fn target_check(spec: &ProbeSpec, target: &Target) -> Result<CheckSpec, Stri
     Ok(check)
 }
 
-/// Validates the URLs of an HTTP check, or the address of a TCP or TLS check. Other kinds of check
-/// always pass.
+/// Validates the URLs of an HTTP check or a journey, or the address of a TCP or TLS check.
 ///
 /// Call this after placeholders such as `$(target.address)` are filled in (the check is then
 /// "lowered"), because the values are incomplete until then.
@@ -35,6 +34,10 @@ pub(super) fn lowered(spec: &CheckSpec) -> Result<(), String> {
                 .into_iter()
                 .try_for_each(|url| probe_url(url).and_then(|()| http::scheme_fits(check, url)))
         }
+        Some(Kind::Command(_) | Kind::Browser(_)) if !spec.secrets.is_empty() => {
+            Err("a secret cannot stand in this target: list it under secrets".to_owned())
+        }
+        Some(Kind::Browser(check)) if !check.base_url.is_empty() => probe_url(&check.base_url),
         Some(Kind::Tcp(check)) => host_port(&check.address),
         Some(Kind::Tls(check)) => host_port(&check.address),
         _ => Ok(()),

@@ -107,7 +107,7 @@ fn quote(text: &str) -> String {
 fn texts(kind: &Kind) -> Vec<(String, Form, &str)> {
     let all: Vec<(&str, Form, &String)> = match kind {
         Kind::Http(http) => return http_texts(http),
-        Kind::Push(_) => Vec::new(),
+        Kind::Push(_) | Kind::Command(_) | Kind::Browser(_) => Vec::new(),
         Kind::Tcp(tcp) => vec![("tcp.address", Form::HostAndPort, &tcp.address)],
         Kind::Tls(tls) => vec![("tls.address", Form::HostAndPort, &tls.address)],
         Kind::Udp(udp) => vec![("udp.address", Form::HostAndPort, &udp.address)],

@@ -240,7 +240,7 @@ fn status(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> Status {
         return status_of_job(job, runs);
     }
     let with = |verdict: Verdict| checks.iter().filter(|c| c.verdict() == verdict).count();
-    let timeout_us = checks.first().and_then(|c| c.spec.as_ref()).map_or(0, |s| s.timeout_us);
+    let timeout_us = checks.first().and_then(|c| c.spec.as_ref()).map_or(0, CheckSpec::longest_us);
     let unknown = with(Verdict::Unknown);
     if unknown == checks.len() || bad_runs::is_stale(runs, timeout_us, state.now()) {
         return Status::Unknown;
@@ -325,7 +325,7 @@ pub fn of_check(state: &State, check: &str) -> Option<Outage> {
     let runs = of_down_check(state, check, None)?;
     let (start_us, end_us) = (runs.first_us, runs.last_us.max(runs.first_us));
     let record = state.checks.get(check)?;
-    let timeout_us = record.spec.as_ref().map_or(0, |spec| spec.timeout_us);
+    let timeout_us = record.spec.as_ref().map_or(0, CheckSpec::longest_us);
     let good = state.voters.prefix(&pair_prefix(check)).filter(|voter| voter.good_streak > 0);
     let newest_good_us = good.map(|voter| voter.last_at_us).max().unwrap_or(0);
     // The verdict stays while the reports wait for an overloaded coordinator.

@@ -62,7 +62,7 @@ pub(crate) fn outline(a: &AssignmentRecord) -> AssignmentRecord {
         spec: _,
         bad_by_reason: _,
         retried: _,
-        timeout_us: _,
+        timeout_us,
     } = a;
     AssignmentRecord {
         id: *id,
@@ -76,6 +76,7 @@ pub(crate) fn outline(a: &AssignmentRecord) -> AssignmentRecord {
         first_n: *first_n,
         next_n: *next_n,
         stale: *stale,
+        timeout_us: *timeout_us,
         thresholds_us: thresholds_us.clone(),
         ..AssignmentRecord::default()
     }
@@ -159,7 +160,7 @@ pub(crate) fn start(state: &mut State, check: &CheckRecord, prober: &str) {
         next_n: first_n,
         awaited_from_us: recency::now(state),
         spec: check.spec.as_ref().map(|s| s.encode_to_vec().into()).unwrap_or_default(),
-        timeout_us: check.spec.as_ref().map_or(0, |s| s.timeout_us),
+        timeout_us: check.spec.as_ref().map_or(0, CheckSpec::longest_us),
         thresholds_us: check.thresholds_us.clone(),
         ..AssignmentRecord::default()
     };

@@ -102,7 +102,7 @@ pub(crate) fn of_targets(
         .filter_map(|target| {
             // These conversions succeeded before, when the command was proposed.
             let check_spec = lower::check_spec(spec, target).ok()?;
-            let placement = placement_of(spec, &check_spec, target).ok()?;
+            let placement = placement_of(namespace, spec, &check_spec, target).ok()?;
             let check = CheckName { namespace, probe, target: &target.key }.to_string();
             Some(CheckRecord {
                 check,
@@ -124,12 +124,15 @@ pub(crate) fn of_targets(
 
 /// Returns the rules that choose the probers for a target's check.
 pub fn placement_of(
+    namespace: &str,
     probe: &ProbeSpec,
     check: &CheckSpec,
     target: &Target,
 ) -> Result<Placement, String> {
     let placement = lower::placement(&probe.placement.clone().unwrap_or_default(), target)?;
-    Ok(Placement { needs: ranking::needs(check), ..placement })
+    let mut needs = ranking::needs(check);
+    needs.extend(crate::offers::need(check.kind.as_ref(), namespace));
+    Ok(Placement { needs, ..placement })
 }
 
 /// Returns the latency thresholds that a probe's alerts and SLOs use, in microseconds. A run is too

@@ -21,6 +21,14 @@ const GAP_US: i64 = 15 * 1_000_000;
 /// A gap counts as this much watch time, so that a cluster that hardly commits still gets on.
 const GAP_COUNTS_US: i64 = 5 * 1_000_000;
 
+/// The age beyond which an outcome of `a` is late. A long run still has a minute for its report.
+pub(crate) fn late_us(state: &State, a: &AssignmentRecord) -> i64 {
+    if !state.follows(Rule::LongRunsCount) || state.push_checks.holds(&a.check) {
+        return LATE_US;
+    }
+    LATE_US.max(RECENT_MIN_US.saturating_add_unsigned(a.timeout_us))
+}
+
 /// Takes the time since the command at `before` out of the watch time, if it is a gap.
 pub(crate) fn note_gap(state: &mut State, before: i64) {
     let passed_us = state.now() - before;
@@ -63,7 +71,10 @@ fn is_result(state: &State, span: &SlotSpan<'_>) -> bool {
 pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     let a = span.assignment;
     let age_us = state.now() - schedule(a).due(span.first_n + span.count - 1);
-    if !state.follows(Rule::BlindWithoutResults) || age_us > LATE_US || !is_result(state, span) {
+    if !state.follows(Rule::BlindWithoutResults)
+        || age_us > late_us(state, a)
+        || !is_result(state, span)
+    {
         return;
     }
     let now = now(state);

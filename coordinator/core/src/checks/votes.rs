@@ -33,7 +33,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     let schedule = assign::schedule(a);
     let (end_n, last_n) = (span.first_n + span.count, span.first_n + span.count - 1);
     let rule = verdict::rule(state, &a.check);
-    let first_timely = schedule.first_at_or_after(state.now() - LATE_US);
+    let first_timely = schedule.first_at_or_after(state.now() - recency::late_us(state, a));
     let key = pair_key(&a.check, &a.prober);
     let notes_failures = state.follows(Rule::DownForNeedsRuns);
     let is_stale = a.stale && state.assignments.get(&number_key(a.id)).is_some_and(|a| a.stale);

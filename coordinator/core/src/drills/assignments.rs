@@ -8,6 +8,8 @@ use probity_proto::check::CheckName;
 use probity_proto::drill_mode::PARTIAL_ONE_IN;
 use probity_proto::reason::{self, Class};
 use probity_proto::slots::Schedule;
+use probity_proto::times::SECOND_US;
+use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::drill_copy::Stage;
 use probity_proto::v1::*;
 
@@ -17,6 +19,8 @@ use crate::fleet::rows;
 use crate::number_key;
 use crate::state::{State, desired_changes};
 
+/// How long a row may take, for example during a change of the leader.
+pub(super) const REPORT_US: i64 = 60 * SECOND_US;
 const FIRST_ID: u64 = 1 << 62;
 /// A run has at most 27 assignments for each of 100 probers.
 const IDS_PER_RUN: u64 = 1 << 16;
@@ -27,7 +31,8 @@ fn run_of(id: u64) -> Option<u64> {
     Some(id.checked_sub(FIRST_ID)? / IDS_PER_RUN)
 }
 
-/// Lets each prober of the drill run a copy, from the start of its stage.
+/// Lets each prober of the drill run a copy, from the start of its stage. Only the first prober
+/// runs a journey.
 pub(super) fn assign(
     state: &mut State,
     (drill, run): (&DrillRecord, &mut DrillRunRecord),
@@ -39,7 +44,14 @@ pub(super) fn assign(
     copy.assignments.clear();
     let finding = drill.findings.get(copy.finding as usize);
     let finding = finding.filter(|_| copy.stage() != Stage::Baseline);
-    for prober in &drill.probers {
+    let mut probers_max = usize::MAX;
+    if let Some(CheckSpec { kind: Some(CheckKind { kind: Some(Kind::Browser(check)) }), .. }) =
+        &mut run.spec
+    {
+        check.failing_host = finding.map(|finding| finding.host.clone()).unwrap_or_default();
+        probers_max = 1;
+    }
+    for prober in drill.probers.iter().take(probers_max) {
         let zone = zone_of(state, &drill.check, prober);
         let faulty = finding.filter(|f| f.zone.is_none() || f.zone.as_ref() == zone);
         let id = FIRST_ID + run.id * IDS_PER_RUN + u64::from(run.assigned);
@@ -132,6 +144,7 @@ fn add_to_sample(a: &mut DrillAssignment, row: &ReportRow) {
     for detail in &row.details {
         (a.duration_us, a.message) = (detail.duration_us, detail.message.clone());
         a.certificate_expires_s = detail.certificate_expires_s;
+        a.journey.clone_from(&detail.journey);
     }
     let runs = row.outcomes.iter().flat_map(|run| std::iter::repeat_n(run, run.count as usize));
     for (n, run) in (row.first_n..end_n(a)).zip(runs) {

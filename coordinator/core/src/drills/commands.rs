@@ -6,7 +6,7 @@ use probity_proto::times::SECOND_US;
 use probity_proto::v1::drill_doubt::Cause;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
-use probity_proto::{ResourceKind, key, lower, severity};
+use probity_proto::{ResourceKind, key, lower, runner, severity};
 
 use super::ending;
 use super::records::{self, doubt};
@@ -20,14 +20,26 @@ const EVERY_US: RangeInclusive<u64> = 60_000_000..=365 * 86_400_000_000;
 /// A scheduled drill that cannot start is tried again after this time.
 const POSTPONE_US: i64 = 60 * SECOND_US;
 
-fn can_be_drilled(probe: &Resource) -> bool {
-    let Some(Spec::Probe(spec)) = &probe.spec else { return false };
-    !spec.invert && lower::push(spec.kind.as_ref()).is_none()
+/// Why a probe cannot be drilled.
+fn obstacle(probe: &Resource) -> Option<&'static str> {
+    let Some(Spec::Probe(spec)) = &probe.spec else { return Some("is not a probe") };
+    let kind = spec.kind.as_ref();
+    if spec.invert || lower::push(kind).is_some() {
+        return Some("is a push probe or inverted: no failure can be shown to it");
+    }
+    match runner::browser(kind) {
+        Some(check) if check.allow_drills => None,
+        Some(_) => Some(
+            "is a journey, which can place orders, and a drill runs it many times: \
+             set browser.allowDrills to allow that",
+        ),
+        None => runner::capability(kind).map(|_| "is a command: no failure can be shown to it"),
+    }
 }
 
 fn all_probes(state: &State, namespace: &str) -> Vec<String> {
     let all = state.resources.prefix(&key::prefix(&[ResourceKind::Probe.name(), namespace]));
-    all.filter(|probe| can_be_drilled(probe)).map(|probe| probe.name.clone()).collect()
+    all.filter(|probe| obstacle(probe).is_none()).map(|probe| probe.name.clone()).collect()
 }
 
 fn is_running(state: &State, namespace: &str, probe: &str) -> bool {
@@ -87,9 +99,8 @@ pub fn choose_probes(state: &State, op: &StartDrill) -> Result<Vec<String>, Refu
             let text = format!("no Probe {name:?} in {namespace}: see `probity get probes`");
             return Err(refused(RefusalCode::NotFound, text));
         };
-        if !can_be_drilled(probe) {
-            let text = format!("{name} is a push probe or inverted: no failure can be shown to it");
-            return Err(refused(RefusalCode::Invalid, text));
+        if let Some(why) = obstacle(probe) {
+            return Err(refused(RefusalCode::Invalid, format!("{name} {why}")));
         }
         if is_running(state, namespace, name) {
             let text = format!(

@@ -19,7 +19,7 @@ pub(super) fn end(state: &mut State, mut drill: DrillRecord, stop: Option<DrillD
     }
     for finding in &mut drill.findings {
         finding.told.retain(|told| told.status() != Status::Sending);
-        let name = records::mode_name(finding);
+        let name = records::finding_name(finding);
         let unknown = || Outcome::Unknown(stop.clone().unwrap_or_default());
         match finding.outcome.get_or_insert_with(unknown) {
             Outcome::Paged(_) => {
@@ -32,14 +32,14 @@ pub(super) fn end(state: &mut State, mut drill: DrillRecord, stop: Option<DrillD
             // A person has chosen the hold, and it ends by itself.
             Outcome::Gap(gap) if *gap == DrillGap::Held as i32 => {}
             Outcome::Gap(_) if drill.have_paged.contains(&name) => drill.regressed.push(name),
-            Outcome::Obstacle(_) | Outcome::Unsupported(_) => {
+            Outcome::Obstacle(_) | Outcome::Unsupported(_) | Outcome::Survived(_) => {
                 drill.regressed.retain(|other| *other != name);
             }
             Outcome::Gap(_) | Outcome::Unknown(_) => {}
         }
     }
     if stop.is_none() {
-        let present: Vec<String> = drill.findings.iter().map(records::mode_name).collect();
+        let present: Vec<String> = drill.findings.iter().map(records::finding_name).collect();
         drill.regressed.retain(|name| present.contains(name));
     }
     for names in [&mut drill.have_paged, &mut drill.regressed] {

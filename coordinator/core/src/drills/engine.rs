@@ -65,7 +65,7 @@ pub(crate) fn advance(state: &mut State) {
 fn has_room(state: &State) -> bool {
     let copies = state.drill_runs.iter().flat_map(|run| &run.copies);
     let milli_runs = copies.map(|copy| match copy.stage() {
-        Stage::Baseline => 1_000 * DrillMode::FAULTS.len() as u64,
+        Stage::Baseline | Stage::Journey => 1_000 * DrillMode::FAULTS.len() as u64,
         Stage::Sample | Stage::Compute => 1_000,
         Stage::Measure => copy.assignments.first().map_or(0, |a| 1_000_000_000 / a.interval_us),
         Stage::Deliver => 0,

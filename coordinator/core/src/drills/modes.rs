@@ -26,26 +26,39 @@ pub(super) fn choose(state: &State, drill: &mut DrillRecord, spec: &CheckSpec) {
     if !state.follows(Rule::StrictDrills) {
         return;
     }
-    let key = resource_key(ResourceKind::Probe.name(), &drill.namespace, &drill.probe);
-    let Some(Resource { spec: Some(Spec::Probe(probe)), .. }) = state.resources.get(&key) else {
-        return;
-    };
+    let Some(probe) = probe_of(state, drill) else { return };
     let is_lookup = |f: &DrillFinding| f.mode() == DrillMode::DnsFailure && f.outcome.is_none();
     if let Some(index) = drill.findings.iter().position(is_lookup) {
         let resolver = DrillFinding { of_resolver: true, ..drill.findings[index].clone() };
         drill.findings.insert(index + 1, resolver);
     }
-    let goals = probe.drill.as_ref();
-    drill.page_within_us = goals.map_or(drill_mode::PAGE_WITHIN_US, |goals| goals.page_within_us);
+    add_goals(state, drill);
     let keeps_connection = probe.interval_us <= drill_mode::IDLE_US_MAX
         && matches!(drill_mode::kind(spec), Some(Kind::Http(check)) if check.reuse);
     for finding in &mut drill.findings {
-        let reason = goals.and_then(|goals| goals.accepted.get(&mode_name(finding)));
-        finding.accepted = reason.cloned().unwrap_or_default();
         let is_of_name = matches!(finding.mode(), DrillMode::DnsFailure | DrillMode::WrongAddress);
         if keeps_connection && is_of_name && !finding.of_resolver {
             finding.outcome.get_or_insert(Outcome::Gap(DrillGap::KeptConnection as i32));
         }
+    }
+}
+
+fn probe_of<'a>(state: &'a State, drill: &DrillRecord) -> Option<&'a ProbeSpec> {
+    let key = resource_key(ResourceKind::Probe.name(), &drill.namespace, &drill.probe);
+    if let Spec::Probe(probe) = state.resources.get(&key)?.spec.as_ref()? {
+        Some(probe)
+    } else {
+        None
+    }
+}
+
+/// Copies the time limit and the accepted gaps of the probe into its drill.
+pub(super) fn add_goals(state: &State, drill: &mut DrillRecord) {
+    let goals = probe_of(state, drill).and_then(|probe| probe.drill.as_ref());
+    drill.page_within_us = goals.map_or(drill_mode::PAGE_WITHIN_US, |goals| goals.page_within_us);
+    for finding in &mut drill.findings {
+        let reason = goals.and_then(|goals| goals.accepted.get(&mode_name(finding)));
+        finding.accepted = reason.cloned().unwrap_or_default();
     }
 }
 

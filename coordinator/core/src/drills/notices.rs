@@ -10,7 +10,7 @@ use probity_proto::times::SECOND_US;
 use probity_proto::v1::drill_told::Status;
 use probity_proto::v1::*;
 
-use super::records::mode_name;
+use super::records::finding_name;
 use crate::alerting::routes;
 use crate::state::{State, resource_key};
 use crate::table::{Key, Record, pair_key, path_key};
@@ -38,7 +38,7 @@ pub(super) fn send(
     }
     let options = drill.options.clone().unwrap_or_default();
     let finding = &mut drill.findings[index as usize];
-    let (mode, now) = (mode_name(finding), state.now());
+    let (mode, now) = (finding_name(finding), state.now());
     let mut labels = fired.labels;
     labels.insert("drill".to_owned(), format!("{}-{mode}", drill.run));
     let episode = EpisodeRecord {

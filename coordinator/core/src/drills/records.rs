@@ -28,6 +28,12 @@ pub fn mode_name(finding: &DrillFinding) -> String {
     }
 }
 
+/// Tells the findings of one drill apart. A journey has each mode once for each host.
+pub fn finding_name(finding: &DrillFinding) -> String {
+    let mode = mode_name(finding);
+    if finding.host.is_empty() { mode } else { format!("{mode}@{}", finding.host) }
+}
+
 /// How long an alert waits for its group, in Probity and in an Alertmanager.
 pub fn wait_us(told: &DrillTold) -> u64 {
     told.wait_us.saturating_add(told.onward.as_ref().map_or(0, |route| route.wait_us))

@@ -5,8 +5,9 @@
 //! 3. Compute: the samples show whether and when the rules would page. A gap ends here.
 //! 4. Measure: the copy runs at the probe's interval until it pages. A quick drill skips this.
 //! 5. Deliver: the receivers get the page, if the drill notifies.
+//!
+//! For a journey, `journeys` replaces the first two stages, and nothing is measured.
 
-use probity_proto::drill_mode;
 use probity_proto::reason::Class;
 use probity_proto::severity::is_urgent;
 use probity_proto::times::SECOND_US;
@@ -15,8 +16,10 @@ use probity_proto::v1::drill_doubt::Cause;
 use probity_proto::v1::drill_finding::Outcome;
 use probity_proto::v1::drill_told::Status;
 use probity_proto::v1::*;
+use probity_proto::{drill_mode, runner};
 
-use super::assignments::{self, is_sampled};
+use super::assignments::{self, REPORT_US, is_sampled};
+use super::journeys::{self, Sample};
 use super::paging::Paging;
 use super::records::{self, doubt};
 use super::sandbox::Sandbox;
@@ -30,8 +33,6 @@ const LEAD_US: i64 = SECOND_US;
 /// The interval of the baseline and of a sample, and the number of their slots.
 const SAMPLE_INTERVAL_US: u64 = SECOND_US as u64;
 const SAMPLE_SLOTS: u64 = 15;
-/// How long a row may take, for example during a change of the leader.
-const REPORT_US: i64 = 60 * SECOND_US;
 /// A drill waits for a page that is due within this time. A later one stays computed.
 const WAIT_US_MAX: u64 = 10 * 60 * SECOND_US as u64;
 /// The time for a page to reach its receivers. A chat takes one message a second.
@@ -57,8 +58,17 @@ impl Turn<'_> {
         self.drill.options.as_ref().map_or(DrillDelivery::None, DrillOptions::delivery)
     }
 
+    fn is_journey(&self) -> bool {
+        self.run.spec.as_ref().is_some_and(|spec| runner::browser(spec.kind.as_ref()).is_some())
+    }
+
     /// Adds the baseline, or a copy that takes a sample.
     pub(super) fn add_copy(&mut self, stage: Stage, finding: u32) {
+        if self.is_journey() {
+            let mut copy = DrillCopy { finding, ..DrillCopy::default() };
+            journeys::order(self.state, (&self.drill, &mut self.run), &mut copy);
+            return self.run.copies.push(copy);
+        }
         let interval_us = SAMPLE_INTERVAL_US;
         let since_us = self.state.now() + LEAD_US;
         let until_us = since_us + (SAMPLE_SLOTS * interval_us) as i64;
@@ -75,6 +85,8 @@ impl Turn<'_> {
         for mut copy in std::mem::take(&mut self.run.copies) {
             let outcome = match copy.stage() {
                 Stage::Baseline => return self.baseline(copy),
+                Stage::Journey if self.drill.findings.is_empty() => return self.find_hosts(copy),
+                Stage::Journey => self.fail_host(&mut copy),
                 Stage::Sample => self.sample(&mut copy),
                 Stage::Compute => self.compute(&mut copy),
                 Stage::Measure => self.measure(&mut copy),
@@ -147,6 +159,52 @@ impl Turn<'_> {
         Ok(())
     }
 
+    /// Reads the run of a journey, and orders another one if it is needed.
+    fn sample_journey(&mut self, copy: &mut DrillCopy) -> Sample {
+        let sample = journeys::sample(self.state, &self.drill, copy);
+        match sample {
+            Sample::Awaited => {}
+            Sample::Again => journeys::order(self.state, (&self.drill, &mut self.run), copy),
+            Sample::Taken | Sample::Decided(_) => assignments::withdraw(self.state, copy),
+        }
+        sample
+    }
+
+    fn begin_host(&mut self, finding: u32) {
+        if self.drill.findings.get(finding as usize).is_some_and(|next| next.outcome.is_none()) {
+            self.add_copy(Stage::Journey, finding);
+        }
+    }
+
+    fn find_hosts(&mut self, mut baseline: DrillCopy) -> Result<(), DrillDoubt> {
+        match self.sample_journey(&mut baseline) {
+            Sample::Awaited | Sample::Again => self.run.copies.push(baseline),
+            Sample::Decided(Outcome::Unknown(doubt)) => return Err(doubt),
+            Sample::Taken | Sample::Decided(_) => {
+                journeys::choose_modes(self.state, &mut self.drill, &baseline);
+                self.begin_host(0);
+            }
+        }
+        Ok(())
+    }
+
+    fn fail_host(&mut self, copy: &mut DrillCopy) -> Option<Outcome> {
+        let outcome = match self.sample_journey(copy) {
+            Sample::Awaited | Sample::Again => return None,
+            Sample::Decided(outcome) => Some(outcome),
+            // Real runs are rare, so the newest one counts whatever its age.
+            Sample::Taken if self.voters().any(|voter| voter.bad_streak > 0) => {
+                Some(Outcome::Unknown(doubt(Cause::OriginalFails, "")))
+            }
+            Sample::Taken => {
+                journeys::spread_sample(&mut self.drill, copy);
+                self.begin_forecast(copy)
+            }
+        };
+        self.begin_host(copy.finding + 1);
+        outcome
+    }
+
     fn sample(&mut self, copy: &mut DrillCopy) -> Option<Outcome> {
         let is_unsupported = |run: &OutcomeRun| run.reason() == Reason::Unsupported;
         if let Some(a) = copy.assignments.iter().find(|a| a.sample.iter().any(is_unsupported)) {
@@ -168,6 +226,10 @@ impl Turn<'_> {
             self.drill.findings[copy.finding as usize].requests.extend(requests);
             return Some(Outcome::Gap(DrillGap::Unseen as i32));
         }
+        self.begin_forecast(copy)
+    }
+
+    fn begin_forecast(&mut self, copy: &mut DrillCopy) -> Option<Outcome> {
         // The copy may have seen a real failure, and not the drill's.
         if self.voters().any(|voter| voter.last_bad_at_us >= copy.since_us) {
             return Some(Outcome::Unknown(doubt(Cause::OriginalFails, "")));
@@ -251,6 +313,7 @@ impl Turn<'_> {
     fn on_computed(&mut self, copy: &mut DrillCopy, page: EpisodeRecord) -> Option<Outcome> {
         let fired_us = (page.fired_at_us - copy.since_us).max(0) as u64;
         if fired_us.max(self.interval_us()) > WAIT_US_MAX
+            || self.is_journey()
             || self.drill.options.as_ref().is_some_and(|o| o.quick)
         {
             return self.deliver(copy, page);

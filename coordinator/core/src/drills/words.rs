@@ -35,6 +35,8 @@ pub fn title(finding: &DrillFinding, spec: &CheckSpec) -> String {
     match &finding.zone {
         Some(zone) => format!("only zone {zone} is cut off"),
         None if finding.of_resolver => "the resolver is dead".to_owned(),
+        None if finding.mode() == DrillMode::None => finding.host.clone(),
+        None if !finding.host.is_empty() => format!("{} {}", finding.host, finding.mode().title()),
         None => finding.mode().describe(spec).to_owned(),
     }
 }
@@ -84,7 +86,7 @@ pub fn explain(
     spec: &CheckSpec,
 ) -> Option<(String, Option<Fix>)> {
     Some(match finding.outcome.as_ref()? {
-        Outcome::Paged(_) => return None,
+        Outcome::Paged(_) | Outcome::Survived(_) => return None,
         Outcome::Gap(_) if !finding.accepted.is_empty() => (finding.accepted.clone(), None),
         Outcome::Gap(found) => gap(DrillGap::try_from(*found).ok()?, drill, finding, spec),
         Outcome::Unknown(found) => (doubt(found), None),
@@ -205,6 +207,10 @@ fn unseen(
     const GOOD: &str = "the runs count as good";
     let Some(kind) = drill_mode::kind(spec) else { return (GOOD, None) };
     match (finding.mode(), kind) {
+        (_, Kind::Browser(_)) => {
+            let line = "await expect(page.getByText('TEXT OF A GOOD PAGE')).toBeVisible();";
+            ("the journey passes", fix("add to the test", line))
+        }
         (Mode::Slow, _) => ("slow answers count as good", limit_duration(drill, kind)),
         (Mode::PartialErrors, _) if spec.retries > 0 => {
             ("a retry hides the errors", set("spec", "retries: 0"))
@@ -251,5 +257,6 @@ fn expect_answer(kind: &Kind, finding: &DrillFinding) -> Option<Fix> {
         Kind::Udp(_) => set("spec.udp", "expect: A GOOD ANSWER"),
         Kind::Websocket(_) => set("spec.websocket", "dialogue: [{expect: A GOOD MESSAGE}]"),
         Kind::Tls(_) | Kind::Grpc(_) | Kind::Icmp(_) | Kind::Push(_) => None,
+        Kind::Command(_) | Kind::Browser(_) => None,
     }
 }

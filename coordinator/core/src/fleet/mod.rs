@@ -20,6 +20,7 @@ pub(crate) mod prober_health;
 pub mod push;
 pub(crate) mod rebalance;
 pub mod rows;
+pub mod runner_notes;
 pub mod trials;
 
 use std::collections::BTreeSet;
@@ -29,6 +30,7 @@ use probity_proto::v1::*;
 
 use crate::alerting::tickets::{self, Ticket};
 use crate::checks::{assign, votes};
+use crate::offers;
 use crate::ranking;
 use crate::refusal::refused;
 use crate::state::presence::{
@@ -217,7 +219,10 @@ pub(crate) fn change(state: &mut State, op: &FleetChange) {
             let differs_in_secrets = state.follows(Rule::SecretsPlace)
                 && ranking::inserts_secrets(&p.capabilities)
                     != ranking::inserts_secrets(&hello.capabilities);
+            let differs_in_offers = state.follows(Rule::OffersPlace)
+                && offers::usable(&p.capabilities).ne(offers::usable(&hello.capabilities));
             p.labels == hello.labels
+                && !differs_in_offers
                 && !differs_in_secrets
                 && ranking::allow_same_checks(
                     &p.capabilities,

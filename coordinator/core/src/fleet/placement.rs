@@ -16,30 +16,22 @@ use probity_proto::v1::*;
 use super::closing;
 use crate::checks::{assign, verdict, votes};
 use crate::maintenance;
-use crate::ranking::{
-    CachedScores, Candidate, choose, choose_ranked, needed_capabilities, prober_count, selects,
-};
+use crate::offers;
+use crate::ranking::{CachedScores, Candidate, choose, choose_ranked, prober_count, selects};
 pub use crate::state::hosts::is_one_host;
 use crate::state::{State, presence};
 
 /// Explains to an operator why no known prober can ever run a check with this placement. Returns
 /// `None` if a suitable prober exists, even one that is absent now.
 pub fn explain_unplaceable(state: &State, placement: &Placement) -> Option<String> {
-    let all_able = |p: &ProberRecord| {
-        placement.needs.is_empty()
-            || placement
-                .needs
-                .iter()
-                .all(|need| needed_capabilities(&p.capabilities).contains(&need.as_str()))
-    };
-    let (mut selected, mut fit) = (0, 0);
-    for prober in state.probers.iter().filter(|p| selects(placement, &p.labels)) {
-        selected += 1;
-        fit += usize::from(all_able(prober));
+    let selected: Vec<_> = state.probers.iter().filter(|p| selects(placement, &p.labels)).collect();
+    if selected.iter().any(|p| placement.needs.is_empty() || Candidate::of(p).fits(placement)) {
+        return None;
     }
-    match (selected, fit) {
+    let of_runner = placement.needs.iter().find_map(|need| offers::explain_unmet(&selected, need));
+    match selected.len() {
         _ if state.probers.is_empty() => Some("no prober has joined the cluster yet".to_owned()),
-        (0, _) => {
+        0 => {
             let labels: Vec<String> = placement
                 .selector
                 .iter()
@@ -48,12 +40,12 @@ pub fn explain_unplaceable(state: &State, placement: &Placement) -> Option<Strin
                 .collect();
             Some(format!("no prober has the labels {}", labels.join(", ")))
         }
-        (n, 0) => Some(format!(
+        _ if of_runner.is_some() => of_runner,
+        n => Some(format!(
             "none of the {n} selected probers supports {}: use a current build with \
              --features full",
             placement.needs.join(", ")
         )),
-        _ => None,
     }
 }
 

@@ -60,7 +60,11 @@ pub fn plan(state: &State, probe: &Resource) -> Result<Plan, String> {
         let check = name_of(target);
         let lowered = lower::check_spec(spec, target)?;
         let run = |prober| PlannedRun { check: check.clone(), spec: lowered.clone(), prober };
-        match probers(state, &check, &checks::placement_of(spec, &lowered, target)?) {
+        match probers(
+            state,
+            &check,
+            &checks::placement_of(&probe.namespace, spec, &lowered, target)?,
+        ) {
             Ok(all) => {
                 runs.extend(all.into_iter().take(TRIAL_RUNS_MAX / targets.len()).map(Ok).map(run))
             }

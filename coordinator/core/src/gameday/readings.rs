@@ -100,7 +100,7 @@ pub(super) fn lag_us(state: &State, namespace: &str, probe: &str) -> i64 {
     let Some(check) = checks::records_of_probe(state, namespace, probe).next() else { return 0 };
     let rule = verdict::rule(state, &check.check);
     let runs = u64::from(rule.down_after.max(rule.recover_after)) + 1;
-    let timeout_us = check.spec.as_ref().map_or(0, |spec| spec.timeout_us);
+    let timeout_us = check.spec.as_ref().map_or(0, CheckSpec::longest_us);
     REPORT_US.saturating_add_unsigned(runs.saturating_mul(check.interval_us) + timeout_us)
 }
 

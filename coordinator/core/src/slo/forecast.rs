@@ -59,7 +59,7 @@ fn of_runs(state: &State, ledger: &LedgerRecord, slo: &SloSpec) -> Option<i64> {
         false => bad_runs::explaining(&ledger.outages, recent.bad)?,
     };
     let check = checks::records_of_probe(state, namespace, &slo.probe).next()?;
-    let timeout_us = check.spec.as_ref()?.timeout_us;
+    let timeout_us = check.spec.as_ref()?.longest_us();
     if bad_runs::is_over(&outage) || bad_runs::is_stale(&outage, timeout_us, state.now()) {
         return None;
     }

@@ -124,4 +124,8 @@ rules! {
     RelapseNeedsBadRun = 3;
     /// A prober that is only the first to see an outage, or the last to see its end, is not sick.
     SicknessNeedsBadRuns = 3;
+    /// The commands and journeys that a prober offers affect placement.
+    OffersPlace = 3;
+    /// A run that may take minutes is not too late for a verdict when it ends.
+    LongRunsCount = 3;
 }

@@ -194,7 +194,7 @@ fn map(rows: &[&Object<Drill>]) -> Markup {
                             (status.count(&DrillOutcome::Paged)) " of " (status.shown())
                         }
                         @for (name, title) in &columns {
-                            (cell(title, status.modes.iter().find(|mode| mode.mode == *name)))
+                            (cell(title, status.worst(name)))
                         }
                     }
                     tr { td.fix colspan=(columns.len().max(1)) { (advice(status)) } }
@@ -244,6 +244,11 @@ fn advice(drill: &Drill) -> Markup {
     }
     html! {
         @if drill.outdated { p { b { "Outdated by a change: drill again." } } }
+        @for mode in &drill.modes {
+            @if let Some(step) = &mode.step {
+                p { (text(&mode.title)) ": breaks " q { (text(step)) } }
+            }
+        }
         @for (why, fix) in lines {
             p {
                 (text(why))

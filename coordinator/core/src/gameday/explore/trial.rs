@@ -95,7 +95,7 @@ impl Trial<'_> {
     /// Whether a target is down since a run that was over before the faults were ordered.
     pub(super) fn failed_before(&self) -> bool {
         self.checks().any(|check| {
-            let timeout_us = check.spec.as_ref().map_or(0, |spec| spec.timeout_us);
+            let timeout_us = check.spec.as_ref().map_or(0, CheckSpec::longest_us);
             check.verdict() == Verdict::Down
                 && (1..self.ordered_us() - timeout_us as i64).contains(&check.failing_since_us)
         })

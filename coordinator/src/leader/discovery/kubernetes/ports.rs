@@ -67,12 +67,14 @@ fn key(object: &Value, service: &Value, port: &Value) -> [String; 3] {
 /// The protocol that a probe speaks to its targets, if it connects to their ports.
 fn protocol(spec: &ProbeSpec) -> Option<&'static str> {
     let is_udp = match spec.kind.as_ref()?.kind.as_ref()? {
-        Kind::Icmp(_) | Kind::Push(_) => return None,
+        Kind::Icmp(_) | Kind::Push(_) | Kind::Command(_) => return None,
         Kind::Dns(dns) if !dns.server.contains("$(target.") => return None,
         Kind::Dns(dns) => !dns.tcp && dns.transport() == DnsTransport::Udp,
         Kind::Http(http) => http.version() == HttpVersion::HttpVersion3,
         Kind::Udp(_) => true,
-        Kind::Tcp(_) | Kind::Tls(_) | Kind::Websocket(_) | Kind::Grpc(_) => false,
+        Kind::Tcp(_) | Kind::Tls(_) | Kind::Websocket(_) | Kind::Grpc(_) | Kind::Browser(_) => {
+            false
+        }
     };
     Some(if is_udp { "UDP" } else { "TCP" })
 }

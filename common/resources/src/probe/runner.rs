@@ -1,0 +1,152 @@
+//! Defines `command:` and `browser:` of a probe. Both only name what a runner offers, and the
+//! runner checks each value again.
+
+use std::collections::BTreeMap;
+
+use probity_proto::runner::WAIT_US_MAX;
+use probity_proto::units::{SECOND_US, parse_milli};
+use probity_proto::v1::check_kind::Kind;
+use probity_proto::v1::*;
+
+use crate::credentials::secret;
+use crate::define::*;
+
+/// The default interval and timeout of a journey. The second is that of Playwright.
+pub(super) const JOURNEY_INTERVAL_US: u64 = 300 * SECOND_US;
+pub(super) const JOURNEY_TIMEOUT_US: u64 = 30 * SECOND_US;
+/// A runner makes each run once, because a run may change something.
+pub(super) const ATTEMPT_KEYS: [&str; 3] = ["retries", "attemptTimeout", "invert"];
+/// A command opens its own connections.
+pub(super) const NET_KEYS: [&str; 5] = ["family", "attemptDelay", "source", "resolver", "hosts"];
+const ENTRIES_MAX: usize = 32;
+const PATH_BYTES_MAX: usize = 255;
+const TARGET: &str = "$(target.address)";
+
+fields! {
+    pub(super) struct CommandFields {
+        /// The name of a command in the runner's configuration.
+        name: String = name().required(),
+        /// The values of its parameters, such as {host: $(target.address)}.
+        with: BTreeMap<String, String> = map_of(ENTRIES_MAX, None, text()),
+        /// Secrets, by the names of their environment variables. The runner must allow each name.
+        secrets: BTreeMap<String, String> = variables(),
+    }
+}
+
+fields! {
+    pub(super) struct BrowserFields {
+        /// A project in the runner's configuration, and a test file in its directory.
+        journey: String = parsed(journey, "shop/buy.spec.ts").required(),
+        /// Secrets, by the names of their environment variables. The runner must allow each name.
+        secrets: BTreeMap<String, String> = variables(),
+        /// The hosts that get the header traceparent, besides that of the target.
+        own_hosts: Vec<String> = list_of(0..=ENTRIES_MAX, "hosts", parsed(host, "api.example.com")),
+        /// Limits of web vitals. A run is bad if one of its pages is above a limit.
+        vitals: BTreeMap<String, u64> = object(vitals),
+        /// Keep a Playwright trace of each failed run. It contains passwords and cookies.
+        trace: bool = flag().or("false"),
+        /// Let drills run the journey against the real site, up to four times for each host.
+        allow_drills: bool = flag().or("false"),
+    }
+}
+
+fields! {
+    struct VitalFields {
+        /// Time to first byte.
+        ttfb: Option<u64> = duration(),
+        /// First contentful paint.
+        fcp: Option<u64> = duration(),
+        /// Largest contentful paint.
+        lcp: Option<u64> = duration(),
+        /// Interaction to next paint.
+        inp: Option<u64> = duration(),
+        /// Cumulative layout shift.
+        cls: Option<u64> = positive_number(layout_shift, "0.1", None),
+    }
+}
+
+fn variables() -> Type<BTreeMap<String, String>> {
+    let keys = Keys {
+        pattern: "^[A-Za-z_][A-Za-z0-9_]{0,63}$",
+        what: "name of an environment variable",
+        hint: "expected letters, digits and _, such as PGPASSWORD",
+    };
+    map_of(ENTRIES_MAX, Some(keys), secret())
+}
+
+fn journey(text: &str) -> Result<String, String> {
+    let is_plain = |file: &str| file.split('/').all(|part| !["", ".", ".."].contains(&part));
+    match text.split_once('/') {
+        Some((project, file)) if is_plain(file) && text.len() <= PATH_BYTES_MAX => {
+            crate::read::name(project).map(|_| text.to_owned())
+        }
+        Some(_) | None => Err(format!(
+            "invalid journey {text:?}: expected PROJECT/FILE, such as shop/buy.spec.ts"
+        )),
+    }
+}
+
+fn host(text: &str) -> Result<String, String> {
+    if text.is_empty() || text.contains(['/', '*', ' ']) {
+        return Err(format!("invalid host {text:?}: expected a name such as api.example.com"));
+    }
+    Ok(text.to_owned())
+}
+
+fn layout_shift(text: &str) -> Result<u64, String> {
+    match parse_milli(text) {
+        Ok(milli @ 1..) => Ok(milli.saturating_mul(1_000)),
+        Ok(0) | Err(_) => Err(format!("invalid limit {text:?}: expected a number such as 0.1")),
+    }
+}
+
+fn vitals(f: VitalFields, _: &mut Mistakes) -> BTreeMap<String, u64> {
+    let all = [("ttfb", f.ttfb), ("fcp", f.fcp), ("lcp", f.lcp), ("inp", f.inp), ("cls", f.cls)];
+    all.into_iter().filter_map(|(name, limit)| Some((name.to_owned(), limit?))).collect()
+}
+
+pub(super) fn command(f: CommandFields, _: &mut Mistakes) -> CommandCheck {
+    CommandCheck { name: f.name, parameters: f.with, secrets: f.secrets, ..Default::default() }
+}
+
+pub(super) fn browser(f: BrowserFields, _: &mut Mistakes) -> BrowserCheck {
+    BrowserCheck {
+        journey: f.journey,
+        secrets: f.secrets,
+        own_hosts: f.own_hosts,
+        trace: f.trace,
+        allow_drills: f.allow_drills,
+        vital_limits: f.vitals,
+        ..BrowserCheck::default()
+    }
+}
+
+/// Gives a command or a journey its target and its time in the queue, and refuses the options of
+/// the probe that would have no effect.
+pub(super) fn complete(spec: &mut ProbeSpec, here: &Here, mistakes: &mut Mistakes) {
+    let has_target = here.has("target") || here.has("targets");
+    let target = if has_target { TARGET.to_owned() } else { String::new() };
+    let wait_us = spec.interval_us.min(WAIT_US_MAX);
+    let Some(CheckKind { kind: Some(kind) }) = &mut spec.kind else { return };
+    if let Kind::Command(check) = kind {
+        check.address = target;
+        check.wait_us = wait_us;
+        if !check.parameters.values().any(|value| value.contains("$(target.")) {
+            let why = "no value of command.with refers to it, as $(target.address) would";
+            here.warn_unused(mistakes, &["target", "targets"], why);
+        }
+    } else if let Kind::Browser(check) = kind {
+        check.base_url = target;
+        check.wait_us = wait_us;
+    } else {
+        return;
+    }
+    if spec.limits.iter().any(|limit| limit.phase != "total") {
+        let message = "a command or a journey has no phases";
+        here.mistake(mistakes, "maxDuration", message, "expected one duration, such as 10s");
+    }
+    if spec.net.as_ref().is_some_and(|net| net.family() == AddressFamily::Both) {
+        let message = "a journey runs once, so it cannot test both families";
+        here.mistake(mistakes, "family", message, "write one probe for each");
+    }
+}

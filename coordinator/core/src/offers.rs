@@ -1,0 +1,42 @@
+//! Matches checks with the commands and journeys that the runners of probers offer.
+//!
+//! An offer is a capability that only some namespaces may use. So the need of a check names both,
+//! as in `command/postgres@shop`.
+
+use probity_proto::runner;
+use probity_proto::v1::*;
+
+/// What a check in `namespace` needs of a runner.
+pub(crate) fn need(kind: Option<&CheckKind>, namespace: &str) -> Option<String> {
+    Some(format!("{}@{namespace}", runner::capability(kind)?))
+}
+
+/// The capabilities that are offers, and can be used now.
+pub(crate) fn usable(capabilities: &[Capability]) -> impl Iterator<Item = &Capability> {
+    capabilities.iter().filter(|capability| capability.available && capability.offer.is_some())
+}
+
+/// The offer that meets a need.
+pub(crate) fn find<'a>(capabilities: &'a [Capability], need: &str) -> Option<&'a RunnerOffer> {
+    let (name, namespace) = need.split_once('@')?;
+    let offer = usable(capabilities).find(|capability| capability.name == name)?.offer.as_ref()?;
+    offer.namespaces.iter().any(|allowed| allowed == "*" || allowed == namespace).then_some(offer)
+}
+
+/// Says why none of `probers` meets a need. `None` if the need is not about a runner.
+pub(crate) fn explain_unmet(probers: &[&ProberRecord], need: &str) -> Option<String> {
+    let (name, namespace) = need.split_once('@')?;
+    let what = name.replace('/', " ");
+    let all = || probers.iter().flat_map(|p| p.capabilities.iter().map(|c| (&p.name, c)));
+    let is_broken = |c: &Capability| !c.available && [name, runner::CAPABILITY].contains(&&*c.name);
+    Some(if let Some((prober, broken)) = all().find(|(_, c)| is_broken(c)) {
+        format!("the runner of {prober} cannot run {what}: {}", broken.detail)
+    } else if all().any(|(_, c)| c.name == name) {
+        format!("namespace {namespace} may not use {what}: add it to its namespaces in runner.yaml")
+    } else if all().any(|(_, c)| c.name == runner::CAPABILITY) {
+        format!("no runner of the selected probers offers {what}: add it to runner.yaml")
+    } else {
+        "no selected prober has a runner: set runner in prober.yaml, or use `up --runner FILE`"
+            .to_owned()
+    })
+}

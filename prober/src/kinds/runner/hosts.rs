@@ -1,0 +1,215 @@
+//! Opens the connections of a journey, as for any probe: with its resolver, its source address and
+//! the prober's address policy. It notes how each host fared, and fails one host for a drill.
+
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use probity_proto::runner::DRILLED_HOSTS_MAX;
+use probity_proto::v1::{BrowserCheck, DrillMode, JourneyDetail, Reason};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout_at};
+
+use super::proxy::{self, CONNECTIONS_MAX, Dial};
+use crate::run::{Attempt, Failure};
+
+/// Limits the hosts that are remembered. Further ones are still connected.
+const HOSTS_MAX: usize = 1_000;
+/// The list of hosts must fit into the details of a row.
+const LIST_BYTES_MAX: usize = 2_048;
+/// The time for a lookup and a connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// How the connections to one host fared.
+enum Contact {
+    Asked,
+    Connected,
+    /// No connection has succeeded.
+    Failed(Failure),
+}
+
+/// The hosts of one run, in the order in which the browser asked for them.
+pub(super) struct Hosts<'a> {
+    check: &'a BrowserCheck,
+    mode: DrillMode,
+    contacts: Vec<(String, Contact)>,
+}
+
+/// The name of a host, with its port unless that is a usual one.
+fn name(host: &str, port: u16) -> String {
+    if matches!(port, 80 | 443) { host.to_owned() } else { format!("{host}:{port}") }
+}
+
+impl<'a> Hosts<'a> {
+    pub(super) fn new(check: &'a BrowserCheck, mode: DrillMode) -> Hosts<'a> {
+        Hosts { check, mode, contacts: Vec::new() }
+    }
+
+    /// Serves the browser until the future is dropped. It ends only if this host fails.
+    pub(super) async fn serve(
+        &mut self,
+        run: &Attempt<'_>,
+        listener: std::net::TcpListener,
+    ) -> Failure {
+        let (sender, mut dials) = mpsc::channel(CONNECTIONS_MAX);
+        let mut proxy = std::pin::pin!(proxy::serve(listener, sender));
+        let mut opening = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                error = &mut proxy => {
+                    return Failure::new(Reason::ProberError, format!("the proxy failed: {error}"));
+                }
+                Some(dial) = dials.recv() => {
+                    let name = name(&dial.host, dial.port);
+                    let is_failing = name == self.check.failing_host;
+                    let mode = if is_failing { self.mode } else { DrillMode::None };
+                    self.note(&name, Contact::Asked);
+                    opening.push(async move { (name, open(run, dial, mode).await) });
+                }
+                Some((name, contact)) = opening.next() => self.note(&name, contact),
+            }
+        }
+    }
+
+    fn note(&mut self, name: &str, contact: Contact) {
+        if let Some((_, known)) = self.contacts.iter_mut().find(|(known, _)| known == name) {
+            if !matches!(known, Contact::Connected) && !matches!(contact, Contact::Asked) {
+                *known = contact;
+            }
+        } else if self.contacts.len() < HOSTS_MAX {
+            self.contacts.push((name.to_owned(), contact));
+        }
+    }
+
+    /// The host of the target, or else the first one.
+    pub(super) fn own(&self) -> Option<String> {
+        match url::Url::parse(&self.check.base_url) {
+            Ok(url) => Some(name(url.host_str()?, url.port_or_known_default()?)),
+            Err(_) => self.contacts.first().map(|(name, _)| name.clone()),
+        }
+    }
+
+    /// The hosts that could never be reached, and why.
+    pub(super) fn unreached(&self) -> impl Iterator<Item = (&String, &Failure)> {
+        self.contacts.iter().filter_map(|(name, contact)| match contact {
+            Contact::Failed(failure) => Some((name, failure)),
+            Contact::Asked | Contact::Connected => None,
+        })
+    }
+
+    /// A copy that never asked for its failing host shows nothing about that host.
+    pub(super) fn check_fault_was_met(&self, has_failed: bool) -> Result<(), Failure> {
+        let failing = &self.check.failing_host;
+        if failing.is_empty() || self.contacts.iter().any(|(name, _)| name == failing) {
+            return Ok(());
+        }
+        Err(if has_failed {
+            Failure::new(Reason::RunnerError, "the journey failed before it met the fault")
+        } else {
+            Failure::new(Reason::Unsupported, "the journey does not ask for the host each time")
+        })
+    }
+
+    /// Lists the hosts, if this run is the baseline of a drill.
+    pub(super) fn list(&self) -> JourneyDetail {
+        let mut detail = JourneyDetail::default();
+        if self.mode != DrillMode::Baseline {
+            return detail;
+        }
+        let own = self.own();
+        let mut names: Vec<_> = self.contacts.iter().map(|(name, _)| name).collect();
+        names.sort_by_key(|name| Some(*name) != own.as_ref());
+        let mut bytes = 0;
+        for name in names {
+            bytes += name.len();
+            if detail.hosts.len() < DRILLED_HOSTS_MAX && bytes <= LIST_BYTES_MAX {
+                detail.hosts.push(name.clone());
+            } else {
+                detail.hosts_left_out += 1;
+            }
+        }
+        detail
+    }
+}
+
+async fn open(run: &Attempt<'_>, mut dial: Dial, mode: DrillMode) -> Contact {
+    if mode == DrillMode::Hangs {
+        dial.answer.closed().await;
+    }
+    if mode != DrillMode::None {
+        return Contact::Asked;
+    }
+    let deadline = Instant::now() + CONNECT_TIMEOUT;
+    let mut attempt = Attempt::new(run.context, run.net, deadline, run.span);
+    let connect = async {
+        let addresses = attempt.resolve(&dial.host).await?;
+        attempt.connect(&addresses, dial.port).await
+    };
+    let connected = tokio::select! {
+        connected = timeout_at(deadline, connect) => connected,
+        () = dial.answer.closed() => return Contact::Asked,
+    };
+    match connected {
+        Ok(Ok(stream)) => {
+            let _ = dial.answer.send(stream);
+            Contact::Connected
+        }
+        Ok(Err(failure)) => Contact::Failed(failure),
+        Err(_) => {
+            let (reason, phase) = attempt.phases.timeout();
+            Contact::Failed(Failure::new(reason, format!("no answer in {phase}")))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use probity_otel::SpanIds;
+    use probity_proto::v1::NetOptions;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::{TcpListener, TcpStream};
+
+    use super::*;
+    use crate::policy::AddressPolicy;
+    use crate::run::{ContextConfig, ProbeContext};
+
+    const GET: &str = "GET http://HOST/a?b HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
+    const TUNNEL: &str = "CONNECT HOST HTTP/1.1\r\n\r\n\
+        GET /a?b HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
+
+    /// Sends a request through the proxy. Returns the answer, and why the host was not reached.
+    async fn ask(request: &str, allows_loopback: bool, mode: DrillMode) -> (String, Vec<Reason>) {
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let site = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let host = site.local_addr().expect("an address").to_string();
+        let echo = axum::Router::new().fallback(async |uri: http::Uri| format!("asked {uri}"));
+        tokio::spawn(axum::serve(site, echo).into_future());
+        let address_policy = AddressPolicy::of(allows_loopback, false);
+        let context = ProbeContext::new(ContextConfig { address_policy, ..Default::default() });
+        let net = NetOptions::default();
+        let run = Attempt::new(&context, &net, Instant::now(), (SpanIds::root(), false));
+        let check = BrowserCheck { failing_host: host.clone(), ..BrowserCheck::default() };
+        let mut hosts = Hosts::new(&check, mode);
+        let proxy = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+        let address = proxy.local_addr().expect("an address");
+        let mut browser = TcpStream::connect(address).await.expect("connected");
+        browser.write_all(request.replace("HOST", &host).as_bytes()).await.expect("sent");
+        let mut answer = String::new();
+        tokio::select! {
+            _ = browser.read_to_string(&mut answer) => {}
+            failure = hosts.serve(&run, proxy) => panic!("{failure:?}"),
+        }
+        (answer, hosts.unreached().map(|(_, failure)| failure.reason).collect())
+    }
+
+    #[tokio::test]
+    async fn browser_reaches_a_host_unless_the_policy_or_a_drill_refuses_it() {
+        for request in [GET, TUNNEL] {
+            let (answer, _) = ask(request, true, DrillMode::None).await;
+            assert!(answer.ends_with("asked /a?b"), "{answer}");
+            let forbidden = ask(request, false, DrillMode::None).await;
+            assert_eq!(forbidden, (String::new(), vec![Reason::AddressForbidden]));
+            assert_eq!(ask(request, true, DrillMode::Refused).await, (String::new(), vec![]));
+        }
+    }
+}
