@@ -22,6 +22,7 @@ mod output;
 mod probe;
 mod probe_files;
 mod proxy;
+mod runner;
 mod server;
 mod slo;
 mod slo_export;
@@ -55,6 +56,7 @@ pub(crate) use output::{Format, Output};
 pub(crate) use probe::ProbeArgs;
 pub(crate) use probe_files::ProbeFilesArgs;
 pub(crate) use proxy::ProxyArgs;
+pub(crate) use runner::{RunnerArgs, RunnerCommand};
 pub(crate) use server::{ProberArgs, ServerArgs};
 pub(crate) use slo::SloCommand;
 pub(crate) use slo_export::SloExportCommand;
@@ -213,6 +215,8 @@ pub(crate) enum Command {
     Fault(FaultCommand),
     /// Run an injector: a root service that injects faults for unprivileged users and probers
     Injector(InjectorArgs),
+    /// Run a runner: a service that runs commands and browser journeys for a prober
+    Runner(RunnerArgs),
     /// Hold back alerts during planned work
     #[command(subcommand)]
     Maintenance(MaintenanceCommand),
@@ -346,7 +350,7 @@ pub(crate) struct DeleteArgs {
 #[derive(Debug, Args)]
 pub(crate) struct ExplainArgs {
     /// What to explain: a resource kind such as `probe`, or a field such as `probe.spec.http`. The
-    /// words `coordinator`, `prober` and `injector` explain the configuration files
+    /// words `coordinator`, `prober`, `runner` and `injector` explain the configuration files
     #[arg(required_unless_present = "schema")]
     pub(crate) path: Option<String>,
     /// Print the JSON Schema of all kinds

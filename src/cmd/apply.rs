@@ -352,6 +352,7 @@ pub(super) fn explain(args: ExplainArgs) -> Outcome {
     for (file, example, rows) in [
         ("coordinator", coordinator::EXAMPLE, coordinator::docs()),
         ("prober", prober::EXAMPLE, prober::docs()),
+        ("runner", probity_runner::EXAMPLE, probity_runner::docs()),
         ("injector", probity_host_faults::EXAMPLE, probity_host_faults::docs()),
     ] {
         let Some(doc) = probity_resources::explain_in(&rows, &path) else { continue };

@@ -43,6 +43,7 @@ mod probe;
 mod probe_files;
 mod proxy;
 mod receiver;
+mod runner;
 pub(crate) mod server;
 mod service_account;
 mod shop;
@@ -91,6 +92,7 @@ pub(crate) async fn run(cli: Cli, commit: Option<&str>) -> Outcome {
         Command::Explain(args) => return apply::explain(args),
         Command::Fault(command) => return fault::run(command, &global),
         Command::Injector(args) => return fault::injector::run(args, &global),
+        Command::Runner(args) => return runner::run(args).await,
         Command::Ca(CaCommand::Init(args)) => return ca::init(args),
         Command::Ca(CaCommand::InitSecret { name }) => return ca_issue::init_secret(&name).await,
         Command::Ca(CaCommand::Issue(args)) => return ca_issue::issue(args),
@@ -180,6 +182,7 @@ async fn run_on_cluster(
         | Command::Explain(_)
         | Command::Fault(_)
         | Command::Injector(_)
+        | Command::Runner(_)
         | Command::Ca(CaCommand::Init(_) | CaCommand::Sign(_))
         | Command::Ca(CaCommand::InitSecret { .. } | CaCommand::Issue(_))
         | Command::Context(_)

@@ -21,10 +21,11 @@ Each server reads a configuration file:
 ```
 probity coordinator --config coordinator.yaml
 probity prober --config prober.yaml
+probity runner --config runner.yaml
 probity injector --config injector.yaml
 ```
 
-`probity explain coordinator`, and the same with `prober` and `injector`, shows the same keys.
+`probity explain coordinator` shows the same keys, as do `prober`, `runner` and `injector`.
 An unknown key is an error, which names the line, the column and the known keys.
 
 Write addresses with a port in quotes, for example `\"0.0.0.0:7600\"`.
@@ -66,6 +67,7 @@ fn page_shows_every_key() {
         INTRODUCTION.to_owned(),
         section("coordinator", coordinator::EXAMPLE, &coordinator::docs()),
         section("prober", prober::EXAMPLE, &prober::docs()),
+        section("runner", probity_runner::EXAMPLE, &probity_runner::docs()),
         section("injector", injector::EXAMPLE, &injector::docs()),
         END.to_owned(),
     ]
@@ -87,10 +89,12 @@ fn examples_are_valid() {
     let coordinator = CoordinatorConfig::load(&file(&dir, coordinator::EXAMPLE), false);
     let prober = ProberConfig::load(&file(&dir, prober::EXAMPLE), false);
     let injector = injector::InjectorConfig::load(&file(&dir, injector::EXAMPLE));
+    let runner = probity_runner::RunnerConfig::load(&file(&dir, probity_runner::EXAMPLE));
 
     assert_eq!(coordinator.map(|c| c.advertise), Ok("c1.example.com:7601".to_owned()));
     assert_eq!(prober.map(|p| p.coordinators.len()), Ok(3));
     assert_eq!(injector.map(|i| i.max_faults), Ok(5));
+    assert_eq!(runner.err(), None);
 }
 
 #[test]

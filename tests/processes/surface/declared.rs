@@ -62,6 +62,7 @@ pub(super) fn configuration() -> Lines {
     let files = [
         probity_coordinator::config::docs(),
         probity_prober::config::docs(),
+        probity_runner::docs(),
         probity_host_faults::docs(),
     ];
     files.into_iter().flatten().map(|(path, ..)| path.to_string()).collect()

@@ -96,6 +96,109 @@ spec:
                 description: "Timeout of a single attempt, so that time is left for retries; at most the timeout. Range: 1ms to 1d. Default: timeout."
                 nullable: true
                 type: string
+              browser:
+                description: "A journey: a Playwright test file that a runner offers. The target is its baseURL."
+                nullable: true
+                properties:
+                  allowDrills:
+                    description: "Let drills run the journey against the real site, up to four times for each host. Default: false."
+                    nullable: true
+                    type: boolean
+                  journey:
+                    description: >-
+                      A project in the runner's configuration, and a test file in its directory.
+                      Required.
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  ownHosts:
+                    description: "The hosts that get the header traceparent, besides that of the target. Items: at most 32."
+                    items:
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  secrets:
+                    additionalProperties:
+                      nullable: true
+                      properties:
+                        secretRef:
+                          description: >-
+                            The name of a file in the secrets directory of the host that uses the secret.
+                            Required.
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: "Secrets, by the names of their environment variables. The runner must allow each name. Entries: at most 32."
+                    nullable: true
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  trace:
+                    description: "Keep a Playwright trace of each failed run. It contains passwords and cookies. Default: false."
+                    nullable: true
+                    type: boolean
+                  vitals:
+                    description: Limits of web vitals. A run is bad if one of its pages is above a limit.
+                    nullable: true
+                    properties:
+                      cls:
+                        description: "Cumulative layout shift. Range: above 0."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      fcp:
+                        description: First contentful paint.
+                        nullable: true
+                        type: string
+                      inp:
+                        description: Interaction to next paint.
+                        nullable: true
+                        type: string
+                      lcp:
+                        description: Largest contentful paint.
+                        nullable: true
+                        type: string
+                      ttfb:
+                        description: Time to first byte.
+                        nullable: true
+                        type: string
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              command:
+                description: A command that a runner offers, such as a Nagios plugin.
+                nullable: true
+                properties:
+                  name:
+                    description: The name of a command in the runner's configuration. Required.
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  secrets:
+                    additionalProperties:
+                      nullable: true
+                      properties:
+                        secretRef:
+                          description: >-
+                            The name of a file in the secrets directory of the host that uses the secret.
+                            Required.
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: "Secrets, by the names of their environment variables. The runner must allow each name. Entries: at most 32."
+                    nullable: true
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  with:
+                    additionalProperties:
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: "The values of its parameters, such as {host: $(target.address)}. Entries: at most 32."
+                    nullable: true
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               dependsOn:
                 description: "Probes that this one needs, as NAME or NAMESPACE/NAME. While one of them is down, the alerts of this probe join its incident. Items: at most 20."
                 items:
@@ -1508,7 +1611,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               interval:
-                description: "Time between two runs on one prober. Range: 100ms to 1d. Default: 30s."
+                description: "Time between two runs on one prober. The default of a journey is 5m. Range: 100ms to 1d. Default: 30s."
                 nullable: true
                 type: string
               invert:
@@ -2051,7 +2154,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               timeout:
-                description: "A run that takes longer, with its retries, is bad. It is at most the interval, and so is its default. Range: 1ms to 1d. Default: 10s."
+                description: "A run that takes longer, with its retries, is bad. It is at most the interval, and so is its default. The default of a journey is 30s. Range: 1ms to 1d. Default: 10s."
                 nullable: true
                 type: string
               tls:
