@@ -54,6 +54,7 @@ install_tools() {
                 ;;
             rpm) from_crates cargo-generate-rpm 0.21.1 sha2 sha3 keccak zlib-rs ;;
             image) from_debian /usr/sbin/update-ca-certificates ca-certificates ;;
+            runner-image) from_debian mmdebstrap mmdebstrap ;;
             chart) from_conda helm kubernetes-helm ;;
             sbom) from_conda syft syft=1.44 ;;
         esac
