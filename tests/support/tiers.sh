@@ -6,11 +6,11 @@ basic_computing=(units "${pure[@]}")
 basic_waiting=(main-job stored-data)
 full_alone=(processes host-faults prober all-units stored-data)
 full_computing=("${pure[@]}" more-seeds parsers repository examples pages logins behind-nginx
-    daily-work)
+    daily-work runner)
 full_waiting=(traces alertmanager alert-sources receivers blackbox toxiproxy odd-servers
     burn-alerts)
 system_alone=(deny put-back-bugs new-seeds fuzz upgrade bad-days game-day-kills differences vm
-    drills explore packages crates cross kubernetes live-burn-alerts)
+    drills explore packages crates cross kubernetes live-burn-alerts journeys)
 declare -A steps_of=(
     [basic]="build ${basic_computing[*]} ${basic_waiting[*]}"
     [full]="install full-build ${full_alone[*]} ${full_computing[*]} ${full_waiting[*]}"
@@ -112,7 +112,8 @@ step_repository() { rust --test repository --; }
 step_more_seeds() { rust --test seeds -- --skip put_back_bugs::; }
 step_examples() {
     need_program
-    "$PROBITY" validate -f scenarios
+    local files=(scenarios/*.yaml scenarios/journeys/probes.yaml)
+    "$PROBITY" validate "${files[@]/#/--file=}"
     with promtool promtool check rules deploy/dashboards/alerts.yaml
 }
 step_pages() { with chromedriver tests/pages/run; }
@@ -141,6 +142,10 @@ step_live_burn_alerts() {
 step_blackbox() {
     with python3 tests/blackbox/run
     with python3 tests/blackbox/failures/run
+}
+step_runner() {
+    with "npm chromium pg_ctlcluster /usr/sbin/sshd /usr/lib/nagios/plugins/check_pgsql" \
+        tests/runner/run test_probes test_cells.Isolated.test_isolation
 }
 step_toxiproxy() { with python3 tests/toxiproxy/run; }
 step_odd_servers() { with python3 tests/odd_servers/run; }
@@ -177,6 +182,7 @@ step_bad_days() { with "prometheus-alertmanager python3" tests/bad_days/run; }
 step_game_day_kills() { with python3 tests/game_day_kills.py "${PROBITY:-$built_program}"; }
 step_drills() { with "prometheus-alertmanager openssl python3" tests/drills/run; }
 step_explore() { with "python3 nginx dnsmasq redis-server" tests/explore/run; }
+step_journeys() { with "npm chromium" tests/runner/run test_cells test_projects test_example; }
 step_differences() { with python3 tests/differences/run; }
 step_vm() {
     if [ "$(uname -m)" = x86_64 ] && apt-cache show linux-image-cloud-amd64 >/dev/null 2>&1; then

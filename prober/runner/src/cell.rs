@@ -147,8 +147,9 @@ fn run_command(
 ) -> Result<Report, String> {
     let start = Instant::now();
     let mut process = Process::start(run, run.command(program).args(arguments))?;
-    let end = process.wait_until(start + run.job.timeout)?.unwrap_or(End::Timeout);
+    let end = process.wait_until(start + run.job.timeout);
     let duration_us = start.elapsed().as_micros() as u64;
     let [stdout, stderr] = process.finish();
+    let end = end?.unwrap_or(End::Timeout);
     Ok(Report::Command(CommandReport { end, is_nagios, stdout, stderr, duration_us }))
 }

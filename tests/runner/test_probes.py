@@ -1,0 +1,107 @@
+"""`probity probe -f --runner` with monitoring plugins, real servers, and the example's shop."""
+
+import json
+import shutil
+import socket
+import subprocess
+import threading
+from pathlib import Path
+
+from harness import EXAMPLE, PASSWORD, PROBITY, Case, fetch, wait_for
+
+PLUGINS = "/usr/lib/nagios/plugins"
+
+
+class Probes(Case):
+    def probe(self, resources, config):
+        self.write({"probes.yaml": resources, "secrets/buyer": PASSWORD, "secrets/wrong": "coffee"})
+        done = subprocess.run(
+            [PROBITY, "probe", "-f", "probes.yaml", "--runner", config, "--secrets-dir", "secrets",
+             "--recordings", "recordings", "-o", "json"],
+            cwd=self.dir, env=self.env, capture_output=True, text=True, timeout=300, check=False,
+        )
+        self.assertNotIn(PASSWORD, done.stdout + done.stderr)
+        self.assertTrue(done.stdout, done.stderr)
+        return {item["check"].split("/")[1]: item for item in json.loads(done.stdout)["items"]}
+
+    def start_postgres(self):
+        """It listens only on a Unix socket in the returned folder, so it needs no free port."""
+        programs = max(Path("/usr/lib/postgresql").glob("*/bin/initdb")).parent
+        home = self.dir / "postgres"
+        self.write({"postgres/password": PASSWORD})
+        self.dir.chmod(0o755)
+        shutil.chown(home, "nobody")
+        options = {"user": "nobody", "cwd": home, "stdout": subprocess.DEVNULL, "env": {}}
+        create = ["-N", "-U", "monitor", "-A", "scram-sha-256", "--pwfile", "password", "data"]
+        subprocess.run([programs / "initdb", *create], check=True, **options)
+        serve = ["-D", "data", "-F", "-h", "", "-k", home, "-c", "log_min_messages=panic"]
+        self.spawn(programs / "postgres", *serve, **options)
+        ask = [programs / "pg_isready", "-h", home]
+        wait_for("PostgreSQL", lambda: subprocess.call(ask, **options) == 0)
+        return home
+
+    def start_sshd(self):
+        """Serves one connection, as inetd does."""
+        key = self.dir / "key"
+        subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True)
+        shutil.chown(key, "nobody")
+        listener = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+
+        def serve():
+            with listener.accept()[0] as client:
+                command = ["/usr/sbin/sshd", "-i", "-f", "/dev/null", "-h", key]
+                subprocess.call(command, stdin=client, stdout=client, user="nobody")
+
+        threading.Thread(target=serve, daemon=True).start()
+        return listener.getsockname()[1]
+
+    def test_monitoring_plugins(self):
+        runs = {
+            "pgsql": ["-H", str(self.start_postgres()), "-l", "$(user)", "-w", "60", "-c", "60"],
+            "ssh": ["-H", "$(host)", "-p", str(self.start_sshd())],
+        }
+        config = self.write_config(commands=[
+            {"name": name, "run": [f"{PLUGINS}/check_{name}", "-t", "60", *arguments],
+             "format": "nagios", "secrets": "PGPASSWORD"} for name, arguments in runs.items()
+        ])
+        login = "pgsql, with: {user: '%s'}, secrets: {PGPASSWORD: {secretRef: %s}}"
+        cases = {
+            "db": (login % ("monitor", "buyer"), "good", "'time'"),
+            "wrong": (login % ("monitor", "wrong"), "bad", "password authentication failed"),
+            "two-words": (login % ("monitor dbname=x", "buyer"), "missed", "does not match"),
+            "ssh": ("ssh, with: {host: $(target.address)}", "good", "'time'"),
+        }
+        resources = "\n---\n".join(
+            f"apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: {name}}}\n"
+            f"spec: {{target: 127.0.0.1, interval: 5m, timeout: 1m, command: {{name: {case[0]}}}}}"
+            for name, case in cases.items()
+        )
+
+        found = self.probe(resources, config)
+
+        for name, (_, outcome, text) in cases.items():
+            self.assertEqual(found[name]["outcome"], outcome, found[name])
+            self.assertIn(text, str(found[name]))
+
+    def test_journey_before_and_after_a_broken_deployment(self):
+        url = self.start_shop()
+        # Only the failure may depend on a time limit, however busy the host is.
+        spec = (EXAMPLE / "shop/buy.spec.ts").read_text()
+        self.write({
+            "shop/buy.spec.ts": spec,
+            "shop/playwright.config.ts": "export default { expect: { timeout: 60000 } };",
+        })
+        config = self.write_config(journeys=[{"name": "shop", "dir": "shop", "secrets": "PASSWORD"}])
+        resources = f"""{{apiVersion: probity/v1, kind: Probe, metadata: {{name: buy}}, spec: {{
+            target: "{url}", interval: 5m, timeout: 2m,
+            browser: {{journey: shop/buy.spec.ts, secrets: {{PASSWORD: {{secretRef: buyer}}}}}}}}}}"""
+
+        good = self.probe(resources, config)["buy"]
+        fetch(url.replace("shop.", "") + "deploy/broken", b"")
+        self.write({"shop/buy.spec.ts": spec.replace('order")', 'order", { timeout: 1000 })')})
+        bad = self.probe(resources, config)["buy"]
+
+        self.assertEqual(good["outcome"], "good", good)
+        self.assertEqual(good["steps"][-1]["title"], "pay")
+        self.assertEqual(bad["outcome"], "bad", bad)
+        self.assertRegex(bad["message"], 'step "pay".*TypeError')
