@@ -149,9 +149,9 @@ pub(crate) enum Command {
             differs, otherwise with 1"
     )]
     Diff(FilesArgs),
-    /// Check resources without a server
+    /// Check resources, or manifests for Kubernetes, without a server
     #[command(after_help = "Example:\n  probity validate -f monitoring/")]
-    Validate(FilesArgs),
+    Validate(ValidateArgs),
     /// List resources, and other objects such as alerts and members
     #[command(
         after_help = format!(
@@ -289,6 +289,15 @@ pub(crate) struct FilesArgs {
     /// File, directory (*.yaml, *.yml and *.json in it) or - for standard input; repeatable
     #[arg(short, long, required = true, value_name = "PATH")]
     pub(crate) file: Vec<PathBuf>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ValidateArgs {
+    #[command(flatten)]
+    pub(crate) files: FilesArgs,
+    /// For manifests: the operator's trusted namespaces, separated by commas
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub(crate) trusted_namespaces: Vec<String>,
 }
 
 #[derive(Debug, Args)]

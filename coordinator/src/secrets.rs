@@ -8,11 +8,13 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use probity_resources::secret_name;
+use probity_resources::{kubernetes_secret, secret_name};
+use probity_rpc::kept_secrets::{KeptSecrets, NoValue, Reading};
 use probity_rpc::redact::note_for_log;
 use probity_rpc::secrets::{self, allowed};
 
 use crate::config::CoordinatorConfig;
+use crate::pods::team_secrets::TeamSecrets;
 
 /// The secrets of a host.
 #[derive(Debug, Clone, Default)]
@@ -24,11 +26,12 @@ pub(crate) struct Secrets {
     /// Whether a secret needs a file `NAME.allow` before any resource may use it. That file lies
     /// next to the secret, and says which resources have access.
     need_allow: bool,
+    of_kubernetes: Option<KeptSecrets<TeamSecrets>>,
 }
 
 impl Secrets {
     pub(crate) fn new(dir: Option<PathBuf>, own: BTreeSet<String>, need_allow: bool) -> Secrets {
-        Secrets { dir, own, need_allow }
+        Secrets { dir, own, need_allow, of_kubernetes: None }
     }
 
     pub(crate) fn of(config: &CoordinatorConfig) -> Secrets {
@@ -36,7 +39,22 @@ impl Secrets {
         let of_login = config.openid.as_ref().and_then(|openid| openid.client_secret());
         let of_proxy = config.proxy.iter().flat_map(|p| &p.login).map(|(_, name)| name.as_str());
         let own = of_heartbeats.chain(of_login).chain(of_proxy).map(str::to_owned).collect();
-        Secrets::new(config.secrets_dir.clone(), own, config.secrets_need_allow)
+        let mut secrets = Secrets::new(config.secrets_dir.clone(), own, config.secrets_need_allow);
+        if config.kubernetes.as_ref().is_some_and(|kubernetes| kubernetes.read_secrets) {
+            secrets.of_kubernetes = Some(KeptSecrets::new(TeamSecrets));
+        }
+        secrets
+    }
+
+    /// Reads `SECRET/KEY` of a namespace in Kubernetes.
+    pub(crate) async fn read_in_kubernetes(&self, name: &str, namespace: &str) -> Reading {
+        let Some(kept) = &self.of_kubernetes else {
+            let why = "SECRET/KEY needs kubernetes.readSecrets in coordinator.yaml";
+            return Err(NoValue::Refused(why.to_owned()));
+        };
+        let value = kept.read(namespace, name).await?;
+        note_for_log(value.trim_end());
+        Ok(value)
     }
 
     /// Reads each secret that the configuration names, and returns the errors.
@@ -59,6 +77,12 @@ impl Secrets {
     ) -> Result<String, String> {
         if self.own.contains(name) {
             return Err(format!("secret {name:?} is reserved for the coordinator itself"));
+        }
+        if kubernetes_secret(name).is_some() {
+            return match self.read_in_kubernetes(name, namespace).await {
+                Ok(value) => Ok(value.trim_end().to_owned()),
+                Err(why) => Err(format!("secret {name:?} cannot be read: {why}")),
+            };
         }
         secret_name(name)?;
         if let Some(dir) = &self.dir {

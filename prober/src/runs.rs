@@ -73,6 +73,11 @@ pub(crate) fn context_config(config: &ProberConfig) -> ContextConfig {
         address_policy: config.address_policy,
         secrets_dir: config.secrets_dir.clone(),
         secrets_need_allow: config.secrets_need_allow,
+        coordinators: Some(crate::team_secrets::Coordinators {
+            prober: config.name.clone(),
+            addresses: config.coordinators.clone(),
+            tls: config.tls.clone(),
+        }),
         own_secrets: config.http_token.iter().cloned().collect(),
         bodies_bytes_max: config.bodies_bytes_max,
         otel: config.otel.clone(),

@@ -10,9 +10,11 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use probity_rpc::kept_secrets::KeptSecrets;
 use probity_rpc::secrets::{self, ReadError, allowed};
 
 use crate::cache::Cache;
+use crate::team_secrets::Coordinators;
 
 /// Limits the cache of "lent" secrets, which are the secrets that come from a blackbox_exporter
 /// configuration. The cache has room for at least this many secrets, and never holds more than
@@ -45,6 +47,7 @@ pub(crate) struct Secrets {
     /// A cache of the secrets that come from a blackbox_exporter configuration. Each secret is
     /// stored under a generated name, so that a run can look it up like any other secret.
     lent: Arc<Cache<String, Arc<str>>>,
+    of_kubernetes: Option<KeptSecrets<Coordinators>>,
 }
 
 impl std::fmt::Debug for Secrets {
@@ -60,7 +63,12 @@ impl Secrets {
         given: BTreeMap<String, String>,
     ) -> Secrets {
         let own = BTreeSet::new();
-        Secrets { dir, need_allow, own, given, lent: Arc::new(Cache::new(LENT_MAX)) }
+        let lent = Arc::new(Cache::new(LENT_MAX));
+        Secrets { dir, need_allow, own, given, lent, of_kubernetes: None }
+    }
+
+    pub(crate) fn with_coordinators(self, coordinators: Option<Coordinators>) -> Secrets {
+        Secrets { of_kubernetes: coordinators.map(KeptSecrets::new), ..self }
     }
 
     /// Reserves the secrets named in `own` for the prober itself, so that no probe can read them.
@@ -103,6 +111,14 @@ impl Secrets {
         if let Some(lent) = self.lent.get(name) {
             return Ok(lent.to_string());
         }
+        if probity_resources::kubernetes_secret(name).is_some() {
+            let kept = self.of_kubernetes.as_ref().ok_or_else(|| {
+                format!("secret {name:?} is in Kubernetes: only a cluster's probers can read it")
+            })?;
+            let text = kept.read(namespace, name).await;
+            let text = text.map_err(|e| format!("cannot read secret {name:?}: {e}"))?;
+            return trim(name, &text, purpose);
+        }
         probity_resources::secret_name(name)?;
         let dir = self
             .dir
@@ -116,11 +132,15 @@ impl Secrets {
             }),
         };
         let text = text.map_err(|e| format!("cannot read secret {name:?}: {e}"))?;
-        let secret = text.trim_end_matches(['\r', '\n']).to_owned();
-        match purpose {
-            Purpose::Token => secrets::not_empty(name, secret.trim().to_owned()),
-            Purpose::Text | Purpose::Body => Ok(secret),
-        }
+        trim(name, &text, purpose)
+    }
+}
+
+fn trim(name: &str, text: &str, purpose: Purpose) -> Result<String, String> {
+    let secret = text.trim_end_matches(['\r', '\n']).to_owned();
+    match purpose {
+        Purpose::Token => secrets::not_empty(name, secret.trim().to_owned()),
+        Purpose::Text | Purpose::Body => Ok(secret),
     }
 }
 

@@ -17,6 +17,9 @@ pub(crate) enum CaCommand {
     InitSecret {
         /// Name of the Secret, and of the ConfigMap that gets only the certificate
         name: String,
+        /// Also create this Secret, with the certificate of a viewer, such as Prometheus
+        #[arg(long, value_name = "SECRET")]
+        viewer: Option<String>,
     },
     /// Issue one certificate with the root key, without a running cluster
     #[command(after_help = "Example:\n  probity ca issue --dir ./tls --coordinator \

@@ -159,7 +159,7 @@ pub(crate) struct Parameters {
     #[arg(long)]
     interface: Option<String>,
     /// Inject the fault only into the container with this id. `docker ps` and `crictl ps` show the
-    /// ids
+    /// ids. With --pod: the name of one of its containers
     #[arg(long, value_name = "ID")]
     container: Option<String>,
     /// Only in this pod: labels such as app=checkout, or a name such as shop/checkout-1

@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::files::read_files;
 use crate::api::{Api, request_id};
-use crate::args::{ApplyArgs, DeleteArgs, ExplainArgs, FilesArgs, Format};
+use crate::args::{ApplyArgs, DeleteArgs, ExplainArgs, FilesArgs, Format, ValidateArgs};
 use crate::kind::Kind;
 use crate::output::{Line, paint, print_err, print_json, print_lines, print_out, print_text};
 use crate::{Fail, Outcome, exit};
@@ -85,7 +85,7 @@ pub(super) async fn diff(api: &mut Api, args: FilesArgs, format: Format) -> Outc
 
 /// Checks files without a cluster. Prints all problems, and fails if there are any.
 pub(super) fn check_shape(files: &[SourceFile]) -> Result<(), Fail> {
-    let problems = check_files(files, "default").problems;
+    let problems = check_parsed(probity_resources::parse(&parser_files(files), "default")).problems;
     for problem in &problems {
         print_err!("{problem}");
     }
@@ -116,8 +116,7 @@ struct Shape {
     notes: Vec<String>,
 }
 
-fn check_files(files: &[SourceFile], namespace: &str) -> Shape {
-    let mut parsed = probity_resources::parse(&parser_files(files), namespace);
+fn check_parsed(mut parsed: probity_resources::Parsed) -> Shape {
     let now = jiff::Timestamp::now();
     maintenance::resolve_all(&mut parsed, now);
     probity_coordinator::schedules::check_all(&mut parsed, now);
@@ -145,7 +144,8 @@ fn check_files(files: &[SourceFile], namespace: &str) -> Shape {
         }
     }
     let unusable = parsed.resources.iter().flat_map(|r| r.unusable_targets()).collect();
-    Shape { count: parsed.resources.len(), problems, unusable, notes }
+    let count = parsed.resources.len() + parsed.experiments.unwrap_or(0);
+    Shape { count, problems, unusable, notes }
 }
 
 /// Prints all problems of a reply, and fails if there are any.
@@ -222,9 +222,15 @@ pub(super) fn print_notes(reply: &ApplyReply) {
     }
 }
 
-pub(super) fn validate(namespace: &str, args: FilesArgs, format: Format) -> Outcome {
-    let Shape { count, mut problems, unusable, notes } =
-        check_files(&read_files(&args.file)?, namespace);
+pub(super) fn validate(namespace: &str, args: ValidateArgs, format: Format) -> Outcome {
+    let files = parser_files(&read_files(&args.files.file)?);
+    let trusted = args.trusted_namespaces.into_iter().collect();
+    let parsed = probity_resources::parse_any(&files, namespace, trusted);
+    let next = match parsed.experiments {
+        Some(_) => "the operator",
+        None => "`probity apply --dry-run`",
+    };
+    let Shape { count, mut problems, unusable, notes } = check_parsed(parsed);
     problems.extend(unusable);
     if format == Format::Json {
         let list: Vec<_> = problems
@@ -254,7 +260,7 @@ pub(super) fn validate(namespace: &str, args: FilesArgs, format: Format) -> Outc
             } else {
                 format!("{count} resources are valid")
             };
-            print_out!("{valid}; `probity apply --dry-run` also checks their references");
+            print_out!("{valid}; {next} also checks their references");
             notes.iter().for_each(|note| print_out!("  {note}"));
             Ok(ExitCode::SUCCESS)
         }

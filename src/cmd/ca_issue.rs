@@ -12,9 +12,10 @@ use crate::args::CaIssueArgs;
 use crate::output::print_out;
 use crate::{Fail, Outcome};
 
-pub(super) async fn init_secret(name: &str) -> Outcome {
+pub(super) async fn init_secret(name: &str, viewer: Option<&str>) -> Outcome {
     Name::check(name).map_err(Fail::misuse)?;
-    probity_coordinator::kubernetes::authority::ensure(name).await.map_err(Fail::no)?;
+    viewer.map(Name::check).transpose().map_err(Fail::misuse)?;
+    probity_coordinator::kubernetes::authority::ensure(name, viewer).await.map_err(Fail::no)?;
     print_out!("the Secret {name} has the authority, and the ConfigMap {name} its certificate");
     Ok(ExitCode::SUCCESS)
 }

@@ -94,7 +94,9 @@ pub(crate) async fn run(cli: Cli, commit: Option<&str>) -> Outcome {
         Command::Injector(args) => return fault::injector::run(args, &global),
         Command::Runner(args) => return runner::run(args).await,
         Command::Ca(CaCommand::Init(args)) => return ca::init(args),
-        Command::Ca(CaCommand::InitSecret { name }) => return ca_issue::init_secret(&name).await,
+        Command::Ca(CaCommand::InitSecret { name, viewer }) => {
+            return ca_issue::init_secret(&name, viewer.as_deref()).await;
+        }
         Command::Ca(CaCommand::Issue(args)) => return ca_issue::issue(args),
         Command::Ca(CaCommand::Sign(args)) => return ca::sign(args),
         Command::Context(command) => return context::run(command, &global),

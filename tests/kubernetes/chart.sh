@@ -19,13 +19,13 @@ step_image() {
     tests/kubernetes/cluster load "$cluster" "$WORK/image.tar"
 }
 
-step_install() {
+install_with_probe() {
     kubectl apply -f tests/kubernetes/shop.yaml
     kubectl --namespace shop rollout status deployment/web --timeout 3m
     kubectl create namespace probity
     kubectl label namespace probity pod-security.kubernetes.io/enforce=restricted
     local began=$SECONDS
-    helm install probity $CHART --namespace probity --wait --timeout 10m
+    helm install probity $CHART --namespace probity --wait --timeout 10m "$@"
     say "helm install took $((SECONDS - began)) s"
     probity apply -f - <<'END'
 apiVersion: probity/v1
@@ -39,12 +39,18 @@ spec:
 END
     await "the probe is up" is_up
     say "from helm install to the first verdict: $((SECONDS - began)) s"
+}
+
+step_install() {
+    install_with_probe
     await "three members vote" has_three_voters
     shows 'all(.items[].status; .httpAddress == .name + ".probity.svc:7600")' get members
     await "the common Service answers" shows '.probers.alive == 2' status --server probity:7601
     shows 'all(.items[]; tostring | test("node.:.node[12]"))' get probers
+    are_probers_apart
 }
 
+are_probers_apart() { shows '[.items[].status.zone] | sort == ["zone1", "zone2"]' get probers; }
 is_up() { shows '.status.verdict == "up"' get probe web -n shop; }
 has_three_voters() { shows '[.items[].status | .votes and .reachable] == [true, true, true]' get members; }
 
@@ -113,7 +119,7 @@ step_volume() {
 # The new values replace all coordinators and probers.
 step_upgrade() {
     in_release create secret generic api --from-literal API_TOKEN.txt=0123456789abcdef
-    upgrade --wait --set certificateLifetime=60s \
+    upgrade --wait --set certificateLifetime=60s,podSecurityContext.runAsUser=1000680000 \
         --set-json 'prober.secrets={"api": {"secret": "api", "key": "API_TOKEN.txt", "namespaces": ["shop"]}}'
     in_release rollout status statefulset/probity-coordinator --timeout 5m
     await "three members vote" has_three_voters
@@ -137,6 +143,7 @@ step_renewal() {
     in_release rollout restart deployment/probity-prober
     in_release rollout status deployment/probity-prober --timeout 3m
     await "the probers of the old pods are removed" probers_match_pods
+    are_probers_apart
     for pod in probity-coordinator-{0,1,2} $(probity get probers -o json </dev/null | jq -r '.items[].metadata.name'); do
         await "$pod has renewed its certificate" \
             shows 'any(.items[]; .status.action == "renew")' audit --for "Certificate/$pod"
@@ -160,16 +167,30 @@ apiVersion: probity/v1
 kind: Scenario
 metadata: {name: web-outage, namespace: shop}
 spec:
-  targets: {web: {pods: {matchLabels: {app: web}, namespace: shop}}}
+  targets: {web: {pods: {matchExpressions: [{key: app, operator: In, values: [web, api]}], namespace: shop}}}
   steadyState: [{probe: web, verdict: up}]
   steps:
-    - {name: pause, fault: process.pause, target: web, with: {process: httpd}, for: 20s}
+    - {name: pause, fault: process.pause, target: web, with: {process: httpd, container: web}, for: 20s}
   expect: [{probe: web, verdict: down, within: 20s, recoversWithin: 1m}]
 END
     await "the pod is found" shows 'tostring | contains("shop/web-")' gameday plan web-outage -n shop
     probity gameday run web-outage -n shop --yes </dev/null
     shows '[.items[].status.labels | .alertname + " " + .probe] | unique == ["ProbityProbeDown web"]' \
         alert history -n shop
+    [[ $(kubectl -n shop describe pods) == *FaultInjected*process.pause* ]] || fail "the pod has no Event"
+}
+
+step_dns() {
+    kubectl -n kube-system scale deployment coredns --replicas 0
+    kubectl -n kube-system wait pods --selector k8s-app=kube-dns --for delete --timeout 2m
+    local -x MEMBER
+    for MEMBER in 0 1 2; do
+        shows .committed halt
+        probity halt lift </dev/null
+    done
+    kubectl -n kube-system scale deployment coredns --replicas 1
+    kubectl -n kube-system rollout status deployment coredns --timeout 2m
+    await "the probe is up" is_up
 }
 
 waits_for_certificate() { [[ $(kubectl -n shop get probe last -o wide) == *Unreachable*"issues its certificate"* ]]; }
@@ -193,6 +214,7 @@ step_restore() {
     await "three members vote" has_three_voters
     await "the probers are back" probers_match_pods
     await "the probe is up" is_up
+    shows 'tostring | contains("lost their volumes") | not' status
 }
 
 await_up_reason() {
@@ -222,4 +244,33 @@ step_uninstall() {
     "${install[@]}" --wait --timeout 10m >/dev/null
     await_up_reason Up
     await "the earlier probe is up" is_up
+}
+
+step_lost() {
+    {
+        object Receiver pager '{webhook: {url: "http://web.shop.svc/"}}'
+        object Route pages '{receivers: pager, match: {severity: page}}'
+        object Probe paging '{target: "http://web.shop.svc/", alerts: [{downFor: 1m}]}'
+    } | kubectl -n shop apply -f -
+    lose_volumes 0 1 2
+    await "the loss pages" shows 'any(.items[].status; .labels.alertname == "ProbityStateLost" and
+        .severity == "page" and .receivers[0].receiver == "pager")' get alerts -A
+    [[ $(in_release get events) == *StateLost* ]] || fail "the loss has no Event"
+    in_release annotate configmap probity-authority probity.dev/cluster-
+    await "the accepted loss is over" shows 'tostring | contains("lost their volumes") | not' status
+}
+
+# In place of `install`: installs release 0.2.0, whose program is OLD_PROBITY, and upgrades it.
+step_from_release() {
+    git archive 1382bee7 deploy/helm | tar -x -C "$WORK"
+    PROBITY=${OLD_PROBITY:?} CHART=$WORK/$CHART step_image
+    local has_operator=true
+    [[ $("$OLD_PROBITY" version) == *kubernetes* ]] || has_operator=false
+    CHART=$WORK/$CHART install_with_probe --set operator.enabled=$has_operator
+    upgrade --wait --set operator.enabled=true
+    in_release rollout status statefulset/probity-coordinator --timeout 5m
+    apply_last_probe
+    helm show crds $CHART | kubectl apply --server-side --force-conflicts -f -
+    await "the probers have zones" are_probers_apart
+    step_account
 }

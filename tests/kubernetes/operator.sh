@@ -1,34 +1,6 @@
 # shellcheck shell=bash
 # Tests the operator and the discovery on the installed chart. tests/kubernetes/run sources this file.
 
-team() { kubectl -n team "$@"; }
-
-# object KIND NAME SPEC
-object() {
-    printf -- '---\napiVersion: probity.dev/v1\nkind: %s\nmetadata: {name: %s}\nspec: %s\n' "$@"
-}
-
-# has_condition OBJECT TYPE PATTERN: the pattern is for "STATUS REASON MESSAGE" of this generation.
-has_condition() {
-    local at=".status.conditions[?(@.type==\"$2\")]" generation observed rest
-    read -r generation observed rest <<<"$(team get "$1" -o \
-        "jsonpath={.metadata.generation} {.status.observedGeneration} {$at.status} {$at.reason} {$at.message}")"
-    echo "$1: $rest"
-    [[ $generation == "$observed" && $rest =~ $3 ]]
-}
-
-expect_condition() { await "$1 to have $2 $3" has_condition "$@"; }
-
-# is_stored KIND NAME PATTERN
-is_stored() { [[ $(probity -n team get "$1" "$2" -o json 2>&1 </dev/null) =~ $3 ]]; }
-
-is_not_stored() { is_stored "$1" "$2" "^error: no .*\"$2\""; }
-
-# has_targets PROBE TARGET...
-has_targets() {
-    shows "[.status.checks[].target] | sort | join(\" \") == \"${*:2}\"" -n team get probe "$1"
-}
-
 team_probe='{interval: 2s, timeout: 2s, target: "http://site.team.svc/"}'
 
 test_references() {
@@ -56,38 +28,9 @@ test_references() {
     await "the deletion of the probe" is_not_stored probe site
 }
 
-test_isolation() {
-    say "operator: a resource stays inside its namespace"
-    local pods='targets: {t: {pods: {matchLabels: {app: web}}}}' step='name: s, target: t, for: 5s'
-    local load='fault: cpu.load, with: {percent: 1%' cases kind name spec expected
-    cases="\
-Probe|depends|{target: 'site.team.svc:80', tcp: {}, dependsOn: shop/web}|Forbidden spec.dependsOn
-Probe|other|{targets: {kubernetes: {role: service, namespaces: [team, shop]}}, tcp: {}}|Forbidden .*namespaces
-Probe|all|{targets: {kubernetes: {role: service, namespaces: [], selector: app=none}}, tcp: {}}|Forbidden .*namespaces
-Probe|files|{targets: {fileSD: {files: ['*.json']}}, tcp: {}}|Forbidden .*fileSD
-StatusPage|other|{title: T, services: [{name: W, probes: [web]}]}|Refused .*no Probe
-Scenario|hosts|{targets: {t: {max: 1}}, steps: [{$step, $load}}]}|Forbidden .*selects hosts
-Scenario|other|{targets: {t: {pods: {namespace: shop, matchLabels: {app: web}}}}, steps: [{$step, $load}}]}|Forbidden .*pods.namespace
-Scenario|pod|{$pods, steps: [{$step, $load, pod: shop/web}}]}|Invalid .*already chooses pods
-Scenario|container|{$pods, steps: [{$step, $load, container: 0123456789ab}}]}|Invalid .*either a pod or a container
-Scenario|command|{$pods, steps: [{$step, run: [/bin/true], undo: permanent}]}|Invalid .*cannot disturb pods
-GameDayPolicy|lax|{approval: none}|Refused .*needs admin"
-    {
-        while IFS='|' read -r kind name spec _; do object "$kind" "$name" "$spec"; done <<<"$cases"
-        object Scenario own "{$pods, steps: [{$step, $load}}]}"
-        object Probe secret '{interval: 2s, timeout: 2s, target: "http://site.team.svc/", http: {auth: {bearer: {secretRef: shop-token}}}}'
-    } | team apply -f -
-    while IFS='|' read -r -u 3 kind name _ expected; do
-        expect_condition "$kind/$name" Ready "False $expected"
-        is_not_stored "$kind" "$name" || fail "$kind $name is stored"
-    done 3<<<"$cases"
-    await "pods of the own namespace" shows '.spec.targets.t.pods.namespace == "team"' -n team get scenario own
-    for name in "get secrets" "list pods" "update probes.probity.dev"; do
-        # shellcheck disable=SC2086
-        [[ $(team auth can-i $name --as system:serviceaccount:probity:probity-operator) == no ]] ||
-            fail "the operator may $name"
-    done
-
+test_trust() {
+    object Probe secret '{interval: 2s, timeout: 2s, target: "http://site.team.svc/", http: {auth: {bearer: {secretRef: shop-token}}}}' |
+        team apply -f -
     say "operator: a trusted namespace reaches others, but not their secrets"
     in_release create secret generic shop-token --from-literal token=only-for-the-shop
     upgrade --wait --set 'operator.trustedNamespaces={team},operator.namespaces={team,shop}' \
@@ -95,6 +38,39 @@ GameDayPolicy|lax|{approval: none}|Refused .*needs admin"
     expect_condition probe/depends Ready 'True Applied'
     expect_condition scenario/hosts Ready 'True Applied'
     await "the refusal of a secret" is_stored probe secret 'may not be used in this namespace'
+}
+
+test_guides() {
+    say "operator: the examples of the guides work"
+    team apply -f - <<<"$(sed '/kind: Namespace/d; s/, namespace: shop//; s/500m/100m/' tests/kubernetes/shop.yaml)"
+    example monitoring.yaml | team apply -f -
+    expect_condition receiver/chat Notifies 'False ReceiverFails .*bind a Role'
+    team create secret generic chat --from-literal url=http://site.team.svc/
+    example secret-access.yaml | team apply -f -
+    expect_condition probe/web Notifies 'True Routed'
+
+    team create secret generic backup-push --from-literal "token=$(openssl rand -hex 16)"
+    team patch role probity-secrets --type json -p '[{"op": "add", "path": "/rules/0/resourceNames/-", "value": "backup-push"}]'
+    team create configmap probity-ca --from-literal \
+        "ca.crt=$(team -n probity get configmap probity-authority -o 'jsonpath={.data.ca\.crt}')"
+    tests/kubernetes/mkimage --busybox localhost/backup:test "$WORK/backup.tar" /usr/bin/curl=/bin/curl /bin/true=/bin/backup
+    tests/kubernetes/cluster load "${cluster:?}" "$WORK/backup.tar"
+    example backup.yaml | sed 's|image: .*|image: localhost/backup:test|' | team apply -f -
+    expect_condition probe/backup Notifies 'True Routed'
+    team create job now --from cronjob/backup
+    expect_condition probe/backup Up True
+
+    # A pod that ends at once would lose the requests that are still sent to it.
+    team patch deployment web -p '{"spec": {"replicas": 2, "template": {"spec": {"terminationGracePeriodSeconds": 5}}}}'
+    team rollout status deployment web --timeout=180s
+    expect_condition probe/web Up True
+    example pod-access.yaml | team apply -f -
+    example game-day.yaml | team apply -f -
+    expect_condition gameday/release-42 Passed 'True Passed'
+    example drill.yaml | team apply -f -
+    expect_condition drill/release-42 Finished 'True (Passed|Failed) .* would page'
+    team delete probity,cronjobs --all
+    team delete service,deployment web
 }
 
 test_discovery() {
@@ -162,15 +138,17 @@ test_outages() {
     expect_condition probe/tcp Up 'True Up'
 }
 
-kubectl create namespace team
+create_team
 team apply -f tests/kubernetes/operator-services.yaml
 team rollout status deployment site --timeout=180s
 test_references
+test_guides
 test_discovery
 test_ingress
 test_ownership
 test_outages
 test_isolation
+test_trust
 kubectl delete crd scenarios.probity.dev
 await "the deletion of the definition's resources" is_not_stored scenario own
 kubectl create -f deploy/helm/probity/crds/scenarios.yaml

@@ -9,9 +9,9 @@ fail() {
 
 # await WHAT COMMAND...: repeats the command until it succeeds.
 await() {
-    local end=$((SECONDS + 180))
-    until "${@:2}" >"$WORK/await.log" 2>&1; do
-        ((SECONDS < end)) || fail "gave up waiting: $1: $(tail -c 3000 "$WORK/await.log")"
+    local end=$((SECONDS + 180)) said
+    until said=$("${@:2}" 2>&1); do
+        ((SECONDS < end)) || fail "gave up waiting: $1: $(tail -c 3000 <<<"$said")"
         sleep 1
     done
     say "$1"

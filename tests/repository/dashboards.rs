@@ -233,7 +233,14 @@ fn alerts() -> String {
 fn dashboard_has_all_metrics() {
     let text = serde_json::to_string_pretty(&dashboard(&metrics())).expect("valid JSON");
 
-    check("deploy/dashboards/probity.json", &format!("{text}\n"), "dashboards");
+    check_with_copy("probity.json", &format!("{text}\n"));
+}
+
+/// A chart can read only its own files, and Helm warns of each symbolic link.
+fn check_with_copy(name: &str, text: &str) {
+    for folder in ["deploy/dashboards", "deploy/helm/probity/files"] {
+        check(&format!("{folder}/{name}"), text, "dashboards");
+    }
 }
 
 #[test]
@@ -250,5 +257,5 @@ fn alerts_use_existing_metrics() {
             );
         }
     }
-    check("deploy/dashboards/alerts.yaml", &alerts(), "dashboards");
+    check_with_copy("alerts.yaml", &alerts());
 }

@@ -8,7 +8,7 @@ full_alone=(processes host-faults prober all-units stored-data)
 full_computing=("${pure[@]}" more-seeds parsers repository examples pages logins behind-nginx
     daily-work runner)
 full_waiting=(traces alertmanager alert-sources receivers blackbox toxiproxy odd-servers
-    burn-alerts)
+    burn-alerts operator)
 system_alone=(deny put-back-bugs new-seeds fuzz upgrade bad-days game-day-kills differences vm
     drills explore tutorial packages crates cross kubernetes live-burn-alerts journeys)
 declare -A steps_of=(
@@ -148,6 +148,7 @@ step_runner() {
         tests/runner/run test_probes test_cells.Isolated.test_isolation
 }
 step_toxiproxy() { with python3 tests/toxiproxy/run; }
+step_operator() { with "micromamba jq lua5.1 openssl python3" tests/kubernetes/without-nodes; }
 step_odd_servers() { with python3 tests/odd_servers/run; }
 
 # Cargo builds the program for any test of its package, and this test is the smallest.

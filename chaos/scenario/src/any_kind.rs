@@ -8,6 +8,7 @@ use probity_proto::v1::UndoClass;
 
 use crate::fault::{self, FaultKind};
 use crate::host::{self, Scope};
+use crate::removal::RemovalKind;
 
 /// A kind of fault.
 #[derive(Debug, Clone, Copy)]
@@ -17,6 +18,8 @@ pub enum AnyKind {
     /// A kind of fault that disturbs the host itself. The prober asks the injector to inject these
     /// faults.
     Host(&'static host::Kind),
+    /// The leader asks Kubernetes to remove a pod.
+    Removal(RemovalKind),
     /// The prober runs another tool. `faults.commands` allows it, and `faults.allow` never does.
     Command {
         /// Whether a second command undoes the first.
@@ -25,7 +28,7 @@ pub enum AnyKind {
 }
 
 impl AnyKind {
-    /// All kinds that a step can name in `fault`, and an allow list can permit.
+    /// All kinds that an allow list can permit.
     pub fn all() -> impl Iterator<Item = AnyKind> {
         fault::KINDS.iter().map(AnyKind::Proxy).chain(host::KINDS.iter().map(AnyKind::Host))
     }
@@ -33,7 +36,8 @@ impl AnyKind {
     /// Finds a kind by its name.
     pub fn find(name: &str) -> Option<AnyKind> {
         let commands = [true, false].map(|has_undo| AnyKind::Command { has_undo });
-        AnyKind::all().chain(commands).find(|kind| kind.name() == name)
+        let removals = RemovalKind::ALL.map(AnyKind::Removal);
+        AnyKind::all().chain(commands).chain(removals).find(|kind| kind.name() == name)
     }
 
     /// The name in resources, such as `network.loss`.
@@ -41,6 +45,7 @@ impl AnyKind {
         match self {
             AnyKind::Proxy(kind) => kind.name,
             AnyKind::Host(kind) => kind.name,
+            AnyKind::Removal(kind) => kind.name(),
             AnyKind::Command { has_undo: true } => commands::KIND,
             AnyKind::Command { has_undo: false } => commands::PERMANENT_KIND,
         }
@@ -52,7 +57,7 @@ impl AnyKind {
             AnyKind::Proxy(kind) => kind.undo,
             AnyKind::Host(kind) => kind.undo,
             AnyKind::Command { has_undo: true } => UndoClass::Supervised,
-            AnyKind::Command { has_undo: false } => UndoClass::Permanent,
+            AnyKind::Command { has_undo: false } | AnyKind::Removal(_) => UndoClass::Permanent,
         }
     }
 
@@ -71,6 +76,7 @@ impl AnyKind {
         match self {
             AnyKind::Proxy(_) | AnyKind::Command { .. } => false,
             AnyKind::Host(kind) => kind.scope != Scope::Host,
+            AnyKind::Removal(_) => true,
         }
     }
 
@@ -81,6 +87,11 @@ impl AnyKind {
         let is_unresolved = |value: &str| value.contains("$(");
         match self {
             AnyKind::Proxy(kind) => fault::check_params(kind, given, is_unresolved),
+            AnyKind::Removal(kind) => {
+                let mut resolved = given.clone();
+                resolved.retain(|_, value| !is_unresolved(value));
+                Vec::from_iter(kind.parse(&resolved).err())
+            }
             AnyKind::Command { .. } => {
                 let commands = Commands::from_params(given);
                 if !commands.run.is_empty()
@@ -134,6 +145,9 @@ pub fn check_allowed(entry: &str) -> Result<(), String> {
     if AnyKind::all().any(|kind| allows(&[entry.to_owned()], kind.name())) {
         return Ok(());
     }
+    if entry.starts_with("pod.") {
+        return Err(format!("remove {entry:?}: a Role in Kubernetes allows such faults"));
+    }
     Err(format!(
         "unknown fault {entry:?}: expected a pattern such as proxy.*, or {}",
         similar_kinds(entry)
@@ -143,6 +157,9 @@ pub fn check_allowed(entry: &str) -> Result<(), String> {
 /// Suggestions for an unknown kind: the kinds with the same prefix, such as `network.`, or all
 /// kinds if none has that prefix.
 pub fn similar_kinds(unknown: &str) -> String {
+    if unknown.starts_with("pod.") {
+        return RemovalKind::ALL.map(RemovalKind::name).join(", ");
+    }
     let mut names: Vec<&str> = AnyKind::all().map(AnyKind::name).collect();
     let is_similar = |name: &&str| name.split('.').next() == unknown.split('.').next();
     if names.iter().any(is_similar) {

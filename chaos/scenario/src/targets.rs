@@ -15,6 +15,7 @@ use siphasher::sip::SipHasher13;
 
 use crate::any_kind::{AnyKind, COMMAND_CAPABILITY};
 use crate::host::PodSelector;
+use crate::removal::API_SERVER;
 
 /// The most refusals that one error message lists. A refusal says why one host or pod cannot get a
 /// fault.
@@ -48,8 +49,7 @@ impl Candidate {
     pub fn name(&self) -> String {
         match &self.pod {
             Some(pod) => {
-                let name = PodSelector { labels: BTreeMap::new(), ..pod.clone() };
-                format!("pod {name} on {}", self.prober)
+                format!("pod {} on {}", pod.without_labels(), self.prober)
             }
             None => self.prober.clone(),
         }
@@ -74,6 +74,12 @@ pub(crate) fn check_parameters(
 ) -> Vec<(String, String)> {
     let mut given = given.clone();
     let mut problems = Vec::new();
+    if let (AnyKind::Removal(_), Some(TargetGroup { pods, selector, .. })) = (kind, group)
+        && (pods.is_none() || selector.as_ref().is_some_and(|s| !s.match_labels.is_empty()))
+    {
+        let message = format!("{} needs a group with pods, and without a selector", kind.name());
+        problems.push(("target".to_owned(), message));
+    }
     if group.is_some_and(|group| group.pods.is_some()) {
         if !kind.can_disturb_pods() {
             let message = format!("{} cannot disturb pods: choose a group of hosts", kind.name());
@@ -97,6 +103,9 @@ fn find_mechanism(prober: &ProberRecord, need: &Need<'_>) -> Result<String, Stri
         Commands::from_params(need.params).check_allowed(&allowed)?;
         return Ok("an allowed command".to_owned());
     }
+    if let AnyKind::Removal(_) = need.kind {
+        return Ok("a request to Kubernetes".to_owned());
+    }
     let name = need.kind.capability();
     let capability = prober.capabilities.iter().find(|capability| capability.name == name);
     let capability = capability.ok_or_else(|| need.kind.not_allowed())?;
@@ -115,7 +124,9 @@ fn find_mechanism(prober: &ProberRecord, need: &Need<'_>) -> Result<String, Stri
             "faults last at most {} on this host (maxDuration in injector.yaml)",
             format_duration(capability.duration_max_us)
         )),
-        AnyKind::Host(_) | AnyKind::Command { .. } => Ok(capability.detail.clone()),
+        AnyKind::Host(_) | AnyKind::Command { .. } | AnyKind::Removal(_) => {
+            Ok(capability.detail.clone())
+        }
     }
 }
 
@@ -133,7 +144,7 @@ fn candidates_on(host: &FleetHost, group: &TargetGroup, need: &Need<'_>) -> Vec<
     let candidate = |pod: &Pod| {
         let (namespace, name) = (Some(pod.namespace.clone()), Some(pod.name.clone()));
         let mut candidate = itself.clone();
-        candidate.pod = Some(PodSelector { namespace, name, labels: selector.labels.clone() });
+        candidate.pod = Some(PodSelector { namespace, name, ..selector.clone() });
         if pod.host_network {
             candidate.mechanism = Err("it uses the network of its host".to_owned());
         }
@@ -151,7 +162,9 @@ pub(crate) fn choose_targets(
     seed: u64,
 ) -> Result<Vec<Candidate>, String> {
     let labels = group.selector.as_ref().map(|s| s.match_labels.clone()).unwrap_or_default();
-    let hosts = fleet.iter().filter(|FleetHost { prober, .. }| {
+    let is_removal = matches!(need.kind, AnyKind::Removal(_));
+    let hosts = fleet.iter().filter(|host| (host.prober.name == API_SERVER) == is_removal);
+    let hosts = hosts.filter(|FleetHost { prober, .. }| {
         prober.alive && labels.iter().all(|(key, value)| prober.labels.get(key) == Some(value))
     });
     let mut candidates: Vec<Candidate> =
@@ -179,6 +192,9 @@ fn explain_no_target(group: &TargetGroup, need: &Need<'_>, candidates: &[Candida
     let why = refusals.join("; ");
     match (candidates.len(), &group.pods) {
         (0, None) => format!("no live prober matches target group {name:?}"),
+        (0, Some(_)) if matches!(need.kind, AnyKind::Removal(_)) => {
+            format!("no running pod matches target group {name:?}")
+        }
         (0, Some(_)) => format!(
             "no pod matches target group {name:?} (`probity describe prober NAME` shows whether a \
              host can list its pods)"
@@ -237,7 +253,7 @@ mod tests {
     }
 
     fn web_pods(percent: u32, max: u32) -> TargetGroup {
-        let pods = PodTargets { match_labels: pairs(&[("app", "web")]), namespace: String::new() };
+        let pods = PodTargets { match_labels: pairs(&[("app", "web")]), ..Default::default() };
         TargetGroup { pods: Some(pods), percent, max, ..TargetGroup::default() }
     }
 
@@ -256,6 +272,7 @@ mod tests {
     #[test]
     fn parameters_are_checked_without_a_host() {
         let pods = web_pods(100, 0);
+        let app = ("container", "app");
         for (name, group, given, expected) in [
             ("network.loss", None, pairs(&[("to", "db:1"), ("percent", "$(params.p)")]), ""),
             ("network.loss", None, pairs(&[("to", "db:0")]), "with.percent with.to"),
@@ -263,6 +280,12 @@ mod tests {
             ("dns.timeout", None, pairs(&[("name", "*"), ("follow", "true")]), "with.follow"),
             ("dns.timeout", Some(&pods), pairs(&[("name", "*"), ("follow", "true")]), ""),
             ("dns.timeout", Some(&pods), pairs(&[("name", "*"), ("pod", "a")]), "with.pod"),
+            ("dns.timeout", Some(&pods), pairs(&[("name", "*"), app]), "with.container"),
+            ("process.pause", Some(&pods), pairs(&[("process", "a"), app]), ""),
+            ("pod.delete", Some(&pods), pairs(&[("ignoreBudget", "true"), ("grace", "5s")]), ""),
+            ("pod.delete", Some(&pods), pairs(&[("grace", "0s")]), "with.grace"),
+            ("pod.evict", Some(&pods), pairs(&[("ignoreBudget", "true")]), "with.ignoreBudget"),
+            ("pod.evict", Some(&TargetGroup::default()), pairs(&[("pod", "a/b")]), "target"),
             ("process.stop-unit", Some(&pods), pairs(&[("unit", "a")]), "target"),
         ] {
             let problems = check_parameters(kind(name), group, &given);

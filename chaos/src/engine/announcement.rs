@@ -43,7 +43,9 @@ fn announce(config: &EngineConfig, offer: Option<Result<Offer, String>>) -> Anno
                 Err("this host has no fault proxy (add `proxies` to its configuration)".into())
             }
             (AnyKind::Proxy(_), _) => Ok(String::new()),
-            (AnyKind::Host(_), None) | (AnyKind::Command { .. }, _) => continue,
+            (AnyKind::Host(_), None) | (AnyKind::Command { .. } | AnyKind::Removal(_), _) => {
+                continue;
+            }
             (AnyKind::Host(_), Some(Err(why))) => Err(why.clone()),
             (AnyKind::Host(_), Some(Ok(offer))) => {
                 duration_max_us = offer.duration_max_us;

@@ -203,7 +203,7 @@ impl Task {
             Some(AnyKind::Command { .. }) => {
                 Means::Command(Commands::from_params(&order.spec.params))
             }
-            Some(AnyKind::Proxy(_)) | None => {
+            Some(AnyKind::Proxy(_) | AnyKind::Removal(_)) | None => {
                 let fault = Fault::parse(&order.spec).map_err(|e| e.to_string())?;
                 claims.push(Claim::Proxy(fault.proxy().to_owned()));
                 Means::Proxy(fault)

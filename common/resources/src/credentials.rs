@@ -5,12 +5,13 @@ use probity_proto::v1::BasicAuth;
 use probity_proto::v1::receiver_auth::Auth;
 
 use crate::define::*;
-use crate::secret_name::secret_name;
+use crate::secret_name::secret_ref;
 
 fields! {
     struct SecretFields {
-        /// The name of a file in the secrets directory of the host that uses the secret.
-        secret_ref: String = parsed(secret_name, "web").required(),
+        /// The name of a file in the secrets directory of the host that uses the secret, or
+        /// SECRET/KEY in Kubernetes.
+        secret_ref: String = parsed(secret_ref, "web").required(),
     }
 }
 

@@ -21,6 +21,7 @@ pub mod json;
 mod kinds;
 mod made_nodes;
 mod maintenance;
+pub mod manifests;
 mod message_budget;
 mod mistakes;
 pub mod oddity;
@@ -61,7 +62,7 @@ pub use probe::{
 pub use problem::Problem;
 pub use read::choose;
 pub use receivers::http_proxy_url;
-pub use secret_name::secret_name;
+pub use secret_name::{kubernetes_secret, secret_name};
 pub use status_page::{STATUS_PAGE_ORIGINS_MAX, STATUS_PAGE_PROBES_MAX, web_origin};
 pub use stored_document::current_form;
 
@@ -70,6 +71,7 @@ use probity_proto::v1::Resource;
 use probity_proto::v1::resource::Spec;
 use probity_proto::{API_VERSION, OPENSLO_VERSION, ResourceKind, key, names};
 
+use manifests::Manifests;
 use mistakes::Mistakes;
 use openslo::group_by;
 use parameters::Parameters;
@@ -151,6 +153,8 @@ pub struct Parsed {
     pub warnings: Vec<Problem>,
     /// The names in the `$(params.NAME)` references of probes.
     pub parameters: BTreeSet<String>,
+    /// If the files were read as manifests: the number of their GameDay and Drill objects.
+    pub experiments: Option<usize>,
 }
 
 impl Parsed {
@@ -166,7 +170,26 @@ impl Parsed {
 
 /// Parses the YAML documents in `files`, and converts each document to a `Resource`.
 pub fn parse(files: &[SourceFile], default_namespace: &str) -> Parsed {
-    parse_files(files, default_namespace, Parameters::default())
+    parse_files(files, default_namespace, Reader::default())
+}
+
+/// Like [`parse`]. But if a document is a manifest for Kubernetes, all are read as the operator
+/// would read them, with these `trusted` namespaces.
+pub fn parse_any(
+    files: &[SourceFile],
+    default_namespace: &str,
+    trusted: BTreeSet<String>,
+) -> Parsed {
+    let has_manifest = |file: &SourceFile| {
+        let all = tree::parse(&file.text, &mut tree::Remaining::default()).unwrap_or_default();
+        let items = all.iter().filter_map(listed).flatten();
+        items.chain(&all).any(manifests::is_manifest)
+    };
+    let mut reader = Reader::default();
+    if files.iter().filter(|file| file.text.contains("probity.dev")).any(has_manifest) {
+        reader.manifests = Some(Manifests::new(trusted));
+    }
+    parse_files(files, default_namespace, reader)
 }
 
 /// Like [`parse`], with `values` in place of the defaults of the probes' parameters.
@@ -175,15 +198,15 @@ pub fn parse_with(
     default_namespace: &str,
     values: &BTreeMap<String, String>,
 ) -> Parsed {
-    parse_files(files, default_namespace, Parameters::given(values))
+    let reader = Reader { parameters: Parameters::given(values), ..Reader::default() };
+    parse_files(files, default_namespace, reader)
 }
 
-fn parse_files(
-    files: &[SourceFile],
+fn parse_files<'f>(
+    files: &'f [SourceFile],
     default_namespace: &str,
-    parameters: Parameters<'_>,
+    mut reader: Reader<'f>,
 ) -> Parsed {
-    let mut reader = Reader { parameters, ..Reader::default() };
     for file in files {
         reader.mistakes.begin(&file.name);
         match tree::parse(&file.text, &mut reader.room) {
@@ -200,6 +223,7 @@ fn parse_files(
         problems: reader.mistakes.into_problems(),
         warnings,
         parameters: reader.parameters.used,
+        experiments: reader.manifests.map(|manifests| manifests.experiments),
     }
 }
 
@@ -240,6 +264,7 @@ struct Reader<'f> {
     owned_slos: Vec<ParsedResource>,
     mistakes: Mistakes,
     parameters: Parameters<'f>,
+    manifests: Option<Manifests>,
 }
 
 impl<'f> Reader<'f> {
@@ -260,9 +285,17 @@ impl<'f> Reader<'f> {
             let message = format!("more than {DOCUMENTS_MAX} documents in one apply");
             return mistakes.add("", (tree.line, tree.column), message, "apply fewer at a time");
         }
+        let converted = match &mut self.manifests {
+            Some(manifests) => manifests.convert(tree, mistakes),
+            None => Some(tree),
+        };
+        let Some(tree) = converted else { return };
         let Some(resource) = read(&tree, default_namespace, &mut self.parameters, mistakes) else {
             return;
         };
+        if let Some(manifests) = &self.manifests {
+            manifests.confine(&resource, &tree, mistakes);
+        }
         let key = key::joined(&[&resource.kind, &resource.namespace, &resource.name]);
         if let Some((first_file, first_line)) = self.places.insert(key, (&file.name, tree.line)) {
             mistakes.add(

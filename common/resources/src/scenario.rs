@@ -101,6 +101,7 @@ fields! {
         /// Selects pods on these hosts, which get the faults instead.
         pods: Option<PodTargets> = object(|f: PodFields, _| PodTargets {
             match_labels: f.match_labels,
+            match_expressions: f.match_expressions,
             namespace: f.namespace,
         }),
         /// The share of the selected hosts or pods that get the faults.
@@ -119,14 +120,43 @@ fields! {
 
 fields! {
     struct PodFields {
-        /// Labels that a pod must have; at least one.
+        /// Labels that a pod must have.
         match_labels: BTreeMap<String, String> = text_map(),
+        /// Conditions on its labels, as in Kubernetes.
+        match_expressions: Vec<LabelExpression> =
+            list_of(0..=LIST_MAX, "expressions", object(expression)),
         /// The Kubernetes namespace of the pods.
         namespace: String = text(),
     }
-    rules [Rule::any_of(&["matchLabels"], "has no labels")
+    rules [Rule::any_of(&["matchLabels", "matchExpressions"], "has no labels")
         .counting(Counts::Filled)
         .hint("expected for example {matchLabels: {app: checkout}}")]
+}
+
+fields! {
+    struct ExpressionFields {
+        /// The name of a label.
+        key: String = parsed(label_text, "tier").required(),
+        /// NotIn also matches a pod without the label.
+        operator: String = word(&["In", "NotIn", "Exists", "DoesNotExist"]).required(),
+        /// The values for In and NotIn.
+        values: Vec<String> = list_of(0..=LIST_MAX, "values", parsed(label_text, "web")),
+    }
+}
+
+fn label_text(text: &str) -> Result<String, String> {
+    if !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c)) {
+        return Ok(text.to_owned());
+    }
+    Err(format!("invalid part of a label {text:?}: expected letters, digits, -, _, . and /"))
+}
+
+fn expression(f: ExpressionFields, mistakes: &mut Mistakes) -> LabelExpression {
+    if !f.operator.is_empty() && f.operator.ends_with("In") == f.values.is_empty() {
+        let hint = "In and NotIn need values, and the others take none";
+        f.here.mistake(mistakes, "operator", "does not fit the values", hint);
+    }
+    LabelExpression { key: f.key, values: f.values, negated: f.operator.contains("Not") }
 }
 
 fn target((name, f): (String, TargetFields)) -> TargetGroup {

@@ -1,5 +1,6 @@
 //! Defines the names of secrets. A name is that of a file in `secretsDir`, so it must not lead out
 //! of that directory. It allows the usual keys of Kubernetes' Secrets, such as `API_TOKEN.txt`.
+//! A resource can also write `SECRET/KEY`, for a Secret of its namespace in Kubernetes.
 
 use probity_proto::text::shorten;
 
@@ -20,4 +21,22 @@ pub fn secret_name(text: &str) -> Result<String, String> {
          and ., no . at the start, no .allow at the end)",
         shorten(text, BYTES_MAX)
     ))
+}
+
+/// Splits `SECRET/KEY`. Returns `None` for any other text.
+pub fn kubernetes_secret(text: &str) -> Option<(&str, &str)> {
+    let (secret, key) = text.split_once('/')?;
+    let is_valid = text.len() <= BYTES_MAX
+        && secret.split('.').all(|part| probity_proto::names::Name::check(part).is_ok())
+        && !key.trim_matches('.').is_empty()
+        && key.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
+    is_valid.then_some((secret, key))
+}
+
+/// Checks the name by which a resource refers to a secret.
+pub(crate) fn secret_ref(text: &str) -> Result<String, String> {
+    match kubernetes_secret(text) {
+        Some(_) => Ok(text.to_owned()),
+        None => secret_name(text),
+    }
 }

@@ -6,7 +6,7 @@ use probity_proto::v1::Header;
 
 use crate::define::*;
 use crate::made_nodes::value_at;
-use crate::secret_name::secret_name;
+use crate::secret_name::secret_ref;
 
 pub(crate) use crate::probe::http_request::headers;
 
@@ -14,7 +14,7 @@ pub(crate) use crate::probe::http_request::headers;
 pub(crate) fn check(headers: &[Header], webhook: &Here, mistakes: &mut Mistakes) {
     for Header { name, value } in headers {
         let path = format!("headers.{name}");
-        if let Some(why) = secret_refs::names(value).find_map(|name| secret_name(name).err()) {
+        if let Some(why) = secret_refs::names(value).find_map(|name| secret_ref(name).err()) {
             webhook.mistake(mistakes, &path, why, "write $(secrets.NAME)");
         }
         let hint = match name.to_ascii_lowercase().as_str() {

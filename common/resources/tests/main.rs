@@ -6,6 +6,7 @@ mod chaostoolkit;
 mod import_prometheus;
 mod import_slos;
 mod maintenance_mistakes;
+mod manifests;
 mod openslo;
 mod probe_mistakes;
 mod promql;

@@ -27,6 +27,7 @@ const BEYOND_SCHEMA: &[&str] = &[
     "the short window must be",
     "is below minVersion",
     "is also set in with",
+    "does not fit the values",
     "so failOn has no effect",
     // What an objective needs depends on its SLO.
     "either to the SLO, or to each of its objectives",

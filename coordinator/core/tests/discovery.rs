@@ -91,6 +91,23 @@ fn alert(world: &World) -> Option<&EpisodeRecord> {
 }
 
 #[test]
+fn smaller_set_of_kubernetes_is_held_only_if_it_is_empty() {
+    for (version, left, expected) in [(3, 1, 1), (3, 0, 3), (2, 1, 3)] {
+        let mut world = world_at(version);
+        let mut probe = discovering("tills", 100);
+        let Some(Spec::Probe(spec)) = &mut probe.spec else { unreachable!("a probe") };
+        let source = probity_proto::v1::discovery::Source::Kubernetes(Default::default());
+        spec.discovery.as_mut().expect("a discovery").source = Some(source);
+        world.put(vec![probe]);
+        found(&mut world, 0..3);
+
+        found(&mut world, 0..left);
+
+        assert_eq!(checked(&world).len(), expected, "{left} left at version {version}");
+    }
+}
+
+#[test]
 fn empty_set_is_held_until_it_is_accepted() {
     let mut world = world();
     found(&mut world, 0..10);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream, SelectAll};
 use k8s_openapi::api::core::v1::Namespace;
-use kube::api::{DynamicObject, PostParams};
+use kube::api::{ApiResource, DynamicObject, PostParams};
 use kube::runtime::WatchStreamExt;
 use kube::runtime::watcher::Error::InitialListFailed;
 use kube::runtime::watcher::{self, Event};
@@ -17,6 +17,7 @@ use probity_rpc::client::describe;
 use tokio::time::{sleep, timeout};
 
 use crate::definitions::api_resource;
+use crate::events;
 use crate::model::{Config, Key, Scope};
 use crate::status::Status;
 use crate::wanted::Wanted;
@@ -26,7 +27,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of statuses that are written at the same time.
 const WRITES_MAX: usize = 8;
 /// The pause after a list has failed.
-const LIST_RETRY: Duration = Duration::from_secs(5);
+pub(crate) const LIST_RETRY: Duration = Duration::from_secs(5);
 const NO_ANSWER: &str = "Kubernetes does not answer";
 
 pub(crate) type Change = (Scope, watcher::Result<Event<DynamicObject>>);
@@ -38,10 +39,35 @@ pub(crate) async fn connect() -> Result<Client, String> {
 }
 
 fn api(client: &Client, kind: ResourceKind, namespace: Option<&str>) -> Api<DynamicObject> {
+    api_of(client, &api_resource(kind), namespace)
+}
+
+pub(crate) fn api_of(
+    client: &Client,
+    kind: &ApiResource,
+    namespace: Option<&str>,
+) -> Api<DynamicObject> {
     match namespace {
-        Some(namespace) => Api::namespaced_with(client.clone(), namespace, &api_resource(kind)),
-        None => Api::all_with(client.clone(), &api_resource(kind)),
+        Some(namespace) => Api::namespaced_with(client.clone(), namespace, kind),
+        None => Api::all_with(client.clone(), kind),
     }
+}
+
+/// Writes a status and its Events, unless the object has changed meanwhile.
+pub(crate) async fn write_status(
+    client: &Client,
+    kind: &ApiResource,
+    before: &DynamicObject,
+    status: &impl serde::Serialize,
+) -> kube::Result<DynamicObject> {
+    let mut object = before.clone();
+    object.data["status"] = serde_json::json!(status);
+    let field_manager = Some("probity-operator".to_owned());
+    let params = PostParams { field_manager, ..PostParams::default() };
+    let api = api_of(client, kind, object.metadata.namespace.as_deref());
+    let after = api.replace_status(&object.name_any(), &params, &object).await?;
+    events::publish(client, kind, before, &after).await;
+    Ok(after)
 }
 
 /// The changes of all served objects. A watch that fails starts again by itself.
@@ -72,7 +98,7 @@ async fn to_change(
 
 /// Whether a namespace is gone, or on its way. It takes the operator's RoleBinding with it, so the
 /// operator cannot see that its objects are gone.
-async fn is_deleted(client: &Client, namespace: Option<&str>) -> bool {
+pub(crate) async fn is_deleted(client: &Client, namespace: Option<&str>) -> bool {
     let Some(name) = namespace else { return false };
     let found = ask(Api::<Namespace>::all(client.clone()).get_opt(name)).await;
     found.is_ok_and(|found| found.is_none_or(|n| n.metadata.deletion_timestamp.is_some()))
@@ -95,7 +121,7 @@ pub(crate) async fn confirm(client: &Client, deleted: &[Key]) -> Result<(), Stri
     Ok(())
 }
 
-async fn ask<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, String> {
+pub(crate) async fn ask<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, String> {
     let answer = timeout(TIMEOUT, request).await.map_err(|_| NO_ANSWER)?;
     answer.map_err(|e| format!("Kubernetes: {}", describe(&e)))
 }
@@ -183,12 +209,7 @@ impl Objects {
     ) {
         let all = &self.all;
         let writes = stream::iter(new).map(|(key, status)| async move {
-            let mut object = all[&key].object.clone();
-            object.data["status"] = serde_json::json!(status);
-            let field_manager = Some("probity-operator".to_owned());
-            let params = PostParams { field_manager, ..PostParams::default() };
-            let api = api(client, key.kind, Some(&key.namespace));
-            (api.replace_status(&key.name, &params, &object).await, key)
+            (write_status(client, &api_resource(key.kind), &all[&key].object, &status).await, key)
         });
         let deadline = pin!(sleep(TIMEOUT));
         let results: Vec<_> =

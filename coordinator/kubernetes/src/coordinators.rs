@@ -13,9 +13,11 @@ use probity_proto::ResourceKind;
 use probity_proto::v1::ResourceKey;
 use probity_rpc::client::{Operator, cause, request_id};
 use probity_rpc::v1::{
-    ApplyReply, ApplyRequest, DeleteRequest, ProblemMessage, ReadRequest, SourceFile,
+    ApplyReply, ApplyRequest, DeleteRequest, DiagnoseRequest, ProblemMessage, ReadRequest,
+    SourceFile,
 };
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, from_value};
 use tokio::time::timeout;
 use tonic::{Code, Status};
@@ -57,33 +59,75 @@ pub(crate) async fn read_all(
             async move { read_list(&mut client, scope).await }
         });
         all.extend(lists.buffer_unordered(READS_MAX).try_concat().await?);
+        if let Err(status) = add_diagnoses(client, config, &mut all).await {
+            tracing::warn!(error = cause(&status), "could not ask who would be notified");
+        }
         Ok(all)
     };
     let late = |_| Err(format!("no answer within {} s", READ_TIMEOUT.as_secs()));
     timeout(READ_TIMEOUT, read).await.unwrap_or_else(late)
 }
 
+async fn add_diagnoses(
+    client: &mut Operator,
+    config: &Config,
+    all: &mut HashMap<Key, Stored>,
+) -> Result<(), Status> {
+    let namespaces = config.namespaces.iter().cloned().collect();
+    let mut request = DiagnoseRequest { namespaces, after: String::new() };
+    loop {
+        let page = client.read(async |mut c| c.diagnose(request.clone()).await).await?;
+        for mut item in page.items {
+            if let Some(stored) = item.key.take().and_then(to_key).and_then(|k| all.get_mut(&k)) {
+                stored.diagnosis = Some(item);
+            }
+        }
+        if page.next.is_empty() {
+            return Ok(());
+        }
+        request.after = page.next;
+    }
+}
+
+/// Reads a path below `/api/v1/`.
+pub(crate) async fn read<T: DeserializeOwned>(
+    client: &mut Operator,
+    path: &str,
+) -> Result<T, Status> {
+    let request = ReadRequest { path: format!("/api/v1/{path}"), stale: false };
+    let reply = client.read(async |mut c| c.read(request.clone()).await).await?;
+    serde_json::from_str(&reply.json).map_err(|e| Status::internal(format!("{path}: {e}")))
+}
+
+/// Reads all pages of a list. Its path must have a query.
+pub(crate) async fn read_pages<T: DeserializeOwned>(
+    client: &mut Operator,
+    first: &str,
+) -> Result<Vec<T>, Status> {
+    let mut all = Vec::new();
+    let mut next = Some(first.to_owned());
+    while let Some(path) = next {
+        let page: Page<T> = read(client, &path).await?;
+        all.extend(page.items);
+        let from = page.next.as_deref().map(|from| utf8_percent_encode(from, NON_ALPHANUMERIC));
+        next = from.map(|from| format!("{first}&continue={from}"));
+    }
+    Ok(all)
+}
+
 async fn read_list(client: &mut Operator, scope: Scope) -> Result<HashMap<Key, Stored>, String> {
     let kind = scope.kind;
     let filter = scope.namespace.map(|name| format!("&namespace={name}")).unwrap_or_default();
-    let first = format!("/api/v1/{}?checks=false&paged=true{filter}", kind.plural());
+    let path = format!("{}?checks=false&paged=true{filter}", kind.plural());
     let unreadable = |e: serde_json::Error| format!("cannot read the {}: {e}", kind.plural());
-    let (mut all, mut next) = (HashMap::new(), Some(first.clone()));
-    while let Some(path) = next {
-        let request = ReadRequest { path, stale: false };
-        let reply = client.read(async |mut c| c.read(request.clone()).await).await;
-        let json = reply.map_err(|status| cause(&status))?.json;
-        let page: Page<Item> = serde_json::from_str(&json).map_err(unreadable)?;
-        for item in page.items {
-            let Metadata { namespace, name, .. } = &item.metadata;
-            let key = Key { namespace: namespace.clone(), kind, name: name.clone() };
-            // A page can repeat only the name of the probe with which the previous page ended.
-            if item.metadata.generation.is_some() {
-                all.insert(key, to_stored(kind, item).map_err(unreadable)?);
-            }
+    let mut all = HashMap::new();
+    for item in read_pages::<Item>(client, &path).await.map_err(|status| cause(&status))? {
+        let Metadata { namespace, name, .. } = &item.metadata;
+        let key = Key { namespace: namespace.clone(), kind, name: name.clone() };
+        // A page can repeat only the name of the probe with which the previous page ended.
+        if item.metadata.generation.is_some() {
+            all.insert(key, to_stored(kind, item).map_err(unreadable)?);
         }
-        let from = page.next.as_deref().map(|from| utf8_percent_encode(from, NON_ALPHANUMERIC));
-        next = from.map(|from| format!("{first}&continue={from}"));
     }
     Ok(all)
 }
@@ -102,7 +146,7 @@ fn to_stored(kind: ResourceKind, item: Item) -> serde_json::Result<Stored> {
         annotations: item.metadata.annotations.unwrap_or_default(),
         spec: item.spec,
     };
-    Ok(Stored { content, updated_at: item.metadata.updated_at, health })
+    Ok(Stored { content, updated_at: item.metadata.updated_at, health, diagnosis: None })
 }
 
 /// Carries out as much of a plan as the coordinators accept, and returns the failures of the rest.
@@ -118,7 +162,7 @@ pub(crate) async fn carry_out(
     for (key, problems) in change_all(client, plan, plan.deletes.iter().collect()).await? {
         let why = describe(&problems);
         tracing::warn!(namespace = key.namespace, resource = %key, why, "could not delete");
-        for user in problems.into_iter().filter_map(referrer) {
+        for user in problems.into_iter().filter_map(|problem| to_key(problem.referrer?)) {
             let message = format!("{key} was deleted, but stays in effect while this refers to it");
             failures.entry(user).or_insert(Failure::ReferenceDeleted(message));
         }
@@ -126,9 +170,7 @@ pub(crate) async fn carry_out(
     Ok(failures)
 }
 
-/// The resource that prevents a deletion.
-fn referrer(problem: ProblemMessage) -> Option<Key> {
-    let ResourceKey { kind, namespace, name } = problem.referrer?;
+fn to_key(ResourceKey { kind, namespace, name }: ResourceKey) -> Option<Key> {
     Some(Key { namespace, kind: ResourceKind::from_name(&kind)?, name })
 }
 
@@ -198,7 +240,7 @@ async fn change(
 }
 
 /// Whether the same request would fail again.
-fn is_final(status: &Status) -> bool {
+pub(crate) fn is_final(status: &Status) -> bool {
     [Code::InvalidArgument, Code::PermissionDenied, Code::FailedPrecondition, Code::OutOfRange]
         .contains(&status.code())
 }

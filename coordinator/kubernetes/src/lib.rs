@@ -5,15 +5,21 @@
 //! reason it needs no finalizers, and never holds up the deletion of a namespace.
 
 mod cluster;
-mod confinement;
+mod conditions;
 mod coordinators;
 mod definitions;
+mod errands;
+mod events;
+mod experiments;
+mod health;
 mod model;
 mod plan;
 mod rounds;
 mod status;
+#[cfg(test)]
+mod tests;
 mod wanted;
 
-pub use definitions::definition;
+pub use definitions::definitions;
 pub use model::Config;
 pub use rounds::{mark_stopped, mark_unreachable, run};

@@ -6,7 +6,19 @@ use std::fmt;
 use jiff::Timestamp;
 pub(crate) use probity_api::OWNER;
 use probity_proto::ResourceKind;
+use probity_rpc::v1::Diagnosis;
 use serde_json::Value;
+
+/// The annotation of a Probe that accepts its held targets.
+pub(crate) const ACCEPT_TARGETS: &str = "probity.dev/accept-targets";
+/// The annotation of a Receiver whose new value sends a test notification.
+pub(crate) const TEST: &str = "probity.dev/test";
+
+/// The value of [`ACCEPT_TARGETS`] for a set. The revisions of a probe that is created again start
+/// anew, so an annotation that was left behind must not fit by its revision alone.
+pub(crate) fn hold_id(held: &probity_api::HeldTargets) -> String {
+    format!("{}-{}", held.revision, held.since.as_second())
+}
 
 /// The settings of an operator.
 #[derive(Debug, Clone)]
@@ -29,16 +41,21 @@ impl Config {
         stored.content.annotations[OWNER] == self.mark(key)
     }
 
-    /// The lists that together contain all served resources.
-    pub(crate) fn scopes(&self) -> Vec<Scope> {
+    /// The namespaces to list. `None` stands for all.
+    pub(crate) fn served(&self) -> Vec<Option<String>> {
         let mut namespaces: Vec<_> = self.namespaces.iter().cloned().map(Some).collect();
         if namespaces.is_empty() {
             namespaces.push(None);
         }
+        namespaces
+    }
+
+    /// The lists that together contain all served resources.
+    pub(crate) fn scopes(&self) -> Vec<Scope> {
         let of = |namespace: Option<String>| {
             ResourceKind::ALL.map(|kind| Scope { kind, namespace: namespace.clone() })
         };
-        namespaces.into_iter().flat_map(of).collect()
+        self.served().into_iter().flat_map(of).collect()
     }
 }
 
@@ -83,7 +100,21 @@ pub(crate) struct Stored {
     pub(crate) content: Content,
     pub(crate) updated_at: Option<Timestamp>,
     pub(crate) health: Health,
+    /// Absent for kinds that notify nobody, and under a leader of release 0.2.0.
+    pub(crate) diagnosis: Option<Diagnosis>,
 }
+
+impl Stored {
+    /// The set of targets that waits to be accepted.
+    pub(crate) fn held(&self) -> Option<&probity_api::HeldTargets> {
+        let Health::Probe(probe) = &self.health else { return None };
+        probe.discovery.as_ref()?.held.as_ref()
+    }
+}
+
+/// The kinds that have the condition `Notifies`.
+pub(crate) const NOTIFYING: [ResourceKind; 4] =
+    [ResourceKind::Probe, ResourceKind::Slo, ResourceKind::Route, ResourceKind::Receiver];
 
 /// The part of a resource's status that Kubernetes shows.
 pub(crate) enum Health {

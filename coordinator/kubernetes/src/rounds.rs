@@ -11,12 +11,16 @@ use jiff::Timestamp;
 use kube::Client;
 use probity_rpc::client::Operator;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{self, Objects};
+use crate::conditions::Finding;
 use crate::coordinators;
-use crate::model::{Config, Failure, Key};
+use crate::errands::{self, Errand};
+use crate::experiments::{self, Readiness};
+use crate::model::{Config, Failure, Key, Stored};
 use crate::plan::{self, Plan};
 use crate::status::{self, Evidence};
 
@@ -41,6 +45,9 @@ struct Attempt {
 /// The queues of these messages hold at most one for each namespace.
 type Job = (String, Plan, Operator);
 type Done = (String, Result<Attempt, String>);
+/// The queues of these hold at most one for each object.
+type Asked = (Key, Errand, Operator);
+type Answered = (Key, Option<Finding>);
 
 /// Runs the operator until `stop` is cancelled. Fails only if it has no settings for Kubernetes.
 pub async fn run(
@@ -51,11 +58,17 @@ pub async fn run(
     let client = cluster::connect().await?;
     tracing::info!(name = config.name, "operator started");
     let ((jobs, queued), (done, results)) = (unbounded_channel(), unbounded_channel());
+    let (errands, asked) = unbounded_channel();
+    let (answered, answers) = unbounded_channel();
+    let (readiness, ready) = watch::channel(Readiness::default());
     let mut rounds = Rounds {
         config,
         client: &client,
-        coordinators,
+        coordinators: coordinators.clone(),
         jobs,
+        errands,
+        asking: HashSet::new(),
+        readiness,
         objects: Objects::default(),
         busy: HashSet::new(),
         attempts: HashMap::new(),
@@ -63,7 +76,9 @@ pub async fn run(
     };
     tokio::select! {
         () = stop.cancelled() => {}
-        () = rounds.repeat(results) => {}
+        () = rounds.repeat(results, answers) => {}
+        () = run_errands(asked, &answered) => {}
+        () = Box::pin(experiments::run(config, &client, coordinators, ready)) => {}
         () = work(&client, queued, &done) => {}
     }
     report(config, &client, &mut rounds.objects, |_| Evidence::Stopping).await;
@@ -107,6 +122,13 @@ async fn work(client: &Client, mut jobs: UnboundedReceiver<Job>, done: &Unbounde
         .await;
 }
 
+async fn run_errands(mut asked: UnboundedReceiver<Asked>, answered: &UnboundedSender<Answered>) {
+    let run = |(key, errand, mut operator): Asked| async move {
+        let _ = answered.send((key.clone(), errands::run(&mut operator, key, errand).await));
+    };
+    stream::poll_fn(|context| asked.poll_recv(context)).for_each_concurrent(PLANS_MAX, run).await;
+}
+
 /// Writes the statuses that are out of date, and returns how many there were.
 async fn report<'e>(
     config: &Config,
@@ -129,6 +151,10 @@ struct Rounds<'a> {
     client: &'a Client,
     coordinators: Operator,
     jobs: UnboundedSender<Job>,
+    errands: UnboundedSender<Asked>,
+    /// The objects whose errand is under way.
+    asking: HashSet<Key>,
+    readiness: watch::Sender<Readiness>,
     objects: Objects,
     /// The namespaces whose plan is being carried out.
     busy: HashSet<String>,
@@ -140,15 +166,22 @@ struct Rounds<'a> {
 }
 
 impl Rounds<'_> {
-    async fn repeat(&mut self, mut results: UnboundedReceiver<Done>) {
+    async fn repeat(
+        &mut self,
+        mut results: UnboundedReceiver<Done>,
+        mut answers: UnboundedReceiver<Answered>,
+    ) {
         let mut changes = cluster::watch(self.client, self.config);
         let mut due = Instant::now() + REFRESH;
         loop {
             let is_news = tokio::select! {
                 Some(change) = changes.next() => self.objects.record(self.config, change),
                 Some(done) = results.recv() => self.finish(done),
+                Some(answer) = answers.recv() => self.finish_errand(answer),
                 () = sleep_until(due) => {
+                    let began = Instant::now();
                     self.round().await;
+                    self.readiness.send_replace(Readiness::of(&self.objects.all, began));
                     due = Instant::now() + REFRESH;
                     false
                 }
@@ -170,6 +203,24 @@ impl Rounds<'_> {
             Err(error) => {
                 tracing::warn!(namespace, error, "could not change resources; trying again");
                 false
+            }
+        }
+    }
+
+    /// Records the end of an errand, and returns whether a status must show it.
+    fn finish_errand(&mut self, (key, tested): Answered) -> bool {
+        self.asking.remove(&key);
+        let Some(wanted) = self.objects.all.get_mut(&key) else { return false };
+        wanted.tested = tested;
+        wanted.tested.is_some()
+    }
+
+    fn begin_errands(&mut self, stored: &HashMap<Key, Stored>) {
+        for (key, wanted) in &self.objects.all {
+            if let Some(errand) = stored.get(key).and_then(|s| errands::find(key, wanted, s))
+                && self.asking.insert(key.clone())
+            {
+                let _ = self.errands.send((key.clone(), errand, self.coordinators.clone()));
             }
         }
     }
@@ -214,5 +265,6 @@ impl Rounds<'_> {
             }
         };
         report(config, client, objects, evidence).await;
+        self.begin_errands(&stored);
     }
 }

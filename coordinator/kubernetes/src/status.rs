@@ -4,16 +4,16 @@
 //! status has no counters and no time of the last run, so a steady resource causes no writes.
 
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
-use probity_api::{Probe, Verdict};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use probity_proto::ResourceKind;
 use serde::{Deserialize, Serialize};
 
-use crate::model::{Config, Failure, Health, Key, OWNER, Stored};
+use crate::conditions::{self, Finding, shorten};
+use crate::health;
+use crate::model::{Config, Failure, Health, Key, NOTIFYING, OWNER, Stored};
 use crate::wanted::Wanted;
 
-/// Limits that keep a status small, because each reader of the object gets it.
-const MESSAGE_CHARS_MAX: usize = 2_000;
+/// Keeps a status small, because each reader of the object gets it.
 const WARNINGS_MAX: usize = 10;
 
 /// `definitions.rs` has the schema of these fields.
@@ -40,9 +40,6 @@ pub(crate) enum Evidence<'a> {
     Stopping,
 }
 
-/// Whether a condition holds, its reason and its message.
-type Finding = (Option<bool>, &'static str, String);
-
 /// Returns the new status of an object, or `None` if the object has it already.
 pub(crate) fn update(
     config: &Config,
@@ -53,27 +50,19 @@ pub(crate) fn update(
 ) -> Option<Status> {
     let old = Status::deserialize(&wanted.object.data["status"]).unwrap_or_default();
     let observed_generation = wanted.object.metadata.generation;
-    let condition = |name: &str, (holds, reason, message): Finding| {
-        let status = holds.map_or("Unknown", |holds| if holds { "True" } else { "False" });
-        let same = old.conditions.iter().find(|old| old.type_ == name && old.status == status);
-        Condition {
-            type_: name.to_owned(),
-            status: status.to_owned(),
-            reason: reason.to_owned(),
-            message: shorten(&message),
-            observed_generation,
-            last_transition_time: same.map_or(Time(now), |old| old.last_transition_time.clone()),
-        }
-    };
     let warnings = wanted.document.iter().flat_map(|document| &document.warnings);
     let warnings = warnings.take(WARNINGS_MAX).map(|warning| shorten(warning)).collect();
     let mut new = Status { observed_generation, warnings, ..Status::default() };
     let ready = readiness(config, key, wanted, evidence);
     let mut up = (None, ready.1, "see the condition Ready".to_owned());
+    let mut notifies = up.clone();
+    let mut held = None;
     if let (Some(true), Evidence::Read { stored: Some(stored), .. }) = (ready.0, evidence) {
+        notifies = health::notifies(stored.diagnosis.as_ref());
+        held = stored.held().map(|held| health::hold(key, held));
         match &stored.health {
             Health::Probe(probe) => {
-                up = verdict(probe);
+                up = health::verdict(key, probe, stored.diagnosis.as_ref());
                 new.target = Some(shorten(&probe.target));
             }
             Health::Slo(left) => {
@@ -82,10 +71,23 @@ pub(crate) fn update(
             Health::None => {}
         }
     }
-    new.conditions.push(condition("Ready", ready));
+    let mut findings = vec![("Ready", ready.clone())];
     if key.kind == ResourceKind::Probe {
         new.verdict = Some(up.0.map_or("unknown", |up| if up { "up" } else { "down" }).to_owned());
-        new.conditions.push(condition("Up", up));
+        findings.push(("Up", up));
+    }
+    if NOTIFYING.contains(&key.kind) {
+        findings.push(("Notifies", notifies));
+    }
+    // Helm and Flux stop waiting at this condition. A refusal can end by itself.
+    if ["Invalid", "Forbidden", "Conflict"].contains(&ready.1) {
+        findings.push(("Stalled", (Some(true), ready.1, ready.2)));
+    }
+    findings.extend(held.map(|held| ("TargetsHeld", held)));
+    findings.extend(wanted.tested.clone().map(|tested| ("Tested", tested)));
+    new.conditions = conditions::build(&wanted.object, findings, now);
+    if wanted.tested.is_none() {
+        new.conditions.extend(old.conditions.iter().find(|c| c.type_ == "Tested").cloned());
     }
     (new != old).then_some(new)
 }
@@ -122,38 +124,5 @@ fn readiness(config: &Config, key: &Key, wanted: &Wanted, evidence: Evidence<'_>
             (Some(true), "Applied", "the coordinators have this version".to_owned())
         }
         None => (None, "Applying", "the coordinators do not have this version yet".to_owned()),
-    }
-}
-
-fn verdict(probe: &Probe) -> Finding {
-    let discovery = probe.discovery.as_ref();
-    let error = discovery.and_then(|discovery| discovery.error.as_ref());
-    let is_pending = discovery.is_some_and(|discovery| discovery.pending);
-    let last = probe.last_reason.as_ref().filter(|_| probe.check_count == 1);
-    let last = last.map(|reason| format!("; last run: {reason}")).unwrap_or_default();
-    match (&probe.verdict, error) {
-        (Verdict::Down, _) => (Some(false), "Down", format!("a target is down{last}")),
-        (_, Some(error)) => (None, "DiscoveryFailed", error.clone()),
-        (_, None) if discovery.is_some_and(|discovery| discovery.held.is_some()) => {
-            let why = "the present targets are not checked: they wait for `probity targets accept`";
-            (None, "TargetsHeld", why.to_owned())
-        }
-        (Verdict::Up, None) if !is_pending => match discovery.and_then(|d| d.note.as_ref()) {
-            Some(note) => (None, "TargetsLeftOut", format!("some targets are not checked: {note}")),
-            None => (Some(true), "Up", "all targets are up".to_owned()),
-        },
-        (Verdict::Up | Verdict::Unknown | Verdict::Other(_), None) => {
-            let why = probe.nobody.clone().or_else(|| probe.push.as_ref()?.problem.clone());
-            let lack =
-                if probe.check_count == 0 { "no target is checked" } else { "too few results" };
-            (None, "NoVerdict", why.unwrap_or_else(|| format!("{lack}{last}")))
-        }
-    }
-}
-
-fn shorten(text: &str) -> String {
-    match text.char_indices().nth(MESSAGE_CHARS_MAX) {
-        Some((end, _)) => format!("{}...", &text[..end]),
-        None => text.to_owned(),
     }
 }

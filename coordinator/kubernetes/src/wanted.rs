@@ -6,11 +6,12 @@ use kube::ResourceExt;
 use kube::api::DynamicObject;
 use probity_proto::v1::Resource;
 use probity_proto::v1::resource::Spec;
+use probity_resources::manifests::confinement;
 use probity_resources::{Problem, SourceFile};
 use serde_json::{Value, json};
 
-use crate::confinement;
-use crate::model::{Config, Content, Failure, Key, OWNER, describe_problem};
+use crate::conditions::Finding;
+use crate::model::{ACCEPT_TARGETS, Config, Content, Failure, Key, OWNER, TEST, describe_problem};
 
 /// kubectl keeps a copy of the whole object in this annotation.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
@@ -19,6 +20,8 @@ const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 pub(crate) struct Wanted {
     pub(crate) object: DynamicObject,
     pub(crate) document: Result<Document, Failure>,
+    /// The result of the last test notification that this process has sent for it.
+    pub(crate) tested: Option<Finding>,
 }
 
 /// A valid document that its namespace may apply.
@@ -42,8 +45,10 @@ impl Wanted {
             (&old.uid, old.generation, &old.labels, &old.annotations)
                 == (&new.uid, new.generation, &new.labels, &new.annotations)
         };
+        let same = before.as_ref().filter(|b| b.object.metadata.uid == object.metadata.uid);
+        let tested = same.and_then(|same| same.tested.clone());
         let known = before.filter(is_same).map(|before| before.document);
-        Wanted { document: known.unwrap_or_else(|| convert(config, key, &object)), object }
+        Wanted { document: known.unwrap_or_else(|| convert(config, key, &object)), object, tested }
     }
 }
 
@@ -60,7 +65,8 @@ fn convert(config: &Config, key: &Key, object: &DynamicObject) -> Result<Documen
         (resource, warnings) = parse(key, &document)?;
     }
     let confined = resource.spec.iter().filter(|_| is_confined);
-    let found: Vec<_> = confined.flat_map(|s| confinement::violations(s, &key.namespace)).collect();
+    let found = confined.flat_map(|spec| confinement::violations(spec, &key.namespace));
+    let found: Vec<_> = found.map(|(path, why)| describe_problem(&path, &why, "")).collect();
     if !found.is_empty() {
         let hint = "only the operator's trusted namespaces may reach beyond themselves";
         return Err(Failure::Forbidden(describe_problem("", &found.join("; "), hint)));
@@ -78,7 +84,7 @@ fn convert(config: &Config, key: &Key, object: &DynamicObject) -> Result<Documen
 /// Unknown keys beside `spec` stay, so that the parser reports a wrong indentation.
 fn to_document(config: &Config, key: &Key, object: &DynamicObject) -> Value {
     let mut annotations = object.annotations().clone();
-    annotations.remove(LAST_APPLIED);
+    annotations.retain(|name, _| ![LAST_APPLIED, ACCEPT_TARGETS, TEST].contains(&name.as_str()));
     annotations.insert(OWNER.to_owned(), config.mark(key));
     let mut keys = object.data.as_object().cloned().unwrap_or_default();
     keys.remove("status");

@@ -30,6 +30,8 @@ use crate::api::TimeSlice;
 use crate::auth::Admitted;
 use crate::node::pulse::STUCK;
 use crate::node::{Live, Node, ProposeError};
+use crate::pods::config::KubernetesConfig;
+use crate::pods::zones;
 pub(crate) use hellos::HelloBatcher;
 use spool_turns::SpoolTurns;
 
@@ -50,6 +52,7 @@ pub(crate) struct FleetService {
     pub(crate) member: String,
     pub(crate) flush: Duration,
     pub(crate) trace_ppm: u32,
+    pub(crate) kubernetes: Option<KubernetesConfig>,
     pub(crate) joins: HelloBatcher,
     pub(crate) spool_turns: SpoolTurns,
     pub(crate) tasks: TaskTracker,
@@ -143,7 +146,7 @@ impl FleetService {
         tx: &Outgoing,
         admitted: &Admitted,
     ) -> Result<(), Status> {
-        let Some(ProberMessage { message: Some(FromProber::Hello(hello)) }) =
+        let Some(ProberMessage { message: Some(FromProber::Hello(mut hello)) }) =
             incoming.message().await?
         else {
             return Err(Status::invalid_argument("a prober must send hello first"));
@@ -159,6 +162,11 @@ impl FleetService {
         if !self.node.leadership.borrow().leading {
             self.not_leader(tx).await;
             return Ok(());
+        }
+        if let Some(config) = &self.kubernetes {
+            let name = hello.name.clone();
+            self.present(&name, zones::add(&self.node, config, &mut hello)).await;
+            check_hello(&hello).map_err(|refused| Status::invalid_argument(refused.message))?;
         }
         let turn = self.spool_turns.take(&hello.name, &hello.spool_id).await;
         tokio::select! {

@@ -11,7 +11,7 @@ use tonic::Status;
 use crate::api;
 use crate::leader::alert_sources::{self, SourceClients};
 use crate::node::{Live, Node};
-use crate::pods::labels;
+use crate::pods::{evictions, labels};
 use crate::tasks::run_blocking;
 
 /// Returns the plan, and its JSON for the read API. If the scenario cannot be planned, the error
@@ -43,10 +43,11 @@ pub(crate) async fn plan(
     };
     let probers =
         api::fold(node, |state| &state.probers, Vec::new(), take).await.map_err(Status::from)?;
-    let (present, error) = match labels::relabel(&scenario, &probers).await {
+    let (mut present, error) = match labels::relabel(&scenario, &probers).await {
         Ok(present) => (present, None),
         Err(error) => (probers.clone(), Some(error)),
     };
+    present.extend(evictions::candidates(&scenario).await.map_err(Status::failed_precondition)?);
     let planned = run_blocking(move || {
         let plan = probity_scenario::plan(&scenario, &parameters, &present, seed);
         plan.map_err(|problems| {

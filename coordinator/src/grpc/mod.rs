@@ -10,6 +10,7 @@ mod auto_members;
 mod browser_edits;
 mod change_report;
 mod changes;
+mod diagnosis;
 mod drills;
 mod fault_rights;
 mod file_problems;
@@ -78,6 +79,13 @@ impl Operator for OperatorService {
 
     async fn read(&self, request: Request<ReadRequest>) -> Result<Response<ReadReply>, Status> {
         self.read_path(request).await
+    }
+
+    async fn diagnose(
+        &self,
+        request: Request<DiagnoseRequest>,
+    ) -> Result<Response<DiagnoseReply>, Status> {
+        self.diagnose_page(request).await.map(Response::new)
     }
 
     async fn watch(&self, request: Request<ReadRequest>) -> Result<Response<WatchStream>, Status> {

@@ -151,7 +151,7 @@ impl Alerts {
         let mut asked = JoinSet::new();
         for replica in endpoints.resolve(namespace, &receiver, hidden).await? {
             if let Endpoint::Http(replica) = replica {
-                asked.spawn(list(replica, query(&self.names)));
+                asked.spawn(list(replica, query(&self.names, &self.source.match_labels)));
             }
         }
         let answers = asked.join_all().await;
@@ -183,12 +183,20 @@ impl Alerts {
     }
 }
 
-/// The path that lists the alerts with these names. Versions of Alertmanager differ in how they
-/// parse escapes, so an unusual character matches any character here.
-fn query(names: &BTreeSet<String>) -> String {
+/// The path that lists the alerts with these names and labels. Versions of Alertmanager differ in
+/// how they parse escapes, so an unusual character matches any character here.
+fn query(names: &BTreeSet<String>, labels: &BTreeMap<String, String>) -> String {
     let is_unusual = |c: char| !c.is_ascii_alphanumeric() && c != '_';
     let patterns: Vec<String> = names.iter().map(|name| name.replace(is_unusual, ".")).collect();
-    format!("alerts?filter={}", encode(&format!("alertname=~\"{}\"", patterns.join("|"))))
+    let filter = |label: &str, pattern: String| encode(&format!("{label}=~\"{pattern}\""));
+    let mut filters = vec![filter("alertname", patterns.join("|"))];
+    for (label, value) in labels {
+        let is_plain = label.starts_with(char::is_alphabetic) && !label.contains(is_unusual);
+        if is_plain && !value.contains('\n') {
+            filters.push(filter(label, value.replace(is_unusual, ".")));
+        }
+    }
+    format!("alerts?filter={}", filters.join("&filter="))
 }
 
 async fn list(replica: HttpEndpoint, path: String) -> Result<Vec<Listed>, String> {

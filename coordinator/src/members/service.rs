@@ -3,6 +3,7 @@
 
 use probity_core::State;
 use probity_proto::v1::{MemberRecord, PeerMessage};
+use probity_rpc::kept_secrets::NoValue;
 use probity_rpc::v1::peer_server::Peer;
 use probity_rpc::v1::*;
 use tonic::{Request as Rpc, Response, Status, Streaming};
@@ -12,6 +13,7 @@ use crate::auth::Admitted;
 use crate::node::{DISK_FULL, Event, Live, Node, Peers};
 use crate::notify::endpoints::Endpoints;
 use crate::notify::{receiver_events, relay};
+use crate::pods::team_secrets::is_needed_by;
 
 /// The gRPC service for other members.
 #[derive(Debug, Clone)]
@@ -65,6 +67,31 @@ impl Peer for PeerService {
             }
         }
         Ok(Response::new(DeliverReply {}))
+    }
+
+    async fn read_secret(
+        &self,
+        request: Rpc<ReadSecretRequest>,
+    ) -> Result<Response<ReadSecretReply>, Status> {
+        let admitted = Admitted::of(&request)?;
+        let asked = request.into_inner();
+        if !admitted.is(&asked.prober) {
+            return Err(Status::permission_denied("the certificate is for another prober"));
+        }
+        let ReadSecretRequest { prober, namespace, name } = asked.clone();
+        let look = move |state: &State, _: &Live<'_>| {
+            state.probers.get(&prober).map(|_| is_needed_by(state, &prober, &namespace, &name))
+        };
+        match self.node.query(look).await? {
+            None => return Err(Status::unavailable("this member does not know the prober")),
+            Some(false) => return Err(Status::not_found("no stored check of this prober has it")),
+            Some(true) => {}
+        }
+        match self.endpoints.secrets.read_in_kubernetes(&asked.name, &asked.namespace).await {
+            Ok(value) => Ok(Response::new(ReadSecretReply { value })),
+            Err(NoValue::Refused(why)) => Err(Status::not_found(why)),
+            Err(NoValue::Unavailable(why)) => Err(Status::unavailable(why)),
+        }
     }
 
     async fn identify(

@@ -38,7 +38,7 @@ use crate::secrets::Secrets;
 
 /// Maximum number of unusable receivers that are reported per namespace. The whole list also has a
 /// limit, and one namespace must not fill it.
-const UNUSABLE_PER_NAMESPACE: usize = 5;
+pub(crate) const UNUSABLE_PER_NAMESPACE: usize = 5;
 /// The pauses before each question for the outcome of a message that a receiver processes later.
 const OUTCOME_PAUSES: [Duration; 3] =
     [Duration::from_millis(200), Duration::from_millis(600), Duration::from_millis(1_200)];

@@ -3,10 +3,12 @@
 
 use std::time::Duration;
 
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use reqwest::{Method, RequestBuilder, StatusCode};
 use serde_json::Value;
 
-use crate::egress::{cause, read_limited};
+use crate::egress::{cause, encode, read_limited};
 
 /// The directory in which a pod finds its service account.
 const ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -107,7 +109,21 @@ impl ApiServer {
         accepted(self.send(self.request(Method::POST, path).json(object)).await?)
     }
 
-    async fn send(&self, request: RequestBuilder) -> Result<(StatusCode, Value), String> {
+    /// Names this pod's service account, for a person who must give it a right.
+    pub(super) fn account_name(&self) -> String {
+        let claims = self.account.token.split('.').nth(1).unwrap_or_default();
+        let claims = URL_SAFE_NO_PAD.decode(claims).unwrap_or_default();
+        let claims: Value = serde_json::from_slice(&claims).unwrap_or_default();
+        match claims["sub"].as_str().and_then(|user| user.strip_prefix("system:serviceaccount:")) {
+            Some(name) => format!("the service account {name}"),
+            None => "the service account of the coordinators".to_owned(),
+        }
+    }
+
+    pub(super) async fn send(
+        &self,
+        request: RequestBuilder,
+    ) -> Result<(StatusCode, Value), String> {
         let failed = |e| format!("cannot reach Kubernetes at {}: {}", self.account.url, cause(&e));
         let mut response = request.send().await.map_err(failed)?;
         let read = read_limited(&mut response, ANSWER_BYTES_MAX).await;
@@ -121,7 +137,12 @@ impl ApiServer {
     }
 }
 
-fn accepted((status, object): (StatusCode, Value)) -> Result<Value, String> {
+/// The path of an object of a core kind.
+pub(super) fn path_in(namespace: &str, plural: &str, name: &str) -> String {
+    format!("/api/v1/namespaces/{}/{plural}/{}", encode(namespace), encode(name))
+}
+
+pub(super) fn accepted((status, object): (StatusCode, Value)) -> Result<Value, String> {
     if status.is_success() {
         return Ok(object);
     }

@@ -5,15 +5,17 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use probity_rpc::access::{Grant, Role};
 use probity_rpc::client::describe;
-use probity_rpc::pki::{Authority, LIFETIME_MAX};
+use probity_rpc::pki::{self, Authority, Checked, LIFETIME_MAX, PkiError, Subject};
 use serde_json::{Value, json};
 
 use super::api_server::ApiServer;
 
 /// Makes sure that this pod's namespace has a Secret `name` with `ca.crt` and `ca.key`, and a
-/// ConfigMap `name` with only `ca.crt`. Never changes an existing object.
-pub async fn ensure(name: &str) -> Result<(), String> {
+/// ConfigMap `name` with only `ca.crt`. Never changes an existing object. `viewer` names a further
+/// Secret, which gets the certificate of a viewer.
+pub async fn ensure(name: &str, viewer: Option<&str>) -> Result<(), String> {
     let server = ApiServer::of_this_pod()?;
     let published = server.get("configmaps", name).await?;
     let secret = match (server.get("secrets", name).await?, &published) {
@@ -38,8 +40,15 @@ pub async fn ensure(name: &str) -> Result<(), String> {
         })
     };
     let certificate = read("ca.crt")?;
-    Authority::load(&certificate, &read("ca.key")?)
+    let root = Authority::load(&certificate, &read("ca.key")?)
         .map_err(|e| format!("cannot use the Secret {name}: {}", describe(&e)))?;
+    if let Some(viewer) = viewer
+        && server.get("secrets", viewer).await?.is_none()
+    {
+        let mut data = issue_viewer(&root, viewer).map_err(|e| describe(&e))?;
+        data["ca.crt"] = json!(STANDARD.encode(&certificate));
+        server.create(&server.path_of("secrets"), &object("Secret", viewer, data)).await?;
+    }
     match published {
         Some(map) if map["data"]["ca.crt"] == certificate => Ok(()),
         Some(_) => Err(format!(
@@ -50,6 +59,24 @@ pub async fn ensure(name: &str) -> Result<(), String> {
             server.create(&server.path_of("configmaps"), &map).await.map(drop)
         }
     }
+}
+
+/// Nothing renews this certificate, so it lasts as long as the root.
+fn issue_viewer(root: &Authority, name: &str) -> Result<Value, PkiError> {
+    let subject = Subject {
+        name: name.to_owned(),
+        grants: vec![Grant::everywhere(Role::Viewer)],
+        hosts: Vec::new(),
+        lifetime: LIFETIME_MAX,
+        after_s: 0,
+        valid_from_s: jiff::Timestamp::now().as_second(),
+    };
+    let request = pki::request(name)?;
+    let issued = root.issue(Checked::read(&request.csr_pem)?, &subject, &pki::new_serial())?;
+    Ok(json!({
+        "tls.crt": STANDARD.encode(issued.chain_pem),
+        "tls.key": STANDARD.encode(request.key_pem),
+    }))
 }
 
 fn object(kind: &str, name: &str, data: Value) -> Value {

@@ -15,6 +15,8 @@ pub struct KubernetesConfig {
     pub(crate) service_accounts: BTreeMap<String, Vec<Grant>>,
     pub(crate) certificate_lifetime: Duration,
     pub(crate) prober_labels: BTreeMap<String, String>,
+    pub(crate) read_secrets: bool,
+    pub(crate) config_map: Option<String>,
 }
 
 config_object! {
@@ -28,7 +30,14 @@ config_object! {
         certificate_lifetime: Time = "30d",
         /// Labels of the probers that are pods of the coordinator's namespace. The leader removes
         /// such a prober when it is silent and its pod is gone. Without labels, it removes none.
+        /// Such a prober with the label `node` and without `zone` gets the zone of that node.
         prober_labels: BTreeMap<String, String> = "{}",
+        /// Let `secretRef: SECRET/KEY` read a Secret of the resource's namespace, if the
+        /// coordinator's service account may get it.
+        read_secrets: bool = "false",
+        /// An existing ConfigMap on which the first of `initialMembers` notes the cluster's id. If
+        /// it finds another id there, `ProbityStateLost` fires.
+        config_map: Option<String>,
     }
 }
 
@@ -58,6 +67,8 @@ impl KubernetesFile {
             service_accounts,
             certificate_lifetime,
             prober_labels: self.prober_labels,
+            read_secrets: self.read_secrets,
+            config_map: self.config_map,
         }
     }
 }

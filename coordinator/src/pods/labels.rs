@@ -8,8 +8,8 @@ use probity_core::{Rule, State};
 use probity_proto::text::shorten;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
-use probity_scenario::FleetHost;
 use probity_scenario::host::PodSelector;
+use probity_scenario::{API_SERVER, FleetHost};
 
 use super::api_server::Account;
 use super::present_labels::PresentLabels;
@@ -84,14 +84,15 @@ fn take_chosen(plan: &mut GameDayPlan, fleet: &[FleetHost]) -> Vec<ChosenPod> {
                 continue;
             };
             let mut selector = PodSelector::parse(text).unwrap_or_default();
-            if selector.labels.is_empty() {
+            // The leader checks the labels of a pod right before it removes that pod.
+            if !selector.has_labels() || prober == API_SERVER {
                 continue;
             }
             chosen.push(ChosenPod { step, fault, selector: text.clone() });
             let hosts = fleet.iter().filter(|host| host.prober.name == *prober);
             let pods: Vec<&Pod> = hosts.flat_map(|host| host.pods.iter()).collect();
             let is_found = pods.iter().any(|pod| selector.matches(pod));
-            selector.labels.clear();
+            selector = selector.without_labels();
             if !is_found && selector.name.is_some() && pods.iter().any(|pod| selector.matches(pod))
             {
                 *text = selector.to_string();
@@ -177,7 +178,7 @@ fn exposed(fault: &FaultSpec, pods: &[Pod]) -> Vec<Pod> {
         return Vec::new();
     };
     let follows = fault.params.get("follow").is_some_and(|value| value != "false");
-    if follows && !selector.labels.is_empty() && !pods.iter().any(|pod| selector.matches(pod)) {
+    if follows && selector.has_labels() && !pods.iter().any(|pod| selector.matches(pod)) {
         selector.name = None;
     }
     pods.iter().filter(|pod| selector.matches(pod)).cloned().collect()

@@ -28,11 +28,15 @@ struct Metadata {
     uid: String,
     #[serde(default)]
     labels: BTreeMap<String, String>,
+    #[serde(rename = "deletionTimestamp")]
+    deleted_at: Option<String>,
 }
 
 /// What the API server has said so far.
 pub(super) struct PresentLabels {
-    server: ApiServer,
+    pub(super) server: ApiServer,
+    /// Selects the listed pods by their fields.
+    pub(super) fields: &'static str,
     /// The paths of the requests so far. None is repeated.
     asked: Vec<String>,
     pods: BTreeMap<(String, String), Metadata>,
@@ -41,7 +45,7 @@ pub(super) struct PresentLabels {
 impl PresentLabels {
     pub(super) fn new() -> Result<PresentLabels, String> {
         let server = ApiServer::of_this_pod()?;
-        Ok(PresentLabels { server, asked: Vec::new(), pods: BTreeMap::new() })
+        Ok(PresentLabels { server, fields: "", asked: Vec::new(), pods: BTreeMap::new() })
     }
 
     /// Reads the pods that have the labels of `selector` now, and each of `others`.
@@ -52,11 +56,14 @@ impl PresentLabels {
     ) -> Result<(), String> {
         let labels = selector.labels.iter().filter(|(name, _)| !name.starts_with(OF_RUNTIME));
         let labels: Vec<String> = labels.map(|(name, value)| format!("{name}={value}")).collect();
-        let list = format!(
+        let mut list = format!(
             "{}?limit={PODS_PER_PAGE}&labelSelector={}",
             path(selector.namespace.as_ref()),
             encode(&labels.join(","))
         );
+        if !self.fields.is_empty() {
+            list.push_str(&format!("&fieldSelector={}", encode(self.fields)));
+        }
         let mut next = Some(list.clone());
         while let Some(page) = next {
             let page = self.get(page, ONLY_METADATA).await?;
@@ -91,6 +98,17 @@ impl PresentLabels {
         if let Ok(found) = Metadata::deserialize(&pod["metadata"]) {
             self.pods.insert((found.namespace.clone(), found.name.clone()), found);
         }
+    }
+
+    /// All pods so far that are not being deleted.
+    pub(super) fn into_staying(self) -> impl Iterator<Item = Pod> {
+        let staying = self.pods.into_values().filter(|pod| pod.deleted_at.is_none());
+        staying.map(|Metadata { namespace, name, labels, .. }| Pod {
+            namespace,
+            name,
+            labels,
+            host_network: false,
+        })
     }
 
     /// A pod of a container runtime with its present labels. `None` if the API server has not shown

@@ -42,6 +42,7 @@ impl Member {
             flush: config.flush,
             spool_turns: Default::default(),
             trace_ppm: config.trace_ppm,
+            kubernetes: config.kubernetes.clone(),
             joins: HelloBatcher::start(self.node.clone(), &self.tasks, self.stop.clone()),
             tasks: self.tasks.clone(),
             stop: self.stop.clone(),

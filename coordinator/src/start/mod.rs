@@ -347,6 +347,7 @@ impl Member {
         if let Some(pods) = &config.kubernetes {
             self.spawn(departures::run(node.clone(), pods.prober_labels.clone(), stop.clone()));
         }
+        self.spawn(crate::pods::faults::run(node.clone(), stop.clone()));
     }
 
     /// Spawns the tasks that every member runs. They find the other members, look after the
@@ -360,6 +361,7 @@ impl Member {
         let peers = self.peers.clone();
         let find = find_members(others, tls(), node.clone(), peers, own.clone(), stop.clone());
         self.spawn(find);
+        self.spawn(crate::pods::lost_state::watch(node.clone(), config, stop.clone()));
         if let Some(backups) = config.backups.clone() {
             let name = config.name.clone();
             self.spawn(crate::backups::regular::run(node.clone(), name, backups, stop.clone()));

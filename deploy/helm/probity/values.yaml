@@ -4,6 +4,8 @@ image:
   repository: localhost/probity
   # The default is the chart's appVersion.
   tag: ""
+  # Such as sha256:0123...; it wins over the tag.
+  digest: ""
   pullPolicy: IfNotPresent
   # For example [{name: registry-login}].
   pullSecrets: []
@@ -13,9 +15,33 @@ priorityClassName: ""
 # How long the certificates of pods are valid. They are renewed after about two thirds of this time.
 certificateLifetime: 30d
 
+# For all objects.
+commonLabels: {}
+# For all pods. coordinator, prober, operator and injector take these two keys too.
+podLabels: {}
+podAnnotations: {}
+# Added to a context that meets the level restricted. The groups follow runAsUser, by default 65532.
+podSecurityContext: {}
+# The same for each container but the injector.
+securityContext: {}
+# Leaves out the user and the groups, as OpenShift demands.
+platformAssignsUser: false
+
+# For the Prometheus Operator, and for Grafana's sidecar.
+monitoring:
+  serviceMonitor: false
+  rules: false
+  dashboard: false
+  # The labels by which your Prometheus selects them, such as {release: kube-prometheus-stack}.
+  labels: {}
+
 coordinator:
   # 1, 3 or 5. An upgrade cannot change it.
   replicas: 3
+  # From Kubernetes 1.30, a ValidatingAdmissionPolicy refuses that change also without Helm.
+  admissionPolicy: true
+  # For the Service that all coordinators share.
+  serviceAnnotations: {}
   storage:
     size: 10Gi
     # Empty: the cluster's default class.
@@ -29,6 +55,8 @@ coordinator:
   secrets: {}
   # Environment variables, such as OTEL_EXPORTER_OTLP_ENDPOINT.
   env: []
+  extraVolumes: []
+  extraVolumeMounts: []
   resources:
     requests: {cpu: 100m, memory: 128Mi}
     limits: {memory: 1Gi}
@@ -38,11 +66,13 @@ coordinator:
 
 prober:
   replicas: 2
-  # Further keys of prober.yaml. This value, secrets and env also apply to the injector's probers.
+  # Further keys of prober.yaml. This value, secrets, env and volumes also apply to the injector's probers.
   config: {}
   # Secrets for probes, like coordinator.secrets.
   secrets: {}
   env: []
+  extraVolumes: []
+  extraVolumeMounts: []
   resources:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 256Mi}
@@ -50,7 +80,7 @@ prober:
   tolerations: []
   affinity: {}
 
-# Lets coordinators list Services, EndpointSlices and Ingresses.
+# Lets coordinators list Services, EndpointSlices, Ingresses, HTTPRoutes and Gateways.
 discovery:
   enabled: true
   # Empty: in all namespaces.

@@ -14,6 +14,7 @@ use crate::net::host_drops::HostDrops;
 use crate::net::resolve::Resolvers;
 use crate::policy::AddressPolicy;
 use crate::secret::Secrets;
+use crate::team_secrets::Coordinators;
 use crate::tls;
 
 /// Resources that all runs of a prober share, such as resolvers, caches and sockets.
@@ -48,6 +49,8 @@ pub struct ContextConfig {
     pub secrets_need_allow: bool,
     /// Names of secrets of the prober itself. No probe may use them.
     pub own_secrets: BTreeSet<String>,
+    /// The source of the Secrets of Kubernetes.
+    pub coordinators: Option<Coordinators>,
     /// Further secrets by name, which the user passes to a one-shot probe.
     pub secrets: BTreeMap<String, String>,
     /// Maximum memory for the response bodies of all runs together. `None`: it follows the cgroup.
@@ -65,6 +68,7 @@ impl ProbeContext {
             policy: config.address_policy,
             resolvers: Resolvers::new(),
             secrets: Secrets::new(config.secrets_dir, config.secrets_need_allow, config.secrets)
+                .with_coordinators(config.coordinators)
                 .without(config.own_secrets),
             tls: tls::Tls::load(),
             patterns: Arc::new(Patterns::new()),

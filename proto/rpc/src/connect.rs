@@ -56,7 +56,7 @@ async fn dial(address: String, trust: Trust) -> Result<Connection, Failure> {
             (Some(pinned_client(root)), format!("the authority with the fingerprint {root:.16}..."))
         }
     };
-    let stream = TcpStream::connect(&address).await?;
+    let stream = TcpStream::connect(&*crate::last_addresses::resolve(&address).await?).await?;
     stream.set_nodelay(true)?;
     let Some(config) = config else { return Ok(TokioIo::new(Box::new(stream))) };
     let mut stream = BufReader::new(start_tls(&address, stream, config, &authority).await?);

@@ -11,6 +11,8 @@ pub mod config;
 mod connect;
 pub mod enrol;
 mod issued_by_probity;
+pub mod kept_secrets;
+mod last_addresses;
 pub mod pki;
 pub mod redact;
 pub mod refusal;

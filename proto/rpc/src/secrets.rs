@@ -156,7 +156,7 @@ pub async fn allowed(
                 format!("put {name}.{ALLOW} beside it, such as {{namespaces: [{namespace}]}}");
             return Err(format!(
                 "no namespace may use secret {name:?}, because this host sets secretsNeedAllow: \
-                 {hint}"
+                 {hint}; for a Secret in Kubernetes, write {name}/KEY"
             ));
         }
         // A file such as `token.bak` or `tls.key` may lie there without being meant as a secret.

@@ -2,6 +2,7 @@
 //! runtime puts a container's id into the names of its cgroups, so `/proc` is enough to find the
 //! processes. The runtime is only asked for pods and their labels.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Error};
 use std::path::Path;
@@ -72,13 +73,31 @@ pub(crate) struct RunningPod {
     pub(crate) id: String,
     pub(crate) pod: Pod,
     pub(crate) container: Container,
+    /// The name of each running container, by its id.
+    names: BTreeMap<String, String>,
+}
+
+impl RunningPod {
+    /// The pod with only one of its containers.
+    fn narrow_to(&self, name: &str) -> Result<Container, String> {
+        let named = self.names.iter().filter(|(_, own)| *own == name);
+        let ids: Vec<String> = named.map(|(id, _)| id.clone()).collect();
+        let pod = &self.container.name;
+        let main = Processes::read().oldest_in(&ids).ok_or_else(|| {
+            let known = Vec::from_iter(self.names.values().cloned()).join(", ");
+            format!("no container {name:?} runs in {pod} (running: {known})")
+        })?;
+        let name = format!("container {name} of {pod}");
+        Ok(Container { name, main, ids, ..self.container.clone() })
+    }
 }
 
 /// Lists the pods of this host, sorted by their names.
 pub(crate) fn running_pods(socket: Option<&Path>) -> Result<Vec<RunningPod>, String> {
     let listed = cri::list_pods(&cri::find_socket(socket)?)?;
     let processes = Processes::read();
-    let find = |RuntimePod { id, namespace, name, labels, containers }| {
+    let find = |RuntimePod { id, namespace, name, labels, containers: names }| {
+        let containers: Vec<String> = names.keys().cloned().collect();
         let main = processes.oldest_in(&containers);
         // CRI-O can run a pod without a process for its sandbox.
         let sandbox = processes.oldest_in(std::slice::from_ref(&id)).or(main)?;
@@ -90,7 +109,7 @@ pub(crate) fn running_pods(socket: Option<&Path>) -> Result<Vec<RunningPod>, Str
             successors: None,
         };
         let pod = Pod { namespace, name, labels, host_network: uses_host_network(sandbox) };
-        Some(RunningPod { id, pod, container })
+        Some(RunningPod { id, pod, container, names })
     };
     let count = listed.len();
     let mut pods: Vec<RunningPod> = listed.into_iter().filter_map(find).collect();
@@ -105,8 +124,12 @@ pub(crate) fn running_pods(socket: Option<&Path>) -> Result<Vec<RunningPod>, Str
     Ok(pods)
 }
 
-/// Finds the only pod that matches.
-pub(crate) fn find_pod(socket: Option<&Path>, selector: &PodSelector) -> Result<Container, String> {
+/// Finds the only pod that matches, or its container with the name `only`.
+pub(crate) fn find_pod(
+    socket: Option<&Path>,
+    selector: &PodSelector,
+    only: Option<&str>,
+) -> Result<Container, String> {
     let all = running_pods(socket)?;
     let matching: Vec<&RunningPod> = all.iter().filter(|p| selector.matches(&p.pod)).collect();
     match matching[..] {
@@ -116,7 +139,8 @@ pub(crate) fn find_pod(socket: Option<&Path>, selector: &PodSelector) -> Result<
                 selector: selector.for_successors(&found.pod),
                 neighbours: all.iter().map(|pod| pod.id.clone()).collect(),
             });
-            check_own_network(Container { successors, ..found.container.clone() })
+            let container = only.map_or(Ok(found.container.clone()), |n| found.narrow_to(n))?;
+            check_own_network(Container { successors, ..container })
         }
         _ => {
             let name = |found: &&RunningPod| format!("{}/{}", found.pod.namespace, found.pod.name);

@@ -24,6 +24,8 @@ const SOCKETS: [&str; 4] = [
 /// How long to wait for the container runtime. The timeout is short, because a worker may ask the
 /// runtime between two lease renewals, and must not miss the second one.
 const TIMEOUT: Duration = Duration::from_secs(2);
+/// The kubelet has the same limit. A list has the annotations of all pods, also of ended ones.
+const ANSWER_BYTES_MAX: usize = 16 << 20;
 const LIST_SANDBOXES: &str = "/runtime.v1.RuntimeService/ListPodSandbox";
 const LIST_CONTAINERS: &str = "/runtime.v1.RuntimeService/ListContainers";
 const SANDBOX_READY: i32 = 0;
@@ -67,6 +69,8 @@ struct Container {
     id: String,
     #[prost(string, tag = "2")]
     sandbox_id: String,
+    #[prost(message, optional, tag = "3")]
+    metadata: Option<Metadata>,
     #[prost(int32, tag = "6")]
     state: i32,
 }
@@ -79,14 +83,22 @@ pub(crate) struct RuntimePod {
     pub(crate) namespace: String,
     pub(crate) name: String,
     pub(crate) labels: BTreeMap<String, String>,
-    /// The ids of its running containers.
-    pub(crate) containers: Vec<String>,
+    /// The id and the name of each running container.
+    pub(crate) containers: BTreeMap<String, String>,
 }
 
 /// Returns the container runtime's socket. Unless `given` names one, this is the first path in
-/// `SOCKETS` on which a runtime listens.
+/// `SOCKETS` on which a runtime listens. Of several, one with pods is preferred: Docker's
+/// containerd listens too.
 pub(crate) fn find_socket(given: Option<&Path>) -> Result<PathBuf, String> {
-    let usual = || SOCKETS.iter().map(Path::new).find(|path| UnixStream::connect(path).is_ok());
+    let usual = || {
+        let mut open = Vec::from(SOCKETS.map(Path::new));
+        open.retain(|path| UnixStream::connect(path).is_ok());
+        if open.len() > 1 {
+            open.sort_by_cached_key(|path| list_pods(path).unwrap_or_default().is_empty());
+        }
+        open.first().copied()
+    };
     given.or_else(usual).map(Path::to_owned).ok_or_else(|| {
         "no container runtime listens on a usual socket: name it with --runtime-socket, or with \
          runtimeSocket in injector.yaml"
@@ -100,7 +112,8 @@ async fn call<T: Message + Default + 'static>(
     method: &'static str,
 ) -> Result<T, Box<dyn std::error::Error>> {
     let endpoint = Endpoint::from_shared(format!("unix://{}", socket.display()))?;
-    let mut client = tonic::client::Grpc::new(endpoint.connect().await?);
+    let mut client = tonic::client::Grpc::new(endpoint.connect().await?)
+        .max_decoding_message_size(ANSWER_BYTES_MAX);
     client.ready().await?;
     let codec = tonic_prost::ProstCodec::<(), T>::default();
     let answer = client.unary(tonic::Request::new(()), PathAndQuery::from_static(method), codec);
@@ -126,7 +139,10 @@ pub(crate) fn list_pods(socket: &Path) -> Result<Vec<RuntimePod>, String> {
     let describe = |sandbox: Sandbox| {
         let Metadata { name, namespace } = sandbox.metadata.unwrap_or_default();
         let is_own = |c: &&Container| c.sandbox_id == sandbox.id && c.state == CONTAINER_RUNNING;
-        let containers = containers.items.iter().filter(is_own).map(|c| c.id.clone()).collect();
+        let named = |c: &Container| {
+            (c.id.clone(), c.metadata.as_ref().map(|m| m.name.clone()).unwrap_or_default())
+        };
+        let containers = containers.items.iter().filter(is_own).map(named).collect();
         RuntimePod { id: sandbox.id, namespace, name, labels: sandbox.labels, containers }
     };
     Ok(sandboxes.items.into_iter().filter(|s| s.state == SANDBOX_READY).map(describe).collect())

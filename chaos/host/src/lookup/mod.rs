@@ -28,8 +28,8 @@ impl Lookup for HostFiles {
         container::find_container(id)
     }
 
-    fn find_pod(&self, selector: &PodSelector) -> Result<Container, String> {
-        container::find_pod(self.runtime_socket.as_deref(), selector)
+    fn find_pod(&self, selector: &PodSelector, only: Option<&str>) -> Result<Container, String> {
+        container::find_pod(self.runtime_socket.as_deref(), selector, only)
     }
 
     fn find_processes(

@@ -398,7 +398,7 @@ impl Kind {
     pub fn parse(&self, given: &BTreeMap<String, String>, host: Option<&dyn Lookup>) -> Parsed {
         let mut reader = Reader::new(self.name, self.parameters(), given, host);
         if self.scope != Scope::Host {
-            reader.read_container();
+            reader.read_container(self.scope == Scope::Network);
         }
         let fault = (self.build)(&mut reader);
         Parsed { fault, container: reader.container, problems: reader.problems }

@@ -6,6 +6,7 @@
 
 mod fault;
 mod kinds;
+mod label_expression;
 mod objects;
 mod parameters;
 mod peer;
@@ -15,6 +16,7 @@ mod proxied_parameters;
 
 pub use fault::{Direction, DnsEffect, Effect, Fault, Names, Protocol, Traffic, Way};
 pub use kinds::{KINDS, Kind, Parsed, Scope, kind};
+pub use label_expression::Expression;
 pub use objects::{Cgroup, Container, Lookup, Space, Successors, Target};
 pub use parameters::{Parameter, Problem};
 pub use peer::{LOOPBACK, Peer, parse_peer};

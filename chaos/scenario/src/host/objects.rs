@@ -80,7 +80,8 @@ pub trait Lookup {
     fn find_container(&self, id: &str) -> Result<Container, String>;
     /// Finds the pod that matches `selector`. Fails unless exactly one pod matches. The result's
     /// `successors` field says how to recognise a later replacement of this pod.
-    fn find_pod(&self, selector: &PodSelector) -> Result<Container, String>;
+    /// `only` names the one container of the pod that counts.
+    fn find_pod(&self, selector: &PodSelector, only: Option<&str>) -> Result<Container, String>;
     /// Finds the matching processes, on the host or in a container. Fails if more than `max` match.
     fn find_processes(
         &self,

@@ -279,24 +279,29 @@ impl<'g> Reader<'g> {
 
     /// Reads the parameters `container`, `pod` and `follow`. Call it first, because other
     /// parameters, such as `process`, are looked up inside the chosen container or pod.
-    pub(crate) fn read_container(&mut self) {
+    pub(crate) fn read_container(&mut self, is_of_network: bool) {
         let follows = self.given.contains_key("follow") && self.parsed("follow", parse_flag);
         if follows && !self.given.contains_key("pod") {
             self.report("follow", "only a pod can be followed: choose a pod");
         }
         self.container = match (self.given.get("container"), self.given.get("pod")) {
             (None, None) => None,
-            (Some(_), Some(_)) => {
-                self.report("pod", "choose either a pod or a container");
+            (Some(_), Some(_)) if is_of_network => {
+                self.report("container", "the containers of a pod share its network: remove this");
                 None
             }
             (Some(_), None) => {
                 let id = self.parsed("container", |id| parse_container_id(id).map(Some));
                 id.and_then(|id| self.look_up("container", |host| host.find_container(&id)))
             }
-            (None, Some(_)) => {
+            (only, Some(_)) => {
+                let only = only.map(String::as_str);
+                if let Some(Err(why)) = only.map(probity_proto::names::Name::check) {
+                    self.report("container", why);
+                }
                 let selector = self.parsed("pod", |text| PodSelector::parse(text).map(Some));
-                let pod = selector.and_then(|s| self.look_up("pod", |host| host.find_pod(&s)));
+                let pod =
+                    selector.and_then(|s| self.look_up("pod", |host| host.find_pod(&s, only)));
                 pod.map(|pod| Container { successors: pod.successors.filter(|_| follows), ..pod })
             }
         };

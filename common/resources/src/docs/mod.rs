@@ -8,4 +8,5 @@ mod structural;
 pub use explain::{FieldDoc, explain, explain_in};
 pub use rows::reference;
 pub use schema::json_schema;
+pub(crate) use structural::schema_of;
 pub use structural::structural_schema;

@@ -15,10 +15,14 @@ const KEEP_UNKNOWN: &str = "x-kubernetes-preserve-unknown-fields";
 /// The structural OpenAPI schema of a document, with `spec` as its only property.
 pub fn structural_schema(kind: ResourceKind) -> Value {
     let definition = kinds::definition(kind);
+    schema_of(definition.text, definition.spec.shape())
+}
+
+pub(crate) fn schema_of(text: &str, spec: &Shape) -> Value {
     json!({
         "type": "object",
-        "description": definition.text,
-        "properties": {"spec": typed(definition.spec.shape())},
+        "description": text,
+        "properties": {"spec": typed(spec)},
         KEEP_UNKNOWN: true,
     })
 }

@@ -236,8 +236,9 @@ fn plain_server(text: &str) -> Result<ResolverServer, String> {
 fields! {
     struct KubernetesFields {
         /// With service, each port of each Service is a target, if it has the probe's protocol.
-        /// With ingress, each host and path of each Ingress is a target.
-        role: String = word(&["service", "ingress"]).required(),
+        /// With ingress, each host and path of each Ingress is a target, and with httproute, of
+        /// each HTTPRoute.
+        role: String = word(&["service", "ingress", "httproute"]).required(),
         /// Kubernetes namespaces to list.
         namespaces: Vec<String> =
             list_of(0..=LIST_MAX, "entries", name()).by_default("every namespace"),
@@ -262,10 +263,11 @@ fields! {
 }
 
 fn kubernetes(f: KubernetesFields, mistakes: &mut Mistakes) -> Refreshed {
-    if f.role == "ingress" && !f.ports.is_empty() {
-        f.here.mistake(mistakes, "ports", "an Ingress has no ports", "ports is for role: service");
+    if ["ingress", "httproute"].contains(&f.role.as_str()) && !f.ports.is_empty() {
+        f.here.mistake(mistakes, "ports", "only a Service has ports", "ports is for role: service");
     }
     let source = KubernetesDiscovery {
+        http_routes: f.role == "httproute",
         role: f.role,
         namespaces: f.namespaces,
         selector: f.selector,

@@ -6,7 +6,7 @@ use probity_proto::v1::{Header, SecretHeader};
 use crate::define::shape::{Format, Shape, TextShape};
 use crate::define::*;
 use crate::read::{At, ENTRIES_MAX};
-use crate::secret_name::secret_name;
+use crate::secret_name::secret_ref;
 
 /// Limit for the steps of one dialogue.
 pub(super) const STEPS_MAX: usize = 100;
@@ -91,7 +91,7 @@ fn unhex(text: &str) -> Result<Vec<u8>, String> {
 fields! {
     struct SecretHeaderFields {
         /// The name of the secret that holds the value.
-        secret_ref: String = parsed(secret_name, "web").required(),
+        secret_ref: String = parsed(secret_ref, "web").required(),
         /// Text before the secret, such as "Bearer ".
         prefix: String = text(),
     }

@@ -14,7 +14,7 @@ use crate::credentials::{or_secret, secret};
 use crate::define::shape::JsonShape;
 use crate::define::*;
 use crate::read::{At, ENTRIES_MAX};
-use crate::secret_name::secret_name;
+use crate::secret_name::secret_ref;
 use crate::urls::http_url;
 
 /// The highest `followRedirects`. curl follows as many by default.
@@ -127,7 +127,7 @@ fn refer_to_secrets(json: &mut Json) -> Result<(), String> {
         Some(Json::Number(name)) if fields.len() == 1 => name.to_string(),
         Some(_) | None => return fields.values_mut().try_for_each(refer_to_secrets),
     };
-    *json = secret_refs::reference(&secret_name(&name)?).into();
+    *json = secret_refs::reference(&secret_ref(&name)?).into();
     Ok(())
 }
 

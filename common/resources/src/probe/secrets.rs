@@ -13,7 +13,7 @@ use regex::Regex;
 
 use crate::mistakes::Mistakes;
 use crate::read::At;
-use crate::secret_name::secret_name;
+use crate::secret_name::secret_ref;
 
 /// Limit for the references of a probe. A run reads a file for each.
 const REFERENCES_MAX: usize = 100;
@@ -53,7 +53,7 @@ pub(super) fn check_places(at: &At<'_>, mistakes: &mut Mistakes) {
                 let hint = "it can stand in the path or query of a URL, and in headers, body, \
                     form, json and send";
                 at.mistake(mistakes, "a secret cannot stand here", hint);
-            } else if let Some(why) = secret_refs::names(text).find_map(|n| secret_name(n).err()) {
+            } else if let Some(why) = secret_refs::names(text).find_map(|n| secret_ref(n).err()) {
                 at.mistake(mistakes, why, "write $(secrets.NAME)");
             }
         }

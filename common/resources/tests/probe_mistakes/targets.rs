@@ -52,7 +52,8 @@ fn sources_of_targets() {
     );
     check(
         "targets: {kubernetes: {role: pod}}\ntcp: {}",
-        &[r#"1:30: spec.targets.kubernetes.role: "pod" is unknown (expected service, ingress)"#],
+        &["1:30: spec.targets.kubernetes.role: \"pod\" is unknown (expected service, ingress, \
+           httproute)"],
     );
     check(
         "targets: {kubernetes: {role: service, token: {secretRef: k8s}}}\ntcp: {}",

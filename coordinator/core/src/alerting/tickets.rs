@@ -142,6 +142,7 @@ pub fn names_of_warning(kind: WarningKind) -> (&'static str, &'static str) {
         WarningKind::HeartbeatFails => ("heartbeat-fails", "ProbityHeartbeatFails"),
         WarningKind::FilesRefused => ("files-refused", "ProbityFilesRefused"),
         WarningKind::ClocksDiffer => ("clocks-differ", "ProbityClocksDiffer"),
+        WarningKind::StateLost => ("state-lost", "ProbityStateLost"),
     }
 }
 

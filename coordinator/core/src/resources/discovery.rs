@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use probity_proto::ResourceKind;
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::alert_evidence::{Problem, TargetsHeld};
+use probity_proto::v1::discovery::Source;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
@@ -36,6 +37,17 @@ pub fn of_probe<'a>(state: &'a State, namespace: &str, probe: &str) -> Option<&'
 /// the current number of targets, and `after` is the new number.
 pub fn shrinks_too_much(before: usize, after: usize) -> bool {
     after * 100 < before * (100 - SHRINK_PERCENT) && !bugs::is_active(Bug::SmallSetTaken)
+}
+
+/// Whether a result must wait for a person. The API server of Kubernetes answers whole or not at
+/// all, and its sets are often small. But a wrong selector gives an empty one.
+fn must_hold(state: &State, known: &DiscoveryRecord, op: &DiscoverTargets) -> bool {
+    let source = with_discovery(state, &op.namespace, &op.probe)
+        .and_then(|(_, spec)| spec.discovery.as_ref()?.source.as_ref());
+    let is_trusted = matches!(source, Some(Source::Kubernetes(_)))
+        && !op.targets.is_empty()
+        && state.follows(Rule::KubernetesIsTrusted);
+    !is_trusted && shrinks_too_much(known.targets.len(), op.targets.len())
 }
 
 /// Returns the probe's resource and spec if the probe has a discovery.
@@ -72,7 +84,7 @@ pub(crate) fn apply_discovery(state: &mut State, op: &DiscoverTargets) -> Result
         note_event(state, &record, message);
     }
     record.note = op.note.clone();
-    if shrinks_too_much(record.targets.len(), op.targets.len()) {
+    if must_hold(state, &record, op) {
         hold(state, record, &op.targets);
     } else {
         take(state, record, op.targets.clone());
@@ -160,7 +172,7 @@ pub fn is_news(state: &State, op: &DiscoverTargets) -> bool {
     if let Some(error) = failure(state, op) {
         return known.failing_since_us == 0 || known.error != error;
     }
-    let held = shrinks_too_much(known.targets.len(), op.targets.len());
+    let held = must_hold(state, known, op);
     let other = if held {
         known.held_since_us == 0 || known.held != op.targets
     } else {

@@ -114,6 +114,8 @@ rules! {
     StrictDrills = 3;
     /// News can be published without an incident.
     NewsWithoutIncident = 3;
+    /// A smaller set of targets from Kubernetes is held only if it is empty.
+    KubernetesIsTrusted = 3;
     /// A fed ledger packs its old buckets.
     PackedBuckets = 3;
     /// Probers that are sick or have no recent result do not count for a quorum.

@@ -1,5 +1,5 @@
 //! Discovers targets from a Kubernetes API server: each port of a Service, and each host and path
-//! of an Ingress.
+//! of an Ingress or an HTTPRoute.
 //!
 //! The module only lists these objects, and does not use Kubernetes watches. One list call per
 //! refresh puts little load on the server, and needs only the `list` permission.
@@ -7,6 +7,7 @@
 //! Targets get the same `__meta_kubernetes_*` labels as in Prometheus' kubernetes_sd. A label is
 //! left out if the list call does not supply its value.
 
+mod gateways;
 mod ports;
 
 use std::collections::BTreeSet;
@@ -20,6 +21,7 @@ use super::http::{client, read_body, send};
 use super::sources::Sources;
 use crate::egress::encode;
 use crate::pods::api_server::{Account, ApiServer, read_account_file};
+use gateways::Routes;
 use ports::Ports;
 
 /// Objects per page. A list has at most `PAGES_MAX` pages.
@@ -40,6 +42,9 @@ pub(super) async fn query(
     let (account, ca_pem) = account(sources, kubernetes).await?;
     let api = ApiServer::new(client(sources, &ca_pem).await?, account);
     let server = Lister { sources, api, namespaces: &kubernetes.namespaces };
+    if kubernetes.http_routes {
+        return query_routes(server, kubernetes).await;
+    }
     let list = |collection, ports| {
         let reader = Reader { source: kubernetes.clone(), ports, found: Inventory::default() };
         server.list(collection, &kubernetes.selector, reader, Reader::add)
@@ -65,10 +70,37 @@ pub(super) async fn query(
     }
 }
 
+/// Lists the HTTPRoutes, and then their Gateways, which know the scheme and the port.
+async fn query_routes(
+    server: Lister<'_>,
+    source: &KubernetesDiscovery,
+) -> Result<Inventory, String> {
+    let add = |(source, routes): &mut (KubernetesDiscovery, Routes), item: &Value| {
+        if !is_annotated(source, item) {
+            return Ok(());
+        }
+        routes.add(item, common_labels(item, "httproute"))
+    };
+    let none = (source.clone(), Routes::default());
+    let (_, mut routes) = server.list(ROUTES, &source.selector, none, add).await?;
+    let namespaces = routes.gateway_namespaces();
+    if !namespaces.is_empty() {
+        let server = Lister { namespaces: &namespaces, ..server };
+        routes = server.list(GATEWAYS, "", routes, Routes::add_gateway).await?;
+    }
+    Ok(routes.found)
+}
+
+fn is_annotated(source: &KubernetesDiscovery, item: &Value) -> bool {
+    source.annotations.iter().all(|(name, value)| item["metadata"]["annotations"][name] == *value)
+}
+
 /// The path of an API group, and the plural of a kind.
 type Collection = (&'static str, &'static str);
 const SERVICES: Collection = ("api/v1", "services");
 const INGRESSES: Collection = ("apis/networking.k8s.io/v1", "ingresses");
+const ROUTES: Collection = ("apis/gateway.networking.k8s.io/v1", "httproutes");
+const GATEWAYS: Collection = ("apis/gateway.networking.k8s.io/v1", "gateways");
 const SLICES: Collection = ("apis/discovery.k8s.io/v1", "endpointslices");
 
 /// Adds one object of a list to a `T`.
@@ -175,8 +207,7 @@ struct Reader {
 
 impl Reader {
     fn add(&mut self, item: &Value) -> Result<(), String> {
-        let annotations = &item["metadata"]["annotations"];
-        if self.source.annotations.iter().any(|(name, value)| annotations[name] != *value) {
+        if !is_annotated(&self.source, item) {
             Ok(())
         } else if self.source.role == "service" {
             service(item, &mut self.ports, &mut self.found)
@@ -317,6 +348,10 @@ fn covers(secure: &BTreeSet<&str>, host: &str) -> bool {
 #[cfg(feature = "fuzz")]
 pub(super) fn fuzz(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
+    let _ = read_page(&text, Routes::default(), |routes, item| {
+        routes.add(item, Found::new())?;
+        routes.add_gateway(item)
+    });
     for role in ["ingress", "service"] {
         let source = KubernetesDiscovery { role: role.to_owned(), ..Default::default() };
         let reader = Reader { source, ports: Ports::default(), found: Inventory::default() };

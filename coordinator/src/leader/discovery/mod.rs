@@ -45,6 +45,8 @@ const ASKED_MAX: usize = 16;
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// How often the leader checks which sources are due for a query.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// How often the leader looks for targets from Kubernetes that have begun to fail.
+const FAILURES_EVERY: Duration = Duration::from_secs(2);
 /// Length limit for the error or note from querying a source. People read these texts, and errors
 /// are also logged.
 const ERROR_CHARS_MAX: usize = 512;
@@ -85,6 +87,8 @@ struct Job {
 struct Planned {
     job: Job,
     due: Instant,
+    /// When the newest failure of a target began, at the last look.
+    failed_at_us: i64,
     /// The id of the task that is currently discovering the targets of this job's probe, if any.
     asked: Option<tokio::task::Id>,
 }
@@ -94,6 +98,7 @@ pub(crate) async fn run(node: Node, sources: Sources, stop: CancellationToken) {
     let mut timer = LookTimer::new(&node, LOOK_EVERY);
     let mut planned: BTreeMap<(String, String), Planned> = BTreeMap::new();
     let mut seen_revision = None;
+    let mut failures_due = Instant::now();
     let mut asked: JoinSet<()> = JoinSet::new();
     loop {
         tokio::select! {
@@ -121,6 +126,10 @@ pub(crate) async fn run(node: Node, sources: Sources, stop: CancellationToken) {
             plan(&mut planned, jobs);
         }
         let now = Instant::now();
+        if now >= failures_due {
+            failures_due = now + FAILURES_EVERY;
+            hasten_after_failures(&node, &mut planned, now).await;
+        }
         let room = ASKED_MAX.saturating_sub(asked.len());
         for p in due_in_turn(&mut planned, now).into_iter().take(room) {
             let refresh =
@@ -130,6 +139,31 @@ pub(crate) async fn run(node: Node, sources: Sources, stop: CancellationToken) {
             p.asked = Some(
                 asked.spawn(async move { run_job(&node, &sources, &job, refresh).await }).id(),
             );
+        }
+    }
+}
+
+/// Asks Kubernetes at once when one of its targets begins to fail. Otherwise a deleted Service
+/// could page before the next refresh.
+async fn hasten_after_failures(
+    node: &Node,
+    planned: &mut BTreeMap<(String, String), Planned>,
+    now: Instant,
+) {
+    for p in planned.values_mut() {
+        let source = p.job.spec.discovery.as_ref().and_then(|d| d.source.as_ref());
+        if !matches!(source, Some(Source::Kubernetes(_))) {
+            continue;
+        }
+        let checks = probity_proto::key::prefix(&[&p.job.namespace, &p.job.probe]);
+        let newest = move |state: &State, _: &Live<'_>| {
+            state.voters.prefix(&checks).map(|vote| vote.failing_since_us).max()
+        };
+        if let Ok(Some(at_us)) = node.query(newest).await
+            && at_us > p.failed_at_us
+        {
+            p.failed_at_us = at_us;
+            p.due = p.due.min(now);
         }
     }
 }
@@ -184,7 +218,8 @@ fn plan(planned: &mut BTreeMap<(String, String), Planned>, jobs: Vec<Job>) {
         let known = old.remove(&key);
         let due =
             known.as_ref().filter(|p| p.job.generation == job.generation).map_or(now, |p| p.due);
-        planned.insert(key, Planned { due, asked: known.and_then(|p| p.asked), job });
+        let failed_at_us = known.as_ref().map_or(0, |p| p.failed_at_us);
+        planned.insert(key, Planned { due, failed_at_us, asked: known.and_then(|p| p.asked), job });
     }
 }
 

@@ -18,6 +18,8 @@ use crate::notify::failure::Failure;
 const TITLE_MAX: usize = 500;
 const TEXT_MAX: usize = 4_500;
 const LINES_MAX: usize = 40;
+/// A link also gets a button, while the card has room for it.
+const CONTENT_BYTES_MAX: usize = 26_000;
 
 impl Kind for TeamsReceiver {
     fn addresses(&self) -> Vec<Address<'_>> {
@@ -60,6 +62,15 @@ fn card(delivery: &Delivery, texts: &Texts) -> Value {
     let text = shorten(&texts.lines(), TEXT_MAX);
     body.extend(text.splitn(LINES_MAX, '\n').filter(|text| !text.is_empty()).map(line));
     body.push(line(&texts.footer));
+    let mut actions = Vec::new();
+    let mut bytes = json!(body).to_string().len();
+    for (name, url) in &texts.links {
+        let action = json!({"type": "Action.OpenUrl", "title": name, "url": url});
+        bytes += action.to_string().len();
+        if bytes <= CONTENT_BYTES_MAX && url.starts_with("http") {
+            actions.push(action);
+        }
+    }
     json!({
         "type": "message",
         "attachments": [{
@@ -71,6 +82,7 @@ fn card(delivery: &Delivery, texts: &Texts) -> Value {
                 "version": "1.4",
                 "msteams": {"width": "Full"},
                 "body": body,
+                "actions": actions,
             },
         }],
     })

@@ -10,6 +10,9 @@ spec:
     - probity
     kind: AlertPolicy
     plural: alertpolicies
+    shortNames:
+    - pbalertpolicy
+    - pbalertpolicies
     singular: alertpolicy
   scope: Namespaced
   versions:
@@ -166,7 +169,7 @@ spec:
             description: Written by the operator.
             properties:
               conditions:
-                description: "Ready: the coordinators have this version. A Probe also has Up."
+                description: "Ready: the coordinators have this version. Stalled: a person must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
                 items:
                   properties:
                     lastTransitionTime:

@@ -10,6 +10,9 @@ spec:
     - probity
     kind: DataSource
     plural: datasources
+    shortNames:
+    - pbdatasource
+    - pbdatasources
     singular: datasource
   scope: Namespaced
   versions:
@@ -57,8 +60,8 @@ spec:
                             properties:
                               secretRef:
                                 description: >-
-                                  The name of a file in the secrets directory of the host that uses the secret.
-                                  Required.
+                                  The name of a file in the secrets directory of the host that uses the secret,
+                                  or SECRET/KEY in Kubernetes. Required.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                             type: object
@@ -75,8 +78,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -95,8 +98,8 @@ spec:
                             properties:
                               secretRef:
                                 description: >-
-                                  The name of a file in the secrets directory of the host that uses the secret.
-                                  Required.
+                                  The name of a file in the secrets directory of the host that uses the secret,
+                                  or SECRET/KEY in Kubernetes. Required.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                             type: object
@@ -159,8 +162,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -191,8 +194,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -203,8 +206,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -215,8 +218,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -247,7 +250,7 @@ spec:
             description: Written by the operator.
             properties:
               conditions:
-                description: "Ready: the coordinators have this version. A Probe also has Up."
+                description: "Ready: the coordinators have this version. Stalled: a person must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
                 items:
                   properties:
                     lastTransitionTime:

@@ -10,6 +10,9 @@ spec:
     - probity
     kind: GameDayPolicy
     plural: gamedaypolicies
+    shortNames:
+    - pbgamedaypolicy
+    - pbgamedaypolicies
     singular: gamedaypolicy
   scope: Namespaced
   versions:
@@ -51,7 +54,7 @@ spec:
             description: Written by the operator.
             properties:
               conditions:
-                description: "Ready: the coordinators have this version. A Probe also has Up."
+                description: "Ready: the coordinators have this version. Stalled: a person must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
                 items:
                   properties:
                     lastTransitionTime:

@@ -10,6 +10,9 @@ spec:
     - probity
     kind: Maintenance
     plural: maintenances
+    shortNames:
+    - pbmaintenance
+    - pbmaintenances
     singular: maintenance
   scope: Namespaced
   versions:
@@ -116,7 +119,7 @@ spec:
             description: Written by the operator.
             properties:
               conditions:
-                description: "Ready: the coordinators have this version. A Probe also has Up."
+                description: "Ready: the coordinators have this version. Stalled: a person must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
                 items:
                   properties:
                     lastTransitionTime:

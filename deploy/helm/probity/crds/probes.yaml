@@ -10,6 +10,9 @@ spec:
     - probity
     kind: Probe
     plural: probes
+    shortNames:
+    - pbprobe
+    - pbprobes
     singular: probe
   scope: Namespaced
   versions:
@@ -36,6 +39,19 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Up")].message
       name: Detail
       priority: 1
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Notifies")].status
+      name: Notifies
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Notifies")].reason
+      name: Why
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Notifies")].message
+      name: Delivery
+      priority: 1
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="TargetsHeld")].status
+      name: Held
       type: string
     name: v1
     schema:
@@ -123,8 +139,8 @@ spec:
                       properties:
                         secretRef:
                           description: >-
-                            The name of a file in the secrets directory of the host that uses the secret.
-                            Required.
+                            The name of a file in the secrets directory of the host that uses the secret,
+                            or SECRET/KEY in Kubernetes. Required.
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                       type: object
@@ -179,8 +195,8 @@ spec:
                       properties:
                         secretRef:
                           description: >-
-                            The name of a file in the secrets directory of the host that uses the secret.
-                            Required.
+                            The name of a file in the secrets directory of the host that uses the secret,
+                            or SECRET/KEY in Kubernetes. Required.
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                       type: object
@@ -513,8 +529,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -525,8 +541,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -661,8 +677,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -673,8 +689,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -742,8 +758,8 @@ spec:
                             properties:
                               secretRef:
                                 description: >-
-                                  The name of a file in the secrets directory of the host that uses the secret.
-                                  Required.
+                                  The name of a file in the secrets directory of the host that uses the secret,
+                                  or SECRET/KEY in Kubernetes. Required.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                             type: object
@@ -754,8 +770,8 @@ spec:
                             properties:
                               secretRef:
                                 description: >-
-                                  The name of a file in the secrets directory of the host that uses the secret.
-                                  Required.
+                                  The name of a file in the secrets directory of the host that uses the secret,
+                                  or SECRET/KEY in Kubernetes. Required.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                             x-kubernetes-preserve-unknown-fields: true
@@ -767,8 +783,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -783,8 +799,8 @@ spec:
                             properties:
                               secretRef:
                                 description: >-
-                                  The name of a file in the secrets directory of the host that uses the secret.
-                                  Required.
+                                  The name of a file in the secrets directory of the host that uses the secret,
+                                  or SECRET/KEY in Kubernetes. Required.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                             x-kubernetes-preserve-unknown-fields: true
@@ -794,8 +810,8 @@ spec:
                             properties:
                               secretRef:
                                 description: >-
-                                  The name of a file in the secrets directory of the host that uses the secret.
-                                  Required.
+                                  The name of a file in the secrets directory of the host that uses the secret,
+                                  or SECRET/KEY in Kubernetes. Required.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                             type: object
@@ -806,8 +822,8 @@ spec:
                               properties:
                                 secretRef:
                                   description: >-
-                                    The name of a file in the secrets directory of the host that uses the secret.
-                                    Required.
+                                    The name of a file in the secrets directory of the host that uses the secret,
+                                    or SECRET/KEY in Kubernetes. Required.
                                   nullable: true
                                   x-kubernetes-preserve-unknown-fields: true
                               x-kubernetes-preserve-unknown-fields: true
@@ -836,8 +852,8 @@ spec:
                     properties:
                       secretRef:
                         description: >-
-                          The name of a file in the secrets directory of the host that uses the secret.
-                          Required.
+                          The name of a file in the secrets directory of the host that uses the secret,
+                          or SECRET/KEY in Kubernetes. Required.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
@@ -847,8 +863,8 @@ spec:
                     properties:
                       secretRef:
                         description: >-
-                          The name of a file in the secrets directory of the host that uses the secret.
-                          Required.
+                          The name of a file in the secrets directory of the host that uses the secret,
+                          or SECRET/KEY in Kubernetes. Required.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -1014,8 +1030,8 @@ spec:
                       properties:
                         secretRef:
                           description: >-
-                            The name of a file in the secrets directory of the host that uses the secret.
-                            Required.
+                            The name of a file in the secrets directory of the host that uses the secret,
+                            or SECRET/KEY in Kubernetes. Required.
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                       x-kubernetes-preserve-unknown-fields: true
@@ -1029,8 +1045,8 @@ spec:
                       properties:
                         secretRef:
                           description: >-
-                            The name of a file in the secrets directory of the host that uses the secret.
-                            Required.
+                            The name of a file in the secrets directory of the host that uses the secret,
+                            or SECRET/KEY in Kubernetes. Required.
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                       x-kubernetes-preserve-unknown-fields: true
@@ -1064,8 +1080,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -1099,8 +1115,8 @@ spec:
                                   properties:
                                     secretRef:
                                       description: >-
-                                        The name of a file in the secrets directory of the host that uses the secret.
-                                        Required.
+                                        The name of a file in the secrets directory of the host that uses the secret,
+                                        or SECRET/KEY in Kubernetes. Required.
                                       nullable: true
                                       x-kubernetes-preserve-unknown-fields: true
                                   type: object
@@ -1111,8 +1127,8 @@ spec:
                                   properties:
                                     secretRef:
                                       description: >-
-                                        The name of a file in the secrets directory of the host that uses the secret.
-                                        Required.
+                                        The name of a file in the secrets directory of the host that uses the secret,
+                                        or SECRET/KEY in Kubernetes. Required.
                                       nullable: true
                                       x-kubernetes-preserve-unknown-fields: true
                                   x-kubernetes-preserve-unknown-fields: true
@@ -1124,8 +1140,8 @@ spec:
                               properties:
                                 secretRef:
                                   description: >-
-                                    The name of a file in the secrets directory of the host that uses the secret.
-                                    Required.
+                                    The name of a file in the secrets directory of the host that uses the secret,
+                                    or SECRET/KEY in Kubernetes. Required.
                                   nullable: true
                                   x-kubernetes-preserve-unknown-fields: true
                               type: object
@@ -1140,8 +1156,8 @@ spec:
                                   properties:
                                     secretRef:
                                       description: >-
-                                        The name of a file in the secrets directory of the host that uses the secret.
-                                        Required.
+                                        The name of a file in the secrets directory of the host that uses the secret,
+                                        or SECRET/KEY in Kubernetes. Required.
                                       nullable: true
                                       x-kubernetes-preserve-unknown-fields: true
                                   x-kubernetes-preserve-unknown-fields: true
@@ -1151,8 +1167,8 @@ spec:
                                   properties:
                                     secretRef:
                                       description: >-
-                                        The name of a file in the secrets directory of the host that uses the secret.
-                                        Required.
+                                        The name of a file in the secrets directory of the host that uses the secret,
+                                        or SECRET/KEY in Kubernetes. Required.
                                       nullable: true
                                       x-kubernetes-preserve-unknown-fields: true
                                   type: object
@@ -1163,8 +1179,8 @@ spec:
                                     properties:
                                       secretRef:
                                         description: >-
-                                          The name of a file in the secrets directory of the host that uses the secret.
-                                          Required.
+                                          The name of a file in the secrets directory of the host that uses the secret,
+                                          or SECRET/KEY in Kubernetes. Required.
                                         nullable: true
                                         x-kubernetes-preserve-unknown-fields: true
                                     x-kubernetes-preserve-unknown-fields: true
@@ -1193,8 +1209,8 @@ spec:
                           properties:
                             secretRef:
                               description: >-
-                                The name of a file in the secrets directory of the host that uses the secret.
-                                Required.
+                                The name of a file in the secrets directory of the host that uses the secret,
+                                or SECRET/KEY in Kubernetes. Required.
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                           x-kubernetes-preserve-unknown-fields: true
@@ -1204,8 +1220,8 @@ spec:
                           properties:
                             secretRef:
                               description: >-
-                                The name of a file in the secrets directory of the host that uses the secret.
-                                Required.
+                                The name of a file in the secrets directory of the host that uses the secret,
+                                or SECRET/KEY in Kubernetes. Required.
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                           type: object
@@ -1386,8 +1402,8 @@ spec:
                             properties:
                               secretRef:
                                 description: >-
-                                  The name of a file in the secrets directory of the host that uses the secret.
-                                  Required.
+                                  The name of a file in the secrets directory of the host that uses the secret,
+                                  or SECRET/KEY in Kubernetes. Required.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                             x-kubernetes-preserve-unknown-fields: true
@@ -1401,8 +1417,8 @@ spec:
                             properties:
                               secretRef:
                                 description: >-
-                                  The name of a file in the secrets directory of the host that uses the secret.
-                                  Required.
+                                  The name of a file in the secrets directory of the host that uses the secret,
+                                  or SECRET/KEY in Kubernetes. Required.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                             x-kubernetes-preserve-unknown-fields: true
@@ -1448,8 +1464,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -1460,8 +1476,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -1739,8 +1755,8 @@ spec:
                     properties:
                       secretRef:
                         description: >-
-                          The name of a file in the secrets directory of the host that uses the secret.
-                          Required.
+                          The name of a file in the secrets directory of the host that uses the secret,
+                          or SECRET/KEY in Kubernetes. Required.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -1857,8 +1873,8 @@ spec:
                                 properties:
                                   secretRef:
                                     description: >-
-                                      The name of a file in the secrets directory of the host that uses the secret.
-                                      Required.
+                                      The name of a file in the secrets directory of the host that uses the secret,
+                                      or SECRET/KEY in Kubernetes. Required.
                                     nullable: true
                                     x-kubernetes-preserve-unknown-fields: true
                                 type: object
@@ -1875,8 +1891,8 @@ spec:
                             properties:
                               secretRef:
                                 description: >-
-                                  The name of a file in the secrets directory of the host that uses the secret.
-                                  Required.
+                                  The name of a file in the secrets directory of the host that uses the secret,
+                                  or SECRET/KEY in Kubernetes. Required.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                             type: object
@@ -1942,7 +1958,7 @@ spec:
                         nullable: true
                         type: string
                       role:
-                        description: "With service, each port of each Service is a target, if it has the probe's protocol. With ingress, each host and path of each Ingress is a target. Values: service, ingress. Required."
+                        description: "With service, each port of each Service is a target, if it has the probe's protocol. With ingress, each host and path of each Ingress is a target, and with httproute, of each HTTPRoute. Values: service, ingress, httproute. Required."
                         nullable: true
                         type: string
                       selector:
@@ -1955,8 +1971,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -2024,8 +2040,8 @@ spec:
                           properties:
                             secretRef:
                               description: >-
-                                The name of a file in the secrets directory of the host that uses the secret.
-                                Required.
+                                The name of a file in the secrets directory of the host that uses the secret,
+                                or SECRET/KEY in Kubernetes. Required.
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                           x-kubernetes-preserve-unknown-fields: true
@@ -2058,8 +2074,8 @@ spec:
                           properties:
                             secretRef:
                               description: >-
-                                The name of a file in the secrets directory of the host that uses the secret.
-                                Required.
+                                The name of a file in the secrets directory of the host that uses the secret,
+                                or SECRET/KEY in Kubernetes. Required.
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                           x-kubernetes-preserve-unknown-fields: true
@@ -2077,8 +2093,8 @@ spec:
                     properties:
                       secretRef:
                         description: >-
-                          The name of a file in the secrets directory of the host that uses the secret.
-                          Required.
+                          The name of a file in the secrets directory of the host that uses the secret,
+                          or SECRET/KEY in Kubernetes. Required.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
@@ -2100,8 +2116,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -2112,8 +2128,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -2175,8 +2191,8 @@ spec:
                     properties:
                       secretRef:
                         description: >-
-                          The name of a file in the secrets directory of the host that uses the secret.
-                          Required.
+                          The name of a file in the secrets directory of the host that uses the secret,
+                          or SECRET/KEY in Kubernetes. Required.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -2187,8 +2203,8 @@ spec:
                     properties:
                       secretRef:
                         description: >-
-                          The name of a file in the secrets directory of the host that uses the secret.
-                          Required.
+                          The name of a file in the secrets directory of the host that uses the secret,
+                          or SECRET/KEY in Kubernetes. Required.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -2250,8 +2266,8 @@ spec:
                     properties:
                       secretRef:
                         description: >-
-                          The name of a file in the secrets directory of the host that uses the secret.
-                          Required.
+                          The name of a file in the secrets directory of the host that uses the secret,
+                          or SECRET/KEY in Kubernetes. Required.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
@@ -2302,8 +2318,8 @@ spec:
                           properties:
                             secretRef:
                               description: >-
-                                The name of a file in the secrets directory of the host that uses the secret.
-                                Required.
+                                The name of a file in the secrets directory of the host that uses the secret,
+                                or SECRET/KEY in Kubernetes. Required.
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                           x-kubernetes-preserve-unknown-fields: true
@@ -2313,8 +2329,8 @@ spec:
                           properties:
                             secretRef:
                               description: >-
-                                The name of a file in the secrets directory of the host that uses the secret.
-                                Required.
+                                The name of a file in the secrets directory of the host that uses the secret,
+                                or SECRET/KEY in Kubernetes. Required.
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                           x-kubernetes-preserve-unknown-fields: true
@@ -2357,8 +2373,8 @@ spec:
                     properties:
                       secretRef:
                         description: >-
-                          The name of a file in the secrets directory of the host that uses the secret.
-                          Required.
+                          The name of a file in the secrets directory of the host that uses the secret,
+                          or SECRET/KEY in Kubernetes. Required.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
@@ -2383,8 +2399,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -2395,8 +2411,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -2448,7 +2464,7 @@ spec:
             description: Written by the operator.
             properties:
               conditions:
-                description: "Ready: the coordinators have this version. A Probe also has Up."
+                description: "Ready: the coordinators have this version. Stalled: a person must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
                 items:
                   properties:
                     lastTransitionTime:

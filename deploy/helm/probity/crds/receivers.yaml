@@ -10,6 +10,9 @@ spec:
     - probity
     kind: Receiver
     plural: receivers
+    shortNames:
+    - pbreceiver
+    - pbreceivers
     singular: receiver
   scope: Namespaced
   versions:
@@ -25,6 +28,16 @@ spec:
       type: date
     - jsonPath: .status.conditions[?(@.type=="Ready")].message
       name: Message
+      priority: 1
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Notifies")].status
+      name: Notifies
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Notifies")].reason
+      name: Why
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Notifies")].message
+      name: Delivery
       priority: 1
       type: string
     name: v1
@@ -53,8 +66,8 @@ spec:
                             properties:
                               secretRef:
                                 description: >-
-                                  The name of a file in the secrets directory of the host that uses the secret.
-                                  Required.
+                                  The name of a file in the secrets directory of the host that uses the secret,
+                                  or SECRET/KEY in Kubernetes. Required.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                             type: object
@@ -71,8 +84,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -89,8 +102,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -115,8 +128,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -127,8 +140,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -139,8 +152,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -178,8 +191,8 @@ spec:
                             properties:
                               secretRef:
                                 description: >-
-                                  The name of a file in the secrets directory of the host that uses the secret.
-                                  Required.
+                                  The name of a file in the secrets directory of the host that uses the secret,
+                                  or SECRET/KEY in Kubernetes. Required.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                             type: object
@@ -204,8 +217,8 @@ spec:
                             properties:
                               secretRef:
                                 description: >-
-                                  The name of a file in the secrets directory of the host that uses the secret.
-                                  Required.
+                                  The name of a file in the secrets directory of the host that uses the secret,
+                                  or SECRET/KEY in Kubernetes. Required.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                             type: object
@@ -216,8 +229,8 @@ spec:
                             properties:
                               secretRef:
                                 description: >-
-                                  The name of a file in the secrets directory of the host that uses the secret.
-                                  Required.
+                                  The name of a file in the secrets directory of the host that uses the secret,
+                                  or SECRET/KEY in Kubernetes. Required.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                             type: object
@@ -261,8 +274,8 @@ spec:
                     properties:
                       secretRef:
                         description: >-
-                          The name of a file in the secrets directory of the host that uses the secret.
-                          Required.
+                          The name of a file in the secrets directory of the host that uses the secret,
+                          or SECRET/KEY in Kubernetes. Required.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -304,8 +317,8 @@ spec:
                     properties:
                       secretRef:
                         description: >-
-                          The name of a file in the secrets directory of the host that uses the secret.
-                          Required.
+                          The name of a file in the secrets directory of the host that uses the secret,
+                          or SECRET/KEY in Kubernetes. Required.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -320,8 +333,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -346,8 +359,8 @@ spec:
                     properties:
                       secretRef:
                         description: >-
-                          The name of a file in the secrets directory of the host that uses the secret.
-                          Required.
+                          The name of a file in the secrets directory of the host that uses the secret,
+                          or SECRET/KEY in Kubernetes. Required.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -364,8 +377,8 @@ spec:
                     properties:
                       secretRef:
                         description: >-
-                          The name of a file in the secrets directory of the host that uses the secret.
-                          Required.
+                          The name of a file in the secrets directory of the host that uses the secret,
+                          or SECRET/KEY in Kubernetes. Required.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -384,8 +397,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -406,8 +419,8 @@ spec:
                     properties:
                       secretRef:
                         description: >-
-                          The name of a file in the secrets directory of the host that uses the secret.
-                          Required.
+                          The name of a file in the secrets directory of the host that uses the secret,
+                          or SECRET/KEY in Kubernetes. Required.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -422,8 +435,8 @@ spec:
                     properties:
                       secretRef:
                         description: >-
-                          The name of a file in the secrets directory of the host that uses the secret.
-                          Required.
+                          The name of a file in the secrets directory of the host that uses the secret,
+                          or SECRET/KEY in Kubernetes. Required.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -458,8 +471,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -480,8 +493,8 @@ spec:
                     properties:
                       secretRef:
                         description: >-
-                          The name of a file in the secrets directory of the host that uses the secret.
-                          Required.
+                          The name of a file in the secrets directory of the host that uses the secret,
+                          or SECRET/KEY in Kubernetes. Required.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -516,8 +529,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -538,8 +551,8 @@ spec:
                     properties:
                       secretRef:
                         description: >-
-                          The name of a file in the secrets directory of the host that uses the secret.
-                          Required.
+                          The name of a file in the secrets directory of the host that uses the secret,
+                          or SECRET/KEY in Kubernetes. Required.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -582,8 +595,8 @@ spec:
                             properties:
                               secretRef:
                                 description: >-
-                                  The name of a file in the secrets directory of the host that uses the secret.
-                                  Required.
+                                  The name of a file in the secrets directory of the host that uses the secret,
+                                  or SECRET/KEY in Kubernetes. Required.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                             type: object
@@ -600,8 +613,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -646,8 +659,8 @@ spec:
                       properties:
                         secretRef:
                           description: >-
-                            The name of a file in the secrets directory of the host that uses the secret.
-                            Required.
+                            The name of a file in the secrets directory of the host that uses the secret,
+                            or SECRET/KEY in Kubernetes. Required.
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                       x-kubernetes-preserve-unknown-fields: true
@@ -661,8 +674,8 @@ spec:
                     properties:
                       secretRef:
                         description: >-
-                          The name of a file in the secrets directory of the host that uses the secret.
-                          Required.
+                          The name of a file in the secrets directory of the host that uses the secret,
+                          or SECRET/KEY in Kubernetes. Required.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -677,8 +690,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -703,8 +716,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -715,8 +728,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -727,8 +740,8 @@ spec:
                         properties:
                           secretRef:
                             description: >-
-                              The name of a file in the secrets directory of the host that uses the secret.
-                              Required.
+                              The name of a file in the secrets directory of the host that uses the secret,
+                              or SECRET/KEY in Kubernetes. Required.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -741,8 +754,8 @@ spec:
                     properties:
                       secretRef:
                         description: >-
-                          The name of a file in the secrets directory of the host that uses the secret.
-                          Required.
+                          The name of a file in the secrets directory of the host that uses the secret,
+                          or SECRET/KEY in Kubernetes. Required.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -753,8 +766,8 @@ spec:
                     properties:
                       secretRef:
                         description: >-
-                          The name of a file in the secrets directory of the host that uses the secret.
-                          Required.
+                          The name of a file in the secrets directory of the host that uses the secret,
+                          or SECRET/KEY in Kubernetes. Required.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
@@ -768,7 +781,7 @@ spec:
             description: Written by the operator.
             properties:
               conditions:
-                description: "Ready: the coordinators have this version. A Probe also has Up."
+                description: "Ready: the coordinators have this version. Stalled: a person must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
                 items:
                   properties:
                     lastTransitionTime:

@@ -10,6 +10,9 @@ spec:
     - probity
     kind: Route
     plural: routes
+    shortNames:
+    - pbroute
+    - pbroutes
     singular: route
   scope: Namespaced
   versions:
@@ -25,6 +28,16 @@ spec:
       type: date
     - jsonPath: .status.conditions[?(@.type=="Ready")].message
       name: Message
+      priority: 1
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Notifies")].status
+      name: Notifies
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Notifies")].reason
+      name: Why
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Notifies")].message
+      name: Delivery
       priority: 1
       type: string
     name: v1
@@ -124,7 +137,7 @@ spec:
             description: Written by the operator.
             properties:
               conditions:
-                description: "Ready: the coordinators have this version. A Probe also has Up."
+                description: "Ready: the coordinators have this version. Stalled: a person must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
                 items:
                   properties:
                     lastTransitionTime:

@@ -10,6 +10,9 @@ spec:
     - probity
     kind: Scenario
     plural: scenarios
+    shortNames:
+    - pbscenario
+    - pbscenarios
     singular: scenario
   scope: Namespaced
   versions:
@@ -119,8 +122,8 @@ spec:
                                   properties:
                                     secretRef:
                                       description: >-
-                                        The name of a file in the secrets directory of the host that uses the secret.
-                                        Required.
+                                        The name of a file in the secrets directory of the host that uses the secret,
+                                        or SECRET/KEY in Kubernetes. Required.
                                       nullable: true
                                       x-kubernetes-preserve-unknown-fields: true
                                   type: object
@@ -137,8 +140,8 @@ spec:
                               properties:
                                 secretRef:
                                   description: >-
-                                    The name of a file in the secrets directory of the host that uses the secret.
-                                    Required.
+                                    The name of a file in the secrets directory of the host that uses the secret,
+                                    or SECRET/KEY in Kubernetes. Required.
                                   nullable: true
                                   x-kubernetes-preserve-unknown-fields: true
                               type: object
@@ -155,8 +158,8 @@ spec:
                               properties:
                                 secretRef:
                                   description: >-
-                                    The name of a file in the secrets directory of the host that uses the secret.
-                                    Required.
+                                    The name of a file in the secrets directory of the host that uses the secret,
+                                    or SECRET/KEY in Kubernetes. Required.
                                   nullable: true
                                   x-kubernetes-preserve-unknown-fields: true
                               type: object
@@ -181,8 +184,8 @@ spec:
                               properties:
                                 secretRef:
                                   description: >-
-                                    The name of a file in the secrets directory of the host that uses the secret.
-                                    Required.
+                                    The name of a file in the secrets directory of the host that uses the secret,
+                                    or SECRET/KEY in Kubernetes. Required.
                                   nullable: true
                                   x-kubernetes-preserve-unknown-fields: true
                               type: object
@@ -193,8 +196,8 @@ spec:
                               properties:
                                 secretRef:
                                   description: >-
-                                    The name of a file in the secrets directory of the host that uses the secret.
-                                    Required.
+                                    The name of a file in the secrets directory of the host that uses the secret,
+                                    or SECRET/KEY in Kubernetes. Required.
                                   nullable: true
                                   x-kubernetes-preserve-unknown-fields: true
                               type: object
@@ -205,8 +208,8 @@ spec:
                               properties:
                                 secretRef:
                                   description: >-
-                                    The name of a file in the secrets directory of the host that uses the secret.
-                                    Required.
+                                    The name of a file in the secrets directory of the host that uses the secret,
+                                    or SECRET/KEY in Kubernetes. Required.
                                   nullable: true
                                   x-kubernetes-preserve-unknown-fields: true
                               type: object
@@ -596,11 +599,35 @@ spec:
                       description: Selects pods on these hosts, which get the faults instead.
                       nullable: true
                       properties:
+                        matchExpressions:
+                          description: "Conditions on its labels, as in Kubernetes. Items: at most 100."
+                          items:
+                            nullable: true
+                            properties:
+                              key:
+                                description: The name of a label. Required.
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              operator:
+                                description: "NotIn also matches a pod without the label. Values: In, NotIn, Exists, DoesNotExist. Required."
+                                nullable: true
+                                type: string
+                              values:
+                                description: "The values for In and NotIn. Items: at most 100."
+                                items:
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
                         matchLabels:
                           additionalProperties:
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
-                          description: Labels that a pod must have; at least one.
+                          description: Labels that a pod must have.
                           nullable: true
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
@@ -638,7 +665,7 @@ spec:
             description: Written by the operator.
             properties:
               conditions:
-                description: "Ready: the coordinators have this version. A Probe also has Up."
+                description: "Ready: the coordinators have this version. Stalled: a person must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
                 items:
                   properties:
                     lastTransitionTime:

@@ -10,6 +10,9 @@ spec:
     - probity
     kind: SLO
     plural: slos
+    shortNames:
+    - pbslo
+    - pbslos
     singular: slo
   scope: Namespaced
   versions:
@@ -28,6 +31,16 @@ spec:
       type: date
     - jsonPath: .status.conditions[?(@.type=="Ready")].message
       name: Message
+      priority: 1
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Notifies")].status
+      name: Notifies
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Notifies")].reason
+      name: Why
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Notifies")].message
+      name: Delivery
       priority: 1
       type: string
     name: v1
@@ -948,7 +961,7 @@ spec:
                 description: The rest of the error budget, if known.
                 type: string
               conditions:
-                description: "Ready: the coordinators have this version. A Probe also has Up."
+                description: "Ready: the coordinators have this version. Stalled: a person must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
                 items:
                   properties:
                     lastTransitionTime:

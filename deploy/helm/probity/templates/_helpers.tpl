@@ -1,4 +1,5 @@
 {{/* Helpers that differ by component take a list: (list . "prober"). */}}
+{{/* With --reuse-values, the values that an earlier release lacked are absent. */}}
 
 {{/* The name of a StatefulSet has at most 52 characters, which leaves 40 for this prefix. */}}
 {{- define "probity.fullname" -}}
@@ -17,6 +18,9 @@ app.kubernetes.io/component: {{ last . }}
 {{ include "probity.selector" . }}
 app.kubernetes.io/version: {{ (first .).Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ (first .).Release.Service }}
+{{- with omit ((first .).Values.commonLabels | default dict) "app.kubernetes.io/name" "app.kubernetes.io/instance" "app.kubernetes.io/component" "app.kubernetes.io/version" "app.kubernetes.io/managed-by" }}
+{{ toYaml . }}
+{{- end }}
 {{- end }}
 
 {{- define "probity.metadata" -}}
@@ -51,17 +55,54 @@ release: {{ printf "%s.%s" .Release.Name .Release.Namespace | quote }}
 {{- end }}
 
 {{- define "probity.image" -}}
-image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+{{- $name := printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) -}}
+image: {{ list $name .Values.image.digest | compact | join "@" | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 {{- end }}
 
 {{- define "probity.container" -}}
 {{ include "probity.image" . }}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: {drop: [ALL]}
+{{- $strict := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+securityContext: {{ mergeOverwrite $strict (deepCopy (.Values.securityContext | default dict)) | toJson }}
+{{- end }}
+
+{{/* The labels and annotations of a pod. Further annotations can follow. */}}
+{{- define "probity.podMetadata" -}}
+{{- $all := (first .).Values }}
+{{- $own := get $all (last .) | default dict }}
+{{- $labels := merge (include "probity.labels" . | fromYaml) ($own.podLabels | default dict) ($all.podLabels | default dict) -}}
+labels: {{- toYaml $labels | nindent 2 }}
+annotations:
+  {{- with merge (dict) ($own.podAnnotations | default dict) ($all.podAnnotations | default dict) }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+{{- end }}
+
+{{/* Continues a list with the items of a value. */}}
+{{- define "probity.items" -}}
+{{- range . }}
+- {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* The security context of a pod, as JSON. The groups follow the user, unless they are given. */}}
+{{- define "probity.podSecurity" -}}
+{{- $values := (first .).Values }}
+{{- $given := deepCopy ($values.podSecurityContext | default dict) }}
+{{- $context := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- /* The injector must know the user of its prober. */}}
+{{- if or (not $values.platformAssignsUser) (eq (last .) "injector") }}
+{{- range list "runAsUser" "runAsGroup" "fsGroup" }}
+{{- $_ := set $context . ($given.runAsUser | default 65532) }}
+{{- end }}
+{{- end }}
+{{- $context = mergeOverwrite $context $given }}
+{{- if and (has (last .) (list "prober" "injector")) (not (hasKey $given "sysctls")) }}
+{{- $groups := ternary (printf "%[1]d %[1]d" (int $context.fsGroup)) "0 2147483647" (hasKey $context "fsGroup") }}
+{{- $_ := set $context "sysctls" (list (dict "name" "net.ipv4.ping_group_range" "value" $groups)) }}
+{{- end }}
+{{- toJson $context }}
 {{- end }}
 
 {{/* A component without values of its own is placed like the coordinators. */}}
@@ -70,16 +111,7 @@ securityContext:
 {{- $values := get $root.Values (last .) | default (pick $root.Values.coordinator "nodeSelector" "tolerations") -}}
 serviceAccountName: {{ include "probity.fullname" $root }}-{{ last . }}
 enableServiceLinks: false
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
-  fsGroup: 65532
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: {type: RuntimeDefault}
-  {{- if has (last .) (list "prober" "injector") }}
-  sysctls: [{name: net.ipv4.ping_group_range, value: "65532 65532"}]
-  {{- end }}
+securityContext: {{ include "probity.podSecurity" . }}
 {{- $common := dict "imagePullSecrets" $root.Values.image.pullSecrets "priorityClassName" $root.Values.priorityClassName }}
 {{- range $key, $value := merge $common (pick $values "nodeSelector" "tolerations" "affinity") }}
 {{- if $value }}
@@ -94,6 +126,10 @@ topologySpreadConstraints:
   - topologyKey: {{ . }}
     maxSkew: 1
     whenUnsatisfiable: ScheduleAnyway
+    {{- if eq (last $) "prober" }}
+    # The pods that a rollout replaces do not count.
+    matchLabelKeys: [pod-template-hash]
+    {{- end }}
     labelSelector:
       matchLabels: {{- include "probity.selector" $ | nindent 8 }}
 {{- end }}

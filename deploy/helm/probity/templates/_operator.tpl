@@ -17,6 +17,7 @@
     - {{ . }}/status
     {{- end }}
   verbs: [update]
+- {apiGroups: [""], resources: [events], verbs: [create]}
 {{- end }}
 
 {{- define "probity.operatorArgs" -}}

@@ -42,6 +42,7 @@ faults: {allow: {{ toJson $root.Values.injector.allow }}}
     {{- if eq (last .) "injector" }}
     - {name: socket, mountPath: /run/probity, readOnly: true}
     {{- end }}
+    {{- include "probity.items" $root.Values.prober.extraVolumeMounts | indent 4 }}
 {{- end }}
 
 {{- define "probity.proberVolumes" -}}
@@ -49,4 +50,5 @@ faults: {allow: {{ toJson $root.Values.injector.allow }}}
 {{ include "probity.secretsVolume" (list (first .) "prober") }}
 - {name: config, configMap: {name: {{ include "probity.fullname" (first .) }}-{{ last . }}}}
 - {name: data, emptyDir: {}}
+{{- include "probity.items" (first .).Values.prober.extraVolumes }}
 {{- end }}

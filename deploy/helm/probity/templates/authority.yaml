@@ -4,6 +4,7 @@ Like the coordinators' volumes, the authority outlives the release.
 */}}
 {{- $own := list . "authority" }}
 {{- $name := print (include "probity.fullname" .) "-authority" }}
+{{- $viewer := print (include "probity.fullname" .) "-prometheus" }}
 {{- define "probity.hook" -}}
 annotations:
   helm.sh/hook: pre-install,pre-upgrade
@@ -22,7 +23,7 @@ metadata:
   {{- include "probity.metadata" $own | nindent 2 }}
   {{- include "probity.hook" 0 | nindent 2 }}
 rules:
-  - {apiGroups: [""], resources: [secrets, configmaps], verbs: [get], resourceNames: [{{ $name }}]}
+  - {apiGroups: [""], resources: [secrets, configmaps], verbs: [get], resourceNames: [{{ $name }}, {{ $viewer }}]}
   - {apiGroups: [""], resources: [secrets, configmaps], verbs: [create]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -40,14 +41,16 @@ metadata:
   {{- include "probity.hook" 2 | nindent 2 }}
 spec:
   backoffLimit: 2
+  # kubectl knows no hooks, and cannot change the image of a Job that is still there.
+  ttlSecondsAfterFinished: 120
   template:
     metadata:
-      labels: {{- include "probity.labels" $own | nindent 8 }}
+      {{- include "probity.podMetadata" $own | nindent 6 }}
     spec:
       {{- include "probity.pod" $own | nindent 6 }}
       restartPolicy: Never
       containers:
         - name: authority
           {{- include "probity.container" . | nindent 10 }}
-          args: [ca, init-secret, {{ $name }}]
+          args: [ca, init-secret, {{ $name }}{{ if (.Values.monitoring).serviceMonitor }}, --viewer={{ $viewer }}{{ end }}]
           resources: {{ toJson .Values.coordinator.resources }}

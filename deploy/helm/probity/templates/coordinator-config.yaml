@@ -11,6 +11,8 @@ secretsDir: /secrets
 secretsNeedAllow: true
 kubernetes:
   certificateLifetime: {{ .Values.certificateLifetime }}
+  readSecrets: true
+  configMap: {{ $name }}-authority
   proberLabels:
     {{ include "probity.proberLabel" . }}
   serviceAccounts:
@@ -24,6 +26,7 @@ kubernetes:
 apiVersion: v1
 kind: ConfigMap
 metadata: {{- include "probity.metadata" (list . "coordinator") | nindent 2 }}
+  annotations: {probity.dev/members: {{ quote .Values.coordinator.replicas }}}
 data:
   {{- range $name, $address := include "probity.members" . | fromYaml }}
   {{ $name }}.yaml: |

@@ -15,6 +15,7 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {{- include "probity.metadata" $own | nindent 2 }}
+  annotations: {probity.dev/members: {{ quote .Values.coordinator.replicas }}}
 spec:
   replicas: {{ $values.replicas }}
   serviceName: {{ $name }}
@@ -24,8 +25,7 @@ spec:
     matchLabels: {{- include "probity.selector" $own | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "probity.labels" $own | nindent 8 }}
-      annotations:
+      {{- include "probity.podMetadata" $own | nindent 6 }}
         kubectl.kubernetes.io/default-container: coordinator
         checksum/config: {{ include (print .Template.BasePath "/coordinator-config.yaml") . | sha256sum }}
     spec:
@@ -58,7 +58,8 @@ spec:
           args: [coordinator, --config, /config/$(POD).yaml]
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-            - {name: PROBITY_SERVER, value: {{ include "probity.servers" . | quote }}}
+            # The first address needs no DNS, so that `probity halt` can end a fault of DNS.
+            - {name: PROBITY_SERVER, value: "127.0.0.1:7601,{{ include "probity.servers" . }}"}
             - {name: PROBITY_TLS_DIR, value: /tls/admin}
             {{- range $values.env }}
             - {{ toJson . }}
@@ -71,11 +72,13 @@ spec:
             - {name: secrets, mountPath: /secrets, readOnly: true}
             - {name: tls, mountPath: /tls}
             - {name: data, mountPath: /data}
+            {{- include "probity.items" $values.extraVolumeMounts | indent 12 }}
       volumes:
         - {name: authority, secret: {secretName: {{ $name }}-authority, defaultMode: 0440}}
         - {name: config, configMap: {name: {{ $name }}-coordinator}}
         - {name: tls, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
         {{- include "probity.secretsVolume" $own | nindent 8 }}
+        {{- include "probity.items" $values.extraVolumes | indent 8 }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

@@ -1,7 +1,8 @@
 {{- if .Values.injector.enabled }}
 {{- $own := list . "injector" }}
 {{- $values := .Values.injector }}
-{{- $defaults := dict "allow" $values.allow "users" (list "probity") "runtimeSocket" (print "/run/runtime/" (base $values.runtimeSocket)) }}
+{{- $user := (.Values.securityContext).runAsUser | default (include "probity.podSecurity" $own | fromJson).runAsUser }}
+{{- $defaults := dict "allow" $values.allow "users" (list (toString (int $user))) "runtimeSocket" (print "/run/runtime/" (base $values.runtimeSocket)) }}
 {{- $config := mergeOverwrite $defaults (deepCopy $values.config) | toYaml }}
 apiVersion: v1
 kind: ServiceAccount
@@ -25,8 +26,7 @@ spec:
     matchLabels: {{- include "probity.selector" $own | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "probity.labels" $own | nindent 8 }}
-      annotations:
+      {{- include "probity.podMetadata" $own | nindent 6 }}
         checksum/config: {{ print $config (include "probity.proberConfig" $own) | sha256sum }}
     spec:
       {{- include "probity.pod" $own | nindent 6 }}

@@ -1,9 +1,11 @@
 {{- /*
 Helm deletes the operator's rights before its pod ends, so a Probe would say "up" for ever.
 This Job sets the statuses to unknown instead. Its rights end with the hook.
+Under `helm template`, lookup finds nothing and the Job is left out: kubectl would run it at once.
 */}}
 {{- $operator := print (include "probity.fullname" .) "-operator" }}
-{{- if or .Values.operator.enabled (lookup "apps/v1" "Deployment" .Release.Namespace $operator) }}
+{{- $isHelm := lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" "view" }}
+{{- if and $isHelm (or .Values.operator.enabled (lookup "apps/v1" "Deployment" .Release.Namespace $operator)) }}
 {{- $own := list . "operator-end" }}
 {{- $global := printf "%s-%s-end" .Release.Namespace $operator }}
 {{- $hook := dict "helm.sh/hook" (ternary "post-delete" "post-upgrade" .Values.operator.enabled) }}
@@ -40,7 +42,7 @@ spec:
   activeDeadlineSeconds: 120
   template:
     metadata:
-      labels: {{- include "probity.labels" $own | nindent 8 }}
+      {{- include "probity.podMetadata" $own | nindent 6 }}
     spec:
       {{- include "probity.pod" $own | nindent 6 }}
       restartPolicy: Never

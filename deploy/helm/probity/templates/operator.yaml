@@ -3,15 +3,18 @@
 {{- $global := printf "%s-%s" .Release.Namespace $name }}
 {{- $labels := include "probity.labels" (list . "operator") }}
 {{- $kinds := include "probity.kinds" . | fromJsonArray }}
+{{- /* By their wave, Argo CD removes the rights after the operator, which sets the statuses to unknown. */}}
 apiVersion: v1
 kind: ServiceAccount
 metadata: {{- include "probity.metadata" (list . "operator") | nindent 2 }}
+  annotations: {argocd.argoproj.io/sync-wave: "-1"}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: {{ $global }}
   labels: {{- $labels | nindent 4 }}
+  annotations: {argocd.argoproj.io/sync-wave: "-1"}
 rules: {{- include "probity.operatorRules" . | nindent 2 }}
 {{- range .Values.operator.namespaces | default (list "") }}
 ---
@@ -23,6 +26,7 @@ metadata:
   namespace: {{ quote . }}
   {{- end }}
   labels: {{- $labels | nindent 4 }}
+  annotations: {argocd.argoproj.io/sync-wave: "-1"}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $global }}}
 subjects:
   - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ quote $.Release.Namespace }}}
@@ -46,8 +50,8 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $glob
 subjects:
   - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ quote $.Release.Namespace }}}
 {{- end }}
-{{- /* Kubernetes adds these to its own roles. A scenario's schedule starts faults, so it needs admin. */}}
-{{- range $role, $resources := dict "view" $kinds "edit" (without $kinds "scenarios" "gamedaypolicies") "admin" $kinds }}
+{{- /* Kubernetes adds these to its own roles. Faults and drills need admin. */}}
+{{- range $role, $resources := dict "view" $kinds "edit" (without $kinds "scenarios" "gamedaypolicies" "gamedays" "drills") "admin" $kinds }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -72,7 +76,7 @@ spec:
     matchLabels: {{- include "probity.selector" (list . "operator") | nindent 6 }}
   template:
     metadata:
-      labels: {{- $labels | nindent 8 }}
+      {{- include "probity.podMetadata" (list . "operator") | nindent 6 }}
     spec:
       {{- include "probity.pod" (list . "operator") | nindent 6 }}
       containers:

@@ -23,8 +23,7 @@ spec:
     matchLabels: {{- include "probity.selector" $own | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "probity.labels" $own | nindent 8 }}
-      annotations:
+      {{- include "probity.podMetadata" $own | nindent 6 }}
         checksum/config: {{ include "probity.proberConfig" $own | sha256sum }}
     spec:
       {{- include "probity.pod" $own | nindent 6 }}

@@ -5,6 +5,9 @@ metadata:
   name: {{ include "probity.fullname" . }}
   namespace: {{ quote .Release.Namespace }}
   labels: {{- include "probity.labels" $own | nindent 4 }}
+  {{- with .Values.coordinator.serviceAnnotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
   selector: {{- include "probity.selector" $own | nindent 4 }}
   ports: [{name: https, port: 7600}, {name: grpc, port: 7601}]

@@ -48,6 +48,8 @@ fn access_by_method_and_role_is_as_documented() {
         ("Peer/Form", "            y     .    .    .    .     .       .   .   .   .    .   . "),
         ("Peer/Relay", "           y     .    .    .    .     .       .   .   .   .    .   . "),
         ("Peer/Vouch", "           .     y    .    .    .     .       .   .   .   .    .   . "),
+        ("Peer/ReadSecret", "      .     y    .    .    .     .       .   .   .   .    .   . "),
+        ("Operator/Diagnose", "    .     .    y    y    y     y       y   y   y   y    .   . "),
         ("Operator/AnnounceStop", ".     .    .    .    .     y       .   .   .   .    .   . "),
         ("Operator/Apply", "       .     .    .    y    .     y       .   y   .   y    .   . "),
         ("Operator/Delete", "      .     .    .    y    .     y       .   y   .   y    .   . "),

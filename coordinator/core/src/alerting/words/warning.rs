@@ -26,6 +26,9 @@ pub fn problem(member: &str, warning: &MemberWarning) -> String {
         WarningKind::ClocksDiffer => {
             format!("the clock of member {member} differs from the others: {detail}")
         }
+        WarningKind::StateLost => "all coordinators have lost their volumes: history, budgets, \
+             silences, revocations, and resources that are not objects of Kubernetes are gone"
+            .to_owned(),
         WarningKind::Unknown => format!("member {member} warns: {detail}"),
     }
 }
@@ -54,6 +57,9 @@ pub fn advice(member: &str, warning: &MemberWarning) -> String {
             "correct the files, and `up` applies them; its log lists all problems".to_owned()
         }
         WarningKind::ClocksDiffer => "run NTP on the host of each member".to_owned(),
+        WarningKind::StateLost => {
+            format!("restore a backup, or accept the loss with `{}`", warning.detail)
+        }
         WarningKind::Unknown => "see the log of that member".to_owned(),
     }
 }

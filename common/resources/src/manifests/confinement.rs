@@ -10,7 +10,7 @@ use probity_proto::v1::{ProbeSpec, ScenarioSpec};
 use serde_json::{Value, json};
 
 /// Writes the own namespace into the fields of a `spec` whose default is "every namespace".
-pub(crate) fn narrow(spec: &mut Value, parsed: &Spec, namespace: &str) {
+pub fn narrow(spec: &mut Value, parsed: &Spec, namespace: &str) {
     let fill = |parent: Option<&mut Value>, key: &str, value: Value| {
         if let Some(parent) = parent.filter(|parent| parent.is_object() && parent[key].is_null()) {
             parent[key] = value;
@@ -29,8 +29,11 @@ pub(crate) fn narrow(spec: &mut Value, parsed: &Spec, namespace: &str) {
     }
 }
 
+/// The path of a field, and how it reaches beyond its namespace.
+pub type Violation = (String, String);
+
 /// Lists the fields that reach beyond `namespace`.
-pub(crate) fn violations(spec: &Spec, namespace: &str) -> Vec<String> {
+pub fn violations(spec: &Spec, namespace: &str) -> Vec<Violation> {
     match spec {
         Spec::Probe(probe) => of_probe(probe, namespace),
         Spec::Scenario(scenario) => of_scenario(scenario, namespace),
@@ -55,20 +58,25 @@ fn source_of(probe: &ProbeSpec) -> Option<&Source> {
     probe.discovery.as_ref()?.source.as_ref()
 }
 
-fn of_probe(probe: &ProbeSpec, namespace: &str) -> Vec<String> {
+fn of_probe(probe: &ProbeSpec, namespace: &str) -> Vec<Violation> {
     let mut found = Vec::new();
     for (i, name) in probe.depends_on.iter().enumerate() {
         if name.split_once('/').is_some_and(|(other, _)| other != namespace) {
-            found.push(format!("spec.dependsOn[{i}]: {name:?} is in another namespace"));
+            found.push((
+                format!("spec.dependsOn[{i}]"),
+                format!("{name:?} is in another namespace"),
+            ));
         }
     }
     match source_of(probe) {
         // With `apiServer`, the coordinator does not use its own service account.
         Some(Source::Kubernetes(k)) if k.api_server.is_empty() && k.namespaces != [namespace] => {
-            found.push(format!("spec.targets.kubernetes.namespaces: expected only {namespace:?}"));
+            let path = "spec.targets.kubernetes.namespaces".to_owned();
+            found.push((path, format!("expected only {namespace:?}")));
         }
         Some(Source::File(_)) => {
-            found.push("spec.targets.fileSD: the files belong to all namespaces".to_owned());
+            let message = "the files belong to all namespaces".to_owned();
+            found.push(("spec.targets.fileSD".to_owned(), message));
         }
         Some(Source::Kubernetes(_) | Source::Http(_) | Source::DnsSrv(_)) | None => {}
     }
@@ -76,15 +84,15 @@ fn of_probe(probe: &ProbeSpec, namespace: &str) -> Vec<String> {
 }
 
 /// Each step names a target group. For a group of pods, `probity_scenario::validate` refuses
-/// commands, faults of hosts and proxies, and the parameters `pod` and `container`.
-fn of_scenario(scenario: &ScenarioSpec, namespace: &str) -> Vec<String> {
+/// commands, faults of hosts and proxies, and the parameter `pod`. `container` is inside the pod.
+fn of_scenario(scenario: &ScenarioSpec, namespace: &str) -> Vec<Violation> {
     let mut found = Vec::new();
     for group in &scenario.targets {
         let path = format!("spec.targets.{}", group.name);
         match &group.pods {
-            None => found.push(format!("{path}: selects hosts, expected pods")),
+            None => found.push((path, "selects hosts, expected pods".to_owned())),
             Some(pods) if pods.namespace != namespace => {
-                found.push(format!("{path}.pods.namespace: expected {namespace:?}"));
+                found.push((format!("{path}.pods.namespace"), format!("expected {namespace:?}")));
             }
             Some(_) => {}
         }
