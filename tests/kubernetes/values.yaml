@@ -15,4 +15,9 @@ prober:
   podAnnotations: {sidecar.istio.io/inject: "true"}
   extraVolumes: [{name: more, emptyDir: {}}]
   extraVolumeMounts: [{name: more, mountPath: /more}]
+runner:
+  enabled: true
+  config: {journeys: [{name: shop, dir: /journeys/shop}]}
+  extraVolumes: [{name: shop, configMap: {name: shop}}]
+  extraVolumeMounts: [{name: shop, mountPath: /journeys/shop}]
 injector: {enabled: true}

@@ -80,6 +80,20 @@ prober:
   tolerations: []
   affinity: {}
 
+# A container beside each prober, for commands and browser journeys.
+runner:
+  enabled: false
+  # The whole name of the image. Empty: the one that `deploy/release runner-image` builds.
+  image: ""
+  # The keys of runner.yaml.
+  config: {}
+  # For scripts and tests.
+  extraVolumes: []
+  extraVolumeMounts: []
+  resources:
+    requests: {cpu: 100m, memory: 512Mi}
+    limits: {memory: 3Gi}
+
 # Lets coordinators list Services, EndpointSlices, Ingresses, HTTPRoutes and Gateways.
 discovery:
   enabled: true

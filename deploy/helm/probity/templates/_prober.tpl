@@ -8,6 +8,9 @@ listen: {http: ":7602"}
 tls: {dir: /tls}
 secretsDir: /secrets
 secretsNeedAllow: true
+{{- if include "probity.hasRunner" . }}
+runner: /run/probity-runner/runner.sock
+{{- end }}
 labels:
   role: {{ last . }}
   {{ include "probity.proberLabel" $root }}
@@ -43,6 +46,10 @@ faults: {allow: {{ toJson $root.Values.injector.allow }}}
     - {name: socket, mountPath: /run/probity, readOnly: true}
     {{- end }}
     {{- include "probity.items" $root.Values.prober.extraVolumeMounts | indent 4 }}
+{{- if include "probity.hasRunner" . }}
+    - {name: runner-socket, mountPath: /run/probity-runner, readOnly: true}
+{{ include "probity.runnerContainer" $root }}
+{{- end }}
 {{- end }}
 
 {{- define "probity.proberVolumes" -}}
@@ -51,4 +58,7 @@ faults: {allow: {{ toJson $root.Values.injector.allow }}}
 - {name: config, configMap: {name: {{ include "probity.fullname" (first .) }}-{{ last . }}}}
 - {name: data, emptyDir: {}}
 {{- include "probity.items" (first .).Values.prober.extraVolumes }}
+{{- if include "probity.hasRunner" . }}
+{{ include "probity.runnerVolumes" (first .) }}
+{{- end }}
 {{- end }}

@@ -25,6 +25,9 @@ spec:
     metadata:
       {{- include "probity.podMetadata" $own | nindent 6 }}
         checksum/config: {{ include "probity.proberConfig" $own | sha256sum }}
+        {{- if include "probity.hasRunner" $own }}
+        checksum/runner: {{ toJson .Values.runner.config | sha256sum }}
+        {{- end }}
     spec:
       {{- include "probity.pod" $own | nindent 6 }}
       {{- include "probity.spread" $own | nindent 6 }}
