@@ -1,10 +1,8 @@
 """The CPU time that a runner adds, and what 500 runs with kills leave behind."""
 
-import contextlib
 import ctypes
 import os
 import shutil
-import signal
 import subprocess
 import time
 from pathlib import Path
@@ -78,15 +76,13 @@ class Benchmark(Case):
         if victim == "prober":
             run.close()
         else:
-            for pid in self.processes(victim):
-                with contextlib.suppress(ProcessLookupError):
-                    os.kill(pid, signal.SIGKILL)
+            self.kill(victim)
             run.finish()
         wait_for("the end of the run", lambda: not self.processes(program))
 
     def test_500_runs(self):
         for hundred in range(1, 6):
-            self.disturb(self.journey("shop/buy.spec.ts", self.url), "--type=renderer", "cli.js")
+            self.disturb(self.journey("shop/buy.spec.ts", self.url), "--type=utility", "cli.js")
             for victim in ["prober", "sleep", '"Cell"'] * 5:
                 self.disturb(self.command("hang"), "sleep\0", victim)
                 self.command("hang", timeout=0.05).finish()

@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import select
+import signal
 import socket
 import subprocess
 import tempfile
@@ -106,6 +107,11 @@ class Case(unittest.TestCase):
                 if word in line and f"{self.temp}/" in line + os.readlink(path / "cwd"):
                     found.append(int(path.name))
         return found
+
+    def kill(self, word):
+        for pid in self.processes(word):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
 
 
 class Connection(socket.socket):

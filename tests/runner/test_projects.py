@@ -2,7 +2,6 @@
 
 import os
 import shutil
-import signal
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -205,6 +204,6 @@ class Projects(Case):
             self.seen.clear()
             run = self.begin_body("await page.goto('/hang');")
             wait_for("the request", lambda: self.seen)
-            os.kill(*set(self.processes(part)) - set(self.processes("--type=")), signal.SIGKILL)
+            self.kill(part)
             self.assertIn("Broken", run.finish(), part)
             wait_for("the browser's end", lambda: not self.processes("chrom"))

@@ -46,7 +46,10 @@ pub(crate) fn enter_namespaces(has_own_network: bool) -> io::Result<()> {
         | CloneFlags::CLONE_NEWNS
         | CloneFlags::CLONE_NEWIPC;
     flags.set(CloneFlags::CLONE_NEWNET, has_own_network);
-    unshare(flags)?;
+    unshare(flags).map_err(|error| match error {
+        nix::Error::ENOSPC => io::Error::other("raise the sysctls user.max_*_namespaces"),
+        other => other.into(),
+    })?;
     fs::write("/proc/self/setgroups", "deny")?;
     for (file, outside) in maps {
         // Root would regain its capabilities with each program, and Chromium's sandbox refuses it.
