@@ -4,7 +4,7 @@
 CHART=deploy/helm/probity
 : "${PROBITY:=}" "${cluster:=}"
 
-upgrade() { helm upgrade probity $CHART --namespace probity --reuse-values --timeout 10m "$@" >/dev/null; }
+upgrade() { helm upgrade probity "$CHART" --namespace probity --reuse-values --timeout 10m "$@" >/dev/null; }
 
 step_image() {
     if [ -z "$PROBITY" ]; then
@@ -13,7 +13,7 @@ step_image() {
     fi
     strip -o "$WORK/probity" "$PROBITY"
     local version
-    version=$(sed -n 's/^appVersion: //p' $CHART/Chart.yaml)
+    version=$(sed -n 's/^appVersion: //p' "$CHART/Chart.yaml")
     [[ $("$PROBITY" --version) == *" $version"* ]] || fail "the chart's appVersion is not the program's"
     deploy/image/build --binary "$WORK/probity" --tag "localhost/probity:$version" --out "$WORK/image.tar"
     tests/kubernetes/cluster load "$cluster" "$WORK/image.tar"
@@ -25,7 +25,7 @@ install_with_probe() {
     kubectl create namespace probity
     kubectl label namespace probity pod-security.kubernetes.io/enforce=restricted
     local began=$SECONDS
-    helm install probity $CHART --namespace probity --wait --timeout 10m "$@"
+    helm install probity "$CHART" --namespace probity --wait --timeout 10m "$@"
     say "helm install took $((SECONDS - began)) s"
     probity apply -f - <<'END'
 apiVersion: probity/v1
@@ -270,7 +270,7 @@ step_from_release() {
     upgrade --wait --set operator.enabled=true
     in_release rollout status statefulset/probity-coordinator --timeout 5m
     apply_last_probe
-    helm show crds $CHART | kubectl apply --server-side --force-conflicts -f -
+    helm show crds "$CHART" | kubectl apply --server-side --force-conflicts -f -
     await "the probers have zones" are_probers_apart
     step_account
 }

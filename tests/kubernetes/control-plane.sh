@@ -66,7 +66,7 @@ apply_chart() {
         foreign_definitions gateway.networking.k8s.io Gateway HTTPRoute
         foreign_definitions monitoring.coreos.com ServiceMonitor PrometheusRule
     } | kubectl create -f - -f deploy/helm/probity/crds
-    render | kubectl apply -f -
+    render --no-hooks | kubectl apply -f -
     await "all kinds are served" kubectl get probity,pbdrills,pbstatuspages,httproutes,prometheusrules
 }
 

@@ -62,7 +62,10 @@ fn of_experiment(kind: ExperimentKind) -> Value {
     columns.push(column("Message", ".status.message"));
     let mut schema = kind.schema();
     schema["required"] = json!(["spec"]);
-    schema["properties"]["spec"]["nullable"] = json!(false);
+    // Kubernetes would not store `false`, and Helm would take that difference for a conflict.
+    if let Some(spec) = schema["properties"]["spec"].as_object_mut() {
+        spec.remove("nullable");
+    }
     schema["properties"]["spec"]["x-kubernetes-validations"] = json!([{
         "rule": "self == oldSelf",
         "message": "it runs only once: create an object with another name",

@@ -32,7 +32,6 @@ spec:
         description: Finds out once which failures of some probes would page.
         properties:
           spec:
-            nullable: false
             properties:
               deliver:
                 description: "Where pages go: none, marked (to the real receivers), or the name of one receiver. Default: none."

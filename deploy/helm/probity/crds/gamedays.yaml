@@ -35,7 +35,6 @@ spec:
         description: Runs a Scenario once.
         properties:
           spec:
-            nullable: false
             properties:
               parameters:
                 additionalProperties:
