@@ -9,6 +9,7 @@ use tonic::{Request, Status};
 
 use crate::auth::Admitted;
 use crate::grpc::OperatorService;
+use crate::members::records::mark_usable;
 use crate::node::Node;
 
 impl OperatorService {
@@ -35,6 +36,7 @@ impl OperatorService {
         let _ = self.node.propose(Node::command(op)).await;
         if reply.accepted {
             // The receiver works again, for example after a correction of its secret.
+            let _ = mark_usable(&self.node, &namespace, &receiver).await;
             let op = Op::RetryNotifications(RetryNotifications { namespace, receiver });
             let _ = self.node.propose(Node::command(op)).await;
         }

@@ -51,6 +51,19 @@ pub(crate) async fn put_record(node: &Node, member: MemberRecord) -> Result<(), 
     Ok(())
 }
 
+/// Notes in the leader's record that it can notify a receiver, without waiting for its next round.
+pub(crate) async fn mark_usable(
+    node: &Node,
+    namespace: &str,
+    receiver: &str,
+) -> Result<(), ProposeError> {
+    let leader = node.leadership().borrow().leader;
+    let stored = node.query(move |state, _| state.members.get(&number_key(leader?)).cloned());
+    let Some(mut record) = stored.await? else { return Ok(()) };
+    record.unusable_receivers.retain(|u| u.namespace != namespace || u.receiver != receiver);
+    put_record(node, record).await
+}
+
 /// Keeps this member's record in the state up to date: its addresses, its version, and the
 /// receivers that it cannot notify. Sends the record to the leader whenever the stored one differs.
 pub(crate) async fn keep_own_record(

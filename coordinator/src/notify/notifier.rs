@@ -301,7 +301,7 @@ impl Notifier {
                 row.receiver
             )));
         };
-        let links = self.links.clone();
+        let (links, name) = (self.links.clone(), receiver_of(&row));
         let look =
             move |state: &State, _: &Live<'_>| notifications::test(state, row, &links, now_us);
         let delivery = node.query(look).await.map_err(Status::from)?;
@@ -309,6 +309,9 @@ impl Notifier {
         self.count_trial(node, &delivery).await;
         let begun_at = Instant::now();
         let done = self.deliver(node, &delivery).await.pop().unwrap_or_default();
+        if done.delivered {
+            self.endpoints.unreachable.send_if_modified(|all| all.remove(&name).is_some());
+        }
         Ok(TestReceiverReply {
             accepted: done.delivered,
             status: done.status,

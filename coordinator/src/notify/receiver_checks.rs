@@ -19,11 +19,10 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// How many receivers are checked in one round, all at the same time.
 const PER_ROUND_MAX: usize = 16;
 
-/// The result of the latest connection test of a receiver.
+/// The latest connection test of a receiver.
 struct Checked {
     receiver: Receiver,
     at: Instant,
-    error: Option<String>,
 }
 
 /// Checks all receivers until `stop`, and publishes those that cannot be reached.
@@ -43,15 +42,20 @@ pub(crate) async fn watch_receivers(node: Node, endpoints: Endpoints, stop: Canc
             let endpoints = endpoints.clone();
             checks.spawn(async move {
                 let error = endpoints.connect(&name.0, &receiver).await.err();
-                (name, Checked { receiver, at: Instant::now(), error })
+                (name, Checked { receiver, at: Instant::now() }, error)
             });
         }
         let Some(results) = stop.run_until_cancelled(checks.join_all()).await else { return };
-        checked.extend(results);
-        let failed = checked.iter().filter_map(|(name, checked)| {
-            checked.error.as_ref().map(|error| (name.clone(), error.clone()))
+        endpoints.unreachable.send_modify(|unreachable| {
+            unreachable.retain(|name, _| checked.contains_key(name));
+            for (name, check, error) in results {
+                match error {
+                    Some(error) => unreachable.insert(name.clone(), error),
+                    None => unreachable.remove(&name),
+                };
+                checked.insert(name, check);
+            }
         });
-        endpoints.unreachable.send_replace(failed.collect());
     }
 }
 
@@ -85,7 +89,7 @@ mod tests {
         for round in 0..30 {
             let at = start + ROUND_INTERVAL * round;
             for (name, receiver) in due(receivers.clone(), &checked, at) {
-                checked.insert(name, Checked { receiver, at, error: None });
+                checked.insert(name, Checked { receiver, at });
             }
         }
 

@@ -137,3 +137,21 @@ fn broken_links_are_named_before_the_outage() {
     let explained = client.run(&["alert", "explain", "blind/down"]);
     assert!(explained.code == 1 && explained.out.contains("secret_missing"), "{explained:?}");
 }
+
+#[test]
+fn accepted_test_ends_the_warning_of_a_failed_connection() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let cluster = Cluster::start(dir.path(), 1);
+    let client = &cluster.client;
+    // No other test uses this address, so the port stays free.
+    let address = SocketAddr::from(([127, 0, 77, 1], free_ports(1)[0]));
+    assert_eq!(apply(client, dir.path(), &receiver(address)).code, 0);
+    let is_warned = || client.run(&["status"]).out.contains("cannot connect");
+    wait_for("the warning", || is_warned().then_some(()));
+
+    let _pager = Recorder::listen(&address.to_string(), None, |_| Response::new(200, ""));
+    let tested = client.run(&["receiver", "test", "team"]);
+
+    assert_eq!(tested.code, 0, "{tested:?}");
+    wait_for("the end of the warning", || (!is_warned()).then_some(()));
+}
