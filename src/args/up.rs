@@ -51,6 +51,9 @@ pub(crate) struct UpArgs {
     /// Run the commands and journeys of this runner.yaml, with the rights of this user
     #[arg(long, value_name = "FILE")]
     pub(crate) runner: Option<PathBuf>,
+    /// Use the runner that listens on this socket, such as the service probity-runner
+    #[arg(long, value_name = "PATH", conflicts_with = "runner")]
+    pub(crate) runner_socket: Option<PathBuf>,
     /// Directory for all data [default: ./probity-data]
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,

@@ -82,7 +82,9 @@ pub(super) async fn run(mut args: UpArgs) -> Outcome {
     {
         tokio::spawn(own.keep_renewed());
     }
-    let runner = super::own_runner::start(args.runner.as_deref()).await?;
+    let own_runner = super::own_runner::start(args.runner.as_deref()).await?;
+    let own_socket = own_runner.as_ref().map(|runner| runner.socket().to_owned());
+    let runner_socket = own_socket.or_else(|| args.runner_socket.clone());
     print_head(&config);
     // The coordinator stops after the probers, so that it receives their last results.
     let coordinator_stop = CancellationToken::new();
@@ -107,7 +109,7 @@ pub(super) async fn run(mut args: UpArgs) -> Outcome {
         tasks: TaskTracker::new(),
         probers: JoinSet::new(),
         injector: None,
-        runner,
+        runner_socket,
     };
     // Either end causes the other. So a service manager sees it if the coordinator's store fails.
     let (outcome, ended) = tokio::join!(
@@ -252,7 +254,7 @@ struct System {
     tasks: TaskTracker,
     probers: JoinSet<Result<(), probity_prober::Error>>,
     injector: Option<OwnInjector>,
-    runner: Option<probity_runner::OwnRunner>,
+    runner_socket: Option<PathBuf>,
 }
 
 impl System {
@@ -430,10 +432,7 @@ impl System {
                 None => probity_host_faults::SOCKET.into(),
             },
             // Three runs of a journey on one host would show no more than one.
-            runner: match &self.runner {
-                Some(runner) if zone == ZONES[0] => Some(runner.socket().to_owned()),
-                Some(_) | None => None,
-            },
+            runner: self.runner_socket.clone().filter(|_| zone == ZONES[0]),
             proxies,
             toxiproxy: None,
             address_policy: self.config.coordinator.address_policy,
