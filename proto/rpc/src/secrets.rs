@@ -251,7 +251,7 @@ mod tests {
         for (name, namespace, host, why) in [
             ("shop", "search", Some("hooks.example.com"), "may not be used in this namespace"),
             ("shop", "", None, "may not be used in this namespace"),
-            ("shop", "shop", Some(""), "may not be sent to this host"),
+            ("shop", "shop", Some(""), "is limited to some hosts"),
             ("shop", "shop", Some("example.org"), "may not be sent to this host"),
             ("shop", "shop", Some(".example.org"), "may not be sent to this host"),
             ("shop", "shop", Some("evilexample.org"), "may not be sent to this host"),

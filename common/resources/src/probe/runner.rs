@@ -132,7 +132,7 @@ pub(super) fn complete(spec: &mut ProbeSpec, here: &Here, mistakes: &mut Mistake
         check.address = target;
         check.wait_us = wait_us;
         if !check.parameters.values().any(|value| value.contains("$(target.")) {
-            let why = "no value of command.with refers to it, as $(target.address) would";
+            let why = "unless a value of command.with refers to it, such as $(target.address)";
             here.warn_unused(mistakes, &["target", "targets"], why);
         }
     } else if let Kind::Browser(check) = kind {
