@@ -415,3 +415,22 @@ fn new_probers_that_only_miss_runs_do_not_hold_up_a_page() {
     assert_eq!(world.verdict("default/web"), Verdict::Down);
     assert_eq!(told(&world).len(), 1);
 }
+
+#[test]
+fn check_that_loses_its_secret_just_before_another_page_is_named_in_the_next() {
+    for web in [Some(Reason::SecretMissing), None] {
+        let mut world = world();
+        run(&mut world, 25, |probe, _| if probe == "web" { web } else { Some(Reason::Good) });
+
+        run(&mut world, 370, |probe, _| match probe {
+            "web" => web,
+            "cart" => Some(Reason::SecretMissing),
+            _ => Some(Reason::Good),
+        });
+
+        assert_eq!(told(&world), [SHOP_IS_BLIND; 2], "{web:?}");
+        let last = world.state.episodes.prefix("default/fleet:to-shop").last();
+        let texts = world.texts(last.expect("an episode"));
+        assert!(texts["description"].contains("an outage of cart "), "{texts:?}");
+    }
+}

@@ -136,9 +136,11 @@ fn alert_for(
     let known: Vec<_> = state.blind_alerts.prefix(&pair_prefix(&audience.name())).collect();
     let open = || known.iter().filter(|alert| alert.checks > 0);
     let is_same_news = |alert: &BlindAlertRecord| {
-        let fired = state.episodes.get(&alert.episode).and_then(|e| e.inheritance.as_ref());
-        fired.is_some_and(|fired| fired.round == round_us.to_string())
-            || blind.since_us <= alert.fired_at_us && now < blind.tell_at_us + ON_TIME_US
+        let Some(episode) = state.episodes.get(&alert.episode) else { return false };
+        episode.inheritance.as_ref().is_some_and(|fired| fired.round == round_us.to_string())
+            || blind.since_us <= alert.fired_at_us
+                && now < blind.tell_at_us + ON_TIME_US
+                && examples(episode).iter().any(|named| has_same_fault(named, blind))
     };
     if let Some(alert) = open().find(|alert| is_same_news(alert)) {
         return Some(alert.key());
@@ -150,6 +152,24 @@ fn alert_for(
     let since_us = state.now() - (now - blind.since_us);
     let episode = fire(state, audience, wave, since_us, round_us);
     Some(put(state, audience, wave, episode))
+}
+
+fn examples(episode: &EpisodeRecord) -> &[BlindCheckRecord] {
+    match episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref()) {
+        Some(Problem::Blind(told)) => &told.examples,
+        _ => &[],
+    }
+}
+
+/// Whether the repair of one check leads a person to the other. Checks share probers and sources,
+/// but each has its own secrets and placement.
+fn has_same_fault(named: &BlindCheckRecord, other: &BlindCheckRecord) -> bool {
+    use BlindCause::{Missed, NoProber, Source, Unplaceable, Unreported};
+    match named.cause() {
+        NoProber | Unreported => matches!(other.cause(), NoProber | Unreported),
+        Source => other.cause() == Source && other.source_error == named.source_error,
+        Missed | Unplaceable => false,
+    }
 }
 
 fn pause_end_us(alert: &BlindAlertRecord) -> i64 {
