@@ -186,7 +186,8 @@ class Projects(Case):
         }), "global setup")
 
     def test_no_test_ran(self):
-        for spec in ["", "test(", "import 'absent';", "test.skip('a', () => {});"]:
+        for spec in ["", "test(", "import 'absent';", "test.skip('a', () => {});",
+                     "test.only('a', () => {});"]:
             self.assertIn("no test ran", self.begin({"a.spec.ts": IMPORT + spec}).finish()["Broken"])
         run = self.begin({"a.spec.ts": "", "playwright.config.ts": "throw new Error('no BASE');"})
         self.assertIn("no BASE", run.finish()["Broken"])

@@ -63,6 +63,8 @@ module.exports = async function wrap(loaded) {
     globalSetup: own.globalSetup && [mark, own.globalSetup, mark].flat(),
     reporter: [[require.resolve("./reporter.cjs")]],
     webServer: undefined,
+    // A forgotten `test.only` would switch the other tests off.
+    forbidOnly: true,
     workers: 1,
     shard: null,
     globalTimeout: 0,
