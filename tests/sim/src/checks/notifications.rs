@@ -42,10 +42,13 @@ pub(super) fn wrong_timer(state: &State) -> Option<String> {
     let has_passed = |since_us: i64, delay_us: u64| state.now() - since_us >= delay_us as i64;
     for episode in state.episodes.iter() {
         let id = &episode.id;
+        // Escalation pauses while the newest runs are good.
+        let is_good_again = episode.outage.as_ref().is_some_and(|runs| runs.good_after > 0);
         // The alert of an SLO can outlast its outage, and then escalates later.
         let needs_person = episode.resolved_at_us == 0
             && episode.acknowledgement.is_none()
             && !episode.held
+            && !is_good_again
             && episode.routed_at_us != 0
             && !matches!(episode.source(), AlertSource::Slo(_));
         let is_escalated = state.outbox.get(&pair_key(id, SECOND_LINE)).is_some();
