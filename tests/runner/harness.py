@@ -85,7 +85,7 @@ class Case(unittest.TestCase):
         order = {
             "namespace": "default", "work": work, "secrets": {"PASSWORD": PASSWORD},
             "timeout_us": int(timeout * 1e6), "wait_us_max": int(wait * 1e6), "is_extra": False,
-            "traceparent": TRACEPARENT,
+            "traceparent": TRACEPARENT, "check": "default/a",
         }
         connection = self.enterContext(Connection(self.dir / "socket", {"Run": order}))
         connection.read_start()

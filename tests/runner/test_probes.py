@@ -105,3 +105,31 @@ class Probes(Case):
         self.assertEqual(good["steps"][-1]["title"], "pay")
         self.assertEqual(bad["outcome"], "bad", bad)
         self.assertRegex(bad["message"], 'step "pay".*TypeError')
+
+    def test_excused_tests_are_named_and_a_refused_fetch_fails(self):
+        closed = self.enterContext(socket.socket())
+        closed.bind(("127.0.0.1", 0))
+        head = "import { test, expect } from '@playwright/test';"
+        self.write({
+            "p/skip.spec.ts": head + """test('opens', () => {}); test('pays', () => test.skip());
+                test.fail('refunds', () => expect(1).toBe(2));""",
+            "p/fetch.spec.ts": head + """test('a', ({ baseURL }) =>
+                expect(fetch(baseURL)).rejects.toThrow('fetch failed'));""",
+        })
+        named = 'skipped, or expected to fail: "pays" and 1 more'
+        cases = {
+            "lax": ("skip", [], "good", named),
+            "strict": ("skip", ["journey-skip"], "bad", named),
+            "fetch": ("fetch", [], "good", ""),
+        }
+        resources = "\n---\n".join(
+            f"apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: {name}}}\n"
+            f"spec: {{target: 'http://127.0.0.1:{closed.getsockname()[1]}/', interval: 5m, "
+            f"timeout: 1m, failOn: {fail_on}, browser: {{journey: p/{file}.spec.ts}}}}"
+            for name, (file, fail_on, *_) in cases.items()
+        )
+
+        found = self.probe(resources, self.write_config(journeys=[{"name": "p", "dir": "p"}]))
+
+        for name, case in cases.items():
+            self.assertEqual((found[name]["outcome"], found[name].get("message", "")), case[2:])

@@ -187,7 +187,7 @@ class Projects(Case):
 
     def test_no_test_ran(self):
         for spec in ["", "test(", "import 'absent';", "test.skip('a', () => {});",
-                     "test.only('a', () => {});"]:
+                     "test.only('a', () => {});", "test.fail('a', () => expect(1).toBe(2));"]:
             self.assertIn("no test ran", self.begin({"a.spec.ts": IMPORT + spec}).finish()["Broken"])
         run = self.begin({"a.spec.ts": "", "playwright.config.ts": "throw new Error('no BASE');"})
         self.assertIn("no BASE", run.finish()["Broken"])

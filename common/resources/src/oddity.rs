@@ -75,8 +75,9 @@ oddities! {
     RedirectStatus, "redirect-status", "a redirect has a status other than 301-303, 307 or 308";
     UrlUnencoded, "url-unencoded", "the probe's URL has a space, or a % that begins no escape";
 
-    // Commands.
+    // Commands and journeys.
     CommandWarning, "command-warning", "a Nagios plugin reports WARNING";
+    JourneySkip, "journey-skip", "a test of a journey is skipped, or fails as its file expects";
 }
 
 /// The word in `failOn` that stands for all oddities.

@@ -99,7 +99,9 @@ module.exports = class Reporter {
     } else if (hasFailed) {
       this.reportFailure(test, result);
     } else {
-      emit({ passed: { counts: hasRun && fileOf(test.parent) === settings.file } });
+      const hasPassed = result.status === "passed";
+      if (!hasPassed) emit({ excused: test.title });
+      emit({ passed: { counts: hasPassed && fileOf(test.parent) === settings.file } });
     }
   }
 

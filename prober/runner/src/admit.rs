@@ -125,6 +125,7 @@ mod tests {
     fn order(with: &[(&str, &str)]) -> Order {
         let with = with.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
         Order {
+            check: String::new(),
             namespace: "default".into(),
             work: Work::Command { name: "a".into(), with },
             secrets: [("PASSWORD".into(), "x".into())].into(),

@@ -41,6 +41,8 @@ pub struct Offer {
 pub struct Order {
     /// The namespace of the probe. Empty for `probity probe -f`.
     pub namespace: String,
+    /// The name of the check. Checks take turns in the queue.
+    pub check: String,
     /// What to run.
     pub work: Work,
     /// The values of secrets, by the names of their environment variables.
@@ -140,6 +142,8 @@ pub struct JourneyReport {
     pub steps: Vec<Step>,
     /// The first test that failed.
     pub failure: Option<TestFailure>,
+    /// The titles of the tests that were skipped, or that failed as their file expects.
+    pub excused: Vec<String>,
     /// The worst value of each web vital among the pages. `cls` is a number; `ttfb`, `fcp`, `lcp`
     /// and `inp` are milliseconds.
     pub vitals: BTreeMap<String, f64>,

@@ -181,7 +181,7 @@ impl Shared {
                  limits.{kind} in runner.yaml"
             ))
         };
-        let ticket = queue.join(order.is_extra).ok_or_else(busy)?;
+        let ticket = queue.join(&order.check, order.is_extra).ok_or_else(busy)?;
         tokio::select! {
             biased;
             _ = client.read_u8() => return Err(busy()),

@@ -142,7 +142,6 @@ fields! {
         Rule::excludes("command", &runner::NET_KEYS).hint("a command opens its own connections"),
         Rule::excludes("command", &["drill"]).hint("a command cannot be drilled"),
         Rule::excludes("browser", &runner::ATTEMPT_KEYS).hint("a journey runs once"),
-        Rule::excludes("browser", &["failOn"]).hint("a journey reports no oddities"),
         Rule::any_of(BARE_KINDS, KIND_IS_MISSING)
             .counting(Counts::Written)
             .without("target")

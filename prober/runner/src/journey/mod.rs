@@ -55,8 +55,8 @@ pub(crate) fn run(
         Ok(End::Exit(code)) => format!("Playwright has ended with code {code}: {stderr}"),
         Ok(End::Signal(signal)) => format!("Playwright was killed by signal {signal}"),
         Ok(End::Timeout) => format!(
-            "Playwright took more than {START_TIME_MAX:?} outside of the tests: check the load of \
-             the runner's host"
+            "Playwright took more than {START_TIME_MAX:?} outside of the tests: code outside of a \
+             test hangs, or the runner's host is overloaded"
         ),
         Err(problem) => problem,
     };

@@ -35,10 +35,12 @@ pub(super) enum Event {
         id: u64,
         has_failed: bool,
     },
-    /// A test has passed or was skipped. It counts if it is in the journey's file, and has run.
+    /// A test has passed or is excused. It counts if it is in the journey's file, and has passed.
     Passed {
         counts: bool,
     },
+    /// The title of a test that was skipped, or has failed as expected.
+    Excused(String),
     Failed {
         step: String,
         error: String,
@@ -134,6 +136,11 @@ impl<'j> Timeline<'j> {
             Event::Passed { counts } => {
                 self.tests_left = self.tests_left.map(|left| left.saturating_sub(1));
                 self.has_counted_test |= counts;
+            }
+            Event::Excused(title) => {
+                if self.report.excused.len() < STEPS_MAX {
+                    self.report.excused.push(self.cut(&title, TITLE_BYTES_MAX));
+                }
             }
             Event::Failed { step, error, is_timeout, files } => {
                 let step = self.cut(&step, TITLE_BYTES_MAX);
@@ -259,7 +266,7 @@ impl<'j> Timeline<'j> {
             Outcome::Broken(problem) => return Err(problem),
             Outcome::Undecided if self.tests_left != Some(0) => return Err(early_end),
             Outcome::Undecided if !self.has_counted_test => {
-                return Err("no test ran: all tests of the file are skipped".to_owned());
+                return Err("no test ran: each is skipped, or expected to fail".to_owned());
             }
             Outcome::Undecided => (None, Files::default()),
             Outcome::Expired(failure) => (Some(failure), Files::default()),

@@ -14,7 +14,7 @@ use probity_rpc::redact::Redactor;
 use probity_runner::{JourneyReport, Step};
 
 use super::hosts::Hosts;
-use crate::run::RunResult;
+use crate::run::{Oddity, RunResult, oddities};
 
 /// The three parts of a message must fit into a row.
 const PART_BYTES_MAX: usize = 80;
@@ -63,6 +63,28 @@ pub(super) fn result(
     result.journey = Some(Box::new(detail));
     result.recording = Some(Box::new(recording));
     result
+}
+
+/// Marks a run in which some tests proved nothing about the target.
+pub(super) fn note_excused(
+    result: &mut RunResult,
+    titles: &[String],
+    fail_on: &[String],
+    hidden: &Redactor,
+) {
+    let Some((first, others)) = titles.split_first() else { return };
+    result.oddities.insert(Oddity::JourneySkip);
+    oddities::set_fact(&mut result.facts, &result.oddities);
+    if result.reason != Reason::Good {
+        return;
+    }
+    let title = first_line(&hidden.text(first.clone()));
+    let more =
+        if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+    result.message = format!("skipped, or expected to fail: \"{title}\"{more}");
+    if oddities::apply_fail_on(fail_on, &result.oddities).is_err() {
+        result.reason = Reason::Oddity;
+    }
 }
 
 fn first_line(text: &str) -> String {

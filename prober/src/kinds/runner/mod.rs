@@ -117,7 +117,10 @@ async fn carry_out(
     };
     let Report::Journey(report) = report else { return Err(confused()) };
     hosts.check_fault_was_met(report.failure.is_some())?;
-    Ok(journey::result(check, *report, &hosts, &attempt.hidden))
+    let excused = report.excused.clone();
+    let mut result = journey::result(check, *report, &hosts, &attempt.hidden);
+    journey::note_excused(&mut result, &excused, &spec.fail_on, &attempt.hidden);
+    Ok(result)
 }
 
 async fn order(
@@ -150,6 +153,7 @@ async fn order(
     let is_copy = spec.drill_mode() != DrillMode::None;
     Ok(Order {
         namespace: attempt.namespace.to_owned(),
+        check: info.check.to_owned(),
         work,
         secrets,
         timeout_us: spec.timeout_us,

@@ -1,10 +1,11 @@
 //! The HTTP proxy of one journey. It speaks with the browser, and asks `hosts` for each connection.
 //!
 //! HTTPS and WebSockets come as tunnels, so the proxy sees only their hosts. If a host cannot be
-//! reached, the proxy closes the connection: a test would take an error page of the proxy for a
-//! page of the site.
+//! reached, the proxy resets the connection: a test would take an error page of the proxy for a
+//! page of the site, and after an orderly close, the `fetch` of Node.js connects again forever.
 
 use std::io;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::uri::PathAndQuery;
@@ -15,6 +16,7 @@ use hyper::service::service_fn;
 use hyper::upgrade::OnUpgrade;
 use hyper::{client, server};
 use hyper_util::rt::TokioIo;
+use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -60,7 +62,11 @@ async fn serve_connection(browser: TcpStream, dials: mpsc::Sender<Dial>) -> Opti
     let service = service_fn(move |request| answer(request, dials.clone(), tunnels.clone()));
     let mut builder = server::conn::http1::Builder::new();
     builder.preserve_header_case(true).auto_date_header(false);
-    builder.serve_connection(TokioIo::new(browser), service).with_upgrades().await.ok()?;
+    let socket = SockRef::from(&browser).try_clone().ok()?;
+    if builder.serve_connection(TokioIo::new(browser), service).with_upgrades().await.is_err() {
+        return socket.set_linger(Some(Duration::ZERO)).ok();
+    }
+    drop(socket);
     let (upgrade, mut target) = opened.try_recv().ok()?;
     let mut browser = TokioIo::new(upgrade.await.ok()?);
     tokio::io::copy_bidirectional(&mut browser, &mut target).await.ok().map(drop)
