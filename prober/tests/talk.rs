@@ -67,7 +67,7 @@ fn health_answer(service: &[u8]) -> Result<u8, (u8, &'static str)> {
         b"" | b"shop" => Ok(1),
         b"down" => Ok(2),
         b"secret" => Err((16, "who are you?")),
-        _ => Err((5, "unknown service")),
+        _ => Err((5, "unknown%20service")),
     }
 }
 

@@ -264,9 +264,10 @@ fn check_response(
         if code == 5 && check.statuses.iter().any(|s| s == "SERVICE_UNKNOWN") {
             return Ok(());
         }
+        let message = percent_encoding::percent_decode_str(text("grpc-message"));
         return Err(Failure::new(
             Reason::GrpcStatus,
-            format!("{word} ({code}): {}", text("grpc-message")),
+            format!("{word} ({code}): {}", message.decode_utf8_lossy()),
         ));
     }
     let status = decode_status(body).ok_or_else(|| {
