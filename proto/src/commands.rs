@@ -13,6 +13,8 @@ pub const KIND: &str = "command";
 pub const PERMANENT_KIND: &str = "command.permanent";
 /// The kind of a fault whose commands `probity gameday observe` runs on the user's machine.
 pub const OBSERVED_KIND: &str = "command.observed";
+/// Stands for the prober of a pod's removal. The name of a prober has no blank, so none gets it.
+pub const API_SERVER: &str = "the API server";
 /// Limit for the words of one command.
 pub const WORDS_MAX: usize = 100;
 /// An undo that takes longer is stopped, and counts as failed.

@@ -27,6 +27,7 @@ pub(super) async fn run(api: &mut Api, args: DrillArgs, format: Format) -> Outco
         return Ok(ExitCode::SUCCESS);
     }
     let request = StartDrillRequest {
+        owner: String::new(),
         request_id: request_id(),
         namespace: api.namespace.clone(),
         probes: args.names.clone(),
@@ -60,7 +61,7 @@ pub(super) async fn run(api: &mut Api, args: DrillArgs, format: Format) -> Outco
         print_result(format, &as_list(&started), || vec![line]);
         return Ok(ExitCode::SUCCESS);
     }
-    let hint = if args.quick { "" } else { "; --quick finds the same gaps in seconds" };
+    let hint = if args.quick { "" } else { "; --quick finds the same gaps sooner" };
     print_err!("drilling copies of {subject}{hint}");
     let drills = follow(api, &probes, number, signals).await?;
     print_result(format, &as_list(&drills), || match drills.as_slice() {
@@ -133,12 +134,12 @@ async fn follow(
         answered_at = Instant::now();
         open.clear();
         for drill in drills.into_iter().filter(|drill| drill.status.number <= number) {
+            if probes.len() == 1 && !drill.status.quick {
+                report_progress(&drill.status, &mut reported);
+            }
             if drill.status.number == number && drill.status.result.is_some() {
                 ended.push(drill);
                 continue;
-            }
-            if probes.len() == 1 && !drill.status.quick {
-                report_progress(&drill.status, &mut reported);
             }
             open.push(drill.metadata.name);
         }

@@ -69,6 +69,16 @@ test_guides() {
     expect_condition gameday/release-42 Passed 'True Passed'
     example drill.yaml | team apply -f -
     expect_condition drill/release-42 Finished 'True (Passed|Failed) .* would page'
+
+    say "operator: the loss of a pod counts, even if it comes after the step's duration"
+    team patch deployment web -p '{"spec": {"replicas": 1, "template": {"spec": {"terminationGracePeriodSeconds": 30}}}}'
+    team rollout status deployment web --timeout=180s
+    local pod='.items[] | select(.metadata.deletionTimestamp | not) | .status.podIP'
+    object Probe pod "{target: 'http://$(team get pods -l app=web -o json | jq -r "$pod"):8080/', interval: 2s, timeout: 1s}" |
+        team apply -f -
+    expect_condition probe/pod Up True
+    example game-day.yaml | sed 's/probe: web/probe: pod/; s/for: 1m/for: 10s/; s/release-42/last-pod/' | team apply -f -
+    expect_condition gameday/last-pod Passed 'False Failed not met: pod stays up'
     team delete probity,cronjobs --all
     team delete service,deployment web
 }

@@ -70,6 +70,7 @@ pub fn plan(
         abort_if: spec.abort_if.clone(),
         expect: spec.expect.clone(),
         unconfirmed_labels: String::new(),
+        owner: String::new(),
     };
     Ok(Planned { plan, candidates })
 }

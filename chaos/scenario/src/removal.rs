@@ -5,9 +5,6 @@ use std::collections::BTreeMap;
 
 use probity_proto::units::{SECOND_US, parse_duration};
 
-/// Stands for the prober of such a fault. The name of a prober has no blank, so none gets it.
-pub const API_SERVER: &str = "the API server";
-
 /// A way to remove a pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RemovalKind {

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::hash::Hasher;
 use std::sync::Arc;
 
+use probity_proto::commands::API_SERVER;
 use probity_proto::commands::Commands;
 use probity_proto::units::format_duration;
 use probity_proto::v1::*;
@@ -15,7 +16,6 @@ use siphasher::sip::SipHasher13;
 
 use crate::any_kind::{AnyKind, COMMAND_CAPABILITY};
 use crate::host::PodSelector;
-use crate::removal::API_SERVER;
 
 /// The most refusals that one error message lists. A refusal says why one host or pod cannot get a
 /// fault.

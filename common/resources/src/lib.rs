@@ -186,7 +186,7 @@ pub fn parse_any(
         items.chain(&all).any(manifests::is_manifest)
     };
     let mut reader = Reader::default();
-    if files.iter().filter(|file| file.text.contains("probity.dev")).any(has_manifest) {
+    if files.iter().filter(|file| file.text.contains("probity.")).any(has_manifest) {
         reader.manifests = Some(Manifests::new(trusted));
     }
     parse_files(files, default_namespace, reader)

@@ -28,15 +28,20 @@ pub(crate) fn explain_unmet(probers: &[&ProberRecord], need: &str) -> Option<Str
     let (name, namespace) = need.split_once('@')?;
     let what = name.replace('/', " ");
     let all = || probers.iter().flat_map(|p| p.capabilities.iter().map(|c| (&p.name, c)));
-    let is_broken = |c: &Capability| !c.available && [name, runner::CAPABILITY].contains(&&*c.name);
-    Some(if let Some((prober, broken)) = all().find(|(_, c)| is_broken(c)) {
-        format!("the runner of {prober} cannot run {what}: {}", broken.detail)
-    } else if all().any(|(_, c)| c.name == name) {
+    let broken = |name: &str| {
+        let (prober, broken) = all().find(|(_, c)| !c.available && c.name == name)?;
+        Some(format!("the runner of {prober} cannot run {what}: {}", broken.detail))
+    };
+    let of_working = if all().any(|(_, c)| c.name == name) {
         format!("namespace {namespace} may not use {what}: add it to its namespaces in runner.yaml")
-    } else if all().any(|(_, c)| c.name == runner::CAPABILITY) {
+    } else if all().any(|(_, c)| c.available && c.name == runner::CAPABILITY) {
         format!("no runner of the selected probers offers {what}: add it to runner.yaml")
     } else {
-        "no selected prober has a runner: set runner in prober.yaml, or use `up --runner FILE`"
-            .to_owned()
-    })
+        let none = "no selected prober has a runner: set runner in prober.yaml, or use \
+                    `up --runner FILE`";
+        return broken(runner::CAPABILITY).or(Some(none.to_owned()));
+    };
+    // A silent runner may never have had the offer, so it is not the whole answer.
+    let reasons = [broken(name).or(Some(of_working)), broken(runner::CAPABILITY)];
+    Some(Vec::from_iter(reasons.into_iter().flatten()).join("; "))
 }

@@ -434,3 +434,15 @@ fn check_that_loses_its_secret_just_before_another_page_is_named_in_the_next() {
         assert!(texts["description"].contains("an outage of cart "), "{texts:?}");
     }
 }
+
+#[test]
+fn check_that_is_blind_again_is_not_named_by_the_alert_that_it_left() {
+    let mut world = world();
+    run(&mut world, 70, all_but(&["web", "cart"]));
+    run(&mut world, 10, all_but(&["web"]));
+    run(&mut world, 80, all_but(&["web", "cart"]));
+
+    let texts = world.texts(world.state.episodes.iter().next_back().expect("an episode"));
+
+    assert!(texts["description"].contains("an outage of web would"), "{texts:?}");
+}

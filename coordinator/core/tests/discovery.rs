@@ -383,3 +383,48 @@ proptest! {
         }
     }
 }
+
+/// Lets some minutes pass. Returns the description of the ticket about a blind discovery.
+fn blind_ticket_after(world: &mut World, minutes: i64) -> Option<String> {
+    for _ in 0..minutes * 12 {
+        world.pass(5 * S);
+        for check in checked(world) {
+            for prober in world.runners(&check) {
+                world.report(&check, &prober, Reason::Good);
+            }
+        }
+    }
+    let alert = world.state.alerts.get("default/fleet:probers/blind-ticket")?;
+    world.texts(world.state.episodes.get(&alert.episode)?).remove("description")
+}
+
+#[test]
+fn discovery_that_never_finds_a_target_or_keeps_failing_opens_a_ticket() {
+    let mut world = world();
+    for (error, said) in [("", "(tills: no target was ever found)"), ("403", "(tills: 403)")] {
+        discover(&mut world, Vec::new(), error);
+        assert!(probity_core::next_deadline(&world.state) <= Some(world.time_us + 10 * S));
+        assert_eq!(blind_ticket_after(&mut world, 4), None);
+
+        let ticket = blind_ticket_after(&mut world, 2).expect("a ticket");
+
+        assert!(ticket.contains(said), "{ticket}");
+        found(&mut world, [1]);
+        assert_eq!(blind_ticket_after(&mut world, 1), None);
+    }
+}
+
+#[test]
+fn accepted_empty_set_is_not_blind_and_the_ticket_ends_with_the_discovery() {
+    let mut world = world();
+    found(&mut world, [1]);
+    found(&mut world, []);
+    accept(&mut world, 1);
+    assert_eq!(blind_ticket_after(&mut world, 6), None);
+
+    discover(&mut world, Vec::new(), "403");
+    assert!(blind_ticket_after(&mut world, 6).is_some());
+    world.put(vec![probe("tills", S)]);
+
+    assert_eq!(blind_ticket_after(&mut world, 0), None);
+}

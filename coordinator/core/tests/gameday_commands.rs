@@ -1,8 +1,8 @@
 //! Game days whose fault is a command. The tests play the prober or the observer that runs it.
 
-use probity_proto::commands::{KIND, OBSERVED_KIND};
+use probity_proto::commands::{API_SERVER, KIND, OBSERVED_KIND};
 use probity_proto::v1::FaultState::{Active, Refused, Seen, Undone, Unknown, Unspecified};
-use probity_proto::v1::GameDayResult::{Inconclusive, Passed};
+use probity_proto::v1::GameDayResult::{Failed, Inconclusive, Passed};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 
@@ -117,4 +117,21 @@ fn runs_count_until_the_end_of_the_step_of_a_slow_command() {
 
         assert_eq!(day.measured[0].note, "runs during the fault: 78 good, 2 bad", "{kind}");
     }
+}
+
+#[test]
+fn outage_after_the_grace_period_of_a_pod_fails_the_game_day() {
+    let mut stage = started(Stage::new(), "pod.evict", API_SERVER, &[]);
+    stage.play(60);
+    assert!(fault(&stage).wanted, "the pod still runs");
+
+    report(&mut stage, Seen);
+    stage.broken = Some("shop");
+    stage.play(8);
+    stage.broken = None;
+    stage.play(3);
+
+    assert!(!fault(&stage).wanted);
+    report(&mut stage, Undone);
+    assert_result(&stage.finish(), Failed, "shop stays up");
 }

@@ -22,6 +22,7 @@ pub(crate) fn notifies(diagnosis: Option<&Diagnosis>) -> Finding {
         Reach::NoMatch => (Some(false), "NoMatch"),
         Reach::ReceiverFails => (Some(false), "ReceiverFails"),
         Reach::RunsMissed => (Some(false), "RunsMissed"),
+        Reach::NotChecked => (Some(false), "NotChecked"),
     };
     (holds, reason, diagnosis.detail.clone())
 }

@@ -37,6 +37,11 @@ impl Config {
         format!("{}/{}/{}", self.name, key.namespace, key.name)
     }
 
+    /// What the coordinators store with the game day or the drill of an object.
+    pub(crate) fn owner_of_run(&self, uid: &str) -> String {
+        format!("{}/{uid}", self.name)
+    }
+
     pub(crate) fn owns(&self, key: &Key, stored: &Stored) -> bool {
         stored.content.annotations[OWNER] == self.mark(key)
     }

@@ -37,7 +37,7 @@ pub(crate) fn section(site: &Site, probe: &Object<Probe>, run: Option<&str>) -> 
                     }
                 }
             } @else {
-                p.dim { "Only operators can see the screenshot and the errors." }
+                p.dim { "Only operators can see the screenshot, the console and the requests." }
             }
         }
     }

@@ -20,6 +20,7 @@ pub(super) fn drill(state: &State, drill: &DrillRecord) -> Object<wire::Drill> {
         target: CheckName::parse(&drill.check).and_then(|name| text(name.target)),
         probers: drill.probers.clone(),
         quick: options.quick,
+        owner: text(&options.owner),
         deliver: match options.delivery() {
             DrillDelivery::None => "none".to_owned(),
             DrillDelivery::Marked => "marked".to_owned(),

@@ -78,6 +78,7 @@ pub(super) fn plan(cluster: &str, plan: &GameDayPlan, candidates: &[Vec<Candidat
         parameters: plan.parameters.clone(),
         seed: plan.seed,
         unconfirmed_labels: text(&plan.unconfirmed_labels),
+        owner: text(&plan.owner),
         notifications: plan.notifications.as_ref().and_then(|n| match n.mode() {
             NotificationMode::Deliver => None,
             NotificationMode::Mark => Some(wire::GameDayNotifications::Mark),

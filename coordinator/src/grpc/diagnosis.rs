@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 use probity_core::admission::Change;
 use probity_core::alerting::reach::{self, Answers, ReceiverReach, RuleReach};
 use probity_core::bounds::UNUSABLE_RECEIVERS_MAX;
-use probity_core::{Record, State, checks, pair_prefix, resource_key, slo};
+use probity_core::{
+    Record, State, assign, checks, discovery, pair_prefix, placement, resource_key, slo,
+};
 use probity_proto::text::shorten;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{CheckRecord, Resource, Verdict};
@@ -136,7 +138,29 @@ impl Judge<'_> {
             let slos = slo::of_probe(self.state, self.namespace, &resource.name);
             rules.extend(slos.flat_map(|(slo, _)| rules_of(slo)));
         }
-        self.rules(rules)
+        let found = self.rules(rules);
+        let unchecked = if resource.kind == ResourceKind::Probe {
+            self.unchecked(&resource.name)
+        } else {
+            let mut objectives = slo::objectives_of(self.state, self.namespace, &resource.name);
+            objectives.find_map(|(_, objective)| self.unchecked(&objective.probe))
+        };
+        match (found.0, unchecked) {
+            (Reach::Routed | Reach::Unknown, Some(why)) => (Reach::NotChecked, why),
+            _ => found,
+        }
+    }
+
+    /// Why a probe has no target, or one that no prober suits.
+    fn unchecked(&self, probe: &str) -> Option<String> {
+        let mut all = checks::records_of_probe(self.state, self.namespace, probe).peekable();
+        if all.peek().is_none() {
+            discovery::of_probe(self.state, self.namespace, probe)?;
+            return Some(format!("probe {probe} has no target"));
+        }
+        let is_placed = |check: &str| assign::of_check(self.state, check).any(|a| a.until_us == 0);
+        let unplaced = all.find(|check| !is_placed(&check.check))?;
+        placement::explain_unplaceable(self.state, unplaced.placement.as_ref()?)
     }
 
     /// Each urgent rule must reach a receiver. The others count only if none is urgent.

@@ -7,6 +7,7 @@ use probity_rpc::access::Credential;
 use probity_rpc::v1::*;
 use tonic::{Request, Status};
 
+use super::game_days::checked_owner;
 use super::service::OperatorService;
 use crate::auth::Admitted;
 use crate::node::ProposeError;
@@ -25,7 +26,9 @@ impl OperatorService {
             "marked" => (DrillDelivery::Marked, String::new()),
             name => (DrillDelivery::Diverted, name.to_owned()),
         };
-        let options = DrillOptions { quick: asked.quick, delivery: delivery as i32, receiver };
+        let owner = checked_owner(asked.owner)?;
+        let options =
+            DrillOptions { quick: asked.quick, delivery: delivery as i32, receiver, owner };
         // A login's token can call this method directly, but may do only what the page offers.
         let is_login = matches!(admitted.caller.credential, Credential::OpenId { .. });
         if is_login && (delivery != DrillDelivery::None || asked.unschedule) {

@@ -9,6 +9,16 @@ use super::service::OperatorService;
 use crate::auth::Admitted;
 use crate::game_days::planning;
 
+const OWNER_BYTES_MAX: usize = 512;
+
+pub(super) fn checked_owner(owner: String) -> Result<String, Status> {
+    if owner.len() > OWNER_BYTES_MAX {
+        let message = format!("owner: expected at most {OWNER_BYTES_MAX} bytes");
+        return Err(Status::invalid_argument(message));
+    }
+    Ok(owner)
+}
+
 impl OperatorService {
     /// Plans a game day. Starts it unless the request is a dry run.
     pub(super) async fn plan_and_start(
@@ -38,7 +48,7 @@ impl OperatorService {
             )));
         }
         let op = Op::StartGameDay(StartGameDay {
-            plan: Some(plan),
+            plan: Some(GameDayPlan { owner: checked_owner(asked.owner)?, ..plan }),
             trace_id: probity_otel::new_trace_id(),
         });
         let applied = self

@@ -3,10 +3,11 @@
 //! Both use the Eviction API, because only that takes a pod out of its disruption budget in one
 //! step. Only `ignoreBudget` deletes a pod directly.
 
+use probity_proto::commands::API_SERVER;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{FaultSpec, Pod, ProberRecord, Resource};
 use probity_scenario::host::PodSelector;
-use probity_scenario::{API_SERVER, AnyKind, FleetHost, Removal};
+use probity_scenario::{AnyKind, FleetHost, Removal};
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -52,14 +53,36 @@ pub(super) struct Victim {
 
 impl Victim {
     pub(super) async fn find(server: &ApiServer, fault: &FaultSpec) -> Result<Victim, String> {
+        let pod = Victim::look_up(server, fault).await?;
+        if pod.object.is_null() {
+            return Err(format!("pod {} is gone", pod.selector.without_labels()));
+        }
+        Ok(pod)
+    }
+
+    /// Like `find`, but the object of a pod that is gone is null.
+    pub(super) async fn look_up(server: &ApiServer, fault: &FaultSpec) -> Result<Victim, String> {
         let selector = PodSelector::parse(fault.params.get("pod").map_or("", String::as_str))?;
         let (Some(namespace), Some(name)) = (&selector.namespace, &selector.name) else {
             return Err(format!("{selector} does not name one pod"));
         };
         let path = path_in(namespace, "pods", name);
         let found = server.read(server.request(Method::GET, &path)).await?;
-        let object = found.ok_or_else(|| format!("pod {namespace}/{name} is gone"))?;
-        Ok(Victim { object, selector, path })
+        Ok(Victim { object: found.unwrap_or_default(), selector, path })
+    }
+
+    pub(super) fn uid(&self) -> &str {
+        self.object["metadata"]["uid"].as_str().unwrap_or_default()
+    }
+
+    pub(super) fn is_terminating(&self) -> bool {
+        !self.object["metadata"]["deletionTimestamp"].is_null()
+    }
+
+    /// A finalizer can keep the object of a pod whose containers have ended.
+    pub(super) fn has_stopped(&self) -> bool {
+        let phase = self.object["status"]["phase"].as_str();
+        self.object.is_null() || matches!(phase, Some("Succeeded" | "Failed"))
     }
 
     /// Checks that the pod is still the one that the plan chose, and reads the parameters.
@@ -71,7 +94,7 @@ impl Victim {
         if !wanted.matches(&Pod { labels, ..Pod::default() }) {
             return Err(format!("pod {name} no longer has {wanted}"));
         }
-        if !metadata["deletionTimestamp"].is_null() {
+        if self.is_terminating() {
             return Err(format!("pod {name} is already being deleted"));
         }
         let Some(AnyKind::Removal(kind)) = AnyKind::find(&fault.kind) else {
@@ -88,7 +111,7 @@ impl Victim {
         is_dry_run: bool,
     ) -> Result<(), String> {
         let options = json!({
-            "preconditions": {"uid": self.object["metadata"]["uid"]},
+            "preconditions": {"uid": self.uid()},
             "gracePeriodSeconds": removal.grace_s,
             "dryRun": if is_dry_run { vec!["All"] } else { Vec::new() },
         });

@@ -1,17 +1,17 @@
 //! The leader's part in faults on pods: it removes pods, and gives each disturbed pod an Event.
 //!
 //! For a removal, the leader reports as a prober would. It commits "active" before it acts, and
-//! "seen" afterwards. So no later leader removes a second pod (rule R4), and a removal that was
-//! cut off in between makes its game day inconclusive.
+//! "seen" once the pod has stopped. So no later leader removes a second pod (rule R4), and a
+//! removal that was cut off in between makes its game day inconclusive.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use probity_core::State;
+use probity_proto::commands::API_SERVER;
 use probity_proto::units::format_duration;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
-use probity_scenario::API_SERVER;
 use probity_server::beat;
 use tokio_util::sync::CancellationToken;
 
@@ -23,14 +23,17 @@ use crate::node::{Live, Node};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
+/// The uids of removed pods, by the ids of their faults. A successor can have the same name.
+type Uids = BTreeMap<String, String>;
+
 /// Works while this member leads, if it runs in Kubernetes.
 pub(crate) async fn run(node: Node, stop: CancellationToken) {
     let work = async {
-        let mut announced = BTreeSet::new();
+        let (mut announced, mut uids) = (BTreeSet::new(), Uids::new());
         loop {
             beat::wait(LOOK_EVERY).await;
             if node.leadership.borrow().leading {
-                look(&node, &mut announced).await;
+                look(&node, &mut announced, &mut uids).await;
             }
         }
     };
@@ -39,16 +42,17 @@ pub(crate) async fn run(node: Node, stop: CancellationToken) {
     }
 }
 
-async fn look(node: &Node, announced: &mut BTreeSet<String>) {
+async fn look(node: &Node, announced: &mut BTreeSet<String>, uids: &mut Uids) {
     let open = |state: &State, _: &Live<'_>| {
         let has_pod = |f: &&FaultRecord| f.spec.iter().any(|spec| spec.params.contains_key("pod"));
         state.faults.iter().filter(|f| f.ended_at_us == 0).filter(has_pod).cloned().collect()
     };
     let open: Vec<FaultRecord> = node.query(open).await.unwrap_or_default();
     announced.retain(|id| open.iter().any(|fault| fault.id == *id));
+    uids.retain(|id, _| open.iter().any(|fault| fault.id == *id));
     for fault in &open {
         let done = if fault.prober == API_SERVER {
-            advance_removal(node, fault).await
+            advance_removal(node, fault, uids).await
         } else if fault.active_at_us != 0 && announced.insert(fault.id.clone()) {
             announce(fault).await
         } else {
@@ -75,20 +79,38 @@ async fn write_event(server: &ApiServer, pod: &Victim, fault: &FaultRecord, what
     events::warn(server, &pod.object, "FaultInjected", &message, occasion).await;
 }
 
-async fn advance_removal(node: &Node, fault: &FaultRecord) -> Result<(), String> {
+async fn advance_removal(node: &Node, fault: &FaultRecord, uids: &mut Uids) -> Result<(), String> {
     if !fault.wanted {
         return report(node, fault, FaultState::Undone, "a removal has nothing to undo").await;
     }
-    if fault.state() != FaultState::Wanted || !is_wanted(node, fault).await {
-        return Ok(());
+    if fault.state() == FaultState::Active {
+        return watch_removal(node, fault, uids).await;
     }
-    match remove(node, fault).await {
-        Ok(()) => report(node, fault, FaultState::Seen, "Kubernetes removes the pod").await,
-        Err(why) => report(node, fault, FaultState::Refused, &why).await,
+    if fault.state() == FaultState::Wanted && is_wanted(node, fault).await {
+        match remove(node, fault).await {
+            Ok(uid) => _ = uids.insert(fault.id.clone(), uid),
+            Err(why) => report(node, fault, FaultState::Refused, &why).await?,
+        }
+    }
+    Ok(())
+}
+
+async fn watch_removal(node: &Node, fault: &FaultRecord, uids: &mut Uids) -> Result<(), String> {
+    let spec = fault.spec.clone().unwrap_or_default();
+    let pod = Victim::look_up(&ApiServer::of_this_pod()?, &spec).await?;
+    let uid = uids.entry(fault.id.clone()).or_insert_with(|| pod.uid().to_owned());
+    if pod.has_stopped() || pod.uid() != uid {
+        report(node, fault, FaultState::Seen, "the pod has stopped").await
+    } else if pod.is_terminating() {
+        Ok(())
+    } else {
+        let why = "the leader has changed, and cannot tell whether the pod was removed";
+        report(node, fault, FaultState::Refused, why).await
     }
 }
 
-async fn remove(node: &Node, fault: &FaultRecord) -> Result<(), String> {
+/// Returns the uid of the pod.
+async fn remove(node: &Node, fault: &FaultRecord) -> Result<String, String> {
     let server = ApiServer::of_this_pod()?;
     let spec = fault.spec.clone().unwrap_or_default();
     let pod = Victim::find(&server, &spec).await?;
@@ -100,7 +122,7 @@ async fn remove(node: &Node, fault: &FaultRecord) -> Result<(), String> {
     }
     pod.remove(&server, removal, false).await?;
     write_event(&server, &pod, fault, &spec.kind).await;
-    Ok(())
+    Ok(pod.uid().to_owned())
 }
 
 /// Reads the state anew: the refusal of one pod, an abort or a halt spares the others.

@@ -5,11 +5,12 @@
 //! guard, for which the leader asks again each second.
 
 use probity_core::{Rule, State};
+use probity_proto::commands::API_SERVER;
 use probity_proto::text::shorten;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
+use probity_scenario::FleetHost;
 use probity_scenario::host::PodSelector;
-use probity_scenario::{API_SERVER, FleetHost};
 
 use super::api_server::Account;
 use super::present_labels::PresentLabels;

@@ -23,6 +23,9 @@ pub struct Drill {
     pub quick: bool,
     /// Where notifications went: `none`, `marked`, or the name of a receiver.
     pub deliver: String,
+    /// The object in Kubernetes that has asked for it, as `OPERATOR/UID`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
     /// The person who started or scheduled the drill.
     pub actor: String,
     /// When the drill began.

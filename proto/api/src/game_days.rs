@@ -158,6 +158,9 @@ pub struct Plan {
     /// Why Kubernetes has not confirmed the labels of the chosen pods.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unconfirmed_labels: Option<String>,
+    /// The object in Kubernetes that has asked for it, as `OPERATOR/UID`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
 }
 
 /// What a plan costs one SLO of a probe that the scenario refers to.

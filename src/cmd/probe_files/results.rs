@@ -1,6 +1,7 @@
 //! The result of one check, as a line, as JSON and as a test case.
 
 use std::fmt;
+use std::time::Duration;
 
 use probity_prober::RunResult;
 use probity_proto::check::CheckName;
@@ -126,7 +127,9 @@ impl CheckResult {
             details: vec![format!("file: {}", self.id.file)],
         };
         if let Finding::Ran(_, run) = &self.finding {
-            case.seconds = (run.offset + run.duration).as_secs_f64();
+            // Without failed attempts, the offset is a wait in the queue of a runner.
+            let earlier = if run.failed.is_empty() { Duration::ZERO } else { run.offset };
+            case.seconds = (earlier + run.duration).as_secs_f64();
             for phase in &run.phases {
                 let took = seconds(phase.duration_us as f64 / 1e6);
                 case.details.push(format!("{}: {took}", phase.name));

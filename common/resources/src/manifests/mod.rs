@@ -38,7 +38,7 @@ fn text_at<'n>(tree: &'n Node, path: &str) -> &'n str {
 
 /// Whether a document is meant for the operator, even with a wrong version.
 pub(crate) fn is_manifest(tree: &Node) -> bool {
-    text_at(tree, "apiVersion").starts_with("probity.dev")
+    text_at(tree, "apiVersion").starts_with("probity.")
 }
 
 impl Manifests {

@@ -19,6 +19,7 @@ use crate::checks::{assign, verdict};
 use crate::slo::{self, bad_runs, buckets, burn, policy};
 use crate::state::hosts::is_one_host;
 use crate::state::{Rule, State};
+use crate::table::Record;
 use crate::table::{pair_key, path_key};
 
 /// Maximum number of failure reasons that an alert names.
@@ -120,21 +121,29 @@ fn gather(state: &State, alert: &AlertRecord, problem: Problem, outage: Option<B
     Found { evidence, outage }
 }
 
+/// The present record of a check, an objective or a discovery that an alert has named.
+fn still_blind<'a>(state: &'a State, named: &BlindCheckRecord) -> Option<&'a BlindCheckRecord> {
+    use BlindCause::{Discovery, Missed, NoProber, Source, Unplaceable, Unreported};
+    match named.cause() {
+        Source => state.blind_slos.get(&named.check)?.blind.as_ref(),
+        Discovery => state.discoveries.get(&named.check)?.blind.as_ref(),
+        NoProber | Unplaceable | Missed | Unreported => state.blind_checks.get(&named.check),
+    }
+}
+
 /// Returns the evidence of an open episode as it is now.
 pub(super) fn present(state: &State, episode: &EpisodeRecord) -> Option<AlertEvidence> {
     let mut evidence = episode.evidence.clone()?;
     if let Some(Problem::Blind(blind)) = &mut evidence.problem {
-        blind.checks = match state.blind_alerts.iter().find(|alert| alert.episode == episode.id) {
+        let alert = state.blind_alerts.iter().find(|alert| alert.episode == episode.id);
+        blind.checks = match alert {
             Some(alert) => alert.checks,
             None => of_blindness(state, &episode.namespace).checks,
         };
-        let still_blind = blind.examples.iter().filter_map(|example| {
-            if example.cause() == BlindCause::Source {
-                return state.blind_slos.get(&example.check)?.blind.as_ref();
-            }
-            state.blind_checks.get(&example.check)
-        });
-        blind.examples = still_blind.cloned().collect();
+        // A check that had a result, and is blind again, belongs to a later alert.
+        let key = alert.map(|alert| alert.key().to_string()).unwrap_or_default();
+        let named = blind.examples.iter().filter_map(|named| still_blind(state, named));
+        blind.examples = named.filter(|record| record.alerts.contains(&key)).cloned().collect();
     }
     measure(state, &episode.namespace, episode, episode.outage.as_ref(), &mut evidence);
     if let Some(Problem::Burn(burn)) = &evidence.problem

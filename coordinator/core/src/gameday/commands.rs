@@ -4,7 +4,7 @@
 //! when it exits with 0. Detection counts from the start, and the step's duration from the exit.
 //! No lease ends such a fault on its host: only the undo does.
 
-use probity_proto::commands::{self, Commands, OBSERVED_KIND, UNDO_TIMEOUT_US};
+use probity_proto::commands::{self, API_SERVER, Commands, OBSERVED_KIND, UNDO_TIMEOUT_US};
 use probity_proto::v1::*;
 
 use super::timeline::Event;
@@ -17,6 +17,12 @@ pub(super) fn is_command(fault: &FaultRecord) -> bool {
     fault.spec.as_ref().is_some_and(|spec| commands::is_command(&spec.kind))
 }
 
+/// Whether a fault is fully in force only when it is `Seen`: its command has exited, or its pod has
+/// stopped. A terminating pod can still answer.
+pub(super) fn takes_time(fault: &FaultRecord) -> bool {
+    is_command(fault) || fault.prober == API_SERVER
+}
+
 pub(super) fn is_observed(fault: &FaultRecord) -> bool {
     fault.spec.as_ref().is_some_and(|spec| spec.kind == OBSERVED_KIND)
 }
@@ -27,13 +33,13 @@ fn commands_of(fault: &FaultRecord) -> Commands {
 
 /// When a fault of any kind was fully in force. 0: not yet.
 pub(super) fn in_force_since_us(fault: &FaultRecord) -> i64 {
-    if is_command(fault) { fault.seen_at_us } else { fault.active_at_us }
+    if takes_time(fault) { fault.seen_at_us } else { fault.active_at_us }
 }
 
 /// When an active fault of any kind must be withdrawn, if its step lasts for `hold_us`.
 pub(super) fn hold_ends_us(fault: &FaultRecord, hold_us: u64) -> i64 {
     let end_us = in_force_since_us(fault).saturating_add_unsigned(hold_us);
-    match (is_command(fault), fault.seen_at_us) {
+    match (takes_time(fault), fault.seen_at_us) {
         (false, _) => end_us,
         (true, 0) => fault.not_after_us,
         (true, _) => end_us.min(fault.not_after_us),
@@ -92,5 +98,5 @@ pub(super) fn failure(fault: &FaultRecord) -> Option<String> {
 /// Whether a step ended so soon after its command that a probe with this interval may have had no
 /// run in between. Earlier runs prove nothing, because a command can do its work at its very end.
 pub(super) fn is_too_short(fault: &FaultRecord, interval_us: u64) -> bool {
-    is_command(fault) && fault.ended_at_us != 0 && fault.in_force_us < interval_us
+    takes_time(fault) && fault.ended_at_us != 0 && fault.in_force_us < interval_us
 }

@@ -61,7 +61,7 @@ pub(super) fn request(state: &mut State, day: &GameDayRecord, step: &PlannedStep
         };
         if commands::is_observed(&record) {
             record.not_after_us = now + OBSERVER_LEASE_US;
-        } else if commands::is_command(&record) {
+        } else if commands::takes_time(&record) {
             record.not_after_us = end_of_day + MARGIN_US;
         }
         state.faults.put(record);

@@ -18,6 +18,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use super::check_sync;
+use crate::alerting::blind;
 use crate::alerting::tickets::{self, Ticket};
 use crate::bounds::TARGETS_MAX;
 use crate::refusal::refused;
@@ -260,8 +261,9 @@ fn take(state: &mut State, mut record: DiscoveryRecord, targets: Vec<Target>) {
 /// Forgets the discovered targets if the probe is gone or has no discovery any more.
 pub(crate) fn follow_resource(state: &mut State, namespace: &str, probe: &str) {
     if with_discovery(state, namespace, probe).is_none()
-        && state.discoveries.remove(&path_key([namespace, probe])).is_some()
+        && let Some(record) = state.discoveries.remove(&path_key([namespace, probe]))
     {
+        record.blind.iter().for_each(|record| blind::leave(state, record));
         tickets::resolve(state, Ticket::TargetsHeld { namespace, probe });
     }
 }

@@ -110,7 +110,12 @@ impl Bench {
     }
 
     pub(super) fn start(&mut self, quick: bool, delivery: DrillDelivery, every_us: u64) {
-        let options = DrillOptions { quick, delivery: delivery as i32, receiver: "chat".into() };
+        let options = DrillOptions {
+            quick,
+            delivery: delivery as i32,
+            receiver: "chat".into(),
+            ..Default::default()
+        };
         let (namespace, probes, options) = ("default".to_owned(), Vec::new(), Some(options));
         let start = Op::StartDrill(StartDrill { namespace, probes, options, every_us });
         let result = self.world.apply(start);

@@ -20,6 +20,9 @@ pub(super) async fn advance(
         read_pages(client, &format!("drills?namespace={namespace}")).await?;
     drills.retain(|drill| drill.status.number == number);
     show(case.progress, &drills);
+    if let (Some(reason), Phase::Aborted) = (&case.abort, case.progress.phase) {
+        case.progress.enter(Phase::Aborted, reason);
+    }
     if case.abort.is_some() && !case.progress.phase.is_final() {
         let request =
             AbortDrillRequest { request_id: request_id(), namespace, probes: Vec::new(), number };
@@ -34,7 +37,8 @@ async fn start(
     options: StartDrillRequest,
 ) -> Result<(), Status> {
     let (request_id, namespace) = (case.uid.to_owned(), case.namespace.to_owned());
-    let request = StartDrillRequest { request_id, namespace, ..options };
+    let request =
+        StartDrillRequest { request_id, namespace, owner: case.owner.to_owned(), ..options };
     if case.progress.probes.is_none() {
         let dry = StartDrillRequest { dry_run: true, ..request.clone() };
         let reply = client.read(async |mut c| c.start_drill(dry.clone()).await).await?;

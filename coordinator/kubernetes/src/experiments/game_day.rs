@@ -52,6 +52,7 @@ pub(super) async fn advance(
             scenario: scenario.to_owned(),
             parameters: parameters.clone(),
             seed,
+            owner: case.owner.to_owned(),
             needs_confirmed_labels: true,
             ..StartGameDayRequest::default()
         };
@@ -121,7 +122,10 @@ fn show(progress: &mut Progress, day: &GameDay) {
     if let (GameDayPhase::Ended, Some(result)) = (&day.phase, &day.result) {
         progress.report = first_lines(day.measured.iter().map(describe));
         let reason = day.reason.as_deref().unwrap_or("all expectations were met");
-        return progress.enter(Phase::of(result), reason);
+        // The reason of a failure lists expectations, such as "web stays up".
+        let phase = Phase::of(result);
+        let lead = if phase == Phase::Failed { "not met: " } else { "" };
+        return progress.enter(phase, format!("{lead}{reason}"));
     }
     let message = match (&day.phase, day.plan.steps.get(day.step as usize)) {
         (GameDayPhase::Steady, _) => "waiting for the steady state".to_owned(),

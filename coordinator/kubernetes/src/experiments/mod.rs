@@ -6,6 +6,7 @@
 
 mod drill;
 mod game_day;
+mod orphans;
 mod progress;
 mod readiness;
 
@@ -50,6 +51,16 @@ pub(crate) async fn run(
     coordinators: Operator,
     readiness: watch::Receiver<Readiness>,
 ) {
+    let orphans = orphans::abort_all(config, client, coordinators.clone());
+    tokio::join!(orphans, follow(config, client, coordinators, readiness));
+}
+
+async fn follow(
+    config: &Config,
+    client: &Client,
+    coordinators: Operator,
+    readiness: watch::Receiver<Readiness>,
+) {
     let watches = config.served().into_iter().flat_map(|namespace| {
         ExperimentKind::ALL.map(|kind| watch_kind(client, kind, namespace.as_deref()))
     });
@@ -60,7 +71,8 @@ pub(crate) async fn run(
         tokio::select! {
             Some((kind, object)) = changes.next() => {
                 if Progress::of(&object).is_some_and(|progress| !progress.phase.is_final()) {
-                    open.entry(object.uid()).or_insert(Open::new(kind, object, &coordinators));
+                    let entry = open.entry(object.uid());
+                    entry.or_insert(Open::new(config, kind, object, &coordinators));
                 }
             }
             () = sleep_until(due) => {
@@ -94,6 +106,7 @@ fn watch_kind(
 struct Open {
     kind: ExperimentKind,
     object: DynamicObject,
+    owner: String,
     seen: Instant,
     coordinators: Operator,
     /// A status that Kubernetes has not taken yet.
@@ -105,9 +118,15 @@ struct Open {
 }
 
 impl Open {
-    fn new(kind: ExperimentKind, object: DynamicObject, coordinators: &Operator) -> Open {
+    fn new(
+        config: &Config,
+        kind: ExperimentKind,
+        object: DynamicObject,
+        coordinators: &Operator,
+    ) -> Open {
         Open {
             kind,
+            owner: config.owner_of_run(&object.uid().unwrap_or_default()),
             object,
             seen: Instant::now(),
             coordinators: coordinators.clone(),
@@ -217,6 +236,7 @@ impl Open {
         let mut case = Case {
             namespace: metadata.namespace.as_deref().unwrap_or_default(),
             uid: metadata.uid.as_deref().unwrap_or_default(),
+            owner: &self.owner,
             abort: abort.map(|reason| format!("aborted with kubectl: {reason}")),
             gate: self.object.annotations().get(CONTINUE),
             progress,

@@ -116,6 +116,7 @@ pub(super) struct Case<'a> {
     pub(super) namespace: &'a str,
     /// The uid of the object. It is also the id of the request that starts it.
     pub(super) uid: &'a str,
+    pub(super) owner: &'a str,
     /// Why it must stop.
     pub(super) abort: Option<String>,
     /// The name of the gate that it may pass.

@@ -97,10 +97,20 @@ pub(super) fn find(
     of_alerts(
         state,
         &alert(namespace, source, Labels::new()),
-        own_alerts(state, check),
+        own_alerts(state, namespace, &check.probe, &check.target_key),
         blind,
         is_new,
     )
+}
+
+/// The audiences of a probe that may lack targets. They get tickets: its known targets are checked.
+pub(super) fn of_discovery(
+    state: &State,
+    DiscoveryRecord { namespace, probe, .. }: &DiscoveryRecord,
+    blind: &BlindCheckRecord,
+) -> Found {
+    let subject = alert(namespace, AlertSource::Probe { probe, target: "" }, Labels::new());
+    of_alerts(state, &subject, own_alerts(state, namespace, probe, ""), blind, true)
 }
 
 /// The audiences of an objective whose source gives no data. `is_new`: it never gave any.
@@ -130,13 +140,13 @@ pub(super) fn of_slo(
     of_alerts(state, &subject, alerts, blind, is_new)
 }
 
-/// The audiences of the alerts that `subject` cannot fire. A new subject gives only tickets.
+/// The audiences of the alerts that `subject` cannot fire.
 fn of_alerts(
     state: &State,
     subject: &EpisodeRecord,
     alerts: Vec<EpisodeRecord>,
     blind: &BlindCheckRecord,
-    is_new: bool,
+    is_ticket: bool,
 ) -> Found {
     let namespace = subject.namespace.as_str();
     let is_muted = |alert: &EpisodeRecord| {
@@ -150,7 +160,7 @@ fn of_alerts(
         return Found { audiences: Vec::new(), is_held };
     }
     let mut alerts: Vec<Labels> = free.into_iter().map(|alert| alert.labels).collect();
-    if is_new {
+    if is_ticket {
         for labels in &mut alerts {
             labels.insert("severity".to_owned(), TICKET.to_owned());
         }
@@ -236,14 +246,13 @@ fn alert(namespace: &str, source: AlertSource<'_>, labels: Labels) -> EpisodeRec
 }
 
 /// The alerts that the results of a check could fire: those of its probe, and of that probe's SLOs.
-fn own_alerts(state: &State, check: &CheckRecord) -> Vec<EpisodeRecord> {
-    let CheckRecord { namespace, probe, target_key: target, .. } = check;
+fn own_alerts(state: &State, namespace: &str, probe: &str, target: &str) -> Vec<EpisodeRecord> {
     let after = After { state, change: &Change::default() };
     let mut alerts = Vec::new();
     let resource = after.get(ResourceKind::Probe.name(), namespace, probe);
     for (_, mut labels) in resource.iter().flat_map(|probe| matchable::rules_of(&after, probe)) {
         if !target.is_empty() {
-            labels.insert("target".to_owned(), target.clone());
+            labels.insert("target".to_owned(), target.to_owned());
         }
         alerts.push(alert(namespace, AlertSource::Probe { probe, target }, labels));
     }

@@ -61,6 +61,16 @@ pub(crate) fn tell_of_slo(
     }
 }
 
+/// Like `tell`, for the discovery of a probe.
+pub(crate) fn tell_of_discovery(state: &mut State, blind: &mut BlindCheckRecord, round_us: i64) {
+    if is_due(state, blind)
+        && let Some(discovery) = state.discoveries.get(&blind.check)
+    {
+        let found = audiences::of_discovery(state, discovery, blind);
+        tell_audiences(state, found, blind, round_us);
+    }
+}
+
 /// The pages that a check would fire in its namespace if all its probers were sick. `None` if a
 /// silence or a maintenance would hold them back.
 pub(crate) fn foresee(state: &State, check: &CheckRecord) -> Option<Vec<EpisodeRecord>> {
@@ -164,10 +174,10 @@ fn examples(episode: &EpisodeRecord) -> &[BlindCheckRecord] {
 /// Whether the repair of one check leads a person to the other. Checks share probers and sources,
 /// but each has its own secrets and placement.
 fn has_same_fault(named: &BlindCheckRecord, other: &BlindCheckRecord) -> bool {
-    use BlindCause::{Missed, NoProber, Source, Unplaceable, Unreported};
+    use BlindCause::{Discovery, Missed, NoProber, Source, Unplaceable, Unreported};
     match named.cause() {
         NoProber | Unreported => matches!(other.cause(), NoProber | Unreported),
-        Source => other.cause() == Source && other.source_error == named.source_error,
+        Source | Discovery => other.cause == named.cause && other.error == named.error,
         Missed | Unplaceable => false,
     }
 }

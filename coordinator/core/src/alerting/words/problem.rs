@@ -249,9 +249,12 @@ fn blind(namespace: &str, Blind { checks, examples, .. }: &Blind) -> Parts {
     if !examples.is_empty() && examples.iter().all(|e| e.cause() == BlindCause::Source) {
         return blind_slos(namespace, *checks, examples);
     }
-    let noun = if *checks == 1 { "check" } else { "checks" };
+    let lacks_targets =
+        !examples.is_empty() && examples.iter().all(|e| e.cause() == BlindCause::Discovery);
+    let (noun, lack) =
+        if lacks_targets { ("probe", "may lack targets") } else { ("check", "without results") };
     let mut parts = Parts {
-        extent: format!("{checks} {noun} without results"),
+        extent: format!("{checks} {noun}{} {lack}", if *checks == 1 { "" } else { "s" }),
         outlook: "an outage there would not alert".to_owned(),
         next_step: "`probity get probers` shows which probers are silent or sick".to_owned(),
         ..Parts::of_state("Probity", "blind")
@@ -262,13 +265,17 @@ fn blind(namespace: &str, Blind { checks, examples, .. }: &Blind) -> Parts {
     parts.why = causes.join("; ");
     // The readers of one namespace must not learn the names of another.
     let of_probes = examples.iter().filter(|example| example.cause() != BlindCause::Source);
-    let names = of_probes.filter_map(|example| CheckName::parse(&example.check));
-    let mut probes: Vec<&str> =
-        names.filter(|n| n.namespace == namespace).map(|n| n.probe).collect();
+    let named = of_probes.filter_map(|example| Some((CheckName::parse(&example.check)?, example)));
+    let own: Vec<_> = named.filter(|(name, _)| name.namespace == namespace).collect();
+    let mut probes: Vec<&str> = own.iter().map(|(name, _)| name.probe).collect();
     probes.dedup();
     let Some(first) = probes.first() else { return parts };
     let more = if *checks > examples.len() as u64 { " or the others" } else { "" };
-    parts.outlook = format!("an outage of {}{more} would not alert", probes.join(", "));
+    let whose = if lacks_targets { "an unknown target of " } else { "" };
+    parts.outlook = format!("an outage of {whose}{}{more} would not alert", probes.join(", "));
+    if let Some((name, example)) = own.iter().find(|(_, example)| !example.error.is_empty()) {
+        parts.outlook = format!("{} ({}: {})", parts.outlook, name.probe, example.error);
+    }
     if examples.iter().any(|example| example.cause() != BlindCause::NoProber) {
         parts.next_step =
             format!("`probity describe probe {first} -n {namespace}` shows its probers and runs");
@@ -289,7 +296,7 @@ fn blind_slos(namespace: &str, count: u64, examples: &[BlindCheckRecord]) -> Par
     let (names, own): (Vec<&str>, Vec<_>) = own.unzip();
     let Some(first) = own.first() else { return parts };
     let more = if count > names.len() as u64 { " or the others" } else { "" };
-    parts.why.clone_from(&first.source_error);
+    parts.why.clone_from(&first.error);
     parts.outlook = format!("an outage of {}{more} would not alert", names.join(", "));
     parts.next_step = format!("`probity get slos -n {namespace}` shows why");
     parts
@@ -302,6 +309,7 @@ fn blind_cause(blind: &BlindCheckRecord) -> String {
         BlindCause::Missed => format!("runs are missed: {}", blind.reason().label()),
         BlindCause::Unreported => "reports are late or missing".to_owned(),
         BlindCause::Source => "the source of an SLO gives no data".to_owned(),
+        BlindCause::Discovery => "discovery fails or finds nothing".to_owned(),
     }
 }
 

@@ -2,13 +2,17 @@
 //! this file does not know still makes a check blind.
 
 use probity_proto::bugs::{self, Bug};
+use probity_proto::text::shorten;
 use probity_proto::v1::*;
+use prost::Message;
 
 use crate::checks::recency::{self, RECENT_MIN_US};
 use crate::checks::{self, assign, verdict};
 use crate::fleet::placement;
 use crate::state::State;
-use crate::{maintenance, pair_key};
+use crate::{maintenance, pair_key, pair_prefix};
+
+const ERROR_BYTES_MAX: usize = 256;
 
 /// Returns the record of a check that is blind now.
 pub(super) fn find(state: &State, check: &CheckRecord) -> Option<BlindCheckRecord> {
@@ -35,10 +39,36 @@ pub(super) fn find(state: &State, check: &CheckRecord) -> Option<BlindCheckRecor
         tell_at_us: expiry_us.min(now + RECENT_MIN_US),
         ..BlindCheckRecord::default()
     });
+    if (record.cause(), record.reason()) == (cause, reason) {
+        return Some(record);
+    }
+    let error =
+        shorten(&error_of(state, check, cause, reason).unwrap_or_default(), ERROR_BYTES_MAX);
+    let (cause, reason) = (cause as i32, reason as i32);
     // Another cause can have another audience.
-    let is_same = (record.cause(), record.reason()) == (cause, reason);
-    let told_revision = if is_same { record.told_revision } else { 0 };
-    Some(BlindCheckRecord { cause: cause as i32, reason: reason as i32, told_revision, ..record })
+    Some(BlindCheckRecord { cause, reason, error, told_revision: 0, ..record })
+}
+
+/// What the placement or a prober says about a cause.
+fn error_of(
+    state: &State,
+    check: &CheckRecord,
+    cause: BlindCause,
+    reason: Reason,
+) -> Option<String> {
+    match cause {
+        BlindCause::Unplaceable => placement::explain_unplaceable(state, check.placement.as_ref()?),
+        BlindCause::Missed => {
+            let details = state.voters.prefix(&pair_prefix(&check.check)).flat_map(|v| &v.details);
+            let runs = details.filter_map(|bytes| RunDetail::decode(&bytes[..]).ok());
+            let missed = runs.filter(|run| run.reason() == reason);
+            Some(missed.max_by_key(|run| run.started_at_us)?.message)
+        }
+        BlindCause::NoProber
+        | BlindCause::Unreported
+        | BlindCause::Source
+        | BlindCause::Discovery => None,
+    }
 }
 
 /// Why a check has no recent result. `None` for a job that is not due yet: its schedule can have

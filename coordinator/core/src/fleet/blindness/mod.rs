@@ -5,6 +5,7 @@
 //! event, so it also finds a blindness of which nothing else in the cluster knows.
 
 mod causes;
+mod discoveries;
 mod sources;
 pub(crate) mod version_2;
 
@@ -157,6 +158,7 @@ pub(crate) fn next_deadline(state: &State) -> Option<i64> {
         return version_2::next_deadline(state);
     }
     if state.checks.is_empty()
+        && !discoveries::need_rounds(state)
         && !sources::need_rounds(state)
         && past_outages::open(state).next().is_none()
     {
@@ -196,6 +198,7 @@ pub(crate) fn continue_round(state: &mut State) {
     watch.after = batch.last().cloned().unwrap_or_default();
     if state.checks.after(&watch.after).next().is_none() || batch.is_empty() {
         sources::examine(state, watch.round_at_us);
+        discoveries::examine(state, watch.round_at_us);
         watch.after.clear();
         watch.round_at_us = next_round_us(state);
         watch.is_put_off = false;

@@ -45,7 +45,7 @@ pub(super) fn examine(state: &mut State, round_us: i64) {
             tell_at_us: now + WAIT_US + if is_new { AGE_US } else { 0 },
             ..BlindCheckRecord::default()
         });
-        record.source_error = why;
+        record.error = why;
         blind::tell_of_slo(state, &mut record, is_new, round_us);
         if known.as_ref() != Some(&record) {
             state.blind_slos.put(BlindSloRecord { blind: Some(record) });
