@@ -446,3 +446,20 @@ fn check_that_is_blind_again_is_not_named_by_the_alert_that_it_left() {
 
     assert!(texts["description"].contains("an outage of web would"), "{texts:?}");
 }
+
+#[test]
+fn overload_with_a_result_now_and_then_pages_once() {
+    for (afterwards, episodes, open) in [(Reason::Good, 1, 0), (Reason::SecretMissing, 2, 1)] {
+        let mut world = world();
+        for seconds in [80, 40, 40, 80, 80, 80] {
+            run(&mut world, seconds, only("web", Reason::Overloaded));
+            run(&mut world, 5, all_but(&[]));
+            assert_eq!(told(&world), [SHOP_IS_BLIND]);
+        }
+
+        run(&mut world, 80, only("web", afterwards));
+
+        let to_shop = world.state.episodes.iter().filter(|e| e.slo.starts_with("fleet:to-shop"));
+        assert_eq!((to_shop.count(), told(&world).len()), (episodes, open));
+    }
+}

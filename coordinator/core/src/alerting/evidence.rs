@@ -127,7 +127,10 @@ fn still_blind<'a>(state: &'a State, named: &BlindCheckRecord) -> Option<&'a Bli
     match named.cause() {
         Source => state.blind_slos.get(&named.check)?.blind.as_ref(),
         Discovery => state.discoveries.get(&named.check)?.blind.as_ref(),
-        NoProber | Unplaceable | Missed | Unreported => state.blind_checks.get(&named.check),
+        NoProber | Unplaceable | Missed | Unreported => {
+            let overloaded = || state.overloaded_checks.get(&named.check)?.blind.as_ref();
+            state.blind_checks.get(&named.check).or_else(overloaded)
+        }
     }
 }
 

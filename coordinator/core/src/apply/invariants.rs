@@ -354,7 +354,8 @@ fn blindness(state: &State, found: &mut Found) {
     });
     let slos = state.blind_slos.iter().filter_map(|slo| slo.blind.as_ref());
     let discoveries = state.discoveries.iter().filter_map(|record| record.blind.as_ref());
-    let all = state.blind_checks.iter().chain(slos).chain(discoveries);
+    let overloaded = state.overloaded_checks.iter().filter_map(|record| record.blind.as_ref());
+    let all = state.blind_checks.iter().chain(overloaded).chain(slos).chain(discoveries);
     let told: u64 = all.map(|blind| blind.alerts.len() as u64).sum();
     let counted: u64 = state.blind_alerts.iter().map(|alert| alert.checks).sum();
     found.unless(told == counted, "R17", || {

@@ -316,6 +316,9 @@ state! {
     /// The objectives whose sources give no data.
     blind_slos: BlindSloRecord = 280,
         key |r| r.blind.as_ref().map(|blind| Key::from(&blind.check)).unwrap_or_default();
+    /// The checks that stay in their blind alerts until an overload is over.
+    overloaded_checks: OverloadedCheckRecord = 300,
+        key |r| r.blind.as_ref().map(|blind| Key::from(&blind.check)).unwrap_or_default();
 }
 
 /// The key of a resource.

@@ -6,6 +6,7 @@
 
 mod causes;
 mod discoveries;
+mod overloads;
 mod sources;
 pub(crate) mod version_2;
 
@@ -92,13 +93,17 @@ fn examine(state: &mut State, check: &str) {
     if is_paused {
         return forget(state, check);
     }
-    let found = state.checks.get(check).and_then(|record| causes::find(state, record));
+    let mut found = state.checks.get(check).and_then(|record| causes::find(state, record));
+    match &mut found {
+        Some(blind) => overloads::on_blindness(state, blind),
+        None => overloads::on_sight(state, check),
+    }
     if found.as_ref() == state.blind_checks.get(check) {
         return;
     }
     match found {
         Some(blind) => put(state, blind),
-        None => forget(state, check),
+        None => remove(state, check),
     }
     verdict::update(state, check, state.now(), 0);
 }
@@ -125,6 +130,11 @@ fn put(state: &mut State, blind: BlindCheckRecord) {
 
 /// Records that a check is not blind any more. Call this before the check is removed.
 pub(crate) fn forget(state: &mut State, check: &str) {
+    overloads::forget(state, check);
+    remove(state, check);
+}
+
+fn remove(state: &mut State, check: &str) {
     let Some(record) = state.blind_checks.remove(check) else { return };
     blind::leave(state, &record);
     let Some(namespace) = state.checks.get(check).map(|c| c.namespace.clone()) else { return };
