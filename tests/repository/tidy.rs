@@ -7,6 +7,7 @@
 
 mod imports;
 mod natural_circles;
+mod product_code;
 
 use std::collections::BTreeMap;
 use std::path::Path;

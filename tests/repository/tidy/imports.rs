@@ -7,6 +7,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::product_code;
+
 /// The path of a module within its crate, or of an item. `["api", "lists"]` is `crate::api::lists`.
 type ItemPath = Vec<String>;
 
@@ -36,11 +38,7 @@ pub(crate) struct Circles {
 /// `allowed` lists dependencies to ignore, as pairs of (file, file that it uses).
 pub(crate) fn circles(sources: &BTreeMap<String, String>, allowed: &[(&str, &str)]) -> Circles {
     let mut found = Circles::default();
-    let roots = sources.keys().filter_map(|file| {
-        file.strip_suffix("src/lib.rs").or_else(|| file.strip_suffix("src/main.rs"))
-    });
-    for root in roots.collect::<BTreeSet<_>>() {
-        let folder = format!("{root}src/");
+    for folder in product_code::crate_folders(sources) {
         let modules = modules(sources, &folder);
         let all: BTreeMap<&str, Vec<(usize, &str)>> =
             modules.iter().map(|(path, m)| (m.file.as_str(), uses(&modules, path, m))).collect();
@@ -147,86 +145,10 @@ fn defining_file<'a>(
 /// Reads all modules below a folder, except those for tests.
 fn modules(sources: &BTreeMap<String, String>, folder: &str) -> BTreeMap<ItemPath, Module> {
     let mut modules = BTreeMap::new();
-    let mut tests = BTreeSet::new();
-    for (file, text) in sources.iter().filter(|(file, _)| file.starts_with(folder)) {
-        let inner = file[folder.len()..].trim_end_matches(".rs");
-        let mut path: ItemPath = inner.split('/').map(str::to_owned).collect();
-        if path.last().is_some_and(|name| ["mod", "lib", "main"].contains(&name.as_str())) {
-            path.pop();
-        }
-        let code = without_tests(&without_texts(text), |module| {
-            tests.insert([path.as_slice(), &[module.to_owned()]].concat());
-        });
-        let module = read_module(file, &code);
-        modules.entry(path).or_insert(module);
+    for file in product_code::read(sources, folder) {
+        modules.entry(file.module).or_insert_with(|| read_module(file.name, &file.code));
     }
-    modules.retain(|path: &ItemPath, _| !tests.iter().any(|test| path.starts_with(test)));
     modules
-}
-
-/// Blanks comments and the contents of strings. Line breaks stay, so that line numbers do not
-/// change.
-fn without_texts(text: &str) -> String {
-    let (mut code, mut rest) = (String::new(), text);
-    let mut skip = |rest: &mut &str, length: usize, keep: &str| {
-        let (skipped, after) = rest.split_at(length.min(rest.len()));
-        code.push_str(keep);
-        code.extend(skipped.chars().filter(|c| *c == '\n'));
-        *rest = after;
-    };
-    while let Some(first) = rest.chars().next() {
-        if rest.starts_with("//") {
-            let length = rest.find('\n').unwrap_or(rest.len());
-            skip(&mut rest, length, "");
-        } else if rest.starts_with("r#\"") {
-            let length = rest[3..].find("\"#").map_or(rest.len(), |end| end + 5);
-            skip(&mut rest, length, "\"\"");
-        } else if rest.starts_with("r\"") {
-            let length = rest[2..].find('"').map_or(rest.len(), |end| end + 3);
-            skip(&mut rest, length, "\"\"");
-        } else if rest.starts_with("'\"'") {
-            skip(&mut rest, 3, "' '");
-        } else if first == '"' {
-            let mut escaped = false;
-            let end = rest.char_indices().skip(1).find(|(_, c)| {
-                let ends = *c == '"' && !escaped;
-                escaped = *c == '\\' && !escaped;
-                ends
-            });
-            let length = end.map_or(rest.len(), |(at, _)| at + 1);
-            skip(&mut rest, length, "\"\"");
-        } else if first == '\n' {
-            skip(&mut rest, 1, "");
-        } else {
-            skip(&mut rest, first.len_utf8(), first.encode_utf8(&mut [0; 4]));
-        }
-    }
-    code
-}
-
-/// Blanks the items marked `#[cfg(test)]`. Calls `test_module` with the name of each test module
-/// that has its own file.
-fn without_tests(code: &str, mut test_module: impl FnMut(&str)) -> String {
-    let mut out = String::new();
-    let mut lines = code.lines();
-    while let Some(line) = lines.next() {
-        out.push('\n');
-        let indent = &line[..line.len() - line.trim_start().len()];
-        if line.trim_start() != "#[cfg(test)]" {
-            out.push_str(line);
-            continue;
-        }
-        for line in lines.by_ref() {
-            out.push('\n');
-            let module = line.trim().strip_prefix("mod ").and_then(|name| name.strip_suffix(';'));
-            module.into_iter().for_each(&mut test_module);
-            let ends = line.ends_with(['}', ';', ',']) && !line.trim_start().starts_with('#');
-            if ends && line.strip_prefix(indent).is_some_and(|code| !code.starts_with(' ')) {
-                break;
-            }
-        }
-    }
-    out.split_off(1.min(out.len()))
 }
 
 fn read_module(file: &str, code: &str) -> Module {
