@@ -13,7 +13,6 @@ use probity_rpc::kept_secrets::{KeptSecrets, NoValue, Reading};
 use probity_rpc::redact::note_for_log;
 use probity_rpc::secrets::{self, allowed};
 
-use crate::config::CoordinatorConfig;
 use crate::pods::team_secrets::TeamSecrets;
 
 /// The secrets of a host.
@@ -34,16 +33,9 @@ impl Secrets {
         Secrets { dir, own, need_allow, of_kubernetes: None }
     }
 
-    pub(crate) fn of(config: &CoordinatorConfig) -> Secrets {
-        let of_heartbeats = config.heartbeats.iter().map(|h| h.url_secret_ref.as_str());
-        let of_login = config.openid.as_ref().and_then(|openid| openid.client_secret());
-        let of_proxy = config.proxy.iter().flat_map(|p| &p.login).map(|(_, name)| name.as_str());
-        let own = of_heartbeats.chain(of_login).chain(of_proxy).map(str::to_owned).collect();
-        let mut secrets = Secrets::new(config.secrets_dir.clone(), own, config.secrets_need_allow);
-        if config.kubernetes.as_ref().is_some_and(|kubernetes| kubernetes.read_secrets) {
-            secrets.of_kubernetes = Some(KeptSecrets::new(TeamSecrets));
-        }
-        secrets
+    /// Also reads the Secrets of Kubernetes.
+    pub(crate) fn with_kubernetes(self) -> Secrets {
+        Secrets { of_kubernetes: Some(KeptSecrets::new(TeamSecrets)), ..self }
     }
 
     /// Reads `SECRET/KEY` of a namespace in Kubernetes.

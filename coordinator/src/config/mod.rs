@@ -1,5 +1,6 @@
 //! The configuration of a coordinator. It comes from `coordinator.yaml`, or `probity up` builds it.
 
+mod secrets;
 mod up;
 
 use std::collections::BTreeMap;

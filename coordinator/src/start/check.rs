@@ -18,7 +18,6 @@ use crate::config::CoordinatorConfig;
 use crate::egress::Policy;
 use crate::node::format::{self, STATE_FILE};
 use crate::node::trial_file::{TrialFile, open_files};
-use crate::secrets::Secrets;
 
 /// Returns the error with which the coordinator would refuse to start.
 pub async fn check(config: &CoordinatorConfig) -> Result<Report, StartError> {
@@ -35,7 +34,7 @@ pub async fn check(config: &CoordinatorConfig) -> Result<Report, StartError> {
     let egress = Policy(config.address_policy).into();
     let openid = config.openid.clone().map(|openid| OpenId::new(openid, &egress));
     openid.transpose().map_err(StartError::Client)?;
-    let mut warnings = Secrets::of(config).check_own().await;
+    let mut warnings = config.secrets().check_own().await;
     warnings.extend(issuer_warning(config));
     // Only a warning, because the check also precedes an upgrade with a full stop.
     let beside = other_releases::check(config, command_version()).await;

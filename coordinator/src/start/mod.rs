@@ -239,7 +239,7 @@ struct Common {
 
 impl Common {
     async fn new(config: &CoordinatorConfig) -> Result<Common, String> {
-        let secrets = Secrets::of(config);
+        let secrets = config.secrets();
         let mut egress = Egress::from(Policy(config.address_policy));
         if let Some(own) = &config.proxy {
             let password = match &own.login {
