@@ -17,7 +17,8 @@ use crate::disk::is_full;
 use crate::interface::{Identity, Outputs};
 use crate::node::Replica;
 use crate::state_chunks::{self, Loader, PieceError};
-use crate::store::{OpenError, Store, StoreFiles, read_piece};
+use crate::store::tables::read_piece;
+use crate::store::{OpenError, Store, StoreFiles};
 
 /// A backup in progress. It reads the state from the store, and hands it to the caller part by
 /// part.

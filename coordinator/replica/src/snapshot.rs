@@ -13,7 +13,7 @@ use redb::ReadTransaction;
 
 use crate::Fatal;
 use crate::state_chunks::Loader;
-use crate::store::read_piece;
+use crate::store::tables::read_piece;
 
 /// How many chunks a follower requests at once.
 const PULLS: usize = 4;

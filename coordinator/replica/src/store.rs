@@ -11,7 +11,7 @@ mod load;
 mod log_files;
 mod migrate;
 mod raft_storage;
-mod tables;
+pub(crate) mod tables;
 
 use std::collections::VecDeque;
 
@@ -27,7 +27,6 @@ pub use errors::{FormError, OpenError};
 pub use files::StoreFiles;
 use log_files::LogFiles;
 pub use log_files::{LOG_FILE_NAMES, LogFile};
-pub(crate) use tables::read_piece;
 use tables::{LogPlace, META, PIECES, error, seal};
 
 use crate::convert;
