@@ -13,8 +13,8 @@ use prost::Message;
 use redb::ReadTransaction;
 
 use crate::Fatal;
-use crate::disk::is_full;
 use crate::interface::{Identity, Outputs};
+use crate::medium::is_full;
 use crate::node::Replica;
 use crate::state_chunks::{self, Loader, PieceError};
 use crate::store::tables::read_piece;

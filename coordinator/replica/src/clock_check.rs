@@ -5,7 +5,7 @@
 //! agrees with its clock, or hands over to a member of another such quorum. After a few seconds it
 //! leads anyway, because pages matter more than exact dates.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::peer_message::Message as Peer;
@@ -13,6 +13,7 @@ use probity_proto::v1::*;
 use raft::StateRole;
 
 use crate::clock::MostClocks;
+use crate::clock_quorum::{ClockQuorum, HostTime};
 use crate::interface::{HandoverReason, Outputs};
 use crate::node::Replica;
 
@@ -29,44 +30,6 @@ const WATCH_TICKS: u64 = 20;
 const ANSWER_AGE_US_MAX: u64 = 3_000_000;
 /// How long a new leader waits for a quorum of clocks that agree.
 const PATIENCE_US: u64 = 3_000_000;
-
-/// The clocks of this host at one moment.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct HostTime {
-    /// The monotonic clock. It never goes back.
-    pub mono_us: u64,
-    /// The wall clock. An operator or NTP may set it at any time.
-    pub wall_us: i64,
-}
-
-impl HostTime {
-    /// Converts the monotonic time `mono_us` to wall-clock time. The conversion assumes that the
-    /// two clocks keep the offset that they have in `self`.
-    fn wall_at(self, mono_us: u64) -> i64 {
-        self.wall_us.saturating_add_unsigned(mono_us).saturating_sub_unsigned(self.mono_us)
-    }
-}
-
-/// What a leader knows about the clocks of the other voters.
-#[derive(Debug, Default)]
-pub(crate) struct ClockQuorum {
-    term: u64,
-    /// The leader's own clock readings at the moment when a quorum confirmed its wall clock. `None`
-    /// until then.
-    ///
-    /// The leader sets the cluster's clock from these saved readings. So a later jump of its wall
-    /// clock has no effect.
-    agreed: Option<HostTime>,
-    /// When the term began, on the monotonic clock.
-    since_us: u64,
-    /// Whether the leader has stopped waiting for an agreement.
-    has_waited: bool,
-    /// How far this member's own wall clock is ahead of most others, as a leader has last measured.
-    pub(crate) own_off_us: i64,
-    asked_at: u64,
-    /// The last answer of each voter: its wall clock, at a time of this host's monotonic clock.
-    answers: BTreeMap<u64, HostTime>,
-}
 
 impl Replica {
     /// Whether a quorum has confirmed this leader's wall clock. The leader must not propose

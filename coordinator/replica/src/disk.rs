@@ -14,21 +14,10 @@
 //! so that only one pauses at a time. Each turn lasts one minute on the cluster's clock.
 
 use crate::Fatal;
-use crate::interface::{Input, Outputs, Reply, Role, Status};
+use crate::interface::{Input, Outputs, Reply, Role};
+use crate::medium::{Full, Medium, is_full};
 use crate::node::Replica;
 use crate::store::{OpenError, Store, StoreFiles, is_disk_full};
-
-/// The place where a member keeps its files, such as a data directory.
-pub trait Medium: Send {
-    /// Opens the member's state file and log files.
-    ///
-    /// When syncing one of these files fails, the error kind must not be `StorageFull` or
-    /// `QuotaExceeded`. The member treats these two kinds as a harmless full disk, and carries on.
-    /// But a failed sync may have lost earlier writes, so the member must stop.
-    fn open(&mut self) -> Result<StoreFiles, redb::DatabaseError>;
-    /// The size of the redb file in bytes.
-    fn bytes(&self) -> u64;
-}
 
 /// How many ticks to wait before checking a full disk again.
 const RETRY_TICKS: u64 = 20;
@@ -42,17 +31,6 @@ const COMPACT_RATIO: u64 = 2;
 const TURN_US: i64 = 60_000_000;
 /// The number of ticks between two checks of whether this member should compact its state file.
 const CHECK_TURN_TICKS: u64 = 100;
-
-/// The state that a member keeps while its disk is full.
-pub(crate) struct Full {
-    ticks: u64,
-    pub(crate) status: Status,
-}
-
-/// Whether the error means that nothing was written because the disk is full.
-pub(crate) fn is_full(error: &Fatal) -> bool {
-    matches!(error, Fatal::Store(error) if is_disk_full(error))
-}
 
 impl Replica {
     /// Opens a member that can recover from a full disk. The member keeps `medium`, and uses it to

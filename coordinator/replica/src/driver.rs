@@ -22,7 +22,7 @@ use probity_proto::v1::*;
 
 use crate::Fatal;
 use crate::clock::ClusterClock;
-use crate::clock_check::HostTime;
+use crate::clock_quorum::HostTime;
 use crate::interface::{Input, Reply, Role};
 use crate::node::Replica;
 use crate::proposal_batcher::ProposalBatcher;

@@ -17,13 +17,13 @@ use raft::{RawNode, StateRole, eraftpb};
 
 use crate::Fatal;
 use crate::apply_job::Beside;
-use crate::clock_check::{ClockQuorum, HostTime};
-use crate::disk::{Full, Medium, is_full};
+use crate::clock_quorum::{ClockQuorum, HostTime};
+use crate::disk_latencies::Disks;
 use crate::interface::{Config, Input, Outputs, Reply};
+use crate::medium::{Full, Medium, is_full};
 use crate::repair_progress::Repair;
 use crate::save_schedule::SaveSchedule;
 use crate::segments::Segments;
-use crate::slow_disk::Disks;
 use crate::snapshot::SnapshotDownload;
 use crate::state_hashes::Comparer;
 use crate::store::{OpenError, Store, StoreFiles};

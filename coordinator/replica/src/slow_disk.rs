@@ -2,39 +2,13 @@
 //! faster. A slow disk matters most on the leader: every Raft commit waits for the leader's disk,
 //! but not for a slow follower.
 
-use std::collections::BTreeMap;
-
 use probity_core::number_key;
 use probity_proto::v1::peer_message::Message as Peer;
 use probity_proto::v1::*;
 
+use crate::disk_latencies::Disks;
 use crate::interface::{HandoverReason, Outputs, Role};
 use crate::node::Replica;
-
-/// How long a disk sync takes on each cluster member. Each latency is a 99th percentile, in
-/// microseconds.
-#[derive(Debug, Default)]
-pub(crate) struct Disks {
-    /// The sync latency of this leader's own disk: the most recently measured 99th percentile.
-    own_us: u64,
-    /// The tick at which this leader's disk became slow.
-    slow_since: Option<u64>,
-    /// The latest report from each of the other members, by member id. Each value is a pair: the
-    /// member's sync latency in microseconds, and the tick at which the report arrived.
-    others: BTreeMap<u64, (u64, u64)>,
-}
-
-/// Another member's report of its disk latency is ignored if it is older than this many ticks.
-const FRESH_TICKS: u64 = 100;
-
-impl Disks {
-    /// Returns how long a disk sync takes on the member `id` (99th percentile, in microseconds).
-    /// Returns `None` if that member has not reported a value recently.
-    pub(crate) fn commit_us(&self, id: u64, now: u64) -> Option<u64> {
-        let (p99_us, at) = self.others.get(&id)?;
-        (now.saturating_sub(*at) < FRESH_TICKS).then_some(*p99_us)
-    }
-}
 
 impl Replica {
     /// Handles a new measurement of the commit latency of this member's disk. A follower reports it

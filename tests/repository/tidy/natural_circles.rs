@@ -13,15 +13,6 @@ pub(crate) struct NaturalCircle {
 
 pub(crate) const NATURAL_CIRCLES: &[NaturalCircle] = &[
     NaturalCircle {
-        file: "coordinator/replica/src/node.rs",
-        uses: &[
-            "coordinator/replica/src/clock_check.rs",
-            "coordinator/replica/src/disk.rs",
-            "coordinator/replica/src/slow_disk.rs",
-        ],
-        why: "fields of the replica are defined beside the methods that use them",
-    },
-    NaturalCircle {
         file: "prober/session/src/lib.rs",
         uses: &["prober/session/src/delivery.rs", "prober/session/src/self_check.rs"],
         why: "fields of the session are defined beside the methods that use them",
