@@ -1,5 +1,5 @@
 //! The clocks of a host, and what a leader knows about those of the other voters.
-//! `clock_check.rs` asks for them and compares them.
+//! `node/clock_check.rs` asks for them and compares them.
 
 use std::collections::BTreeMap;
 

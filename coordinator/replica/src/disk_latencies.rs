@@ -1,4 +1,4 @@
-//! What a leader knows about the speed of each member's disk. `slow_disk.rs` acts on it.
+//! What a leader knows about the speed of each member's disk. `node/slow_disk.rs` acts on it.
 
 use std::collections::BTreeMap;
 

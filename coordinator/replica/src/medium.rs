@@ -1,5 +1,5 @@
 //! The place of a member's files, and the member's state while that place is full.
-//! `disk.rs` closes and reopens the files.
+//! `node/disk.rs` closes and reopens the files.
 
 use crate::Fatal;
 use crate::interface::Status;

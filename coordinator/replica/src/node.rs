@@ -1,9 +1,12 @@
 //! One member: it takes inputs, persists and applies entries, and returns outputs.
 
 mod apply;
+mod clock_check;
 mod compare;
+mod disk;
 mod history;
 mod repair;
+mod slow_disk;
 mod status;
 mod write_state;
 

@@ -12,10 +12,10 @@ use probity_proto::v1::peer_message::Message as Peer;
 use probity_proto::v1::*;
 use raft::StateRole;
 
+use super::Replica;
 use crate::clock::MostClocks;
 use crate::clock_quorum::{ClockQuorum, HostTime};
 use crate::interface::{HandoverReason, Outputs};
-use crate::node::Replica;
 
 /// Wall clocks agree if they differ by at most this much.
 const AGREE_US: u64 = 1_000_000;

@@ -6,9 +6,9 @@ use probity_core::number_key;
 use probity_proto::v1::peer_message::Message as Peer;
 use probity_proto::v1::*;
 
+use super::Replica;
 use crate::disk_latencies::Disks;
 use crate::interface::{HandoverReason, Outputs, Role};
-use crate::node::Replica;
 
 impl Replica {
     /// Handles a new measurement of the commit latency of this member's disk. A follower reports it

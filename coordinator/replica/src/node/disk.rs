@@ -13,11 +13,11 @@
 //! only when a pause is harmless: at start-up, and later as a follower. The followers take turns,
 //! so that only one pauses at a time. Each turn lasts one minute on the cluster's clock.
 
+use super::Replica;
 use crate::Fatal;
 use crate::interface::{Input, Outputs, Reply, Role};
 use crate::medium::{Full, Medium, is_full};
-use crate::node::Replica;
-use crate::store::{OpenError, Store, StoreFiles, is_disk_full};
+use crate::store::{OpenError, Store, StoreFiles};
 
 /// How many ticks to wait before checking a full disk again.
 const RETRY_TICKS: u64 = 20;
