@@ -28,10 +28,9 @@ use crate::run::memory::admit_run;
 pub use crate::run::memory::{is_memory_scarce, runs_max};
 use crate::run::stalls::Stalls;
 use crate::run::{Attempt, Failure, Procedure, oddities, outcome_rules};
-pub use crate::run::{ContextConfig, ProbeContext, RunInfo, RunResult};
+pub use crate::run::{ContextConfig, Hop, ProbeContext, RunInfo, RunResult};
 use crate::tls::{Effects, Fallback};
 pub(crate) use grpc::CODES as GRPC_CODES;
-pub use icmp::Hop;
 
 /// Like [`run`], for other crates. Boxing the future keeps those crates from compiling the code of
 /// all probe kinds again.

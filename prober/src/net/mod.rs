@@ -4,6 +4,7 @@
 pub(crate) mod detour;
 pub(crate) mod host_drops;
 pub(crate) mod proxy;
+pub(crate) mod receive_queue;
 pub(crate) mod resolve;
 
 use std::io;
@@ -249,7 +250,7 @@ impl UdpExchange {
         context: &ProbeContext,
         received: u32,
     ) -> Option<Failure> {
-        let queue = crate::kinds::icmp::queue(&self.socket);
+        let queue = receive_queue::read(&self.socket);
         if received > queue.packets_max {
             return None;
         }

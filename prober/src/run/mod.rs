@@ -7,6 +7,7 @@ pub(crate) mod capture;
 mod context;
 mod excerpt;
 pub(crate) mod failure;
+mod hop;
 pub(crate) mod insert;
 #[cfg(feature = "json-schema")]
 mod json_schema;
@@ -24,6 +25,7 @@ pub(crate) mod work;
 pub(crate) use attempt::Attempt;
 pub use context::{ContextConfig, ProbeContext};
 pub(crate) use failure::Failure;
+pub use hop::Hop;
 pub(crate) use probity_resources::oddity::Oddity;
 pub(crate) use procedure::Procedure;
 pub use result::{RunInfo, RunResult};

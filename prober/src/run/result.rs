@@ -9,7 +9,7 @@ use probity_resources::oddity::Oddity;
 use probity_rpc::redact::Redactor;
 use probity_session::Phase;
 
-use crate::kinds::icmp::Hop;
+use super::hop::Hop;
 
 /// Background information about a run, such as the name of its check. The prober uses it to label
 /// traces and metrics, and to decide which secrets the run may read. Any field may keep its default

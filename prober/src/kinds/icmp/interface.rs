@@ -54,15 +54,6 @@ pub(crate) struct PacketOptions {
     pub(crate) interface: u32,
 }
 
-/// The receive queue of a socket.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct ReceiveQueue {
-    /// The number of packets that the kernel dropped because the queue was full.
-    pub(crate) dropped: u32,
-    /// An upper bound on the number of packets that the queue can hold.
-    pub(crate) packets_max: u32,
-}
-
 pub(super) fn send_failure(error: &std::io::Error, ip: IpAddr, sending: &PacketOptions) -> Failure {
     // EMSGSIZE: the packet is too big for the first link, so there is no ICMP message of a router.
     let reason = match (io_reason(error, Reason::IcmpUnreachable), error.raw_os_error()) {

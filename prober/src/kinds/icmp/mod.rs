@@ -22,13 +22,12 @@ use probity_proto::v1::{IcmpCheck, NetOptions, Reason, TraceOptions};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::net;
-use crate::run::{Attempt, Failure, ProbeContext};
+use crate::run::{Attempt, Failure, Hop, ProbeContext};
 pub(crate) use engines::Sockets;
-pub use hop::Hop;
 use interface::{PacketOptions, send_failure};
 use stats::Stats;
 use system::Session;
-pub(crate) use system::{permission_hint, queue};
+pub(crate) use system::permission_hint;
 
 /// A run ends this long before its time-out, so that it can report a precise reason.
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(10);

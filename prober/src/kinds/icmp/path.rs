@@ -14,11 +14,11 @@ use futures_util::stream::FuturesUnordered;
 use probity_proto::v1::{NetOptions, Reason, TraceOptions, TraceProtocol};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::hop::{Hop, HopReply};
+use super::hop::HopReply;
 use super::interface::{EventKind, PacketOptions, send_failure};
 use super::system::{Engine, permission_hint, transport};
 use crate::net;
-use crate::run::Failure;
+use crate::run::{Failure, Hop};
 
 /// How many hops are probed at once. If none of them answers, the trace ends.
 const HOPS_AT_ONCE: u32 = 5;

@@ -6,7 +6,6 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 use std::num::NonZeroU32;
-use std::os::fd::AsFd;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
@@ -16,7 +15,7 @@ use surge_ping::{AsyncSocket, Config, ICMP};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::interface::{EVENTS_PER_PACKET, Event, EventKind, PacketOptions, ReceiveQueue, Stamps};
+use super::interface::{EVENTS_PER_PACKET, Event, EventKind, PacketOptions, Stamps};
 use super::packet::{self, Echo, IcmpMessage};
 
 const PACKET_BYTES_MAX: usize = 1 << 16;
@@ -41,11 +40,6 @@ pub(super) fn unsupported_option(check: &IcmpCheck) -> Option<&'static str> {
         ("a trace over UDP or TCP", needs_error_queue),
     ];
     options.into_iter().find(|(_, is_set)| *is_set).map(|(name, _)| name)
-}
-
-/// These systems do not count the packets that one socket drops.
-pub(crate) fn queue(_socket: &impl AsFd) -> ReceiveQueue {
-    ReceiveQueue { dropped: 0, packets_max: u32::MAX }
 }
 
 /// Traces over UDP and TCP. A run refuses them before it gets here.

@@ -7,7 +7,7 @@ pub(super) mod transport;
 
 pub(super) use engine::{Engine, Session};
 use probity_proto::v1::IcmpCheck;
-pub(crate) use socket::{permission_hint, queue};
+pub(crate) use socket::permission_hint;
 
 pub(super) fn may_ping() -> bool {
     socket::IcmpSocket::open(false, false).is_ok()

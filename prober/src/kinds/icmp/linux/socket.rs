@@ -9,13 +9,13 @@ use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
 
 use nix::sys::socket::sockopt::{self, Timestamping};
 use nix::sys::socket::{
-    ControlMessage, MsgFlags, SetSockOpt, SockaddrStorage, TimestampingFlag, getsockopt, sendmsg,
-    setsockopt,
+    ControlMessage, MsgFlags, SetSockOpt, SockaddrStorage, TimestampingFlag, sendmsg, setsockopt,
 };
-use nix::{getsockopt_impl, libc, setsockopt_impl, sockopt_impl};
+use nix::{libc, setsockopt_impl, sockopt_impl};
 use socket2::{Domain, Protocol, SockFilter, Socket, Type};
 
-use crate::kinds::icmp::interface::{PacketOptions, ReceiveQueue};
+use crate::kinds::icmp::interface::PacketOptions;
+use crate::net::receive_queue;
 
 /// Tells the user how to allow this process to ping. A pod has its own setting, which
 /// `sysctl` on its node does not change.
@@ -58,23 +58,6 @@ sockopt_impl!(
     i32
 );
 
-sockopt_impl!(
-    /// Memory use of the socket's queues, and the number of packets dropped because they were full
-    /// (`linux/sock_diag.h`).
-    MemoryInfo,
-    GetOnly,
-    libc::SOL_SOCKET,
-    libc::SO_MEMINFO,
-    [u32; 9]
-);
-/// The index in [`MemoryInfo`] that holds the receive queue's size (`SK_MEMINFO_RCVBUF`).
-const QUEUE_BYTES: usize = 1;
-/// The index in [`MemoryInfo`] that holds the number of dropped packets (`SK_MEMINFO_DROPS`).
-const DROPS: usize = 8;
-/// A lower bound for the bytes that one packet takes in a socket's receive queue. It is used to
-/// estimate the most packets that the queue can hold. The bound leaves a margin: Linux counts 768
-/// bytes even for a datagram of one byte.
-const QUEUED_BYTES_MIN: u32 = 512;
 /// The default time to live.
 const TTL: u8 = 64;
 
@@ -173,12 +156,12 @@ impl IcmpSocket {
     /// The number of packets that the kernel dropped because this process did not read them in
     /// time, or 0 if the kernel does not report it.
     pub(crate) fn dropped(&self) -> u32 {
-        queue(&self.fd).dropped
+        receive_queue::read(&self.fd).dropped
     }
 
     /// The bytes of memory that unread packets occupy, or 0 if the kernel does not report it.
     pub(crate) fn unread(&self) -> u32 {
-        getsockopt(&self.fd.as_fd(), MemoryInfo).map_or(0, |info| info[0])
+        receive_queue::unread_bytes(&self.fd)
     }
 
     /// Sends one packet without blocking.
@@ -219,18 +202,6 @@ impl IcmpSocket {
         sendmsg(self.as_raw_fd(), &bytes, &control, MsgFlags::MSG_DONTWAIT, Some(&to))?;
         Ok(())
     }
-}
-
-/// Returns the drop count and the capacity of a socket's receive queue. If the kernel does not
-/// report them, the count is 0 and the capacity is unlimited.
-pub(crate) fn queue(socket: &impl AsFd) -> ReceiveQueue {
-    getsockopt(&socket.as_fd(), MemoryInfo).map_or(
-        ReceiveQueue { dropped: 0, packets_max: u32::MAX },
-        |info| ReceiveQueue {
-            dropped: info[DROPS],
-            packets_max: info[QUEUE_BYTES] / QUEUED_BYTES_MIN,
-        },
-    )
 }
 
 fn packet_info_v4(sending: &PacketOptions) -> libc::in_pktinfo {
