@@ -19,7 +19,7 @@ impl Driver {
         let kinds = ["http", "tcp", "dns", "tls", "udp", "grpc", "websocket"];
         capabilities.extend(kinds.map(|kind| probe(kind, "")));
         capabilities.push(probe("http3", if cfg!(feature = "http3") { "" } else { NO_HTTP3 }));
-        capabilities.push(probe("icmp", &self.context.ping_hint));
+        capabilities.push(probe("icmp", &self.ping_hint));
         capabilities.push(probe("fail-on", ""));
         capabilities.push(probe("secrets", ""));
         capabilities.push(probe("drill", ""));

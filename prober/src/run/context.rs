@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use probity_otel::Otel;
 
 use super::body_budget::BodyBudget;
+use super::kind_states::KindStates;
 use super::memory;
 use super::patterns::Patterns;
-use crate::kinds::{http, icmp};
 use crate::net::host_drops::HostDrops;
 use crate::net::resolve::Resolvers;
 use crate::policy::AddressPolicy;
@@ -25,16 +25,13 @@ pub struct ProbeContext {
     pub(crate) secrets: Secrets,
     pub(crate) tls: tls::Tls,
     pub(crate) patterns: Arc<Patterns>,
-    pub(crate) pool: http::Pool,
-    pub(crate) tokens: http::Tokens,
-    pub(crate) icmp: icmp::Sockets,
+    /// What only one kind of probe uses, such as HTTP connections or ICMP sockets.
+    pub(crate) states: KindStates,
     pub(crate) drops: HostDrops,
     pub(crate) bad_checks: BadChecks,
     pub(crate) bodies: Arc<BodyBudget>,
     pub(crate) otel: Otel,
     pub(crate) runner: Option<probity_runner::Client>,
-    /// A hint that tells the user how to allow pings. Empty if this process may already ping.
-    pub(crate) ping_hint: String,
 }
 
 /// Configuration of a [`ProbeContext`].
@@ -72,10 +69,7 @@ impl ProbeContext {
                 .without(config.own_secrets),
             tls: tls::Tls::load(),
             patterns: Arc::new(Patterns::new()),
-            pool: http::Pool::default(),
-            tokens: http::Tokens::new(),
-            ping_hint: icmp::Sockets::hint(),
-            icmp: icmp::Sockets::default(),
+            states: KindStates::default(),
             drops: HostDrops::default(),
             bad_checks: BadChecks::default(),
             bodies: memory::body_budget(config.bodies_bytes_max),

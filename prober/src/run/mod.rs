@@ -11,6 +11,7 @@ mod hop;
 pub(crate) mod insert;
 #[cfg(feature = "json-schema")]
 mod json_schema;
+mod kind_states;
 mod large_body;
 pub(crate) mod memory;
 pub(crate) mod oddities;

@@ -18,11 +18,6 @@ pub(crate) const NATURAL_CIRCLES: &[NaturalCircle] = &[
         why: "fields of the session are defined beside the methods that use them",
     },
     NaturalCircle {
-        file: "prober/src/run/context.rs",
-        uses: &["prober/src/kinds/http/pool.rs"],
-        why: "runs share a pool of HTTP connections, which attempts use",
-    },
-    NaturalCircle {
         file: "prober/src/kinds/http/request.rs",
         uses: &["prober/src/kinds/http/oauth.rs"],
         why: "a request can need a token, and the token comes from another request",

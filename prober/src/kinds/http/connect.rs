@@ -18,11 +18,12 @@ use super::error::{Error, TCP_HEAD_BYTES_MAX, failure};
 use super::http1;
 #[cfg(feature = "http3")]
 use super::http3;
-use super::pool::{Driver, Opened, PooledConnection, Sender};
+use super::pool::{Driver, Opened, Pool, PooledConnection, Sender};
 #[cfg(feature = "http3")]
 use super::quic::QuicConnection;
 use super::request::{Draft, basic};
 use super::step::{Answer, Shared, Step, unix_time};
+use super::tokens::Tokens;
 use super::url::Endpoint;
 use crate::net::TcpConnection;
 use crate::net::proxy::{self, Tunnel};
@@ -126,7 +127,7 @@ impl Exchange<'_> {
     ) -> Result<Answer, Error> {
         let key =
             self.shared.check.reuse.then(|| pool_key(attempt, self.shared, endpoint, version));
-        let kept = key.as_ref().and_then(|key| attempt.context.pool.take(key));
+        let kept = key.as_ref().and_then(|key| attempt.context.states.get::<Pool>().take(key));
         // A new client would refuse a certificate that has expired since the handshake.
         let is_valid = |kept: &PooledConnection| {
             let now_s = jiff::Timestamp::now().as_second();
@@ -230,7 +231,7 @@ impl Exchange<'_> {
         }
         if parts.status == StatusCode::UNAUTHORIZED {
             let auth = self.step.and_then(|s| s.auth);
-            attempt.context.tokens.forget(attempt.namespace, auth);
+            attempt.context.states.get::<Tokens>().forget(attempt.namespace, auth);
         }
         if let Some(expect) = self.step.and_then(|s| s.expect)
             && let Err(failure) = assert::status(expect, parts.status.as_u16())
@@ -261,7 +262,7 @@ impl Exchange<'_> {
         if let (Some(key), Some(mut sender)) = (key, sender)
             && !sender.closed()
         {
-            attempt.context.pool.put(
+            attempt.context.states.get::<Pool>().put(
                 key,
                 PooledConnection {
                     sender,

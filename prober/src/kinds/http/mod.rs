@@ -35,11 +35,10 @@ use crate::run::patterns::{Patterns, to_utf8};
 use crate::run::{Attempt, Failure, Oddity};
 pub(super) use error::{HEAD_BYTES_MAX, failure};
 pub(crate) use page::Page;
-pub(crate) use pool::Pool;
 use request::Draft;
 pub(crate) use step::Answer;
 use step::{Shared, Step, tls_for_another_host};
-pub(crate) use tokens::Tokens;
+use tokens::Tokens;
 
 /// The largest body that is checked on the run's own thread. Larger ones use another thread.
 const INLINE_BODY_BYTES_MAX: usize = FREE_BYTES as usize;
@@ -79,7 +78,8 @@ async fn run_step(
     step: Step<'_>,
     captures: &mut Captures,
 ) -> Result<(), Failure> {
-    let mut has_old_token = attempt.context.tokens.has(attempt.namespace, step.auth);
+    let mut has_old_token =
+        attempt.context.states.get::<Tokens>().has(attempt.namespace, step.auth);
     let answer = loop {
         match send_with_redirects(attempt, shared, step, captures).await {
             // A token can end early. Only the refusal of a new one is a failure.

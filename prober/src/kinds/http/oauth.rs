@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::request::Draft;
 use super::step::{Shared, Step};
-use super::tokens::{Token, cache_key};
+use super::tokens::{Token, Tokens, cache_key};
 use super::{assert, connect, url};
 use crate::run::capture::Captures;
 use crate::run::insert::Place;
@@ -46,7 +46,7 @@ pub(super) async fn token(
     shared: Shared<'_>,
     credentials: &OAuth2ClientCredentials,
 ) -> Result<String, Failure> {
-    let tokens = &attempt.context.tokens.0;
+    let tokens = &attempt.context.states.get::<Tokens>().0;
     let key = cache_key(attempt.namespace, credentials);
     if let Some(token) = tokens.get(&key).filter(|t| t.until > Instant::now()) {
         attempt.hidden.add(&token.secret);
@@ -73,7 +73,7 @@ pub(super) async fn token(
     })?;
     attempt.hidden.add(&token.secret);
     let value = token.secret.clone();
-    attempt.context.tokens.0.put(key, Arc::new(token));
+    tokens.put(key, Arc::new(token));
     Ok(value)
 }
 

@@ -120,7 +120,7 @@ pub(super) struct Opened {
 /// Open connections of probes with `reuse`. The key contains all settings that must be equal for
 /// two requests to share a connection.
 #[derive(Default)]
-pub(crate) struct Pool(Mutex<Connections>);
+pub(super) struct Pool(Mutex<Connections>);
 
 #[derive(Default)]
 struct Connections {
@@ -132,12 +132,6 @@ struct Connections {
 impl Connections {
     fn is_full(&self) -> bool {
         self.by_key.values().map(Vec::len).sum::<usize>() >= *POOLED_MAX
-    }
-}
-
-impl std::fmt::Debug for Pool {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Pool")
     }
 }
 

@@ -14,7 +14,7 @@ const TOKENS_MAX: usize = 1_024;
 
 /// Cached tokens, by namespace and encoded credentials.
 #[derive(Debug)]
-pub(crate) struct Tokens(pub(super) Cache<Vec<u8>, Arc<Token>>);
+pub(super) struct Tokens(pub(super) Cache<Vec<u8>, Arc<Token>>);
 
 /// An access token. The type has no `Debug`, so that logs cannot show it.
 pub(super) struct Token {
@@ -22,11 +22,13 @@ pub(super) struct Token {
     pub(super) until: Instant,
 }
 
-impl Tokens {
-    pub(crate) fn new() -> Tokens {
+impl Default for Tokens {
+    fn default() -> Tokens {
         Tokens(Cache::new(TOKENS_MAX))
     }
+}
 
+impl Tokens {
     /// Whether a request would use the token of an earlier one.
     pub(super) fn has(&self, namespace: &str, auth: Option<&HttpAuth>) -> bool {
         let Some(HttpAuth { auth: Some(http_auth::Auth::Oauth2(credentials)) }) = auth else {

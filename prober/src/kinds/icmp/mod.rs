@@ -46,7 +46,9 @@ pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &IcmpCheck) -> Result<
     if let Some(options) = check.trace.as_ref().filter(|t| t.alone) {
         return run_trace(attempt, check, options, to).await;
     }
-    let Some(engine) = attempt.context.icmp.get(ip.is_ipv6(), check.dont_fragment) else {
+    let Some(engine) =
+        attempt.context.states.get::<Sockets>().get(ip.is_ipv6(), check.dont_fragment)
+    else {
         return Err(Failure::new(Reason::NoPermission, permission_hint()));
     };
     attempt.fact("network.type", if ip.is_ipv4() { "ipv4" } else { "ipv6" });
@@ -77,7 +79,7 @@ pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &IcmpCheck) -> Result<
         stats.on_event(&event);
     }
     if stats.received() == 0 {
-        attempt.context.icmp.retire(&engine);
+        attempt.context.states.get::<Sockets>().retire(&engine);
     }
     for (name, value) in stats.facts() {
         attempt.fact(name, value);
@@ -108,13 +110,13 @@ async fn run_trace(
     let sending = sending(attempt.net, check, to)?;
     attempt.phases.begin("path");
     let until = attempt.deadline.checked_sub(TIMEOUT_MARGIN).unwrap_or(attempt.deadline);
-    let engine = attempt.context.icmp.get(ip.is_ipv6(), false);
+    let engine = attempt.context.states.get::<Sockets>().get(ip.is_ipv6(), false);
     attempt.path =
         path::trace(engine.as_deref(), attempt.net, to, &sending, options, until).await?;
     if let Some(engine) = &engine
         && !attempt.path.last().is_some_and(|hop| hop.target)
     {
-        attempt.context.icmp.retire(engine);
+        attempt.context.states.get::<Sockets>().retire(engine);
     }
     match attempt.path.last() {
         Some(hop) if hop.target && hop.error.is_empty() => Ok(()),
@@ -138,7 +140,7 @@ pub(crate) async fn path_of_bad(
         return Vec::new();
     };
     let Ok(sending) = sending(net, check, to) else { return Vec::new() };
-    let engine = context.icmp.get(to.is_ipv6(), false);
+    let engine = context.states.get::<Sockets>().get(to.is_ipv6(), false);
     path::trace(engine.as_deref(), net, to, &sending, options, Instant::now() + PATH_TIME_MAX)
         .await
         .unwrap_or_default()
