@@ -11,15 +11,8 @@ pub(crate) struct NaturalCircle {
     pub(crate) why: &'static str,
 }
 
-pub(crate) const NATURAL_CIRCLES: &[NaturalCircle] = &[
-    NaturalCircle {
-        file: "prober/session/src/lib.rs",
-        uses: &["prober/session/src/delivery.rs", "prober/session/src/self_check.rs"],
-        why: "fields of the session are defined beside the methods that use them",
-    },
-    NaturalCircle {
-        file: "prober/src/kinds/http/request.rs",
-        uses: &["prober/src/kinds/http/oauth.rs"],
-        why: "a request can need a token, and the token comes from another request",
-    },
-];
+pub(crate) const NATURAL_CIRCLES: &[NaturalCircle] = &[NaturalCircle {
+    file: "prober/session/src/lib.rs",
+    uses: &["prober/session/src/delivery.rs", "prober/session/src/self_check.rs"],
+    why: "fields of the session are defined beside the methods that use them",
+}];

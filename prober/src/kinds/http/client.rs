@@ -13,7 +13,7 @@ use super::request::Draft;
 pub(crate) use super::step::Observer;
 use super::step::{Answer, Shared, Step, tls_for_another_host};
 use super::url::{self, Endpoint};
-use super::{coding, connect};
+use super::{auth, coding, connect};
 use crate::net::proxy::Tunnel;
 use crate::run::capture::Captures;
 use crate::run::{Attempt, Failure};
@@ -60,7 +60,7 @@ impl<'c> Client<'c> {
         };
         let host = uri.host().unwrap_or_default();
         let mut draft =
-            Draft::new(attempt, shared, check.into(), &Captures::default(), host).await?;
+            auth::build_request(attempt, shared, check.into(), &Captures::default(), host).await?;
         draft.body = body;
         let authorization = draft.headers.get(AUTHORIZATION).cloned();
         Ok(Client { check, first: uri.clone(), uri, draft, authorization })

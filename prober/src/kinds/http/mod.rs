@@ -2,6 +2,7 @@
 //! each phase can be measured.
 
 pub(crate) mod assert;
+mod auth;
 mod body;
 mod captured;
 pub(crate) mod client;
@@ -35,7 +36,6 @@ use crate::run::patterns::{Patterns, to_utf8};
 use crate::run::{Attempt, Failure, Oddity};
 pub(super) use error::{HEAD_BYTES_MAX, failure};
 pub(crate) use page::Page;
-use request::Draft;
 pub(crate) use step::Answer;
 use step::{Shared, Step, tls_for_another_host};
 use tokens::Tokens;
@@ -221,7 +221,8 @@ async fn send_with_redirects(
 ) -> Result<Answer, Failure> {
     let mut uri = first_url(attempt, step.url, captures).await?;
     let mut draft =
-        Draft::new(attempt, shared, step, captures, uri.host().unwrap_or_default()).await?;
+        auth::build_request(attempt, shared, step, captures, uri.host().unwrap_or_default())
+            .await?;
     // The requests so far, to detect loops. Each includes its cookies, because a page may redirect
     // to itself after it has set a cookie.
     let mut seen: Vec<(Method, Uri, Option<HeaderValue>)> = Vec::new();

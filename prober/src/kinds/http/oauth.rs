@@ -16,7 +16,7 @@ use probity_proto::v1::{
 use serde::Deserialize;
 use tokio::time::Instant;
 
-use super::request::Draft;
+use super::request::{Content, Draft};
 use super::step::{Shared, Step};
 use super::tokens::{Token, Tokens, cache_key};
 use super::{assert, connect, url};
@@ -112,7 +112,7 @@ async fn fetch(
     };
     let shared = Shared { check: &check, tls: shared.token_tls.unwrap_or(&tls), ..shared };
     let (host, captures) = (uri.host().unwrap_or_default(), Captures::default());
-    let mut draft = Draft::new(attempt, shared, step, &captures, host).await?;
+    let mut draft = build_request(attempt, shared, step, host).await?;
     let client_id = attempt.fill(&credentials.client_id, Place::Text, &captures, host).await?;
     draft.authorize(&client_id, secret)?;
     let asked_at = Instant::now();
@@ -122,7 +122,7 @@ async fn fetch(
         let own = [("client_id", credentials.client_id.as_str()), ("client_secret", secret)];
         let own = own.map(|(name, value)| Header { name: name.into(), value: value.into() });
         let form = [&form[..], &own].concat();
-        draft = Draft::new(attempt, shared, Step { form: &form, ..step }, &captures, host).await?;
+        draft = build_request(attempt, shared, Step { form: &form, ..step }, host).await?;
         answer = connect::exchange(attempt, shared, &uri, &mut draft, None).await?;
     }
     if !answer.status.is_success() {
@@ -142,6 +142,18 @@ async fn fetch(
         secret: answer.access_token,
         until: asked_at + lifetime.saturating_sub(RENEWAL_MARGIN),
     })
+}
+
+/// Builds a request for a token, without the client's credentials in its headers.
+async fn build_request(
+    attempt: &mut Attempt<'_>,
+    shared: Shared<'_>,
+    step: Step<'_>,
+    host: &str,
+) -> Result<Draft, Failure> {
+    let captures = Captures::default();
+    let content = Content::new(attempt, shared, step, &captures, host).await?;
+    Draft::new(attempt, content, step, &captures, host).await
 }
 
 /// Reads a token response: JSON, or a form as in early drafts of OAuth 2.

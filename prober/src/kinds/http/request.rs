@@ -9,10 +9,9 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::header::{self, HeaderName, HeaderValue};
 use http::{HeaderMap, Method, Request, StatusCode, Uri, Version};
-use probity_proto::v1::{Reason, http_auth};
+use probity_proto::v1::Reason;
 
 use super::cookies::Cookies;
-use super::oauth;
 use super::step::{Shared, Step};
 use super::url::{self, Endpoint};
 use crate::run::capture::Captures;
@@ -40,15 +39,21 @@ pub(super) struct Draft {
     pub(super) proxy_authorization: Option<HeaderValue>,
 }
 
-impl Draft {
-    /// Builds the request of a step. `host` is the host that the step's secrets will be sent to.
+/// The body of a request, and the headers that the probe's own headers may replace.
+pub(super) struct Content {
+    pub(super) headers: HeaderMap,
+    body: Bytes,
+}
+
+impl Content {
+    /// `host` is the host that the step's secrets will be sent to.
     pub(super) async fn new(
-        attempt: &mut Attempt<'_>,
+        attempt: &Attempt<'_>,
         shared: Shared<'_>,
         step: Step<'_>,
         captures: &Captures,
         host: &str,
-    ) -> Result<Draft, Failure> {
+    ) -> Result<Content, Failure> {
         check_header_count(step.headers.len())?;
         let mut headers = HeaderMap::with_capacity(8);
         headers.insert(
@@ -69,9 +74,20 @@ impl Draft {
         }
         let (body, content_type) = body(attempt, step, host, captures).await?;
         headers.extend(content_type.map(|t| (header::CONTENT_TYPE, HeaderValue::from_static(t))));
-        if let Some(auth) = authorization(attempt, shared, step, host).await? {
-            headers.insert(header::AUTHORIZATION, auth);
-        }
+        Ok(Content { headers, body })
+    }
+}
+
+impl Draft {
+    /// Completes the request of a step with the step's own headers and its method.
+    pub(super) async fn new(
+        attempt: &mut Attempt<'_>,
+        content: Content,
+        step: Step<'_>,
+        captures: &Captures,
+        host: &str,
+    ) -> Result<Draft, Failure> {
+        let Content { mut headers, body } = content;
         let mut secret_headers = Vec::new();
         for (i, h) in step.headers.iter().enumerate() {
             let name = HeaderName::try_from(&h.name).map_err(|_| invalid_header(&h.name))?;
@@ -238,41 +254,11 @@ pub(super) fn basic(username: &str, password: &str) -> Result<HeaderValue, Failu
     secret_value(format!("Basic {}", STANDARD.encode(format!("{username}:{password}"))))
 }
 
-fn secret_value(text: String) -> Result<HeaderValue, Failure> {
+pub(super) fn secret_value(text: String) -> Result<HeaderValue, Failure> {
     let mut value = HeaderValue::try_from(text)
         .map_err(|_| Failure::new(Reason::SecretMissing, "the secret is not valid in a header"))?;
     value.set_sensitive(true);
     Ok(value)
-}
-
-async fn authorization(
-    attempt: &mut Attempt<'_>,
-    shared: Shared<'_>,
-    step: Step<'_>,
-    to: &str,
-) -> Result<Option<HeaderValue>, Failure> {
-    let Some(auth) = step.auth.and_then(|a| a.auth.as_ref()) else { return Ok(None) };
-    match auth {
-        http_auth::Auth::BearerSecretRef(name) => {
-            secret_value(format!("Bearer {}", attempt.secret_as(Purpose::Token, name, to).await?))
-        }
-        http_auth::Auth::Basic(b) => {
-            let username = attempt.fill(&b.username, Place::Text, &Captures::default(), to).await?;
-            basic(&username, &attempt.secret(&b.password_secret_ref, to).await?)
-        }
-        // Boxed, because the request for the token is built by the same functions, so this future
-        // would contain itself.
-        http_auth::Auth::Oauth2(o) => {
-            secret_value(format!("Bearer {}", Box::pin(oauth::token(attempt, shared, o)).await?))
-                .map_err(|_| {
-                    Failure::new(
-                        Reason::AuthError,
-                        format!("the token from {} is not valid in a header", o.token_url),
-                    )
-                })
-        }
-    }
-    .map(Some)
 }
 
 /// Entry point for tests/fuzz: checks that a redirect to another origin gets no credentials.
