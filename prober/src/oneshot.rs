@@ -73,7 +73,7 @@ fn check_flags(
         ("--send", !options.exchange.0.is_empty()),
         ("--expect", !options.exchange.1.is_empty()),
     ]);
-    if !used.is_empty() && !matches!(kind, Kind::Tcp(_) | Kind::Udp(_) | Kind::Websocket(_)) {
+    if !used.is_empty() && !kind.probe_kind().facts().has_send_and_expect {
         let hint = if matches!(kind, Kind::Http(_)) {
             "use --data, --expect-body or --expect-match for HTTP"
         } else {
@@ -82,7 +82,7 @@ fn check_flags(
         return Err(format!("{} cannot be used with {target:?}: {hint}", used.join(", ")));
     }
     let used = used_flags(&tls_flags(&options.tls));
-    if !used.is_empty() && !speaks_tls(kind) {
+    if !used.is_empty() && !kind.description().tls_use().takes_flags {
         let hint = if scheme == "tcp" { "; add --tls or --starttls" } else { "" };
         return Err(format!(
             "{} cannot be used with {target:?}: the target does not use TLS{hint}",
@@ -119,20 +119,6 @@ fn tls_flags(tls: &TlsOptions) -> [(&'static str, bool); 5] {
         ("--pin", !tls.pins.is_empty()),
         ("--cert-status", tls.require_staple),
     ]
-}
-
-fn speaks_tls(kind: &Kind) -> bool {
-    match kind {
-        // A redirect may lead to an https URL.
-        Kind::Http(http) => http.url.starts_with("https://") || http.follow_redirects > 0,
-        Kind::Tcp(tcp) => tcp.tls.is_some(),
-        Kind::Tls(_) => true,
-        Kind::Grpc(grpc) => grpc.tls.is_some(),
-        Kind::Websocket(websocket) => websocket.url.starts_with("wss://"),
-        Kind::Dns(dns) => matches!(dns.transport(), DnsTransport::Tls | DnsTransport::Https),
-        Kind::Icmp(_) | Kind::Udp(_) | Kind::Push(_) => false,
-        Kind::Command(_) | Kind::Browser(_) => false,
-    }
 }
 
 fn http(url: &str, options: &ProbeOptions) -> Result<Kind, String> {

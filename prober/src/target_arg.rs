@@ -2,6 +2,7 @@
 //! `ping://host?count=10&maxRtt.p95=20ms`. The target is converted to a probe resource and parsed
 //! as one, so all options have the names, limits and error messages of resources.
 
+use probity_proto::probe_kind::ProbeKind;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{DnsTransport, TlsOptions};
@@ -19,8 +20,8 @@ pub(crate) fn parse_kind(scheme: &str, rest: &str, options: &ProbeOptions) -> Re
     let mut flags = Map::new();
     for header in &options.http.headers {
         let key = match url.kind {
-            "grpc" => "metadata",
-            "websocket" => "headers",
+            ProbeKind::Grpc => "metadata",
+            ProbeKind::Websocket => "headers",
             _ => continue,
         };
         if !url.options.iter().any(|(path, _)| *path == format!("{key}.{}", header.name)) {
@@ -28,7 +29,7 @@ pub(crate) fn parse_kind(scheme: &str, rest: &str, options: &ProbeOptions) -> Re
         }
     }
     for (key, text) in [("send", &options.exchange.0), ("expect", &options.exchange.1)] {
-        if matches!(url.kind, "udp" | "websocket") && !text.is_empty() {
+        if url.kind.facts().has_send_and_expect && !text.is_empty() {
             flags.insert(key.to_owned(), json!(text));
         }
     }
@@ -36,7 +37,7 @@ pub(crate) fn parse_kind(scheme: &str, rest: &str, options: &ProbeOptions) -> Re
     flags.retain(|key, _| url.options.iter().all(|(path, _)| path != key));
     let mut spec = json!({"interval": "24h", "target": target});
     if !flags.is_empty() {
-        spec[url.kind] = flags.into();
+        spec[url.kind.key()] = flags.into();
     }
     if options.timeout_us > 0 {
         spec["timeout"] = json!(format!("{}us", options.timeout_us));

@@ -6,10 +6,7 @@
 use std::net::IpAddr;
 
 use crate::v1::check_kind::Kind;
-use crate::v1::{
-    CheckSpec, DnsCheck, DnsTransport, DrillMode, DrillObstacle, HttpAuth, HttpCheck, HttpStep,
-    TcpCheck, http_auth, tcp_step, web_socket_step,
-};
+use crate::v1::{CheckSpec, DrillMode, DrillObstacle};
 
 /// The capability of a prober that runs copies. An older prober would ignore the mode.
 pub const CAPABILITY: &str = "probe/drill";
@@ -38,13 +35,14 @@ pub fn names() -> Vec<String> {
 /// shown to this check.
 pub fn modes(spec: &CheckSpec) -> Vec<(DrillMode, Option<DrillObstacle>)> {
     let Some(kind) = kind(spec) else { return Vec::new() };
-    let of_kind = DrillMode::FAULTS.into_iter().filter(|mode| applies(*mode, kind));
+    let of_kind =
+        DrillMode::FAULTS.into_iter().filter(|mode| kind.description().has_drill_mode(*mode));
     of_kind.map(|mode| (mode, obstacle(mode, spec, kind))).collect()
 }
 
 /// The mode that stands for a plain outage of the check's target.
 pub fn outage(spec: &CheckSpec) -> DrillMode {
-    if kind(spec).is_some_and(|kind| applies(DrillMode::Refused, kind)) {
+    if kind(spec).is_some_and(|kind| kind.description().has_drill_mode(DrillMode::Refused)) {
         DrillMode::Refused
     } else {
         DrillMode::Hangs
@@ -53,26 +51,7 @@ pub fn outage(spec: &CheckSpec) -> DrillMode {
 
 /// Whether a run may change something. No copy of such a check contacts the real target.
 pub fn changes_target(spec: &CheckSpec) -> bool {
-    // A new OAuth token can revoke the token of the real check.
-    let changes = |method: &str, auth: &Option<HttpAuth>| {
-        !matches!(method, "GET" | "HEAD" | "OPTIONS")
-            || matches!(auth, Some(HttpAuth { auth: Some(http_auth::Auth::Oauth2(_)) }))
-    };
-    kind(spec).is_some_and(|kind| match kind {
-        Kind::Http(check) if check.steps.is_empty() => changes(&check.method, &check.auth),
-        Kind::Http(check) => check.steps.iter().any(|step| changes(&step.method, &step.auth)),
-        Kind::Tcp(check) => {
-            !check.send.is_empty()
-                || check.lines.iter().any(|line| !line.send.is_empty())
-                || check.dialogue.iter().any(|s| matches!(s.step, Some(tcp_step::Step::Send(_))))
-        }
-        Kind::Websocket(check) => check.dialogue.iter().any(|s| {
-            use web_socket_step::Step::{Send, SendBinary};
-            matches!(s.step, Some(Send(_) | SendBinary(_)))
-        }),
-        Kind::Udp(_) | Kind::Command(_) | Kind::Browser(_) => true,
-        Kind::Dns(_) | Kind::Icmp(_) | Kind::Tls(_) | Kind::Grpc(_) | Kind::Push(_) => false,
-    })
+    kind(spec).is_some_and(|kind| kind.description().drill().changes_target)
 }
 
 /// The kind of a check, if this release knows it.
@@ -80,16 +59,9 @@ pub fn kind(spec: &CheckSpec) -> Option<&Kind> {
     spec.kind.as_ref()?.kind.as_ref()
 }
 
-/// The steps that a fault hits: those that go to the last server that the check names. Steps to
-/// other servers, such as a login service, are not the subject of the check.
-pub fn faulty_steps(check: &HttpCheck) -> impl Iterator<Item = &HttpStep> {
-    let last = check.steps.iter().map(|step| origin(&step.url)).rfind(|o| !o.contains("$("));
-    check.steps.iter().filter(move |step| Some(origin(&step.url)) == last)
-}
-
 /// The name or address of the server that fails in a drill, without brackets and port.
 pub fn host(kind: &Kind) -> &str {
-    let address = address(kind);
+    let address = kind.description().drill().address;
     let address = address.split_once("://").map_or(address, |(_, rest)| rest);
     if let Some((inner, _)) = address.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
         return inner;
@@ -99,78 +71,11 @@ pub fn host(kind: &Kind) -> &str {
 
 /// Whether the check makes a TLS handshake with [`host`].
 pub fn uses_tls(kind: &Kind) -> bool {
-    match kind {
-        Kind::Http(_) | Kind::Websocket(_) => {
-            let scheme = address(kind).split(':').next().unwrap_or_default();
-            ["https", "wss"].iter().any(|secure| secure.eq_ignore_ascii_case(scheme))
-        }
-        Kind::Tcp(check) => {
-            let starts = |step: &_| matches!(step, Some(tcp_step::Step::StartTls(_)));
-            check.tls.is_some()
-                || !check.starttls.is_empty()
-                || check.lines.iter().any(|line| line.start_tls)
-                || check.dialogue.iter().any(|step| starts(&step.step))
-        }
-        Kind::Dns(check) => {
-            !check.server.is_empty()
-                && matches!(check.transport(), DnsTransport::Tls | DnsTransport::Https)
-        }
-        Kind::Grpc(check) => check.tls.is_some(),
-        Kind::Tls(_) => true,
-        Kind::Icmp(_) | Kind::Udp(_) | Kind::Push(_) => false,
-        Kind::Command(_) | Kind::Browser(_) => false,
-    }
-}
-
-/// Whether a TCP check waits for an answer.
-pub fn reads_answer(check: &TcpCheck) -> bool {
-    !check.expect.is_empty()
-        || check.lines.iter().any(|line| !line.expect.is_empty())
-        || check.dialogue.iter().any(|s| matches!(s.step, Some(tcp_step::Step::Expect(_))))
-}
-
-fn address(kind: &Kind) -> &str {
-    match kind {
-        Kind::Http(check) => origin(faulty_steps(check).next().map_or(&check.url, |s| &s.url)),
-        Kind::Websocket(check) => origin(&check.url),
-        Kind::Tcp(check) => &check.address,
-        Kind::Tls(check) => &check.address,
-        Kind::Udp(check) => &check.address,
-        Kind::Grpc(check) => &check.address,
-        Kind::Dns(check) => &check.server,
-        Kind::Icmp(check) => &check.host,
-        Kind::Push(_) | Kind::Command(_) | Kind::Browser(_) => "",
-    }
-}
-
-/// A URL without its path.
-fn origin(url: &str) -> &str {
-    let start = url.find("://").map_or(0, |at| at + 3);
-    url[start..].find(['/', '?', '#']).map_or(url, |end| &url[..start + end])
-}
-
-fn applies(mode: DrillMode, kind: &Kind) -> bool {
-    use DrillMode::*;
-    let is_common = matches!(mode, Hangs | Slow | PartialErrors | DnsFailure);
-    let of_connection = is_common || mode == Refused || mode.is_certificate();
-    match kind {
-        Kind::Http(_) => true,
-        Kind::Tcp(_) | Kind::Websocket(_) => of_connection || matches!(mode, WrongBody | EmptyBody),
-        Kind::Tls(_) | Kind::Grpc(_) => of_connection,
-        Kind::Udp(_) => is_common || matches!(mode, Refused | WrongBody | EmptyBody),
-        Kind::Dns(check) => {
-            let asks_address = matches!(check.record_type.as_str(), "A" | "AAAA");
-            of_connection || mode == EmptyBody || mode == WrongAddress && asks_address
-        }
-        Kind::Icmp(_) => is_common,
-        Kind::Push(_) => mode == Hangs,
-        // The modes of a journey follow from the hosts of its baseline.
-        Kind::Command(_) | Kind::Browser(_) => false,
-    }
+    kind.description().tls_use().with_drilled_server
 }
 
 fn obstacle(mode: DrillMode, spec: &CheckSpec, kind: &Kind) -> Option<DrillObstacle> {
-    use DrillMode::{DnsFailure, EmptyBody, Slow, WrongAddress, WrongBody};
+    use DrillMode::{DnsFailure, WrongAddress};
     if spec.invert {
         return Some(DrillObstacle::Inverted);
     }
@@ -180,26 +85,7 @@ fn obstacle(mode: DrillMode, spec: &CheckSpec, kind: &Kind) -> Option<DrillObsta
     if matches!(mode, DnsFailure | WrongAddress) && !matches!(kind, Kind::Dns(_)) {
         return name_obstacle(spec, kind);
     }
-    let of_body = matches!(mode, WrongBody | EmptyBody);
-    match kind {
-        Kind::Http(check) => (of_body && only_heads(check)).then_some(DrillObstacle::NoBody),
-        Kind::Tcp(check) => {
-            let needs_answer = of_body || mode == Slow && !uses_tls(kind);
-            (needs_answer && !reads_answer(check)).then_some(DrillObstacle::NoAnswerRead)
-        }
-        Kind::Websocket(check) => {
-            let mut steps = check.dialogue.iter();
-            let reads = steps.any(|s| matches!(s.step, Some(web_socket_step::Step::Expect(_))));
-            (of_body && !reads).then_some(DrillObstacle::NoAnswerRead)
-        }
-        Kind::Dns(check) => (matches!(mode, EmptyBody | WrongAddress) && needs_real_records(check))
-            .then_some(DrillObstacle::NeedsRealRecords),
-        Kind::Icmp(check) => (mode == Slow || check.trace.as_ref().is_some_and(|t| t.alone))
-            .then_some(DrillObstacle::NeedsNetwork),
-        Kind::Push(_) => Some(DrillObstacle::Job),
-        Kind::Tls(_) | Kind::Udp(_) | Kind::Grpc(_) => None,
-        Kind::Command(_) | Kind::Browser(_) => None,
-    }
+    kind.description().drill_obstacle(mode)
 }
 
 fn name_obstacle(spec: &CheckSpec, kind: &Kind) -> Option<DrillObstacle> {
@@ -212,18 +98,6 @@ fn name_obstacle(spec: &CheckSpec, kind: &Kind) -> Option<DrillObstacle> {
         return Some(DrillObstacle::NoName);
     }
     matches!(kind, Kind::Http(check) if check.proxy.is_some()).then_some(DrillObstacle::Proxy)
-}
-
-fn only_heads(check: &HttpCheck) -> bool {
-    if check.steps.is_empty() {
-        return check.method == "HEAD";
-    }
-    faulty_steps(check).all(|step| step.method == "HEAD")
-}
-
-fn needs_real_records(check: &DnsCheck) -> bool {
-    let answer = check.expect.as_ref().and_then(|expect| expect.answer.as_ref());
-    check.validate.is_some() || answer.is_some_and(|section| section.records.is_some())
 }
 
 impl DrillMode {
@@ -247,6 +121,22 @@ impl DrillMode {
     pub fn is_certificate(self) -> bool {
         use DrillMode::{CertificateExpired, CertificateUntrusted, CertificateWrongName};
         matches!(self, CertificateExpired | CertificateWrongName | CertificateUntrusted)
+    }
+
+    /// Whether any server can have the fault, even one that only answers pings.
+    pub(crate) fn is_of_any_server(self) -> bool {
+        use DrillMode::{DnsFailure, Hangs, PartialErrors, Slow};
+        matches!(self, Hangs | Slow | PartialErrors | DnsFailure)
+    }
+
+    /// Whether any server that accepts connections can have the fault.
+    pub(crate) fn is_of_connection(self) -> bool {
+        self.is_of_any_server() || self == DrillMode::Refused || self.is_certificate()
+    }
+
+    /// Whether the fault is a wrong or empty body.
+    pub fn is_of_body(self) -> bool {
+        matches!(self, DrillMode::WrongBody | DrillMode::EmptyBody)
     }
 
     /// The label in keys, JSON and metrics, such as `partial_errors`.

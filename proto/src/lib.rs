@@ -23,6 +23,7 @@ pub mod key;
 pub mod lower;
 pub mod names;
 pub mod percent;
+pub mod probe_kind;
 pub mod reason;
 pub mod receiver_kind;
 mod resource_kind;

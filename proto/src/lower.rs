@@ -6,6 +6,7 @@ use std::fmt;
 
 use prost::Message;
 
+use crate::probe_kind::Template;
 use crate::v1::check_kind::Kind;
 use crate::v1::*;
 use crate::{json_text, secret_refs};
@@ -129,63 +130,10 @@ fn own_text(probe: &ProbeSpec, target: &Target) -> Result<CheckKind, LowerError>
 
 fn resolved_kind(probe: &ProbeSpec, lookup: Lookup<'_>) -> Result<CheckKind, LowerError> {
     let mut kind = probe.kind.clone().ok_or("a probe without a kind")?;
-    let resolve = |text: &mut String| -> Result<(), LowerError> {
-        *text = substitute(text, lookup)?;
-        Ok(())
-    };
-    match kind.kind.as_mut().ok_or("a probe without a kind")? {
-        Kind::Http(http) => {
-            resolve(&mut http.url)?;
-            resolve(&mut http.body)?;
-            resolve_json(&mut http.json_body, lookup)?;
-            http.headers
-                .iter_mut()
-                .chain(&mut http.form)
-                .try_for_each(|h| resolve(&mut h.value))?;
-            for step in &mut http.steps {
-                resolve(&mut step.url)?;
-                resolve(&mut step.body)?;
-                resolve_json(&mut step.json_body, lookup)?;
-                step.headers
-                    .iter_mut()
-                    .chain(&mut step.form)
-                    .try_for_each(|h| resolve(&mut h.value))?;
-            }
-            http.tls.iter_mut().try_for_each(|tls| resolve(&mut tls.server_name))?;
-        }
-        Kind::Tcp(tcp) => {
-            resolve(&mut tcp.address)?;
-            tcp.tls.iter_mut().try_for_each(|tls| resolve(&mut tls.server_name))?;
-        }
-        Kind::Tls(tls) => {
-            resolve(&mut tls.address)?;
-            tls.options.iter_mut().try_for_each(|tls| resolve(&mut tls.server_name))?;
-        }
-        Kind::Dns(dns) => {
-            resolve(&mut dns.server)?;
-            resolve(&mut dns.name)?;
-        }
-        Kind::Icmp(icmp) => resolve(&mut icmp.host)?,
-        Kind::Push(_) => {}
-        Kind::Command(command) => {
-            resolve(&mut command.address)?;
-            command.parameters.values_mut().try_for_each(resolve)?;
-        }
-        Kind::Browser(browser) => {
-            resolve(&mut browser.base_url)?;
-            browser.own_hosts.iter_mut().try_for_each(resolve)?;
-        }
-        Kind::Udp(udp) => resolve(&mut udp.address)?,
-        Kind::Grpc(grpc) => {
-            resolve(&mut grpc.address)?;
-            resolve(&mut grpc.service)?;
-            grpc.metadata.iter_mut().try_for_each(|h| resolve(&mut h.value))?;
-            grpc.tls.iter_mut().try_for_each(|tls| resolve(&mut tls.server_name))?;
-        }
-        Kind::Websocket(websocket) => {
-            resolve(&mut websocket.url)?;
-            websocket.headers.iter_mut().try_for_each(|h| resolve(&mut h.value))?;
-            websocket.tls.iter_mut().try_for_each(|tls| resolve(&mut tls.server_name))?;
+    for template in kind.kind.as_mut().ok_or("a probe without a kind")?.templates() {
+        match template {
+            Template::Text(text) => *text = substitute(text, lookup)?,
+            Template::Json(text) => resolve_json(text, lookup)?,
         }
     }
     Ok(kind)
@@ -289,35 +237,7 @@ pub fn with_parameters(
 /// The kind of a check and its address or URL, for people.
 pub fn describe(kind: &CheckKind) -> (&'static str, String) {
     match &kind.kind {
-        Some(Kind::Http(http)) => {
-            ("http", http.steps.first().map_or(&http.url, |step| &step.url).clone())
-        }
-        Some(Kind::Tls(tls)) => ("tls", tls.address.clone()),
-        Some(Kind::Tcp(tcp)) => ("tcp", tcp.address.clone()),
-        Some(Kind::Dns(dns)) => {
-            let server = if dns.server.is_empty() { "resolver" } else { &dns.server };
-            ("dns", format!("{server} {} {}", dns.record_type, dns.name))
-        }
-        Some(Kind::Icmp(icmp)) if icmp.trace.as_ref().is_some_and(|t| t.alone) => {
-            ("trace", icmp.host.clone())
-        }
-        Some(Kind::Icmp(icmp)) => ("icmp", icmp.host.clone()),
-        Some(Kind::Udp(udp)) => ("udp", udp.address.clone()),
-        Some(Kind::Grpc(grpc)) if grpc.service.is_empty() => ("grpc", grpc.address.clone()),
-        Some(Kind::Grpc(grpc)) => ("grpc", format!("{} {}", grpc.address, grpc.service)),
-        Some(Kind::Websocket(websocket)) => ("websocket", websocket.url.clone()),
-        Some(Kind::Push(push)) if push.cron.is_empty() => {
-            ("push", format!("every {}", crate::units::format_duration(push.every_us)))
-        }
-        Some(Kind::Push(push)) => ("push", format!("{} {}", push.cron, push.time_zone)),
-        Some(Kind::Command(command)) if command.address.is_empty() => {
-            ("command", command.name.clone())
-        }
-        Some(Kind::Command(command)) => ("command", command.address.clone()),
-        Some(Kind::Browser(browser)) if browser.base_url.is_empty() => {
-            ("browser", browser.journey.clone())
-        }
-        Some(Kind::Browser(browser)) => ("browser", browser.base_url.clone()),
+        Some(kind) => (kind.label(), kind.description().target_text()),
         None => ("unknown", String::new()),
     }
 }

@@ -5,34 +5,18 @@
 //! belongs to the server, so a WebSocket's options follow after `#`.
 
 use percent_encoding::percent_decode_str;
+use probity_proto::probe_kind::ProbeKind;
 
 /// Limit for the options of a target, and for the parts of an option's name.
 const OPTIONS_MAX: usize = 64;
-
-/// Each scheme with its kind of probe.
-const SCHEMES: [(&str, &str); 13] = [
-    ("https", "http"),
-    ("http", "http"),
-    ("tcp", "tcp"),
-    ("tls", "tls"),
-    ("udp", "udp"),
-    ("dns", "dns"),
-    ("ping", "icmp"),
-    ("icmp", "icmp"),
-    ("trace", "icmp"),
-    ("grpc", "grpc"),
-    ("grpcs", "grpc"),
-    ("ws", "websocket"),
-    ("wss", "websocket"),
-];
 
 /// A target, taken apart.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TargetUrl {
     /// The scheme, in lower case.
     pub scheme: &'static str,
-    /// The key of the kind in a probe's `spec`.
-    pub kind: &'static str,
+    /// The kind of probe that the scheme selects.
+    pub kind: ProbeKind,
     /// The value of `$(target.address)`. For DNS, it is the name to query.
     pub address: String,
     /// The other field that the URL itself gives: the server for DNS, or the service for gRPC.
@@ -52,7 +36,7 @@ pub fn split(target: &str) -> Result<(&'static str, &str), String> {
     };
     let (scheme, kind) = known_scheme(scheme)?;
     // A space in the path of a URL is encoded, as in a browser.
-    let is_web = matches!(kind, "http" | "websocket");
+    let is_web = matches!(kind, ProbeKind::Http | ProbeKind::Websocket);
     if rest.is_empty() || !is_web && rest.contains(char::is_whitespace) {
         return Err(format!("invalid target {target:?}: expected a URL, a host or host:port"));
     }
@@ -60,17 +44,26 @@ pub fn split(target: &str) -> Result<(&'static str, &str), String> {
 }
 
 /// The kind of probe that a target names, if it begins with a known scheme.
-pub(crate) fn kind_of(target: &str) -> Option<&'static str> {
+pub(crate) fn kind_of(target: &str) -> Option<ProbeKind> {
     known_scheme(target.split_once("://")?.0).ok().map(|(_, kind)| kind)
 }
 
-fn known_scheme(text: &str) -> Result<(&'static str, &'static str), String> {
-    SCHEMES.into_iter().find(|(scheme, _)| scheme.eq_ignore_ascii_case(text)).ok_or_else(|| {
-        format!(
-            "unknown scheme {text:?} (known: https, http, tcp, tls, udp, dns, ping, trace, grpc, \
-             grpcs, ws, wss)"
-        )
-    })
+fn known_scheme(text: &str) -> Result<(&'static str, ProbeKind), String> {
+    for kind in ProbeKind::ALL {
+        if let Some(scheme) = kind.facts().schemes.iter().find(|s| s.eq_ignore_ascii_case(text)) {
+            return Ok((scheme, kind));
+        }
+    }
+    Err(format!("unknown scheme {text:?} (known: {})", listed_schemes().join(", ")))
+}
+
+/// The schemes that an error lists. The list begins with the web and the plain transports, and
+/// leaves out `icmp`, which is another name of `ping`.
+fn listed_schemes() -> Vec<&'static str> {
+    const FIRST: [ProbeKind; 4] = [ProbeKind::Http, ProbeKind::Tcp, ProbeKind::Tls, ProbeKind::Udp];
+    let others = ProbeKind::ALL.into_iter().filter(|kind| !FIRST.contains(kind));
+    let schemes = FIRST.into_iter().chain(others).flat_map(|kind| kind.facts().schemes);
+    schemes.copied().filter(|scheme| *scheme != "icmp").collect()
 }
 
 impl TargetUrl {
@@ -79,28 +72,32 @@ impl TargetUrl {
         let (scheme, rest) = split(target)?;
         let (_, kind) = known_scheme(scheme)?;
         let (place, query) = match kind {
-            "http" => None,
-            "websocket" => rest.split_once('#'),
+            ProbeKind::Http => None,
+            ProbeKind::Websocket => rest.split_once('#'),
             _ => rest.split_once('?'),
         }
         .unwrap_or((rest, ""));
         let (host, path) = place.split_once('/').unwrap_or((place, ""));
         let (address, part) = match kind {
-            "dns" if !place.contains('/') => {
+            ProbeKind::Dns if !place.contains('/') => {
                 return Err(format!(
                     "{target:?} has no name to query: expected dns://server/name?type=A, or \
                      dns:///name"
                 ));
             }
-            "dns" if host == "system" => (path.to_owned(), Some(("server", String::new()))),
-            "dns" => (path.to_owned(), Some(("server", host.to_owned()))),
-            "http" | "websocket" => (format!("{scheme}://{place}"), None),
+            ProbeKind::Dns if host == "system" => {
+                (path.to_owned(), Some(("server", String::new())))
+            }
+            ProbeKind::Dns => (path.to_owned(), Some(("server", host.to_owned()))),
+            ProbeKind::Http | ProbeKind::Websocket => (format!("{scheme}://{place}"), None),
             _ if host.is_empty() => return Err(format!("{target:?} has no target")),
-            "grpc" => (host.to_owned(), Some(("service", path.to_owned()))),
+            ProbeKind::Grpc => (host.to_owned(), Some(("service", path.to_owned()))),
             _ if !path.is_empty() => {
                 return Err(format!("{target:?} has a path, which {scheme}:// does not take"));
             }
-            "tls" if !host.contains(':') || host.ends_with(']') => (format!("{host}:443"), None),
+            ProbeKind::Tls if !host.contains(':') || host.ends_with(']') => {
+                (format!("{host}:443"), None)
+            }
             _ => (host.to_owned(), None),
         };
         Ok(TargetUrl { scheme, kind, address, part, options: options(scheme, query)? })
@@ -125,4 +122,16 @@ fn options(scheme: &str, query: &str) -> Result<Vec<(String, String)>, String> {
         all.push((path, percent_decode_str(value).decode_utf8_lossy().into_owned()));
     }
     Ok(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_scheme_lists_the_known_ones() {
+        let known = "https, http, tcp, tls, udp, dns, ping, trace, grpc, grpcs, ws, wss";
+
+        assert_eq!(split("ftp://a.test"), Err(format!("unknown scheme \"ftp\" (known: {known})")));
+    }
 }

@@ -70,7 +70,8 @@ pub(crate) fn needs(spec: &CheckSpec) -> Vec<String> {
     let kind = spec.kind.as_ref().and_then(|k| k.kind.as_ref());
     let is_http3 =
         matches!(kind, Some(Kind::Http(http)) if http.version() == HttpVersion::HttpVersion3);
-    let has_old_tls = kind.and_then(tls_options).is_some_and(|tls| tls.old_versions);
+    let tls = kind.and_then(|kind| kind.description().tls_use().options);
+    let has_old_tls = tls.is_some_and(|tls| tls.old_versions);
     [
         (HTTP3, is_http3),
         (FAIL_ON, !spec.fail_on.is_empty()),
@@ -81,19 +82,6 @@ pub(crate) fn needs(spec: &CheckSpec) -> Vec<String> {
     .filter(|(_, is_needed)| *is_needed)
     .map(|(name, _)| name.to_owned())
     .collect()
-}
-
-fn tls_options(kind: &Kind) -> Option<&TlsOptions> {
-    match kind {
-        Kind::Http(check) => check.tls.as_ref(),
-        Kind::Tcp(check) => check.tls.as_ref(),
-        Kind::Dns(check) => check.tls.as_ref(),
-        Kind::Tls(check) => check.options.as_ref(),
-        Kind::Websocket(check) => check.tls.as_ref(),
-        Kind::Grpc(check) => check.tls.as_ref(),
-        Kind::Icmp(_) | Kind::Udp(_) | Kind::Push(_) => None,
-        Kind::Command(_) | Kind::Browser(_) => None,
-    }
 }
 
 /// Whether two lists of a prober's capabilities allow the same checks. Command version 1 compares

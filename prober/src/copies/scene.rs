@@ -85,7 +85,7 @@ impl Scene {
     /// Whether the check waits for no answer after its handshake.
     pub(super) fn ends_with_handshake(&self) -> bool {
         matches!(&self.kind, Kind::Tls(_))
-            || matches!(&self.kind, Kind::Tcp(check) if !drill_mode::reads_answer(check))
+            || matches!(&self.kind, Kind::Tcp(check) if !check.reads_answer())
     }
 
     /// Whether the delays alone exceed a time limit. If they do not, a late run is due to a busy
@@ -128,12 +128,11 @@ pub(super) fn single_requests(spec: &CheckSpec, mode: DrillMode) -> Vec<(&str, C
     if !changes_answer(mode) || mode == DrillMode::WrongAddress {
         return Vec::new();
     }
-    let is_of_body = matches!(mode, DrillMode::WrongBody | DrillMode::EmptyBody);
     let alone = |step: &HttpStep| {
         let kind = Some(Kind::Http(HttpCheck { steps: vec![step.clone()], ..check.clone() }));
         CheckSpec { kind: Some(CheckKind { kind }), ..spec.clone() }
     };
-    let steps = drill_mode::faulty_steps(check).filter(|step| !is_of_body || step.method != "HEAD");
+    let steps = check.faulty_steps().filter(|step| !mode.is_of_body() || step.method != "HEAD");
     steps.map(|step| (step.name.as_str(), alone(step))).collect()
 }
 
@@ -177,7 +176,7 @@ fn tls(options: &mut TlsOptions, mode: DrillMode, ca_pem: &str) {
 
 /// Like the functions for the other kinds, adapts the check and returns its TLS options.
 fn http(check: &mut HttpCheck, mode: DrillMode) -> &mut Option<TlsOptions> {
-    check.steps = drill_mode::faulty_steps(check).cloned().collect();
+    check.steps = check.faulty_steps().cloned().collect();
     (check.proxy, check.auth, check.reuse) = (None, None, false);
     check.body_secret_ref.clear();
     if check.version() == HttpVersion::HttpVersion3 {
@@ -221,7 +220,7 @@ fn tcp(check: &mut TcpCheck, mode: DrillMode) -> &mut Option<TlsOptions> {
     check.starttls.clear();
     check.dialogue.retain(|step| !matches!(step.step, Some(tcp_step::Step::StartTls(_))));
     check.lines.iter_mut().for_each(|line| line.start_tls = false);
-    if !changes_answer(mode) && drill_mode::reads_answer(check) {
+    if !changes_answer(mode) && check.reads_answer() {
         check.dialogue.clear();
         check.lines.clear();
         check.expect = ANY_ANSWER.to_owned();

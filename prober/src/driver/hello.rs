@@ -1,6 +1,7 @@
 //! The first message that a prober sends to a coordinator: its name, its capabilities, the revision
 //! of its desired set, and how much of its spool has been acknowledged.
 
+use probity_proto::probe_kind::ProbeKind;
 use probity_proto::v1::*;
 
 use super::Driver;
@@ -16,10 +17,14 @@ impl Driver {
             detail: obstacle.to_owned(),
             ..Capability::default()
         };
-        let kinds = ["http", "tcp", "dns", "tls", "udp", "grpc", "websocket"];
-        capabilities.extend(kinds.map(|kind| probe(kind, "")));
+        for kind in ProbeKind::ALL {
+            // Pings need a permission, so their capability follows below.
+            if kind.facts().runs_in_prober && kind != ProbeKind::Icmp {
+                capabilities.push(probe(kind.key(), ""));
+            }
+        }
         capabilities.push(probe("http3", if cfg!(feature = "http3") { "" } else { NO_HTTP3 }));
-        capabilities.push(probe("icmp", &self.ping_hint));
+        capabilities.push(probe(ProbeKind::Icmp.key(), &self.ping_hint));
         capabilities.push(probe("fail-on", ""));
         capabilities.push(probe("secrets", ""));
         capabilities.push(probe("drill", ""));

@@ -3,7 +3,6 @@
 use probity_proto::lower;
 use probity_proto::severity::{PAGE, TICKET};
 use probity_proto::units::{self, format_duration};
-use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
@@ -77,7 +76,8 @@ pub(super) fn check_certificate(
     kind: Option<&CheckKind>,
     mistakes: &mut Mistakes,
 ) {
-    if kind.and_then(|kind| kind.kind.as_ref()).is_none_or(may_have_certificate) {
+    let kind = kind.and_then(|kind| kind.kind.as_ref());
+    if kind.is_none_or(|kind| kind.description().tls_use().may_have_certificate) {
         return;
     }
     for f in all.iter().filter(|f| f.certificate_expires_within.is_some()) {
@@ -87,30 +87,6 @@ pub(super) fn check_certificate(
             "the probe never sees a certificate, because it does not use TLS",
             "probe an https:// URL, or write a `tls` probe for the server",
         );
-    }
-}
-
-/// Whether a probe might use TLS, and so might see a certificate. If the probe's URL starts with a
-/// `$(...)` placeholder, the scheme is unknown, and the answer is true.
-fn may_have_certificate(kind: &Kind) -> bool {
-    let is_secure = |url: &str, scheme: &str| url.starts_with(scheme) || url.starts_with("$(");
-    match kind {
-        Kind::Http(http) if http.steps.is_empty() => is_secure(&http.url, "https://"),
-        Kind::Http(http) => http.steps.iter().any(|step| is_secure(&step.url, "https://")),
-        Kind::Tcp(tcp) => {
-            let starts_tls =
-                |step: &TcpStep| matches!(step.step, Some(tcp_step::Step::StartTls(_)));
-            tcp.tls.is_some()
-                || !tcp.starttls.is_empty()
-                || tcp.dialogue.iter().any(starts_tls)
-                || tcp.lines.iter().any(|line| line.start_tls)
-        }
-        Kind::Tls(_) => true,
-        Kind::Grpc(grpc) => grpc.tls.is_some(),
-        Kind::Websocket(websocket) => is_secure(&websocket.url, "wss://"),
-        Kind::Dns(dns) => matches!(dns.transport(), DnsTransport::Tls | DnsTransport::Https),
-        Kind::Icmp(_) | Kind::Udp(_) | Kind::Push(_) => false,
-        Kind::Command(_) | Kind::Browser(_) => false,
     }
 }
 

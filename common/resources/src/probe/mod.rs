@@ -30,6 +30,7 @@ use std::sync::LazyLock;
 
 use probity_input::{Node, Value};
 use probity_proto::lower;
+use probity_proto::probe_kind::ProbeKind;
 use probity_proto::units::format_duration;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::*;
@@ -59,10 +60,6 @@ pub const DEFAULT_INTERVAL: &str = "30s";
 pub const DEFAULT_TIMEOUT: &str = "10s";
 /// The highest `retries`.
 pub const RETRIES_MAX: u32 = 10;
-const KINDS: [&str; 11] =
-    ["http", "tcp", "dns", "icmp", "tls", "udp", "grpc", "websocket", "push", "command", "browser"];
-/// The kinds that may be written without a value: all but the last three, which have required keys.
-const BARE_KINDS: &[&str] = KINDS.split_at(KINDS.len() - 3).0;
 const KIND_IS_MISSING: &str = "the kind of probe is missing";
 
 fields! {
@@ -135,22 +132,39 @@ fields! {
     }
     rules [
         Rule::excludes("targets", &["target"]),
-        Rule::at_most_one("kinds of probe", &KINDS),
+        Rule::at_most_one("kinds of probe", &kind_keys()),
         Rule::excludes("push", &push::PROBER_KEYS).hint("no prober runs a push check"),
         Rule::excludes("push", &["drill"]).hint("a push check cannot be drilled"),
         Rule::excludes("command", &runner::ATTEMPT_KEYS).hint("a command runs once"),
         Rule::excludes("command", &runner::NET_KEYS).hint("a command opens its own connections"),
         Rule::excludes("command", &["drill"]).hint("a command cannot be drilled"),
         Rule::excludes("browser", &runner::ATTEMPT_KEYS).hint("a journey runs once"),
-        Rule::any_of(BARE_KINDS, KIND_IS_MISSING)
-            .counting(Counts::Written)
-            .without("target")
-            .without("targets")
-            .without("push")
-            .without("command")
-            .without("browser")
-            .hint(format!("expected one of {}", KINDS.join(", "))),
+        kind_or_target_is_given(),
     ]
+}
+
+fn kind_keys() -> [&'static str; ProbeKind::ALL.len()] {
+    ProbeKind::ALL.map(ProbeKind::key)
+}
+
+/// The keys of the kinds that may be written without a value.
+fn bare_kind_keys() -> Vec<&'static str> {
+    ProbeKind::ALL.into_iter().filter(|kind| kind.facts().may_be_bare).map(ProbeKind::key).collect()
+}
+
+fn missing_kind_hint() -> String {
+    format!("expected one of {}", kind_keys().join(", "))
+}
+
+fn kind_or_target_is_given() -> Rule {
+    let mut rule = Rule::any_of(&bare_kind_keys(), KIND_IS_MISSING)
+        .counting(Counts::Written)
+        .without("target")
+        .without("targets");
+    for kind in ProbeKind::ALL.into_iter().filter(|kind| !kind.facts().may_be_bare) {
+        rule = rule.without(kind.key());
+    }
+    rule.hint(missing_kind_hint())
 }
 
 /// The `spec` of a probe.
@@ -159,7 +173,7 @@ pub(super) fn spec() -> Type<ProbeSpec> {
     Type::new(Shape::Object(ProbeFields::shape()), move |at, mistakes| {
         let completed = with_bare_kinds_completed(at.node);
         let at = At { path: at.path.clone(), node: completed.as_ref().unwrap_or(at.node) };
-        let kind = KINDS.into_iter().find(|kind| value_at(at.node, kind).is_some());
+        let kind = ProbeKind::ALL.into_iter().find(|kind| value_at(at.node, kind.key()).is_some());
         let expanded = schemes::expand(&at, kind, mistakes)?;
         let at = At { path: at.path, node: &expanded.spec };
         secrets::check_places(&at, mistakes);
@@ -177,11 +191,14 @@ pub(super) fn spec() -> Type<ProbeSpec> {
 fn with_bare_kinds_completed(spec: &Node) -> Option<Node> {
     let Value::Mapping(entries) = &*spec.value else { return None };
     let has = |key| spec.get(key).is_some_and(|node| !node.is_null());
-    if spec.get("target").and_then(Node::text).is_some_and(is_url) || KINDS.into_iter().any(has) {
+    if spec.get("target").and_then(Node::text).is_some_and(is_url)
+        || kind_keys().into_iter().any(has)
+    {
         return None;
     }
+    let bare_keys = bare_kind_keys();
     let mut entries = entries.clone();
-    for (.., node) in entries.iter_mut().filter(|(key, ..)| BARE_KINDS.contains(&key.as_str())) {
+    for (.., node) in entries.iter_mut().filter(|(key, ..)| bare_keys.contains(&key.as_str())) {
         *node = Node::new(Value::Mapping(Vec::new()), node.place());
     }
     Some(Node::new(Value::Mapping(entries), spec.place()))
@@ -197,35 +214,40 @@ fn is_url(target: &str) -> bool {
     target.starts_with("http://") || target.starts_with("https://")
 }
 
+/// Takes the options of the first kind that is given.
+fn take_kind(f: &mut ProbeFields) -> Option<Kind> {
+    ProbeKind::ALL.into_iter().find_map(|kind| match kind {
+        ProbeKind::Http => f.http.take(),
+        ProbeKind::Tcp => f.tcp.take(),
+        ProbeKind::Dns => f.dns.take(),
+        ProbeKind::Icmp => f.icmp.take(),
+        ProbeKind::Tls => f.tls.take(),
+        ProbeKind::Udp => f.udp.take(),
+        ProbeKind::Grpc => f.grpc.take(),
+        ProbeKind::Websocket => f.websocket.take(),
+        ProbeKind::Push => f.push.take(),
+        ProbeKind::Command => f.command.take(),
+        ProbeKind::Browser => f.browser.take(),
+    })
+}
+
 fn probe(mut f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
     static USUAL_HTTP: LazyLock<HttpCheck> = LazyLock::new(|| object(http::http).value_of("{}"));
+    let is_journey = f.browser.is_some();
+    let given = take_kind(&mut f);
     let here = &f.here;
-    if f.browser.is_some() && !here.has("interval") {
+    if is_journey && !here.has("interval") {
         f.interval = runner::JOURNEY_INTERVAL_US;
     }
-    if f.browser.is_some() && !here.has("timeout") {
+    if is_journey && !here.has("timeout") {
         f.timeout = runner::JOURNEY_TIMEOUT_US;
     }
-    let given = [
-        f.http,
-        f.tcp,
-        f.dns,
-        f.icmp,
-        f.tls,
-        f.udp,
-        f.grpc,
-        f.websocket,
-        f.push,
-        f.command,
-        f.browser,
-    ];
     let url = f.target.clone().filter(|target| is_url(target));
     let by_url = || Some(Kind::Http(HttpCheck { url: url?, ..USUAL_HTTP.clone() }));
-    let kind = given.into_iter().flatten().next().or_else(by_url);
+    let kind = given.or_else(by_url);
     let has_target = here.has("target") || here.has("targets");
-    if kind.is_none() && has_target && !KINDS.iter().any(|kind| here.has(kind)) {
-        let hint = format!("expected one of {}", KINDS.join(", "));
-        here.mistake(mistakes, "", KIND_IS_MISSING, hint);
+    if kind.is_none() && has_target && !kind_keys().iter().any(|key| here.has(key)) {
+        here.mistake(mistakes, "", KIND_IS_MISSING, missing_kind_hint());
     }
     let timeout_us = timeout(here, f.interval, f.timeout, f.attempt_timeout, mistakes);
     // A probe without a target, such as one with a full `http.url`, still has one check.
@@ -296,7 +318,9 @@ fn check_options(spec: &ProbeSpec, kind: &Kind, here: &Here, mistakes: &mut Mist
         let message = "an inverted probe fails on every answer, so failOn has no effect";
         here.mistake(mistakes, "failOn", message, "leave it out");
     }
-    if let Some(what) = more_than_one_target(kind).filter(|_| spec.invert) {
+    if spec.invert
+        && let Some(what) = kind.description().second_host_option()
+    {
         let message = format!(
             "an inverted probe cannot have {what}: it is unclear which host must be unreachable"
         );
@@ -334,19 +358,6 @@ fn check_targets(spec: &ProbeSpec, alerts: &[AlertFields], here: &Here, mistakes
         } else if let Some(Err(error)) = placed {
             mistakes.unresolved(&target_path(), node.place(), error);
         }
-    }
-}
-
-/// Returns the name of an option, such as `followRedirects`, that can lead the check to more than
-/// one host. Returns `None` if the check uses no option of that kind.
-fn more_than_one_target(kind: &Kind) -> Option<&'static str> {
-    match kind {
-        Kind::Http(check) if !check.steps.is_empty() => Some("requests"),
-        Kind::Http(check) if check.follow_redirects > 0 => Some("followRedirects"),
-        Kind::Dns(check) if check.expect.as_ref().is_some_and(|e| !e.same_serial_as.is_empty()) => {
-            Some("sameSerialAs")
-        }
-        _ => None,
     }
 }
 

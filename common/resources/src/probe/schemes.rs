@@ -4,6 +4,7 @@
 //! kind, or that builds its address itself, keeps its targets as they are written.
 
 use probity_input::{Node, Place, Value, tree};
+use probity_proto::probe_kind::ProbeKind;
 use serde_json::json;
 
 use crate::made_nodes::{node_at, value_at, with_value};
@@ -19,7 +20,11 @@ pub(super) struct Expanded {
 }
 
 /// `kind` is the kind that the probe names. Returns `None` after a mistake.
-pub(super) fn expand(at: &At<'_>, kind: Option<&str>, mistakes: &mut Mistakes) -> Option<Expanded> {
+pub(super) fn expand(
+    at: &At<'_>,
+    kind: Option<ProbeKind>,
+    mistakes: &mut Mistakes,
+) -> Option<Expanded> {
     let path = match value_at(at.node, "targets").map(|targets| &*targets.value) {
         None => "target",
         Some(Value::Mapping(_)) => "targets.static",
@@ -47,7 +52,7 @@ fn address(item: &Node) -> &str {
     item.get("address").unwrap_or(item).text().unwrap_or_default()
 }
 
-fn has_short_form(spec: &Node, kind: Option<&str>, items: &[Node]) -> bool {
+fn has_short_form(spec: &Node, kind: Option<ProbeKind>, items: &[Node]) -> bool {
     let Some(kind) = kind else { return items.iter().any(|item| address(item).contains("://")) };
     let builds_address = ["url", "address", "host", "name"].iter().any(|key| {
         let written = value_at(spec, &format!("{kind}.{key}")).and_then(Node::text);
@@ -59,7 +64,7 @@ fn has_short_form(spec: &Node, kind: Option<&str>, items: &[Node]) -> bool {
 /// Returns `None` for each target that stays as it is.
 fn parse_all(
     items: &[Node],
-    kind: Option<&str>,
+    kind: Option<ProbeKind>,
 ) -> Result<Vec<Option<TargetUrl>>, (Place, String)> {
     let parse = |text: &str| {
         let is_fragment = text.split_once('#').is_some_and(|(_, end)| !end.contains(['=', '.']));
@@ -101,7 +106,7 @@ fn rewrite(
             options.push((key.to_string(), format!("$(target.{name})")));
         } else if !value.is_empty() {
             options.push((key.to_string(), value.clone()));
-        } else if first.kind == "dns" && value_at(spec, "dns.server").is_none() {
+        } else if first.kind == ProbeKind::Dns && value_at(spec, "dns.server").is_none() {
             options.push((key.to_string(), "system".to_owned()));
         }
     }
@@ -121,8 +126,10 @@ fn rewrite(
     };
     let mut spec = with_value(spec, path, targets);
     // The parser knows a single HTTP URL without a kind, and stores it in another way.
-    if value_at(&spec, first.kind).is_none() && (path, first.kind) != ("target", "http") {
-        spec = with_value(&spec, first.kind, node_at(&json!({}), place));
+    if value_at(&spec, first.kind.key()).is_none()
+        && (path, first.kind) != ("target", ProbeKind::Http)
+    {
+        spec = with_value(&spec, first.kind.key(), node_at(&json!({}), place));
     }
     let add = |spec, option| with_option(spec, first.kind, option, place);
     options.iter().try_fold(spec, add).map_err(|message| (place, message))
@@ -147,7 +154,7 @@ fn long_target(item: &Node, url: &TargetUrl, label: Option<&str>) -> Node {
 
 fn with_option(
     spec: Node,
-    kind: &str,
+    kind: ProbeKind,
     (key, value): &(String, String),
     place: Place,
 ) -> Result<Node, String> {
@@ -157,7 +164,7 @@ fn with_option(
         return if value == "{}" { Ok(spec) } else { Err(twice) };
     }
     // These are text even if they look like a list or a mapping: `{"id": 7}`, `[0-9]+`.
-    let is_text = matches!((kind, key.as_str()), ("tcp" | "udp" | "websocket", "send" | "expect"));
+    let is_text = kind.facts().has_send_and_expect && matches!(key.as_str(), "send" | "expect");
     if is_text || !value.starts_with(['[', '{']) {
         return Ok(with_value(&spec, &path, node_at(&json!(value), place)));
     }

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use probity_input::Value;
+use probity_proto::probe_kind::ProbeKind;
 use probity_proto::secret_refs::{self, START};
 use probity_proto::v1::ProbeSpec;
 use regex::Regex;
@@ -20,16 +21,15 @@ const REFERENCES_MAX: usize = 100;
 
 /// The paths of the values that may name a secret. Those of the group `url` are URLs.
 static PLACES: LazyLock<Regex> = LazyLock::new(|| {
-    let pattern = r"(?sx) ^spec\. (
-          (?<url> target | targets (\.static)? (\[\d+\])? (\.address | \.key)?
-                | (http (\.requests (\[\d+\])?)? | websocket) \.url )
-        | http (\.requests (\[\d+\])?)? \.
-          ( body | (headers | form | json | auth\.oauth2\.parameters) .*
-          | auth\.basic\.username | auth\.oauth2\.clientId )
-        | (tcp | udp | websocket) (\.(dialogue | lines) (\[\d+\])?)? \.send (Binary)?
-        | (websocket\.headers | grpc\.metadata | parameters) \. .*
-    )$";
-    Regex::new(pattern).expect("a valid pattern")
+    let mut urls = vec![r"target|targets(\.static)?(\[\d+\])?(\.address|\.key)?".to_owned()];
+    let mut others = vec![r"parameters\..*".to_owned()];
+    for kind in ProbeKind::ALL {
+        let below_kind = |field: &&str| format!(r"{kind}\.({field})");
+        urls.extend(kind.facts().secret_urls.iter().map(below_kind));
+        others.extend(kind.facts().secret_fields.iter().map(below_kind));
+    }
+    let pattern = format!(r"(?s)^spec\.((?<url>{})|{})$", urls.join("|"), others.join("|"));
+    Regex::new(&pattern).expect("a valid pattern")
 });
 
 /// Reports each reference below `at` that no prober would replace.

@@ -6,8 +6,8 @@
 use std::net::Ipv6Addr;
 
 use probity_proto::lower;
-use probity_proto::v1::check_kind::Kind;
-use probity_proto::v1::*;
+use probity_proto::probe_kind::{Address, Form};
+use probity_proto::v1::ProbeSpec;
 use url::Host;
 
 /// Limit for the findings in one probe. One mistake in a template repeats in every target.
@@ -35,29 +35,14 @@ pub(crate) enum Origin {
     Field(String),
 }
 
-/// What a text must be.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Form {
-    /// A URL whose scheme the parser has checked.
-    Url,
-    WebSocketUrl,
-    Host,
-    HostAndPort,
-    HostAndOptionalPort,
-    /// The name in a DNS query, which can have other characters than the name of a host.
-    Query,
-}
-
-impl Form {
-    fn hint(self) -> &'static str {
-        match self {
-            Form::Url => "expected for example http://shop.example.com:8080/",
-            Form::WebSocketUrl => "expected for example wss://shop.example.com/feed",
-            Form::Host => "expected a name or an IP address",
-            Form::HostAndPort => "expected host:port",
-            Form::HostAndOptionalPort => "expected host or host:port",
-            Form::Query => "expected a name such as example.com",
-        }
+fn hint(form: Form) -> &'static str {
+    match form {
+        Form::Url => "expected for example http://shop.example.com:8080/",
+        Form::WebSocketUrl => "expected for example wss://shop.example.com/feed",
+        Form::Host => "expected a name or an IP address",
+        Form::HostAndPort => "expected host:port",
+        Form::HostAndOptionalPort => "expected host or host:port",
+        Form::Query => "expected a name such as example.com",
     }
 }
 
@@ -73,17 +58,17 @@ pub(crate) fn find(spec: &ProbeSpec) -> Vec<Unusable> {
     };
     let mut found = Vec::new();
     for (kind, target) in lowered.chain(template.map(|kind| (kind, None))) {
-        for (path, form, text) in texts(&kind) {
+        for Address { field, form, text } in kind.description().addresses() {
             let Err(why) = check(form, text, &is_fixed) else { continue };
             let unusable = Unusable {
                 origin: match target {
                     Some((i, target)) if !text.is_empty() && target.address == text => {
                         Origin::Target(i)
                     }
-                    _ => Origin::Field(path),
+                    _ => Origin::Field(format!("{}.{field}", kind.probe_kind())),
                 },
                 message: format!("{} can never be reached: {why}", quote(text)),
-                hint: form.hint(),
+                hint: hint(form),
             };
             if !found.contains(&unusable) {
                 found.push(unusable);
@@ -101,49 +86,6 @@ fn quote(text: &str) -> String {
         Some((end, _)) => format!("{:?}...", &text[..end]),
         None => format!("{text:?}"),
     }
-}
-
-/// The texts of a check that name a host, each with the path of its field.
-fn texts(kind: &Kind) -> Vec<(String, Form, &str)> {
-    let all: Vec<(&str, Form, &String)> = match kind {
-        Kind::Http(http) => return http_texts(http),
-        Kind::Push(_) | Kind::Command(_) | Kind::Browser(_) => Vec::new(),
-        Kind::Tcp(tcp) => vec![("tcp.address", Form::HostAndPort, &tcp.address)],
-        Kind::Tls(tls) => vec![("tls.address", Form::HostAndPort, &tls.address)],
-        Kind::Udp(udp) => vec![("udp.address", Form::HostAndPort, &udp.address)],
-        Kind::Grpc(grpc) => vec![("grpc.address", Form::HostAndPort, &grpc.address)],
-        Kind::Icmp(icmp) => vec![("icmp.host", Form::Host, &icmp.host)],
-        Kind::Websocket(socket) => vec![("websocket.url", Form::WebSocketUrl, &socket.url)],
-        Kind::Dns(dns) => {
-            let mut all = vec![("dns.name", Form::Query, &dns.name)];
-            // Without a server, the prober asks its own resolver.
-            if !dns.server.is_empty() {
-                all.push(("dns.server", Form::HostAndOptionalPort, &dns.server));
-            }
-            for other in dns.expect.iter().flat_map(|expect| &expect.same_serial_as) {
-                all.push(("dns.expect.sameSerialAs", Form::HostAndOptionalPort, other));
-            }
-            all
-        }
-    };
-    all.into_iter().map(|(path, form, text)| (path.to_owned(), form, text.as_str())).collect()
-}
-
-fn http_texts(http: &HttpCheck) -> Vec<(String, Form, &str)> {
-    let only = http.steps.is_empty().then(|| ("http".to_owned(), &http.url, &http.auth));
-    let steps = http.steps.iter().enumerate();
-    let steps = steps.map(|(i, step)| (format!("http.requests[{i}]"), &step.url, &step.auth));
-    let mut all = Vec::new();
-    for (path, url, auth) in only.into_iter().chain(steps) {
-        all.push((format!("{path}.url"), Form::Url, url.as_str()));
-        if let Some(HttpAuth { auth: Some(http_auth::Auth::Oauth2(oauth)) }) = auth {
-            all.push((format!("{path}.auth.oauth2.tokenUrl"), Form::Url, &oauth.token_url));
-        }
-    }
-    if let Some(proxy) = &http.proxy {
-        all.push(("http.proxy.url".to_owned(), Form::Url, &proxy.url));
-    }
-    all
 }
 
 /// Says why a text is unusable. `is_fixed` tells whether the probe's `hosts` has a name.

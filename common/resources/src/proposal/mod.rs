@@ -8,6 +8,7 @@ mod content;
 mod subject;
 
 use probity_proto::certificates::margin_s;
+use probity_proto::probe_kind::ProbeKind;
 use probity_proto::text::{printable, shorten};
 use probity_proto::units::format_duration;
 use serde::{Deserialize, Serialize};
@@ -93,7 +94,7 @@ pub fn propose(subject: &Subject, samples: &[Sample], options: &Options) -> Prop
     if options.one_prober {
         draft.add("placement: {count: 1}  # remove this when you have probers on several hosts");
     }
-    if subject.parts.kind == "http" {
+    if subject.parts.kind == ProbeKind::Http {
         draft.add_http(subject, &good);
     }
     draft.add_alerts(subject, &good);
@@ -129,8 +130,8 @@ impl Draft {
             return;
         };
         let answer = match subject.parts.kind {
-            "http" => usual.status.to_string(),
-            "tcp" | "tls" | "websocket" => "connects".to_owned(),
+            ProbeKind::Http => usual.status.to_string(),
+            ProbeKind::Tcp | ProbeKind::Tls | ProbeKind::Websocket => "connects".to_owned(),
             _ => "answers".to_owned(),
         };
         self.summary.push(format!("{answer} in {} ms", usual.duration_us.div_ceil(1_000)));
@@ -190,8 +191,9 @@ impl Draft {
 
     fn add_alerts(&mut self, subject: &Subject, good: &[&Sample]) {
         let slowest_us = good.iter().map(|sample| sample.duration_us).max();
-        let slow_us =
-            slowest_us.filter(|_| matches!(subject.parts.kind, "http" | "grpc")).map(|us| {
+        let slow_us = slowest_us
+            .filter(|_| matches!(subject.parts.kind, ProbeKind::Http | ProbeKind::Grpc))
+            .map(|us| {
                 us.saturating_mul(SLOW_FACTOR)
                     .clamp(SLOW_US_MIN, SLOW_US_MAX)
                     .next_multiple_of(500_000)
@@ -217,12 +219,14 @@ impl Draft {
             let margin = format_duration(margin_s / unit_s * unit_s * 1_000_000);
             self.add(format!("  - certificateExpiresWithin: {margin}"));
         }
-        let when = match (slow_us.is_some(), lifetime_s.is_some() || subject.parts.kind == "tls") {
-            (true, true) => "down, slow, or the certificate ends soon",
-            (true, false) => "down or slow",
-            (false, true) => "down, or the certificate ends soon",
-            (false, false) => "down",
-        };
+        let when =
+            match (slow_us.is_some(), lifetime_s.is_some() || subject.parts.kind == ProbeKind::Tls)
+            {
+                (true, true) => "down, slow, or the certificate ends soon",
+                (true, false) => "down or slow",
+                (false, true) => "down, or the certificate ends soon",
+                (false, false) => "down",
+            };
         self.summary.push(format!("alerts when {when}"));
     }
 }

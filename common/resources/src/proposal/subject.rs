@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use probity_proto::lower;
+use probity_proto::probe_kind::ProbeKind;
 use probity_proto::text::is_active;
 use probity_proto::v1::CheckSpec;
 use probity_proto::v1::resource::Spec;
@@ -46,7 +47,7 @@ impl Subject {
             "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: new}}\nspec:\n  target: {}\n",
             quoted(&url)
         );
-        if parts.kind == "http" {
+        if parts.kind == ProbeKind::Http {
             text += &format!("  http: {{followRedirects: {REDIRECTS}}}\n");
         }
         let mut parsed = parse(&[SourceFile { name: String::new(), text }], "default");
@@ -92,8 +93,8 @@ impl Subject {
         };
         let short = name_of(&[first, path]);
         let longer = match (self.parts.kind, port) {
-            ("http", "") => name_of(&[host, path]),
-            ("http" | "tcp", _) => name_of(&[first, port, path]),
+            (ProbeKind::Http, "") => name_of(&[host, path]),
+            (ProbeKind::Http | ProbeKind::Tcp, _) => name_of(&[first, port, path]),
             _ => name_of(&[first, self.parts.scheme, path]),
         };
         let numbered = (2..100_000).map(|number| format!("{short}-{number}"));

@@ -187,8 +187,7 @@ fn too_late(drill: &DrillRecord, finding: &DrillFinding) -> (String, Option<Fix>
 /// Suggests three times the usual duration, but at most half the way to that of the fault.
 fn limit_duration(drill: &DrillRecord, kind: &Kind) -> Option<Fix> {
     const STEP_US: u64 = 100_000;
-    let answers =
-        if let Kind::Http(check) = kind { drill_mode::faulty_steps(check).count() } else { 1 };
+    let answers = if let Kind::Http(check) = kind { check.faulty_steps().count() } else { 1 };
     let slow_us = answers.max(1) as u64 * SLOW_US;
     let limit_us = (3 * drill.usual_us).max(8 * STEP_US).min(drill.usual_us.midpoint(slow_us));
     match limit_us.next_multiple_of(STEP_US) {
@@ -248,15 +247,9 @@ fn in_http(check: &HttpCheck, finding: &DrillFinding, line: &str) -> Option<Fix>
 }
 
 fn expect_answer(kind: &Kind, finding: &DrillFinding) -> Option<Fix> {
-    match kind {
-        Kind::Http(check) => {
-            in_http(check, finding, "expect: {body: [{contains: TEXT OF A GOOD PAGE}]}")
-        }
-        Kind::Dns(_) => set("spec.dns", "expect: {answer: {contains: [A GOOD RECORD]}}"),
-        Kind::Tcp(_) => set("spec", "tcp: {send: REQUEST, expect: A GOOD ANSWER}"),
-        Kind::Udp(_) => set("spec.udp", "expect: A GOOD ANSWER"),
-        Kind::Websocket(_) => set("spec.websocket", "dialogue: [{expect: A GOOD MESSAGE}]"),
-        Kind::Tls(_) | Kind::Grpc(_) | Kind::Icmp(_) | Kind::Push(_) => None,
-        Kind::Command(_) | Kind::Browser(_) => None,
+    let expectation = kind.description().drill().expectation?;
+    if let Kind::Http(check) = kind {
+        return in_http(check, finding, expectation.line);
     }
+    set(expectation.place, expectation.line)
 }

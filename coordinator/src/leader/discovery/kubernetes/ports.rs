@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use probity_proto::v1::check_kind::Kind;
-use probity_proto::v1::{DnsTransport, HttpVersion, ProbeSpec};
+use probity_proto::probe_kind::PortProtocol;
+use probity_proto::v1::ProbeSpec;
 use serde_json::Value;
 
 /// The choice of ports for one probe.
@@ -66,17 +66,10 @@ fn key(object: &Value, service: &Value, port: &Value) -> [String; 3] {
 
 /// The protocol that a probe speaks to its targets, if it connects to their ports.
 fn protocol(spec: &ProbeSpec) -> Option<&'static str> {
-    let is_udp = match spec.kind.as_ref()?.kind.as_ref()? {
-        Kind::Icmp(_) | Kind::Push(_) | Kind::Command(_) => return None,
-        Kind::Dns(dns) if !dns.server.contains("$(target.") => return None,
-        Kind::Dns(dns) => !dns.tcp && dns.transport() == DnsTransport::Udp,
-        Kind::Http(http) => http.version() == HttpVersion::HttpVersion3,
-        Kind::Udp(_) => true,
-        Kind::Tcp(_) | Kind::Tls(_) | Kind::Websocket(_) | Kind::Grpc(_) | Kind::Browser(_) => {
-            false
-        }
-    };
-    Some(if is_udp { "UDP" } else { "TCP" })
+    match spec.kind.as_ref()?.kind.as_ref()?.description().port_protocol()? {
+        PortProtocol::Tcp => Some("TCP"),
+        PortProtocol::Udp => Some("UDP"),
+    }
 }
 
 fn annotation<'v>(service: &'v Value, name: &str) -> Option<&'v str> {

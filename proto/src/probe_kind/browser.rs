@@ -1,0 +1,60 @@
+//! Describes journeys: Playwright tests that a runner offers.
+
+use super::description::{Address, Description, Drill, Facts, PortProtocol, Template, TlsUse};
+use crate::v1::{BrowserCheck, DrillMode, DrillObstacle};
+
+impl Description for BrowserCheck {
+    fn facts() -> Facts {
+        Facts {
+            schemes: &[],
+            may_be_bare: false,
+            runs_in_prober: false,
+            has_send_and_expect: false,
+            secret_urls: &[],
+            secret_fields: &[],
+        }
+    }
+
+    fn target_text(&self) -> String {
+        if self.base_url.is_empty() { self.journey.clone() } else { self.base_url.clone() }
+    }
+
+    fn templates(&mut self) -> Vec<Template<'_>> {
+        let mut all = vec![Template::Text(&mut self.base_url)];
+        all.extend(self.own_hosts.iter_mut().map(Template::Text));
+        all
+    }
+
+    fn sent_texts(&self) -> Vec<&str> {
+        Vec::new()
+    }
+
+    fn addresses(&self) -> Vec<Address<'_>> {
+        Vec::new()
+    }
+
+    fn second_host_option(&self) -> Option<&'static str> {
+        None
+    }
+
+    fn port_protocol(&self) -> Option<PortProtocol> {
+        Some(PortProtocol::Tcp)
+    }
+
+    fn tls_use(&self) -> TlsUse<'_> {
+        TlsUse::NONE
+    }
+
+    fn drill(&self) -> Drill<'_> {
+        Drill { address: "", changes_target: true, expectation: None }
+    }
+
+    fn has_drill_mode(&self, _: DrillMode) -> bool {
+        // The modes of a journey follow from the hosts of its baseline.
+        false
+    }
+
+    fn drill_obstacle(&self, _: DrillMode) -> Option<DrillObstacle> {
+        None
+    }
+}

@@ -1,0 +1,66 @@
+//! Describes ICMP probes: pings, and traces of the network path.
+
+use super::description::{
+    Address, Description, Drill, Facts, Form, PortProtocol, Template, TlsUse,
+};
+use crate::v1::{DrillMode, DrillObstacle, IcmpCheck};
+
+impl Description for IcmpCheck {
+    fn facts() -> Facts {
+        Facts {
+            schemes: &["ping", "icmp", "trace"],
+            may_be_bare: true,
+            runs_in_prober: true,
+            has_send_and_expect: false,
+            secret_urls: &[],
+            secret_fields: &[],
+        }
+    }
+
+    fn target_text(&self) -> String {
+        self.host.clone()
+    }
+
+    fn templates(&mut self) -> Vec<Template<'_>> {
+        vec![Template::Text(&mut self.host)]
+    }
+
+    fn sent_texts(&self) -> Vec<&str> {
+        Vec::new()
+    }
+
+    fn addresses(&self) -> Vec<Address<'_>> {
+        vec![Address::new("host", Form::Host, &self.host)]
+    }
+
+    fn second_host_option(&self) -> Option<&'static str> {
+        None
+    }
+
+    fn port_protocol(&self) -> Option<PortProtocol> {
+        None
+    }
+
+    fn tls_use(&self) -> TlsUse<'_> {
+        TlsUse::NONE
+    }
+
+    fn drill(&self) -> Drill<'_> {
+        Drill { address: &self.host, changes_target: false, expectation: None }
+    }
+
+    fn has_drill_mode(&self, mode: DrillMode) -> bool {
+        mode.is_of_any_server()
+    }
+
+    fn drill_obstacle(&self, mode: DrillMode) -> Option<DrillObstacle> {
+        (mode == DrillMode::Slow || self.only_traces()).then_some(DrillObstacle::NeedsNetwork)
+    }
+}
+
+impl IcmpCheck {
+    /// Whether the check traces the path, and sends no pings of its own.
+    pub(super) fn only_traces(&self) -> bool {
+        self.trace.as_ref().is_some_and(|trace| trace.alone)
+    }
+}

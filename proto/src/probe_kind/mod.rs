@@ -1,0 +1,99 @@
+//! The kinds of probe, and what code without I/O knows of each.
+//!
+//! Each kind has a file that implements [`Description`] for its message, and a row in the table
+//! below. The parser, the core and the commands ask the description, and do not list the kinds.
+//! `prober/src/kinds/` has the code that runs them.
+
+mod browser;
+mod command;
+mod description;
+mod dns;
+mod grpc;
+mod http;
+mod icmp;
+mod push;
+mod tcp;
+mod tls;
+mod udp;
+mod websocket;
+
+use std::fmt;
+
+use crate::v1::check_kind::Kind;
+use crate::v1::*;
+pub use description::{
+    Address, Description, Drill, Facts, Form, PortProtocol, Suggestion, Template, TlsUse,
+};
+
+macro_rules! probe_kinds {
+    ($($kind:ident: $key:literal, $check:ident;)+) => {
+        /// A kind of probe, without its options.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub enum ProbeKind {$(
+            #[doc = concat!("The options are a [`", stringify!($check), "`].")]
+            $kind,
+        )+}
+
+        impl ProbeKind {
+            /// All kinds, in the order in which messages and capabilities list them.
+            pub const ALL: [ProbeKind; [$($key),+].len()] = [$(ProbeKind::$kind),+];
+
+            /// The key of the kind in a probe's `spec`, such as `http`.
+            pub const fn key(self) -> &'static str {
+                match self { $(ProbeKind::$kind => $key,)+ }
+            }
+
+            /// What holds for all probes of the kind.
+            pub fn facts(self) -> Facts {
+                match self { $(ProbeKind::$kind => $check::facts(),)+ }
+            }
+        }
+
+        impl Kind {
+            /// The kind without its options.
+            pub fn probe_kind(&self) -> ProbeKind {
+                match self { $(Kind::$kind(_) => ProbeKind::$kind,)+ }
+            }
+
+            /// What follows from the kind and its options.
+            pub fn description(&self) -> &dyn Description {
+                match self { $(Kind::$kind(check) => check,)+ }
+            }
+
+            /// See [`Description::templates`].
+            pub fn templates(&mut self) -> Vec<Template<'_>> {
+                match self { $(Kind::$kind(check) => check.templates(),)+ }
+            }
+        }
+    };
+}
+
+probe_kinds! {
+    Http: "http", HttpCheck;
+    Tcp: "tcp", TcpCheck;
+    Dns: "dns", DnsCheck;
+    Icmp: "icmp", IcmpCheck;
+    Tls: "tls", TlsCheck;
+    Udp: "udp", UdpCheck;
+    Grpc: "grpc", GrpcCheck;
+    Websocket: "websocket", WebSocketCheck;
+    Push: "push", PushCheck;
+    Command: "command", CommandCheck;
+    Browser: "browser", BrowserCheck;
+}
+
+impl fmt::Display for ProbeKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.key())
+    }
+}
+
+impl Kind {
+    /// The word for the kind in lists, metrics and spans: its key, or `trace`.
+    pub fn label(&self) -> &'static str {
+        if matches!(self, Kind::Icmp(check) if check.only_traces()) {
+            return "trace";
+        }
+        self.probe_kind().key()
+    }
+}

@@ -1,0 +1,66 @@
+//! Describes certificate watches: a TLS handshake without a dialogue.
+
+use super::description::{
+    Address, Description, Drill, Facts, Form, PortProtocol, Template, TlsUse, server_name,
+};
+use crate::v1::{DrillMode, DrillObstacle, TlsCheck};
+
+impl Description for TlsCheck {
+    fn facts() -> Facts {
+        Facts {
+            schemes: &["tls"],
+            may_be_bare: true,
+            runs_in_prober: true,
+            has_send_and_expect: false,
+            secret_urls: &[],
+            secret_fields: &[],
+        }
+    }
+
+    fn target_text(&self) -> String {
+        self.address.clone()
+    }
+
+    fn templates(&mut self) -> Vec<Template<'_>> {
+        let mut all = vec![Template::Text(&mut self.address)];
+        all.extend(server_name(&mut self.options));
+        all
+    }
+
+    fn sent_texts(&self) -> Vec<&str> {
+        Vec::new()
+    }
+
+    fn addresses(&self) -> Vec<Address<'_>> {
+        vec![Address::new("address", Form::HostAndPort, &self.address)]
+    }
+
+    fn second_host_option(&self) -> Option<&'static str> {
+        None
+    }
+
+    fn port_protocol(&self) -> Option<PortProtocol> {
+        Some(PortProtocol::Tcp)
+    }
+
+    fn tls_use(&self) -> TlsUse<'_> {
+        TlsUse {
+            options: self.options.as_ref(),
+            with_drilled_server: true,
+            may_have_certificate: true,
+            takes_flags: true,
+        }
+    }
+
+    fn drill(&self) -> Drill<'_> {
+        Drill { address: &self.address, changes_target: false, expectation: None }
+    }
+
+    fn has_drill_mode(&self, mode: DrillMode) -> bool {
+        mode.is_of_connection()
+    }
+
+    fn drill_obstacle(&self, _: DrillMode) -> Option<DrillObstacle> {
+        None
+    }
+}
