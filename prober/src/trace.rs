@@ -11,14 +11,20 @@ use probity_proto::reason::Class;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::{CheckKind, CheckSpec};
 
-use crate::kinds::GRPC_CODES;
-use crate::kinds::http::url::{self, Endpoint};
+use crate::net::grpc_codes::CODES as GRPC_CODES;
 use crate::run::{ProbeContext, RunInfo, RunResult};
 use crate::run_metrics;
 
-/// The method that gRPC probes call.
-const GRPC_METHOD: &str = "grpc.health.v1.Health/Check";
+/// What a kind of probe adds to the root span.
+#[derive(Default)]
+pub(crate) struct KindSpan {
+    /// For HTTP and gRPC probes it is the request's method, as OpenTelemetry's semantic conventions
+    /// require. `None` stands for a name such as `probe tcp`.
+    pub(crate) name: Option<Cow<'static, str>>,
+    pub(crate) attributes: Vec<KeyValue>,
+}
 
+/// Calls `describe_span` only for a run that is exported.
 pub(crate) fn export(
     context: &ProbeContext,
     spec: &CheckSpec,
@@ -26,6 +32,7 @@ pub(crate) fn export(
     result: &RunResult,
     root: SpanIds,
     share_sampled: bool,
+    describe_span: fn(&CheckKind) -> KindSpan,
 ) {
     let otel = &context.otel;
     if let Some(metrics) = otel.metrics() {
@@ -40,8 +47,9 @@ pub(crate) fn export(
     }
     let default = CheckKind::default();
     let kind = spec.kind.as_ref().unwrap_or(&default);
-    let target = lower::describe(kind).1;
-    let attributes = run_attributes(kind, target, info, result);
+    let (label, target) = lower::describe(kind);
+    let span = describe_span(kind);
+    let attributes = run_attributes(kind, target, span.attributes, info, result);
     for (i, failed) in result.failed.iter().enumerate() {
         export_attempt(otel, info, failed, i + 1, root);
     }
@@ -55,7 +63,7 @@ pub(crate) fn export(
         trace_id: root.trace_id(),
         span_id: root.span_id(),
         parent_id: String::new(),
-        name: span_name(kind),
+        name: span.name.unwrap_or_else(|| Cow::Owned(format!("probe {label}"))),
         client: true,
         // The span begins with the first attempt. The time before is the prober's lag, not the
         // target's.
@@ -75,6 +83,7 @@ pub(crate) fn export(
 fn run_attributes(
     kind: &CheckKind,
     target: String,
+    of_kind: Vec<KeyValue>,
     info: &RunInfo<'_>,
     result: &RunResult,
 ) -> Vec<KeyValue> {
@@ -93,7 +102,7 @@ fn run_attributes(
     if let Some(name) = CheckName::parse(info.check) {
         attributes.push(KeyValue::new("probity.namespace", name.namespace.to_owned()));
     }
-    attributes.extend(kind_attributes(kind));
+    attributes.extend(of_kind);
     // The peer of a ping is an address without a port.
     let has_port = !matches!(kind.kind, Some(Kind::Icmp(_)));
     if let Some((address, port)) = result.peer.rsplit_once(':').filter(|_| has_port) {
@@ -205,85 +214,6 @@ fn export_steps(otel: &Otel, info: &RunInfo<'_>, run: &RunResult, root: SpanIds)
     }
 }
 
-/// The name of the root span. For HTTP and gRPC probes it is the request's method, as
-/// OpenTelemetry's semantic conventions require.
-fn span_name(kind: &CheckKind) -> Cow<'static, str> {
-    match &kind.kind {
-        // The first of several requests represents the probe.
-        Some(Kind::Http(http)) => {
-            Cow::Owned(http.steps.first().map_or(&http.method, |step| &step.method).clone())
-        }
-        Some(Kind::Grpc(_)) => Cow::Borrowed(GRPC_METHOD),
-        _ => Cow::Owned(format!("probe {}", lower::describe(kind).0)),
-    }
-}
-
-/// The span attributes that OpenTelemetry's semantic conventions define for this kind of probe.
-fn kind_attributes(kind: &CheckKind) -> Vec<KeyValue> {
-    let transport = |word: &'static str| KeyValue::new("network.transport", word);
-    match &kind.kind {
-        Some(Kind::Http(http)) => {
-            let (method, url) = http
-                .steps
-                .first()
-                .map_or((&http.method, &http.url), |step| (&step.method, &step.url));
-            let method = KeyValue::new("http.request.method", method.clone());
-            [vec![method], url_attributes(url)].concat()
-        }
-        Some(Kind::Tcp(tcp)) => [vec![transport("tcp")], server(&tcp.address)].concat(),
-        Some(Kind::Tls(tls)) => [vec![transport("tcp")], server(&tls.address)].concat(),
-        Some(Kind::Dns(dns)) => {
-            let question = vec![
-                KeyValue::new("dns.question.name", dns.name.clone()),
-                KeyValue::new("probity.dns.question.type", dns.record_type.clone()),
-            ];
-            [question, server(&dns.server)].concat()
-        }
-        Some(Kind::Icmp(icmp)) => vec![KeyValue::new("server.address", icmp.host.clone())],
-        Some(Kind::Udp(udp)) => [vec![transport("udp")], server(&udp.address)].concat(),
-        Some(Kind::Grpc(grpc)) => {
-            let method = vec![
-                KeyValue::new("rpc.system.name", "grpc"),
-                KeyValue::new("rpc.method", GRPC_METHOD),
-            ];
-            [method, server(&grpc.address)].concat()
-        }
-        Some(Kind::Websocket(websocket)) => url_attributes(&websocket.url),
-        Some(Kind::Command(command)) => {
-            vec![KeyValue::new("probity.command", command.name.clone())]
-        }
-        Some(Kind::Browser(browser)) => {
-            let mut attributes = vec![KeyValue::new("probity.journey", browser.journey.clone())];
-            if !browser.base_url.is_empty() {
-                attributes.extend(url_attributes(&browser.base_url));
-            }
-            attributes
-        }
-        Some(Kind::Push(_)) | None => Vec::new(),
-    }
-}
-
-/// Converts `host:port` into span attributes for the host and the port. Returns no attributes for
-/// an empty string.
-fn server(address: &str) -> Vec<KeyValue> {
-    let (host, port) = match address.rsplit_once(':') {
-        Some((host, port)) => (host, port.parse::<i64>().ok()),
-        None => (address, None),
-    };
-    let host = host.trim_matches(['[', ']']);
-    let host = (!host.is_empty()).then(|| KeyValue::new("server.address", host.to_owned()));
-    host.into_iter().chain(port.map(|port| KeyValue::new("server.port", port))).collect()
-}
-
-fn url_attributes(url: &str) -> Vec<KeyValue> {
-    let mut attributes = vec![KeyValue::new("url.full", url.to_owned())];
-    if let Ok(uri) = url::parse(url) {
-        let Endpoint { host, port, .. } = Endpoint::of(&uri);
-        attributes.extend(server(&format!("{host}:{port}")));
-    }
-    attributes
-}
-
 /// A run reports details, such as the TLS cipher, as named values called facts. The facts in this
 /// list already follow OpenTelemetry's semantic conventions, so they keep their names in a span.
 const CONVENTIONAL_FACTS: [&str; 11] = [
@@ -341,6 +271,7 @@ mod tests {
     use probity_proto::v1::{GrpcCheck, HttpCheck, TcpCheck};
 
     use super::*;
+    use crate::kinds::describe_span;
 
     fn texts(attributes: &[KeyValue]) -> Vec<String> {
         attributes.iter().map(|a| format!("{}={}", a.key, a.value)).collect()
@@ -356,17 +287,18 @@ mod tests {
             Kind::Tcp(TcpCheck { address: address.to_owned(), ..TcpCheck::default() })
         };
         let grpc = GrpcCheck { address: "a.test:50051".to_owned(), ..GrpcCheck::default() };
+        let health = "grpc.health.v1.Health/Check";
         for (kind, name, server) in [
-            (http("https://a.test/x"), "GET", ["server.address=a.test", "server.port=443"]),
-            (http("http://[::1]:81/x"), "GET", ["server.address=::1", "server.port=81"]),
-            (tcp("a.test:25"), "probe tcp", ["server.address=a.test", "server.port=25"]),
-            (tcp("[::1]:25"), "probe tcp", ["server.address=::1", "server.port=25"]),
-            (Kind::Grpc(grpc), GRPC_METHOD, ["server.address=a.test", "server.port=50051"]),
+            (http("https://a.test/x"), Some("GET"), ["server.address=a.test", "server.port=443"]),
+            (http("http://[::1]:81/x"), Some("GET"), ["server.address=::1", "server.port=81"]),
+            (tcp("a.test:25"), None, ["server.address=a.test", "server.port=25"]),
+            (tcp("[::1]:25"), None, ["server.address=::1", "server.port=25"]),
+            (Kind::Grpc(grpc), Some(health), ["server.address=a.test", "server.port=50051"]),
         ] {
-            let kind = CheckKind { kind: Some(kind) };
+            let span = describe_span(&CheckKind { kind: Some(kind) });
 
-            assert_eq!(span_name(&kind), name);
-            let attributes = texts(&kind_attributes(&kind));
+            assert_eq!(span.name.as_deref(), name);
+            let attributes = texts(&span.attributes);
             assert!(attributes.ends_with(&server.map(str::to_owned)), "{attributes:?}");
         }
     }
@@ -377,7 +309,8 @@ mod tests {
         let result = RunResult { facts, failed: vec![RunResult::default()], ..Default::default() };
         let kind = CheckKind { kind: Some(Kind::Http(HttpCheck::default())) };
 
-        let found = texts(&run_attributes(&kind, String::new(), &RunInfo::default(), &result));
+        let found =
+            texts(&run_attributes(&kind, String::new(), Vec::new(), &RunInfo::default(), &result));
 
         assert!(found.contains(&"http.request.resend_count=3".to_owned()), "{found:?}");
     }

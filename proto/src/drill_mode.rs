@@ -139,6 +139,12 @@ impl DrillMode {
         matches!(self, DrillMode::WrongBody | DrillMode::EmptyBody)
     }
 
+    /// Whether the fault is in the content of the answer.
+    pub fn changes_answer(self) -> bool {
+        use DrillMode::{EmptyBody, LoginRedirect, PartialErrors, WrongAddress, WrongBody};
+        matches!(self, PartialErrors | WrongBody | EmptyBody | LoginRedirect | WrongAddress)
+    }
+
     /// The label in keys, JSON and metrics, such as `partial_errors`.
     pub fn label(self) -> String {
         self.as_str_name().trim_start_matches("DRILL_MODE_").to_ascii_lowercase()

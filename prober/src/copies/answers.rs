@@ -18,9 +18,10 @@ use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use probity_proto::drill_mode::SLOW_US;
-use probity_proto::v1::check_kind::Kind;
-use probity_proto::v1::{DnsTransport, DrillMode};
+use probity_proto::v1::DrillMode;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+
+use crate::kinds::Protocol;
 
 /// More than the body of any probe's request.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
@@ -48,17 +49,15 @@ pub(super) async fn delay(mode: DrillMode) {
 /// Plays the server's side of one connection.
 pub(super) async fn converse(
     wire: &mut dyn Wire,
-    kind: &Kind,
+    protocol: Protocol,
     mode: DrillMode,
     is_http2: bool,
 ) -> io::Result<()> {
-    match kind {
-        Kind::Http(_) => serve_http(wire, page, mode, is_http2).await,
-        Kind::Grpc(_) => serve_http(wire, health, mode, is_http2).await,
-        Kind::Dns(check) if check.transport() == DnsTransport::Https => {
-            serve_http(wire, dns_over_https, mode, is_http2).await
-        }
-        Kind::Dns(_) => {
+    match protocol {
+        Protocol::Http | Protocol::Http2 => serve_http(wire, page, mode, is_http2).await,
+        Protocol::Grpc => serve_http(wire, health, mode, is_http2).await,
+        Protocol::DnsOverHttps => serve_http(wire, dns_over_https, mode, is_http2).await,
+        Protocol::DnsOverTcp => {
             let mut query = vec![0; wire.read_u16().await?.into()];
             wire.read_exact(&mut query).await?;
             delay(mode).await;
@@ -67,20 +66,19 @@ pub(super) async fn converse(
             wire.write_all(&answer).await?;
             wire.flush().await
         }
-        Kind::Websocket(_) => {
+        Protocol::WebSocket => {
             delay(mode).await;
             let mut socket =
                 tokio_tungstenite::accept_async(wire).await.map_err(io::Error::other)?;
             socket.send(line(mode).into()).await.map_err(io::Error::other)?;
             socket.close(None).await.map_err(io::Error::other)
         }
-        Kind::Tcp(_) => {
+        Protocol::Line => {
             delay(mode).await;
             wire.write_all(line(mode).as_bytes()).await?;
             wire.shutdown().await
         }
-        Kind::Tls(_) | Kind::Udp(_) | Kind::Icmp(_) | Kind::Push(_) => Ok(()),
-        Kind::Command(_) | Kind::Browser(_) => Ok(()),
+        Protocol::Silence | Protocol::Datagram | Protocol::DnsOverUdp | Protocol::Ping => Ok(()),
     }
 }
 

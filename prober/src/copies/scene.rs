@@ -4,13 +4,13 @@
 //! body assertions and captures. The copy drops the others, which the real target still meets
 //! during such a failure, for example a header or a stapled OCSP response. It also drops the way to
 //! the target (proxy, source address, STARTTLS, QUIC) and all references to secrets.
+//! Each kind does its part of this in `Runnable::adapt_copy`.
 
 use probity_proto::drill_mode;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::*;
 
-/// A pattern that any answer matches.
-const ANY_ANSWER: &str = ".";
+use crate::kinds::{Protocol, runnable, runnable_mut};
 
 /// A fault, and the check that meets it.
 #[derive(Debug)]
@@ -24,37 +24,10 @@ pub(super) struct Scene {
 impl Scene {
     /// `ca_pem` is the authority of the stand-ins.
     pub(super) fn new(original: &Kind, mode: DrillMode, ca_pem: &str) -> Scene {
-        let mode = if mode == DrillMode::PartialErrors { single_error(original) } else { mode };
+        let protocol = runnable(original).stand_in_protocol();
+        let mode = if mode == DrillMode::PartialErrors { single_error(protocol) } else { mode };
         let mut kind = original.clone();
-        let options = match &mut kind {
-            Kind::Http(check) => Some(http(check, mode)),
-            Kind::Tcp(check) => Some(tcp(check, mode)),
-            Kind::Dns(check) => Some(dns(check, mode)),
-            Kind::Websocket(check) => Some(websocket(check, mode)),
-            Kind::Tls(check) => {
-                check.starttls.clear();
-                Some(&mut check.options)
-            }
-            Kind::Grpc(check) => {
-                check.secret_metadata.clear();
-                if mode != DrillMode::PartialErrors {
-                    check.statuses.clear();
-                }
-                Some(&mut check.tls)
-            }
-            Kind::Udp(check) => {
-                if !changes_answer(mode) {
-                    check.expect.clear();
-                }
-                None
-            }
-            Kind::Icmp(check) => {
-                icmp(check);
-                None
-            }
-            Kind::Push(_) => None,
-            Kind::Command(_) | Kind::Browser(_) => None,
-        };
+        let options = runnable_mut(&mut kind).adapt_copy(mode);
         let tls_name = options.filter(|_| drill_mode::uses_tls(original)).map(|options| {
             let options = options.get_or_insert_default();
             tls(options, mode, ca_pem);
@@ -63,6 +36,11 @@ impl Scene {
             name.into_text().trim_end_matches('.').to_owned()
         });
         Scene { mode, kind, tls_name }
+    }
+
+    /// What the stand-in speaks with the adapted check.
+    pub(super) fn protocol(&self) -> Protocol {
+        runnable(&self.kind).stand_in_protocol()
     }
 
     /// The time-outs, retries and limits of the copy.
@@ -106,7 +84,7 @@ impl Scene {
                 || matches!(reason, CaptureMissing | ExpectMismatch | GrpcStatus)
                 || matches!(reason, DnsAnswerMismatch | DnsRcodeMismatch)
                 || reason == ConnectionClosed
-                    && matches!(self.kind, Kind::Tcp(_) | Kind::Websocket(_));
+                    && matches!(self.protocol(), Protocol::Line | Protocol::WebSocket);
         match self.mode {
             DrillMode::None | DrillMode::Baseline => false,
             DrillMode::Refused => reason == ConnectRefused,
@@ -125,7 +103,7 @@ impl Scene {
 /// If the fault can hit a single page, returns a check for each request, with the request's name.
 pub(super) fn single_requests(spec: &CheckSpec, mode: DrillMode) -> Vec<(&str, CheckSpec)> {
     let Some(Kind::Http(check)) = drill_mode::kind(spec) else { return Vec::new() };
-    if !changes_answer(mode) || mode == DrillMode::WrongAddress {
+    if !mode.changes_answer() || mode == DrillMode::WrongAddress {
         return Vec::new();
     }
     let alone = |step: &HttpStep| {
@@ -143,21 +121,15 @@ pub(super) fn is_late(reason: Reason) -> bool {
         || matches!(reason, TransferTimeout | TooSlow | IcmpNoReply | IcmpLoss)
 }
 
-/// What one of the partial errors is for a kind of check.
-fn single_error(kind: &Kind) -> DrillMode {
-    match kind {
-        Kind::Http(_) | Kind::Grpc(_) | Kind::Push(_) => DrillMode::PartialErrors,
-        Kind::Tcp(_) | Kind::Tls(_) | Kind::Udp(_) | Kind::Websocket(_) => DrillMode::Refused,
-        Kind::Command(_) | Kind::Browser(_) => DrillMode::Refused,
-        Kind::Dns(_) => DrillMode::DnsFailure,
-        Kind::Icmp(_) => DrillMode::Hangs,
+/// What one of the partial errors is in a protocol.
+fn single_error(protocol: Protocol) -> DrillMode {
+    use Protocol::*;
+    match protocol {
+        Http | Http2 | Grpc => DrillMode::PartialErrors,
+        Line | Datagram | Silence | WebSocket => DrillMode::Refused,
+        DnsOverUdp | DnsOverTcp | DnsOverHttps => DrillMode::DnsFailure,
+        Ping => DrillMode::Hangs,
     }
-}
-
-/// Whether the fault is in the content of the answer.
-fn changes_answer(mode: DrillMode) -> bool {
-    use DrillMode::{EmptyBody, LoginRedirect, PartialErrors, WrongAddress, WrongBody};
-    matches!(mode, PartialErrors | WrongBody | EmptyBody | LoginRedirect | WrongAddress)
 }
 
 fn tls(options: &mut TlsOptions, mode: DrillMode, ca_pem: &str) {
@@ -172,105 +144,4 @@ fn tls(options: &mut TlsOptions, mode: DrillMode, ca_pem: &str) {
     if mode == DrillMode::CertificateUntrusted {
         options.pins = real.pins;
     }
-}
-
-/// Like the functions for the other kinds, adapts the check and returns its TLS options.
-fn http(check: &mut HttpCheck, mode: DrillMode) -> &mut Option<TlsOptions> {
-    check.steps = check.faulty_steps().cloned().collect();
-    (check.proxy, check.auth, check.reuse) = (None, None, false);
-    check.body_secret_ref.clear();
-    if check.version() == HttpVersion::HttpVersion3 {
-        check.set_version(HttpVersion::Auto);
-    }
-    http_expect(&mut check.expect, mode);
-    for step in &mut check.steps {
-        step.auth = None;
-        step.body_secret_ref.clear();
-        step.captures.retain(|capture| changes_answer(mode) && capture.header.is_empty());
-        http_expect(&mut step.expect, mode);
-    }
-    &mut check.tls
-}
-
-fn http_expect(expect: &mut Option<HttpExpect>, mode: DrillMode) {
-    *expect = expect.take().filter(|_| changes_answer(mode));
-    if let Some(expect) = expect {
-        expect.versions.clear();
-        expect.headers.retain(|header| changes_header(mode, header));
-    }
-}
-
-/// Whether the fault decides an assertion on a header. A server that sends a wrong body usually
-/// keeps its headers.
-fn changes_header(mode: DrillMode, header: &HeaderAssertion) -> bool {
-    use header_assertion::Assertion::{Absent, Equals, Matches};
-    let is_other_page = matches!(mode, DrillMode::LoginRedirect | DrillMode::WrongAddress);
-    match (header.name.to_ascii_lowercase().as_str(), &header.assertion) {
-        ("content-length", assertion) => !matches!(assertion, Some(Absent(_))),
-        ("location", _) => is_other_page,
-        // The other page is HTML, but a real server could spell that in any way.
-        ("content-type", Some(Equals(text) | Matches(text))) => {
-            is_other_page && !text.to_ascii_lowercase().contains("html")
-        }
-        _ => false,
-    }
-}
-
-fn tcp(check: &mut TcpCheck, mode: DrillMode) -> &mut Option<TlsOptions> {
-    check.starttls.clear();
-    check.dialogue.retain(|step| !matches!(step.step, Some(tcp_step::Step::StartTls(_))));
-    check.lines.iter_mut().for_each(|line| line.start_tls = false);
-    if !changes_answer(mode) && check.reads_answer() {
-        check.dialogue.clear();
-        check.lines.clear();
-        check.expect = ANY_ANSWER.to_owned();
-    }
-    &mut check.tls
-}
-
-fn websocket(check: &mut WebSocketCheck, mode: DrillMode) -> &mut Option<TlsOptions> {
-    check.secret_headers.clear();
-    check.subprotocols.clear();
-    check.headers.retain(|header| !header.name.eq_ignore_ascii_case("sec-websocket-protocol"));
-    let expects =
-        |step: &WebSocketStep| matches!(step.step, Some(web_socket_step::Step::Expect(_)));
-    check.dialogue.retain(|step| changes_answer(mode) && expects(step));
-    &mut check.tls
-}
-
-fn dns(check: &mut DnsCheck, mode: DrillMode) -> &mut Option<TlsOptions> {
-    check.validate = None;
-    if check.server.is_empty() {
-        check.server = "localhost".to_owned();
-        check.set_transport(DnsTransport::Udp);
-    }
-    let real =
-        check.expect.take().filter(|_| changes_answer(mode) || mode == DrillMode::DnsFailure);
-    // The wrong address stands for as many records as the probe wants.
-    let at_least = |count: u32| count.min(1);
-    check.expect = real.map(|real| DnsExpect {
-        rcodes: real.rcodes,
-        min_answers: at_least(real.min_answers),
-        answers: real.answers,
-        answer: real.answer.map(|section| DnsSectionExpect {
-            min_count: at_least(section.min_count),
-            ttl_min_s: 0,
-            ttl_max_s: 0,
-            ..section
-        }),
-        ..DnsExpect::default()
-    });
-    &mut check.tls
-}
-
-fn icmp(check: &mut IcmpCheck) {
-    *check = IcmpCheck {
-        host: std::mem::take(&mut check.host),
-        count: check.count,
-        packet_interval_us: check.packet_interval_us,
-        payload_bytes: check.payload_bytes,
-        ttl: check.ttl,
-        max_loss_ppm: check.max_loss_ppm,
-        ..IcmpCheck::default()
-    };
 }

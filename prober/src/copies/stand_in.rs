@@ -6,14 +6,15 @@ use std::io;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use probity_proto::v1::DrillMode;
 use probity_proto::v1::check_kind::Kind;
-use probity_proto::v1::{DnsTransport, DrillMode, HttpVersion};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 use tokio_rustls::TlsAcceptor;
 
 use super::answers::{self, Wire};
 use super::authority::{Authority, Certificate};
 use super::scene::Scene;
+use crate::kinds::Protocol;
 use crate::net::detour::{Detour, LOOPBACK};
 
 /// A copy has one connection at a time. The limit bounds what other local programs can open.
@@ -61,21 +62,20 @@ impl StandIn {
 
     /// Opens the socket, and returns the way to it.
     pub(super) async fn open(&self) -> io::Result<(Detour, Socket)> {
-        let Scene { mode, kind, .. } = &self.scene;
+        let mode = self.scene.mode;
+        let protocol = self.scene.protocol();
         if self.is_resolver() {
             let socket = UdpSocket::bind(LOOPBACK).await?;
             return Ok((Detour::Resolver(socket.local_addr()?.port()), Socket::Udp(socket)));
         }
-        if matches!(kind, Kind::Icmp(_)) {
-            let detour = if *mode == DrillMode::Hangs { Detour::Lost } else { Detour::Server(0) };
+        if protocol == Protocol::Ping {
+            let detour = if mode == DrillMode::Hangs { Detour::Lost } else { Detour::Server(0) };
             return Ok((detour, Socket::None));
         }
-        if matches!(kind, Kind::Udp(_))
-            || matches!(kind, Kind::Dns(dns) if dns.transport() == DnsTransport::Udp && !dns.tcp)
-        {
+        if matches!(protocol, Protocol::Datagram | Protocol::DnsOverUdp) {
             let socket = UdpSocket::bind(LOOPBACK).await?;
             let address = socket.local_addr()?;
-            if *mode == DrillMode::Refused {
+            if mode == DrillMode::Refused {
                 // The kernel now tells every other sender that the port is closed.
                 socket.connect(address).await?;
             }
@@ -84,7 +84,7 @@ impl StandIn {
         let socket = TcpSocket::new_v4()?;
         socket.bind(LOOPBACK)?;
         let detour = Detour::Server(socket.local_addr()?.port());
-        if *mode == DrillMode::Refused {
+        if mode == DrillMode::Refused {
             return Ok((detour, Socket::Closed { _port: socket }));
         }
         Ok((detour, Socket::Tcp(socket.listen(CONNECTIONS_MAX as u32)?)))
@@ -129,24 +129,24 @@ impl StandIn {
     }
 
     async fn serve_connection(&self, stream: TcpStream) -> io::Result<()> {
-        let Scene { mode, kind, .. } = &self.scene;
+        let mode = self.scene.mode;
+        let protocol = self.scene.protocol();
         stream.set_nodelay(true)?;
         // A reset leaves no socket in TIME_WAIT, which would keep a port from real runs.
         socket2::SockRef::from(&stream).set_linger(Some(std::time::Duration::ZERO))?;
-        let mut is_http2 = matches!(kind, Kind::Grpc(_))
-            || matches!(kind, Kind::Http(check) if check.version() == HttpVersion::HttpVersion2);
+        let mut is_http2 = matches!(protocol, Protocol::Grpc | Protocol::Http2);
         let mut wire: Box<dyn Wire> = match &self.tls {
             None => Box::new(stream),
             Some(acceptor) => {
                 if self.scene.ends_with_handshake() {
-                    answers::delay(*mode).await;
+                    answers::delay(mode).await;
                 }
                 let stream = acceptor.accept(stream).await?;
                 is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
                 Box::new(stream)
             }
         };
-        answers::converse(&mut *wire, kind, *mode, is_http2).await?;
+        answers::converse(&mut *wire, protocol, mode, is_http2).await?;
         // The reset must not overtake the answer, so the probe closes first.
         tokio::io::copy(&mut wire, &mut tokio::io::sink()).await.map(drop)
     }

@@ -2,23 +2,30 @@
 //! uses its own HTTP/2 connection, so that each phase can be measured.
 
 use bytes::{Bytes, BytesMut};
+use futures_util::future::BoxFuture;
 use http::header::{HeaderName, HeaderValue};
 use http::{HeaderMap, Request, Response, Uri, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::http2;
 use hyper_util::rt::TokioIo;
-use probity_proto::v1::{GrpcCheck, Reason, SecretHeader};
+use opentelemetry::KeyValue;
+use probity_proto::v1::{DrillMode, GrpcCheck, Reason, SecretHeader, TlsOptions};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 use tonic::Code;
 
+use super::runnable::{Protocol, Runnable};
+use super::span_attributes;
 use crate::net;
+use crate::net::grpc_codes::CODES;
 use crate::run::capture::Captures;
 use crate::run::failure::check_header_count;
 use crate::run::insert::Place;
-use crate::run::{Attempt, Failure};
+use crate::run::{Attempt, Failure, Procedure};
 use crate::secret::Purpose;
+use crate::tls::Effects;
+use crate::trace::KindSpan;
 
 /// Maximum size of the response body of a gRPC health check. The body normally holds only a status,
 /// which takes a few bytes.
@@ -29,28 +36,44 @@ const METHOD: &str = "/grpc.health.v1.Health/Check";
 const STATUS_CODE: &str = "rpc.grpc.status_code";
 const NO_STATUS: &str = "the answer has no grpc-status";
 const STATUSES: [&str; 4] = ["UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"];
-/// The names of the status codes, in order.
-pub(crate) const CODES: [&str; 17] = [
-    "OK",
-    "CANCELLED",
-    "UNKNOWN",
-    "INVALID_ARGUMENT",
-    "DEADLINE_EXCEEDED",
-    "NOT_FOUND",
-    "ALREADY_EXISTS",
-    "PERMISSION_DENIED",
-    "RESOURCE_EXHAUSTED",
-    "FAILED_PRECONDITION",
-    "ABORTED",
-    "OUT_OF_RANGE",
-    "UNIMPLEMENTED",
-    "INTERNAL",
-    "UNAVAILABLE",
-    "DATA_LOSS",
-    "UNAUTHENTICATED",
-];
 
-pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &GrpcCheck) -> Result<(), Failure> {
+impl Procedure for GrpcCheck {
+    fn run<'a>(&'a self, attempt: &'a mut Attempt<'_>) -> BoxFuture<'a, Result<(), Failure>> {
+        Box::pin(run(attempt, self))
+    }
+}
+
+impl Runnable for GrpcCheck {
+    fn effects(&self) -> Effects {
+        Effects::None
+    }
+
+    fn uses_datagrams(&self) -> bool {
+        false
+    }
+
+    fn span(&self) -> KindSpan {
+        let method = METHOD.trim_start_matches('/');
+        let mut attributes =
+            vec![KeyValue::new("rpc.system.name", "grpc"), KeyValue::new("rpc.method", method)];
+        attributes.extend(span_attributes::server(&self.address));
+        KindSpan { name: Some(method.into()), attributes }
+    }
+
+    fn stand_in_protocol(&self) -> Protocol {
+        Protocol::Grpc
+    }
+
+    fn adapt_copy(&mut self, mode: DrillMode) -> Option<&mut Option<TlsOptions>> {
+        self.secret_metadata.clear();
+        if mode != DrillMode::PartialErrors {
+            self.statuses.clear();
+        }
+        Some(&mut self.tls)
+    }
+}
+
+async fn run(attempt: &mut Attempt<'_>, check: &GrpcCheck) -> Result<(), Failure> {
     check_header_count(check.metadata.len() + check.secret_metadata.len())?;
     let (host, port) = net::host_port(&check.address)?;
     let mut headers = HeaderMap::new();

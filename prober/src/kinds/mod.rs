@@ -1,5 +1,6 @@
 //! Runs probes. [`run`] handles what all kinds have in common: time-outs, retries, address
-//! families, inversion, phase limits and secrets in results. Each kind has its own file.
+//! families, inversion, phase limits and secrets in results. Each kind implements
+//! `Runnable` in its own file or folder.
 
 mod dns;
 #[cfg(feature = "fuzz")]
@@ -7,7 +8,10 @@ pub mod fuzz;
 mod grpc;
 pub(crate) mod http;
 pub(crate) mod icmp;
+mod push;
+mod runnable;
 mod runner;
+mod span_attributes;
 mod tcp;
 mod udp;
 pub(crate) mod websocket;
@@ -19,7 +23,7 @@ use probity_otel::SpanIds;
 use probity_proto::check::CheckName;
 use probity_proto::reason::Class;
 use probity_proto::v1::check_kind::Kind;
-use probity_proto::v1::{AddressFamily, CheckSpec, DnsTransport, NetOptions, Reason};
+use probity_proto::v1::{AddressFamily, CheckKind, CheckSpec, NetOptions, Reason};
 use probity_rpc::redact::Redactor;
 pub use probity_session::Phase;
 use tokio::time::Instant;
@@ -30,7 +34,37 @@ use crate::run::stalls::Stalls;
 use crate::run::{Attempt, Failure, Procedure, oddities, outcome_rules};
 pub use crate::run::{ContextConfig, Hop, ProbeContext, RunInfo, RunResult};
 use crate::tls::{Effects, Fallback};
-pub(crate) use grpc::CODES as GRPC_CODES;
+use crate::trace::{self, KindSpan};
+pub(crate) use runnable::{Protocol, Runnable};
+
+/// Returns the options of a kind, borrowed in the same way as the kind.
+macro_rules! options_of {
+    ($kind:expr) => {
+        match $kind {
+            Kind::Http(check) => check,
+            Kind::Tcp(check) => check,
+            Kind::Dns(check) => check,
+            Kind::Icmp(check) => check,
+            Kind::Tls(check) => check,
+            Kind::Udp(check) => check,
+            Kind::Grpc(check) => check,
+            Kind::Websocket(check) => check,
+            Kind::Push(check) => check,
+            Kind::Command(check) => check,
+            Kind::Browser(check) => check,
+        }
+    };
+}
+
+/// How this prober runs, traces and drills a check.
+pub(crate) fn runnable(kind: &Kind) -> &dyn Runnable {
+    options_of!(kind)
+}
+
+/// Like [`runnable()`], for the copy of a check that a drill adapts.
+pub(crate) fn runnable_mut(kind: &mut Kind) -> &mut dyn Runnable {
+    options_of!(kind)
+}
 
 /// Like [`run`], for other crates. Boxing the future keeps those crates from compiling the code of
 /// all probe kinds again.
@@ -92,7 +126,7 @@ pub(crate) async fn run_with(
     result.failed = failed;
     result.trace_id = ids.trace;
     trace_path(context, spec, info, &mut result).await;
-    crate::trace::export(context, spec, info, &result, ids, share_sampled);
+    trace::export(context, spec, info, &result, ids, share_sampled, describe_span);
     result
 }
 
@@ -209,7 +243,7 @@ async fn attempt(
     let outcome = outcome_rules::apply_invert(
         spec.invert,
         &attempt.peer,
-        kind.is_some_and(uses_datagrams),
+        kind.is_some_and(|kind| runnable(kind).uses_datagrams()),
         answered,
         stalls.excuse_failure(outcome),
     )
@@ -227,7 +261,8 @@ async fn run_kind(
     fail_on: &[String],
 ) -> Result<(), Failure> {
     oddities::check_known(fail_on)?;
-    let mut tries = attempt.begin_tries(kind.map_or(Effects::None, effects));
+    let mut tries =
+        attempt.begin_tries(kind.map_or(Effects::None, |kind| runnable(kind).effects()));
     loop {
         let outcome = match procedure {
             Some(procedure) => procedure.run(attempt).await,
@@ -239,59 +274,18 @@ async fn run_kind(
     }
 }
 
-/// What a probe may change on its target.
-fn effects(kind: &Kind) -> Effects {
-    use probity_proto::v1::web_socket_step::Step;
-    match kind {
-        Kind::Tcp(_) => Effects::Dialogue,
-        Kind::Websocket(check) => {
-            let mut steps = check.dialogue.iter().filter_map(|step| step.step.as_ref());
-            let sends = steps.any(|step| matches!(step, Step::Send(_) | Step::SendBinary(_)));
-            if sends { Effects::Request } else { Effects::None }
-        }
-        // An HTTP probe concludes the tries of each request itself, so it is never repeated whole.
-        Kind::Http(_) => Effects::Request,
-        Kind::Dns(_) | Kind::Tls(_) | Kind::Grpc(_) | Kind::Icmp(_) | Kind::Udp(_) => Effects::None,
-        Kind::Push(_) => Effects::None,
-        Kind::Command(_) | Kind::Browser(_) => Effects::Request,
-    }
-}
-
+/// Runs one try of an attempt. Each kind boxes its own future. Otherwise, every run would need the
+/// memory of the largest kind, and moving it would cost more.
 pub(crate) async fn try_kind(
     attempt: &mut Attempt<'_>,
     kind: Option<&Kind>,
 ) -> Result<(), Failure> {
-    // Box each kind separately. Otherwise, every run would need the memory of the largest kind, and
-    // moving it would cost more.
-    match kind {
-        Some(Kind::Http(check)) => Box::pin(http::run(attempt, check)).await,
-        Some(Kind::Tcp(check)) => Box::pin(tcp::run(attempt, check)).await,
-        Some(Kind::Dns(check)) => Box::pin(dns::run(attempt, check)).await,
-        Some(Kind::Tls(check)) => Box::pin(tcp::run_certificate_watch(attempt, check)).await,
-        Some(Kind::Icmp(check)) => Box::pin(icmp::run(attempt, check)).await,
-        Some(Kind::Udp(check)) => Box::pin(udp::run(attempt, check)).await,
-        Some(Kind::Grpc(check)) => Box::pin(grpc::run(attempt, check)).await,
-        Some(Kind::Websocket(check)) => Box::pin(websocket::run(attempt, check)).await,
-        Some(Kind::Push(_) | Kind::Command(_) | Kind::Browser(_)) | None => Err(Failure::new(
-            Reason::Unsupported,
-            "this prober does not support this kind of probe",
-        )),
-    }
+    runnable(kind.ok_or_else(Failure::unsupported_kind)?).run(attempt).await
 }
 
-/// Whether a probe uses plain UDP. HTTP/3 does not count, because it has connections.
-///
-/// The prober needs this to decide what a response time-out means. UDP has no connection, so a
-/// target that does not respond counts as unreachable. This matters for probes with the `invert`
-/// option, which are good only if the target is unreachable.
-fn uses_datagrams(kind: &Kind) -> bool {
-    match kind {
-        Kind::Udp(_) => true,
-        Kind::Dns(check) => check.transport() == DnsTransport::Udp,
-        Kind::Http(_) | Kind::Tcp(_) | Kind::Tls(_) | Kind::Icmp(_) => false,
-        Kind::Grpc(_) | Kind::Websocket(_) | Kind::Push(_) => false,
-        Kind::Command(_) | Kind::Browser(_) => false,
-    }
+/// What the kind of a check adds to the root span of its run.
+pub(crate) fn describe_span(kind: &CheckKind) -> KindSpan {
+    kind.kind.as_ref().map(|kind| runnable(kind).span()).unwrap_or_default()
 }
 
 /// Builds the failure for an attempt that timed out. `whole` is the total time that the attempt was

@@ -3,12 +3,17 @@
 
 use std::time::Duration;
 
-use probity_proto::v1::{Reason, UdpCheck};
+use futures_util::future::BoxFuture;
+use probity_proto::v1::{DrillMode, Reason, TlsOptions, UdpCheck};
 use tokio::time::timeout_at;
 
+use super::runnable::{Protocol, Runnable};
+use super::span_attributes;
 use crate::net;
 use crate::run::capture::Captures;
-use crate::run::{Attempt, Failure};
+use crate::run::{Attempt, Failure, Procedure};
+use crate::tls::Effects;
+use crate::trace::KindSpan;
 
 /// Maximum size of a datagram.
 const DATAGRAM_BYTES_MAX: usize = 65_535;
@@ -16,7 +21,38 @@ const DATAGRAM_BYTES_MAX: usize = 65_535;
 /// report a more precise failure than "timed out", such as "no answer matched".
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(5);
 
-pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &UdpCheck) -> Result<(), Failure> {
+impl Procedure for UdpCheck {
+    fn run<'a>(&'a self, attempt: &'a mut Attempt<'_>) -> BoxFuture<'a, Result<(), Failure>> {
+        Box::pin(run(attempt, self))
+    }
+}
+
+impl Runnable for UdpCheck {
+    fn effects(&self) -> Effects {
+        Effects::None
+    }
+
+    fn uses_datagrams(&self) -> bool {
+        true
+    }
+
+    fn span(&self) -> KindSpan {
+        KindSpan { name: None, attributes: span_attributes::socket("udp", &self.address) }
+    }
+
+    fn stand_in_protocol(&self) -> Protocol {
+        Protocol::Datagram
+    }
+
+    fn adapt_copy(&mut self, mode: DrillMode) -> Option<&mut Option<TlsOptions>> {
+        if !mode.changes_answer() {
+            self.expect.clear();
+        }
+        None
+    }
+}
+
+async fn run(attempt: &mut Attempt<'_>, check: &UdpCheck) -> Result<(), Failure> {
     let (host, port) = net::host_port(&check.address)?;
     let datagram = attempt.fill_bytes(&check.send, &Captures::default(), host).await?;
     let peer = attempt.one_address(host, port).await?;

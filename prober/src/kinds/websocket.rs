@@ -3,11 +3,12 @@
 //! limited.
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::{SinkExt, StreamExt};
 use http::header::{self, HeaderName, HeaderValue};
 use http::{HeaderMap, Request, Response, StatusCode, Uri};
 use probity_proto::v1::web_socket_step::Step;
-use probity_proto::v1::{Reason, TlsOptions, WebSocketCheck};
+use probity_proto::v1::{DrillMode, Reason, TlsOptions, WebSocketCheck, WebSocketStep};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::error::{CapacityError, ProtocolError};
 use tokio_tungstenite::tungstenite::handshake::client::generate_key;
@@ -17,12 +18,16 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 
 use super::http::http1::{self, has_option, list_items};
 use super::http::url::{self, Endpoint};
+use super::runnable::{Protocol, Runnable};
+use super::span_attributes;
 use crate::net::{self, TcpConnection};
 use crate::run::body_budget::Metered;
 use crate::run::capture::Captures;
 use crate::run::failure::check_header_count;
 use crate::run::insert::Place;
-use crate::run::{Attempt, Failure};
+use crate::run::{Attempt, Failure, Procedure};
+use crate::tls::Effects;
+use crate::trace::KindSpan;
 
 /// The payload of the prober's pings. The prober recognises the matching pong by this payload.
 const PING: &[u8] = b"probity";
@@ -48,7 +53,40 @@ pub(crate) struct Opened {
     headers: HeaderMap,
 }
 
-pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &WebSocketCheck) -> Result<(), Failure> {
+impl Procedure for WebSocketCheck {
+    fn run<'a>(&'a self, attempt: &'a mut Attempt<'_>) -> BoxFuture<'a, Result<(), Failure>> {
+        Box::pin(run(attempt, self))
+    }
+}
+
+impl Runnable for WebSocketCheck {
+    fn effects(&self) -> Effects {
+        if self.sends_messages() { Effects::Request } else { Effects::None }
+    }
+
+    fn uses_datagrams(&self) -> bool {
+        false
+    }
+
+    fn span(&self) -> KindSpan {
+        KindSpan { name: None, attributes: span_attributes::url(&self.url) }
+    }
+
+    fn stand_in_protocol(&self) -> Protocol {
+        Protocol::WebSocket
+    }
+
+    fn adapt_copy(&mut self, mode: DrillMode) -> Option<&mut Option<TlsOptions>> {
+        self.secret_headers.clear();
+        self.subprotocols.clear();
+        self.headers.retain(|header| !header.name.eq_ignore_ascii_case("sec-websocket-protocol"));
+        let expects = |step: &WebSocketStep| matches!(step.step, Some(Step::Expect(_)));
+        self.dialogue.retain(|step| mode.changes_answer() && expects(step));
+        Some(&mut self.tls)
+    }
+}
+
+async fn run(attempt: &mut Attempt<'_>, check: &WebSocketCheck) -> Result<(), Failure> {
     let Opened { mut socket, host, offered, headers } = open(attempt, check).await?;
     check_subprotocol(attempt, offered.as_ref(), &headers)?;
     for step in check.dialogue.iter().filter_map(|s| s.step.as_ref()) {

@@ -2,6 +2,7 @@
 //! Connections use Happy Eyeballs (RFC 8305) and the source address or interface of the probe.
 
 pub(crate) mod detour;
+pub(crate) mod grpc_codes;
 pub(crate) mod host_drops;
 pub(crate) mod proxy;
 pub(crate) mod receive_queue;

@@ -21,6 +21,11 @@ pub(crate) struct Failure {
 }
 
 impl Failure {
+    /// The failure of an attempt whose kind is unknown, or has no attempts.
+    pub(crate) fn unsupported_kind() -> Failure {
+        Failure::new(Reason::Unsupported, "this prober does not support this kind of probe")
+    }
+
     pub(crate) fn new(reason: Reason, message: impl Into<String>) -> Failure {
         Failure { reason, message: message.into(), http_status: 0, body_start: String::new() }
     }

@@ -9,6 +9,7 @@ mod dnssec;
 mod expect;
 mod links;
 mod record_text;
+mod runnable;
 mod transport;
 
 use std::net::{IpAddr, SocketAddr};
@@ -23,7 +24,7 @@ use crate::net;
 use crate::run::{Attempt, Failure};
 use transport::{Server, name_of, unsupported};
 
-pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &DnsCheck) -> Result<(), Failure> {
+async fn run(attempt: &mut Attempt<'_>, check: &DnsCheck) -> Result<(), Failure> {
     let server = select_server(attempt, check).await?;
     let query = query(check, server.transport)?;
     let answer = attempt.query(&server, check, &query).await?;

@@ -20,6 +20,7 @@ mod pool;
 #[cfg(feature = "http3")]
 mod quic;
 mod request;
+mod runnable;
 mod step;
 mod tokens;
 pub(crate) mod url;
@@ -47,7 +48,7 @@ const INLINE_BODY_BYTES_MAX: usize = FREE_BYTES as usize;
 /// this is never treated as a credential, so messages do not hide it.
 const CAPTURED_SECRET_BYTES_MIN: usize = 8;
 
-pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &HttpCheck) -> Result<(), Failure> {
+async fn run(attempt: &mut Attempt<'_>, check: &HttpCheck) -> Result<(), Failure> {
     let default = TlsOptions::default();
     let shared = Shared::of(check, check.tls.as_ref().unwrap_or(&default));
     let mut captures = Captures::default();

@@ -12,6 +12,7 @@ mod path;
 #[cfg(any(test, not(target_os = "linux")))]
 #[cfg_attr(target_os = "linux", allow(dead_code))]
 mod portable;
+mod runnable;
 mod stats;
 mod system;
 
@@ -36,7 +37,7 @@ const TIMEOUT_MARGIN: Duration = Duration::from_millis(10);
 /// reported only after the trace.
 const PATH_TIME_MAX: Duration = Duration::from_secs(3);
 
-pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &IcmpCheck) -> Result<(), Failure> {
+async fn run(attempt: &mut Attempt<'_>, check: &IcmpCheck) -> Result<(), Failure> {
     if let Some(option) = system::unsupported_option(check) {
         return Err(Failure::new(Reason::Unsupported, format!("{option} needs a prober on Linux")));
     }

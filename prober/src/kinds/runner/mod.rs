@@ -8,6 +8,7 @@ mod hosts;
 mod journey;
 mod nagios;
 mod proxy;
+mod runnable;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -2,6 +2,7 @@
 //! (the "certificate watch"), which connect in the same way but have no dialogue.
 
 mod line_dialogue;
+mod runnable;
 
 use probity_proto::certificates::DEFAULT_DAYS;
 use probity_proto::v1::{Reason, TcpCheck, TcpStep, TlsCheck, TlsOptions, tcp_step::Step};
@@ -24,7 +25,7 @@ const ANSWER_BYTES_MAX: usize = 64 * 1024;
 pub(super) const UNMATCHED: &str = "tcp.unmatched";
 const UNMATCHED_CHARS: usize = 120;
 
-pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &TcpCheck) -> Result<(), Failure> {
+async fn run(attempt: &mut Attempt<'_>, check: &TcpCheck) -> Result<(), Failure> {
     let (host, port) = net::host_port(&check.address)?;
     let stream = open(attempt, host, port, &check.starttls).await?;
     let default = TlsOptions::default();
@@ -58,10 +59,7 @@ pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &TcpCheck) -> Result<(
 }
 
 /// Runs a `tls` probe: completes a handshake, and checks the server's certificate.
-pub(crate) async fn run_certificate_watch(
-    attempt: &mut Attempt<'_>,
-    check: &TlsCheck,
-) -> Result<(), Failure> {
+async fn run_certificate_watch(attempt: &mut Attempt<'_>, check: &TlsCheck) -> Result<(), Failure> {
     let (host, port) = net::host_port(&check.address)?;
     let stream = open(attempt, host, port, &check.starttls).await?;
     let default = TlsOptions::default();
