@@ -1,9 +1,10 @@
 //! Finds dependency cycles ("circles") between files: `a.rs` uses `b.rs`, which uses `a.rs`,
 //! directly or through other files. Such files can only be understood together.
 //!
-//! A file uses `b.rs` if it names an item from `b.rs`, for example `crate::b::Item`. `mod`, `use`
-//! of a whole module, and re-exports do not count. Code that is only compiled for tests does not
-//! count either. The parser only understands Rust as rustfmt formats it.
+//! A file uses `b.rs` if it names an item from `b.rs`, for example `crate::b::Item`. If `b.rs` only
+//! re-exports the item, a file outside the module `b` uses both `b.rs` and the defining file.
+//! `mod`, `use` of a whole module, and the re-export itself do not count. Code that is only
+//! compiled for tests does not count either.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -83,11 +84,15 @@ fn uses<'a>(
     path: &ItemPath,
     module: &Module,
 ) -> Vec<(usize, &'a str)> {
-    let target = |(line, item): &(usize, ItemPath)| {
-        let file = defining_file(modules, path, item, 0)?;
-        (file != module.file).then_some((*line, file))
-    };
-    module.paths.iter().filter_map(target).collect()
+    let mut found = Vec::new();
+    for (line, item) in &module.paths {
+        let mut passed = Vec::new();
+        let Some(defining) = defining_file(modules, path, item, &mut passed) else { continue };
+        passed.retain(|importer| !path.starts_with(importer));
+        let files = passed.iter().map(|importer| modules[importer].file.as_str()).chain([defining]);
+        found.extend(files.filter(|file| *file != module.file).map(|file| (*line, file)));
+    }
+    found
 }
 
 /// Whether the file `from` depends on the file `to`, directly or through other files.
@@ -105,7 +110,8 @@ fn reaches(uses: &BTreeMap<&str, Vec<(usize, &str)>>, from: &str, to: &str) -> b
 }
 
 /// Returns the file that defines an item. `item` is a Rust path, such as `super::Foo`. `within` is
-/// the module in which that path appears.
+/// the module in which that path appears. `passed` collects the modules whose imports and
+/// re-exports lead to the item.
 ///
 /// Returns `None` if the path names a module, or an item of another crate. Also returns `None` for
 /// a plain name that the module has not imported.
@@ -113,7 +119,7 @@ fn defining_file<'a>(
     modules: &'a BTreeMap<ItemPath, Module>,
     within: &[String],
     item: &[String],
-    depth: usize,
+    passed: &mut Vec<ItemPath>,
 ) -> Option<&'a str> {
     let (mut at, mut rest) = (within.to_vec(), item);
     while let [first, more @ ..] = rest {
@@ -133,10 +139,12 @@ fn defining_file<'a>(
     }
     let module = &modules[&at];
     let [name, more @ ..] = rest else { return None };
+    let depth = passed.len();
     // Follow an import or re-export. The depth limit stops names that refer to themselves.
     if let Some(path) = module.names.get(name).filter(|_| depth < 8) {
         let path = [path.as_slice(), more].concat();
-        return defining_file(modules, &at, &path, depth + 1);
+        passed.push(at.clone());
+        return defining_file(modules, &at, &path, passed);
     }
     // If a path starts with neither a module nor an import, it names a local item or another crate.
     (rest.len() < item.len() || depth > 0 && at != within).then_some(module.file.as_str())
@@ -273,6 +281,18 @@ mod tests {
         assert!(found.files.is_empty(), "{:?}", found.files);
         let pair = |from: &str, to: &str| (from.to_owned(), to.to_owned());
         assert_eq!(found.needlessly_allowed, [pair(one, two), pair(two, one)]);
+    }
+
+    #[test]
+    fn re_export_closes_a_circle_with_a_file_outside_its_module() {
+        let files = [
+            ("lib.rs", "mod hall;\nmod room;\n"),
+            ("hall.rs", "use crate::room::Door;\npub struct Hall(Door);\n"),
+            ("room/mod.rs", "mod door;\npub use door::Door;\nuse crate::hall::Hall;\n"),
+            ("room/door.rs", "pub struct Door;\n"),
+        ];
+        let both = [("a/src/hall.rs".to_owned(), 1), ("a/src/room/mod.rs".to_owned(), 3)];
+        assert_eq!(in_circles(&files, &[]), both);
     }
 
     #[test]
