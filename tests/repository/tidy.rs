@@ -1,5 +1,6 @@
 //! Checks the style of the sources: width of lines, length of functions and files, phrases that
-//! make a sentence hard to read, and dependency cycles between files.
+//! make a sentence hard to read, and dependency cycles between files. `signatures` has two more
+//! checks, which count by crate.
 //!
 //! tests/repository/tidy/allowed.txt lists how many times each file may break a rule. The numbers
 //! may only shrink.
@@ -8,6 +9,7 @@
 mod imports;
 mod natural_circles;
 mod product_code;
+mod signatures;
 
 use std::collections::BTreeMap;
 use std::path::Path;
