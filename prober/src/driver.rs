@@ -33,7 +33,6 @@ use crate::error::Error;
 use crate::faults::FaultOrders;
 use crate::health::Health;
 use crate::http::Site;
-use crate::kinds::icmp;
 use crate::run::ProbeContext;
 use crate::runs::{Runs, context_config};
 use crate::selfcheck::{self, SelfCheckResult};
@@ -69,8 +68,6 @@ struct Driver {
     clock: Clock,
     start: Instant,
     start_wall_us: u64,
-    /// A hint that tells the user how to allow pings. Empty if this process may already ping.
-    ping_hint: String,
     context: Arc<ProbeContext>,
     engine: Engine,
     fault_orders: FaultOrders,
@@ -160,7 +157,6 @@ async fn drive(
         clock: Clock::new(0),
         start: Instant::now(),
         start_wall_us,
-        ping_hint: icmp::Sockets::hint(),
         context,
         announced: Announced::new(engine.announcement(), offers),
         engine,

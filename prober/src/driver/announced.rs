@@ -5,12 +5,16 @@ use probity_chaos::Announcement;
 use probity_proto::v1::*;
 use tokio::sync::watch;
 
+use crate::kinds::icmp;
+
 /// The capabilities and pods that the prober has announced on the current stream.
 pub(super) struct Announced {
     newest: watch::Receiver<Announcement>,
     of_runner: watch::Receiver<Vec<Capability>>,
     capabilities: Vec<Capability>,
     pods: Vec<Pod>,
+    /// A hint that tells the user how to allow pings. Empty if this process may already ping.
+    pub(super) ping_hint: String,
 }
 
 impl Announced {
@@ -18,7 +22,8 @@ impl Announced {
         newest: watch::Receiver<Announcement>,
         of_runner: watch::Receiver<Vec<Capability>>,
     ) -> Announced {
-        Announced { newest, of_runner, capabilities: Vec::new(), pods: Vec::new() }
+        let ping_hint = icmp::Sockets::hint();
+        Announced { newest, of_runner, capabilities: Vec::new(), pods: Vec::new(), ping_hint }
     }
 
     /// Prepares for a new stream to the leader. Returns the capabilities for the stream's first

@@ -24,7 +24,7 @@ impl Driver {
             }
         }
         capabilities.push(probe("http3", if cfg!(feature = "http3") { "" } else { NO_HTTP3 }));
-        capabilities.push(probe(ProbeKind::Icmp.key(), &self.ping_hint));
+        capabilities.push(probe(ProbeKind::Icmp.key(), &self.announced.ping_hint));
         capabilities.push(probe("fail-on", ""));
         capabilities.push(probe("secrets", ""));
         capabilities.push(probe("drill", ""));
