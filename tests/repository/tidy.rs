@@ -79,6 +79,11 @@ fn long_functions(lines: &[&str]) -> Vec<usize> {
         if !is_function || code.ends_with('}') || code.ends_with(';') {
             continue;
         }
+        // A trait's method can have a signature of several lines, and no body.
+        let signature_end = lines[at..].iter().find(|line| line.ends_with(['{', ';']));
+        if signature_end.is_some_and(|line| line.ends_with(';')) {
+            continue;
+        }
         let end = format!("{indent}}}");
         let length = lines[at..].iter().position(|line| *line == end).map_or(0, |n| n + 1);
         if length > FUNCTION_LINES_MAX {
@@ -263,4 +268,12 @@ fn long_functions_are_found() {
     let text = fits + &long;
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(long_functions(&lines), [FUNCTION_LINES_MAX + 1]);
+}
+
+#[test]
+fn method_without_a_body_is_not_long() {
+    let others = "    fn other();\n".repeat(FUNCTION_LINES_MAX);
+    let text = format!("    fn first()\n    where\n        Self: Sized;\n{others}    }}\n");
+    let lines: Vec<&str> = text.lines().collect();
+    assert_eq!(long_functions(&lines), [0; 0]);
 }
