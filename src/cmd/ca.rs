@@ -250,7 +250,6 @@ pub(super) async fn token(
     let files = settings.tls_dir.as_ref().map(TlsFiles::new).ok_or_else(|| {
         Fail::misuse("tokens need TLS: set --tls-dir to the certificate of an admin")
     })?;
-    super::older_members::check_token_use(api, token_use).await?;
     // The secret is created here. The cluster only receives its hash.
     let (id, (secret, hash)) = (new_id(), new_secret());
     let token = match token_use {

@@ -36,7 +36,6 @@ mod incident;
 mod junit;
 pub(crate) mod maintenance;
 mod maintenance_cells;
-mod older_members;
 mod operator;
 pub(crate) mod own_runner;
 mod probe;

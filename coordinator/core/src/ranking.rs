@@ -64,8 +64,7 @@ const SECRETS: &str = "probe/secrets";
 /// prober would silently ignore the option instead of rejecting the check.
 const NEEDED: [&str; 4] = [HTTP3, FAIL_ON, OLD_TLS, SECRETS];
 
-/// The capabilities that a prober must have to run a check. At command version 1 only [`HTTP3`]
-/// occurs, because the leader refuses the fields that need the others.
+/// The capabilities that a prober must have to run a check.
 pub(crate) fn needs(spec: &CheckSpec) -> Vec<String> {
     let kind = spec.kind.as_ref().and_then(|k| k.kind.as_ref());
     let is_http3 =
@@ -82,19 +81,6 @@ pub(crate) fn needs(spec: &CheckSpec) -> Vec<String> {
     .filter(|(_, is_needed)| *is_needed)
     .map(|(name, _)| name.to_owned())
     .collect()
-}
-
-/// Whether two lists of a prober's capabilities allow the same checks. Command version 1 compares
-/// only [`HTTP3`].
-pub(crate) fn allow_same_checks(a: &[Capability], b: &[Capability], compares_all: bool) -> bool {
-    let (a, b) = (needed_capabilities(a), needed_capabilities(b));
-    let compared: &[&str] = if compares_all { &[HTTP3, FAIL_ON, OLD_TLS] } else { &[HTTP3] };
-    compared.iter().all(|name| a.contains(name) == b.contains(name))
-}
-
-/// Whether a prober with these capabilities replaces `$(secrets.NAME)`.
-pub(crate) fn inserts_secrets(capabilities: &[Capability]) -> bool {
-    needed_capabilities(capabilities).contains(&SECRETS)
 }
 
 /// Returns the names of the prober's available capabilities that matter for placement. [`NEEDED`]
@@ -308,17 +294,6 @@ mod tests {
         let kind = Some(Kind::Tcp(TcpCheck { tls, ..TcpCheck::default() }));
         let both = CheckSpec { kind: Some(CheckKind { kind }), ..fail_on };
         assert_eq!(needs(&both), [FAIL_ON, OLD_TLS]);
-    }
-
-    #[test]
-    fn capability_that_the_last_release_lacks_moves_checks_only_at_version_2() {
-        let with = |name: &str| {
-            [Capability { name: name.to_owned(), available: true, ..Capability::default() }]
-        };
-        assert!(allow_same_checks(&[], &with(FAIL_ON), false));
-        assert!(!allow_same_checks(&[], &with(FAIL_ON), true));
-        assert!(!allow_same_checks(&[], &with(HTTP3), false));
-        assert!(allow_same_checks(&[], &with(SECRETS), true), "that waits for version 3");
     }
 
     #[test]

@@ -7,7 +7,7 @@ mod interruptions;
 use probity_core::alerting::outage::{self, Outage, Status};
 use probity_core::alerting::words::{self, FactKind, Words};
 use probity_core::alerting::{AlertSource, HasSource, incidents, shown_state};
-use probity_core::{Rule, assign, slo};
+use probity_core::{assign, slo};
 use probity_proto::times::moment;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::probe_alert::Condition;
@@ -22,8 +22,8 @@ const PROBERS: [&str; 3] = ["p0", "p1", "p2"];
 const CHECK: &str = "default/web";
 const BAD: Reason = Reason::ConnectRefused;
 
-fn world_at(version: u32) -> World {
-    let mut world = World::at_version(version);
+fn world() -> World {
+    let mut world = World::new();
     PROBERS.iter().for_each(|prober| world.join(prober, "eu"));
     let (mut probe, mut slo) = (probe("web", INTERVAL), slo("web-slo", "web", 0));
     if let (Some(Spec::Probe(probe)), Some(Spec::Slo(slo))) = (&mut probe.spec, &mut slo.spec) {
@@ -36,10 +36,6 @@ fn world_at(version: u32) -> World {
     world.put(vec![probe, slo, receiver, resource("Route", "all", Spec::Route(route))]);
     run(&mut world, 2 * MINUTE + 10 * S, Reason::Good);
     world
-}
-
-fn world() -> World {
-    world_at(probity_core::COMMAND_VERSION)
 }
 
 fn run(world: &mut World, for_us: i64, reason: Reason) {
@@ -322,23 +318,13 @@ fn resolved_alert_is_not_shown_as_cooling_down() {
     assert_eq!(shown(&world), (AlertState::Inactive, true));
 }
 
-fn upgrade(world: &mut World) {
-    world.apply(Op::SetClusterVersion(SetClusterVersion { version: 2 }));
-    assert!(world.state.follows(Rule::TypedAlerts));
-}
-
 #[test]
-fn texts_are_stored_only_while_an_older_leader_may_need_them() {
-    let mut world = world_at(1);
-    run(&mut world, MINUTE, BAD);
-    run(&mut world, MINUTE, Reason::Good);
-    let stored = |world: &World, rule| episode(world, rule).annotations.get("summary").cloned();
+fn texts_that_were_stored_beside_the_facts_are_dropped() {
+    let mut world = World::stored("version-1-facts-and-texts");
     let resolved = "resolved after 1 min: web was down (connect_refused)";
-    assert_eq!(stored(&world, "down").as_deref(), Some(resolved));
-    assert!(stored(&world, "page-1h").is_some_and(|text| text.starts_with("shop is failing")));
-    assert_eq!(said(&world, "page-1h").headline, "shop has recovered");
+    assert_eq!(episode(&world, "down").annotations["summary"], resolved);
 
-    upgrade(&mut world);
+    world.pass(S);
 
     assert!(world.state.episodes.iter().all(|e| e.annotations.is_empty() && e.summary.is_empty()));
     assert_eq!(said(&world, "down").summary, resolved);
@@ -346,17 +332,10 @@ fn texts_are_stored_only_while_an_older_leader_may_need_them() {
 
 #[test]
 fn episode_of_an_older_release_keeps_its_texts_and_learns_of_the_recovery() {
-    let mut world = world_at(1);
-    run(&mut world, 3 * MINUTE, BAD);
-    // An older member drops the fields that it does not know.
-    for new in world.state.episodes.iter().cloned().collect::<Vec<_>>() {
-        let (source, evidence, outage, timeline, written_for_older) = Default::default();
-        let old = EpisodeRecord { source, evidence, outage, timeline, written_for_older, ..new };
-        world.state.episodes.put(old);
-    }
+    let mut world = World::stored("version-1-only-texts");
     let texts = episode(&world, "page-6h").annotations.clone();
 
-    upgrade(&mut world);
+    world.pass(0);
 
     assert_eq!(said(&world, "page-6h").annotations, texts);
     let down = episode(&world, "down");

@@ -11,17 +11,13 @@ const BLIND: &str = "default ProbityBlind page";
 const NOTHING: [&str; 0] = [];
 
 /// Two probers in the zones `a` and `b` run the probe `web`.
-fn world_at(version: u32) -> World {
-    let mut world = World::at_version(version);
+fn world() -> World {
+    let mut world = World::new();
     world.join("p0", "a");
     world.join("p1", "b");
     world.put(vec![probe("web", 5 * S)]);
     world.pass(10 * S);
     world
-}
-
-fn world() -> World {
-    world_at(probity_core::COMMAND_VERSION)
 }
 
 /// The namespace, the name and the severity of each firing alert.
@@ -194,25 +190,9 @@ fn namespace_without_a_route_pages_in_default() {
 }
 
 #[test]
-fn blindness_pages_only_after_the_upgrade() {
-    let mut world = world_at(1);
-    world.leave(&["p0", "p1"]);
-    world.pass(100 * S);
-    assert!(world.state.blindness.is_empty() && world.state.blind_checks.is_empty());
+fn page_of_an_older_release_lasts_through_the_upgrade() {
+    let mut world = World::stored("version-2-blind");
 
-    world.apply(Op::SetClusterVersion(SetClusterVersion { version: 2 }));
-    world.pass(100 * S);
-
-    assert_eq!(firing(&world), [BLIND]);
-}
-
-#[test]
-fn page_of_the_last_release_lasts_through_the_upgrade() {
-    let mut world = world_at(2);
-    world.leave(&["p0", "p1"]);
-    world.pass(100 * S);
-
-    world.apply(Op::SetClusterVersion(SetClusterVersion { version: 3 }));
     world.pass(400 * S);
 
     assert_eq!((firing(&world), world.state.episodes.len()), (vec![BLIND.to_owned()], 1));

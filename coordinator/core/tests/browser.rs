@@ -116,5 +116,4 @@ fn news_without_an_incident_has_an_end() {
         world.apply(item(number, length));
         assert_eq!(news::of_namespace(&world.state, "default")[0].current_until_us, end);
     }
-    assert!(refusal(World::at_version(2).apply(item(0, Some(HOUR)))).contains("no incident 0"));
 }

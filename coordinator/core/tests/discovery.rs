@@ -32,11 +32,7 @@ fn target(n: usize) -> Target {
 }
 
 fn world() -> World {
-    world_at(probity_core::COMMAND_VERSION)
-}
-
-fn world_at(version: u32) -> World {
-    let mut world = World::at_version(version);
+    let mut world = World::new();
     for (name, zone) in [("p0", "a"), ("p1", "b")] {
         world.join(name, zone);
     }
@@ -92,8 +88,8 @@ fn alert(world: &World) -> Option<&EpisodeRecord> {
 
 #[test]
 fn smaller_set_of_kubernetes_is_held_only_if_it_is_empty() {
-    for (version, left, expected) in [(3, 1, 1), (3, 0, 3), (2, 1, 3)] {
-        let mut world = world_at(version);
+    for (left, expected) in [(1, 1), (0, 3)] {
+        let mut world = world();
         let mut probe = discovering("tills", 100);
         let Some(Spec::Probe(spec)) = &mut probe.spec else { unreachable!("a probe") };
         let source = probity_proto::v1::discovery::Source::Kubernetes(Default::default());
@@ -103,7 +99,7 @@ fn smaller_set_of_kubernetes_is_held_only_if_it_is_empty() {
 
         found(&mut world, 0..left);
 
-        assert_eq!(checked(&world).len(), expected, "{left} left at version {version}");
+        assert_eq!(checked(&world).len(), expected, "{left} left ");
     }
 }
 
@@ -131,8 +127,8 @@ fn empty_set_is_held_until_it_is_accepted() {
 }
 
 #[test]
-fn failed_discovery_keeps_the_old_targets_and_so_does_an_empty_one_at_version_1() {
-    let mut world = world_at(1);
+fn failed_discovery_keeps_the_old_targets() {
+    let mut world = world();
     found(&mut world, 0..10);
     assert_eq!(checked(&world).len(), 10);
     discover(&mut world, vec![], "the server answered 500");
@@ -142,8 +138,8 @@ fn failed_discovery_keeps_the_old_targets_and_so_does_an_empty_one_at_version_1(
     );
     let since = record(&world).failing_since_us;
     world.pass(60 * S);
-    discover(&mut world, vec![], "");
-    assert_eq!((checked(&world).len(), record(&world).error.as_str()), (10, "nothing was found"));
+    discover(&mut world, vec![], "timed out");
+    assert_eq!((checked(&world).len(), record(&world).error.as_str()), (10, "timed out"));
     assert_eq!(record(&world).failing_since_us, since, "the failure started with the first error");
     found(&mut world, 0..11);
     assert_eq!((checked(&world).len(), record(&world).failing_since_us), (11, 0));

@@ -2,8 +2,6 @@
 
 use probity_core::admission::{self, Change};
 use probity_core::alerting::incidents::{self, dependencies};
-use probity_core::alerting::outage::Status;
-use probity_proto::v1::command::Op;
 use probity_proto::v1::command_result::Result as Answer;
 use probity_proto::v1::*;
 
@@ -11,9 +9,9 @@ use crate::common::*;
 use crate::on_call::*;
 
 /// The probes `web` and `cart`. `web` also has an SLO.
-fn shop(world: World, receiver: &str, burn_severity: &str) -> OnCall {
+fn shop(receiver: &str, burn_severity: &str) -> OnCall {
     let probes = vec![watched("web", "a", 3, &[]), watched("cart", "a", 3, &[])];
-    OnCall::in_world(world, to(&[receiver]), [probes, burning("web", burn_severity)].concat())
+    OnCall::new(to(&[receiver]), [probes, burning("web", burn_severity)].concat())
 }
 
 fn length_s(on_call: &OnCall, number: u64) -> i64 {
@@ -24,7 +22,7 @@ fn length_s(on_call: &OnCall, number: u64) -> i64 {
 
 #[test]
 fn one_outage_is_one_incident_and_each_episode_finds_it() {
-    let mut on_call = shop(World::new(), "pager", "page");
+    let mut on_call = shop("pager", "page");
     on_call.break_(&["web"]);
     assert_eq!(on_call.run(20), ["pager firing web"]);
     on_call.break_(&["web", "cart"]);
@@ -39,13 +37,12 @@ fn one_outage_is_one_incident_and_each_episode_finds_it() {
 }
 
 #[test]
-fn acknowledging_one_alert_in_the_pager_acknowledges_the_others_there() {
-    let mut on_call = shop(World::at_version(2), "pager", "page");
+fn acknowledging_the_key_in_the_pager_acknowledges_all_its_alerts() {
+    let mut on_call = shop("pager", "page");
     on_call.break_(&["web"]);
     on_call.run(20);
-    on_call.acknowledge_in("pager", "default/burn#2");
+    on_call.acknowledge_in("pager", "default/down#1");
     assert_eq!(on_call.incidents(), ["web,shop acknowledged"]);
-    assert_eq!(on_call.run(2), ["pager acknowledged web"]);
 
     on_call.acknowledge("default", 2, true);
     assert!(on_call.world.state.episodes.iter().all(|e| e.acknowledgement.is_none()));
@@ -53,7 +50,7 @@ fn acknowledging_one_alert_in_the_pager_acknowledges_the_others_there() {
 
 #[test]
 fn silence_in_alertmanager_is_about_its_alert_only() {
-    let mut on_call = shop(World::new(), "am", "page");
+    let mut on_call = shop("am", "page");
     on_call.break_(&["web"]);
     on_call.run(20);
     on_call.acknowledge_in("am", "default/burn#2");
@@ -62,7 +59,7 @@ fn silence_in_alertmanager_is_about_its_alert_only() {
 
 #[test]
 fn later_alert_takes_the_acknowledgement_unless_it_is_the_first_page() {
-    let mut on_call = shop(World::new(), "pager", "page");
+    let mut on_call = shop("pager", "page");
     on_call.break_(&["web"]);
     on_call.run(6);
     on_call.acknowledge("default", 1, false);
@@ -78,28 +75,6 @@ fn later_alert_takes_the_acknowledgement_unless_it_is_the_first_page() {
     assert_eq!(on_call.incidents(), ["shop acknowledged"]);
     on_call.run(10);
     assert_eq!(on_call.incidents(), ["shop,web"]);
-}
-
-#[test]
-fn version_2_hands_a_burn_alert_to_the_incident_of_the_next_outage() {
-    let mut on_call = shop(World::at_version(2), "pager", "page");
-    on_call.break_(&["web"]);
-    on_call.run(20);
-    on_call.acknowledge("default", 1, false);
-    on_call.break_(&[]);
-    on_call.run(15);
-    assert_eq!(on_call.incidents(), ["web,shop acknowledged"]);
-
-    on_call.break_(&["web"]);
-    assert_eq!(on_call.run(8), ["pager firing web"]);
-    assert_eq!(on_call.incidents(), ["web,shop resolved", "web,shop"]);
-    on_call.break_(&[]);
-    on_call.run(10);
-    let state = &on_call.world.state;
-    let outage = incidents::find(state, "default", 3).and_then(|second| second.outage(state));
-    assert!(matches!(outage.map(|o| o.status), Some(Status::Recovered { .. })), "{outage:?}");
-    on_call.run(110);
-    assert_eq!([1, 3].map(|number| length_s(&on_call, number)), [20, 8]);
 }
 
 #[test]
@@ -173,26 +148,6 @@ fn cycles_and_missing_dependencies_are_refused() {
             "probe web depends on edge/lb, which does not exist",
         ]
     );
-}
-
-#[test]
-fn upgrade_joins_stored_episodes_and_keeps_the_labels_of_firing_alerts() {
-    let mut on_call = shop(World::at_version(1), "pager", "page");
-    on_call.break_(&["web"]);
-    on_call.run(20);
-    on_call.break_(&[]);
-    on_call.run(120);
-    on_call.break_(&["web"]);
-    on_call.run(20);
-    assert_eq!(on_call.incidents(), ["web resolved", "shop resolved", "web", "shop"]);
-    assert!(matches!(on_call.acknowledge("default", 3, false), Answer::Refused(_)));
-
-    on_call.world.apply(Op::SetClusterVersion(SetClusterVersion { version: 2 }));
-    assert_eq!(on_call.incidents(), ["web,shop resolved", "web,shop"]);
-    on_call.break_(&["web", "cart"]);
-    assert_eq!(on_call.run(10), ["pager firing cart"]);
-    let with_team = on_call.world.state.episodes.iter().filter(|e| e.labels.contains_key("team"));
-    assert_eq!(with_team.map(|e| e.slo.as_str()).collect::<Vec<_>>(), ["probe:cart"]);
 }
 
 #[test]

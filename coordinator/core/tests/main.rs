@@ -30,6 +30,7 @@ mod incidents;
 mod launches;
 mod maintenance;
 mod names;
+mod older_stores;
 mod on_call;
 mod outages;
 mod own_trouble;

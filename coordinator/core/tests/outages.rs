@@ -113,23 +113,6 @@ fn relapse_pages_anew_if_its_key_was_acknowledged_between_two_failures() {
 }
 
 #[test]
-fn acknowledgement_from_before_the_upgrade_ends_with_its_outage() {
-    let resources = [vec![probe("web", S)], burning("web", "page")].concat();
-    let mut on_call = OnCall::in_world(World::at_version(2), to(&["chat"]), resources);
-    on_call.break_(&["web"]);
-    on_call.run(20);
-    on_call.acknowledge("default", 1, false);
-    on_call.world.apply(Op::SetClusterVersion(SetClusterVersion { version: 3 }));
-    assert_eq!(on_call.run(20), NOTHING);
-    on_call.break_(&[]);
-    on_call.run(10);
-
-    on_call.break_(&["web"]);
-
-    assert_eq!(on_call.run(15), ["chat firing shop"]);
-}
-
-#[test]
 fn growth_is_told_and_the_victims_of_one_cause_share_a_key() {
     let victims = [("web", 3), ("cart", 6)].map(|(name, after)| watched(name, "a", after, &["db"]));
     let mut on_call =

@@ -1,6 +1,6 @@
-//! Replays logs with the decisions that a release made for them. While members of two releases run,
-//! this build must decide exactly as the earlier one. Texts and added fields may differ, so
-//! `decisions` leaves them out.
+//! Replays logs with the decisions that the last release made for them. While members of two
+//! releases run, this build must decide exactly as the earlier one. Texts and added fields may
+//! differ, so `decisions` leaves them out.
 //!
 //! A file in `fixtures/logs/` is compressed text. `> INDEX HEX` is an entry with its encoded
 //! command. The lines after it are the result (`=`), and the decisions that came (`+`) and went
@@ -11,15 +11,16 @@
 //! make the changed rule wait for the next command version.
 
 use std::collections::BTreeSet;
-use std::io::{Read, Write};
+use std::io::Write;
 use std::path::Path;
 
 use flate2::Compression;
-use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use probity_core::{State, account, apply, next_deadline};
 use probity_proto::v1::*;
 use prost::Message;
+
+use crate::common::stored::{from_hex, unpack};
 
 /// Returns one line for each record of `$table`, with the listed fields.
 macro_rules! lines {
@@ -52,6 +53,9 @@ fn decisions(s: &State) -> BTreeSet<String> {
         lines!(s.episodes, |e| e.id, e.cooling_since_us, e.acknowledgement.is_some()),
         lines!(s.outbox, |o| o.episode, o.receiver, o.revision, o.resolved, o.notice, o.suppressed),
         lines!(s.outbox, |o| o.episode, o.receiver, o.delivered_revision, o.next_attempt_at_us),
+        lines!(s.episodes, |e| e.id, e.incident, e.calming, e.over_at_us, e.held),
+        lines!(s.outbox, |o| o.episode, o.receiver, o.group, o.key_episode, o.covered),
+        lines!(s.blind_checks, |b| b.check, b.cause, b.tell_at_us, b.alerts),
         lines!(s.silences, |x| x.namespace, x.id, x.until_us),
         lines!(s.maintenance_windows, |w| w.maintenance, w.start_us, w.end_us, w.phase),
         lines!(s.game_days, |d| d.started_at_us, d.phase, d.step, d.result),
@@ -78,9 +82,7 @@ fn result_line(result: CommandResult) -> String {
 fn replay(state: &mut State, known: &mut BTreeSet<String>, record: &str) -> (Command, String) {
     let entry = record.lines().next().expect("an entry");
     let (index, hex) = entry.split_once(' ').expect("an index and a command");
-    let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hexadecimal digits");
-    let bytes: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();
-    let command = Command::decode(&bytes[..]).expect("a command");
+    let command = Command::decode(&from_hex(hex)[..]).expect("a command");
     let result = apply(state, index.parse().expect("an index"), &command);
     let now = decisions(state);
     let gone = known.difference(&now).map(|line| format!("- {line}\n"));
@@ -93,9 +95,7 @@ fn replay(state: &mut State, known: &mut BTreeSet<String>, record: &str) -> (Com
 /// Replays one file, which may hold several logs. A new log begins where the index goes back.
 /// Returns the number of entries.
 fn replay_file(path: &Path) -> usize {
-    let mut text = "\n".to_owned();
-    let file = std::fs::File::open(path).expect("a fixture");
-    GzDecoder::new(file).read_to_string(&mut text).expect("compressed text");
+    let text = format!("\n{}", unpack(path));
     let is_recording = std::env::var_os("PROBITY_RECORD").is_some() && !text.contains("\n=");
     let (mut state, mut known, mut last_index) = (State::new(), BTreeSet::new(), 0);
     let mut written = Vec::new();
@@ -123,7 +123,7 @@ fn replay_file(path: &Path) -> usize {
 }
 
 #[test]
-fn logs_of_released_builds_give_the_same_decisions() {
+fn logs_of_the_last_release_give_the_same_decisions() {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/logs");
     let files = std::fs::read_dir(dir).expect("the fixtures").map(|e| e.expect("a file").path());
     let entries: usize = files.map(|path| replay_file(&path)).sum();

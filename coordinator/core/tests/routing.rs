@@ -15,13 +15,9 @@ const NOTHING: [&str; 0] = [];
 
 /// `web` (with an SLO) and `cart` of the team `shop`, and `db` of the team `data`.
 fn teams(route: RouteSpec) -> OnCall {
-    teams_in(World::new(), route)
-}
-
-fn teams_in(world: World, route: RouteSpec) -> OnCall {
     let probes = [("web", "shop"), ("cart", "shop"), ("db", "data")];
     let probes = probes.map(|(name, team)| watched(name, team, 3, &[]));
-    OnCall::in_world(world, route, [probes.into(), burning("web", "page")].concat())
+    OnCall::new(route, [probes.into(), burning("web", "page")].concat())
 }
 
 fn grouped(by: &str, receivers: &[&str]) -> RouteSpec {
@@ -68,36 +64,6 @@ fn pager_gets_the_resolve_of_a_group_last_and_chat_gets_one_for_each_incident() 
     let resolves = on_call.run(90);
     assert_eq!(resolves.last().map(String::as_str), Some("pager resolved cart,web,shop"));
     assert_eq!(resolves.len(), 3, "{resolves:?}");
-}
-
-#[test]
-fn version_2_tells_chat_of_the_end_of_each_outage_while_one_burn_alert_spans_both() {
-    let mut on_call = teams_in(World::at_version(2), grouped("team", &["chat"]));
-    for _ in 0..2 {
-        on_call.break_(&["web"]);
-        assert_eq!(on_call.run(20), ["chat firing web"]);
-        on_call.break_(&[]);
-        assert_eq!(on_call.run(15), ["chat resolved web"]);
-    }
-    assert_eq!(on_call.run(120), NOTHING);
-    assert_eq!(on_call.incidents(), ["web,shop resolved"; 2]);
-    assert!(on_call.world.state.outbox.iter().all(|row| row.delivered_revision == row.revision));
-}
-
-#[test]
-fn version_2_tells_chat_of_a_relapse_that_fires_no_new_alert() {
-    let mut on_call = teams_in(World::at_version(2), grouped("team", &["chat"]));
-    on_call.break_(&["web"]);
-    on_call.run(20);
-    on_call.break_(&[]);
-    assert_eq!(on_call.run(15), ["chat resolved web"]);
-    let mut messages = Vec::new();
-    for second in 0..150 {
-        on_call.break_(if second % 2 == 0 { &["web"] } else { &[] });
-        messages.extend(on_call.run(1));
-    }
-    assert_eq!(messages, ["chat firing shop"]);
-    assert_eq!(on_call.run(120), ["chat resolved shop"]);
 }
 
 /// An outage is repaired, its burn alert still fires, and a reminder and an escalation are overdue.

@@ -87,26 +87,15 @@ fn game_day_that_an_upgrade_cuts_is_inconclusive() {
     let cut = "an upgrade of Probity interrupted it: run it again";
     for (op, result, reason) in [
         (leader(0), GameDayResult::Passed, ""),
-        (leader(2), GameDayResult::Inconclusive, cut),
-        (Op::SetClusterVersion(SetClusterVersion { version: 2 }), GameDayResult::Inconclusive, cut),
+        (leader(COMMAND_VERSION), GameDayResult::Inconclusive, cut),
+        (
+            Op::SetClusterVersion(SetClusterVersion { version: COMMAND_VERSION }),
+            GameDayResult::Inconclusive,
+            cut,
+        ),
     ] {
-        let mut world = World::at_version(1);
-        // Only the end of the game day shows that an alert never fires, so it lasts some seconds.
-        let never =
-            AlertExpectation { alert: "web/down".to_owned(), never: true, ..Default::default() };
-        let expect = vec![Expectation {
-            step: String::new(),
-            expect: Some(expectation::Expect::Alert(never)),
-        }];
-        let (namespace, scenario) = ("default".to_owned(), "calm".to_owned());
-        let plan = GameDayPlan {
-            namespace,
-            scenario,
-            expect,
-            max_duration_us: HOUR as u64,
-            ..Default::default()
-        };
-        world.apply(Op::StartGameDay(StartGameDay { plan: Some(plan), trace_id: String::new() }));
+        // This game day of 0.1.0 expects only that an alert never fires, and is still watching.
+        let mut world = World::stored("version-1-game-day");
         world.apply(op.clone());
         world.pass(60 * S);
         let day = world.state.game_days.get("default/calm-1").expect("a game day");
@@ -137,7 +126,7 @@ fn differs(member: u64) -> Op {
 fn difference_pages_and_resolves_only_when_it_is_over() {
     let equal = Op::StatesCompared(StatesCompared { differing: Vec::new(), equal: vec![2] });
     for end in [equal, Op::RemoveMember(RemoveMember { id: 2 })] {
-        let mut world = with_members(2, &[2, 2, 2]);
+        let mut world = with_members(COMMAND_VERSION, &[COMMAND_VERSION; 3]);
         world.put(route("default", "page"));
         world.apply(differs(2));
         world.pass(HOUR);
@@ -155,7 +144,7 @@ fn difference_pages_and_resolves_only_when_it_is_over() {
 #[test]
 fn difference_pages_through_another_namespace_if_default_has_no_route_for_it() {
     for (default_severity, paged) in [("page", "default"), ("ticket", "shop")] {
-        let mut world = with_members(2, &[2, 2, 2]);
+        let mut world = with_members(COMMAND_VERSION, &[COMMAND_VERSION; 3]);
         world.put([route("default", default_severity), route("shop", "page")].concat());
         world.apply(differs(3));
         assert_eq!(notifications(&world), [(paged, false)]);

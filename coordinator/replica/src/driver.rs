@@ -15,7 +15,7 @@ mod interface;
 
 use std::collections::BTreeMap;
 
-use probity_core::{Rule, next_deadline};
+use probity_core::next_deadline;
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
@@ -307,8 +307,8 @@ impl<C> Driver<C> {
         self.propose_own(Op::LeaderStarted(started), Waiter::LeaderStarted, batch);
     }
 
-    /// Commits a step of the wall clocks, if this member leads. During an upgrade, it can only
-    /// follow a step forward.
+    /// Commits a step of the wall clocks, if this member leads. Before the cluster is initialised,
+    /// it can only follow a step forward.
     fn propose_clock(&mut self, batch: &mut Batch<C>) {
         let looks = match self.phase {
             Phase::Starting => true,
@@ -325,7 +325,7 @@ impl<C> Driver<C> {
         let Some(most) = self.replica.most_clocks(batch.now) else { return };
         let state = self.replica.state();
         match self.clock.follow_step(most, state.calendar().ahead_us(), batch.now.mono_us) {
-            Some(step) if state.follows(Rule::TwoKindsOfTime) => {
+            Some(step) if state.has_version() => {
                 self.propose_own(Op::SetClock(step), Waiter::Clock, batch)
             }
             Some(step) if step.skipped_us > 0 => {

@@ -24,8 +24,8 @@ pub struct Config {
     /// The number of ticks between two writes of the state to disk. The write comes earlier if the
     /// number of newly applied entries reaches `flush_entries`.
     pub flush_ticks: u64,
-    /// From command version 2 on, all members write their state at the first entry of each period
-    /// of this much log time, and compare the hashes. `flush_ticks` then counts double.
+    /// All members write their state at the first entry of each period of this much log time, and
+    /// compare the hashes. `flush_ticks` then counts double.
     pub compare_every_us: i64,
     /// While the log holds only routine entries, such as reports of probers, the members write
     /// their state once in this many periods. `flush_ticks` grows by the same factor.
@@ -336,7 +336,7 @@ pub struct Status {
     /// How far this member's wall clock is ahead of most members'. 0 while they agree within 1 s.
     pub clock_off_us: i64,
     /// The newest comparison of each member's state hash. A member is absent if it has not been
-    /// compared lately, as at command version 1.
+    /// compared lately.
     pub comparisons: BTreeMap<u64, Comparison>,
     /// The index of the last entry in its log.
     pub last: u64,

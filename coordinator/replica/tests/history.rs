@@ -128,6 +128,9 @@ fn files_are_removed_when_they_expire() {
 
     net.time_us += 91 * 24 * HOUR_US;
     net.write("much later");
+    // A gap in the log deletes nothing for a day.
+    net.time_us += 25 * HOUR_US;
+    net.write("a day after the gap");
 
     net.until("the old files are gone", |_| files[0].list().is_disjoint(&old));
 }

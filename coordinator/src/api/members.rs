@@ -4,7 +4,7 @@ use probity_api::{Member, MemberRole, MemberState, Upgrade};
 use probity_core::alerting::stop;
 use probity_core::alerting::words::warning;
 use probity_core::state_differences::{self, is_unaligned};
-use probity_core::{Rule, State, number_key, silent_members};
+use probity_core::{State, number_key, silent_members};
 use probity_proto::times::duration;
 use probity_proto::v1::{MemberRecord, MemberWarning, WarningKind};
 use probity_replica::{Comparison, Role};
@@ -125,7 +125,7 @@ fn reachable(state: &State, live: &Live<'_>, id: u64) -> Option<bool> {
     if live.status.role == Role::Leader {
         return live.status.progress.get(&id).map(|progress| progress.recent);
     }
-    let is_known = live.status.leader.is_some() && state.follows(Rule::MembersReport);
+    let is_known = live.status.leader.is_some() && state.has_version();
     is_known.then(|| !silent_members::is_silent(state, id))
 }
 

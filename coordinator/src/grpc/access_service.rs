@@ -12,7 +12,7 @@
 
 use std::time::Duration;
 
-use probity_core::{Rule, access};
+use probity_core::access;
 use probity_proto::names;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
@@ -405,13 +405,6 @@ impl Access for AccessService {
         self.operator.must_lead_or_hint().await?;
         let asked = request.into_inner();
         let grants = check_token_request(&asked)?;
-        if asked.r#use() == TokenUse::Login
-            && !self.operator.node.query(|state, _| state.follows(Rule::LoginTokens)).await?
-        {
-            return Err(Status::failed_precondition(
-                "finish the upgrade first: members of the earlier release refuse login tokens",
-            ));
-        }
         if !is_bearer(asked.r#use()) {
             // Fail now if this coordinator cannot issue certificates, not when the token is used.
             self.authority()?;

@@ -31,13 +31,12 @@ impl OperatorService {
         let admitted = Admitted::take(&mut request)?;
         self.must_lead_or_hint().await?;
         self.must_know_what_members_store().await?;
-        let version = self.node.query(|state, _| state.meta().version).await?;
         let asked = request.into_inner();
         let caller = admitted.caller.name.clone();
         let (files, bytes) = (asked.files.len(), asked.files.iter().map(|f| f.text.len()).sum());
         let parse = info_span!(target: WORK, "parse", probity.files = files, probity.bytes = bytes);
         let place = self.parsing.begin(&caller, bytes)?;
-        let parsing = self.parsing.run(&caller, move || parse_request(asked, &admitted, version));
+        let parsing = self.parsing.run(&caller, move || parse_request(asked, &admitted));
         let (review, questions) = parsing.instrument(parse).await.map_err(Status::internal)??;
         drop(place);
         let reviewed = self.ask_and_decide(review, questions).await?;
@@ -146,16 +145,12 @@ impl OperatorService {
 fn parse_request(
     mut asked: ApplyRequest,
     admitted: &Admitted,
-    version: u32,
 ) -> Result<(Box<Review>, Questions), Status> {
     let files: Vec<_> = std::mem::take(&mut asked.files)
         .into_iter()
         .map(|f| probity_resources::SourceFile { name: f.name, text: f.text })
         .collect();
     let mut parsed = probity_resources::parse(&files, &asked.default_namespace);
-    if version <= 2 {
-        parsed.resources.iter_mut().for_each(|p| store_as_version_2(&mut p.resource));
-    }
     maintenance::resolve_all(&mut parsed, Timestamp::now());
     crate::push::resolve_all(&mut parsed, Timestamp::now());
     crate::game_days::schedules::check_all(&mut parsed, Timestamp::now());
@@ -173,15 +168,6 @@ fn parse_request(
     }
     let questions = Questions::of(&parsed);
     Ok((Review::of_apply(parsed, asked, admitted)?, questions))
-}
-
-/// Drops what only this release notes about an old field, so that old files apply in an upgrade.
-fn store_as_version_2(resource: &mut Resource) {
-    if let Some(resource::Spec::Probe(probe)) = &mut resource.spec
-        && let Some(CheckKind { kind: Some(check_kind::Kind::Tls(check)) }) = &mut probe.kind
-    {
-        check.default_days_chosen = false;
-    }
 }
 
 /// Builds the error text for resources that do not exist. It stays short enough for a gRPC header.

@@ -4,7 +4,7 @@
 //! commands went. Its calls renew a lease, so the game day notices if the caller vanishes.
 
 use probity_core::gameday::{OBSERVER_LEASE_US, probe_of_alert};
-use probity_core::{Rule, State, path_key, resource_key};
+use probity_core::{State, path_key, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::commands::{self, Commands};
 use probity_proto::text::shorten;
@@ -47,9 +47,6 @@ fn check(state: &State, namespace: &str, asked: &Observation) -> Result<(), Stri
     }
     if asked.errors_max_ppm.is_some_and(|ppm| asked.expects_outage || ppm > 1_000_000) {
         return Err("a limit on errors is at most 100%, and only for probes that stay up".into());
-    }
-    if asked.errors_max_ppm.is_some() && !state.follows(Rule::StrictResults) {
-        return Err("a limit on errors needs all members: finish the upgrade first".to_owned());
     }
     match asked.alerts.iter().find(|alert| probe_of_alert(state, namespace, alert).is_none()) {
         Some(alert) => {

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use probity_core::{Rule, State, number_key};
+use probity_core::{State, number_key};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_rpc::client::channel;
@@ -107,17 +107,15 @@ pub(crate) async fn keep_own_record(
     }
 }
 
-/// Adds the warnings to a record, as far as all members know their fields.
+/// Adds the warnings to a record, once the cluster is initialised.
 async fn with_warnings(node: &Node, mut own: MemberRecord) -> Result<MemberRecord, ProposeError> {
     let warnings = node.warnings().clone();
     node.query(move |state, _| {
         if let Some(stored) = state.members.get(&number_key(own.id)) {
             warnings.inherit(&stored.warnings);
         }
-        if state.follows(Rule::MembersReport) {
+        if state.has_version() {
             own.backup_error = warnings.detail(WarningKind::BackupFails).unwrap_or_default();
-        }
-        if state.follows(Rule::MembersWarn) {
             own.warnings = warnings.all();
         }
         own

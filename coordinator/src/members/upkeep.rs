@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use probity_core::{Rule, State};
+use probity_core::State;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_rpc::client::channel;
@@ -116,7 +116,7 @@ async fn commit_silent_members(
     let ids = group.members.iter().map(|m| m.id);
     let unheard: BTreeSet<u64> = ids.filter(|id| !group.answers(*id)).collect();
     let silent = &unheard & &(unheard_before | &group.silent);
-    if silent != group.silent && group.version >= Rule::MembersReport.version() {
+    if silent != group.silent && group.version != 0 {
         let op = Op::MembersSilent(MembersSilent { members: silent.into_iter().collect() });
         // The next look finds a change that was not committed.
         let _ = node.propose(Node::command(op)).await;

@@ -391,10 +391,25 @@ mod tests {
 
     #[test]
     fn blindness_stops_the_switches_of_its_namespace_and_of_the_cluster() {
-        let mut state = State::default();
-        for (namespace, paged_in) in [("shop", "default"), ("search", "")] {
-            let (namespace, paged_in) = (namespace.to_owned(), paged_in.to_owned());
-            state.blindness.put(BlindnessRecord { namespace, paged_in, ..Default::default() });
+        let mut state = State::new();
+        state.meta_mut().time_us = 100;
+        // The page about `search` is not due yet.
+        for (namespace, tell_at_us) in [("shop", 50), ("search", 150)] {
+            let check = format!("{namespace}/web");
+            let namespace = namespace.to_owned();
+            state.checks.put(CheckRecord {
+                check: check.clone(),
+                namespace: namespace.clone(),
+                ..Default::default()
+            });
+            let cause = BlindCause::NoProber.into();
+            state.blind_checks.put(BlindCheckRecord {
+                check,
+                cause,
+                tell_at_us,
+                ..Default::default()
+            });
+            state.blindness.put(BlindnessRecord { namespace, ..Default::default() });
         }
         for (namespace, calls) in [("", false), ("shop", false), ("search", true), ("other", true)]
         {

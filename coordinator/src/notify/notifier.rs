@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use probity_core::State;
 use probity_core::alerting::{outbox, senders};
-use probity_core::{Rule, State};
 use probity_otel::Otel;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
@@ -77,9 +77,9 @@ impl Notifier {
         let look = move |state: &State, _: &Live<'_>| {
             let all =
                 batches.into_iter().map(|batch| notifications::of_batch(state, batch, &links));
-            (all.collect::<Vec<_>>(), state.follows(Rule::MembersReport))
+            all.collect::<Vec<_>>()
         };
-        let Ok((all, records_partly)) = node.query(look).await else { return };
+        let Ok(all) = node.query(look).await else { return };
         for (notification, mut begun) in all.into_iter().zip(begun) {
             let Some(notification) = notification else { continue };
             let (notifier, node) = (self.clone(), node.clone());
@@ -98,7 +98,6 @@ impl Notifier {
                     attempts.into_iter().zip(notification.alerts()).zip(&mut done)
                 {
                     attempt.end(&notifier.otel, row, episode, done);
-                    done.partly &= records_partly;
                 }
                 // If this is not committed, the rows are still due, and the message is sent again.
                 let _ = node.propose(Node::command(Op::EffectsDone(EffectsDone { done }))).await;

@@ -4,7 +4,7 @@
 //! a replica. The planner therefore takes the labels from the API server. The plan then gets a
 //! guard, for which the leader asks again each second.
 
-use probity_core::{Rule, State};
+use probity_core::State;
 use probity_proto::commands::API_SERVER;
 use probity_proto::text::shorten;
 use probity_proto::v1::resource::Spec;
@@ -61,10 +61,9 @@ pub(crate) async fn confirm(
     if chosen_pods.is_empty() {
         return;
     }
-    let checked = match (error, node.query(|state, _| state.follows(Rule::StrictResults)).await) {
-        (Some(error), _) => Err(error),
-        (None, Ok(true)) => Guard::new(plan, &chosen_pods).check(node).await,
-        (None, Ok(false) | Err(_)) => Err("the upgrade of the cluster is not finished".to_owned()),
+    let checked = match error {
+        Some(error) => Err(error),
+        None => Guard::new(plan, &chosen_pods).check(node).await,
     };
     match checked {
         Ok(Checked { unknown, .. }) => {

@@ -224,9 +224,8 @@ impl World {
     }
 
     /// Simulates one step of an upgrade, picked by the random number `turn`. One kind of step
-    /// raises the cluster's command version from 1 to 2. The other kind restarts a member with
-    /// newer or older software. The older software supports only version 1, so it must fail to
-    /// start once the cluster uses version 2.
+    /// raises the cluster's command version. The other kind restarts a member with newer or older
+    /// software. The older software must fail to start once the cluster uses the new version.
     pub(crate) fn upgrade(&mut self, turn: u64) {
         let m = turn as usize % self.members.len();
         let raised = self

@@ -18,7 +18,7 @@ use super::incidents::coverage::Coverage;
 use super::routes::{self, Audience};
 use super::{HasSource, incidents, named, outbox, timeline};
 use crate::refusal::refused;
-use crate::state::{Rule, State, audit, events};
+use crate::state::{State, audit, events};
 use crate::table::{Key, Record, pair_key};
 
 /// How far a receiver's clock may be ahead of the cluster's clock.
@@ -68,15 +68,7 @@ fn of_alert<'a>(state: &'a State, op: &Acknowledge) -> Result<Vec<&'a EpisodeRec
 /// The open episodes of an incident that the command's namespace may acknowledge.
 fn of_incident<'a>(state: &'a State, op: &Acknowledge) -> Result<Vec<&'a EpisodeRecord>, Refused> {
     let Acknowledge { namespace, incident: number, .. } = op;
-    if !state.follows(Rule::Incidents) {
-        let message = "finish the upgrade first; until then, use `probity alert ack`";
-        return Err(refused(RefusalCode::Version, message));
-    }
-    let found = incidents::find(state, namespace, *number).filter(|incident| {
-        state.follows(Rule::IncidentIsOutage)
-            || incident.own().any(|e| e.number == *number && e.namespace == *namespace)
-    });
-    let Some(incident) = found else {
+    let Some(incident) = incidents::find(state, namespace, *number) else {
         let message =
             format!("namespace {namespace} has no incident {number} (see `probity incident list`)");
         return Err(refused(RefusalCode::NotFound, message));
@@ -101,9 +93,6 @@ fn with_their_incidents<'a>(
     state: &'a State,
     mut named: Vec<&'a EpisodeRecord>,
 ) -> Vec<&'a EpisodeRecord> {
-    if !state.follows(Rule::Incidents) {
-        return named;
-    }
     let mut seen: BTreeSet<u64> = named.iter().map(|episode| episode.number).collect();
     let asked: BTreeSet<(u64, &str)> =
         named.iter().map(|e| (incidents::current_number(e), e.namespace.as_str())).collect();
@@ -144,9 +133,8 @@ pub(crate) fn on_event(
         return Ok(());
     }
     // A person can act on a key while its resolve waits. A relapse then needs another key.
-    let open = || rows.iter().filter(|row| !row.resolved || state.follows(Rule::IncidentIsOutage));
-    let keys: BTreeSet<Key> = open().map(|row| row.key()).collect();
-    let episodes = open().filter_map(|row| state.episodes.get(&row.episode));
+    let keys: BTreeSet<Key> = rows.iter().map(|row| row.key()).collect();
+    let episodes = rows.iter().filter_map(|row| state.episodes.get(&row.episode));
     let episodes: Vec<_> = episodes.filter(|episode| episode.resolved_at_us == 0).collect();
     let reason = match op.kind() {
         ReceiverEventKind::Acknowledged => Some(""),
@@ -160,8 +148,9 @@ pub(crate) fn on_event(
     // Alertmanager reports silences, and a silence is about one alert only.
     let changed = match routes::audience(state, &op.namespace, &op.receiver) {
         Some(Audience::Alertmanager) => episodes,
-        _ if state.follows(Rule::IncidentIsOutage) => with_covered(state, episodes),
-        _ => with_their_incidents(state, episodes),
+        Some(Audience::Pager | Audience::Readers | Audience::Webhook) | None => {
+            with_covered(state, episodes)
+        }
     };
     let changed = changed.into_iter().filter(changes);
     let ids: Vec<String> = changed.filter(|_| is_news).map(|e| e.id.clone()).collect();
@@ -218,7 +207,6 @@ fn set(
     known: &BTreeSet<Key>,
 ) {
     let now = state.now();
-    let has_limit = state.follows(Rule::IncidentIsOutage);
     let mut recorded = BTreeSet::new();
     for id in ids {
         let Some(episode) = state.episodes.get_mut(id) else { continue };
@@ -226,7 +214,7 @@ fn set(
         if episode.is_over() && course::acknowledged_in_time(episode).is_some() {
             continue;
         }
-        let covers_until_us = if has_limit { course::seen_until_us(episode, now) } else { 0 };
+        let covers_until_us = course::seen_until_us(episode, now);
         episode.acknowledgement = reason.map(|reason| Acknowledgement {
             actor: command.actor.clone(),
             reason: reason.to_owned(),

@@ -17,18 +17,15 @@ use probity_proto::v1::*;
 use super::{AlertSource, HasSource, dependents, outbox, silences};
 use crate::checks::{self, assign, verdict};
 use crate::slo::{bad_runs, fault_periods};
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::{maintenance, pair_key, slo};
 
 /// Updates the mark `held_by_maintenance` of a firing episode.
 pub(super) fn update_mark(state: &mut State, id: &str) {
-    let Some(episode) =
-        state.episodes.get(id).filter(|_| state.follows(Rule::HeldPageNeedsFailure))
-    else {
+    let Some(episode) = state.episodes.get(id) else {
         return;
     };
-    let is_silenced = state.follows(Rule::IncidentIsOutage)
-        && silences::matching(state, episode).next().is_some();
+    let is_silenced = silences::matching(state, episode).next().is_some();
     let is_marked = match dependents::hold(state, episode) {
         Some(_) => outbox::is_held(state, id),
         None if is_silenced => outbox::is_held(state, id),

@@ -10,7 +10,7 @@ use probity_proto::v1::*;
 
 use super::course::Course;
 use super::evidence::Found;
-use super::{HasSource, labels, migration, outbox, rehearsals, timeline, words};
+use super::{HasSource, labels, outbox, rehearsals, timeline};
 use crate::state::facts::Fact;
 use crate::state::{Rule, State, events};
 use crate::table::path_key;
@@ -65,7 +65,6 @@ pub(crate) fn open(
     };
     rehearsals::claim(state, &mut episode);
     state.episodes.put(episode.clone());
-    migration::write_for_older_members(state, &id);
     outbox::open(state, &episode);
     state.current.recheck_holds(&[&episode.namespace, &episode.slo]);
     let (namespace, source) = (alert.namespace.clone(), alert.source());
@@ -80,12 +79,7 @@ pub(super) fn record_firing(state: &mut State, id: &str) {
     let Some(episode) = state.episodes.get(id) else { return };
     let (namespace, subject) = (episode.namespace.clone(), episode.source().subject());
     let message = format!("{} fires", episode.rule);
-    if state.follows(Rule::TypedAlerts) {
-        events::record_about(state, "alert", &namespace, &subject, message, id);
-    } else {
-        let message = format!("{message}: {}", words::summary_at_firing(episode));
-        events::record(state, "alert", &namespace, &subject, message);
-    }
+    events::record_about(state, "alert", &namespace, &subject, message, id);
 }
 
 /// Adds the labels that every alert has.
@@ -135,16 +129,13 @@ pub(crate) fn resolve(state: &mut State, id: &str) {
     episode.resolved_at_us = now;
     let (namespace, source) = (episode.namespace.clone(), episode.slo.clone());
     timeline::note(state, id, timeline::event(now, EpisodeEventKind::Resolved));
-    migration::write_for_older_members(state, id);
     outbox::resolve(state, id);
     state.current.recheck_holds(&[&namespace, &source]);
 }
 
 /// Ends an episode whose problem may go on, and records why.
 pub(super) fn end(state: &mut State, id: &str, ending: Ending) {
-    if state.follows(Rule::IncidentIsOutage)
-        && let Some(episode) = state.episodes.get_mut(id).filter(|episode| !episode.is_over())
-    {
+    if let Some(episode) = state.episodes.get_mut(id).filter(|episode| !episode.is_over()) {
         episode.ending = ending as i32;
     }
     resolve(state, id);
@@ -179,11 +170,7 @@ pub(super) fn follow_severity(state: &mut State, key: &str, severity: &str) {
     let Some(alert) = state.alerts.get(key) else { return };
     let Some(old) = state.episodes.get(&alert.episode) else { return };
     let is_raised = severity::is_urgent(severity) && !old.is_urgent();
-    if is_raised
-        && old.is_acute()
-        && alert.state() == AlertState::Firing
-        && state.follows(Rule::IncidentIsOutage)
-    {
+    if is_raised && old.is_acute() && alert.state() == AlertState::Firing {
         let found =
             Found { evidence: old.evidence.clone().unwrap_or_default(), outage: old.outage };
         let alert = AlertRecord { severity_text: severity.to_owned(), ..alert.clone() };
@@ -203,7 +190,7 @@ fn trim(state: &mut State) {
     let (mut old, kept): (Vec<_>, Vec<_>) = state.episodes.iter().partition(is_done);
     old.sort_unstable_by_key(|episode| episode.number);
     let mut whole = BTreeSet::new();
-    if state.follows(Rule::IncidentIsOutage) && !old.is_empty() {
+    if !old.is_empty() {
         // For each incident with an episode that stays: whether the incident is open.
         let mut staying: BTreeMap<u64, bool> = BTreeMap::new();
         for episode in kept {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::lower;
 use probity_proto::reason::Class;
-use probity_proto::v1::alert_evidence::{Blind, Burn, Certificate, Down, Problem, Slow};
+use probity_proto::v1::alert_evidence::{Burn, Certificate, Down, Problem, Slow};
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 use prost::Message;
@@ -17,8 +17,8 @@ use super::probe_alerts::evidence::{certificate_expires_us, count_slow, runs_of}
 use super::{HasSource, context, course, outage};
 use crate::checks::{assign, verdict};
 use crate::slo::{self, bad_runs, buckets, burn, policy};
+use crate::state::State;
 use crate::state::hosts::is_one_host;
-use crate::state::{Rule, State};
 use crate::table::Record;
 use crate::table::{pair_key, path_key};
 
@@ -100,16 +100,6 @@ pub(super) fn of_past_outage(state: &State, alert: &AlertRecord, runs: BadRuns) 
     found
 }
 
-/// Counts the blind checks whose page fires in `namespace`.
-pub(crate) fn of_blindness(state: &State, namespace: &str) -> Blind {
-    let paged = || state.blindness.iter().filter(|blindness| blindness.paged_in == namespace);
-    Blind {
-        since_us: paged().map(|blindness| blindness.since_us).min().unwrap_or(state.now()),
-        checks: paged().map(|blindness| blindness.checks).sum(),
-        examples: Vec::new(),
-    }
-}
-
 fn gather(state: &State, alert: &AlertRecord, problem: Problem, outage: Option<BadRuns>) -> Found {
     let start_us = outage.map_or(state.now(), |outage| outage.first_us);
     let mut evidence = AlertEvidence {
@@ -141,7 +131,11 @@ pub(super) fn present(state: &State, episode: &EpisodeRecord) -> Option<AlertEvi
         let alert = state.blind_alerts.iter().find(|alert| alert.episode == episode.id);
         blind.checks = match alert {
             Some(alert) => alert.checks,
-            None => of_blindness(state, &episode.namespace).checks,
+            // A store of 0.2.0 that is not converted yet.
+            None => {
+                let paged = state.blindness.iter().filter(|b| b.paged_in == episode.namespace);
+                paged.map(|blindness| blindness.checks).sum()
+            }
         };
         // A check that had a result, and is blind again, belongs to a later alert.
         let key = alert.map(|alert| alert.key().to_string()).unwrap_or_default();
@@ -236,7 +230,7 @@ fn measure_burn(
 ) {
     let age_us = |outage: &BadRuns| (state.now() - outage.first_us).max(0) as u64;
     // A single bad run has no share.
-    let has_share = |outage: &&BadRuns| outage.bad > 1 || !state.follows(Rule::IncidentIsOutage);
+    let has_share = |outage: &&BadRuns| outage.bad > 1;
     let young = outage.filter(has_share).filter(|outage| age_us(outage) < b.short_us);
     if let Some(young) = young.filter(|_| b.unit() == CountUnit::Runs) {
         b.runs = young.bad + young.good_between + young.good_after;
@@ -284,7 +278,7 @@ fn observe(
     let probers: BTreeSet<&str> = votes.iter().map(|(_, voter)| voter.prober.as_str()).collect();
     let zone = |name: &&str| state.probers.get(name)?.labels.get("zone").cloned();
     let mut zones: BTreeSet<String> = probers.iter().filter_map(zone).collect();
-    if state.follows(Rule::OneHostHasNoZones) && is_one_host(state) {
+    if is_one_host(state) {
         zones.clear();
     }
     let example = example(&votes);

@@ -19,7 +19,7 @@ use super::{
     AlertSource, HasSource, after_maintenance, dependents, outbox, rehearsals, silences, stop,
 };
 use crate::maintenance;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::Key;
 
 /// Why notifications are held back.
@@ -242,8 +242,7 @@ fn is_urgent(episode: &EpisodeRecord) -> bool {
 /// - A receiver has accepted the urgent alert, or probably will soon.
 fn page(state: &State, episode: &EpisodeRecord) -> Option<Hold> {
     // The alerts about one coordinator are about unrelated problems.
-    let is_apart =
-        matches!(episode.source(), AlertSource::Member(_)) && state.follows(Rule::IncidentIsOutage);
+    let is_apart = matches!(episode.source(), AlertSource::Member(_));
     if is_urgent(episode) || is_apart {
         return None;
     }

@@ -7,7 +7,7 @@ use probity_proto::v1::Resource;
 
 use super::AlertSource;
 use crate::slo;
-use crate::state::{Rule, State, resource_key};
+use crate::state::{State, resource_key};
 
 /// The names and values of an alert's labels.
 pub(crate) type Labels = BTreeMap<String, String>;
@@ -42,8 +42,8 @@ pub(super) fn has_all(labels: &Labels, wanted: &Labels) -> bool {
 
 /// Adds the labels of a probe to those of its alert, which win. An episode keeps the labels that it
 /// fired with, so a change of the probe never gives a firing alert another identity.
-pub(super) fn add_of_probe(state: &State, labels: &mut Labels, probe: Option<&Resource>) {
-    if let Some(probe) = probe.filter(|_| state.follows(Rule::ProbeLabels)) {
+pub(super) fn add_of_probe(labels: &mut Labels, probe: Option<&Resource>) {
+    if let Some(probe) = probe {
         inherit_labels(labels, probe);
     }
 }
@@ -66,7 +66,7 @@ pub(super) fn add_of_source(
         AlertSource::Slo(name) => match slo::find(state, namespace, name) {
             // An SLO without a probe passes on its own labels.
             Some((slo, spec)) if spec.probe.is_empty() => {
-                return add_of_probe(state, labels, Some(slo));
+                return add_of_probe(labels, Some(slo));
             }
             found => found.map(|(_, spec)| spec.probe.as_str()),
         },
@@ -75,10 +75,10 @@ pub(super) fn add_of_source(
         | AlertSource::Drills(probe) => Some(probe),
         AlertSource::Scenario(name) => {
             let key = resource_key(ResourceKind::Scenario.name(), namespace, name);
-            return add_of_probe(state, labels, state.resources.get(&key));
+            return add_of_probe(labels, state.resources.get(&key));
         }
         AlertSource::Prober(_) | AlertSource::Fleet | AlertSource::Member(_) => None,
     };
     let key = name.map(|name| resource_key(ResourceKind::Probe.name(), namespace, name));
-    add_of_probe(state, labels, key.and_then(|key| state.resources.get(&key)));
+    add_of_probe(labels, key.and_then(|key| state.resources.get(&key)));
 }

@@ -24,7 +24,7 @@ pub(super) fn rules_of(after: &After<'_>, resource: &Resource) -> Vec<(String, L
     let Resource { namespace, name, .. } = resource;
     let complete = |rule: &str, severity: &str, mut labels: Labels, probe: Option<&Resource>| {
         episodes::add_labels(&mut labels, namespace, severity);
-        labels::add_of_probe(after.state, &mut labels, probe);
+        labels::add_of_probe(&mut labels, probe);
         (rule.to_owned(), labels)
     };
     if let Some(Spec::Probe(spec)) = &resource.spec {
@@ -113,19 +113,19 @@ fn can_match(after: &After<'_>, namespace: &str, wanted: &Labels) -> bool {
         || candidates(ResourceKind::Probe, "probe").any(|probe| of_probe(after, probe, wanted))
         || candidates(ResourceKind::Slo, "slo").any(of_slo)
         || candidates(ResourceKind::Scenario, "scenario")
-            .flat_map(|scenario| of_schedule(after.state, scenario))
+            .flat_map(of_schedule)
             .any(|labels| labels::has_all(&labels, wanted))
         || episodes.any(|e| e.resolved_at_us == 0 && labels::has_all(&e.labels, wanted))
 }
 
 /// The labels of the alert about the failed game days of a scenario, if it has a schedule.
-pub(super) fn of_schedule(state: &State, scenario: &Resource) -> Option<Labels> {
+pub(super) fn of_schedule(scenario: &Resource) -> Option<Labels> {
     let Resource { namespace, name, spec: Some(Spec::Scenario(spec)), .. } = scenario else {
         return None;
     };
     spec.schedule.as_ref()?;
     let mut labels = tickets::labels_of(Ticket::GameDayFailed { namespace, scenario: name });
-    labels::add_of_probe(state, &mut labels, Some(scenario));
+    labels::add_of_probe(&mut labels, Some(scenario));
     Some(labels)
 }
 
@@ -138,7 +138,7 @@ fn of_probe(after: &After<'_>, probe: &Resource, wanted: &Labels) -> bool {
     let Resource { namespace, name, .. } = probe;
     if spec.discovery.is_some() {
         let mut labels = tickets::labels_of(Ticket::TargetsHeld { namespace, probe: name });
-        labels::add_of_probe(after.state, &mut labels, Some(probe));
+        labels::add_of_probe(&mut labels, Some(probe));
         if labels::has_all(&labels, wanted) {
             return true;
         }
@@ -146,7 +146,7 @@ fn of_probe(after: &After<'_>, probe: &Resource, wanted: &Labels) -> bool {
     let is_scheduled = |probe| after.state.drill_schedules.holds(&key::joined(&[namespace, probe]));
     if is_scheduled(name) || is_scheduled("") {
         let mut labels = tickets::labels_of(Ticket::DrillRegressed { namespace, probe: name });
-        labels::add_of_probe(after.state, &mut labels, Some(probe));
+        labels::add_of_probe(&mut labels, Some(probe));
         if labels::has_all(&labels, wanted) {
             return true;
         }

@@ -1,31 +1,17 @@
-//! Alerts during and after an upgrade from a release that stored their texts (rule R16).
+//! Converts the alerts of a store of 0.1.0 (rule R16), which has texts instead of facts, and no
+//! incidents.
 //!
-//! Such a release can get its state from a newer member, and then sends the texts that it finds. So
-//! at command version 1, episodes also store their words. The upgrade removes these again. An
-//! episode that the older release opened has no evidence, and keeps its texts whole.
+//! An episode that this release opened has no evidence, and keeps its texts whole. One that a later
+//! release opened beside it has both, and loses the texts.
+
+use std::collections::BTreeMap;
 
 use probity_proto::v1::*;
 
-use super::{HasSource, outage, timeline, words};
-use crate::state::{Rule, State};
+use super::incidents::topics::{self, Topic};
+use super::{HasSource, outage, timeline};
+use crate::state::State;
 use crate::table::{Key, Record, pair_prefix};
-
-/// Stores the present words of an episode, if the cluster may have members of an older release.
-pub(super) fn write_for_older_members(state: &mut State, id: &str) {
-    let Some(episode) = state.episodes.get(id).filter(|_| !state.follows(Rule::TypedAlerts)) else {
-        return;
-    };
-    let annotations = words::of(state, episode).annotations;
-    let Some(episode) = state.episodes.get_mut(id) else { return };
-    if episode.evidence.is_some() && episode.resolved_at_us == 0 {
-        let added = annotations.keys().filter(|name| !episode.annotations.contains_key(*name));
-        episode.written_for_older = added.cloned().collect();
-        if !episode.annotations.contains_key(words::SUMMARY) {
-            episode.summary = words::summary_at_firing(episode);
-        }
-    }
-    episode.annotations = annotations;
-}
 
 /// Gives all alerts and episodes their typed form, as far as their stored facts allow.
 pub(crate) fn type_alerts(state: &mut State) {
@@ -79,4 +65,42 @@ fn stored_timeline(state: &State, episode: &EpisodeRecord) -> Vec<EpisodeEvent> 
     events.retain(|event| event.at_us != 0);
     events.sort_by_key(|event| event.at_us);
     events
+}
+
+/// Gives each episode an incident: that of an earlier episode with the same topic and outage, or
+/// else its own.
+pub(crate) fn form_incidents(state: &mut State) {
+    let mut episodes: Vec<&EpisodeRecord> = state.episodes.iter().collect();
+    episodes.sort_unstable_by_key(|episode| episode.number);
+    let mut members: BTreeMap<u64, Vec<&EpisodeRecord>> = BTreeMap::new();
+    let mut newest: BTreeMap<Topic<'_>, u64> = BTreeMap::new();
+    let mut joined = Vec::new();
+    for episode in episodes {
+        let topics = topics::of(state, episode);
+        let mut earlier = topics.iter().filter_map(|topic| newest.get(topic).copied());
+        let same = earlier.find(|incident| is_same_outage(&members[incident], episode));
+        let incident = same.unwrap_or(episode.number);
+        members.entry(incident).or_default().push(episode);
+        newest.extend(topics.into_iter().map(|topic| (topic, incident)));
+        joined.push((episode.key(), incident));
+    }
+    for (key, incident) in joined {
+        if let Some(episode) = state.episodes.get_mut(&key) {
+            episode.incident = incident;
+        }
+    }
+}
+
+/// Whether `episode` fired in the outage of the earlier episodes `members`. A burn alert can still
+/// fire after its outage, so it counts only if no other member was repaired before.
+fn is_same_outage(members: &[&EpisodeRecord], episode: &EpisodeRecord) -> bool {
+    let was_open =
+        |e: &&EpisodeRecord| e.resolved_at_us == 0 || e.resolved_at_us > episode.fired_at_us;
+    let (open, resolved): (Vec<_>, Vec<_>) = members.iter().copied().partition(was_open);
+    if open.iter().copied().any(topics::ends_with_its_outage) {
+        return true;
+    }
+    let began_us = episode.outage.map_or(episode.fired_at_us, |runs| runs.first_us);
+    let repaired_us = resolved.iter().map(|e| e.cooling_since_us).max();
+    !open.is_empty() && repaired_us.is_none_or(|at_us| at_us >= began_us)
 }

@@ -13,7 +13,7 @@ use super::course::Course;
 use super::{AlertSource, HasSource};
 use crate::refusal::refused;
 use crate::slo;
-use crate::state::{Rule, State, audit, resource_key};
+use crate::state::{State, audit, resource_key};
 use crate::table::Record;
 
 /// Maximum number of news items in the cluster. At the limit, a new item replaces the oldest item
@@ -37,11 +37,7 @@ pub fn probe_of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Option<&'a 
         AlertSource::Slo(name) => {
             let probe = match episode.evidence.as_ref().and_then(|e| e.problem.as_ref()) {
                 // A past incident keeps its probe when the SLO changes.
-                Some(Problem::Burn(burn))
-                    if episode.is_over() && state.follows(Rule::IncidentIsOutage) =>
-                {
-                    &burn.probe
-                }
+                Some(Problem::Burn(burn)) if episode.is_over() => &burn.probe,
                 _ => &slo::find(state, &episode.namespace, name)?.1.probe,
             };
             Some(probe.as_str()).filter(|probe| !probe.is_empty())
@@ -83,13 +79,9 @@ pub(crate) fn publish(
     Ok(())
 }
 
-fn lacks_incident(state: &State, op: &PublishNews) -> bool {
-    op.incident == 0 && state.follows(Rule::NewsWithoutIncident)
-}
-
 /// The new end of an item without an incident, if the command sets one.
 fn current_until_us(state: &State, op: &PublishNews) -> Result<Option<i64>, Refused> {
-    if !lacks_incident(state, op) {
+    if op.incident != 0 {
         return Ok(None);
     }
     let length_us = op.current_for_us.unwrap_or(0);
@@ -106,7 +98,7 @@ fn subject_probe<'a>(state: &'a State, op: &'a PublishNews) -> Result<&'a str, R
     let missing = |what: String| {
         refused(RefusalCode::NotFound, format!("namespace {} has no {what}", op.namespace))
     };
-    if lacks_incident(state, op) {
+    if op.incident == 0 {
         let key = resource_key(ResourceKind::Probe.name(), &op.namespace, &op.probe);
         if !op.probe.is_empty() && state.resources.get(&key).is_none() {
             return Err(missing(format!("probe {:?}", op.probe)));

@@ -17,7 +17,7 @@ use super::probe_alerts::evidence::rules_of;
 use super::{AlertSource, HasSource, labels};
 use crate::checks::{self, verdict};
 use crate::slo::{self, bad_runs, burn, policy};
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::{pair_prefix, path_key};
 
 /// What the newest runs say about an outage.
@@ -176,15 +176,14 @@ pub(super) fn is_blip(state: &State, episode: &EpisodeRecord) -> bool {
 }
 
 /// Whether short failures have come regularly, and the next one is not overdue.
-pub(super) fn keeps_returning(state: &State, episode: &EpisodeRecord) -> bool {
+pub(super) fn keeps_returning(episode: &EpisodeRecord) -> bool {
     /// With longer pauses, the service does recover between its failures.
     const PAUSE_INTERVALS_MAX: i64 = 10;
     let ([.., first, second], Some(third)) = (&episode.earlier_outages[..], &episode.outage) else {
         return false;
     };
     let pause_us = (second.first_us - first.last_us).max(third.first_us - second.last_us);
-    state.follows(Rule::IncidentIsOutage)
-        && ![first, second, third].into_iter().any(bad_runs::is_sustained)
+    ![first, second, third].into_iter().any(bad_runs::is_sustained)
         && pause_us <= PAUSE_INTERVALS_MAX * third.interval_us as i64
         && third.newest_good_us - third.last_us < 2 * pause_us
 }
@@ -245,7 +244,7 @@ fn status(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> Status {
     if unknown == checks.len() || bad_runs::is_stale(runs, timeout_us, state.now()) {
         return Status::Unknown;
     }
-    if !bad_runs::is_over(runs) || with(Verdict::Down) > 0 || keeps_returning(state, episode) {
+    if !bad_runs::is_over(runs) || with(Verdict::Down) > 0 || keeps_returning(episode) {
         return Status::Failing;
     }
     // The good runs may all come from other targets than the one that failed.

@@ -111,7 +111,7 @@ pub(super) fn new_row(
     receiver: &str,
     route: Option<&String>,
 ) -> OutboxRecord {
-    let is_outage_at_pager = state.follows(Rule::IncidentIsOutage)
+    let is_outage_at_pager = state.follows(Rule::OneKeyPerOutage)
         && episode.outage.is_some()
         && routes::audience(state, &episode.namespace, receiver) == Some(Audience::Pager);
     let by_default = if is_outage_at_pager { routes::BY_OUTAGE } else { "" };
@@ -133,9 +133,7 @@ fn of_episode(state: &State, episode: &str) -> Vec<Key> {
 /// Holds back or releases the notifications of a firing episode. Notifications to a receiver that
 /// already knows of the alert are never held back.
 pub(super) fn hold_or_release(state: &mut State, episode: &str, is_held: bool) {
-    if state.follows(Rule::HoldsInTimeline) {
-        note_hold(state, episode, is_held);
-    }
+    note_hold(state, episode, is_held);
     for key in of_episode(state, episode) {
         let Some(row) = state.outbox.get(&key) else { continue };
         let hold = is_held && row.delivered_revision == 0;
@@ -231,10 +229,7 @@ pub(crate) fn resolve(state: &mut State, id: &str) {
         };
         state.current.routed.insert(row.namespace.clone());
         let stage = Stage::of(row);
-        let fires_first = state.follows(Rule::PagerGetsFiringFirst)
-            && stage == Stage::Firing
-            && row.delivered_revision == 0
-            && !row.given_up;
+        let fires_first = stage == Stage::Firing && row.delivered_revision == 0 && !row.given_up;
         let transition = match routes::audience(state, &row.namespace, &row.receiver) {
             _ if stage.has_ended() => continue,
             Some(Audience::Pager) if fires_first => Transition::EndUnconfirmed,

@@ -14,7 +14,7 @@ use probity_proto::{key, severity};
 use super::routes::{self, Audience};
 use super::{AlertSource, HasSource, episodes, hours};
 use crate::slo;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::{pair_prefix, path_key};
 
 const RULE: &str = "past-outage";
@@ -36,7 +36,7 @@ pub(super) fn report(state: &mut State, namespace: &str, probe: &str, runs: &Bad
     let outage = PastOutage { from_us, until_us: from_us + runs.first_good_us - runs.first_us };
     let overlaps = |o: &PastOutage| o.from_us < outage.until_us && outage.from_us < o.until_us;
     let is_told = state.episodes.prefix(&prefix).filter_map(outage_of).any(overlaps);
-    if is_told || !state.follows(Rule::PastOutageTicket) {
+    if is_told {
         return;
     }
     let alert = AlertRecord {

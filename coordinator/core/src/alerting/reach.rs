@@ -187,7 +187,7 @@ pub fn of_resource(
         Some(Spec::Probe(spec)) => of_probe(&after, resource, spec, answers),
         Some(Spec::Scenario(_)) => {
             let reach = |labels| of_alert(&after, &resource.namespace, "failed", labels, answers);
-            Vec::from_iter(matchable::of_schedule(state, resource).map(reach))
+            Vec::from_iter(matchable::of_schedule(resource).map(reach))
         }
         _ => Vec::new(),
     }
@@ -241,7 +241,7 @@ fn of_rules(after: &After<'_>, resource: &Resource, answers: &Answers) -> Vec<Ru
     matchable::rules_of(after, resource).into_iter().map(reach).collect()
 }
 
-pub(crate) fn of_alert(
+fn of_alert(
     after: &After<'_>,
     namespace: &str,
     rule: &str,

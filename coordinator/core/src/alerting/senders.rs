@@ -7,7 +7,7 @@
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::MemberRecord;
 
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// Returns the member that sends to a receiver after `attempts` failures. `None` is the leader.
 ///
@@ -23,8 +23,7 @@ pub fn choose<'s>(
     }
     let takes_requests = |member: &&MemberRecord| {
         let is_silent = state.meta().silent_members.iter().any(|s| s.member == member.id);
-        member.id == leader
-            || !is_silent && member.max_command_version >= Rule::MembersWarn.version()
+        member.id == leader || !is_silent
     };
     let reaches = |member: &&MemberRecord| {
         !member

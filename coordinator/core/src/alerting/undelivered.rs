@@ -11,7 +11,7 @@ use probity_proto::ResourceKind;
 use probity_proto::v1::*;
 
 use super::routes::{self, Audience};
-use crate::state::{Rule, State, events, resource_key};
+use crate::state::{State, events, resource_key};
 use crate::table::{Key, Record};
 
 /// Whether a notification is undelivered. It becomes undelivered when an attempt to send it fails,
@@ -81,9 +81,7 @@ pub(super) fn record_given_up(state: &mut State, row: &OutboxRecord) {
 /// reply can get lost.
 pub(super) fn replace_earlier(state: &mut State, key: &str) {
     let Some(new) = state.outbox.get(key) else { return };
-    if routes::audience(state, &new.namespace, &new.receiver) != Some(Audience::Readers)
-        || new.episode.contains('%') && !state.follows(Rule::EscapedAlertsReplace)
-    {
+    if routes::audience(state, &new.namespace, &new.receiver) != Some(Audience::Readers) {
         return;
     }
     let is_replaced = |row: &&OutboxRecord| {

@@ -42,6 +42,7 @@ pub fn apply(state: &mut State, index: u64, command: &Command) -> CommandResult 
     let before = state.now();
     let pass_goes_on = matches!(command.op, Some(Op::Tick(_)));
     state.current = CurrentCommand { pass_goes_on, ..CurrentCommand::default() };
+    upgrade::older_stores::convert(state);
     if command.time_us > before {
         state.meta_mut().time_us = command.time_us;
         log_gap::note(state, before);
@@ -196,7 +197,6 @@ fn follow_up(state: &mut State, before: i64) {
     probe_alerts::late::record_outages(state);
     state_differences::resolve_due(state);
     silent_members::alert_due(state);
-    blindness::version_2::page_due(state);
     drills::advance(state);
     follow_alerts(state);
     // A game day that has just ended can have fired or resolved its ticket.

@@ -19,7 +19,7 @@ use crate::cluster::{silent_members, state_differences, upgrade};
 use crate::fleet::{closing, rows};
 use crate::gameday;
 use crate::refusal::refused;
-use crate::state::{Rule, State, audit, events};
+use crate::state::{State, audit, events};
 
 /// How far the log index of a restored cluster jumps ahead of the backup. Fences and revisions jump
 /// with it. The jump must be larger than the old cluster's progress after the backup, so that no
@@ -121,7 +121,7 @@ fn end_open_faults(state: &mut State, reason: &str) {
 /// `prober_lost`. Call this before a new leader is recorded: it acts only for a cluster's first
 /// one.
 pub(crate) fn give_up_lost_runs(state: &mut State) {
-    if state.meta().leader_id != 0 || !state.follows(Rule::RestoreMissesLostRuns) {
+    if state.meta().leader_id != 0 {
         return;
     }
     let now = state.now();

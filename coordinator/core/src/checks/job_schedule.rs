@@ -55,7 +55,7 @@ pub(crate) fn start_run(record: &mut PushRecord, run: u64, now: i64) {
 
 /// Ends a run, and returns its newest start, or 0. Two runs differ only if both have a name.
 pub(crate) fn end_run(record: &mut PushRecord, run: u64) -> i64 {
-    // Command version 2 keeps no list.
+    // A start that 0.2.0 stored is not in the list.
     if record.starts.is_empty() {
         return record.started_us;
     }

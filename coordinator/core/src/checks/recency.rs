@@ -7,8 +7,8 @@
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
+use crate::state::State;
 use crate::state::slots::{SlotSpan, schedule};
-use crate::state::{Rule, State};
 use crate::{number_key, pair_key};
 
 /// Outcomes older than this still count for the error budget, but never change a verdict.
@@ -23,7 +23,7 @@ const GAP_COUNTS_US: i64 = 5 * 1_000_000;
 
 /// The age beyond which an outcome of `a` is late. A long run still has a minute for its report.
 pub(crate) fn late_us(state: &State, a: &AssignmentRecord) -> i64 {
-    if !state.follows(Rule::LongRunsCount) || state.push_checks.holds(&a.check) {
+    if state.push_checks.holds(&a.check) {
         return LATE_US;
     }
     LATE_US.max(RECENT_MIN_US.saturating_add_unsigned(a.timeout_us))
@@ -32,16 +32,13 @@ pub(crate) fn late_us(state: &State, a: &AssignmentRecord) -> i64 {
 /// Takes the time since the command at `before` out of the watch time, if it is a gap.
 pub(crate) fn note_gap(state: &mut State, before: i64) {
     let passed_us = state.now() - before;
-    if passed_us > GAP_US && state.follows(Rule::BlindWithoutResults) {
+    if passed_us > GAP_US && state.has_version() {
         state.meta_mut().watch.get_or_insert_default().unwatched_us += passed_us - GAP_COUNTS_US;
     }
 }
 
-/// The present watch time. It is 0 under an earlier command version.
+/// The present watch time.
 pub(crate) fn now(state: &State) -> i64 {
-    if !state.follows(Rule::BlindWithoutResults) {
-        return 0;
-    }
     state.now() - state.meta().watch.as_ref().map_or(0, |watch| watch.unwatched_us)
 }
 
@@ -71,10 +68,7 @@ fn is_result(state: &State, span: &SlotSpan<'_>) -> bool {
 pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     let a = span.assignment;
     let age_us = state.now() - schedule(a).due(span.first_n + span.count - 1);
-    if !state.follows(Rule::BlindWithoutResults)
-        || age_us > late_us(state, a)
-        || !is_result(state, span)
-    {
+    if age_us > late_us(state, a) || !is_result(state, span) {
         return;
     }
     let now = now(state);

@@ -9,7 +9,7 @@ use probity_proto::v1::*;
 use super::assign;
 use crate::pair_key;
 use crate::state::facts::{Fact, Moment};
-use crate::state::{Rule, State, events};
+use crate::state::{State, events};
 
 /// The verdict rule of a check, with defaults filled in.
 pub fn rule(state: &State, check: &str) -> VerdictRule {
@@ -43,8 +43,7 @@ pub(crate) fn deciding<'a>(
     state: &'a State,
     check: &str,
 ) -> impl Iterator<Item = &'a AssignmentRecord> {
-    let all_count =
-        !state.follows(Rule::HealthyProbersDecide) || bugs::is_active(Bug::SickProbersBlockQuorum);
+    let all_count = bugs::is_active(Bug::SickProbersBlockQuorum);
     let open = assign::of_check(state, check).filter(|a| a.until_us == 0);
     open.filter(move |a| all_count || !a.stale && is_witness(state, &a.prober))
 }
@@ -60,7 +59,7 @@ pub(crate) fn update(state: &mut State, check: &str, seen_at_us: i64, clock_erro
         vote => vote,
     };
     let voices: Vec<Verdict> = open().map(voice).collect();
-    let is_blind = state.follows(Rule::BlindWithoutResults) && state.blind_checks.holds(check);
+    let is_blind = state.blind_checks.holds(check);
     let new = if is_blind { Verdict::Unknown } else { from_votes(rule.quorum, &voices) };
     if old == new {
         return;
@@ -106,8 +105,7 @@ pub(crate) fn update(state: &mut State, check: &str, seen_at_us: i64, clock_erro
 /// run, or after enough runs for a streak.
 fn is_newcomer(state: &State, a: &AssignmentRecord, rule: &VerdictRule) -> bool {
     let runs_max = u64::from(rule.down_after) + u64::from(rule.recover_after) - 1;
-    state.follows(Rule::NewcomerUpholdsVerdict)
-        && a.prober != assign::JOB
+    a.prober != assign::JOB
         && is_trusted(state, &a.prober)
         && a.missed.is_empty()
         && a.good + a.bad < runs_max

@@ -11,7 +11,7 @@ use prost::Message;
 use super::assign::{self, SlotSpan};
 pub(crate) use super::recency::LATE_US;
 use super::{failures, recency, verdict};
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::{number_key, pair_key, pair_prefix};
 
 /// A prober abstains from voting on a check after it misses this many consecutive runs.
@@ -35,7 +35,6 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     let rule = verdict::rule(state, &a.check);
     let first_timely = schedule.first_at_or_after(state.now() - recency::late_us(state, a));
     let key = pair_key(&a.check, &a.prober);
-    let notes_failures = state.follows(Rule::DownForNeedsRuns);
     let is_stale = a.stale && state.assignments.get(&number_key(a.id)).is_some_and(|a| a.stale);
     if state.voters.get(&key).is_none() {
         state.voters.put(VoterRecord {
@@ -54,7 +53,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     voter.last_n = last_n;
     voter.last_at_us = schedule.due(last_n);
     keep_outcome(voter, span);
-    if notes_failures && let Some(ended) = failures::note_end(voter, span, &rule) {
+    if let Some(ended) = failures::note_end(voter, span, &rule) {
         state.current.ended_failures.push((a.check.clone(), ended));
     }
     match span.reason.class() {
@@ -65,7 +64,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     let before = voter.voice();
     let (next, after) = count_streak(voter, span, &rule, schedule.due(last_n));
     if next == before || last_n < first_timely || is_stale {
-        if state.follows(Rule::NewcomerUpholdsVerdict) && before == Verdict::Unknown {
+        if before == Verdict::Unknown {
             // The time in which a new prober upholds the verdict may be over.
             verdict::update(state, &a.check, state.now(), 0);
         }

@@ -12,7 +12,7 @@ use super::ending;
 use super::records::{self, doubt};
 use crate::alerting::{HasSource, holds};
 use crate::refusal::refused;
-use crate::state::{Rule, State, audit, resource_key};
+use crate::state::{State, audit, resource_key};
 use crate::table::{Key, Record, path_key};
 
 /// The time between scheduled drills: a minute to a year.
@@ -58,9 +58,7 @@ fn check_options(state: &State, op: &StartDrill) -> Result<(), Refused> {
     let (namespace, options) = (&op.namespace, op.options.clone().unwrap_or_default());
     let delivers = options.delivery() != DrillDelivery::None;
     let receiver = resource_key(ResourceKind::Receiver.name(), namespace, &options.receiver);
-    let (code, text) = if !state.follows(Rule::Drills) {
-        (RefusalCode::Version, "drills need all members: finish the upgrade first".to_owned())
-    } else if let Some(Halt { actor, reason, .. }) = &state.meta().halt {
+    let (code, text) = if let Some(Halt { actor, reason, .. }) = &state.meta().halt {
         (RefusalCode::Halted, format!("halted by {actor}: {reason} (`probity halt lift` ends it)"))
     } else if op.every_us != 0 && !EVERY_US.contains(&op.every_us) {
         (RefusalCode::Invalid, "the time between drills must be from 1m to 365d".to_owned())

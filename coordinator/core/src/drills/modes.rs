@@ -12,7 +12,7 @@ use probity_proto::{ResourceKind, drill_mode};
 use super::records::{mode_name, zone_of};
 use crate::fleet::placement::is_one_host;
 use crate::fleet::prober_health::would_be_sick;
-use crate::state::{Rule, State, resource_key};
+use crate::state::{State, resource_key};
 
 /// Gives a drill its findings, and the goals of its probe.
 pub(super) fn choose(state: &State, drill: &mut DrillRecord, spec: &CheckSpec) {
@@ -23,9 +23,6 @@ pub(super) fn choose(state: &State, drill: &mut DrillRecord, spec: &CheckSpec) {
     };
     drill.findings = drill_mode::modes(spec).into_iter().map(finding).collect();
     drill.findings.extend(one_zone(state, drill, spec));
-    if !state.follows(Rule::StrictDrills) {
-        return;
-    }
     let Some(probe) = probe_of(state, drill) else { return };
     let is_lookup = |f: &DrillFinding| f.mode() == DrillMode::DnsFailure && f.outcome.is_none();
     if let Some(index) = drill.findings.iter().position(is_lookup) {
@@ -64,7 +61,7 @@ pub(super) fn add_goals(state: &State, drill: &mut DrillRecord) {
 
 /// An outage for the zone in which it is hardest to notice.
 fn one_zone(state: &State, drill: &DrillRecord, spec: &CheckSpec) -> Option<DrillFinding> {
-    if state.follows(Rule::OneHostHasNoZones) && is_one_host(state) {
+    if is_one_host(state) {
         return None;
     }
     let mut zones: BTreeMap<&String, Vec<&String>> = BTreeMap::new();
@@ -78,7 +75,7 @@ fn one_zone(state: &State, drill: &DrillRecord, spec: &CheckSpec) -> Option<Dril
     }
     let is_discarded = |(zone, probers): &(&&String, &Vec<&String>)| {
         let is_cut = |prober: &str| zone_of(state, &drill.check, prober) == Some(zone);
-        state.follows(Rule::StrictDrills) && probers.iter().all(|p| would_be_sick(state, p, is_cut))
+        probers.iter().all(|p| would_be_sick(state, p, is_cut))
     };
     let mut outage = drill.findings.iter().find(|f| f.mode() == drill_mode::outage(spec))?.clone();
     let discarded = zones.iter().find(is_discarded);

@@ -10,11 +10,10 @@ use probity_proto::v1::*;
 
 use super::records::paged_us;
 use super::sandbox::Sandbox;
-use crate::alerting::reach::{self, Answers, ReceiverReach};
+use crate::alerting::reach::{Answers, ReceiverReach};
 use crate::alerting::{HasSource, blind, holds, onward, outbox};
 use crate::checks::recency::RECENT_MIN_US;
-use crate::state::resource_change::{After, Change};
-use crate::state::{Rule, State, resource_key};
+use crate::state::{State, resource_key};
 
 /// A drill asks at most this many questions. The routes of further Alertmanagers stay unknown.
 const QUESTIONS_MAX: usize = 100;
@@ -53,7 +52,7 @@ impl Paging<'_> {
             match gap {
                 None => return Ok(episode.clone()),
                 // A later alert in a chat must not hide a broken pager.
-                Some(DrillGap::BrokenReceiver) if self.real.follows(Rule::StrictDrills) => break,
+                Some(DrillGap::BrokenReceiver) => break,
                 Some(_) => {}
             }
         }
@@ -112,10 +111,9 @@ impl Paging<'_> {
             Status::Broken => self.delivery != DrillDelivery::Marked,
             Status::Untested | Status::Worked | Status::Sending | Status::Accepted => false,
         };
-        let is_strict = self.real.follows(Rule::StrictDrills);
         if found.told.is_empty() {
             Some(DrillGap::NoRoute)
-        } else if found.told.iter().all(fails) || is_strict && found.told.iter().any(fails) {
+        } else if found.told.iter().any(fails) {
             Some(DrillGap::BrokenReceiver)
         } else if episodes.iter().any(|episode| !holds::of_episode(self.real, episode).is_empty()) {
             Some(DrillGap::Held)
@@ -131,12 +129,7 @@ impl Paging<'_> {
     fn receivers(&mut self, episode: &EpisodeRecord) -> Vec<DrillTold> {
         let state = self.real;
         let answers = Answers::of(state);
-        let EpisodeRecord { namespace, rule, labels, .. } = episode;
-        if !state.follows(Rule::StrictDrills) {
-            let after = After { state, change: &Change::default() };
-            let reach = reach::of_alert(&after, namespace, rule, labels.clone(), &answers);
-            return reach.receivers.iter().map(told).collect();
-        }
+        let namespace = &episode.namespace;
         let describe = |(name, wait_us): (String, u64)| {
             let onward = onward::question(state, episode, &name).map(|question| self.ask(question));
             let key = resource_key(ResourceKind::Receiver.name(), namespace, &name);

@@ -26,7 +26,7 @@ use super::sandbox::Sandbox;
 use super::{forecast, notices};
 use crate::alerting::onward;
 use crate::pair_prefix;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// The time in which a prober must hear of a copy.
 const LEAD_US: i64 = SECOND_US;
@@ -371,8 +371,7 @@ impl Turn<'_> {
     fn delivered(&self, copy: &DrillCopy) -> Option<Outcome> {
         let told = &self.drill.findings[copy.finding as usize].told;
         let any = |status| told.iter().any(|told| told.status() == status);
-        let lacks_one =
-            self.state.follows(Rule::StrictDrills) && (any(Status::Broken) || any(Status::Sending));
+        let lacks_one = any(Status::Broken) || any(Status::Sending);
         if any(Status::Sending) && self.state.now() < copy.deadline_us {
             None
         } else if any(Status::Accepted) && !lacks_one {

@@ -36,7 +36,7 @@ use crate::refusal::refused;
 use crate::state::presence::{
     FORGET_AFTER_US, UNTIL_ANY_RETURNS, eligible, forget_at, keeps_checks, silent_alert_at,
 };
-use crate::state::{Rule, State, events};
+use crate::state::{State, events};
 
 /// When a silent prober comes back, it must stay alive this long before it gets checks again. The
 /// wait doubles each time the prober drops out and comes back, up to `RETURN_MAX_US`.
@@ -216,19 +216,10 @@ pub(crate) fn change(state: &mut State, op: &FleetChange) {
     for hello in op.joined.iter().filter_map(|j| j.hello.as_ref()) {
         let old = state.probers.get(&hello.name);
         let same = |p: &ProberRecord| {
-            let differs_in_secrets = state.follows(Rule::SecretsPlace)
-                && ranking::inserts_secrets(&p.capabilities)
-                    != ranking::inserts_secrets(&hello.capabilities);
-            let differs_in_offers = state.follows(Rule::OffersPlace)
-                && offers::usable(&p.capabilities).ne(offers::usable(&hello.capabilities));
             p.labels == hello.labels
-                && !differs_in_offers
-                && !differs_in_secrets
-                && ranking::allow_same_checks(
-                    &p.capabilities,
-                    &hello.capabilities,
-                    state.follows(Rule::AllCapabilitiesPlace),
-                )
+                && offers::usable(&p.capabilities).eq(offers::usable(&hello.capabilities))
+                && ranking::needed_capabilities(&p.capabilities)
+                    == ranking::needed_capabilities(&hello.capabilities)
         };
         relabelled |= old.is_some_and(|p| !same(p));
         if old.is_none_or(|p| !p.alive) {

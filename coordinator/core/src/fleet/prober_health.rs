@@ -28,7 +28,7 @@ use crate::alerting::probe_alerts;
 use crate::alerting::tickets::{self, Ticket};
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::verdict;
-use crate::state::{Rule, State, events};
+use crate::state::{State, events};
 use crate::{history, pair_key, slo};
 
 /// Minimum number of checks that must fail on one prober, while they are up elsewhere, to mark that
@@ -111,8 +111,7 @@ impl Compared {
 
 fn compare_votes(state: &State, prober: &str) -> Compared {
     // In each outage, some prober has its vote before the others.
-    let may_be_first = state.follows(Rule::SicknessNeedsBadRuns)
-        && state.probers.get(prober).is_some_and(|prober| !prober.lonely);
+    let may_be_first = state.probers.get(prober).is_some_and(|prober| !prober.lonely);
     let has_just_failed = |other: &AssignmentRecord| {
         state.voters.get(&pair_key(&other.check, &other.prober)).is_some_and(|v| v.bad_streak > 0)
     };
@@ -177,8 +176,7 @@ pub(crate) fn compare_suspects(state: &mut State, turned: &BTreeSet<String>) {
     for name in suspects {
         let Some(prober) = state.probers.get(&name).filter(|p| p.alive).cloned() else { continue };
         let compared = compare_votes(state, &name);
-        let is_recovering =
-            state.follows(Rule::SicknessNeedsBadRuns) && compared.failing_since.len() < ALONE_MIN;
+        let is_recovering = compared.failing_since.len() < ALONE_MIN;
         let falls_sick = compared.most_fail_alone() && !is_recovering;
         let lonely = if prober.lonely { !compared.has_recovered() } else { falls_sick };
         let lonely = lonely && !whole_zone_fails(state, &prober, |name| compare_votes(state, name));

@@ -20,7 +20,7 @@ use super::placement::{self, Fleet};
 use super::push;
 use crate::checks::verdict;
 use crate::ranking::Candidate;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// Maximum number of checks that one command places: about 50 ms of work.
 const PLACED_PER_COMMAND: usize = 1_000;
@@ -141,7 +141,7 @@ fn place_now(state: &mut State, fleet: &Fleet, check: &str, is_due: bool) {
         None => {
             let has_moved = placement::place(state, fleet, check);
             // Blindness depends on the time, so all members must examine the same checks.
-            if !has_moved && !is_due && state.follows(Rule::BlindWithoutResults) {
+            if !has_moved && !is_due {
                 return;
             }
         }

@@ -309,6 +309,6 @@ fn count_as(
     // noticed.
     votes::on_slots(state, &SlotSpan { reason: reported.reason, ..span }, reported.row);
     if reason.class() != Class::Missed && blindness::is_blind(state, &a.check) {
-        blindness::on_result(state, &a.check);
+        blindness::update(state, &a.check);
     }
 }

@@ -5,9 +5,8 @@ use probity_proto::v1::*;
 
 use super::metrics::Metric;
 use super::{external, pages, readings, step_runs};
-use crate::checks::verdict::verdict_label;
 use crate::slo;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// Returns the worst verdict among a probe's checks, or unknown if it has none.
 pub(crate) fn verdict_of_probe(state: &State, namespace: &str, probe: &str) -> Verdict {
@@ -23,14 +22,13 @@ pub(crate) fn verdict_of_probe(state: &State, namespace: &str, probe: &str) -> V
 }
 
 /// Returns whether a condition holds, and a text that describes the present value. The answer is
-/// `None` without evidence, except under the rules of command version 1.
+/// `None` without evidence.
 pub(super) fn read(
     state: &State,
     day: &GameDayRecord,
     condition: &Condition,
 ) -> (Option<bool>, String) {
-    let (namespace, is_strict) =
-        (readings::namespace_of(day), state.follows(Rule::GameDayNeedsEvidence));
+    let namespace = readings::namespace_of(day);
     let Condition { probe, alert, slo: name, .. } = condition;
     if let Some(promql) = &condition.promql {
         return external::read_promql(state, day, promql);
@@ -46,11 +44,6 @@ pub(super) fn read(
         };
     }
     if !probe.is_empty() {
-        if !is_strict {
-            let now = verdict_of_probe(state, namespace, probe);
-            let what = format!("probe {probe} is {}", verdict_label(now));
-            return (Some(now == condition.verdict()), what);
-        }
         let now = readings::probe(state, namespace, probe);
         let holds = now == readings::of_verdict(condition.verdict());
         let what = format!("probe {probe} is {}", readings::word(now));
@@ -59,13 +52,11 @@ pub(super) fn read(
     if !alert.is_empty() {
         return match readings::alert(state, day, alert) {
             Reading::Bad => (Some(!condition.not_firing), format!("alert {alert} is firing")),
-            Reading::Unknown if is_strict => (None, external::no_data(state, day, alert)),
-            Reading::Good | Reading::Unknown => {
-                (Some(condition.not_firing), format!("alert {alert} is not firing"))
-            }
+            Reading::Unknown => (None, external::no_data(state, day, alert)),
+            Reading::Good => (Some(condition.not_firing), format!("alert {alert} is not firing")),
         };
     }
-    if is_strict && !readings::is_slo_known(state, namespace, name) {
+    if !readings::is_slo_known(state, namespace, name) {
         return (None, format!("slo {name} has no data"));
     }
     if let Some(left) = condition.budget_left_ppm.or(condition.budget_below_ppm) {

@@ -7,8 +7,8 @@ use probity_proto::v1::*;
 use super::{clocks, external};
 use crate::alerting::{self, onward};
 use crate::shortening::shortened;
+use crate::state::State;
 use crate::state::facts::Fact;
-use crate::state::{Rule, State};
 use crate::table::pair_prefix;
 
 /// Limits the size of a game day. With more, it is inconclusive.
@@ -19,9 +19,6 @@ const ERROR_BYTES_MAX: usize = 200;
 /// Adds what the outbox and the current command say about the expected pages.
 pub(super) fn record(state: &State, day: &mut GameDayRecord, plan: &GameDayPlan, facts: &[Fact]) {
     let Some(evidence) = &mut day.evidence else { return };
-    if !state.follows(Rule::StrictResults) {
-        return;
-    }
     let steps = plan.steps.chunks(1);
     let orders_us = steps.filter_map(|step| clocks::ordered_at_us(state, step)).collect();
     let mut log = Log { evidence, orders_us };

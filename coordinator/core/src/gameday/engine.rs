@@ -15,7 +15,7 @@ use super::{
 use crate::alerting::watched;
 use crate::refusal::refused;
 use crate::state::facts::Moment;
-use crate::state::{Rule, State, events};
+use crate::state::{State, events};
 use crate::table::path_key;
 
 /// The reason in the report of a game day that two releases have worked on.
@@ -38,15 +38,11 @@ pub(crate) fn start(state: &mut State, op: &StartGameDay, actor: &str) -> Result
         accounts: report::accounts_at_start(state, &plan),
         budgets: report::budgets_at_start(state, &plan),
         plan: Some(plan.clone()),
+        evidence: Some(GameDayEvidence::default()),
         ..GameDayRecord::default()
     };
     let subject = format!("GameDay/{name}");
     events::record(state, "gameday", &plan.namespace, &subject, format!("started by {actor}"));
-    if state.follows(Rule::GameDayNeedsEvidence) {
-        day.evidence = Some(GameDayEvidence::default());
-    } else {
-        day.progress = vec![ExpectationProgress::default(); plan.expect.len()];
-    }
     await_steady_state(state, &mut day, &plan);
     state.index.add_game_day(&day);
     state.game_days.put(day);
@@ -69,9 +65,7 @@ fn check_may_start(state: &State, plan: &GameDayPlan) -> Result<(), Refused> {
             format!("a game day of {:?} is already running", plan.scenario),
         ));
     }
-    if let Some(overlap) =
-        overlap::find(state, plan).filter(|_| state.follows(Rule::GameDayNeedsEvidence))
-    {
+    if let Some(overlap) = overlap::find(state, plan) {
         return Err(refused(RefusalCode::Conflict, overlap));
     }
     Ok(())

@@ -6,7 +6,7 @@ use probity_proto::v1::*;
 
 use crate::alerting::tickets::{self, Ticket};
 use crate::shortening::shortened;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::path_key;
 
 /// The reason must fit into the summary of a notification.
@@ -15,7 +15,7 @@ const REASON_BYTES_MAX: usize = 200;
 /// Fires or resolves the ticket, if the game day has ended.
 pub(super) fn update(state: &mut State, day: &GameDayRecord) {
     let Some(GameDayPlan { namespace, scenario, name, .. }) = &day.plan else { return };
-    if day.phase() != GameDayPhase::Ended || !state.follows(Rule::StrictResults) {
+    if day.phase() != GameDayPhase::Ended {
         return;
     }
     let ticket = Ticket::GameDayFailed { namespace, scenario };

@@ -7,7 +7,7 @@ use super::commands::{self, OBSERVER_LEASE_US};
 use super::timeline::{Event, note};
 use super::{LEASE_US, key, ramps};
 use crate::state::facts::Moment;
-use crate::state::{Rule, State, desired_changes, events};
+use crate::state::{State, desired_changes, events};
 
 /// A prober must confirm a fault within this time after the order.
 pub(super) const CONFIRM_US: i64 = 15 * 1_000_000;
@@ -203,8 +203,8 @@ fn tell_game_day(state: &mut State, fault: &FaultRecord, event: Event, at_us: i6
     let Some(mut day) = state.game_days.get(&fault.game_day).cloned() else { return };
     let at = Moment { at_us, clock_error_us: fault.clock_error_us };
     let detail = match day.plan.as_ref().and_then(|plan| ramps::of_fault(plan, &fault.id)) {
-        Some(level) if state.follows(Rule::StrictResults) => format!("{level}: {detail}"),
-        Some(_) | None => detail,
+        Some(level) => format!("{level}: {detail}"),
+        None => detail,
     };
     note(&mut day, state.now(), event, at, detail);
     let namespace = day.plan.as_ref().map(|p| p.namespace.clone()).unwrap_or_default();

@@ -13,8 +13,8 @@ use probity_proto::v1::*;
 use super::timeline::{self, Event, note};
 use super::{deliveries, late, pages, running, sightings};
 use crate::alerting::{HasSource, watched};
+use crate::state::State;
 use crate::state::facts::{Fact, Moment};
-use crate::state::{Rule, State};
 
 /// A timeline of this length takes no more events of probes and alerts. The result does not depend
 /// on them.
@@ -38,7 +38,6 @@ pub(super) fn observe_in(
     for fact in facts {
         if let Fact::AlertFired { namespace, alert } = fact
             && !fired.insert((namespace, alert))
-            && state.follows(Rule::StrictResults)
         {
             continue;
         }

@@ -8,8 +8,8 @@ use probity_proto::v1::*;
 
 use super::{clocks, key};
 use crate::alerting::{self, AlertSource, HasSource, holds, rehearsals};
+use crate::state::State;
 use crate::state::facts::Fact;
-use crate::state::{Rule, State};
 use crate::table::pair_prefix;
 
 /// How many alerts a report lists.
@@ -152,12 +152,10 @@ fn page(
     };
     let step = plan.steps.iter().rfind(had_begun).map_or("", clocks::round_name).to_owned();
     let mut page = GameDayPage { fired_at_us, step, ..GameDayPage::default() };
-    if state.follows(Rule::StrictResults) {
-        let episodes = || fired_at(state, namespace, alert, fired_at_us);
-        page.outside_footprint = episodes().any(|episode| is_unexpected(state, plan, episode));
-        if let Some(episode) = episodes().find(|episode| episode.namespace == plan.namespace) {
-            page.receivers = told_before(state, episode, fired_at_us);
-        }
+    let episodes = || fired_at(state, namespace, alert, fired_at_us);
+    page.outside_footprint = episodes().any(|episode| is_unexpected(state, plan, episode));
+    if let Some(episode) = episodes().find(|episode| episode.namespace == plan.namespace) {
+        page.receivers = told_before(state, episode, fired_at_us);
     }
     // A reader of this report may have no role in the other namespace.
     if namespace != plan.namespace {

@@ -10,7 +10,7 @@ use super::{clocks, conditions, external, judge, metrics, overlap, readiness, re
 use crate::alerting::{reach, watched};
 use crate::checks::{self, verdict};
 use crate::slo;
-use crate::state::{Rule, State, slos};
+use crate::state::{State, slos};
 
 /// More warnings than this would not be read.
 const WARNINGS_MAX: usize = 30;
@@ -65,7 +65,7 @@ fn in_force_us(steps: &[PlannedStep]) -> u64 {
 
 /// The reasons why a plan may prove less than its author expects.
 pub fn warnings(state: &State, plan: &GameDayPlan) -> Vec<String> {
-    let mut found = of_guards(state, plan);
+    let mut found = of_guards(plan);
     found.extend(of_present(state, plan));
     let has_probes = !watched::probes(state, plan).is_empty();
     if plan.expect.is_empty() && plan.steady_state.is_empty() && !has_probes {
@@ -106,12 +106,11 @@ pub fn warnings(state: &State, plan: &GameDayPlan) -> Vec<String> {
 }
 
 /// The guards that are missing, or that do the opposite of what most people mean.
-fn of_guards(state: &State, plan: &GameDayPlan) -> Vec<String> {
+fn of_guards(plan: &GameDayPlan) -> Vec<String> {
     let mut found = Vec::new();
     let mut faults = plan.steps.iter().flat_map(|step| &step.faults).flat_map(|f| &f.spec);
     if faults.any(|fault| fault.kind != probity_proto::commands::OBSERVED_KIND)
         && !plan.abort_if.iter().any(|guard| guard.unexpected_page)
-        && state.follows(Rule::StrictResults)
     {
         found.push("other pages do not stop it: add {page: unexpected} to abortIf".into());
     }

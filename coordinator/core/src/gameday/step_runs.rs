@@ -11,7 +11,7 @@ use probity_proto::v1::*;
 use super::{clocks, commands};
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::{self, verdict};
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// How many pairs of a step and a check are counted separately. Each report writes them again.
 const ENTRIES_MAX: usize = 1_000;
@@ -42,7 +42,6 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
         }
     }
     let is_bad = span.reason.class() == Class::Bad || span.slower_than > 0;
-    let keeps_times = is_bad && state.follows(Rule::StrictResults);
     for (day, step, slots) in found {
         let count = slots.end - slots.start;
         let evidence = state.game_days.get_mut(&day).and_then(|day| day.evidence.as_mut());
@@ -56,7 +55,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
         if span.slower_than > 0 {
             runs.slow += count;
         }
-        if keeps_times {
+        if is_bad {
             let first_us = schedule.due(slots.start);
             if runs.first_bad_us == 0 || first_us < runs.first_bad_us {
                 runs.first_bad_us = first_us;

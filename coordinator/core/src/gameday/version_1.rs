@@ -1,7 +1,8 @@
-//! The rules of command version 1 for the expectations of a game day.
+//! The expectations of a game day that 0.1.0 has begun, and that therefore has no evidence.
 //!
-//! They pass expectations without evidence, so no new game day uses them. But a member must decide
-//! as the older release does while it follows an older leader, or replays an older log (rule R3).
+//! These rules pass expectations without evidence, so no new game day uses them. They stay for
+//! stored data (rule R16): a game day that has ended in the last entries of a log must end with the
+//! same result when they are applied again.
 
 use probity_proto::percent;
 use probity_proto::v1::expectation::Expect;

@@ -13,7 +13,7 @@ use probity_proto::v1::*;
 use crate::alerting::probe_alerts;
 use crate::checks::{self, votes};
 use crate::fleet::{blindness, closing, placement, push, rebalance};
-use crate::state::{Rule, State, resource_key};
+use crate::state::{State, resource_key};
 
 /// Maximum number of retired checks, which are the checks of removed targets. Beyond that, the
 /// oldest are deleted, and their counts move to the cluster's account.
@@ -106,12 +106,11 @@ fn put(state: &mut State, fleet: &placement::Fleet, mut new: CheckRecord) {
     push::follow_check(state, &check);
     // Assignments may have ended above, and the rule for verdicts may have changed.
     votes::drop_unassigned(state, &check);
-    if changed && state.follows(Rule::NewcomerUpholdsVerdict) {
+    if changed {
         // The verdict was about other runs, so the next probers must not inherit it.
         checks::verdict::update(state, &check, state.now(), 0);
     }
     if verdict != Verdict::Unknown
-        && state.follows(Rule::VerdictBeforeEdit)
         && let Some(record) = state.checks.get_mut(&check)
         && record.verdict() == Verdict::Unknown
     {

@@ -22,7 +22,7 @@ use crate::alerting::blind;
 use crate::alerting::tickets::{self, Ticket};
 use crate::bounds::TARGETS_MAX;
 use crate::refusal::refused;
-use crate::state::{Rule, State, audit, events, resource_key};
+use crate::state::{State, audit, events, resource_key};
 use crate::table::path_key;
 
 /// If a new set of targets is smaller than the current set by more than this percentage, it is held
@@ -45,9 +45,7 @@ pub fn shrinks_too_much(before: usize, after: usize) -> bool {
 fn must_hold(state: &State, known: &DiscoveryRecord, op: &DiscoverTargets) -> bool {
     let source = with_discovery(state, &op.namespace, &op.probe)
         .and_then(|(_, spec)| spec.discovery.as_ref()?.source.as_ref());
-    let is_trusted = matches!(source, Some(Source::Kubernetes(_)))
-        && !op.targets.is_empty()
-        && state.follows(Rule::KubernetesIsTrusted);
+    let is_trusted = matches!(source, Some(Source::Kubernetes(_))) && !op.targets.is_empty();
     !is_trusted && shrinks_too_much(known.targets.len(), op.targets.len())
 }
 
@@ -74,8 +72,8 @@ pub(crate) fn apply_discovery(state: &mut State, op: &DiscoverTargets) -> Result
             probe: op.probe.clone(),
             ..DiscoveryRecord::default()
         });
-    if let Some(error) = failure(state, op) {
-        note_failure(state, record, error);
+    if !op.error.is_empty() {
+        note_failure(state, record, &op.error);
         return Ok(());
     }
     if record.failing_since_us != 0 {
@@ -91,14 +89,6 @@ pub(crate) fn apply_discovery(state: &mut State, op: &DiscoverTargets) -> Result
         take(state, record, op.targets.clone());
     }
     Ok(())
-}
-
-/// Returns why a discovery failed, if it did. At command version 1, an empty list is a failure.
-fn failure<'a>(state: &State, op: &'a DiscoverTargets) -> Option<&'a str> {
-    if !op.error.is_empty() {
-        return Some(&op.error);
-    }
-    (op.targets.is_empty() && !state.follows(Rule::EmptyDiscovery)).then_some("nothing was found")
 }
 
 /// Refuses a discovery result if the probe's spec has changed since the query, or if the set of
@@ -170,8 +160,8 @@ fn note_event(state: &mut State, record: &DiscoveryRecord, message: String) {
 /// Whether a discovery result differs from what is known.
 pub fn is_news(state: &State, op: &DiscoverTargets) -> bool {
     let Some(known) = of_probe(state, &op.namespace, &op.probe) else { return true };
-    if let Some(error) = failure(state, op) {
-        return known.failing_since_us == 0 || known.error != error;
+    if !op.error.is_empty() {
+        return known.failing_since_us == 0 || known.error != op.error;
     }
     let held = must_hold(state, known, op);
     let other = if held {

@@ -21,7 +21,7 @@ use super::buckets::{self, scaled};
 use super::open_events::OpenEvents;
 use super::{budget, counts_runs, feed, find, late_counts, ledger, overlap, recency, unit};
 use crate::checks::{self, assign, verdict};
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::path_key;
 
 /// An SLO's slot counts and burn rate over a period, such as the last hour.
@@ -442,8 +442,7 @@ pub(crate) fn witnesses(state: &State, namespace: &str, slo: &SloSpec, since: i6
         for a in verdict::deciding(state, &check) {
             found.assigned.insert(a.prober.clone());
             let voter = state.voters.get(&crate::pair_key(&check, &a.prober));
-            let was_slow =
-                |v| state.follows(Rule::SlowRunsWitness) && last_slow_us(a, v, slo) >= Some(since);
+            let was_slow = |v| last_slow_us(a, v, slo) >= Some(since);
             if voter.is_some_and(|v| v.last_bad_at_us >= since || was_slow(v)) {
                 found.bad.insert(a.prober.clone());
             }

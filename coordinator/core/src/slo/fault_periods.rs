@@ -13,7 +13,7 @@ use probity_proto::v1::*;
 
 use super::buckets::{ceil, floor, step_us};
 use crate::checks::assign::{self, SlotSpan};
-use crate::state::{Rule, State, slos};
+use crate::state::{State, slos};
 use crate::table::path_key;
 
 /// A run that was due this long before a fault can still be under way when the fault begins.
@@ -89,7 +89,7 @@ fn excluded(state: &State, namespace: &str, probe: &str, from_us: i64) -> Vec<Ra
     let mut periods = Vec::new();
     for day in state.game_days.iter().filter(|d| d.ended_at_us == 0 || d.ended_at_us > from_us) {
         let plan = day.plan.as_ref().filter(|p| p.exclude_budget && p.namespace == namespace);
-        let Some(plan) = plan.filter(|_| state.follows(Rule::FaultsSpareBudget)) else { continue };
+        let Some(plan) = plan else { continue };
         if let Some(recovery_us) = excluded_recovery_us(state, plan, probe) {
             periods.extend(of(state, day, recovery_us));
         }

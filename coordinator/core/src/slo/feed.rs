@@ -19,7 +19,7 @@ use super::objectives::Lookup;
 use super::retention::Retention;
 use super::{fault_periods, late_counts, overlap, packing, partial, policy, unit};
 use crate::maintenance;
-use crate::state::{Rule, State, slos};
+use crate::state::{State, slos};
 use crate::table::path_key;
 
 /// The step that is fine enough for points before [`Wanted::fine_since_us`].
@@ -230,7 +230,6 @@ pub(crate) fn put(state: &mut State, key: &str, counts: &ObjectiveCounts) {
     let points = informative(ledger, counts);
     let found = slos::find(state, &ledger.namespace, &ledger.slo);
     let needed_us = found.and_then(|(_, spec)| since_us(state, ledger, spec)).unwrap_or(0);
-    let can_be_blind = state.follows(Rule::BlindSources);
     let Some(feed) = state.ledgers.get_mut(key).and_then(|l| l.feed.as_mut()) else { return };
     if points.is_empty() {
         return feed.error.clone_from(&counts.error);
@@ -244,13 +243,11 @@ pub(crate) fn put(state: &mut State, key: &str, counts: &ObjectiveCounts) {
     partial::note(feed, time, &counts.partial);
     partial::clear(feed, TimeRange { from_us: 0, until_us: needed_us });
     let seen = points.iter().rposition(|point| point.covered_us > 0 || counts.has_series);
-    if can_be_blind && let Some(last) = seen {
+    if let Some(last) = seen {
         let until_us = time.from_us + (last as i64 + 1) * counts.step_us as i64;
         feed.seen_until_us = feed.seen_until_us.max(until_us);
     }
-    if state.follows(Rule::NewestDataDecides)
-        && let Some(ledger) = state.ledgers.get_mut(key)
-    {
+    if let Some(ledger) = state.ledgers.get_mut(key) {
         late_counts::note(ledger, counts, &points);
     }
     replace(state, key, counts.from_us, counts.step_us, &points);
@@ -308,8 +305,7 @@ pub(super) fn replace(
     let retention = Retention::of(state, ledger, buckets::end_us(ledger, 0).max(until_us));
     let in_composite = overlap::composite(state, ledger).is_some();
     // Packed buckets are dropped once an hour.
-    let repacks = state.follows(Rule::PackedBuckets)
-        && (packing::reaches(ledger, from_us) || floor(until_us, HOUR_US) > from_us);
+    let repacks = packing::reaches(ledger, from_us) || floor(until_us, HOUR_US) > from_us;
     let Some(ledger) = state.ledgers.get_mut(key) else { return };
     if repacks {
         packing::unpack(ledger);

@@ -9,7 +9,7 @@ use probity_proto::v1::*;
 use super::buckets::{self, QUARTER_US};
 use super::objectives::Lookup;
 use super::{feed, periods, policy};
-use crate::state::{Rule, State, slos};
+use crate::state::{State, slos};
 use crate::table::path_key;
 
 /// The number of quarters that a ledger of runs with a calendar keeps besides those at its edges.
@@ -20,7 +20,7 @@ const QUARTERS_KEPT: u32 = 8;
 pub(crate) fn ensure(state: &mut State, namespace: &str, name: &str, spec: &SloSpec) {
     let (now, key) = (state.now(), path_key([namespace, name]));
     let rules = policy::readers(state, namespace, name, spec);
-    let hourly = hours_kept(state, spec, &rules);
+    let hourly = hours_kept(spec, &rules);
     let wanted = widths(spec, &rules, hourly);
     let step_us = wanted[0].0;
     let known = state.ledgers.get(&key);
@@ -54,9 +54,7 @@ pub(crate) fn ensure(state: &mut State, namespace: &str, name: &str, spec: &SloS
     let (window_us, judge_at_us) = (spec.window_us, now);
     let mut new =
         LedgerRecord { series, excluded, feed, window_us, deleted_at_us: 0, judge_at_us, ..old };
-    if state.follows(Rule::Periods) {
-        periods::follow(&mut new, spec, now, state.calendar().ahead_us());
-    }
+    periods::follow(&mut new, spec, now, state.calendar().ahead_us());
     if let Some(old) = state.ledgers.get(&key) {
         state.index.remove_ledger(old);
     }
@@ -76,10 +74,7 @@ pub(super) fn next_feed<'a>(
     if slos::counts_runs(spec) || !spec.parts.is_empty() {
         return (None, old.is_none());
     }
-    let old_step_us = match ledger {
-        Some(ledger) if state.follows(Rule::PolicyKeepsCounts) => buckets::step_us(ledger),
-        Some(_) | None => step_us,
-    };
+    let old_step_us = ledger.map_or(step_us, buckets::step_us);
     let fingerprint = feed::fingerprint(get, spec, old_step_us);
     let (mut feed, keeps_counts) = feed::renewed(old, spec, fingerprint, state.now());
     if old_step_us != step_us {
@@ -125,12 +120,10 @@ fn first_ledger(state: &State, namespace: &str, name: &str, spec: &SloSpec) -> L
 }
 
 /// How many hourly buckets a ledger keeps. They must last until its longest period has settled.
-pub(super) fn hours_kept(state: &State, spec: &SloSpec, rules: &[BurnRateRule]) -> u32 {
-    let mut kept_us = spec.window_us;
-    if state.follows(Rule::Periods) {
-        // A month can be a thirtieth longer than its usual length.
-        kept_us = (kept_us + kept_us / 30).max(periods::MONTH_US) + periods::SETTLE_US as u64;
-    }
+pub(super) fn hours_kept(spec: &SloSpec, rules: &[BurnRateRule]) -> u32 {
+    // A month can be a thirtieth longer than its usual length.
+    let period_us = (spec.window_us + spec.window_us / 30).max(periods::MONTH_US);
+    let mut kept_us = period_us + periods::SETTLE_US as u64;
     if !slos::counts_runs(spec) {
         kept_us = rules.iter().map(|rule| rule.long_us).fold(kept_us, u64::max);
     }

@@ -29,8 +29,8 @@ use super::retention::Retention;
 use super::{bad_runs, counts_runs, fault_periods, of_probe, slices, target_failures};
 use crate::checks;
 use crate::checks::assign::{self, SlotSpan};
+use crate::state::State;
 pub(crate) use crate::state::index::{NEVER, due_at};
-use crate::state::{Rule, State};
 use crate::table::{Key, path_key};
 use crate::{maintenance, ranking};
 
@@ -64,7 +64,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
 fn follow_target(state: &mut State, span: &SlotSpan<'_>) {
     let Some(check) = state.checks.get(&span.assignment.check) else { return };
     let is_fine = span.reason.class() != Class::Bad && span.slower_than == 0;
-    if is_fine && check.failures.is_empty() || !state.follows(Rule::IncidentIsOutage) {
+    if is_fine && check.failures.is_empty() {
         return;
     }
     let slos = of_probe(state, &check.namespace, &check.probe).map(|(_, slo)| slo.max_duration_us);
@@ -246,7 +246,7 @@ pub(crate) fn average_schedule(
             longest_us = longest_us.max(end - begin);
         }
     }
-    let assigned_us = match longest_us < last - first && state.follows(Rule::BudgetIgnoresGaps) {
+    let assigned_us = match longest_us < last - first {
         true => length_of_union_us(assigned().map(|(begin, end, _)| (begin, end)).collect()),
         false => (last - first).max(0),
     };
@@ -255,10 +255,7 @@ pub(crate) fn average_schedule(
         AverageSchedule { slots_micro: ledger.scheduled_micro, time_us: ledger.scheduled_us };
     let is_lower = u128::from(slots_micro) * u128::from(known.time_us)
         < u128::from(known.slots_micro) * u128::from(time_us);
-    if is_lower
-        && state.follows(Rule::BudgetIgnoresGaps)
-        && lacks_probers(state, &ledger.namespace, probe)
-    {
+    if is_lower && lacks_probers(state, &ledger.namespace, probe) {
         return known;
     }
     AverageSchedule { slots_micro, time_us }

@@ -56,7 +56,7 @@ fn why<'a>(
         return Some("the budgets of the present groups end");
     }
     let policy = policy::in_force(spec, get(ResourceKind::BurnRatePolicy, &spec.policy));
-    let kept = layout::hours_kept(state, spec, &policy.unwrap_or_default().rules);
+    let kept = layout::hours_kept(spec, &policy.unwrap_or_default().rules);
     let is_cut = oldest.index + u64::from(kept) < buckets::index_of(state.now(), HOUR_US);
     (is_cut && spec.window_us < ledger.window_us)
         .then_some("the shorter window forgets the oldest hours")

@@ -10,7 +10,7 @@ use probity_proto::v1::*;
 
 use super::buckets::{join_times, scaled};
 use super::budget;
-use crate::state::{Rule, State, slos};
+use crate::state::{State, slos};
 use crate::table::path_key;
 
 /// Limit for the bad times of one objective. Older ones count for each objective.
@@ -20,7 +20,7 @@ const TIMES_MAX: usize = 2_000;
 pub(super) fn composite<'a>(state: &'a State, ledger: &LedgerRecord) -> Option<&'a SloSpec> {
     let (_, spec) = slos::find(state, &ledger.namespace, slos::slo_name(&ledger.slo))?;
     let has_slices = spec.parts.len() > 1 && spec.method() == BudgetingMethod::Timeslices;
-    (has_slices && state.follows(Rule::SliceCountsOnce)).then_some(spec)
+    has_slices.then_some(spec)
 }
 
 /// Replaces the bad times within the steps of `points`, each of which comes with its start.

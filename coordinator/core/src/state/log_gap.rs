@@ -7,12 +7,12 @@
 use probity_proto::times::{DAY_US, MINUTE_US};
 use probity_proto::v1::LogGap;
 
-use super::{Rule, State};
+use super::State;
 
 /// Notes the time since the previous command, which was applied at `before`.
 pub(crate) fn note(state: &mut State, before: i64) {
     let length_us = state.now() - before;
-    if length_us < MINUTE_US || !state.follows(Rule::TwoKindsOfTime) {
+    if length_us < MINUTE_US || !state.has_version() {
         return;
     }
     if doubted(state).is_none_or(|known| known.until_us - known.from_us < length_us) {

@@ -356,8 +356,14 @@ impl State {
     }
 
     /// Whether the cluster's command version has this rule.
-    pub fn follows(&self, rule: Rule) -> bool {
+    pub(crate) fn follows(&self, rule: Rule) -> bool {
         self.meta().version >= rule.version()
+    }
+
+    /// Whether the cluster has a command version. It gets one when it is initialised, and no timer
+    /// runs before that.
+    pub fn has_version(&self) -> bool {
+        self.meta().version != 0
     }
 
     /// Stores a prober and updates the indexes.

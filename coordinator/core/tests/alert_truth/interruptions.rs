@@ -25,33 +25,18 @@ fn blips_add_only_their_own_time_to_an_outage() {
 }
 
 #[test]
-fn alert_that_is_taken_over_tells_only_of_the_new_outage() {
-    let mut world = world_at(2);
-    announce(&mut world, "Service/shop", "v2");
-    for bad_us in [5 * MINUTE, INTERVAL] {
-        run(&mut world, bad_us, BAD);
-        run(&mut world, MINUTE, Reason::Good);
-    }
-    let second = next_run(&world);
-    run(&mut world, 40 * S, Reason::ConnectTimeout);
+fn stored_alert_that_was_taken_over_tells_only_of_the_new_outage() {
+    // After a deploy came an outage of 5 min, a blip, and then 40 s of this outage.
+    let mut world = World::stored("version-2-taken-over");
+    world.pass(0);
 
-    assert_eq!(outage(&world, "page-1h").start_us, second);
+    assert_eq!(outage(&world, "page-1h").start_us, next_run(&world) - 40 * S);
     assert_eq!(said(&world, "page-1h").rollback, None);
     run(&mut world, 12 * MINUTE, Reason::Good);
     assert_eq!(said(&world, "page-1h").summary, "resolved after 40 s: shop was failing");
     assert_eq!(lengths(&world), ["5 min 5 s in 2 outages", "40 s"]);
     let first = incidents::find(&world.state, "default", 1).expect("an incident");
     assert!(first.resolved_at_us() >= first.outage(&world.state).map(|outage| outage.end_us));
-}
-
-#[test]
-fn blip_does_not_date_the_alert_of_the_next_outage() {
-    let mut world = world_at(2);
-    for bad_us in [4 * MINUTE, INTERVAL, MINUTE] {
-        run(&mut world, bad_us, BAD);
-        run(&mut world, MINUTE, Reason::Good);
-    }
-    assert_eq!(lengths(&world), ["4 min 5 s in 2 outages", "1 min"]);
 }
 
 /// Runs the check on the probers that have it now.

@@ -3,6 +3,7 @@
 #![allow(dead_code, unreachable_pub, missing_docs)]
 
 pub mod game_day;
+pub mod stored;
 
 use std::collections::BTreeMap;
 

@@ -3,7 +3,6 @@
 //! Each save stores the state as it was after one particular log entry. The data is written
 //! gradually, normally one piece per tick. The code calls a whole save a "round".
 
-use probity_core::Rule;
 use probity_proto::v1::*;
 use raft::RawNode;
 
@@ -78,9 +77,7 @@ impl Replica {
     /// at the same entries, and so get hashes that they can compare.
     pub(super) fn save_if_scheduled(&mut self, load: EntryLoad) {
         let version_before = self.saves.version;
-        if !self.saves.add(&self.config, &self.state, load)
-            || !self.state.follows(Rule::StatesCompared)
-        {
+        if !self.saves.add(&self.config, &self.state, load) {
             return;
         }
         // The hash of an unchanged record comes from its bytes on disk. Another release may have
@@ -96,14 +93,8 @@ impl Replica {
     /// After how many ticks this member saves on its own. Such a save could keep the member from
     /// one that all members begin, so it waits for twice their interval.
     fn patience_ticks(&self) -> u64 {
-        let periods = match (
-            self.state.follows(Rule::StatesCompared),
-            self.saves.has_news || self.missed_save,
-        ) {
-            (false, _) => 1,
-            (true, true) => 2,
-            (true, false) => 2 * self.config.routine_periods.unsigned_abs(),
-        };
+        let has_news = self.saves.has_news || self.missed_save;
+        let periods = if has_news { 2 } else { 2 * self.config.routine_periods.unsigned_abs() };
         self.config.flush_ticks * periods
     }
 
@@ -133,8 +124,7 @@ impl Replica {
     /// Whether this member's state must equal the others'. During an upgrade, it may differ from
     /// that of an older member in texts and added fields, which must not page.
     fn is_comparable(&self) -> bool {
-        self.state.follows(Rule::StatesCompared)
-            && self.state.meta().version >= self.config.command_version
+        self.state.meta().version >= self.config.command_version
     }
 
     fn begin_round(&mut self) {

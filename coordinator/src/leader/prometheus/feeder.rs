@@ -56,8 +56,8 @@ pub(crate) async fn run(node: Node, client: Client, stop: CancellationToken) {
 #[derive(Default)]
 struct Feeder {
     jobs: BTreeMap<Name, Job>,
-    /// The revision of the resources from which the jobs were made, and the command version.
-    revision: Option<(u64, u32)>,
+    /// The revision of the resources from which the jobs were made.
+    revision: Option<u64>,
 }
 
 struct Job {
@@ -126,7 +126,7 @@ impl Feeder {
         let is_due = |job: &Job| job.present.is_due(now_us) || job.history.is_due(now_us);
         let is_due = self.jobs.values().any(is_due);
         let look = move |state: &State, _: &Live<'_>| {
-            let revision = (state.meta().resource_revision, state.meta().version);
+            let revision = state.meta().resource_revision;
             let is_changed = known != Some(revision);
             let wanted = (is_due || is_changed).then(|| feed::wanted(state)).into_iter().flatten();
             let (mut objectives, mut progress) = (Vec::new(), Vec::new());

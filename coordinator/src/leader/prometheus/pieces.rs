@@ -137,7 +137,7 @@ impl Reader<'_> {
         let mut all = Vec::new();
         let is_total_whole = answers[0].partial.is_empty();
         for (place, (input, mut found)) in inputs.iter().zip(answers).enumerate() {
-            if input.in_bad != 0 && self.objective.is_upgraded {
+            if input.in_bad != 0 {
                 self.seen.check(place, grid, &mut found);
             }
             if input.in_bad < 0 && !found.partial.is_empty() && is_total_whole && !can_pair {
@@ -316,7 +316,7 @@ impl Reader<'_> {
             searches.push(earlier::search(server, &input.what, &instances, until_us));
         }
         // An alert must not wait for the search. A partial range is read again later.
-        let is_urgent = self.present_us.is_some() && self.objective.is_upgraded && !self.is_apart();
+        let is_urgent = self.present_us.is_some() && !self.is_apart();
         let patience = if is_urgent { SEARCH_PATIENCE } else { Duration::MAX };
         let all = tokio::time::timeout(patience, run_all(searches, false)).await;
         let all = match all.unwrap_or_else(|_| Err("no answer in time".to_owned().into())) {

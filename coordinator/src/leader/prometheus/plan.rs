@@ -1,8 +1,8 @@
 //! Decides how the indicator of an objective is read: which queries go to which sources, and how
 //! their results add up.
 
+use probity_core::State;
 use probity_core::slo::feed::{self, Wanted};
-use probity_core::{Rule, State};
 use probity_proto::text::{printable, shorten};
 use probity_proto::v1::indicator_spec::Kind;
 use probity_proto::v1::*;
@@ -25,8 +25,6 @@ pub(crate) struct Objective {
     pub(super) method: BudgetingMethod,
     pub(super) spec: ObjectiveSpec,
     pub(super) group_by: Vec<String>,
-    /// Whether all members understand a surplus and partial counts.
-    pub(super) is_upgraded: bool,
 }
 
 fn queries(kind: &mut Kind) -> Vec<&mut MetricQuery> {
@@ -55,7 +53,6 @@ impl Objective {
             method: wanted.spec.method(),
             spec: wanted.spec.objectives.first().cloned().unwrap_or_default(),
             group_by: wanted.spec.group_by.clone(),
-            is_upgraded: state.follows(Rule::NewestDataDecides),
         }
     }
 

@@ -77,15 +77,9 @@ pub(super) async fn read(
         FailureKind::Invalid | FailureKind::Refused | FailureKind::Unavailable => f.text,
     })?;
     let mut shared = empty_counts(objective, range);
-    if objective.is_upgraded {
-        describe(&reader, &piece, grid, &mut shared).await.map_err(|f| f.text)?;
-        // A rate is the mean of its window.
-        shared.late_us += (window_s * SECOND_US / 2) as u64;
-    } else if reader.remarks.partial.is_empty() {
-        shared.error.clone_from(&piece.missing);
-    } else {
-        return Err(format!("the answer may lack data: {}", reader.remarks.partial));
-    }
+    describe(&reader, &piece, grid, &mut shared).await.map_err(|f| f.text)?;
+    // A rate is the mean of its window.
+    shared.late_us += (window_s * SECOND_US / 2) as u64;
     hints.open_from_us = Some(reader.remarks.series_end_us.unwrap_or(range.until_us - LATE_US_MAX));
     let mut counts = Vec::new();
     for (labels, cells) in piece.cells.into_iter().rev() {
@@ -141,7 +135,7 @@ async fn choose_window(
 
 /// Whether the ledger cannot take a surplus, so that nearby steps must offset it.
 fn needs_offset(objective: &Objective) -> bool {
-    objective.slices().is_some() || !objective.is_upgraded
+    objective.slices().is_some()
 }
 
 /// The steps that are read for a range: whole slices, and the time that offsets them.
@@ -172,7 +166,7 @@ fn points(reader: &Reader<'_>, mut cells: Vec<Cell>, grid: Grid, range: Grid) ->
         );
     }
     let counts_events = slices.is_none() && !matches!(reader.plan, Plan::Values(..));
-    let has_minutes = slices.is_some() && range.step_us > MINUTE_US && reader.objective.is_upgraded;
+    let has_minutes = slices.is_some() && range.step_us > MINUTE_US;
     let point = |cells: &[Cell]| {
         let mut point = Cell::sum(cells).point(if counts_events { 1_000.0 } else { 1.0 });
         if has_minutes {

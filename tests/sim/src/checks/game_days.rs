@@ -23,8 +23,7 @@ impl Checks {
             .counts
             .add_n("rare: only an earlier step's message covers a page", is_covered.into());
         for day in state.game_days.iter().filter(|day| day.result() == GameDayResult::Passed) {
-            // The rules of command version 1 are known to pass without evidence.
-            let (Some(plan), Some(_)) = (&day.plan, &day.evidence) else { continue };
+            let Some(plan) = &day.plan else { continue };
             if !self.judged_days.insert(plan.name.clone()) {
                 continue;
             }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use probity_core::alerting::outage::{self, Outage, Status};
 use probity_core::alerting::{AlertSource, HasSource, incidents};
-use probity_core::{Rule, State, assign, checks, slo};
+use probity_core::{State, assign, checks, slo};
 use probity_proto::check::CheckName;
 use probity_proto::reason::{Class, from_number};
 use probity_proto::v1::command::Op;
@@ -48,8 +48,6 @@ pub(crate) struct Truth {
     /// For each assignment and slot: whether its committed report says that the run was bad. A
     /// prober that restarts can run a slot again, with another result.
     reported: BTreeMap<(u64, u64), bool>,
-    /// The last time under the rules of 0.2.0, which can date a relapse by a missed run.
-    old_rules_us: i64,
     pub(crate) counts: Counts,
 }
 
@@ -90,9 +88,6 @@ impl Truth {
 
     /// Returns the first false statement that `state` makes about an outage or an incident.
     pub(super) fn false_statement(&mut self, state: &State) -> Option<String> {
-        if !state.follows(Rule::RelapseNeedsBadRun) {
-            self.old_rules_us = state.now();
-        }
         let mut failing: BTreeMap<&str, u64> = BTreeMap::new();
         for episode in state.episodes.iter() {
             let Some(outage) = outage::of(state, episode) else { continue };
@@ -117,8 +112,7 @@ impl Truth {
             let checks = checks.filter(|check| is_meant(&check.target_key));
             let open = checks.flat_map(|check| assign::of_check(state, &check.check));
             let open: Vec<&AssignmentRecord> = open.filter(|a| a.until_us == 0).collect();
-            let may_start_early = target.is_some() && episode.fired_at_us <= self.old_rules_us;
-            let wrong = wrong_extent(&outage, &runs, may_start_early);
+            let wrong = wrong_extent(&outage, &runs);
             let newest = outage::newest(state, episode).unwrap_or(outage);
             if let Some(wrong) = wrong.or_else(|| self.wrong_status(state, &newest, &runs, &open)) {
                 return Some(format!("{}: {wrong}: {outage:?}", episode.id));
@@ -204,11 +198,11 @@ impl Truth {
 }
 
 /// Judges the start, the end and the number of bad runs of an outage.
-fn wrong_extent(outage: &Outage, runs: &[&Run], may_start_early: bool) -> Option<&'static str> {
+fn wrong_extent(outage: &Outage, runs: &[&Run]) -> Option<&'static str> {
     let bad = || runs.iter().filter(|run| run.is_bad);
     let earliest_us = outage.start_us - tolerance_us(runs);
     let within = bad().filter(|run| (earliest_us..=outage.last_bad_us).contains(&run.due_us));
-    if !may_start_early && !has_run_near(runs, true, outage.start_us) {
+    if !has_run_near(runs, true, outage.start_us) {
         return Some("no run failed at its start");
     }
     if !bad().any(|run| run.due_us == outage.last_bad_us) {

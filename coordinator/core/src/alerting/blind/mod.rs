@@ -252,7 +252,7 @@ fn join(state: &mut State, key: &str, audience: &Audience, blind: &mut BlindChec
     }
 }
 
-/// Lets the page that command version 2 has fired in `namespace` stand for a blind check.
+/// Lets the page that 0.2.0 has fired in `namespace` stand for a blind check.
 pub(crate) fn adopt(state: &mut State, namespace: &str, blind: &mut BlindCheckRecord) {
     let audience = Audience::general(namespace, true);
     let Some(episode) = state.alerts.get(&audience.name()).map(|a| a.episode.clone()) else {

@@ -10,7 +10,7 @@ use probity_proto::v1::*;
 
 use super::topics;
 use crate::alerting::{HasSource, outage, outbox};
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::pair_prefix;
 
 const CALM_INTERVALS: i64 = 30;
@@ -30,7 +30,7 @@ pub(crate) fn calm_us(episode: &EpisodeRecord) -> i64 {
 
 /// Keeps the incident of a probe's alert open, if the alert has resolved with the first good runs.
 pub(crate) fn await_calm(state: &mut State, id: &str) {
-    if !state.follows(Rule::IncidentIsOutage) || bugs::is_active(Bug::NoTimeToCalm) {
+    if bugs::is_active(Bug::NoTimeToCalm) {
         return;
     }
     let Some(episode) = state.episodes.get_mut(id) else { return };

@@ -31,11 +31,6 @@ fn stored<'a>(state: &'a State, (namespace, name): Probe<'_>) -> Option<&'a Reso
     state.resources.get(&crate::resource_key(ResourceKind::Probe.name(), namespace, name))
 }
 
-/// Whether a stored probe depends on any other.
-pub(super) fn has_any(state: &State, namespace: &str, name: &str) -> bool {
-    stored(state, (namespace, name)).is_some_and(|probe| listed(probe).next().is_some())
-}
-
 /// All probes that a stored probe depends on, the nearest first.
 pub(crate) fn of_probe<'a>(state: &'a State, namespace: &str, name: &str) -> Vec<Probe<'a>> {
     let first = stored(state, (namespace, name));

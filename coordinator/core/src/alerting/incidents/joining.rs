@@ -11,11 +11,11 @@ use probity_proto::v1::*;
 
 use super::topics::{self, Topic};
 use super::view::{self, Incident, current_number};
-use super::{coverage, dependencies, version_2};
+use super::{coverage, dependencies};
 use crate::alerting::course::{Course, TOGETHER_US};
 use crate::checks;
+use crate::state::State;
 use crate::state::facts::Fact;
-use crate::state::{Rule, State};
 use crate::table::{Key, Record};
 
 /// How long alerts can join an outage that was reported late. The probers reconnect one by one.
@@ -27,13 +27,9 @@ pub(crate) fn update(state: &mut State) {
     if !has_fired && !state.current.has_quiet_episodes {
         return;
     }
-    if state.follows(Rule::IncidentIsOutage) {
-        let new = join_by_topic(state);
-        join_causes(state);
-        coverage::pass_on(state, &new);
-    } else if state.follows(Rule::Incidents) {
-        version_2::update(state);
-    }
+    let new = join_by_topic(state);
+    join_causes(state);
+    coverage::pass_on(state, &new);
 }
 
 /// Where an episode belongs.
@@ -83,9 +79,6 @@ impl<'a> Open<'a> {
 
 /// Gives each episode without an incident one, and returns the numbers of these episodes.
 pub(crate) fn join_by_topic(state: &mut State) -> BTreeSet<u64> {
-    if !state.follows(Rule::IncidentIsOutage) {
-        return version_2::join_by_topic(state);
-    }
     let mut new: Vec<&EpisodeRecord> = state.episodes.iter().filter(|e| e.incident == 0).collect();
     new.sort_unstable_by_key(|episode| episode.number);
     let numbers = new.iter().map(|episode| episode.number).collect();

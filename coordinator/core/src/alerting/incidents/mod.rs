@@ -9,8 +9,7 @@ pub(crate) mod closing;
 pub(super) mod coverage;
 pub mod dependencies;
 pub(crate) mod joining;
-mod topics;
-mod version_2;
+pub(super) mod topics;
 mod view;
 
 pub use view::{Incident, all, current_number, find, of_episode, own_number};

@@ -8,7 +8,7 @@ use probity_proto::v1::*;
 use super::pending;
 use crate::checks::{self, assign, verdict};
 use crate::slo::ledger::{self, NEVER};
-use crate::state::{Rule, State, resource_key};
+use crate::state::{State, resource_key};
 
 /// The number of buckets that the window of a `slowerThan` rule is divided into.
 pub(super) const BUCKETS: u64 = 12;
@@ -57,14 +57,12 @@ pub(super) fn down(state: &State, check: &str, for_us: u64, since: Option<i64>) 
     match record.verdict() {
         Verdict::Down => {
             let mut since_us = since.unwrap_or_else(|| failing_since_us(state, check));
-            if state.follows(Rule::DownForNeedsRuns) && checks::push_spec(record).is_none() {
+            if checks::push_spec(record).is_none() {
                 let relapsed_us = pending::relapsed_at_us(state, check).unwrap_or(0);
                 since_us = since_us.max(relapsed_us.min(failing_since_us(state, check)));
             }
             let due_us = since_us.saturating_add(i64::try_from(for_us).unwrap_or(NEVER));
-            let waits = state.follows(Rule::DownForNeedsRuns)
-                && due_us <= state.now()
-                && !pending::is_confirmed(state, check, due_us);
+            let waits = due_us <= state.now() && !pending::is_confirmed(state, check, due_us);
             let fires_at_us = if waits { state.now() + CONFIRM_US } else { due_us };
             Evidence::Holds { since_us, fires_at_us }
         }
@@ -88,7 +86,7 @@ fn failing_since_us(state: &State, check: &str) -> i64 {
     first_failures.sort_unstable();
     let quorum = verdict::rule(state, check).quorum as usize;
     let mut failed = first_failures.get(quorum - 1).or(first_failures.last()).copied();
-    if failed.is_none() && state.follows(Rule::IncidentIsOutage) {
+    if failed.is_none() {
         // The probers that saw the failure have handed the check over.
         failed = state.checks.get(check).map(|c| c.failing_since_us).filter(|at| *at != 0);
     }

@@ -22,7 +22,7 @@ use probity_proto::v1::*;
 use crate::checks::assign::{self, SlotSpan};
 use crate::slo::{bad_runs, ledger};
 use crate::state::facts::Fact;
-use crate::state::{Rule, State, resource_key};
+use crate::state::{State, resource_key};
 
 use evidence::{BUCKETS, bucket_width_us, rules_of, runs_of};
 pub(crate) use rules::labels_of;
@@ -115,11 +115,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
         rules::follow_outages(state, span);
     }
     let is_bad = span.reason.class() == Class::Bad;
-    if is_bad
-        && !is_up
-        && state.follows(Rule::DownForNeedsRuns)
-        && rules::has_pending_alert(state, check)
-    {
+    if is_bad && !is_up && rules::has_pending_alert(state, check) {
         let now = state.now();
         update(state, check, |record| record.evaluate_at_us = record.evaluate_at_us.min(now));
     }

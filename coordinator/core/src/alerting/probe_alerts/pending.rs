@@ -12,7 +12,7 @@ use probity_proto::v1::*;
 use crate::checks::votes::LATE_US;
 use crate::checks::{job_schedule, verdict};
 use crate::pair_key;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// The time that a prober normally needs to report a bad run.
 const REPORT_US: i64 = 1_000_000;
@@ -24,8 +24,7 @@ pub(super) fn is_confirmed(state: &State, check: &str, until_us: i64) -> bool {
     if let Some(job) = state.push_checks.get(check) {
         // The newest run of a job holds until the next one, unless a report may have been lost.
         let deaf_until_us = state.meta().listening.unwrap_or_default().deaf_until_us;
-        let has_failed_since = state.follows(Rule::AbsenceExtendsWait)
-            && down.iter().any(|(_, voter)| voter.last_bad_at_us >= deaf_until_us);
+        let has_failed_since = down.iter().any(|(_, voter)| voter.last_bad_at_us >= deaf_until_us);
         return has_failed_since
             || !down.is_empty() && deaf_until_us <= job_schedule::listened_from_us(job);
     }
@@ -50,9 +49,7 @@ pub(super) fn relapsed_at_us(state: &State, check: &str) -> Option<i64> {
     let of_prober = |a: &&AssignmentRecord| {
         let voter = state.voters.get(&pair_key(check, &a.prober))?;
         let mut recovery = newest_recovery(voter, a.interval_us as i64, rule.recover_after)?;
-        if state.follows(Rule::RelapseNeedsBadRun) {
-            recovery.end = first_bad_us(voter, a.interval_us as i64, recovery.end);
-        }
+        recovery.end = first_bad_us(voter, a.interval_us as i64, recovery.end);
         Some(recovery)
     };
     let witnesses = open.iter().filter(|a| verdict::is_trusted(state, &a.prober));

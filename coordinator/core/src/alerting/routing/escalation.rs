@@ -9,7 +9,7 @@ use super::timers::Timers;
 use crate::alerting::course::Course;
 use crate::alerting::routes::{self, TimedRoute};
 use crate::alerting::{incidents, outbox, rehearsals, timeline};
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::pair_key;
 
 /// Adds the receivers of each step that is due. An alert that is held back or cools down waits.
@@ -43,7 +43,7 @@ fn due_rows(
         e.routed_at_us != 0
             && rehearsals::diverted_to(e).is_none()
             && e.acknowledgement.is_none()
-            && (goes_on || !state.follows(Rule::IncidentIsOutage))
+            && goes_on
             && routes::follows(e, route)
             // If each receiver of the route has its own alert, only the first one's escalates.
             && routes::only_receiver(e).is_none_or(|to| route.spec.receivers.first() == Some(to))

@@ -3,7 +3,7 @@
 use probity_proto::v1::*;
 
 use crate::slo::{self, burn, partial};
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// Whether an alert has not fired for the errors in its long window, or has only just fired.
 pub(super) fn is_untold(alert: &AlertRecord, rule: &BurnRateRule, now: i64) -> bool {
@@ -22,9 +22,8 @@ pub(super) fn is_doubtful(
     rule: &BurnRateRule,
 ) -> bool {
     let mut ledgers = burn::counted(state, record, spec);
-    state.follows(Rule::NewestDataDecides)
-        && (burn::is_unknown(state, record, spec, rule)
-            || ledgers.any(|(ledger, _)| partial::touches(ledger, rule.short_us)))
+    burn::is_unknown(state, record, spec, rule)
+        || ledgers.any(|(ledger, _)| partial::touches(ledger, rule.short_us))
 }
 
 /// Whether both windows have been over the limit for as long as the rule's delay demands. Doubtful

@@ -14,7 +14,7 @@ use probity_proto::v1::*;
 
 use crate::slo::buckets::floor;
 use crate::slo::{feed, find, groups, layout, ledger, objectives_of, periods, slices, slo_name};
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::path_key;
 pub use rules::labels_of;
 
@@ -52,7 +52,7 @@ pub(crate) fn on_deleted(state: &mut State, old: &Resource, purge: bool) {
     }
 }
 
-/// Adapts all ledgers to command version 2, which gives them periods.
+/// Gives the ledgers of an older store the layout that today's rules need, such as periods.
 pub(crate) fn migrate(state: &mut State) {
     let live = state.ledgers.iter().filter(|ledger| ledger.deleted_at_us == 0);
     let names = live.map(|ledger| (ledger.namespace.clone(), ledger.slo.clone())).collect();
@@ -104,7 +104,7 @@ pub(crate) fn evaluate(state: &mut State) {
 /// Does the work that a ledger needs even without alerts: it judges finished time slices, and once
 /// an hour it drops old buckets and idle groups, and settles periods.
 fn keep_up(state: &mut State, key: &str) {
-    let Some(record) = state.ledgers.get(key).filter(|_| state.follows(Rule::Periods)) else {
+    let Some(record) = state.ledgers.get(key) else {
         return;
     };
     let is_new_hour = floor(state.now(), HOUR_US) > record.judged_at_us;

@@ -16,7 +16,7 @@ use crate::alerting::{HasSource, episodes, evidence, news};
 use crate::slo::buckets::{self, scaled};
 use crate::slo::burn::{self, Burn};
 use crate::slo::{bad_runs, counts_runs, policy, recency, target_failures};
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::path_key;
 
 /// A rule that has just been evaluated.
@@ -48,9 +48,6 @@ pub(super) fn follow(state: &mut State, key: &str, judged: &Judged<'_>) {
     episodes::follow_severity(state, key, judged.rule.severity_text());
     let Some(alert) = state.alerts.get(key) else { return };
     let Some(episode) = state.episodes.get(&alert.episode) else { return };
-    if !state.follows(Rule::IncidentIsOutage) {
-        return;
-    }
     let id = episode.id.clone();
     if episode.incident == 0 {
         // A new alert is about the targets that have caused most of it.
@@ -180,9 +177,6 @@ pub(super) fn explaining(
     spec: &SloSpec,
     bad: u64,
 ) -> Option<BadRuns> {
-    if !state.follows(Rule::IncidentIsOutage) {
-        return bad_runs::explaining(&ledger.outages, bad);
-    }
     let episodes = state.episodes.prefix(&key::prefix(&[&ledger.namespace]));
     let own =
         episodes.filter(|e| e.outage.is_some() && news::probe_of(state, e) == Some(&spec.probe));

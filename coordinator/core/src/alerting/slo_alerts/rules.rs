@@ -30,7 +30,7 @@ use crate::alerting::{AlertSource, episodes, labels, past_outages};
 use crate::checks::{self, assign};
 use crate::slo::buckets::{self};
 use crate::slo::{self, burn, counts_runs, find, ledger, partial, policy};
-use crate::state::{Rule, State, events};
+use crate::state::{State, events};
 use crate::table::{Key, path_key};
 use crate::{Record, maintenance};
 
@@ -137,7 +137,7 @@ fn evaluate_points(state: &mut State, key: &str, slo: &SloRules) {
 
 /// When a ledger without alert rules needs attention next.
 fn upkeep_at_us(state: &State, key: &str) -> i64 {
-    match state.ledgers.get(key).filter(|_| state.follows(Rule::Periods)) {
+    match state.ledgers.get(key) {
         Some(ledger) if ledger.feed.is_some() => next_multiple(state.now(), QUIET_US),
         Some(_) => next_multiple(state.now(), HOUR_US as i64),
         None => ledger::NEVER,
@@ -266,9 +266,7 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
     let has_waited = has_waited(&mut alert, rule, long_over && short_over, is_doubtful, now);
     // Runs that are not reported yet count as good, so that they cannot fire an alert. They must
     // not end one either, for example when the first reports arrive after a restore.
-    let still_fails = is_runs
-        && state.follows(Rule::PendingRunsResolveNothing)
-        && short.reported_milli(&slo.spec) >= rule.burn_rate_milli;
+    let still_fails = is_runs && short.reported_milli(&slo.spec) >= rule.burn_rate_milli;
     let next = match alert.state() {
         AlertState::Firing if short_over || still_fails || data_missing => AlertState::Firing,
         AlertState::CoolingDown if is_known && data_missing => AlertState::CoolingDown,

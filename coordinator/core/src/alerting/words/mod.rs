@@ -118,7 +118,7 @@ pub fn add_still_failing(state: &State, episode: &EpisodeRecord, words: &mut Wor
             && other.incident != 0
             && outage::newest(state, other).is_some_and(|o| o.status == Status::Failing)
             && (other.outage.is_some_and(|runs| !bad_runs::seems_over(&runs))
-                || outage::keeps_returning(state, other))
+                || outage::keeps_returning(other))
     });
     let name = |other: &EpisodeRecord| {
         let found = other.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
@@ -159,7 +159,7 @@ fn from_evidence(
 ) -> Words {
     let is_present = episode.resolved_at_us == 0
         && outage.is_none_or(|o| o.status == Status::Failing)
-        && !seems_over(state, episode);
+        && !seems_over(episode);
     let present = if is_present { evidence::present(state, episode) } else { None };
     let evidence = present.as_ref().unwrap_or(stored);
     let mut parts = problem::describe(episode, evidence, Some(state).filter(|_| is_present));
@@ -271,7 +271,7 @@ fn say_status(words: &mut Words, episode: &EpisodeRecord, outage: &Outage, state
     let fired = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
     let has_runs = !matches!(fired, Some(Problem::Burn(burn)) if burn.probe.is_empty());
     let (headline, detail, consequence) = match outage.status {
-        Status::Failing if seems_over(state, episode) => {
+        Status::Failing if seems_over(episode) => {
             let last = state.calendar().moment(outage.last_bad_us, state.now());
             let detail =
                 format!("the newest runs are good, after a problem of {length} until {last}");
@@ -341,11 +341,11 @@ fn say_resolved(words: &mut Words, episode: &EpisodeRecord, outage: Option<Outag
 }
 
 /// Whether the newest runs of a burn alert are good, but too few to prove a recovery.
-fn seems_over(state: &State, episode: &EpisodeRecord) -> bool {
+fn seems_over(episode: &EpisodeRecord) -> bool {
     let fired = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
     matches!(fired, Some(Problem::Burn(burn)) if burn.unit() == CountUnit::Runs)
         && episode.outage.as_ref().is_some_and(bad_runs::seems_over)
-        && !outage::keeps_returning(state, episode)
+        && !outage::keeps_returning(episode)
 }
 
 /// Rewrites the words about an episode that has ended without a recovery, and returns their title.

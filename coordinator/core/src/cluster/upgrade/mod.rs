@@ -7,22 +7,23 @@
 //!
 //! The members' states may differ in texts and added fields by then. So they take the leader's
 //! state once, and from there on their hashes must be equal
-//! ([`crate::cluster::state_differences`]).
+//! ([`crate::cluster::state_differences`]). `older_stores.rs` takes over the state of a release
+//! before the last one.
 
 mod last_release;
+pub(crate) mod older_stores;
 
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use prost::Message as _;
 
-use crate::fleet::{blindness, push, rebalance};
+use crate::gameday;
 use crate::refusal::refused;
-use crate::state::{Rule, State, audit};
-use crate::{alerting, gameday};
+use crate::state::{State, audit};
 
 /// The newest command version that this build understands. A cluster can use a version only if
 /// every member understands it.
-pub const COMMAND_VERSION: u32 = 3;
+pub const COMMAND_VERSION: u32 = 4;
 /// The command version of the last release, the oldest that may run beside this build.
 pub const LAST_RELEASE_VERSION: u32 = COMMAND_VERSION - 1;
 
@@ -81,33 +82,12 @@ pub(crate) fn set_version(
 
 /// Converts the state from its command version to the newer `version`.
 pub(crate) fn migrate(state: &mut State, version: u32) {
-    if !state.follows(Rule::TypedAlerts) {
-        date_old_deliveries(state);
-        alerting::migration::type_alerts(state);
-        alerting::incidents::joining::join_by_topic(state);
-    }
+    older_stores::convert(state);
+    older_stores::plan_again(state);
     let members = state.members.iter().map(|m| m.id).collect();
     let meta = state.meta_mut();
     meta.version = version;
+    meta.is_converted = false;
     meta.unaligned_members = members;
-    alerting::slo_alerts::migrate(state);
-    blindness::migrate(state);
-    // The last release read some cron patterns differently.
-    push::on_dates_moved(state);
-    // The placement finds the checks that were blind before the upgrade.
-    if state.probers.iter().any(|prober| !prober.alive || prober.sick) {
-        rebalance::place_all(state);
-    }
     gameday::abort_for_upgrade(state);
-}
-
-/// The release 4742b6e stored when a notification was delivered, but not when it was attempted.
-/// Without that time, the receiver looks as if it was never notified.
-fn date_old_deliveries(state: &mut State) {
-    let undated = state.outbox.iter().filter(|r| r.attempted_at_us == 0 && r.delivered_at_us != 0);
-    for key in undated.map(crate::Record::key).collect::<Vec<_>>() {
-        if let Some(row) = state.outbox.get_mut(&key) {
-            row.attempted_at_us = row.delivered_at_us;
-        }
-    }
 }

@@ -8,7 +8,6 @@ mod causes;
 mod discoveries;
 mod overloads;
 mod sources;
-pub(crate) mod version_2;
 
 use std::collections::BTreeSet;
 
@@ -16,10 +15,10 @@ use probity_proto::bugs;
 use probity_proto::v1::*;
 
 use crate::alerting::{blind, past_outages};
-use crate::checks::recency::{self, RECENT_MIN_US};
+use crate::checks::recency;
 use crate::checks::{assign, verdict, votes};
 use crate::maintenance;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// Rounds begin at multiples of this time, together with the evaluation of quiet SLOs.
 const ROUND_US: i64 = 10 * 1_000_000;
@@ -45,31 +44,7 @@ pub fn paged(state: &State) -> impl Iterator<Item = &BlindnessRecord> {
     let checks = state.blind_checks.iter().filter(stops).filter_map(|b| state.checks.get(&b.check));
     let namespaces: BTreeSet<&String> = checks.map(|check| &check.namespace).collect();
     let all = state.blindness.iter();
-    all.filter(move |b| !b.paged_in.is_empty() || namespaces.contains(&b.namespace))
-}
-
-/// Decides again whether a check is blind. Call this after a change of its assignments, or of the
-/// health of its probers.
-pub(crate) fn update(state: &mut State, check: &str) {
-    if state.follows(Rule::BlindWithoutResults) {
-        return examine(state, check);
-    }
-    if state.follows(Rule::BlindWithoutProbers)
-        && let Some(record) = state.checks.get(check)
-    {
-        if !causes::lacks_probers(state, record) {
-            forget(state, check);
-        } else if !is_blind(state, check) {
-            put(state, BlindCheckRecord { check: check.to_owned(), ..Default::default() });
-        }
-    }
-}
-
-/// Decides again for a blind check that has got a good or a bad run.
-pub(crate) fn on_result(state: &mut State, check: &str) {
-    if state.follows(Rule::BlindWithoutResults) {
-        examine(state, check);
-    }
+    all.filter(move |b| namespaces.contains(&b.namespace))
 }
 
 /// Decides again for the checks of a prober that has come back.
@@ -81,7 +56,9 @@ pub(crate) fn on_return(state: &mut State, prober: &str) {
     checks.iter().for_each(|check| update(state, check));
 }
 
-fn examine(state: &mut State, check: &str) {
+/// Decides again whether a check is blind. Call this after a change of its assignments or of the
+/// health of its probers, and when a blind check has got a good or a bad run.
+pub(crate) fn update(state: &mut State, check: &str) {
     let Some(record) = state.checks.get(check) else { return };
     let is_paused = maintenance::pause_of(state, &record.namespace, &record.probe).is_some();
     let from_us = if is_paused { 0 } else { recency::now(state) };
@@ -123,8 +100,7 @@ fn put(state: &mut State, blind: BlindCheckRecord) {
         namespace,
         checks: 1,
         since_us,
-        page_at_us: since_us.saturating_add(RECENT_MIN_US),
-        paged_in: String::new(),
+        ..BlindnessRecord::default()
     });
 }
 
@@ -140,21 +116,18 @@ fn remove(state: &mut State, check: &str) {
     let Some(namespace) = state.checks.get(check).map(|c| c.namespace.clone()) else { return };
     let Some(blindness) = state.blindness.get_mut(&namespace) else { return };
     blindness.checks = blindness.checks.saturating_sub(1);
-    if blindness.checks > 0 {
-        return;
+    if blindness.checks == 0 {
+        state.blindness.remove(&namespace);
     }
-    let paged_in = std::mem::take(&mut blindness.paged_in);
-    state.blindness.remove(&namespace);
-    version_2::resolve(state, &paged_in);
 }
 
 /// Puts off the next round, so that the probers can connect to the new leader first. A round is put
 /// off only once, however often the leader changes.
 pub(crate) fn on_new_leader(state: &mut State) {
-    let earliest = state.now().saturating_add(RECONNECT_US);
-    if !state.follows(Rule::BlindWithoutResults) {
-        return version_2::put_off(state, earliest);
+    if !state.has_version() {
+        return;
     }
+    let earliest = state.now().saturating_add(RECONNECT_US);
     let watch = state.meta_mut().watch.get_or_insert_default();
     if !watch.is_put_off {
         watch.is_put_off = true;
@@ -164,9 +137,6 @@ pub(crate) fn on_new_leader(state: &mut State) {
 
 /// Returns the time of the next round, or of the next command that keeps the watch time going.
 pub(crate) fn next_deadline(state: &State) -> Option<i64> {
-    if !state.follows(Rule::BlindWithoutResults) {
-        return version_2::next_deadline(state);
-    }
     if state.checks.is_empty()
         && !discoveries::need_rounds(state)
         && !sources::need_rounds(state)
@@ -188,7 +158,7 @@ fn next_round_us(state: &State) -> i64 {
 /// Examines the next checks of a round that is due. As with placement, only some commands do this.
 pub(crate) fn continue_round(state: &mut State) {
     let is_due = state.current.pass_goes_on && round_at_us(state) <= state.now();
-    if !is_due || !state.follows(Rule::BlindWithoutResults) {
+    if !is_due || !state.has_version() {
         return;
     }
     let mut watch = state.meta().watch.clone().unwrap_or_default();
@@ -201,7 +171,7 @@ pub(crate) fn continue_round(state: &mut State) {
         if state.checks.get(check).is_some_and(|c| c.unsettled && c.awaited_from_us == 0) {
             continue;
         }
-        examine(state, check);
+        update(state, check);
         votes::withdraw_stale(state, check);
         blind::tell(state, check, watch.round_at_us, &mut probes);
     }
@@ -216,25 +186,4 @@ pub(crate) fn continue_round(state: &mut State) {
         past_outages::resolve_due(state);
     }
     state.meta_mut().watch = Some(watch);
-}
-
-/// Takes over the blind checks and the pages of command version 2.
-pub(crate) fn migrate(state: &mut State) {
-    if !state.follows(Rule::BlindWithoutResults) {
-        return;
-    }
-    let old = state.blind_checks.iter().filter(|blind| blind.tell_at_us == 0);
-    for mut record in old.cloned().collect::<Vec<_>>() {
-        let check = state.checks.get(&record.check);
-        let Some(old) = check.and_then(|c| state.blindness.get(&c.namespace)).cloned() else {
-            continue;
-        };
-        record.since_us = old.since_us;
-        record.tell_at_us = old.page_at_us;
-        blind::adopt(state, &old.paged_in, &mut record);
-        state.blind_checks.put(record);
-    }
-    for old in state.blindness.iter().cloned().collect::<Vec<_>>() {
-        state.blindness.put(BlindnessRecord { paged_in: String::new(), ..old });
-    }
 }

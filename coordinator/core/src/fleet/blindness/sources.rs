@@ -10,7 +10,7 @@ use probity_proto::v1::*;
 use crate::alerting::blind;
 use crate::checks::recency;
 use crate::slo::{self, burn, feed};
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::{Key, Record, path_key};
 
 /// The wait begins when the newest data is this old.
@@ -24,9 +24,6 @@ pub(super) fn need_rounds(state: &State) -> bool {
 
 /// Decides for each objective on metrics whether it is blind. `round_us` names the round.
 pub(super) fn examine(state: &mut State, round_us: i64) {
-    if !state.follows(Rule::BlindSources) {
-        return;
-    }
     let found: BTreeMap<Key, Unseen> =
         feed::with_source(state).filter_map(|(slo, spec)| unseen(state, slo, spec)).collect();
     let ended = state.blind_slos.iter().map(Record::key).filter(|key| !found.contains_key(key));

@@ -18,7 +18,7 @@ pub use crate::checks::push_spec as spec_of;
 use crate::checks::{job_schedule as schedule, votes};
 use crate::maintenance;
 use crate::refusal::refused;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// How long a coordinator keeps a report while it looks for a leader. A shorter gap in the log,
 /// such as an election, loses no report.
@@ -73,7 +73,7 @@ fn is_paused(state: &State, check: &str) -> bool {
     let is_silent_since_pause = job.last_report_us == 0
         && job.settled_us > check.created_at_us
         && job.spec.as_ref().is_some_and(|spec| spec.every_us != 0);
-    is_due && !is_silent_since_pause || !state.follows(Rule::PauseExcusesDueReports)
+    is_due && !is_silent_since_pause
 }
 
 fn listening(state: &State) -> Listening {
@@ -103,10 +103,7 @@ pub(crate) fn report(state: &mut State, op: &PushReport) -> Result<(), Refused> 
         JobSignal::Failure => Some(Reason::JobFailed),
     };
     match result {
-        None if state.follows(Rule::OldestStartCounts) => {
-            schedule::start_run(&mut record, op.run, now);
-        }
-        None => record.started_us = now,
+        None => schedule::start_run(&mut record, op.run, now),
         Some(reason) => {
             let started_us = schedule::end_run(&mut record, op.run);
             runs::count(state, &op.check, reason, started_us, &op.message);
@@ -191,7 +188,7 @@ pub(crate) fn apply_deadlines(state: &mut State, before: i64) {
     }
     let overdue = state.push_checks.iter().filter(|r| deadline_us(r).is_some_and(|at| at <= now));
     for record in overdue.take(OVERDUE_PER_COMMAND).cloned().collect::<Vec<_>>() {
-        if state.follows(Rule::PauseExcusesDueReports) && is_paused(state, &record.check) {
+        if is_paused(state, &record.check) {
             follow_check(state, &record.check);
         } else {
             count_silence(state, record);
@@ -222,9 +219,7 @@ fn count_silence(state: &mut State, mut record: PushRecord) {
     let now = state.now();
     match doubt(state, &record) {
         None => count_bad(state, &mut record, ""),
-        Some((until_us, _))
-            if record.problem.is_empty() && state.follows(Rule::AbsenceExtendsWait) =>
-        {
+        Some((until_us, _)) if record.problem.is_empty() => {
             schedule::extend_wait(&mut record, until_us);
             if record.extended_until_us <= now {
                 let until = state.calendar().moment(until_us, now);

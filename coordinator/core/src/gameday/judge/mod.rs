@@ -18,7 +18,7 @@ use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
 use super::{clocks, commands, external, metrics, names, readings, sightings};
-use crate::state::{Rule, State};
+use crate::state::State;
 use case::{Case, Line, MARGIN_US};
 pub(super) use timed::{predicted_note, predicted_us};
 
@@ -84,7 +84,7 @@ pub(super) fn measure(state: &State, day: &GameDayRecord, plan: &GameDayPlan) ->
     lines.retain(|line| !(day.abort_asked && line.is_open && line.measured.unknown));
     lines.sort_by_key(|line| (line.position, line.measured.kind));
     let is_complete = day.evidence.as_ref().is_some_and(|evidence| evidence.sightings_dropped == 0);
-    if state.follows(Rule::StrictResults) && is_complete && !day.cut_by_upgrade {
+    if is_complete && !day.cut_by_upgrade {
         for Line { measured, stands_alone, is_open, .. } in &mut lines {
             measured.proved = *stands_alone && !*is_open && !measured.ok && !measured.unknown;
         }
@@ -158,9 +158,7 @@ fn of_expectation(
         }
         None => {}
     }
-    if state.follows(Rule::StrictResults) {
-        cases.iter().for_each(|case| note_breaking_level(case, &mut lines));
-    }
+    cases.iter().for_each(|case| note_breaking_level(case, &mut lines));
     lines
 }
 

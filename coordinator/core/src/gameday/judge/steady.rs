@@ -8,7 +8,6 @@ use probity_proto::v1::*;
 use super::case::{Case, Line};
 use crate::gameday::conditions;
 use crate::gameday::{external, pages, ramps, readings, step_runs};
-use crate::state::Rule;
 use crate::{alerting, slo};
 
 /// An alert is evaluated shortly after its last bad run, so it is watched this long after the undo.
@@ -51,7 +50,7 @@ pub(super) fn stays_up(case: &Case<'_>, errors_max_ppm: Option<u32>) -> Line {
                 note,
             );
         }
-    } else if case.state.follows(Rule::StrictResults) {
+    } else {
         // The members of a parallel step count the same runs, so the worst fault stands for all.
         let (bad, all) = entries.map(|(_, errors)| errors).max().unwrap_or_default();
         line.measured.bad_runs = bad;

@@ -90,8 +90,6 @@ pub(super) enum Step {
     SendAlone,
     /// The message of this other row stands for the alert too.
     Cover(Box<OutboxRecord>),
-    /// The readers were told of the end, but the runs of this alert fail again.
-    SendAgain,
     DelayResolve,
     SendResolve,
 }

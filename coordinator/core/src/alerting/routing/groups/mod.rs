@@ -7,7 +7,6 @@
 
 mod member;
 mod messages;
-mod version_2;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +17,7 @@ use super::timers::{Timers, has_recovered};
 use crate::alerting::outbox;
 use crate::alerting::routes::{self, Audience, BY_INCIDENT, BY_OUTAGE, TimedRoute};
 use crate::alerting::stage::Transition;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::{Key, Record};
 use member::{Member, Step};
 
@@ -31,15 +30,12 @@ pub(super) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], tim
         }
     }
     let by_outage = RouteSpec { group_by: vec![BY_INCIDENT.to_owned()], ..RouteSpec::default() };
-    let is_version_2 = !state.follows(Rule::IncidentIsOutage);
     let mut steps = Vec::new();
     for ((name, receiver), mut members) in by_route {
         members.sort_unstable_by_key(|member| member.episode.number);
         let is_pager = routes::audience(state, namespace, receiver) == Some(Audience::Pager);
         if is_pager {
             plan_pager_resolves(&members, &mut steps);
-        } else if is_version_2 {
-            version_2::plan_reader_resolves(state, &members, timers, &mut steps);
         } else {
             plan_reader_resolves(state, &members, timers, &mut steps);
         }
@@ -48,9 +44,6 @@ pub(super) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], tim
             name => all.iter().find(|route| route.name == name).map(|route| &route.spec),
         };
         match route.filter(|route| routes::groups_for(state, namespace, route, receiver)) {
-            Some(route) if is_version_2 => {
-                version_2::plan_messages(&members, route, timers, &mut steps)
-            }
             Some(route) => steps.extend(messages::plan(state, &members, route, is_pager, timers)),
             None => {
                 let waiting = members.iter().filter(|member| member.is_waiting());
@@ -115,10 +108,6 @@ fn take(state: &mut State, key: &str, step: Step) {
             outbox::release(state, key);
         }
         Step::Cover(by) => outbox::cover(state, key, by),
-        Step::SendAgain => {
-            row.covered = false;
-            outbox::send_notice(state, key, Notice::State);
-        }
         Step::DelayResolve => outbox::advance(state, key, Transition::Hold),
         Step::SendResolve => outbox::advance(state, key, Transition::ReleaseResolve),
     }
