@@ -7,8 +7,9 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
-# Members of earlier commits cannot run beside newer ones.
-FIRST_ROLLING_RELEASE = "1382bee7"
+OLDER_RELEASES = ("4742b6e", "46b040b8", "1382bee7")
+# Members of earlier commits cannot run beside the working tree.
+LAST_RELEASE = "35de8dd3"
 
 
 def git(*arguments: str) -> subprocess.CompletedProcess[bytes]:
@@ -24,7 +25,7 @@ def resolve(commit: str) -> str:
 
 def can_roll(commit: str) -> bool:
     """Whether a cluster of this commit can be upgraded one member at a time."""
-    first = resolve(FIRST_ROLLING_RELEASE)
+    first = resolve(LAST_RELEASE)
     return git("merge-base", "--is-ancestor", first, resolve(commit)).returncode == 0
 
 

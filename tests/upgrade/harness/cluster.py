@@ -1,4 +1,4 @@
-"""The cluster of the README as real processes: three coordinators and two probers, with TLS.
+"""The cluster of the README as real processes: coordinators and two probers, with TLS.
 
 Each cluster has a loopback address of its own, so that several can run side by side. All paths in
 its files are relative to its directory.
@@ -32,7 +32,10 @@ def http_port(member: str) -> int:
 class Cluster:
     """Starts and stops the servers, and runs commands with the program `client`."""
 
-    def __init__(self, directory: Path, host: str, client: Path) -> None:
+    def __init__(
+        self, directory: Path, host: str, client: Path, members: tuple[str, ...] = MEMBERS
+    ) -> None:
+        self.members = members
         self.directory = directory
         self.host = host
         self.client = client
@@ -49,27 +52,28 @@ class Cluster:
         return f"{self.host}:{http_port(member) + 1}"
 
     def servers(self) -> str:
-        return ",".join(map(self.address, MEMBERS))
+        return ",".join(map(self.address, self.members))
 
     def data(self, name: str) -> Path:
         return self.directory / "data" / name
 
     def running_members(self) -> list[str]:
-        return [member for member in MEMBERS if member in self.processes]
+        return [member for member in self.members if member in self.processes]
 
     def create(self) -> None:
         """Writes the certificates and configurations, and forms the cluster."""
         init = ["ca", "init", "--dir", "tls", "--admin", "me"]
-        init += [f"--coordinator={member}={self.host},127.0.0.1" for member in MEMBERS]
+        init += [f"--coordinator={member}={self.host},127.0.0.1" for member in self.members]
         self.must(*init, *(f"--prober={prober}" for prober in PROBERS))
         secrets = self.directory / "secrets"
         secrets.mkdir(mode=0o700)
         (secrets / "pager-url").write_text(f"http://{self.host}:{SERVICES_PORT}/page")
-        for member in MEMBERS:
+        (secrets / "pager-key").write_text("0123456789abcdef0123456789abcdef")
+        for member in self.members:
             self.configure_member(member, joins=False)
         for prober in PROBERS:
             self.configure_prober(prober)
-        self.start(self.client, *MEMBERS, *PROBERS)
+        self.start(self.client, *self.members, *PROBERS)
         eventually("the cluster to form", lambda: self.must("cluster", "init"))
         self.wait_until_healthy()
 
@@ -80,7 +84,7 @@ class Cluster:
             "secretsDir": "secrets",
         }
         if not joins:
-            config["initialMembers"] = {member: self.address(member) for member in MEMBERS}
+            config["initialMembers"] = {member: self.address(member) for member in self.members}
         self.write_config(name, config)
 
     def configure_prober(self, name: str) -> None:

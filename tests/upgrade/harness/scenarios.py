@@ -2,12 +2,14 @@
 
 import time
 from collections.abc import Callable
+from dataclasses import dataclass
 from functools import partial
-from signal import SIGKILL, SIGTERM, Signals
+from signal import SIGKILL, SIGTERM
 
 from .cluster import MEMBERS, PROBERS
+from .last_page import LastPage
 from .trial import Trial
-from .waiting import eventually, require, require_equal
+from .waiting import eventually, require, require_equal, wait_for
 
 # Longer than the long window of the policy `quick`, so the window holds no run of the backup.
 OUTAGE_SECONDS = 70
@@ -94,20 +96,58 @@ def require_unfinished_upgrade(trial: Trial) -> None:
     require(is_refused, f"a game day during the upgrade exits with {done.returncode}: {said}")
 
 
-def full_stop(how: Signals, trial: Trial) -> None:
-    """Stops all servers, and starts the new build. A kill also cuts a game day."""
+def full_stop(trial: Trial) -> None:
+    """Stops all servers cleanly, and starts the new build."""
     trial.prepare("afterwards")
-    cut = trial.workload.start_long_outage() if how == SIGKILL else None
-    trial.step(f"stop all servers with {how.name}, and start the new build")
-    trial.restart(how, trial.new, *MEMBERS, *PROBERS)
+    trial.step("stop all servers, and start the new build")
+    trial.restart(SIGTERM, trial.new, *trial.cluster.members, *PROBERS)
     trial.check()
-    if cut:
-        status = trial.workload.wait_for_result(cut)
-        require_equal("result of the game day that was cut", status["result"], "inconclusive")
-        states = [fault["state"] for fault in status["faults"]]
-        require_equal("states of its faults", states, ["undone"])
     trial.workload.break_targets("afterwards")
     trial.finish()
+
+
+def kill_after_page(trial: Trial) -> None:
+    """Kills all servers during a game day, at the moment of a page."""
+    trial.prepare("afterwards")
+    # Each change makes the members save their state, which shortens the end of the log.
+    trial.writer.stop()
+    trial.last_page = LastPage(trial.workload)
+    cut = trial.workload.start_long_outage()
+    trial.remember()
+    trial.last_page.begin()
+    kill_and_upgrade(trial, trial.last_page)
+    status = trial.workload.wait_for_result(cut)
+    require_equal("result of the game day that was cut", status["result"], "inconclusive")
+    states = [fault["state"] for fault in status["faults"]]
+    require_equal("states of its faults", states, ["undone"])
+    trial.workload.break_targets("afterwards")
+    trial.finish()
+
+
+def kill_after_changes(trial: Trial) -> None:
+    """Kills all servers during an outage, right after a game day's end and people's changes."""
+    trial.prepare("afterwards")
+    trial.last_page = LastPage(trial.workload)
+    trial.last_page.begin()
+    trial.workload.game_day = trial.workload.pass_game_day()
+    trial.workload.add_last_changes()
+    wait_for("the last runs of the game day", trial.game_day_is_counted)
+    trial.remember()
+    trial.writer.stop()
+    kill_and_upgrade(trial, trial.last_page)
+    trial.workload.break_targets("afterwards")
+    trial.finish()
+
+
+def kill_and_upgrade(trial: Trial, last_page: LastPage) -> None:
+    everything = (*trial.cluster.members, *PROBERS)
+    trial.cluster.stop(SIGKILL, *everything)
+    last_page.note_kill()
+    trial.step("all servers are killed: start the new build")
+    trial.cluster.start(trial.new, *everything)
+    trial.cluster.wait_until_healthy()
+    trial.writer.start()
+    trial.check()
 
 
 def way_back(trial: Trial) -> None:
@@ -177,11 +217,21 @@ def restore(stopped: tuple[str, ...], trial: Trial) -> None:
     trial.finish()
 
 
-SCENARIOS: dict[str, Callable[[Trial], None]] = {
-    "rolling": rolling,
-    "full-stop": partial(full_stop, SIGTERM),
-    "kill": partial(full_stop, SIGKILL),
-    "way-back": way_back,
-    "restore": partial(restore, (*MEMBERS, *PROBERS)),
-    "restore-members": partial(restore, MEMBERS),
+@dataclass(frozen=True)
+class Scenario:
+    run: Callable[[Trial], None]
+    members: tuple[str, ...] = MEMBERS
+
+
+SCENARIOS = {
+    "rolling": Scenario(rolling),
+    "way-back": Scenario(way_back),
+    "restore-members": Scenario(partial(restore, MEMBERS)),
+    "restore": Scenario(partial(restore, (*MEMBERS, *PROBERS))),
+    "full-stop": Scenario(full_stop),
+    "kill": Scenario(kill_after_page),
+    "single-stop": Scenario(full_stop, MEMBERS[:1]),
+    "single-kill": Scenario(kill_after_changes, MEMBERS[:1]),
 }
+# The scenarios that each release passes, however old it is.
+OF_ALL_RELEASES = ("restore", "full-stop", "kill", "single-stop", "single-kill")

@@ -16,6 +16,10 @@ class Notification:
     episode: str
 
 
+# The path /healed fails this often, and then works for good. That fires no alert.
+HEALED_FAILURES = 3
+
+
 class Services(ThreadingHTTPServer):
     """Answers GET /NAME with 200, or with 503 while NAME is in `down`. Records every POST."""
 
@@ -26,6 +30,8 @@ class Services(ThreadingHTTPServer):
         self.down: set[str] = set()
         self.requests: Counter[str] = Counter()
         self.notifications: list[Notification] = []
+        # The actions that PagerDuty got for each key, such as "trigger".
+        self.pager_keys: dict[str, list[str]] = {}
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def handle_error(self, request: object, client_address: object) -> None:
@@ -44,10 +50,22 @@ class Handler(BaseHTTPRequestHandler):
         self.server.requests[name] += 1
         # Two probers take turns, so each of them sees good and bad runs.
         fails_now = name == "flaky" and self.server.requests[name] % 4 < 2
+        fails_now |= name == "healed" and self.server.requests[name] <= HEALED_FAILURES
         self.answer(503 if fails_now or name in self.server.down else 200)
 
     def do_POST(self) -> None:
         body = self.rfile.read(int(self.headers["content-length"]))
+        if self.path == "/pagerduty":
+            self.record_pager_event(body)
+        else:
+            self.record_notification(body)
+
+    def record_pager_event(self, body: bytes) -> None:
+        event = json.loads(body)
+        self.server.pager_keys.setdefault(event["dedup_key"], []).append(event["event_action"])
+        self.answer(202)
+
+    def record_notification(self, body: bytes) -> None:
         try:
             data = json.loads(body)["data"]
             labels = data["labels"]

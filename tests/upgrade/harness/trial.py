@@ -6,29 +6,34 @@ from collections import Counter, defaultdict
 from pathlib import Path
 from signal import SIGTERM, Signals
 
-from .cluster import MEMBERS, PROBERS, SERVICES_PORT, Cluster, Json
-from .services import Services
+from .cluster import PROBERS, SERVICES_PORT, Cluster, Json
+from .last_page import LastPage
+from .services import HEALED_FAILURES, Services
 from .waiting import eventually, require, require_equal, wait_for
 from .workload import Workload
 from .writer import Writer
 
 # The working tree has at least this command version.
-COMMAND_VERSION_MIN = 3
+COMMAND_VERSION_MIN = 4
 RESOURCE_KINDS = ("probes", "slos", "receivers", "routes", "scenarios")
 
 
 class Trial:
     """The command line stays the old one, as in a user's scripts, until `finish`."""
 
-    def __init__(self, name: str, directory: Path, host: str, old: Path, new: Path) -> None:
-        self.name, self.old, self.new = name, old, new
+    def __init__(self, name: str, cluster: Cluster, new: Path) -> None:
+        self.name, self.old, self.new = name, cluster.client, new
         self.began = time.monotonic()
-        self.services = Services(host, SERVICES_PORT)
-        self.cluster = Cluster(directory, host, old)
+        self.services = Services(cluster.host, SERVICES_PORT)
+        self.cluster = cluster
         self.workload = Workload(self.cluster, self.services)
         self.writer = Writer(self.cluster)
         self.before: Json = {}
         self.old_version = 0
+        self.good_runs_before = 0
+        self.last_page: LastPage | None = None
+        self.has_history = self.workload.offers("history", "--help")
+        self.has_notes = self.workload.offers("annotate", "--help")
 
     def close(self) -> None:
         self.writer.stopping.set()
@@ -37,22 +42,53 @@ class Trial:
         self.services.close()
 
     def step(self, text: str) -> None:
-        print(f"{self.name:<18}{time.monotonic() - self.began:4.0f} s  {text}", flush=True)
+        print(f"{self.name:<26}{time.monotonic() - self.began:4.0f} s  {text}", flush=True)
 
     def prepare(self, *later_alerts: str, keep_firing: bool = True) -> None:
         """Fills a cluster of the old build. The targets of `later_alerts` are still up."""
         self.step("fill a cluster of the old build")
         self.cluster.create()
+        if self.workload.has_pager:
+            self.workload.apply("pagerduty.yaml")
         self.workload.fill()
+        self.workload.apply("slo.yaml", "healed")
+        if self.has_notes:
+            self.cluster.must("annotate", "deployed version 2")
         if not keep_firing:
             self.workload.repair_targets(*self.workload.paged())
         for name in later_alerts:
             self.workload.add_alert(name)
         wait_for("the last runs of the game day", self.game_day_is_counted)
+        eventually("the failures of `healed`", self.require_healed)
         self.old_version = self.version()
-        self.before = self.lasting_facts(MEMBERS[0])
+        self.remember()
         self.writer.start()
         self.writer.wait_for_changes()
+
+    def remember(self) -> None:
+        """Notes what each later check must find again."""
+        member = self.cluster.members[0]
+        self.good_runs_before = self.good_runs(member)
+        self.before = self.lasting_facts(member)
+
+    def good_runs(self, member: str) -> int:
+        return int(self.cluster.ask("probes/default/steady", member)["status"]["runs"]["good"])
+
+    def healed_counts(self, member: str) -> Json:
+        """The bad runs of `healed` in its counts, its budget and its history."""
+        cluster = self.cluster
+        counts = {
+            "bad runs": cluster.ask("probes/default/healed", member)["status"]["runs"]["bad"],
+            "spent runs": cluster.ask("slos/default/healed", member)["status"]["window"]["bad"],
+        }
+        if self.has_history:
+            history = cluster.ask("history/default/healed?since=2h&step=5m", member)
+            counts["bad runs in the history"] = sum(history["total"]["bad"])
+        return counts
+
+    def require_healed(self) -> None:
+        counts = self.healed_counts(self.cluster.members[0])
+        require(min(counts.values()) >= HEALED_FAILURES, f"not all are counted: {counts}")
 
     def game_day_is_counted(self) -> bool:
         accounts = self.workload.wait_for_result(self.workload.game_day)["accounts"]
@@ -73,7 +109,7 @@ class Trial:
 
     def lasting_facts(self, member: str) -> Json:
         """Returns what `member` says about the things that no step of a trial changes."""
-        cluster, facts = self.cluster, {}
+        cluster, facts = self.cluster, self.healed_counts(member)
         for kind in RESOURCE_KINDS:
             for item in cluster.ask(f"{kind}?checks=false", member)["items"]:
                 metadata = item["metadata"]
@@ -87,6 +123,9 @@ class Trial:
         if "silenced" in self.services.down:
             for name, silence in cluster.statuses("silences", member).items():
                 facts[f"silences/{name}"] = [silence["match"], silence["until"]]
+        if self.has_notes:
+            for name, note in cluster.statuses("annotations", member).items():
+                facts[f"annotations/{name}"] = [note["at"], note["actor"], note["text"]]
         report = cluster.ask(f"gamedays/default/{self.workload.game_day}", member)["status"]
         facts["game day"] = [report[key] for key in ("result", "startedAt", "endedAt")]
         facts["game day's timeline"] = [[e["at"], e["what"]] for e in report["timeline"]]
@@ -102,13 +141,15 @@ class Trial:
         self.writer.wait_for_changes()
         self.wait_for_runs()
         acknowledged = set(self.writer.acknowledged)
-        for member in members or MEMBERS:
+        for member in members or self.cluster.members:
             policies = self.cluster.ask("burnratepolicies", member)["items"]
             lost = acknowledged - {policy["metadata"]["name"] for policy in policies}
             require_equal(f"acknowledged changes that {member} lost", lost, set())
             facts = self.lasting_facts(member)
             for what, expected in self.before.items():
                 require_equal(f"{what} on {member}", facts.get(what), expected)
+            good = self.good_runs(member)
+            require(good >= self.good_runs_before, f"{member} has only {good} good runs left")
             runs = self.cluster.ask("status", member)["runs"]
             require_equal(f"unexplained runs on {member}", runs["unexplained"], 0)
         self.check_notifications()
@@ -137,7 +178,14 @@ class Trial:
         require(max(episodes.values()) == 1, f"an alert changed its id: {self.episodes()}")
 
     def episodes(self) -> set[tuple[str, str]]:
-        return {(each.source, each.episode) for each in self.services.notifications}
+        found = {(each.source, each.episode) for each in self.services.notifications}
+        return {each for each in found if each[0] not in self.workload.judged_apart}
+
+    def require_resolved_keys(self) -> None:
+        keys = self.services.pager_keys
+        require(keys or not self.workload.has_pager, "the pager got no page")
+        still_open = [key for key, actions in list(keys.items()) if actions[-1] != "resolve"]
+        require_equal("keys that are open at the pager", still_open, [])
 
     def wait_for_new_version(self) -> None:
         def check() -> None:
@@ -145,7 +193,8 @@ class Trial:
             require_equal("command version", self.version(), wanted)
             status = json.loads(self.cluster.run("status", "-o", "json").stdout or "{}")
             states = [member.get("state") for member in status.get("members", [])]
-            require_equal("comparison of the members' states", states, ["equal"] * len(MEMBERS))
+            equal = ["equal"] * len(self.cluster.members)
+            require_equal("comparison of the members' states", states, equal)
 
         eventually("the new command version", check)
 
@@ -154,13 +203,16 @@ class Trial:
         self.cluster.client = self.new
         self.wait_for_new_version()
         self.step("each member leads once")
-        for member in MEMBERS:
+        for member in self.cluster.members:
             self.cluster.lead(member)
             self.check(member)
         self.step("a game day passes, and the alerts resolve under their old ids")
         self.workload.pass_game_day()
         self.check()
         self.workload.repair_targets(*self.workload.paged())
+        if self.last_page:
+            self.last_page.end()
+        eventually("the resolves at the pager", self.require_resolved_keys)
         self.check_notifications()
         self.step("the members have the same state")
         self.cluster.wait_until_healthy()
@@ -174,10 +226,11 @@ class Trial:
         hashes: dict[int, dict[str, str]] = defaultdict(dict)
 
         def common() -> dict[str, str] | None:
-            for member in MEMBERS:
+            for member in self.cluster.members:
                 status = self.cluster.read("status?stale=true", member)
                 hashes[status["stateHashIndex"]][member] = status["stateHash"]
-            whole = (of for at, of in hashes.items() if at >= first and len(of) == len(MEMBERS))
+            size = len(self.cluster.members)
+            whole = (of for at, of in hashes.items() if at >= first and len(of) == size)
             return next(whole, None)
 
         found = wait_for("a common index", common)

@@ -1,4 +1,4 @@
-"""Upgrades clusters of an earlier commit to the working tree, with real processes on loopback.
+"""Upgrades clusters of earlier commits to the working tree, with real processes on loopback.
 
 PROBITY_OLD and PROBITY_NEW name ready programs to use. Otherwise cargo compiles them, and the old
 one is kept in target/upgrade/. The directory of a failed scenario is kept, with the servers' logs.
@@ -12,17 +12,18 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from . import builds
-from .scenarios import SCENARIOS
+from .cluster import Cluster
+from .scenarios import OF_ALL_RELEASES, SCENARIOS
 from .trial import Trial
 from .waiting import Failure
 
 
-def run_scenario(name: str, old: Path, new: Path) -> bool:
+def run_scenario(commit: str, name: str, old: Path, new: Path) -> bool:
     directory = Path(tempfile.mkdtemp(prefix=f"probity-upgrade-{name}-"))
     host = "127." + ".".join(str(random.randint(100, 250)) for _ in range(3))
-    trial = Trial(name, directory, host, old, new)
+    trial = Trial(f"{commit} {name}", Cluster(directory, host, old, SCENARIOS[name].members), new)
     try:
-        SCENARIOS[name](trial)
+        SCENARIOS[name].run(trial)
     except Failure as failure:
         trial.step(f"FAILED: {failure}\n  the logs are in {directory}")
         return False
@@ -33,11 +34,20 @@ def run_scenario(name: str, old: Path, new: Path) -> bool:
     return True
 
 
+def choose(commit: str | None, only: list[str] | None) -> list[tuple[str, str]]:
+    """Returns the pairs of a commit and a scenario that the arguments ask for."""
+    if commit:
+        pairs = [(commit, name) for name in SCENARIOS]
+    else:
+        pairs = [(builds.LAST_RELEASE, name) for name in SCENARIOS]
+        pairs += [(older, name) for older in builds.OLDER_RELEASES for name in OF_ALL_RELEASES]
+    pairs = [(old, name) for old, name in pairs if name != "rolling" or builds.can_roll(old)]
+    return [(old, name) for old, name in pairs if not only or name in only]
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument(
-        "commit", nargs="?", default="1382bee7", help="the old build (default: %(default)s)"
-    )
+    parser.add_argument("commit", nargs="?", help="the old build (default: each release)")
     parser.add_argument(
         "--only", action="append", choices=SCENARIOS, help="run this scenario; repeatable"
     )
@@ -49,16 +59,15 @@ def main() -> int:
         help="scenarios that run side by side (default: %(default)s)",
     )
     arguments = parser.parse_args()
-    names: list[str] = arguments.only or list(SCENARIOS)
-    if "rolling" in names and not builds.can_roll(arguments.commit):
-        reason = f"commits before {builds.FIRST_ROLLING_RELEASE} need a full stop"
-        if arguments.only:
-            parser.error(f"cannot run `rolling`: {reason}")
-        print(f"no rolling upgrade: {reason}")
-        names.remove("rolling")
-    old, new = builds.old_program(arguments.commit), builds.new_program()
+    if builds.ready_program("PROBITY_OLD") and not arguments.commit:
+        parser.error("PROBITY_OLD is set: name its commit")
+    pairs = choose(arguments.commit, arguments.only)
+    if not pairs:
+        parser.error(f"cannot run `rolling`: commits before {builds.LAST_RELEASE} need a full stop")
+    old = {commit: builds.old_program(commit) for commit in dict(pairs)}
+    new = builds.new_program()
     with ThreadPoolExecutor(arguments.jobs) as pool:
-        passed = list(pool.map(lambda name: run_scenario(name, old, new), names))
-    failed = [name for name, has_passed in zip(names, passed, strict=True) if not has_passed]
-    print(f"FAILED: {', '.join(failed)}" if failed else f"passed: {', '.join(names)}")
+        runs = [pool.submit(run_scenario, commit, name, old[commit], new) for commit, name in pairs]
+    failed = [" ".join(pair) for pair, run in zip(pairs, runs, strict=True) if not run.result()]
+    print(f"FAILED: {', '.join(failed)}" if failed else f"passed: {len(pairs)} upgrades")
     return 1 if failed else 0

@@ -19,8 +19,12 @@ class Workload:
         self.cluster = cluster
         self.services = services
         self.expected: list[tuple[str, str]] = []
+        # The sources whose notifications are not compared with `expected`.
+        self.judged_apart: set[str] = set()
         self.game_day = ""
         self.has_probe_alerts = self.offers("explain", "probe.spec.alerts")
+        # 4742b6e can send only to the real PagerDuty.
+        self.has_pager = self.offers("validate", "-f", str(RESOURCES / "pagerduty.yaml"))
 
     def offers(self, *command: str) -> bool:
         """Whether the cluster's release has this command."""
@@ -56,6 +60,19 @@ class Workload:
         wait_for("the held alerts to fire", lambda: self.firing().keys() == self.services.down)
         self.wait_for_notifications()
 
+    def add_last_changes(self) -> None:
+        """Acknowledges, silences and annotates, as far as the release can."""
+        cluster = self.cluster
+        if self.offers("alert", "ack", "--help"):
+            (alert,) = (name for name in cluster.statuses("alerts") if "broken" in name)
+            cluster.must("alert", "ack", alert, "--reason", "on it")
+        if self.offers("alert", "silence", "--help"):
+            cluster.must("alert", "silence", "healed/page", "--for", "3d")
+            # Only 0.1.0 accepts a silence for a probe that does not exist yet.
+            cluster.run("alert", "silence", "probe:planned/down", "--for", "3d")
+        if self.offers("annotate", "--help"):
+            cluster.must("annotate", "the last note")
+
     def firing(self, member: str | None = None) -> dict[str, Json]:
         """Returns the status of each firing alert, by the name of its SLO or probe."""
         alerts = self.cluster.statuses("alerts", member).values()
@@ -80,7 +97,8 @@ class Workload:
         self.wait_for_notifications()
 
     def notifications(self) -> list[tuple[str, str]]:
-        return sorted((each.source, each.status) for each in self.services.notifications)
+        judged = (e for e in self.services.notifications if e.source not in self.judged_apart)
+        return sorted((each.source, each.status) for each in judged)
 
     def wait_for_notifications(self) -> None:
         """Waits until the cluster has recorded the deliveries: else it may rightly repeat them."""
