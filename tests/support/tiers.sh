@@ -29,10 +29,12 @@ built_program=$(realpath -m "${CARGO_TARGET_DIR:-target}/debug/probity")
 test_arguments=()
 
 cargo_test() {
+    local test=(cargo test)
+    [ -z "${PROBITY_INCREMENTAL-}" ] || test+=(--config tests/support/incremental.toml)
     if [ "$PROBITY_TIER" = basic ]; then
-        cargo test "${basic_crates[@]}" "$@"
+        "${test[@]}" "${basic_crates[@]}" "$@"
     else
-        cargo test "${all_crates[@]}" "$@"
+        "${test[@]}" "${all_crates[@]}" "$@"
     fi
 }
 
