@@ -2,10 +2,7 @@
 //! library while its dependencies are still being optimised. A binary has to wait for its
 //! dependencies.
 
-/// A coordinator constantly allocates and frees small blocks on several threads. With glibc's
-/// malloc, that takes a third of its CPU time.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use probity_allocator as _;
 
 fn main() -> std::process::ExitCode {
     // Only this small crate is compiled again when the commit changes.

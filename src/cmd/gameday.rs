@@ -235,8 +235,7 @@ pub(super) async fn report(
 ) -> Outcome {
     let day = api.read(&api.item_path(Kind::GameDay, name)).await?;
     if let Some(path) = html {
-        let view = serde_json::from_value(day.clone())
-            .map_err(|e| Fail::no(format!("cannot read the game day: {e}")))?;
+        let view = crate::api::parse(&day)?;
         std::fs::write(&path, probity_pages::gameday_report(&view, jiff::Timestamp::now()))
             .map_err(|e| Fail::no(format!("cannot write {}: {e}", path.display())))?;
     }
