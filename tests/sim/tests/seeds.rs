@@ -77,6 +77,7 @@ fn seeds_meet_their_rare_cases_and_break_no_rule() {
         (2, "rare: a forecast for a probe that had no runs for a while"),
         (4, "rare: a forecast for a probe that had no runs for a while"),
         (12, "rare: only an earlier step's message covers a page"),
+        (227, "rare: downgrade refused"),
         (377, "rare: downgrade refused"),
     ] {
         let report = run(seed, None);
