@@ -5,47 +5,15 @@
 //! about Probity's own parts, such as a sick prober. The rules are in
 //! `slo_alerts/` and `probe_alerts/`.
 
-pub(crate) mod acknowledgements;
-mod after_maintenance;
-pub mod annotations;
-pub(crate) mod blind;
-pub mod context;
-pub mod course;
-pub mod dependents;
-pub(crate) mod episodes;
-pub(crate) mod evidence;
-pub mod firings;
-pub mod holds;
-pub mod hours;
+mod alerts;
+mod built_in;
+mod conditions;
 pub mod incidents;
-mod labels;
-pub mod matchable;
-pub(crate) mod migration;
-mod named;
-pub mod news;
-pub mod no_quorum;
-pub mod onward;
-pub mod outage;
+mod muting;
+mod outages;
 pub mod outbox;
-pub(crate) mod outlasting;
-pub(crate) mod past_outages;
-pub mod probe_alerts;
-pub mod reach;
-pub(crate) mod rehearsals;
-pub mod routes;
-pub(crate) mod routing;
-pub mod senders;
-pub mod silences;
-pub(crate) mod slo_alerts;
-pub mod stage;
-pub mod stop;
-pub(crate) mod tickets;
-pub(crate) mod timeline;
-pub mod undelivered;
-mod unnotified;
-pub mod urgent;
-pub(crate) mod warnings;
-pub(crate) mod watched;
+pub(crate) mod pages;
+mod recipients;
 pub mod words;
 
 use probity_proto::ResourceKind;
@@ -57,8 +25,22 @@ use crate::refusal::refused;
 pub use crate::state::alert_source::{AlertSource, HasSource, shown_state};
 use crate::state::{State, resource_key};
 use crate::table::path_key;
+pub use alerts::named::named;
+pub use alerts::{course, firings};
+pub(crate) use alerts::{episodes, labels, timeline};
+pub use built_in::no_quorum;
+pub(crate) use built_in::{blind, past_outages, tickets, warnings};
+pub use conditions::{context, probe_alerts};
+pub(crate) use conditions::{evidence, slo_alerts};
+pub(crate) use incidents::{acknowledgements, migration};
+pub use incidents::{annotations, news};
 pub use labels::inherit_labels;
-pub use named::named;
+pub(crate) use muting::{after_maintenance, outlasting, rehearsals, watched};
+pub use muting::{dependents, holds, hours, silences, stop};
+pub use outages::outage;
+pub use outbox::{senders, stage, undelivered};
+pub(crate) use recipients::unnotified;
+pub use recipients::{matchable, onward, reach, routes, urgent};
 pub use slo_alerts::labels_of as slo_labels;
 pub use tickets::{names_of_warning, warning_kinds};
 pub use unnotified::{ADD_ALERT, Unnotified, is_unnotified};
@@ -99,7 +81,7 @@ pub(crate) fn record_test(
 /// - If a `Receiver` resource has changed, its undelivered notifications are retried.
 pub(crate) fn on_resources_changed(state: &mut State, changed: &[&ResourceKey]) {
     for key in changed.iter().filter(|key| key.kind == ResourceKind::Route) {
-        routing::opening::on_route_changed(state, &key.namespace, &key.name);
+        pages::opening::on_route_changed(state, &key.namespace, &key.name);
         outbox::follow_route(state, &key.namespace, &key.name);
     }
     // An urgent alert holds back others only if it has a receiver, so holds are checked again.

@@ -28,7 +28,7 @@ pub fn next_deadline(state: &State) -> Option<i64> {
         blindness::next_deadline(state),
         alerting::incidents::closing::next_deadline(state),
         alerting::holds::next_deadline(state),
-        alerting::routing::next_deadline(state),
+        alerting::pages::next_deadline(state),
     ]
     .into_iter()
     .flatten()

@@ -94,7 +94,7 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::AcceptRows(op) => rows::accept(state, &op.rows, drills::take_row),
         Op::PushReport(op) => push::report(state, op)?,
         Op::PlanPushChecks(op) => push::plan(state, &op.plans),
-        Op::SwitchRoutes(op) => alerting::routing::opening::switch(state, op),
+        Op::SwitchRoutes(op) => alerting::pages::opening::switch(state, op),
         Op::PutCounts(op) => slo_alerts::on_counts(state, op),
         Op::PlanPeriods(op) => crate::slo::periods::plan(state, &op.plans),
         Op::AdvanceSchedule(op) => launch::advance_schedule(state, index, op)?,
@@ -213,9 +213,9 @@ fn follow_alerts(state: &mut State) {
     alerting::incidents::joining::update(state);
     alerting::incidents::closing::update(state);
     alerting::outlasting::update(state);
-    alerting::routing::opening::update(state);
+    alerting::pages::opening::update(state);
     alerting::holds::update(state);
-    alerting::routing::update(state);
+    alerting::pages::update(state);
     gameday::advance(state);
 }
 

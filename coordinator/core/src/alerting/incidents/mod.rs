@@ -5,10 +5,14 @@
 //! incident (`joining.rs`), and learns when its failure is over (`closing.rs`). `coverage.rs` says
 //! how far an acknowledgement reaches, and `view.rs` derives the rest.
 
+pub(crate) mod acknowledgements;
+pub mod annotations;
 pub(crate) mod closing;
 pub(super) mod coverage;
 pub mod dependencies;
 pub(crate) mod joining;
+pub(crate) mod migration;
+pub mod news;
 pub(super) mod topics;
 mod view;
 

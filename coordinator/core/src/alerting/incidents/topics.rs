@@ -8,7 +8,7 @@ use crate::state::State;
 
 /// One thing in a namespace that alerts can be about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::alerting) enum Topic<'a> {
+pub(crate) enum Topic<'a> {
     /// The runs of a probe fail, or are slow.
     Probe { namespace: &'a str, name: &'a str },
     /// The runs of a probe of this service fail, or are slow.
@@ -25,12 +25,12 @@ fn alert_name(episode: &EpisodeRecord) -> &str {
 }
 
 /// Whether the alert resolves as soon as its target works again. The others average over a window.
-pub(in crate::alerting) fn ends_with_its_outage(episode: &EpisodeRecord) -> bool {
+pub(crate) fn ends_with_its_outage(episode: &EpisodeRecord) -> bool {
     alert_name(episode) == labels::PROBE_DOWN
 }
 
 /// The topics of an episode, with its probe first.
-pub(in crate::alerting) fn of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Vec<Topic<'a>> {
+pub(crate) fn of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Vec<Topic<'a>> {
     let (namespace, alert_name) = (episode.namespace.as_str(), alert_name(episode));
     if let Some(rehearsal) = &episode.rehearsal {
         return vec![Topic::GameDay { namespace, name: &rehearsal.game_day }];

@@ -1,0 +1,209 @@
+//! Episodes: the time from the firing of an alert to its end.
+//!
+//! An episode keeps the labels and the evidence that its alert had when it fired. Opening or
+//! resolving one also notifies the receivers. The newest [`EPISODES_KEPT`] episodes are kept.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use probity_proto::severity;
+use probity_proto::v1::*;
+
+use crate::alerting::course::Course;
+use crate::alerting::evidence::Found;
+use crate::alerting::{HasSource, labels, outbox, rehearsals, timeline};
+use crate::state::facts::Fact;
+use crate::state::{Rule, State, events};
+use crate::table::path_key;
+
+/// How many episodes are kept.
+const EPISODES_KEPT: usize = 500;
+
+/// Opens an episode for `alert`, and queues its notifications in the outbox. The labels decide
+/// which receivers are notified. Returns the episode's id.
+pub(crate) fn open(
+    state: &mut State,
+    alert: &AlertRecord,
+    mut labels: BTreeMap<String, String>,
+    annotations: BTreeMap<String, String>,
+    found: Found,
+) -> String {
+    let now = state.now();
+    let meta = state.meta_mut();
+    meta.next_episode += 1;
+    let number = meta.next_episode;
+    let id = format!("{}#{number}", path_key([&alert.namespace, &alert.slo, &alert.rule]));
+    add_labels(&mut labels, &alert.namespace, alert.severity_text());
+    let own = labels.clone();
+    labels::add_of_source(state, &mut labels, &alert.namespace, alert.source());
+    let inherited_labels = labels.keys().filter(|name| !own.contains_key(*name)).cloned().collect();
+    let run = found.evidence.observed.as_ref().and_then(|observed| observed.run.as_ref());
+    let cluster_id = if state.follows(Rule::KeysNameCluster) {
+        state.meta().cluster_id.clone()
+    } else {
+        String::new()
+    };
+    let mut episode = EpisodeRecord {
+        id: id.clone(),
+        namespace: alert.namespace.clone(),
+        slo: alert.slo.clone(),
+        rule: alert.rule.clone(),
+        severity_text: alert.severity_text().to_owned(),
+        labels,
+        annotations,
+        fired_at_us: now,
+        seen_at_us: now,
+        number,
+        cluster_id,
+        inherited_labels,
+        trace_id: run.map(|run| run.trace_id.clone()).unwrap_or_default(),
+        began_at_us: found.outage.map_or(0, |outage| outage.first_us),
+        source: Some(alert.source().record()),
+        evidence: Some(found.evidence),
+        outage: found.outage,
+        timeline: vec![timeline::event(now, EpisodeEventKind::Fired)],
+        ..EpisodeRecord::default()
+    };
+    rehearsals::claim(state, &mut episode);
+    state.episodes.put(episode.clone());
+    outbox::open(state, &episode);
+    state.current.recheck_holds(&[&episode.namespace, &episode.slo]);
+    let (namespace, source) = (alert.namespace.clone(), alert.source());
+    let alert = source.alert_name(&alert.rule);
+    state.record_fact(Fact::AlertFired { namespace, alert });
+    trim(state);
+    id
+}
+
+/// Records the event that an episode was opened. Readers add the summary to its message.
+pub(crate) fn record_firing(state: &mut State, id: &str) {
+    let Some(episode) = state.episodes.get(id) else { return };
+    let (namespace, subject) = (episode.namespace.clone(), episode.source().subject());
+    let message = format!("{} fires", episode.rule);
+    events::record_about(state, "alert", &namespace, &subject, message, id);
+}
+
+/// Adds the labels that every alert has.
+pub(crate) fn add_labels(labels: &mut BTreeMap<String, String>, namespace: &str, severity: &str) {
+    labels.extend(
+        [("severity", severity), ("namespace", namespace)]
+            .map(|(k, v)| (k.to_owned(), v.to_owned())),
+    );
+}
+
+/// Records that the problem of an episode seems to be over. The problem may come back (see
+/// [`fire_again`]), so the receivers are not notified yet.
+pub(crate) fn cool_down(state: &mut State, id: &str) {
+    stop_firing(state, id);
+    timeline::note(state, id, timeline::event(state.now(), EpisodeEventKind::Cooling));
+}
+
+fn stop_firing(state: &mut State, id: &str) {
+    let now = state.now();
+    let Some(episode) = state.episodes.get_mut(id) else { return };
+    episode.cooling_since_us = now;
+    let alert = episode.source().alert_name(&episode.rule);
+    let namespace = episode.namespace.clone();
+    state.record_fact(Fact::AlertResolved { namespace, alert });
+}
+
+/// Marks an episode as firing again, after its problem briefly seemed to be over. Receivers were
+/// never told about that pause. So a receiver that already knows of the alert gets no new
+/// notification.
+pub(crate) fn fire_again(state: &mut State, id: &str) {
+    let Some(episode) = state.episodes.get_mut(id) else { return };
+    episode.cooling_since_us = 0;
+    let (namespace, source) = (episode.namespace.clone(), episode.slo.clone());
+    let alert = episode.source().alert_name(&episode.rule);
+    state.current.recheck_holds(&[&namespace, &source]);
+    state.record_fact(Fact::AlertFired { namespace, alert });
+    timeline::note(state, id, timeline::event(state.now(), EpisodeEventKind::FiredAgain));
+}
+
+/// Ends an episode, and notifies its receivers.
+pub(crate) fn resolve(state: &mut State, id: &str) {
+    let now = state.now();
+    if state.episodes.get(id).is_some_and(|e| e.cooling_since_us == 0) {
+        stop_firing(state, id);
+    }
+    let Some(episode) = state.episodes.get_mut(id) else { return };
+    episode.resolved_at_us = now;
+    let (namespace, source) = (episode.namespace.clone(), episode.slo.clone());
+    timeline::note(state, id, timeline::event(now, EpisodeEventKind::Resolved));
+    outbox::resolve(state, id);
+    state.current.recheck_holds(&[&namespace, &source]);
+}
+
+/// Ends an episode whose problem may go on, and records why.
+pub(crate) fn end(state: &mut State, id: &str, ending: Ending) {
+    if let Some(episode) = state.episodes.get_mut(id).filter(|episode| !episode.is_over()) {
+        episode.ending = ending as i32;
+    }
+    resolve(state, id);
+}
+
+/// Gives a firing alert a new episode. An update of the old one would wake nobody: a pager knows
+/// its key already, and a person may have acknowledged it.
+pub(crate) fn replace(
+    state: &mut State,
+    mut alert: AlertRecord,
+    ending: Ending,
+    found: Found,
+) -> String {
+    let old = state.episodes.get(&alert.episode).cloned().unwrap_or_default();
+    let mut labels = old.labels;
+    labels.retain(|name, _| name != rehearsals::LABEL && !old.inherited_labels.contains(name));
+
+    // The alert itself fires without a break, so game days must not learn of a resolve.
+    let facts = std::mem::take(&mut state.current.facts);
+    end(state, &old.id, ending);
+    let id = open(state, &alert, labels, old.annotations, found);
+    state.current.facts = facts;
+    state.current.has_quiet_episodes = true;
+    record_firing(state, &id);
+    alert.episode.clone_from(&id);
+    state.alerts.put(alert);
+    id
+}
+
+/// Replaces the episode of an alert whose rule has become urgent, so that its page is routed.
+pub(crate) fn follow_severity(state: &mut State, key: &str, severity: &str) {
+    let Some(alert) = state.alerts.get(key) else { return };
+    let Some(old) = state.episodes.get(&alert.episode) else { return };
+    let is_raised = severity::is_urgent(severity) && !old.is_urgent();
+    if is_raised && old.is_acute() && alert.state() == AlertState::Firing {
+        let found =
+            Found { evidence: old.evidence.clone().unwrap_or_default(), outage: old.outage };
+        let alert = AlertRecord { severity_text: severity.to_owned(), ..alert.clone() };
+        replace(state, alert, Ending::Replaced, found);
+    }
+}
+
+/// Removes the oldest episodes beyond [`EPISODES_KEPT`]. Episodes that fire, or that a receiver
+/// still has to be told about, stay. A closed incident goes as a whole, or it would shrink.
+fn trim(state: &mut State) {
+    let surplus = state.episodes.len().saturating_sub(EPISODES_KEPT);
+    if surplus == 0 {
+        return;
+    }
+    let is_done =
+        |e: &&EpisodeRecord| e.resolved_at_us != 0 && !e.calming && outbox::settled(state, &e.id);
+    let (mut old, kept): (Vec<_>, Vec<_>) = state.episodes.iter().partition(is_done);
+    old.sort_unstable_by_key(|episode| episode.number);
+    let mut whole = BTreeSet::new();
+    if !old.is_empty() {
+        // For each incident with an episode that stays: whether the incident is open.
+        let mut staying: BTreeMap<u64, bool> = BTreeMap::new();
+        for episode in kept {
+            *staying.entry(episode.incident).or_default() |= !episode.is_over();
+        }
+        old.retain(|episode| staying.get(&episode.incident) != Some(&false));
+        whole.extend(old.iter().take(surplus).map(|episode| episode.incident));
+        whole.retain(|incident| !staying.contains_key(incident));
+    }
+    let gone =
+        old.iter().enumerate().filter(|(at, e)| *at < surplus || whole.contains(&e.incident));
+    for id in gone.map(|(_, episode)| episode.id.clone()).collect::<Vec<_>>() {
+        outbox::forget(state, &id);
+        state.episodes.remove(&id);
+    }
+}

@@ -1,0 +1,110 @@
+//! The ticket `ProbityPastOutage`: an outage began and ended while nobody could be told, for
+//! example without a quorum. Nothing is left to repair, so it wakes nobody.
+//!
+//! The ticket is an episode without an alert, because no problem lasts. It stays open for a while:
+//! Alertmanager drops an alert that has resolved before its group is sent.
+
+use std::collections::BTreeMap;
+
+use probity_proto::times::DAY_US;
+use probity_proto::v1::alert_evidence::{PastOutage, Problem};
+use probity_proto::v1::*;
+use probity_proto::{key, severity};
+
+use crate::alerting::routes::{self, Audience};
+use crate::alerting::{AlertSource, HasSource, episodes, hours};
+use crate::slo;
+use crate::state::State;
+use crate::table::{pair_prefix, path_key};
+
+const RULE: &str = "past-outage";
+const OPEN_US: i64 = 15 * 60 * 1_000_000;
+const OPEN_MAX_US: i64 = 3 * DAY_US;
+
+fn outage_of(episode: &EpisodeRecord) -> Option<&PastOutage> {
+    let Problem::PastOutage(outage) = episode.evidence.as_ref()?.problem.as_ref()? else {
+        return None;
+    };
+    Some(outage)
+}
+
+/// Opens a ticket about the failed runs of a probe, unless one tells of that time already.
+pub(crate) fn report(state: &mut State, namespace: &str, probe: &str, runs: &BadRuns) {
+    let source = AlertSource::Probe { probe, target: "" };
+    let prefix = format!("{}#", &*path_key([namespace, &source.to_string(), RULE]));
+    let from_us = state.calendar().date_us(runs.first_us);
+    let outage = PastOutage { from_us, until_us: from_us + runs.first_good_us - runs.first_us };
+    let overlaps = |o: &PastOutage| o.from_us < outage.until_us && outage.from_us < o.until_us;
+    let is_told = state.episodes.prefix(&prefix).filter_map(outage_of).any(overlaps);
+    if is_told {
+        return;
+    }
+    let alert = AlertRecord {
+        namespace: namespace.to_owned(),
+        slo: source.to_string(),
+        source: Some(source.record()),
+        rule: RULE.to_owned(),
+        severity_text: severity::TICKET.to_owned(),
+        ..AlertRecord::default()
+    };
+    let labels = [("alertname", "ProbityPastOutage"), source.label(), ("rule", RULE)];
+    let labels = labels.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+    episodes::open(state, &alert, labels, BTreeMap::new(), Problem::PastOutage(outage).into());
+}
+
+/// Opens a ticket about an alert that ends before an Alertmanager has accepted it. Other receivers
+/// learn of the outage from its resolve, but Alertmanager drops that.
+pub(crate) fn report_undelivered(state: &mut State, id: &str) {
+    let is_lost = |row: &OutboxRecord| {
+        is_failing(row)
+            && routes::audience(state, &row.namespace, &row.receiver)
+                == Some(Audience::Alertmanager)
+    };
+    if !state.outbox.prefix(&pair_prefix(id)).any(is_lost) {
+        return;
+    }
+    let Some(episode) = state.episodes.get(id).filter(|e| e.rehearsal.is_none()) else { return };
+    let probe = match episode.source() {
+        AlertSource::Probe { probe, .. } => Some(probe.to_owned()),
+        AlertSource::Slo(name) => {
+            slo::find(state, &episode.namespace, name).map(|(_, spec)| spec.probe.clone())
+        }
+        _ => None,
+    };
+    let runs = episode.outage.filter(|runs| runs.first_good_us > runs.first_us);
+    if let Some((probe, runs)) = probe.filter(|probe| !probe.is_empty()).zip(runs) {
+        let namespace = episode.namespace.clone();
+        report(state, &namespace, &probe, &runs);
+    }
+}
+
+fn is_failing(row: &OutboxRecord) -> bool {
+    row.delivered_revision == 0 && row.attempts > 0 && !row.given_up
+}
+
+/// When a ticket resolves: its time counts from its delivery, which a route can delay for a week.
+fn end_us(state: &State, ticket: &EpisodeRecord) -> i64 {
+    if !hours::waiting(state, ticket).is_empty() {
+        return i64::MAX;
+    }
+    let routes = state.route_hours.prefix(&key::prefix(&[&ticket.namespace]));
+    let switched = routes.map(|route| route.since_us.min(ticket.fired_at_us + 7 * DAY_US));
+    let from_us = switched.fold(ticket.fired_at_us, i64::max);
+    let rows = state.outbox.prefix(&pair_prefix(&ticket.id));
+    let delivered =
+        rows.map(|row| if is_failing(row) { state.now() } else { row.first_delivered_at_us });
+    (delivered.fold(from_us, i64::max) + OPEN_US).min(from_us + OPEN_MAX_US)
+}
+
+/// The tickets that are open.
+pub(crate) fn open(state: &State) -> impl Iterator<Item = &EpisodeRecord> {
+    state.episodes.iter().filter(|e| e.resolved_at_us == 0 && outage_of(e).is_some())
+}
+
+/// Resolves the tickets that have been open for long enough.
+pub(crate) fn resolve_due(state: &mut State) {
+    let due = open(state).filter(|episode| end_us(state, episode) <= state.now());
+    for id in due.map(|episode| episode.id.clone()).collect::<Vec<_>>() {
+        episodes::resolve(state, &id);
+    }
+}

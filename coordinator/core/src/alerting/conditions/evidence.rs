@@ -1,0 +1,342 @@
+//! Gathers the evidence for an alert: how bad the problem is, who sees it, and why the runs fail.
+//!
+//! An episode stores the evidence of the moment at which it fired. While its runs go on failing,
+//! [`present`] gathers the evidence again, so that the words describe the present (rule R15).
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use probity_proto::lower;
+use probity_proto::reason::Class;
+use probity_proto::v1::alert_evidence::{Burn, Certificate, Down, Problem, Slow};
+use probity_proto::v1::probe_alert::Condition;
+use probity_proto::v1::*;
+use prost::Message;
+
+use crate::alerting::probe_alerts::evidence::{certificate_expires_us, count_slow, runs_of};
+use crate::alerting::{HasSource, context, course, outage};
+use crate::checks::{assign, verdict};
+use crate::slo::{self, bad_runs, buckets, burn, policy};
+use crate::state::State;
+use crate::state::hosts::is_one_host;
+use crate::table::Record;
+use crate::table::{pair_key, path_key};
+
+/// Maximum number of failure reasons that an alert names.
+const REASONS_MAX: usize = 2;
+/// Maximum number of votes whose run details are decoded. A probe can have thousands of votes.
+const VOTERS_DECODED_MAX: usize = 100;
+
+/// What is known when an alert fires.
+#[derive(Debug, Clone)]
+pub(crate) struct Found {
+    pub(crate) evidence: AlertEvidence,
+    pub(crate) outage: Option<BadRuns>,
+}
+
+impl From<Problem> for Found {
+    /// For a problem that is not about the runs of a probe.
+    fn from(problem: Problem) -> Found {
+        let evidence = AlertEvidence { problem: Some(problem), ..AlertEvidence::default() };
+        Found { evidence, outage: None }
+    }
+}
+
+/// Gathers the evidence for a burn rate alert, which `outage` has fired.
+pub(crate) fn of_burn(
+    state: &State,
+    alert: &AlertRecord,
+    slo: &SloSpec,
+    short_us: u64,
+    outage: Option<BadRuns>,
+) -> Found {
+    let mut service = if slo.service.is_empty() { &alert.slo } else { &slo.service }.clone();
+    if let Some(group) = &slo.group {
+        service = format!("{service} ({})", probity_proto::text::group_words(&group.labels));
+    }
+    let problem = Problem::Burn(Burn {
+        service,
+        probe: slo.probe.clone(),
+        max_duration_us: slo.max_duration_us,
+        short_us,
+        unit: slo::unit(slo) as i32,
+        ..Burn::default()
+    });
+    gather(state, alert, problem, outage)
+}
+
+/// Gathers the evidence for an alert about one check.
+pub(crate) fn of_probe_alert(
+    state: &State,
+    alert: &AlertRecord,
+    check: &str,
+    condition: &Condition,
+) -> Found {
+    let (problem, outage) = match condition {
+        Condition::DownForUs(_) => {
+            let outage = outage::of_down_check(state, check, Some(alert.failing_since_us));
+            (Problem::Down(Down {}), outage)
+        }
+        Condition::CertificateExpiresWithinUs(_) => {
+            (Problem::Certificate(Certificate::default()), None)
+        }
+        Condition::SlowerThan(rule) => {
+            let runs = state.check_alerts.get(check).and_then(|record| runs_of(record, rule));
+            let slow = count_slow(state, check, rule).slow;
+            let outage = runs.and_then(|runs| bad_runs::explaining(&runs.outages, slow));
+            (Problem::Slow(Slow { rule: Some(*rule), ..Slow::default() }), outage)
+        }
+    };
+    gather(state, alert, problem, outage)
+}
+
+/// Gathers the evidence for an outage of one check that is over.
+pub(crate) fn of_past_outage(state: &State, alert: &AlertRecord, runs: BadRuns) -> Found {
+    let mut found = gather(state, alert, Problem::Down(Down {}), Some(runs));
+    let checks = outage::checks_of(state, &alert.namespace, alert.source());
+    // A vote describes only its newest bad run, which can belong to a later outage.
+    let saw_it = |v: &VoterRecord| (runs.first_us..=runs.last_us).contains(&v.last_bad_at_us);
+    found.evidence.observed = Some(observe(state, &checks, |_, voter| saw_it(voter)));
+    found
+}
+
+fn gather(state: &State, alert: &AlertRecord, problem: Problem, outage: Option<BadRuns>) -> Found {
+    let start_us = outage.map_or(state.now(), |outage| outage.first_us);
+    let mut evidence = AlertEvidence {
+        problem: Some(problem),
+        observed: None,
+        context: Some(context::around(state, alert, start_us)),
+    };
+    measure(state, &alert.namespace, alert, outage.as_ref(), &mut evidence);
+    Found { evidence, outage }
+}
+
+/// The present record of a check, an objective or a discovery that an alert has named.
+fn still_blind<'a>(state: &'a State, named: &BlindCheckRecord) -> Option<&'a BlindCheckRecord> {
+    use BlindCause::{Discovery, Missed, NoProber, Source, Unplaceable, Unreported};
+    match named.cause() {
+        Source => state.blind_slos.get(&named.check)?.blind.as_ref(),
+        Discovery => state.discoveries.get(&named.check)?.blind.as_ref(),
+        NoProber | Unplaceable | Missed | Unreported => {
+            let overloaded = || state.overloaded_checks.get(&named.check)?.blind.as_ref();
+            state.blind_checks.get(&named.check).or_else(overloaded)
+        }
+    }
+}
+
+/// Returns the evidence of an open episode as it is now.
+pub(crate) fn present(state: &State, episode: &EpisodeRecord) -> Option<AlertEvidence> {
+    let mut evidence = episode.evidence.clone()?;
+    if let Some(Problem::Blind(blind)) = &mut evidence.problem {
+        let alert = state.blind_alerts.iter().find(|alert| alert.episode == episode.id);
+        blind.checks = match alert {
+            Some(alert) => alert.checks,
+            // A store of 0.2.0 that is not converted yet.
+            None => {
+                let paged = state.blindness.iter().filter(|b| b.paged_in == episode.namespace);
+                paged.map(|blindness| blindness.checks).sum()
+            }
+        };
+        // A check that had a result, and is blind again, belongs to a later alert.
+        let key = alert.map(|alert| alert.key().to_string()).unwrap_or_default();
+        let named = blind.examples.iter().filter_map(|named| still_blind(state, named));
+        blind.examples = named.filter(|record| record.alerts.contains(&key)).cloned().collect();
+    }
+    measure(state, &episode.namespace, episode, episode.outage.as_ref(), &mut evidence);
+    if let Some(Problem::Burn(burn)) = &evidence.problem
+        && course::has_spread(episode)
+    {
+        evidence.observed = observe_spread(state, episode, burn).or(evidence.observed);
+    }
+    Some(evidence)
+}
+
+/// Observes the worst of the targets to which an outage has spread. People know of the others.
+fn observe_spread(state: &State, episode: &EpisodeRecord, burn: &Burn) -> Option<Observed> {
+    let checks = outage::checks_of(state, &episode.namespace, episode.source()).into_iter();
+    let failing = checks.filter_map(|c| Some((c, c.failures.get(&burn.max_duration_us)?)));
+    let new = failing.filter(|(_, runs)| runs.first_us >= episode.onset_us);
+    let (worst, _) = new.max_by_key(|(_, runs)| runs.bad)?;
+    let since_us = state.now() - burn.period_us as i64;
+    let observed = observe(state, &[worst], |a, voter| {
+        voter.last_bad_at_us >= since_us || was_slow(a, voter, burn.max_duration_us)
+    });
+    Some(observed).filter(|observed| observed.probers_bad > 0)
+}
+
+/// Puts the present numbers and observations into `evidence`.
+fn measure(
+    state: &State,
+    namespace: &str,
+    alert: &dyn HasSource,
+    outage: Option<&BadRuns>,
+    evidence: &mut AlertEvidence,
+) {
+    if let Some(Problem::Burn(burn)) = &mut evidence.problem {
+        measure_burn(state, namespace, alert.source().label().1, outage, burn);
+    }
+    if let Some(Problem::NoData(missing)) = &mut evidence.problem {
+        let name = alert.source().label().1;
+        let found =
+            state.ledgers.get(&path_key([namespace, name])).zip(slo::find(state, namespace, name));
+        if let Some(error) = found.and_then(|(l, (_, spec))| burn::source_error(state, l, spec)) {
+            missing.source_error = error;
+        }
+    }
+    let checks = outage::checks_of(state, namespace, alert.source());
+    let Some(check) = checks.first().map(|check| check.check.as_str()) else { return };
+    let observed = match &mut evidence.problem {
+        Some(Problem::Down(_)) => observe(state, &checks, |a, _| {
+            verdict::effective_vote(state, check, &a.prober) == Verdict::Down
+        }),
+        Some(Problem::Slow(Slow { rule: Some(rule), runs, slow })) => {
+            let counted = count_slow(state, check, rule);
+            (*runs, *slow) = (counted.all, counted.slow);
+            let observed = observe(state, &checks, |a, v| was_slow(a, v, rule.limit_us));
+            Observed { reasons: Vec::new(), run: None, ..observed }
+        }
+        Some(Problem::Burn(burn)) => {
+            let since_us = state.now() - burn.period_us as i64;
+            let failed = |voter: &VoterRecord| voter.last_bad_at_us >= since_us;
+            let observed = observe(state, &checks, |_, voter| failed(voter));
+            if observed.probers_bad > 0 || burn.max_duration_us == 0 {
+                observed
+            } else {
+                let observed = observe(state, &checks, |a, v| was_slow(a, v, burn.max_duration_us));
+                Observed { reasons: Vec::new(), run: None, ..observed }
+            }
+        }
+        Some(Problem::Certificate(Certificate { expires_at_us })) => {
+            *expires_at_us = certificate_expires_us(state, check).unwrap_or(*expires_at_us);
+            return;
+        }
+        // The other problems have no runs to look at.
+        Some(_) | None => return,
+    };
+    // Votes go when their checks move to other probers. The earlier observation is then the newest.
+    if observed.probers_bad > 0 || evidence.observed.is_none() {
+        evidence.observed = Some(observed);
+    }
+}
+
+/// Counts the runs of a young outage from its start: after one minute of a full outage, "20 % in
+/// the last 5 min" would understate it. An older outage is measured over the rule's short window.
+fn measure_burn(
+    state: &State,
+    namespace: &str,
+    name: &str,
+    outage: Option<&BadRuns>,
+    b: &mut Burn,
+) {
+    let age_us = |outage: &BadRuns| (state.now() - outage.first_us).max(0) as u64;
+    // A single bad run has no share.
+    let has_share = |outage: &&BadRuns| outage.bad > 1;
+    let young = outage.filter(has_share).filter(|outage| age_us(outage) < b.short_us);
+    if let Some(young) = young.filter(|_| b.unit() == CountUnit::Runs) {
+        b.runs = young.bad + young.good_between + young.good_after;
+        (b.bad, b.period_us) = (young.bad, age_us(young));
+        return;
+    }
+    let ledger = state.ledgers.get(&path_key([namespace, name]));
+    let Some((ledger, (_, spec))) = ledger.zip(slo::find(state, namespace, name)) else { return };
+    let rule = BurnRateRule { short_us: b.short_us, ..BurnRateRule::default() };
+    let short = burn::over(state, ledger, spec, policy::bucket_width_us(&rule), b.short_us);
+    (b.runs, b.bad, b.period_us) = (short.bad + short.good, short.bad, b.short_us);
+    b.composite_milli = if spec.parts.is_empty() { 0 } else { short.burn_milli };
+    let end_us = ledger.feed.as_ref().map_or(0, |feed| feed.read_until_us);
+    let is_young = |outage: &&BadRuns| (1..b.short_us as i64).contains(&(end_us - outage.first_us));
+    if let Some(young) = outage.filter(is_young) {
+        let Bucket { good, bad, .. } = buckets::between(ledger, young.first_us, end_us, end_us);
+        (b.runs, b.bad, b.period_us) = (good + bad, bad, end_us.abs_diff(young.first_us));
+    }
+}
+
+/// Whether one of a prober's newest runs took longer than `limit_us`.
+fn was_slow(a: &AssignmentRecord, voter: &VoterRecord, limit_us: u64) -> bool {
+    // A run that exceeds this limit also exceeds all lower ones.
+    let limit = a.thresholds_us.iter().position(|limit| *limit == limit_us);
+    limit.is_some_and(|limit| voter.recent.iter().any(|run| run.slower_than as usize > limit))
+}
+
+/// Sums up the votes on `checks` that `sees_problem` selects.
+fn observe(
+    state: &State,
+    checks: &[&CheckRecord],
+    sees_problem: impl Fn(&AssignmentRecord, &VoterRecord) -> bool,
+) -> Observed {
+    let mut assigned = BTreeSet::new();
+    let mut votes: Vec<(&CheckRecord, &VoterRecord)> = Vec::new();
+    for check in checks {
+        for a in assign::of_check(state, &check.check).filter(|a| a.until_us == 0) {
+            assigned.insert(a.prober.as_str());
+            let voter = state.voters.get(&pair_key(&a.check, &a.prober));
+            votes.extend(voter.filter(|voter| sees_problem(a, voter)).map(|v| (*check, v)));
+        }
+    }
+    votes.retain(|(_, voter)| verdict::is_witness(state, &voter.prober));
+    votes.sort_by_key(|(_, voter)| Reverse(voter.last_bad_at_us));
+    let probers: BTreeSet<&str> = votes.iter().map(|(_, voter)| voter.prober.as_str()).collect();
+    let zone = |name: &&str| state.probers.get(name)?.labels.get("zone").cloned();
+    let mut zones: BTreeSet<String> = probers.iter().filter_map(zone).collect();
+    if is_one_host(state) {
+        zones.clear();
+    }
+    let example = example(&votes);
+    Observed {
+        reasons: common_reasons(&votes),
+        probers_bad: probers.len() as u32,
+        probers_assigned: assigned.len() as u32,
+        zones: zones.into_iter().collect(),
+        target: example.as_ref().map(|(check, _)| address(check)).unwrap_or_default(),
+        run: example.and_then(|(_, run)| run),
+        from_job: assigned.contains(assign::JOB),
+    }
+}
+
+/// The most common reasons of the votes' newest bad runs.
+fn common_reasons(votes: &[(&CheckRecord, &VoterRecord)]) -> Vec<i32> {
+    let mut counts: BTreeMap<i32, u32> = BTreeMap::new();
+    for (_, voter) in votes {
+        if let Some(run) = voter.recent.iter().rfind(|run| run.reason().class() == Class::Bad) {
+            *counts.entry(run.reason).or_default() += 1;
+        }
+    }
+    let mut reasons: Vec<(i32, u32)> = counts.into_iter().collect();
+    // The sort is stable, so equally common reasons stay in the order of their numbers.
+    reasons.sort_by_key(|(_, count)| Reverse(*count));
+    reasons.into_iter().take(REASONS_MAX).map(|(reason, _)| reason).collect()
+}
+
+/// Picks a failing check, and its newest bad run that has details. If only an earlier bad run
+/// was traced, the result has that run's trace.
+fn example<'a>(
+    votes: &[(&'a CheckRecord, &VoterRecord)],
+) -> Option<(&'a CheckRecord, Option<RunDetail>)> {
+    let mut runs: Vec<(&CheckRecord, RunDetail)> = Vec::new();
+    for (check, voter) in votes.iter().take(VOTERS_DECODED_MAX) {
+        let details = voter.details.iter().filter_map(|bytes| RunDetail::decode(&bytes[..]).ok());
+        runs.extend(details.filter(|run| run.reason().class() == Class::Bad).map(|r| (*check, r)));
+    }
+    runs.sort_by_key(|(_, run)| Reverse(run.started_at_us));
+    let traced = runs.iter().find(|(_, run)| !run.trace_id.is_empty());
+    let trace_id = traced.map(|(_, run)| run.trace_id.clone()).unwrap_or_default();
+    let Some((check, run)) = runs.into_iter().next() else {
+        return votes.first().map(|(check, _)| (*check, None));
+    };
+    let (phases, failed_attempts, path) = Default::default();
+    Some((check, Some(RunDetail { trace_id, phases, failed_attempts, path, ..run })))
+}
+
+/// The address or URL of a check. The user, password and query of a URL are left out, because they
+/// can hold credentials, and notifications leave the cluster.
+fn address(check: &CheckRecord) -> String {
+    let kind = check.spec.as_ref().and_then(|spec| spec.kind.as_ref());
+    let Some(kind) = kind.filter(|_| lower::push(kind).is_none()) else {
+        return String::new();
+    };
+    let (_, address) = lower::describe(kind);
+    let Some((scheme, rest)) = address.split_once("://") else { return address };
+    let rest = rest.split(['?', '#']).next().unwrap_or_default();
+    let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+    format!("{scheme}://{}{path}", authority.rsplit('@').next().unwrap_or_default())
+}

@@ -1,0 +1,208 @@
+//! Alerts of probes, which need no SLO: a target is down, it is slow, or its certificate expires.
+//!
+//! Each target has its own alerts, so an alert about one target does not hide a problem with
+//! another.
+//!
+//! This file keeps the data that the alert rules need, in one record per check. It also schedules
+//! the evaluation of the rules. They are evaluated after a new verdict, a changed certificate or
+//! slow runs, and when a time limit is reached. So a probe without such events costs nothing. The
+//! rules are in `rules.rs`, and `evidence.rs` evaluates their conditions.
+
+pub(crate) mod evidence;
+pub(crate) mod late;
+mod pending;
+mod rules;
+
+use probity_proto::ResourceKind;
+use probity_proto::reason::Class;
+use probity_proto::v1::probe_alert::Condition;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+
+use crate::checks::assign::{self, SlotSpan};
+use crate::slo::{bad_runs, ledger};
+use crate::state::facts::Fact;
+use crate::state::{State, resource_key};
+
+use evidence::{BUCKETS, bucket_width_us, rules_of, runs_of};
+pub(crate) use rules::labels_of;
+pub use rules::predicted_us;
+
+/// Maximum number of checks that one command evaluates. If a whole site fails, thousands can be due
+/// at the same moment.
+const EVALUATED_PER_COMMAND: usize = 500;
+
+/// The names of a probe's alerts. `None` if there is no such probe.
+pub(crate) fn rule_names(state: &State, namespace: &str, probe: &str) -> Option<Vec<String>> {
+    let resource =
+        state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, probe))?;
+    let Some(Spec::Probe(spec)) = &resource.spec else { return None };
+    Some(spec.alerts.iter().map(|alert| alert.name.clone()).collect())
+}
+
+/// Updates the alert data of a check after its probe changed. The data consists of counts of slow
+/// runs, certificate expiry dates, and the time of the next evaluation. A check has this data only
+/// while its probe has alert rules.
+pub(crate) fn follow_check(state: &mut State, check: &str) {
+    let rules = rules_of(state, check).to_vec();
+    if rules.is_empty() {
+        forget(state, check);
+        return;
+    }
+    let old = state.check_alerts.get(check).cloned().unwrap_or_default();
+    let conditions = rules.iter().filter_map(|rule| rule.condition.as_ref());
+    let slow_runs = conditions.filter_map(|condition| slow_runs(condition, &old)).collect();
+    remove_record(state, check);
+    let record = CheckAlertsRecord {
+        check: check.to_owned(),
+        evaluate_at_us: state.now(),
+        slow_runs,
+        certificates: old.certificates,
+    };
+    state.index.add_check_alerts(&record);
+    state.check_alerts.put(record);
+    rules::drop_orphans(state, check, &rules);
+}
+
+/// Returns the run counts for a `slowerThan` rule. The counts in `old` are kept if the rule has not
+/// changed.
+fn slow_runs(condition: &Condition, old: &CheckAlertsRecord) -> Option<SlowRuns> {
+    let Condition::SlowerThan(slow) = condition else { return None };
+    let width_us = bucket_width_us(slow);
+    let known = runs_of(old, slow).cloned();
+    let empty = BucketSeries { width_us, keep: BUCKETS as u32, ..BucketSeries::default() };
+    Some(known.unwrap_or(SlowRuns {
+        limit_us: slow.limit_us,
+        series: Some(empty),
+        outages: Vec::new(),
+    }))
+}
+
+/// Resolves the alerts of a check, and removes the data behind them.
+pub(crate) fn forget(state: &mut State, check: &str) {
+    if remove_record(state, check) {
+        rules::drop_orphans(state, check, &[]);
+    }
+}
+
+fn remove_record(state: &mut State, check: &str) -> bool {
+    let Some(old) = state.check_alerts.remove(check) else { return false };
+    state.index.remove_check_alerts(&old);
+    true
+}
+
+/// Applies `change` to the data behind a check's alerts, and updates the index of due evaluations.
+fn update(state: &mut State, check: &str, change: impl FnOnce(&mut CheckAlertsRecord)) {
+    let Some(record) = state.check_alerts.get_mut(check) else { return };
+    let before = record.evaluate_at_us;
+    change(record);
+    let after = record.evaluate_at_us;
+    if before != after {
+        state.index.move_check_alerts(check, before, after);
+    }
+}
+
+/// Counts the good runs in `span` for the `slowerThan` alert rules of their check. Each rule has a
+/// duration limit, and keeps two counts: slow runs and fast runs. The outages of firing alerts
+/// follow all runs.
+pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
+    let check = &span.assignment.check;
+    let Some(record) = state.check_alerts.get(check) else { return };
+    let counts_slow = !record.slow_runs.is_empty();
+    // No alert about failures fires while a check is up, unless this command has made it so.
+    let is_up = state.checks.get(check).is_none_or(|c| c.verdict() == Verdict::Up);
+    if counts_slow || !is_up || state.current.turned.contains(check) {
+        rules::follow_outages(state, span);
+    }
+    let is_bad = span.reason.class() == Class::Bad;
+    if is_bad && !is_up && rules::has_pending_alert(state, check) {
+        let now = state.now();
+        update(state, check, |record| record.evaluate_at_us = record.evaluate_at_us.min(now));
+    }
+    if counts_slow && span.reason.class() == Class::Good {
+        update(state, check, |record| {
+            for runs in &mut record.slow_runs {
+                let class = ledger::class_for(span, runs.limit_us);
+                bad_runs::count_in_list(&mut runs.outages, span, class);
+            }
+        });
+    }
+    change_counts(state, span, |count, slots| *count += slots);
+}
+
+/// Subtracts good runs that were already counted, because their prober turned out to be sick.
+pub(crate) fn take_back(state: &mut State, span: &SlotSpan<'_>) {
+    change_counts(state, span, |count, slots| *count = count.saturating_sub(slots));
+}
+
+fn change_counts(state: &mut State, span: &SlotSpan<'_>, change: impl Fn(&mut u64, u64)) {
+    let check = &span.assignment.check;
+    let is_counted = span.reason.class() == Class::Good
+        && state.check_alerts.get(check).is_some_and(|record| !record.slow_runs.is_empty());
+    if !is_counted {
+        return;
+    }
+    let now = state.now();
+    let schedule = assign::schedule(span.assignment);
+    // Any new run can end an alert. Without an alert, only slow runs require an evaluation.
+    let has_alert = rules::has_alert(state, check);
+    update(state, check, |record| {
+        for runs in &mut record.slow_runs {
+            let Some(series) = &mut runs.series else { continue };
+            let is_slow = ledger::class_for(span, runs.limit_us) == Class::Bad;
+            let (first, end) = (span.first_n, span.first_n + span.count);
+            ledger::spread(series, schedule, first, end, |bucket, slots| {
+                change(if is_slow { &mut bucket.bad } else { &mut bucket.good }, slots);
+            });
+            ledger::trim(series, now);
+            if has_alert || series.buckets.iter().any(|bucket| bucket.bad > 0) {
+                record.evaluate_at_us = record.evaluate_at_us.min(now);
+            }
+        }
+    });
+}
+
+/// Stores the expiry date of the last certificate that the prober saw in `row`. If this date has
+/// changed, schedules an evaluation of the check's alert rules.
+pub(crate) fn on_details(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
+    let newest = row.details.iter().rev().find(|detail| detail.certificate_expires_s != 0);
+    let (Some(newest), Some(record)) = (newest, state.check_alerts.get(&a.check)) else { return };
+    let expires_s = newest.certificate_expires_s;
+    if record.certificates.get(&a.prober) == Some(&expires_s) {
+        return;
+    }
+    let now = state.now();
+    let open = assign::of_check(state, &a.check).filter(|a| a.until_us == 0);
+    let probers: Vec<String> = open.map(|a| a.prober.clone()).collect();
+    update(state, &a.check, |record| {
+        record.certificates.insert(a.prober.clone(), expires_s);
+        record.certificates.retain(|prober, _| probers.contains(prober));
+        record.evaluate_at_us = now;
+    });
+}
+
+/// Evaluates the checks that are due. If there are more than [`EVALUATED_PER_COMMAND`], the next
+/// commands evaluate the rest.
+pub(crate) fn evaluate(state: &mut State) {
+    let now = state.now();
+    let turned = state.current.facts.iter().filter_map(|fact| {
+        if let Fact::VerdictChanged { check, .. } = fact { Some(check.clone()) } else { None }
+    });
+    for check in turned.collect::<Vec<_>>() {
+        update(state, &check, |record| record.evaluate_at_us = now);
+    }
+    for _ in 0..EVALUATED_PER_COMMAND {
+        let Some((at, check)) = state.index.check_alerts_due.first().cloned() else { return };
+        if at > now {
+            return;
+        }
+        let next = rules::evaluate_check(state, &check);
+        update(state, &check, |record| record.evaluate_at_us = next);
+    }
+}
+
+/// Returns the earliest time at which the alert rules of any check must be evaluated. Returns
+/// `None` if no evaluation is scheduled.
+pub(crate) fn next_deadline(state: &State) -> Option<i64> {
+    state.index.check_alerts_due.first().map(|(at, _)| *at)
+}

@@ -1,0 +1,98 @@
+//! Rehearsals: episodes that a game day causes on purpose, and whose notifications its scenario
+//! marks, diverts or suppresses.
+//!
+//! An episode is a rehearsal only if the scenario expects its probe to fail, and its first and its
+//! newest bad run fall into the time of the faults. In doubt, an alert is real. `outlasting.rs`
+//! ends a rehearsal whose failures go on.
+
+use probity_proto::v1::expectation::Expect;
+use probity_proto::v1::*;
+
+use crate::alerting::outage::{self, Status};
+use crate::alerting::{AlertSource, HasSource, news};
+use crate::slo::fault_periods;
+use crate::state::{State, slos};
+
+/// The label with the name of the game day. It gives a rehearsal its own identity in Alertmanager,
+/// and its own group in a route.
+pub(crate) const LABEL: &str = "game_day";
+
+/// Makes a new episode a rehearsal, if a game day with `notifications` explains it.
+pub(crate) fn claim(state: &mut State, episode: &mut EpisodeRecord) {
+    let rehearsal = |day: &GameDayRecord| {
+        let plan = day.plan.as_ref()?;
+        let notifications = plan.notifications.as_ref()?;
+        let explained_until_us = episode.outage?.last_us;
+        explains(state, day, episode).then(|| Rehearsal {
+            game_day: plan.name.clone(),
+            mode: notifications.mode,
+            receiver: notifications.receiver.clone(),
+            explained_until_us,
+            outlasted: false,
+        })
+    };
+    let Some(rehearsal) = state.game_days.iter().find_map(rehearsal) else { return };
+    episode.labels.insert(LABEL.to_owned(), rehearsal.game_day.clone());
+    episode.rehearsal = Some(rehearsal);
+    state.meta_mut().has_rehearsals = true;
+}
+
+/// Whether the faults of a game day explain all that is known of an episode.
+pub(crate) fn explains(state: &State, day: &GameDayRecord, episode: &EpisodeRecord) -> bool {
+    let (Some(plan), Some(runs)) = (&day.plan, episode.outage) else { return false };
+    if plan.namespace != episode.namespace || is_forbidden(plan, episode) {
+        return false;
+    }
+    let is_of_slo = matches!(episode.source(), AlertSource::Slo(_));
+    let slo = slos::find(state, &plan.namespace, &episode.slo).filter(|_| is_of_slo);
+    let probe = slo.map(|(slo, _)| fault_periods::subject(slo)).or(news::probe_of(state, episode));
+    let Some(recovery_us) = probe.and_then(|probe| fault_periods::recovery_us(state, plan, probe))
+    else {
+        return false;
+    };
+    let mut periods = fault_periods::of(state, day, recovery_us);
+    slo.into_iter().for_each(|(slo, _)| fault_periods::widen(state, slo, &mut periods));
+    [runs.first_us, runs.last_us].iter().all(|at| periods.iter().any(|period| period.contains(at)))
+        && !lacks_recovery(state, day, episode)
+}
+
+/// Whether a plan expects the probe of an alert to fail, and does not forbid that alert.
+pub(crate) fn is_in_footprint(state: &State, plan: &GameDayPlan, episode: &EpisodeRecord) -> bool {
+    let is_of_slo = matches!(episode.source(), AlertSource::Slo(_));
+    let slo = slos::find(state, &plan.namespace, &episode.slo).filter(|_| is_of_slo);
+    let probe = slo.map(|(slo, _)| fault_periods::subject(slo)).or(news::probe_of(state, episode));
+    plan.namespace == episode.namespace
+        && !is_forbidden(plan, episode)
+        && probe.is_some_and(|probe| fault_periods::recovery_us(state, plan, probe).is_some())
+}
+
+/// Whether a game day is over, and runs are missing where the service should have recovered.
+pub(crate) fn lacks_recovery(state: &State, day: &GameDayRecord, episode: &EpisodeRecord) -> bool {
+    day.phase() == GameDayPhase::Ended
+        && episode.outage.is_some_and(|runs| runs.good_after == 0)
+        && outage::of(state, episode).is_some_and(|outage| outage.status == Status::Unknown)
+}
+
+/// Whether the plan says that this alert must not fire. One step can forbid an alert that another
+/// step expects, which makes it an expected one.
+fn is_forbidden(plan: &GameDayPlan, episode: &EpisodeRecord) -> bool {
+    let name = episode.source().alert_name(&episode.rule);
+    let is_named = |never: bool| {
+        let mut expected = plan.expect.iter().filter_map(|e| e.expect.as_ref());
+        expected.any(|e| matches!(e, Expect::Alert(e) if e.never == never && *e.alert == *name))
+    };
+    plan.abort_if.iter().any(|guard| !guard.not_firing && *guard.alert == *name)
+        || is_named(true) && !is_named(false)
+}
+
+/// The only receiver that may hear of a diverted episode.
+pub(crate) fn diverted_to(episode: &EpisodeRecord) -> Option<&String> {
+    let rehearsal = episode.rehearsal.as_ref()?;
+    (rehearsal.mode() == NotificationMode::Divert).then_some(&rehearsal.receiver)
+}
+
+/// The game day that suppresses the notifications of an episode.
+pub(crate) fn suppressed_by(episode: &EpisodeRecord) -> Option<&String> {
+    let rehearsal = episode.rehearsal.as_ref()?;
+    (rehearsal.mode() == NotificationMode::Suppress).then_some(&rehearsal.game_day)
+}

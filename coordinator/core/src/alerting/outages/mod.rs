@@ -1,0 +1,3 @@
+//! Outages.
+
+pub mod outage;

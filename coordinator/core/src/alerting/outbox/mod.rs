@@ -1,0 +1,428 @@
+//! The outbox: the notifications that receivers should get. It has one entry for each pair of
+//! episode and receiver. The entry holds the newest state that the receiver should know.
+//!
+//! The leader sends the entries that are due. Each notification is delivered at least once, with an
+//! id that identifies repeats. The notification that an alert has resolved is never lost (rule R4).
+//!
+//! A new entry is held back until the end of the command that added it. [`crate::alerting::holds`] then
+//! releases the entry, or keeps it back while a hold applies. If a route groups the entry,
+//! `routing/groups/` decides when it is sent. `stage.rs` has the stages of an entry.
+
+pub mod senders;
+pub mod stage;
+pub mod undelivered;
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use probity_proto::ResourceKind;
+use probity_proto::key;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+
+use crate::alerting::course::Course;
+use crate::alerting::routes::{self, Audience};
+use crate::alerting::stage::{Stage, Transition};
+use crate::alerting::{HasSource, rehearsals, timeline};
+use crate::state::facts::Fact;
+use crate::state::{Rule, State, resource_key};
+use crate::table::{Key, pair_key, pair_prefix};
+
+/// After this many failed attempts in a row, a receiver is not expected to answer soon.
+const FAILED_ATTEMPTS: u32 = 3;
+/// How long after its end a pager is still offered an alert that it has never accepted.
+const LATE_FIRING_US: i64 = 3 * 24 * 3_600 * 1_000_000;
+
+/// Adds the notifications for a new episode to the outbox, one per receiver. The receivers come
+/// from the `Route` resources that match the episode's labels.
+pub(crate) fn open(state: &mut State, episode: &EpisodeRecord) {
+    for row in missing_rows(state, episode, None) {
+        state.outbox.put(row);
+    }
+}
+
+/// Returns the notifications that the routes ask for, and that the outbox lacks. With `only`, just
+/// the receivers of that route count.
+///
+/// A receiver gets one notification, however many routes name it. It is grouped by the first of
+/// these routes, and only if all of them group.
+fn missing_rows(
+    state: &State,
+    episode: &EpisodeRecord,
+    only: Option<&RouteSpec>,
+) -> Vec<OutboxRecord> {
+    let mut grouped_by: BTreeMap<&String, Option<&String>> = BTreeMap::new();
+    let all = routes::of_namespace(state, &episode.namespace);
+    for (resource, route) in all.filter(|(_, route)| routes::matches(route, &episode.labels)) {
+        for receiver in &route.receivers {
+            let first = grouped_by.entry(receiver).or_insert(Some(&resource.name));
+            if !routes::groups_for(state, &episode.namespace, route, receiver) {
+                *first = None;
+            }
+        }
+    }
+    if let Some(receiver) = routes::only_receiver(episode) {
+        grouped_by = [(receiver, None)].into();
+    }
+    let waiting = crate::alerting::hours::waiting(state, episode);
+    grouped_by.retain(|receiver, _| !waiting.contains_key(receiver));
+    // An alert that no route delivers is not diverted either, so that its game day finds the gap.
+    if let Some(receiver) = rehearsals::diverted_to(episode).filter(|_| !grouped_by.is_empty()) {
+        grouped_by = [(receiver, None)].into();
+    }
+    grouped_by.retain(|receiver, _| {
+        only.is_none_or(|route| route.receivers.contains(receiver))
+            && state.outbox.get(&pair_key(&episode.id, receiver)).is_none()
+            && !(episode.is_over() && routes::is_for_people(state, &episode.namespace, receiver))
+    });
+    grouped_by
+        .into_iter()
+        .map(|(receiver, route)| new_row(state, episode, receiver, route))
+        .collect()
+}
+
+/// The receivers that an alert would get if it fired now, each with the `groupWait` of its route.
+pub(crate) fn foresee(state: &State, episode: &EpisodeRecord) -> Vec<(String, u64)> {
+    let new =
+        EpisodeRecord { id: String::new(), resolved_at_us: 0, over_at_us: 0, ..episode.clone() };
+    let with_wait = |row: OutboxRecord| {
+        let route = routes::of_namespace(state, &row.namespace).find(|(r, _)| r.name == row.route);
+        (row.receiver, route.map_or(0, |(_, route)| route.group_wait_us))
+    };
+    missing_rows(state, &new, None).into_iter().map(with_wait).collect()
+}
+
+/// Adds the receivers of a new or changed route to the alerts that are already firing. Otherwise
+/// these receivers would never hear of an alert that fired before the route was applied.
+pub(crate) fn follow_route(state: &mut State, namespace: &str, name: &str) {
+    state.current.routed.insert(namespace.to_owned());
+    let resource = state.resources.get(&resource_key(ResourceKind::Route.name(), namespace, name));
+    let Some(Spec::Route(route)) = resource.and_then(|r| r.spec.as_ref()) else { return };
+    let prefix = key::prefix(&[namespace]);
+    let firing = state.episodes.prefix(&prefix).filter(|e| e.resolved_at_us == 0);
+    let matching = firing.filter(|episode| routes::matches(route, &episode.labels));
+    let rows = matching.flat_map(|episode| missing_rows(state, episode, Some(route)));
+    for row in rows.collect::<Vec<_>>() {
+        state.outbox.put(row);
+    }
+    state.current.recheck_holds(&[namespace]);
+}
+
+/// A notification that is still held back. `route` is the route that groups it.
+pub(crate) fn new_row(
+    state: &State,
+    episode: &EpisodeRecord,
+    receiver: &str,
+    route: Option<&String>,
+) -> OutboxRecord {
+    let is_outage_at_pager = state.follows(Rule::OneKeyPerOutage)
+        && episode.outage.is_some()
+        && routes::audience(state, &episode.namespace, receiver) == Some(Audience::Pager);
+    let by_default = if is_outage_at_pager { routes::BY_OUTAGE } else { "" };
+    OutboxRecord {
+        episode: episode.id.clone(),
+        namespace: episode.namespace.clone(),
+        receiver: receiver.to_owned(),
+        revision: 1,
+        suppressed: true,
+        route: route.map_or(by_default, String::as_str).to_owned(),
+        ..OutboxRecord::default()
+    }
+}
+
+fn of_episode(state: &State, episode: &str) -> Vec<Key> {
+    state.outbox.prefix(&pair_prefix(episode)).map(crate::Record::key).collect()
+}
+
+/// Holds back or releases the notifications of a firing episode. Notifications to a receiver that
+/// already knows of the alert are never held back.
+pub(crate) fn hold_or_release(state: &mut State, episode: &str, is_held: bool) {
+    note_hold(state, episode, is_held);
+    for key in of_episode(state, episode) {
+        let Some(row) = state.outbox.get(&key) else { continue };
+        let hold = is_held && row.delivered_revision == 0;
+        match Stage::of(row) {
+            Stage::Waiting | Stage::Held if !hold && !waits_for_group(row) => release(state, &key),
+            Stage::Firing if hold => advance(state, &key, Transition::Hold),
+            _ => {}
+        }
+    }
+}
+
+/// Takes a notification to its next stage.
+pub(crate) fn advance(state: &mut State, key: &str, transition: Transition) {
+    let now = state.now();
+    if let Some(row) = state.outbox.get_mut(key) {
+        transition.apply(row, now);
+    }
+}
+
+/// Stores whether an episode is held, for the timers of routes.
+fn note_hold(state: &mut State, id: &str, is_held: bool) {
+    let now = state.now();
+    let Some(episode) = state.episodes.get(id) else { return };
+    state.current.routed.insert(episode.namespace.clone());
+    let routed_at_us =
+        if episode.routed_at_us == 0 && !is_held { now } else { episode.routed_at_us };
+    if (episode.held, episode.routed_at_us) != (is_held, routed_at_us)
+        && let Some(episode) = state.episodes.get_mut(id)
+    {
+        (episode.held, episode.routed_at_us) = (is_held, routed_at_us);
+    }
+}
+
+/// Whether a notification belongs to a route that groups, and has not been due yet.
+pub fn waits_for_group(row: &OutboxRecord) -> bool {
+    !row.route.is_empty() && Stage::of(row) == Stage::Waiting
+}
+
+/// Makes a notification due at once.
+pub(crate) fn release(state: &mut State, key: &str) {
+    advance(state, key, Transition::Release);
+    undelivered::replace_earlier(state, key);
+}
+
+/// Counts a notification as delivered, because the message of `by` has told the receiver of the
+/// same incident.
+pub(crate) fn cover(state: &mut State, key: &str, by: Box<OutboxRecord>) {
+    advance(state, key, Transition::Cover(by));
+    if let Some(row) = state.outbox.get(key).cloned() {
+        record_notified(state, &row, state.now());
+    }
+}
+
+/// Whether a notification of an episode is held back.
+pub(crate) fn is_held(state: &State, episode: &str) -> bool {
+    state
+        .outbox
+        .prefix(&pair_prefix(episode))
+        .map(Stage::of)
+        .any(|stage| matches!(stage, Stage::Waiting | Stage::Held))
+}
+
+/// Whether at least one receiver knows of this episode, or probably will soon. A receiver counts if
+/// its notification has been delivered. It also counts if the notification is still being sent, and
+/// has failed fewer than `FAILED_ATTEMPTS` times in a row.
+pub(crate) fn is_heard(state: &State, episode: &str) -> bool {
+    let is_free = state.episodes.get(episode).is_some_and(|episode| !episode.held);
+    state.outbox.prefix(&pair_prefix(episode)).any(|row| {
+        let receiver = resource_key(ResourceKind::Receiver.name(), &row.namespace, &row.receiver);
+        (is_accepted_or_promising(row) || is_free && waits_for_group(row))
+            && (row.delivered_revision != 0 || state.resources.get(&receiver).is_some())
+    })
+}
+
+fn is_accepted_or_promising(row: &OutboxRecord) -> bool {
+    row.delivered_revision != 0
+        || !row.suppressed && !row.given_up && row.attempts < FAILED_ATTEMPTS
+}
+
+/// Queues the notifications that say that an episode has resolved.
+///
+/// A receiver is skipped only if its "firing" notification was never released for sending. All
+/// other receivers are notified, even if they have not confirmed the "firing" notification.
+///
+/// A pager drops the resolve of an alert that it does not have, so the outage would leave no trace
+/// there. It gets the "firing" notification first.
+///
+/// While the budget recovers, this ends the alert only for people.
+pub(crate) fn resolve(state: &mut State, id: &str) {
+    for key in of_episode(state, id) {
+        let Some((row, episode)) = state.outbox.get(&key).zip(state.episodes.get(id)) else {
+            continue;
+        };
+        state.current.routed.insert(row.namespace.clone());
+        let stage = Stage::of(row);
+        let fires_first = stage == Stage::Firing && row.delivered_revision == 0 && !row.given_up;
+        let transition = match routes::audience(state, &row.namespace, &row.receiver) {
+            _ if stage.has_ended() => continue,
+            Some(Audience::Pager) if fires_first => Transition::EndUnconfirmed,
+            Some(Audience::Readers) if episode.ending() == Ending::Replaced => Transition::HandOver,
+            Some(Audience::Pager | Audience::Readers) => Transition::End,
+            _ if episode.is_budget_recovering() => continue,
+            _ => Transition::End,
+        };
+        advance(state, &key, transition);
+    }
+}
+
+/// Whether nothing is left to send about an episode: all receivers know its newest state, need not
+/// know it, or cannot be told.
+pub(crate) fn settled(state: &State, episode: &str) -> bool {
+    of_episode(state, episode)
+        .iter()
+        .filter_map(|k| state.outbox.get(k))
+        .all(|row| row.suppressed || row.given_up || row.delivered_revision == row.revision)
+}
+
+/// Removes all notifications about an episode from the outbox.
+pub(crate) fn forget(state: &mut State, episode: &str) {
+    for key in of_episode(state, episode) {
+        state.outbox.remove(&key);
+    }
+}
+
+/// Whether a notification in the outbox is due to be sent. A `next_attempt_at_us` of 0 means that
+/// nothing is left to send.
+pub fn due(row: &OutboxRecord, now: i64) -> bool {
+    !row.suppressed && row.next_attempt_at_us != 0 && row.next_attempt_at_us <= now
+}
+
+/// Queues a message that `episodes` were acknowledged or unacknowledged. A receiver gets the
+/// message only if it already knows of the episode and supports this kind of message. A group is
+/// acknowledged only when all of its alerts are.
+///
+/// If the change was made in a receiver, such as PagerDuty, `known` has the keys of the
+/// notifications that it was made on. These are skipped.
+pub(crate) fn tell_acknowledged(
+    state: &mut State,
+    episodes: &[String],
+    notice: Notice,
+    known: &BTreeSet<Key>,
+) {
+    let unhandled = unacknowledged_groups(state);
+    let keys: Vec<Key> = episodes.iter().flat_map(|episode| of_episode(state, episode)).collect();
+    for key in keys {
+        let Some(row) = state.outbox.get(&key) else { continue };
+        if Stage::of(row).has_ended() {
+            continue;
+        }
+        state.current.routed.insert(row.namespace.clone());
+        let is_partial = notice == Notice::Acknowledged
+            && unhandled.contains(&(row.receiver.clone(), row.group));
+        let is_told = row.delivered_revision != 0 && understands(state, row, notice);
+        if is_told && !is_partial && !known.contains(&key) {
+            send_notice(state, &key, notice);
+        } else if row.notice() == Notice::Reminder {
+            advance(state, &key, Transition::WithdrawNotice);
+        }
+    }
+}
+
+/// The receiver and the number of each group that has an open alert without an acknowledgement.
+fn unacknowledged_groups(state: &State) -> BTreeSet<(String, u64)> {
+    let open = state.outbox.iter().filter(|row| row.group != 0 && !row.resolved);
+    let unacknowledged = open.filter(|row| {
+        state.episodes.get(&row.episode).is_some_and(|e| e.acknowledgement.is_none())
+    });
+    unacknowledged.map(|row| (row.receiver.clone(), row.group)).collect()
+}
+
+/// Queues a further notification about an alert that the receiver knows.
+pub(crate) fn send_notice(state: &mut State, key: &str, notice: Notice) {
+    advance(state, key, Transition::Notify(notice));
+}
+
+/// Whether the receiver of this outbox entry supports `notice`. A notice tells a receiver that an
+/// alert was acknowledged or unacknowledged.
+fn understands(state: &State, row: &OutboxRecord, notice: Notice) -> bool {
+    let key = resource_key(ResourceKind::Receiver.name(), &row.namespace, &row.receiver);
+    let Some(Spec::Receiver(spec)) = state.resources.get(&key).and_then(|r| r.spec.as_ref()) else {
+        return false;
+    };
+    spec.receiver.as_ref().is_some_and(|receiver| receiver.understands(notice))
+}
+
+/// Updates the outbox after the leader has tried to deliver notifications. `done` holds the result
+/// of each attempt.
+pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
+    // Found when it is first needed: most deliveries are of alerts that are not acknowledged.
+    let unhandled = OnceCell::new();
+    for effect in done {
+        timeline::note_delivery(state, effect);
+        let key = pair_key(&effect.episode, &effect.receiver);
+        let Some(row) = state.outbox.get_mut(&key) else { continue };
+        // The episode changed while the notification was sent. The newer state still has to be
+        // sent.
+        if row.revision != effect.revision {
+            continue;
+        }
+        let was_promising = is_accepted_or_promising(row);
+        let is_news = effect.delivered && row.delivered_revision != effect.revision;
+        row.last_status = effect.status;
+        row.attempted_at_us = effect.at_us;
+        row.next_attempt_at_us = effect.next_at_us;
+        row.last_error = effect.error.clone();
+        undelivered::on_answer(row, effect);
+        if effect.delivered {
+            row.attempts = 0;
+            row.delivered_revision = effect.revision;
+            // Reminders count from this time, so a deferred recipient must not move it.
+            if is_news || !effect.partly {
+                row.delivered_at_us = effect.at_us;
+            }
+            Transition::Accept.apply(row, effect.at_us);
+        } else {
+            row.attempts = row.attempts.saturating_add(1);
+        }
+        let row = row.clone();
+        if is_news && row.notice() == Notice::State {
+            on_state_known(state, &row, &unhandled);
+        }
+        if row.given_up {
+            undelivered::record_given_up(state, &row);
+        }
+        if Stage::of(&row) == Stage::FiringLate
+            && (effect.delivered || row.given_up || is_too_late(state, &row))
+        {
+            advance(state, &key, Transition::End);
+        }
+        state.current.routed.insert(row.namespace.clone());
+        // An urgent alert holds back other alerts only while it reaches a receiver. If that has
+        // changed, the holds are checked again.
+        if is_accepted_or_promising(&row) != was_promising
+            && let Some(episode) = state.episodes.get(&row.episode)
+        {
+            state.current.recheck_holds(&[&episode.namespace, &episode.slo]);
+        }
+    }
+}
+
+/// Records that a "firing" or "resolved" notification was delivered to a receiver.
+///
+/// A person may have acknowledged the alert before the "firing" notification arrived. This function
+/// then queues an "acknowledged" notification too, if the receiver supports that kind. It queues
+/// nothing if the person acknowledged the alert through this very receiver.
+fn on_state_known(
+    state: &mut State,
+    row: &OutboxRecord,
+    unhandled: &OnceCell<BTreeSet<(String, u64)>>,
+) {
+    let Some(episode) = state.episodes.get(&row.episode) else { return };
+    let is_news = |a: &Acknowledgement| a.receiver != row.receiver || row.event_at_us == 0;
+    let is_partial = || {
+        let unhandled = unhandled.get_or_init(|| unacknowledged_groups(state));
+        unhandled.contains(&(row.receiver.clone(), row.group))
+    };
+    let is_acknowledged = !row.resolved
+        && episode.acknowledgement.as_ref().is_some_and(is_news)
+        && understands(state, row, Notice::Acknowledged)
+        && (row.group == 0 || !is_partial());
+    record_notified(state, row, row.attempted_at_us);
+    if is_acknowledged {
+        send_notice(state, &pair_key(&row.episode, &row.receiver), Notice::Acknowledged);
+    }
+}
+
+/// Tells the game days that a receiver knows the state of an alert.
+fn record_notified(state: &mut State, row: &OutboxRecord, at_us: i64) {
+    let Some(episode) = state.episodes.get(&row.episode) else { return };
+    let fact = Fact::Notified {
+        namespace: episode.namespace.clone(),
+        alert: episode.source().alert_name(&episode.rule),
+        receiver: row.receiver.clone(),
+        status: row.last_status,
+        resolved: row.resolved,
+        at_us,
+        fired_at_us: episode.fired_at_us,
+        covered_at_us: Some(row.delivered_at_us).filter(|_| row.covered),
+    };
+    state.record_fact(fact);
+}
+
+fn is_too_late(state: &State, row: &OutboxRecord) -> bool {
+    let episode = state.episodes.get(&row.episode);
+    episode.is_none_or(|episode| {
+        state.now() - episode.resolved_at_us.max(episode.over_at_us) > LATE_FIRING_US
+    })
+}

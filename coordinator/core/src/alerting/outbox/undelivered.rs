@@ -1,0 +1,104 @@
+//! Tracks notifications that could not be delivered.
+//!
+//! The leader retries a failed notification, unless the failure shows that retrying cannot help.
+//! The notification is listed as undelivered until its receiver accepts it or a newer version of
+//! it.
+//!
+//! An alert may fire several times while a receiver is broken. When the receiver works again,
+//! people get only the newest state of that alert, not one message for each firing.
+
+use probity_proto::ResourceKind;
+use probity_proto::v1::*;
+
+use crate::alerting::routes::{self, Audience};
+use crate::state::{State, events, resource_key};
+use crate::table::{Key, Record};
+
+/// Whether a notification is undelivered. It becomes undelivered when an attempt to send it fails,
+/// or when it replaces an older undelivered notification. It stays undelivered until the receiver
+/// accepts it.
+pub fn is_undelivered(row: &OutboxRecord) -> bool {
+    row.undelivered_since_us != 0
+}
+
+/// Whether a notification belongs in the list of undelivered notifications. It is left out if its
+/// receiver was deleted, because it will never be sent.
+pub fn is_listed(state: &State, row: &OutboxRecord) -> bool {
+    let receiver = || resource_key(ResourceKind::Receiver.name(), &row.namespace, &row.receiver);
+    is_undelivered(row) && state.resources.get(&receiver()).is_some()
+}
+
+/// Retries the undelivered notifications of a receiver, including those that the leader gave up on.
+pub(crate) fn retry(state: &mut State, namespace: &str, receiver: &str) {
+    let now = state.now();
+    let is_meant = |row: &&OutboxRecord| {
+        row.receiver == receiver && row.namespace == namespace && is_undelivered(row)
+    };
+    let keys: Vec<Key> = state.outbox.iter().filter(is_meant).map(Record::key).collect();
+    for key in keys {
+        if let Some(row) = state.outbox.get_mut(&key) {
+            row.attempts = 0;
+            row.given_up = false;
+            row.next_attempt_at_us = now;
+        }
+    }
+}
+
+/// Updates a notification after an attempt to send it. Records whether the receiver accepted it,
+/// and whether the leader gave up.
+pub(crate) fn on_answer(row: &mut OutboxRecord, effect: &EffectDone) {
+    if effect.delivered && !effect.partly {
+        row.undelivered_since_us = 0;
+        row.given_up = false;
+        row.replaced = 0;
+        return;
+    }
+    row.given_up = effect.given_up;
+    if row.undelivered_since_us == 0 {
+        row.undelivered_since_us = effect.at_us;
+    }
+}
+
+/// Records an event when the leader stops retrying a notification. The event outlives the alert.
+pub(crate) fn record_given_up(state: &mut State, row: &OutboxRecord) {
+    let subject = format!("Receiver/{}", row.receiver);
+    let word = if row.resolved { "resolved" } else { "firing" };
+    let message = format!("was not notified that {} is {word}: {}", row.episode, row.last_error);
+    events::record(state, "alert", &row.namespace, &subject, message);
+}
+
+/// Removes older undelivered notifications in favour of a new one. `key` identifies the new
+/// notification, which records how many it has replaced.
+///
+/// An older notification is removed only if all of these are true:
+///
+/// - It has the same alert and the same receiver as the new one.
+/// - Its episode has resolved, and the receiver never accepted a notification about that episode.
+/// - The receiver is Slack, Teams or email, which people read.
+///
+/// Other receivers, such as PagerDuty, keep an alert open until they get its "resolved"
+/// notification. They may have opened the alert even if the delivery seemed to fail, because a
+/// reply can get lost.
+pub(crate) fn replace_earlier(state: &mut State, key: &str) {
+    let Some(new) = state.outbox.get(key) else { return };
+    if routes::audience(state, &new.namespace, &new.receiver) != Some(Audience::Readers) {
+        return;
+    }
+    let is_replaced = |row: &&OutboxRecord| {
+        row.episode != new.episode
+            && row.resolved
+            && row.delivered_revision == 0
+            && is_undelivered(row)
+    };
+    let earlier =
+        crate::alerting::firings::of_same_alert(state, new).map(|(row, _)| row).filter(is_replaced);
+    let keys: Vec<Key> = earlier.map(Record::key).collect();
+    let replaced: Vec<OutboxRecord> =
+        keys.iter().filter_map(|key| state.outbox.remove(key)).collect();
+    let Some(oldest) = replaced.iter().min_by_key(|row| row.undelivered_since_us) else { return };
+    if let Some(new) = state.outbox.get_mut(key) {
+        new.undelivered_since_us = oldest.undelivered_since_us;
+        new.last_error.clone_from(&oldest.last_error);
+        new.replaced = replaced.iter().map(|row| row.replaced + 1).sum();
+    }
+}

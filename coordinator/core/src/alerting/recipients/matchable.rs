@@ -1,0 +1,161 @@
+//! The labels that the alerts of a namespace can have, before any of them fires. A route or a
+//! silence that asks for other labels matches nothing, usually because of a typo.
+
+use std::fmt;
+
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+use probity_proto::{ResourceKind, key};
+
+use crate::alerting::labels::{self, Labels};
+use crate::alerting::tickets::{self, Ticket};
+use crate::alerting::{episodes, probe_alerts, slo_alerts};
+use crate::state::resource_change::{After, Change};
+use crate::state::{State, slos};
+use crate::{checks, slo};
+
+/// The labels that a probe's alerts get from Probity.
+const OF_PROBE_ALERTS: [&str; 6] =
+    ["alertname", "namespace", "probe", "rule", "severity", "target"];
+
+/// Returns the name and the labels of each alert rule of an SLO or a probe. The labels are those
+/// that the alerts of all targets share.
+pub(crate) fn rules_of(after: &After<'_>, resource: &Resource) -> Vec<(String, Labels)> {
+    let Resource { namespace, name, .. } = resource;
+    let complete = |rule: &str, severity: &str, mut labels: Labels, probe: Option<&Resource>| {
+        episodes::add_labels(&mut labels, namespace, severity);
+        labels::add_of_probe(&mut labels, probe);
+        (rule.to_owned(), labels)
+    };
+    if let Some(Spec::Probe(spec)) = &resource.spec {
+        let rule = |alert: &ProbeAlert| {
+            let labels = probe_alerts::labels_of(name, "", &alert.name, alert.condition.as_ref()?);
+            Some(complete(&alert.name, &alert.severity, labels, Some(resource)))
+        };
+        return spec.alerts.iter().filter_map(rule).collect();
+    }
+    // The alerts of further objectives differ only in the label `slo`.
+    let first = slo::objectives::resolve(resource, &after.lookup(namespace)).into_iter().next();
+    let Some(spec) = first.as_ref().and_then(slos::spec_of) else { return Vec::new() };
+    let named = after.get(ResourceKind::BurnRatePolicy.name(), namespace, &spec.policy);
+    let Some(policy) = slo::policy::in_force(spec, named) else { return Vec::new() };
+    let probe = after.get(ResourceKind::Probe.name(), namespace, &spec.probe);
+    let probe = probe.or(first.as_ref().filter(|_| spec.probe.is_empty()));
+    let no_data = policy.no_data.iter().filter(|rule| rule.missing_ppm > 0);
+    let rules = policy.rules.iter().map(|rule| (rule.name.as_str(), rule.severity_text()));
+    let rules = rules.chain(no_data.map(|rule| (slo::policy::NO_DATA, rule.severity_text())));
+    let rule = |(rule, severity): (&str, &str)| {
+        complete(rule, severity, slo_alerts::labels_of(&policy, &spec.service, name, rule), probe)
+    };
+    rules.map(rule).collect()
+}
+
+/// Labels that no alert of a namespace can have together.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unmatched {
+    namespace: String,
+    labels: Labels,
+}
+
+impl Unmatched {
+    /// The name of the label, if one alone is at fault.
+    pub fn only_label(&self) -> Option<&str> {
+        self.labels.keys().next().filter(|_| self.labels.len() == 1).map(String::as_str)
+    }
+}
+
+impl fmt::Display for Unmatched {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let labels: Vec<String> = self.labels.iter().map(|(k, v)| format!("`{k}: {v}`")).collect();
+        let labels = labels.join(" together with ");
+        write!(f, "no alert of namespace {} has {labels}", self.namespace)
+    }
+}
+
+/// Tells why no alert can have the `wanted` labels once `change` is applied. `None` if one can.
+pub fn unmatched(
+    state: &State,
+    change: &Change<'_>,
+    namespace: &str,
+    wanted: &Labels,
+) -> Option<Unmatched> {
+    let after = After { state, change };
+    if can_match(&after, namespace, wanted) {
+        return None;
+    }
+    let mut singles = wanted.iter().map(|(k, v)| Labels::from([(k.clone(), v.clone())]));
+    let alone = singles.find(|one| wanted.len() == 1 || !can_match(&after, namespace, one));
+    Some(Unmatched { namespace: namespace.to_owned(), labels: alone.unwrap_or(wanted.clone()) })
+}
+
+fn can_match(after: &After<'_>, namespace: &str, wanted: &Labels) -> bool {
+    // The label `probe` or `slo` saves the search through a large namespace.
+    let candidates = |kind: ResourceKind, label: &str| {
+        let named =
+            wanted.get(label).map(|name| after.get(kind.name(), namespace, slo::slo_name(name)));
+        let all =
+            named.is_none().then(|| after.with_prefix(&key::prefix(&[kind.name(), namespace])));
+        named.flatten().into_iter().chain(all.into_iter().flatten())
+    };
+    let of_slo = |slo: &Resource| {
+        let objectives = slo::objectives::resolve(slo, &after.lookup(namespace));
+        let mut rules = objectives.iter().flat_map(|objective| rules_of(after, objective));
+        // A group with any value can appear.
+        let mut wanted = wanted.clone();
+        for label in slos::spec_of(slo).iter().flat_map(|spec| &spec.group_by) {
+            wanted.retain(|name, _| name != label && name != labels::GROUP);
+        }
+        rules.any(|(_, labels)| labels::has_all(&labels, &wanted))
+    };
+    // A firing alert keeps the labels that its probe had when it fired.
+    let mut episodes = after.state.episodes.prefix(&key::prefix(&[namespace]));
+    tickets::can_have(namespace, wanted)
+        || candidates(ResourceKind::Probe, "probe").any(|probe| of_probe(after, probe, wanted))
+        || candidates(ResourceKind::Slo, "slo").any(of_slo)
+        || candidates(ResourceKind::Scenario, "scenario")
+            .flat_map(of_schedule)
+            .any(|labels| labels::has_all(&labels, wanted))
+        || episodes.any(|e| e.resolved_at_us == 0 && labels::has_all(&e.labels, wanted))
+}
+
+/// The labels of the alert about the failed game days of a scenario, if it has a schedule.
+pub(crate) fn of_schedule(scenario: &Resource) -> Option<Labels> {
+    let Resource { namespace, name, spec: Some(Spec::Scenario(spec)), .. } = scenario else {
+        return None;
+    };
+    spec.schedule.as_ref()?;
+    let mut labels = tickets::labels_of(Ticket::GameDayFailed { namespace, scenario: name });
+    labels::add_of_probe(&mut labels, Some(scenario));
+    Some(labels)
+}
+
+fn of_probe(after: &After<'_>, probe: &Resource, wanted: &Labels) -> bool {
+    let Some(Spec::Probe(spec)) = &probe.spec else { return false };
+    let mut own = wanted.iter().filter(|(name, _)| !OF_PROBE_ALERTS.contains(&name.as_str()));
+    if !own.all(|(name, value)| probe.labels.get(name) == Some(value)) {
+        return false;
+    }
+    let Resource { namespace, name, .. } = probe;
+    if spec.discovery.is_some() {
+        let mut labels = tickets::labels_of(Ticket::TargetsHeld { namespace, probe: name });
+        labels::add_of_probe(&mut labels, Some(probe));
+        if labels::has_all(&labels, wanted) {
+            return true;
+        }
+    }
+    let is_scheduled = |probe| after.state.drill_schedules.holds(&key::joined(&[namespace, probe]));
+    if is_scheduled(name) || is_scheduled("") {
+        let mut labels = tickets::labels_of(Ticket::DrillRegressed { namespace, probe: name });
+        labels::add_of_probe(&mut labels, Some(probe));
+        if labels::has_all(&labels, wanted) {
+            return true;
+        }
+    }
+    let mut shared = wanted.clone();
+    let has_target = shared.remove("target").is_none_or(|key| {
+        let mut discovered = checks::records_of_probe(after.state, namespace, name);
+        spec.targets.iter().any(|target| target.key == key)
+            || spec.discovery.is_some() && discovered.any(|check| check.target_key == key)
+    });
+    has_target && rules_of(after, probe).iter().any(|(_, labels)| labels::has_all(labels, &shared))
+}
