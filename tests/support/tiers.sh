@@ -2,11 +2,11 @@
 # The tiers of tests/run, and their steps. The step a-b is the function step_a_b.
 
 pure=(core replica resources seeds)
-basic_computing=(units "${pure[@]}")
+basic_computing=(units "${pure[@]}" weather)
 basic_waiting=(main-job stored-data)
 full_alone=(processes host-faults prober all-units stored-data)
-full_computing=("${pure[@]}" more-seeds parsers repository examples pages logins behind-nginx
-    daily-work runner)
+full_computing=("${pure[@]}" weather more-seeds parsers repository examples pages logins
+    behind-nginx daily-work runner)
 full_waiting=(traces alertmanager alert-sources receivers blackbox toxiproxy odd-servers
     burn-alerts operator)
 system_alone=(deny put-back-bugs new-seeds fuzz upgrade bad-days game-day-kills differences vm
@@ -77,7 +77,7 @@ seed_of_commit() {
 
 step_build() {
     cargo_test --no-run --lib --test core --test replica --test resources --test seeds \
-        --test upgrade --test processes
+        --test weather --test upgrade --test processes
 }
 step_units() {
     local skips
@@ -88,6 +88,10 @@ step_core() { rust --test core --; }
 step_replica() { rust --test replica --; }
 step_resources() { rust --test resources --; }
 step_seeds() { PROBITY_SEEDS=${PROBITY_SEEDS:-30} rust --test seeds -- --skip put_back_bugs::; }
+step_weather() {
+    need_program
+    rust --test weather --
+}
 step_stored_data() { rust --test upgrade --; }
 step_main_job() {
     rust --test processes -- cluster::failover:: probes::kinds:: alerts::probe_alerts:: \

@@ -6,18 +6,21 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
-use clap::Parser;
-use probity_sim::{BUGS, Bug, Counts, Report, run, run_bad_day, run_shift};
+use clap::{Parser, Subcommand};
+use probity_sim::{BUGS, Bug, Counts, Report, run, run_bad_day, run_shift, weather};
 
 /// Simulates clusters of coordinators, probers and operators under faults, and checks that every
 /// rule holds
 #[derive(Debug, Parser)]
 #[command(
     name = "probity-sim",
+    args_conflicts_with_subcommands = true,
     after_help = "Examples:\n  probity-sim --seeds 1000\n  probity-sim --from 148 --seeds 1 \
         --verbose\n  probity-sim --bug ack-before-commit --seeds 100\n  probity-sim --bug list"
 )]
 struct Arguments {
+    #[command(subcommand)]
+    benchmark: Option<Benchmark>,
     /// Number of seeds
     #[arg(long, default_value_t = 100)]
     seeds: u64,
@@ -44,8 +47,24 @@ struct Arguments {
     verbose: bool,
 }
 
+#[derive(Debug, Subcommand)]
+enum Benchmark {
+    Weather(weather::Arguments),
+}
+
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
+    let Some(Benchmark::Weather(weather)) = &arguments.benchmark else {
+        return simulate(&arguments);
+    };
+    if let Err(error) = weather.run() {
+        eprintln!("{error}");
+        return ExitCode::from(2);
+    }
+    ExitCode::SUCCESS
+}
+
+fn simulate(arguments: &Arguments) -> ExitCode {
     let bug = match arguments.bug.as_deref() {
         None => None,
         Some("list") => {
@@ -63,7 +82,7 @@ fn main() -> ExitCode {
         },
     };
     let start = Instant::now();
-    let (counts, failures, done) = run_all(&arguments, bug);
+    let (counts, failures, done) = run_all(arguments, bug);
     let seconds = start.elapsed().as_secs_f64();
     for (name, n) in counts.iter() {
         println!("{n:>12}  {name}");

@@ -1,0 +1,128 @@
+//! The command `probity-sim weather`: prints the table, the judge's complaints, or the story of one
+//! spell.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::PathBuf;
+use std::time::Instant;
+
+use clap::{Args, ValueEnum};
+
+use super::benchmark::{Benchmark, Case, Monitor, Period};
+use super::cluster::Pace;
+use super::files::Setup;
+use super::score::Score;
+use super::script::{Climate, Kind, SPELL_US, SPELLS_PER_DAY};
+use super::story;
+use super::table::{self, name};
+
+/// Take twenty sites through seeded weather, and count the pages
+#[derive(Debug, Args)]
+pub struct Arguments {
+    /// Days of weather for each seed
+    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u16).range(1..))]
+    days: u16,
+    /// Number of seeds
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
+    seeds: u64,
+    /// First seed
+    #[arg(long, default_value_t = 0)]
+    from: u64,
+    /// Only these set-ups
+    #[arg(long, value_delimiter = ',')]
+    setup: Vec<Setup>,
+    /// Only these shares of random failures
+    #[arg(long, value_delimiter = ',')]
+    climate: Vec<Climate>,
+    /// Only these kinds of event
+    #[arg(long, value_delimiter = ',')]
+    only: Vec<Kind>,
+    /// How to spend quiet times
+    #[arg(long, default_value = "fast")]
+    pace: Pace,
+    /// Also list what --monitor did wrong, each with the options that print its story
+    #[arg(long)]
+    complaints: bool,
+    /// Print the events, failed requests and messages of this spell, instead of the table
+    #[arg(long, value_name = "SPELL")]
+    story: Option<usize>,
+    /// The subject of --complaints and --story
+    #[arg(long, default_value = "this-build")]
+    monitor: Monitor,
+    /// The program whose `add` writes the files [default: `probity` beside this program]
+    #[arg(long, env = "PROBITY")]
+    program: Option<PathBuf>,
+    /// Number of simulations that run at the same time
+    #[arg(long, default_value_t = std::thread::available_parallelism().map_or(1, usize::from))]
+    threads: usize,
+}
+
+fn chosen_or_all<T: ValueEnum + PartialEq>(chosen: &[T]) -> Vec<T> {
+    let all = T::value_variants().iter();
+    all.filter(|value| chosen.is_empty() || chosen.contains(value)).cloned().collect()
+}
+
+impl Arguments {
+    /// Runs the benchmark, and prints its result.
+    pub fn run(&self) -> io::Result<()> {
+        let beside = std::env::current_exe()?.with_file_name("probity");
+        let setups = chosen_or_all(&self.setup);
+        let benchmark = Benchmark::prepare(self.program.as_ref().unwrap_or(&beside), &setups)?;
+        let mut period = Period {
+            seeds: self.from..self.from + self.seeds,
+            spells: usize::from(self.days) * SPELLS_PER_DAY,
+            kinds: self.only.clone(),
+            pace: self.pace,
+        };
+        let climates = chosen_or_all(&self.climate);
+        if let Some(spell) = self.story {
+            period.spells = spell + 2;
+            let weather = period.weather(self.from, climates[0]);
+            let log = benchmark.observe(&weather, setups[0], self.monitor, self.pace);
+            print!("{}", story::of_spell(&weather, &log, spell));
+            return Ok(());
+        }
+        let start = Instant::now();
+        for setup in setups {
+            let with_monitors = |climate: &Climate| monitors().map(|m| (setup, *climate, m));
+            let cases: Vec<Case> = climates.iter().flat_map(with_monitors).collect();
+            let scores = benchmark.run(&cases, &period, self.threads);
+            for climate in &climates {
+                self.print(&scores, setup, *climate);
+            }
+        }
+        let seconds = start.elapsed().as_secs_f64();
+        println!("days: {}, seeds: {}, time: {seconds:.1} s", self.days, self.seeds);
+        Ok(())
+    }
+
+    fn print(&self, scores: &BTreeMap<Case, Score>, setup: Setup, climate: Climate) {
+        let columns = monitors().map(|monitor| &scores[&(setup, climate, monitor)]);
+        let title = format!("== {}, climate {}", name(&setup), name(&climate));
+        print!("{}", table::line(&title, ["last release", "this build", "Prometheus model"]));
+        print!("{}", table::summary(columns));
+        if climate == Climate::Usual || !self.climate.is_empty() {
+            print!("{}", table::kinds(columns));
+        }
+        println!();
+        if !self.complaints {
+            return;
+        }
+        let mut options = format!("--setup {} --climate {}", name(&setup), name(&climate));
+        options += &format!(" --monitor {}", name(&self.monitor));
+        if self.pace == Pace::Exact {
+            options += " --pace exact";
+        }
+        options.extend(self.only.iter().map(|kind| format!(" --only {}", name(kind))));
+        for complaint in &scores[&(setup, climate, self.monitor)].complaints {
+            println!("{}  {}", story::time(complaint.at_us), complaint.text);
+            let spell = complaint.at_us / SPELL_US;
+            println!("    {options} --from {} --story {spell}", complaint.seed);
+        }
+        println!();
+    }
+}
+
+fn monitors() -> [Monitor; 3] {
+    [Monitor::LastRelease, Monitor::ThisBuild, Monitor::PrometheusModel]
+}

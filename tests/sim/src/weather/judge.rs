@@ -1,0 +1,235 @@
+//! Judges a monitor by rules R17 and R18, from the weather and from what the receivers got. It uses
+//! no state, rule or constant of the product.
+//!
+//! A page or a chat message belongs to the event that began last among those whose sites it names.
+//! If there is none, the random failures have caused it.
+
+use std::collections::BTreeMap;
+
+use probity_proto::times::{DAY_US, HOUR_US, MINUTE_US, SECOND_US};
+
+use super::log::{Channel, Log, Message, Page, Status, Topic};
+use super::score::{Complaint, Right, Score, Tally};
+use super::script::{Event, Kind, SITES, SPELL_US, Sites, Weather};
+
+/// A page that comes this soon after the repair has still told of the outage.
+const TOLD_WITHIN_US: i64 = MINUTE_US;
+/// An event can cause a page or a notice for this long after its end.
+const ECHO_US: i64 = 15 * MINUTE_US;
+/// A page that was open this long before an outage does not wake anybody for it.
+const STALE_US: i64 = 30 * MINUTE_US;
+/// A page about a budget must rest on more than three failed requests within this time.
+const BURN_WINDOW_US: i64 = 6 * HOUR_US;
+/// A budget may page once in this time.
+const BUDGET_PERIOD_US: i64 = 30 * DAY_US;
+
+struct Judge<'a> {
+    seed: u64,
+    weather: &'a Weather,
+    log: &'a Log,
+    budget_ppm: Option<u64>,
+    /// When the budget of each site has last paged rightly.
+    budget_paged_us: BTreeMap<usize, i64>,
+    score: Score,
+}
+
+/// `budget_ppm` is the share of requests that may fail, if the sites have an objective.
+pub(super) fn score(seed: u64, weather: &Weather, log: &Log, budget_ppm: Option<u64>) -> Score {
+    let score = Score { length_us: weather.end_us(), ..Score::default() };
+    let mut judge =
+        Judge { seed, weather, log, budget_ppm, budget_paged_us: BTreeMap::new(), score };
+    for page in &log.pages {
+        judge.count_page(page);
+    }
+    for message in log.messages.iter().filter(|message| message.channel == Channel::Chat) {
+        let kind = cause_of_message(weather, message).map(|event| event.kind);
+        judge.tally(kind).chat_messages += 1;
+        judge.tally(kind).notices += u64::from(message.status == Status::Firing);
+    }
+    for event in weather.spells.iter().flatten() {
+        judge.tally(Some(event.kind)).events += 1;
+        match Right::of(event.kind) {
+            Right::Nothing => {}
+            Right::OnePage => judge.judge_outage(event),
+            Right::OneNotice => judge.judge_certificate(event),
+            Right::AtMostOnePage => judge.judge_lost_link(event),
+        }
+    }
+    judge.score.complaints.sort_by_key(|complaint| complaint.at_us);
+    judge.score
+}
+
+/// Whether an event can be the reason for news about these sites and this topic.
+fn explains(event: &Event, sites: Sites, topic: Topic) -> bool {
+    let is_at_monitor = matches!(event.kind, Kind::Suspend | Kind::LinkGone | Kind::UplinkGone);
+    let is_certificate = Right::of(event.kind) == Right::OneNotice;
+    (event.sites.overlaps(sites) || sites.is_empty() && is_at_monitor)
+        && is_certificate == (topic == Topic::Certificate)
+}
+
+fn cause_of_page<'w>(weather: &'w Weather, page: &Page) -> Option<&'w Event> {
+    let sites = page.sites_until(page.opened_us + MINUTE_US);
+    weather.around(page.opened_us).iter().rfind(|event| {
+        (event.from_us..event.until_us + ECHO_US).contains(&page.opened_us)
+            && explains(event, sites, page.topic)
+    })
+}
+
+fn cause_of_message<'w>(weather: &'w Weather, message: &Message) -> Option<&'w Event> {
+    weather.around(message.at_us).iter().rfind(|event| {
+        let is_recent = message.at_us < event.until_us + ECHO_US;
+        event.from_us <= message.at_us
+            && (is_recent || message.status == Status::Resolved)
+            && explains(event, message.sites, message.topic)
+    })
+}
+
+/// When a page first rang for an outage, if it ever did.
+fn ringing_since_us(page: &Page, event: &Event) -> Option<i64> {
+    let (named_us, _) = page.triggers.iter().find(|(_, sites)| sites.overlaps(event.sites))?;
+    let since_us = event.from_us.max(*named_us);
+    let rings = page.opened_us >= event.from_us - STALE_US
+        && since_us <= event.until_us + TOLD_WITHIN_US
+        && page.resolved_us.is_none_or(|at_us| at_us > event.from_us)
+        && page.acknowledged_us.is_none_or(|at_us| at_us >= since_us);
+    rings.then_some(since_us)
+}
+
+/// Whether one page names all sites of an outage, except those whose page was open before it.
+fn names_all_sites(ringing: &[(i64, &Page)], event: &Event) -> bool {
+    let named = |page: &Page| page.sites_until(event.until_us + TOLD_WITHIN_US);
+    let pages = || ringing.iter().map(|(_, page)| *page);
+    let older = pages().filter(|page| page.opened_us < event.from_us);
+    let known = older.map(named).fold(Sites::default(), Sites::with);
+    pages().map(|page| named(page).with(known)).any(|sites| sites.with(event.sites) == sites)
+}
+
+impl<'a> Judge<'a> {
+    fn tally(&mut self, kind: Option<Kind>) -> &mut Tally {
+        self.score.tallies.entry(kind).or_default()
+    }
+
+    fn complain(&mut self, at_us: i64, text: String) {
+        self.score.complaints.push(Complaint { seed: self.seed, at_us, text });
+    }
+
+    fn complain_of(&mut self, event: &Event, text: &str) {
+        self.complain(event.from_us, format!("{:?} of {:?}: {text}", event.kind, event.sites));
+    }
+
+    fn pages_of(&self, event: &Event) -> Vec<&'a Page> {
+        let is_its = |page: &&Page| {
+            cause_of_page(self.weather, page).is_some_and(|cause| std::ptr::eq(cause, event))
+        };
+        self.log.pages.iter().filter(is_its).collect()
+    }
+
+    fn count_page(&mut self, page: &Page) {
+        let kind = cause_of_page(self.weather, page).map(|event| event.kind);
+        self.tally(kind).pages += 1;
+        if matches!(kind.map(Right::of), Some(Right::OnePage | Right::AtMostOnePage)) {
+            return;
+        }
+        if self.excuse_as_burn(page) {
+            self.tally(kind).budget_pages += 1;
+            return;
+        }
+        self.tally(kind).needless_pages += 1;
+        let cause = kind.map_or("random failures".to_owned(), |kind| format!("{kind:?}"));
+        let sites = page.sites_until(i64::MAX);
+        self.complain(page.opened_us, format!("{cause}: a needless page about {sites:?}"));
+    }
+
+    /// Returns whether this is the first page about a budget that truly burns, and remembers it.
+    fn excuse_as_burn(&mut self, page: &Page) -> bool {
+        let Some(budget_ppm) = self.budget_ppm else { return false };
+        let window = page.opened_us - BURN_WINDOW_US..=page.opened_us;
+        let burns = |site: &usize| {
+            let failed =
+                self.log.failed.iter().filter(|(at, of)| of == site && window.contains(at));
+            let last_us = self.budget_paged_us.get(site);
+            *site < SITES
+                && self.weather.failing_ppm[*site] > budget_ppm
+                && last_us.is_none_or(|at_us| page.opened_us - at_us >= BUDGET_PERIOD_US)
+                && failed.count() > 3
+        };
+        let burning: Vec<usize> = page.sites_until(page.opened_us).iter().filter(burns).collect();
+        if page.topic != Topic::Budget || burning.is_empty() {
+            return false;
+        }
+        self.budget_paged_us.extend(burning.into_iter().map(|site| (site, page.opened_us)));
+        true
+    }
+
+    fn judge_outage(&mut self, event: &Event) {
+        let kind = Some(event.kind);
+        let pages = self.pages_of(event).len();
+        if pages > 1 {
+            self.complain_of(event, &format!("{pages} pages"));
+        }
+        let ringing = self.log.pages.iter();
+        let ringing: Vec<(i64, &Page)> =
+            ringing.filter_map(|page| Some((ringing_since_us(page, event)?, page))).collect();
+        let Some(told_us) = ringing.iter().map(|(since_us, _)| *since_us).min() else {
+            self.tally(kind).untold += 1;
+            self.tally(kind).untold_us.push(event.until_us - event.from_us);
+            return self.complain_of(event, "untold");
+        };
+        self.tally(kind).to_page_us.push(told_us - event.from_us);
+        if !names_all_sites(&ringing, event) {
+            self.tally(kind).misnamed += 1;
+            self.complain_of(event, "no page names all its sites");
+        }
+        let end_us = |page: &Page| page.resolved_us.unwrap_or(self.weather.end_us());
+        let mut ends_us: Vec<i64> = ringing.iter().map(|(_, page)| end_us(page)).collect();
+        ends_us.sort_unstable();
+        ends_us.dedup();
+        // A page that gives way to a new one can end a moment before that one is sent.
+        let is_last = |at_us: i64| !ringing.iter().any(|(_, p)| p.is_open_at(at_us + SECOND_US));
+        let early = ends_us.iter().filter(|at_us| **at_us < event.until_us && is_last(**at_us));
+        self.count_resolves(event, early.count(), ends_us.last().copied());
+    }
+
+    fn count_resolves(&mut self, event: &Event, early: usize, last_us: Option<i64>) {
+        let tally = self.tally(Some(event.kind));
+        tally.early_resolves += early as u64;
+        tally.to_resolve_us.extend(last_us.map(|us| us - event.until_us).filter(|us| *us >= 0));
+        if early > 0 {
+            self.complain_of(event, &format!("early resolves: {early}"));
+        }
+    }
+
+    fn judge_certificate(&mut self, event: &Event) {
+        let is_its = |message: &&Message| {
+            message.channel == Channel::Chat
+                && message.at_us / SPELL_US == event.from_us / SPELL_US
+                && cause_of_message(self.weather, message).is_some()
+        };
+        let messages: Vec<&Message> = self.log.messages.iter().filter(is_its).collect();
+        let with = |status| messages.iter().filter(move |message| message.status == status);
+        let Some(first) = with(Status::Firing).next() else {
+            self.tally(Some(event.kind)).untold += 1;
+            return self.complain_of(event, "untold");
+        };
+        self.tally(Some(event.kind)).to_page_us.push(first.at_us - event.from_us);
+        let notices = with(Status::Firing).count();
+        if notices > 1 {
+            self.complain_of(event, &format!("{notices} notices"));
+        }
+        let early = with(Status::Resolved).filter(|message| message.at_us < event.until_us).count();
+        self.count_resolves(event, early, with(Status::Resolved).map(|m| m.at_us).max());
+    }
+
+    fn judge_lost_link(&mut self, event: &Event) {
+        let pages = self.pages_of(event);
+        if pages.len() > 1 {
+            self.tally(Some(event.kind)).needless_pages += pages.len() as u64 - 1;
+            self.complain_of(event, &format!("{} pages", pages.len()));
+        }
+        // Behind a working gateway, a monitor cannot tell its uplink from the sites.
+        if event.kind == Kind::LinkGone && pages.iter().any(|page| page.topic != Topic::Monitor) {
+            self.tally(Some(event.kind)).misnamed += 1;
+            self.complain_of(event, "a page blames the sites");
+        }
+    }
+}

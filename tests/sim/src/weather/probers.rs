@@ -1,0 +1,210 @@
+//! Runs the core's assignments in the weather, and collects the outcomes in rows.
+//!
+//! As on a real prober, a run takes its time, and a bad or slow run is reported at once, like the
+//! five runs after a bad one. Other runs wait for the next batch. Only the real `Session` is left
+//! out, because its spool would make a month take hours.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use probity_core::{LAST_RELEASE_VERSION, State, assign};
+use probity_proto::reason::Class;
+use probity_proto::slots::Schedule;
+use probity_proto::times::SECOND_US;
+use probity_proto::v1::*;
+
+use super::script::{Answer, Sites, Weather};
+use crate::clock::EPOCH_US;
+
+/// The good runs after a bad one that are still reported at once.
+const UNSTEADY_RUNS: u32 = 5;
+const FAILURE_US: i64 = 20_000;
+
+pub(super) fn name(prober: usize) -> String {
+    format!("p{prober}")
+}
+
+/// An assignment, as its prober knows it.
+struct Lane {
+    prober: usize,
+    site: usize,
+    schedule: Schedule,
+    end_n: u64,
+    timeout_us: i64,
+    thresholds_us: Vec<u64>,
+    /// The run that ends next. Its texts are added when it is reported.
+    running: RunDetail,
+    unsteady_runs: u32,
+    /// The outcomes that wait for a report, and their first slot.
+    outcomes: Vec<OutcomeRun>,
+    first_n: u64,
+    /// The newest good run among them, and the newest other one.
+    details: Vec<RunDetail>,
+}
+
+pub(super) struct Probers<'a> {
+    weather: &'a Weather,
+    /// The outcome of a run without a link.
+    no_link: Reason,
+    lanes: BTreeMap<u64, Lane>,
+    /// When the current run of each assignment ends.
+    endings: BTreeSet<(i64, u64)>,
+    /// The number of each prober's last row.
+    sequences: Vec<u64>,
+    /// The time and the site of each request that failed.
+    pub(super) failed: Vec<(i64, usize)>,
+}
+
+impl<'a> Probers<'a> {
+    pub(super) fn new(weather: &'a Weather, count: usize, version: u32) -> Probers<'a> {
+        // The last release blames the target. A newer prober notices that its own link is gone.
+        let no_link = match version {
+            ..=LAST_RELEASE_VERSION => Reason::ConnectUnreachable,
+            _ => Reason::ProberError,
+        };
+        Probers {
+            weather,
+            no_link,
+            lanes: BTreeMap::new(),
+            endings: BTreeSet::new(),
+            sequences: vec![0; count],
+            failed: Vec::new(),
+        }
+    }
+
+    /// Takes over the new and the changed assignments.
+    pub(super) fn follow(&mut self, state: &State) {
+        for a in state.assignments.iter().filter(|a| a.prober != assign::JOB) {
+            if let Some(lane) = self.lanes.get_mut(&a.id) {
+                lane.end_n = assign::last_end_n(a);
+                lane.timeout_us = a.timeout_us as i64;
+                lane.thresholds_us.clone_from(&a.thresholds_us);
+                continue;
+            }
+            let prober = (0..self.sequences.len()).find(|prober| name(*prober) == a.prober);
+            let lane = Lane {
+                prober: prober.expect("only these probers have joined"),
+                site: Sites::named_in(&a.check).iter().next().expect("a check names its site"),
+                schedule: assign::schedule(a),
+                end_n: assign::last_end_n(a),
+                timeout_us: a.timeout_us as i64,
+                thresholds_us: a.thresholds_us.clone(),
+                running: RunDetail::default(),
+                unsteady_runs: 2,
+                outcomes: Vec::new(),
+                first_n: a.next_n,
+                details: Vec::new(),
+            };
+            self.lanes.insert(a.id, lane);
+            self.start_run(a.id, a.next_n);
+        }
+    }
+
+    fn start_run(&mut self, id: u64, n: u64) {
+        let Some(lane) = self.lanes.get_mut(&id) else { return };
+        let started_at_us = lane.schedule.due(n);
+        let at_us = started_at_us - EPOCH_US;
+        let mut run = RunDetail { n, started_at_us, ..RunDetail::default() };
+        let (reason, duration_us) = match self.weather.answer(lane.site, lane.prober, at_us) {
+            Answer::Good { duration_us, certificate_expires_us } => {
+                run.certificate_expires_s = (EPOCH_US + certificate_expires_us) / SECOND_US;
+                (Reason::Good, duration_us)
+            }
+            Answer::Refused => (Reason::ConnectRefused, FAILURE_US),
+            Answer::ServerError => {
+                run.http_status = 503;
+                (Reason::StatusMismatch, FAILURE_US)
+            }
+            Answer::Timeout => (Reason::ResponseTimeout, lane.timeout_us),
+            Answer::Lost => (Reason::ConnectTimeout, lane.timeout_us),
+            Answer::NoLink => (self.no_link, FAILURE_US),
+            Answer::Asleep => (Reason::ProberOff, 0),
+        };
+        run.set_reason(reason);
+        run.duration_us = duration_us as u64;
+        lane.running = run;
+        self.endings.insert((at_us + duration_us, id));
+    }
+
+    /// Finishes the runs that end up to `until_us`. Stops at the first run that must be reported at
+    /// once, and returns its end and its assignment.
+    pub(super) fn run_until(&mut self, until_us: i64) -> Option<(i64, u64)> {
+        while self.endings.first()?.0 <= until_us {
+            let (at_us, id) = self.endings.pop_first()?;
+            let lane = self.lanes.get_mut(&id)?;
+            let n = lane.running.n;
+            if n >= lane.end_n {
+                continue;
+            }
+            if lane.running.reason().class() == Class::Bad {
+                self.failed.push((lane.running.started_at_us - EPOCH_US, lane.site));
+            }
+            let is_urgent = lane.finish_run();
+            self.start_run(id, n + 1);
+            if is_urgent {
+                return Some((at_us, id));
+            }
+        }
+        None
+    }
+
+    pub(super) fn take_row(&mut self, id: u64) -> Option<ReportRow> {
+        self.lanes.get_mut(&id)?.take_row(id, &mut self.sequences)
+    }
+
+    pub(super) fn take_all_rows(&mut self) -> Vec<ReportRow> {
+        let lanes = self.lanes.iter_mut();
+        let rows = lanes.filter_map(|(id, lane)| lane.take_row(*id, &mut self.sequences)).collect();
+        self.lanes.retain(|_, lane| lane.running.n < lane.end_n);
+        self.endings.retain(|(_, id)| self.lanes.contains_key(id));
+        rows
+    }
+}
+
+impl Lane {
+    /// Returns whether the run must be reported at once.
+    fn finish_run(&mut self) -> bool {
+        let run = self.running.clone();
+        let class = run.reason().class();
+        let exceeded = self.thresholds_us.iter().filter(|limit_us| run.duration_us > **limit_us);
+        let slower_than = if class == Class::Good { exceeded.count() as u32 } else { 0 };
+        match self.outcomes.last_mut() {
+            Some(last) if last.reason == run.reason && last.slower_than == slower_than => {
+                last.count += 1;
+            }
+            _ => self.outcomes.push(OutcomeRun { count: 1, reason: run.reason, slower_than }),
+        }
+        let is_good = |run: &RunDetail| run.reason() == Reason::Good;
+        self.details.retain(|older| is_good(older) != is_good(&run));
+        self.details.push(run);
+        let was_unsteady = self.unsteady_runs > 0;
+        self.unsteady_runs = match class {
+            Class::Good => self.unsteady_runs.saturating_sub(1),
+            Class::Bad => UNSTEADY_RUNS,
+            Class::Missed => self.unsteady_runs.max(2),
+        };
+        class == Class::Bad || class == Class::Good && (was_unsteady || slower_than > 0)
+    }
+
+    fn take_row(&mut self, assignment: u64, sequences: &mut [u64]) -> Option<ReportRow> {
+        if self.outcomes.is_empty() {
+            return None;
+        }
+        let mut details = std::mem::take(&mut self.details);
+        for run in details.iter_mut().filter(|run| run.reason().class() == Class::Bad) {
+            run.peer = format!("192.0.2.{}:443", self.site + 1);
+            run.message = run.reason().label();
+        }
+        sequences[self.prober] += 1;
+        let prober = name(self.prober);
+        Some(ReportRow {
+            spool_id: prober.clone(),
+            prober,
+            sequence: sequences[self.prober],
+            assignment,
+            first_n: std::mem::replace(&mut self.first_n, self.running.n),
+            outcomes: std::mem::take(&mut self.outcomes),
+            details,
+            ..ReportRow::default()
+        })
+    }
+}
