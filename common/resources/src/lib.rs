@@ -321,7 +321,8 @@ impl<'f> Reader<'f> {
             let hint = format!("expected at most {} characters", owned_slo::PROBE_NAME_BYTES_MAX);
             return self.mistakes.add("spec.slo", place, message, hint);
         }
-        let tree = owned_slo::document(&probe.resource, percent, place);
+        let policy = self.mistakes.owned_slo_policy.take();
+        let tree = owned_slo::document(&probe.resource, percent, policy.as_deref(), place);
         self.mistakes.begin(&probe.file);
         let namespace = &probe.resource.namespace;
         if let Some(resource) = read(&tree, namespace, &mut self.parameters, &mut self.mistakes) {

@@ -30,6 +30,8 @@ pub(super) struct Mistakes {
     pub(super) readings: Readings,
     /// The `slo` of the current document, if that is a probe. No field of its message holds it.
     pub(super) owned_slo: Option<String>,
+    /// The `sloPolicy` of that probe.
+    pub(super) owned_slo_policy: Option<String>,
     /// Whether `null` is the empty text where text is expected, as it is for blackbox_exporter.
     pub(super) null_is_empty: bool,
     /// Spellings that are accepted, but may not mean what their author expects.
@@ -48,6 +50,7 @@ impl Mistakes {
         self.in_document = 0;
         self.readings.clear();
         self.owned_slo = None;
+        self.owned_slo_policy = None;
     }
 
     /// Whether the current document has no mistakes so far.

@@ -9,7 +9,7 @@ use probity_proto::{OPENSLO_VERSION, ResourceKind, names, units};
 use serde_json::{Value, json};
 
 use crate::define::shape::{Format, Shape, TextShape};
-use crate::define::{Type, scalar};
+use crate::define::{Type, name, scalar};
 use crate::made_nodes::node_at;
 
 /// The annotation of an SLO that names its probe.
@@ -62,11 +62,24 @@ pub(crate) fn objective() -> Type<String> {
     })
 }
 
+/// The field `sloPolicy` of a probe.
+pub(crate) fn policy() -> Type<String> {
+    name().then(|policy, _, mistakes| {
+        mistakes.owned_slo_policy = Some(policy.clone());
+        Some(policy)
+    })
+}
+
 /// The document of a probe's SLO.
-pub(crate) fn document(probe: &Resource, percent: &str, place: Place) -> Node {
+pub(crate) fn document(
+    probe: &Resource,
+    percent: &str,
+    policy: Option<&str>,
+    place: Place,
+) -> Node {
     let source = |spec: Value| json!({"metricSource": {"type": "probity", "spec": spec}});
     let number = percent.trim_end_matches('%').parse::<f64>().unwrap_or_default();
-    let document = json!({
+    let mut document = json!({
         "apiVersion": OPENSLO_VERSION,
         "kind": ResourceKind::Slo.name(),
         "metadata": {
@@ -84,5 +97,8 @@ pub(crate) fn document(probe: &Resource, percent: &str, place: Place) -> Node {
             "objectives": [{"displayName": "availability", "targetPercent": number}],
         },
     });
+    if let Some(policy) = policy {
+        document["spec"]["alertPolicies"] = json!([{"alertPolicyRef": policy}]);
+    }
     node_at(&document, place)
 }

@@ -1,8 +1,9 @@
 //! A proposed probe is valid, and expects only what will stay the same.
 
+use probity_proto::v1::resource::Spec;
 use probity_resources::proposal::{Content, Options, Proposal, Sample, Subject, propose};
 
-use crate::short_forms::probe_in;
+use crate::short_forms::{parse_text, probe_in};
 
 fn proposed(samples: &[Sample]) -> Proposal {
     let subject = Subject::parse("www.acme.test").unwrap();
@@ -76,6 +77,25 @@ fn limits_follow_what_was_seen() {
     ] {
         let yaml = proposed(&vec![sample; 3]).yaml;
         assert!(yaml.contains(line), "{yaml}");
+    }
+}
+
+#[test]
+fn slo_pages_only_after_ten_bad_runs_of_each_prober() {
+    for (one_prober, bad_runs) in [(true, 10), (false, 30)] {
+        let options = Options { name: "shop".into(), slo: Some("99.9%".into()), one_prober };
+
+        let yaml = propose(&Subject::parse("shop.test").unwrap(), &[good("")], &options).yaml;
+
+        let all = parse_text(&yaml).resources;
+        let specs: Vec<_> = all.iter().filter_map(|one| one.resource.spec.as_ref()).collect();
+        let [Spec::Probe(_), Spec::BurnRatePolicy(policy), Spec::Slo(slo)] = specs[..] else {
+            panic!("{yaml}")
+        };
+        assert_eq!(slo.policy, all[1].resource.name);
+        assert_eq!(policy.evidence.unwrap().bad_runs, bad_runs);
+        let severities: Vec<_> = policy.rules.iter().map(|rule| &rule.severity_text).collect();
+        assert_eq!(severities, ["page", "ticket", "ticket"]);
     }
 }
 

@@ -13,7 +13,7 @@ fn document(spec: &str) -> String {
     )
 }
 
-fn parse_text(text: &str) -> Parsed {
+pub(crate) fn parse_text(text: &str) -> Parsed {
     parse(&[SourceFile { name: "a".to_owned(), text: text.to_owned() }], "default")
 }
 

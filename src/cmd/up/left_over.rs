@@ -134,6 +134,9 @@ fn print_kept(left: &Entries, hints: &CommandHints) {
     for [kind, namespace, name] in left.keys() {
         groups.entry((kind, namespace)).or_default().push(name);
     }
+    // A policy cannot be deleted before the probe or the SLO that uses it.
+    let mut groups = Vec::from_iter(groups);
+    groups.sort_by_key(|((kind, _), _)| **kind == ResourceKind::BurnRatePolicy);
     for ((kind, namespace), names) in groups {
         let Some(kind) = ResourceKind::from_name(kind) else { continue };
         let words = format!("delete {} {} -n {namespace}", kind.singular(), names.join(" "));

@@ -80,6 +80,24 @@ fn prune_deletes_only_what_the_files_created() {
 }
 
 #[test]
+fn file_with_an_slo_has_its_own_rules_and_can_be_deleted_alone() {
+    let (up, site) = (Up::new(), Recorder::start());
+    for path in ["a", "b"] {
+        let target = format!("http://{}/{path}", site.address);
+        let (code, said) =
+            run_beside(&up, &["add", &target, "--slo", "99.9", "--dir", "resources"]);
+        assert_eq!(code, 0, "{said}");
+    }
+    let server = up.start(&["--prune"]);
+
+    std::fs::remove_file(up.path("resources/localhost-a.yaml")).expect("a file");
+
+    wait_for_line(&server, "burnratepolicy/localhost-a-availability deleted");
+    let rules = succeed(&up.admin(), &["slo", "explain", "localhost-b-availability"]);
+    assert!(rules.contains("ticket-6h") && !rules.contains("page-6h"), "{rules}");
+}
+
+#[test]
 fn slo_of_a_probe_goes_with_its_field_and_spares_a_written_one() {
     let up = Up::new();
     let _server = up.start(&[]);

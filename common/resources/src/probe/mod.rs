@@ -101,6 +101,8 @@ fields! {
         /// The share of runs that must be good in 30 days, such as 99.9%. It creates the SLO
         /// NAME-availability, which is changed and deleted with the probe.
         _slo: String = crate::owned_slo::objective(),
+        /// The BurnRatePolicy with the alert rules of that SLO, instead of the default rules.
+        _slo_policy: String = crate::owned_slo::policy(),
         /// Probes that this one needs, as NAME or NAMESPACE/NAME. While one of them is down, the
         /// alerts of this probe join its incident.
         depends_on: Vec<String> = list_of(0..=20, "probes", parsed(dependency, "database")),
@@ -132,6 +134,7 @@ fields! {
     }
     rules [
         Rule::excludes("targets", &["target"]),
+        Rule::requires("sloPolicy", "slo"),
         Rule::at_most_one("kinds of probe", &kind_keys()),
         Rule::excludes("push", &push::PROBER_KEYS).hint("no prober runs a push check"),
         Rule::excludes("push", &["drill"]).hint("a push check cannot be drilled"),

@@ -5,6 +5,7 @@
 //! the first day costs more than a gap that a drill can name.
 
 mod content;
+mod slo_policy;
 mod subject;
 
 use probity_proto::certificates::margin_s;
@@ -63,6 +64,13 @@ pub struct Options {
     pub one_prober: bool,
 }
 
+impl Options {
+    /// How many probers will run the probe. Without a placement, that is three at most.
+    fn probers(&self) -> u32 {
+        if self.one_prober { 1 } else { 3 }
+    }
+}
+
 /// A probe, and the words for its user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Proposal {
@@ -100,6 +108,7 @@ pub fn propose(subject: &Subject, samples: &[Sample], options: &Options) -> Prop
     draft.add_alerts(subject, &good);
     if let Some(percent) = &options.slo {
         draft.add(format!("slo: {}  # of the runs in 30 days must be good", quoted(percent)));
+        draft.add(format!("sloPolicy: {}", quoted(&crate::owned_slo::name_for(&options.name))));
         draft.summary.push(format!("SLO {percent}"));
     }
     let mut yaml =
@@ -108,6 +117,9 @@ pub fn propose(subject: &Subject, samples: &[Sample], options: &Options) -> Prop
     yaml += "apiVersion: probity/v1\nkind: Probe\n";
     yaml += &format!("metadata: {{name: {}}}\nspec:\n", quoted(&options.name));
     yaml.extend(draft.lines.iter().map(|line| format!("  {line}\n")));
+    if options.slo.is_some() {
+        yaml += &slo_policy::yaml(&options.name, options.probers());
+    }
     let note = Some(draft.notes.join(" ")).filter(|note| !note.is_empty());
     Proposal { yaml, summary: draft.summary.join("; "), note, is_up: !good.is_empty() }
 }

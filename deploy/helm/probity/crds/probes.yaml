@@ -1788,6 +1788,12 @@ spec:
                 description: "The share of runs that must be good in 30 days, such as 99.9%. It creates the SLO NAME-availability, which is changed and deleted with the probe. Range: above 94 and below 100."
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
+              sloPolicy:
+                description: >-
+                  The BurnRatePolicy with the alert rules of that SLO, instead of the default
+                  rules.
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
               source:
                 description: Source address and network interface on the prober's host.
                 nullable: true

@@ -1,0 +1,33 @@
+//! Writes the alert rules for the SLO of a proposed probe.
+//!
+//! The default rules suit many events. With one run in 30 s and an objective of 99.9 %, they page
+//! for two bad runs in an hour, and for five in six hours. So the proposed policy demands more bad
+//! runs, and only its fastest rule pages.
+//!
+//! Each file has a policy of its own, so that a user can copy or delete any file alone.
+
+use super::subject::quoted;
+use crate::owned_slo;
+
+/// A restart of 45 s fails at most two runs of a prober, so four restarts in an hour do not alert.
+const BAD_RUNS_PER_PROBER: u32 = 10;
+
+/// The document that follows the probe in its file. The policy has the name of the SLO.
+pub(super) fn yaml(probe: &str, probers: u32) -> String {
+    let name = quoted(&owned_slo::name_for(probe));
+    let bad_runs = BAD_RUNS_PER_PROBER * probers;
+    format!(
+        "---
+# When the SLO alerts. A few failed runs or a short restart wake nobody.
+apiVersion: probity/v1
+kind: BurnRatePolicy
+metadata: {{name: {name}}}
+spec:
+  evidence: {{badRuns: {bad_runs}}}  # {BAD_RUNS_PER_PROBER} for each prober that runs the probe
+  rules:
+    - {{name: page-1h, severity: page, burnRate: 14.4, long: 1h, short: 5m}}
+    - {{name: ticket-6h, severity: ticket, burnRate: 6, long: 6h, short: 30m}}
+    - {{name: ticket-3d, severity: ticket, burnRate: 1, long: 3d, short: 6h}}
+"
+    )
+}
