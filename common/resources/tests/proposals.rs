@@ -1,5 +1,7 @@
 //! A proposed probe is valid, and expects only what will stay the same.
 
+use probity_proto::v1::body_assertion::Assertion;
+use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::resource::Spec;
 use probity_resources::proposal::{Content, Options, Proposal, Sample, Subject, propose};
 
@@ -47,6 +49,54 @@ fn only_names_in_a_title_are_expected() {
         let later = if later.is_empty() { first } else { later };
         let [first, later] = [first, later].map(|title| format!("<TITLE>{title}</TITLE>"));
         assert_eq!(expectation(&first, &later), expected, "{first}");
+    }
+}
+
+/// Whether the probe that is proposed for the title `first` accepts a page with the title `later`.
+fn accepts(first: &str, later: &str) -> bool {
+    let page = |title: &str| format!("<title>{title}</title><p class=shop>Text</p>");
+    let probe = probe_in(&proposed(&vec![good(&page(first)); 3]).yaml);
+    let Some(Kind::Http(check)) = probe.kind.unwrap().kind else { panic!("not HTTP") };
+    let finds = |pattern: &str| regex::Regex::new(pattern).unwrap().is_match(&page(later));
+    check.expect.unwrap().body.iter().all(|one| match &one.assertion {
+        Some(Assertion::Matches(pattern)) => finds(pattern),
+        Some(Assertion::NotMatches(pattern)) => !finds(pattern),
+        other => panic!("{other:?}"),
+    })
+}
+
+#[test]
+fn small_change_of_a_title_is_accepted() {
+    for (first, later) in [
+        ("Acme Docs", "ACME docs"),
+        ("Acme Docs", "\n  Start | acme docs\n"),
+        ("Über Uns", "ÜBER UNS"),
+        ("Rain ahead - The Post", "Sun - THE POST"),
+        ("Acme Blog", "How to fix a database error | Acme Blog"),
+        ("Acme Blog", "Acme Blog: Server error handling in Go"),
+        ("Acme Blog", "What Service Unavailable means - Acme Blog"),
+        ("Acme Blog", "Bridge under maintenance until May - Acme Blog"),
+        ("Acme", "Houses for sale | Acme"),
+    ] {
+        assert!(accepts(first, later), "{first} to {later}");
+    }
+}
+
+#[test]
+fn error_page_and_page_of_another_site_are_refused() {
+    for (first, later) in [
+        ("Acme Docs", "Welcome to nginx!"),
+        ("Shop", "Apache2 Debian Default Page: It works"),
+        ("Acme", "acme.test"),
+        ("Acme", "www.acme.test - parked"),
+        ("Acme", "Acme.test is for sale"),
+        ("Acme", "Acme &rsaquo; Database Error"),
+        ("Acme", "Acme Server Error (500)"),
+        ("Acme", "500 Internal Server Error - Acme"),
+        ("Acme", "Acme | 503 Service Temporarily Unavailable"),
+        ("Acme Docs", "Acme Docs is down for maintenance"),
+    ] {
+        assert!(!accepts(first, later), "{first} to {later}");
     }
 }
 

@@ -38,9 +38,26 @@ static BROKEN: LazyLock<Regex> = LazyLock::new(|| {
     pattern(r"(?i)\b(error|maintenance|unavailable|not found|coming soon|just a moment)")
 });
 
-/// Finds an error page that has the name of the site too. A single word could be in a headline.
-pub(super) const ERROR_TITLE: &str =
-    "(?i)<title>[^<]*((down for|under) maintenance|service unavailable|(server|database) error)";
+/// Each finds a page that has the name of the site, but is not the site: an error page, a
+/// maintenance page, and the page of an expired domain. The words must end a part of the title, and
+/// an error must also begin it, because a headline can have them too.
+pub(super) const WRONG_TITLES: [&str; 3] = [
+    concat!(
+        r"(?i)<title>([^<]*[-|:;–—·»›])?\s*([0-9]+ )?([a-z]+ )?",
+        r"((server|database) error|service (temporarily )?unavailable)\s*([|:;<&(.!–—·]|- )"
+    ),
+    r"(?i)<title>[^<]*(down for|under) maintenance\s*([|:;<&(.!,–—·]|- )",
+    r"(?i)<title>[^<]*(domain|[.][a-z]+) (is |may be )?for sale",
+];
+
+/// A pattern for a page that has one of the names as it was seen, or in its title in any case.
+///
+/// In another case, a short name is also a word of foreign pages. And "Acme" must not match the
+/// title `acme.test` of a parked domain.
+pub(super) fn any_name(names: &[String]) -> String {
+    let any = names.iter().map(|name| regex::escape(name)).collect::<Vec<_>>().join("|");
+    format!("{any}|(?i)<title[^<]*[^<a-z0-9.-]({any})[^a-z0-9.-]")
+}
 
 fn pattern(text: &str) -> Regex {
     Regex::new(text).expect("a valid pattern")

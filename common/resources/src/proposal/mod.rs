@@ -192,7 +192,8 @@ impl Draft {
         }
         let mut assertions = Vec::from_iter(expect);
         if is_page {
-            assertions.push(format!("notMatches: {}", quoted(content::ERROR_TITLE)));
+            let wrong = content::WRONG_TITLES.iter();
+            assertions.extend(wrong.map(|title| format!("notMatches: {}", quoted(title))));
         }
         if !assertions.is_empty() {
             self.add("    body:");
@@ -258,23 +259,20 @@ fn may_be_headline(subject: &Subject, good: &[&Sample]) -> bool {
 
 /// An assertion, and what it means. Without an assertion, the body must only not be empty.
 fn expectation(content: Content, host: &str) -> Option<(Option<String>, String)> {
-    let contains = |text: &str| {
-        (Some(format!("contains: {}", quoted(text))), format!("must contain {}", quoted(text)))
-    };
     Some(match content {
         Content::Unknown | Content::ErrorPage => return None,
-        Content::Word(word) => contains(&word),
-        Content::Names(names) if names.len() == 1 => contains(&names[0]),
-        Content::Names(names) if !names.is_empty() => match content::name_of_host(&names, host) {
-            Some(name) => contains(name),
+        Content::Word(word) => {
+            let word = quoted(&word);
+            (Some(format!("contains: {word}")), format!("must contain {word}"))
+        }
+        Content::Names(names) if !names.is_empty() => {
             // One of them is the name of the site, and the others may change.
-            None => {
-                let any =
-                    names.iter().map(|name| regex::escape(name)).collect::<Vec<_>>().join("|");
-                let words = names.iter().map(|name| quoted(name)).collect::<Vec<_>>().join(" or ");
-                (Some(format!("matches: {}", quoted(&any))), format!("must contain {words}"))
-            }
-        },
+            let names =
+                content::name_of_host(&names, host).map_or(&names[..], std::slice::from_ref);
+            let words = names.iter().map(|name| quoted(name)).collect::<Vec<_>>().join(" or ");
+            let pattern = quoted(&content::any_name(names));
+            (Some(format!("matches: {pattern}")), format!("must contain {words}"))
+        }
         Content::Names(_) | Content::Bytes => (None, "must not be empty".into()),
         Content::Json => (Some("jsonPath: $, exists: true".into()), "must be JSON".into()),
         Content::Health(key, value) => {
