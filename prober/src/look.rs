@@ -8,6 +8,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use probity_proto::reason::Class;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::*;
 use probity_resources::proposal::{Content, Sample, Subject};
@@ -111,6 +112,7 @@ fn sample(result: &RunResult, of_body: Sample) -> Sample {
     let validity = number("tls.server.not_before").zip(number("tls.server.not_after"));
     Sample {
         failure,
+        is_missed: result.reason.class() == Class::Missed,
         duration_us: result.duration.as_micros() as u64,
         status: number("http.response.status_code").unwrap_or(0) as u16,
         body_bytes: size.unwrap_or(0) as u64,

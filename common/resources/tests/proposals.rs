@@ -160,6 +160,18 @@ fn target_that_is_down_gets_a_plain_probe_and_a_note() {
 }
 
 #[test]
+fn page_is_announced_only_for_a_target_that_fails() {
+    let bad = Sample { failure: Some("refused".to_owned()), ..Sample::default() };
+    let missed = Sample { is_missed: true, ..bad.clone() };
+    for (samples, will_page) in
+        [(vec![bad.clone()], true), (vec![missed], false), (vec![bad, good("")], false)]
+    {
+        let summary = proposed(&samples).summary;
+        assert_eq!(summary.contains("will page"), will_page, "{summary}");
+    }
+}
+
+#[test]
 fn names_are_short_and_differ() {
     let mut taken = Vec::new();
     for (target, expected) in [

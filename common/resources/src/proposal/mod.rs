@@ -37,6 +37,8 @@ const NOTE_CHARS_MAX: usize = 200;
 pub struct Sample {
     /// Why the run was not good.
     pub failure: Option<String>,
+    /// Whether the prober could not make the run, for example without the permission to ping.
+    pub is_missed: bool,
     /// How long the run took.
     pub duration_us: u64,
     /// The last HTTP status, or 0.
@@ -136,7 +138,12 @@ impl Draft {
         let mut sorted = good.to_vec();
         sorted.sort_by_key(|sample| sample.duration_us);
         let Some(usual) = sorted.get(sorted.len() / 2) else {
-            self.summary.push("fails now".to_owned());
+            let outlook = if samples.iter().all(|sample| sample.is_missed) {
+                "cannot be checked from here"
+            } else {
+                "fails now, so it will page about a minute after it starts"
+            };
+            self.summary.push(outlook.to_owned());
             self.notes
                 .push(format!("It failed when it was added, so this is a plain probe: {failure}."));
             return;
