@@ -208,6 +208,7 @@ impl SelfCheck {
             route: self.route,
             resolver: self.resolver,
             reach: self.reach.into_iter().map(|address| address.0).collect(),
+            per_run: false,
         }
     }
 }

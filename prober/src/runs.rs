@@ -24,6 +24,7 @@ use crate::recordings::Recordings;
 use crate::run::{ContextConfig, ProbeContext, RunInfo, RunResult};
 use crate::run_metrics;
 use crate::run_threads::{Lanes, Scheduled};
+use crate::selfcheck::per_run::HostNetwork;
 
 /// Maximum number of concurrent runs. Further slots count as missed(overloaded). They are not
 /// queued, because their runs would start late.
@@ -93,6 +94,8 @@ struct Shared {
     /// Made from `config` for the first drill.
     copies: OnceLock<Copies>,
     config: ContextConfig,
+    /// Set if the self-check judges each run.
+    network: Option<Arc<HostNetwork>>,
     health: Health,
     recordings: Recordings,
     prober: String,
@@ -173,6 +176,7 @@ impl Runs {
     ) -> io::Result<Runs> {
         let shared = Shared {
             context,
+            network: config.self_check.per_run.then(|| HostNetwork::new(config.self_check.timeout)),
             health,
             recordings: Recordings::new(&config.data_dir),
             copies: OnceLock::new(),
@@ -361,7 +365,12 @@ async fn run(
     let mut result = if slot.is_copy {
         shared.copies.get_or_init(|| Copies::new(shared.config.clone())).run(check, &info).await
     } else {
-        kinds::run(&shared.context, check, &info).await
+        let began = Instant::now();
+        let mut result = kinds::run(&shared.context, check, &info).await;
+        if let Some(network) = &shared.network {
+            Box::pin(network.judge(check, began, &mut result)).await;
+        }
+        result
     };
     if probity_proto::runner::wait_us(check.kind.as_ref()).is_none() {
         return outcome_of(result, started_at_us, lag_us);

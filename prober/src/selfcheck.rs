@@ -9,24 +9,23 @@
 //!
 //! The check does not contact the coordinators: a prober without a coordinator keeps probing, and
 //! its results count (rule R9).
+//!
+//! `per_run` is another form of the self-check, which judges single runs instead of the prober.
 
 mod gateway;
+pub(crate) mod per_run;
+mod servers;
 
-use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tokio::net::{TcpStream, UdpSocket};
 use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
 
 use gateway::{Gateway, default_routes, read};
+use servers::{ATTEMPTS_MAX, CHECK_GAP, first_success, is_reachable, server_answers};
 
-/// How many attempts must fail before a self-check fails. One lost packet must not be enough.
-const ATTEMPTS_MAX: u32 = 3;
-/// Minimum time between two self-checks, however many bad runs request one.
-const CHECK_GAP: Duration = Duration::from_millis(200);
 /// How many results can be queued for the driver.
 pub(crate) const RESULTS_MAX: usize = 4;
 
@@ -44,6 +43,8 @@ pub struct SelfCheckConfig {
     /// Addresses (host:port) to connect to over TCP. The self-check fails if none of them answers.
     /// A refused connection counts as an answer, because it shows that the network works.
     pub reach: Vec<String>,
+    /// Count a failed run as missed if this host has lost the link or the resolver that it needed.
+    pub per_run: bool,
 }
 
 impl Default for SelfCheckConfig {
@@ -54,6 +55,7 @@ impl Default for SelfCheckConfig {
             route: true,
             resolver: true,
             reach: Vec::new(),
+            per_run: false,
         }
     }
 }
@@ -64,7 +66,12 @@ impl SelfCheckConfig {
         SelfCheckConfig { route: false, resolver: false, ..SelfCheckConfig::default() }
     }
 
-    /// Whether the self-check checks anything.
+    /// Judges each run by itself, for a prober with targets both on its own host and elsewhere.
+    pub fn per_run() -> SelfCheckConfig {
+        SelfCheckConfig { per_run: true, ..SelfCheckConfig::off() }
+    }
+
+    /// Whether the self-check can make the prober sick.
     pub fn is_on(&self) -> bool {
         self.route || self.resolver || !self.reach.is_empty()
     }
@@ -189,21 +196,6 @@ async fn check_once(config: &SelfCheckConfig, worked_before: &mut WorkedBefore) 
     None
 }
 
-/// Polls all futures concurrently, and returns as soon as one of them yields `Some`. Returns `None`
-/// if they all yield `None`.
-async fn first_success<T>(
-    checks: impl Iterator<Item = impl Future<Output = Option<T>>>,
-) -> Option<T> {
-    use futures_util::StreamExt;
-    let mut checks: futures_util::stream::FuturesUnordered<_> = checks.collect();
-    while let Some(one) = checks.next().await {
-        if one.is_some() {
-            return one;
-        }
-    }
-    None
-}
-
 /// Whether this host has a default route over an interface that is up, according to the files below
 /// `root`.
 fn default_route_is_up(root: &Path) -> bool {
@@ -212,42 +204,12 @@ fn default_route_is_up(root: &Path) -> bool {
     default_routes(root).iter().any(|route| state(&route.interface).trim() != "down")
 }
 
-/// Whether a name server answers a query for the root's NS records (RFC 1035, section 4.1).
-/// SERVFAIL does not count as an answer.
-async fn server_answers(server: SocketAddr, timeout: Duration) -> bool {
-    let id: [u8; 2] = rand::random::<u16>().to_be_bytes();
-    let question = [id[0], id[1], 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 2, 0, 1];
-    let query = async {
-        let local = SocketAddr::new(
-            if server.is_ipv4() { IpAddr::from([0; 4]) } else { IpAddr::from([0; 16]) },
-            0,
-        );
-        let socket = UdpSocket::bind(local).await.ok()?;
-        socket.connect(server).await.ok()?;
-        socket.send(&question).await.ok()?;
-        let mut answer = [0; 512];
-        loop {
-            let length = socket.recv(&mut answer).await.ok()?;
-            // The answer must have the query's id and the response flag. Code 2 is SERVFAIL.
-            if length >= 12 && answer[..2] == id && answer[2] & 0x80 != 0 {
-                return Some(answer[3] & 0x0f != 2);
-            }
-        }
-    };
-    tokio::time::timeout(timeout, query).await.ok().flatten().unwrap_or(false)
-}
-
-/// Whether a host answers at this address. A refused connection is an answer too.
-async fn is_reachable(address: &str, timeout: Duration) -> bool {
-    match tokio::time::timeout(timeout, TcpStream::connect(address)).await {
-        Ok(Ok(_)) => true,
-        Ok(Err(e)) => e.kind() == std::io::ErrorKind::ConnectionRefused,
-        Err(_) => false,
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::net::SocketAddr;
+
+    use tokio::net::UdpSocket;
+
     use super::*;
 
     fn has_default_route(v4: &str, v6: &str, states: &[(&str, &str)]) -> bool {

@@ -413,8 +413,8 @@ impl System {
             spool_bytes_max: 64 << 20,
             bodies_bytes_max: None,
             spool_age_max: SPOOL_AGE_MAX,
-            // The self-check is off, so that a laptop without a network can still probe itself.
-            self_check: SelfCheckConfig::off(),
+            // A sick prober would also lose the runs that probe its own host.
+            self_check: SelfCheckConfig::per_run(),
             // Only one prober injects faults, because all probers share one host. Otherwise the
             // host could get the same fault several times.
             faults_allow: if zone == ZONES[0] {

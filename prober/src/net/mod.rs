@@ -22,6 +22,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 
 pub(crate) use crate::run::failure::{error_with_causes, io_reason};
+use crate::run::needs::Need;
 use crate::run::{Attempt, Failure, ProbeContext};
 use crate::tls::TlsStream;
 use detour::{Detour, LOOPBACK};
@@ -90,13 +91,16 @@ impl Attempt<'_> {
         };
         let roots = self.context.tls.roots();
         let resolvers = &self.context.resolvers;
+        self.needs.last = need_of_lookup(host, self.net);
         let mut found = resolvers.lookup(host, wanted, self.net, roots, self.deadline).await?;
+        self.needs.has_resolved |= self.needs.last == Need::HostResolver;
         let first = found.first().map(SocketAddr::ip);
         found.retain(|address| self.context.policy.allows(address.ip()));
         if let (true, Some(first)) = (found.is_empty(), first) {
             self.peer = first.to_string();
             self.allowed(first)?;
         }
+        self.needs.last = Need::AnyOf(found.clone());
         Ok(interleave(found, self.family))
     }
 
@@ -216,7 +220,7 @@ impl Attempt<'_> {
         if addresses.len() == 1 {
             return Ok(with_port(first, port));
         }
-        let routed = addresses.into_iter().find(|address| has_route(self.net, *address));
+        let routed = addresses.into_iter().find(|address| source_for(self.net, *address).is_ok());
         Ok(with_port(routed.unwrap_or(first), port))
     }
 
@@ -348,17 +352,27 @@ pub(crate) async fn udp_socket(net: &NetOptions, peer: SocketAddr) -> io::Result
     Ok(socket)
 }
 
-/// Whether this host has a route to an address. Connecting a UDP socket looks up the route and
-/// sends nothing.
-fn has_route(net: &NetOptions, address: SocketAddr) -> bool {
+/// The address from which this host would send to `address`. Fails if the host has no route.
+/// Connecting a UDP socket looks up the route and sends nothing.
+pub(crate) fn source_for(net: &NetOptions, address: SocketAddr) -> io::Result<IpAddr> {
     let peer = with_port(address, 9);
-    let connected = || {
-        let socket =
-            socket2::Socket::new(socket2::Domain::for_address(peer), socket2::Type::DGRAM, None)?;
-        bind(&socket, net, peer.ip())?;
-        socket.connect(&peer.into())
-    };
-    connected().is_ok()
+    let socket =
+        socket2::Socket::new(socket2::Domain::for_address(peer), socket2::Type::DGRAM, None)?;
+    bind(&socket, net, peer.ip())?;
+    socket.connect(&peer.into())?;
+    Ok(std::net::UdpSocket::from(socket).local_addr()?.ip())
+}
+
+/// The name servers that a lookup of `host` may ask.
+fn need_of_lookup(host: &str, net: &NetOptions) -> Need {
+    let is_address = host.contains(':') || host.parse::<IpAddr>().is_ok();
+    if is_address || probity_dns::is_localhost(host) || net.hosts.contains_key(host) {
+        return Need::Unknown;
+    }
+    if net.resolver_servers.is_empty() {
+        return Need::HostResolver;
+    }
+    Need::AnyOf(net.resolver_servers.iter().filter_map(|s| s.address.parse().ok()).collect())
 }
 
 /// Opens a TCP connection.

@@ -14,6 +14,7 @@ use super::context::ProbeContext;
 use super::excerpt;
 use super::failure::Failure;
 use super::hop::Hop;
+use super::needs::Needs;
 use super::oddities;
 use super::phases::Phases;
 use super::result::RunResult;
@@ -49,6 +50,7 @@ pub(crate) struct Attempt<'c> {
     pub(crate) deadline: Instant,
     pub(crate) phases: Phases,
     pub(crate) peer: String,
+    pub(crate) needs: Needs,
     pub(crate) facts: Vec<(&'static str, String)>,
     pub(crate) oddities: BTreeSet<Oddity>,
     /// The earliest expiry among the chains of all connections so far, in Unix time.
@@ -83,6 +85,7 @@ impl<'c> Attempt<'c> {
             deadline,
             phases: Phases::start(),
             peer: String::new(),
+            needs: Needs::default(),
             facts: Vec::new(),
             oddities: BTreeSet::new(),
             certificate_expires_s: None,
@@ -152,6 +155,7 @@ impl<'c> Attempt<'c> {
             http_status,
             body_excerpt: excerpt::of(body_start, &self.hidden),
             peer: self.peer,
+            needs: self.needs,
             facts: self.facts,
             oddities: self.oddities,
             certificate_expires_s: self.certificate_expires_s,

@@ -122,6 +122,7 @@ mod tests {
             deadline,
             phases: Phases::start(),
             peer: String::new(),
+            needs: Default::default(),
             facts: Vec::new(),
             oddities: Default::default(),
             certificate_expires_s: None,

@@ -14,6 +14,7 @@ mod json_schema;
 mod kind_states;
 mod large_body;
 pub(crate) mod memory;
+pub(crate) mod needs;
 pub(crate) mod oddities;
 pub(crate) mod outcome_rules;
 pub(crate) mod patterns;

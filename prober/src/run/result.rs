@@ -10,6 +10,7 @@ use probity_rpc::redact::Redactor;
 use probity_session::Phase;
 
 use super::hop::Hop;
+use super::needs::Needs;
 
 /// Background information about a run, such as the name of its check. The prober uses it to label
 /// traces and metrics, and to decide which secrets the run may read. Any field may keep its default
@@ -55,6 +56,8 @@ pub struct RunResult {
     pub body_excerpt: String,
     /// The address of the target.
     pub peer: String,
+    /// What the run needed from the network of this host.
+    pub needs: Needs,
     /// The id of the run's trace. It is set even if the trace is not exported.
     pub trace_id: u128,
     /// Named values that the run found, such as `http.response.status_code` and

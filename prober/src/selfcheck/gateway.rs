@@ -23,6 +23,7 @@ const SILENT_PINGS_MAX: u32 = 3;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct DefaultRoute {
     pub(super) interface: String,
+    pub(super) is_ipv6: bool,
     /// `None` if the route has no gateway, as for a tunnel.
     pub(super) gateway: Option<IpAddr>,
 }
@@ -45,7 +46,11 @@ pub(super) fn default_routes(root: &Path) -> Vec<DefaultRoute> {
         // The kernel prints the address as a number in the byte order of this host.
         let gateway = u32::from_str_radix(fields[2], 16).ok()?.to_ne_bytes();
         let gateway = Some(Ipv4Addr::from(gateway)).filter(|address| !address.is_unspecified());
-        Some(DefaultRoute { interface: fields[0].to_owned(), gateway: gateway.map(IpAddr::V4) })
+        Some(DefaultRoute {
+            interface: fields[0].to_owned(),
+            is_ipv6: false,
+            gateway: gateway.map(IpAddr::V4),
+        })
     });
     let v6 = v6.lines().filter_map(|line| {
         let fields: Vec<&str> = line.split_ascii_whitespace().collect();
@@ -58,7 +63,11 @@ pub(super) fn default_routes(root: &Path) -> Vec<DefaultRoute> {
         }
         let gateway = Ipv6Addr::from(u128::from_str_radix(fields[4], 16).ok()?);
         let gateway = Some(gateway).filter(|address| !address.is_unspecified());
-        Some(DefaultRoute { interface: fields[9].to_owned(), gateway: gateway.map(IpAddr::V6) })
+        Some(DefaultRoute {
+            interface: fields[9].to_owned(),
+            is_ipv6: true,
+            gateway: gateway.map(IpAddr::V6),
+        })
     });
     v4.chain(v6).collect()
 }
@@ -135,7 +144,7 @@ impl Gateway {
 }
 
 /// Whether the gateway answers a ping. An error means that this process may not ping.
-async fn answers(gateway: IpAddr, scope: u32, timeout: Duration) -> io::Result<bool> {
+pub(super) async fn answers(gateway: IpAddr, scope: u32, timeout: Duration) -> io::Result<bool> {
     let kind = if gateway.is_ipv4() { ICMP::V4 } else { ICMP::V6 };
     let client = Client::new(&Config::builder().kind(kind).build())?;
     let mut pinger = client.pinger(gateway, PingIdentifier(rand::random())).await;

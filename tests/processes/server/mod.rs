@@ -6,6 +6,7 @@ mod containers;
 mod files;
 mod login;
 mod one_command;
+mod own_network;
 mod panics;
 mod status;
 mod up;

@@ -27,6 +27,7 @@ use super::tokens::Tokens;
 use super::url::Endpoint;
 use crate::net::TcpConnection;
 use crate::net::proxy::{self, Tunnel};
+use crate::run::needs::Need;
 use crate::run::work::WorkClock;
 use crate::run::{Attempt, Failure, Oddity};
 use crate::tls::Effects;
@@ -136,6 +137,7 @@ impl Exchange<'_> {
         };
         if let Some(kept) = kept.filter(is_valid) {
             attempt.peer.clone_from(&kept.peer);
+            attempt.needs.last = Need::AnyOf(kept.peer.parse().into_iter().collect());
             attempt.own_work.include(&kept.opened.work);
             attempt.oddities.extend(&kept.opened.oddities);
             attempt.note_expiry(kept.opened.certificate_expires_s);
