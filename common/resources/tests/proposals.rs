@@ -144,6 +144,7 @@ fn slo_pages_only_after_ten_bad_runs_of_each_prober() {
         };
         assert_eq!(slo.policy, all[1].resource.name);
         assert_eq!(policy.evidence.unwrap().bad_runs, bad_runs);
+        assert_eq!(policy.no_data.as_ref().unwrap().for_us, 86_400_000_000);
         let severities: Vec<_> = policy.rules.iter().map(|rule| &rule.severity_text).collect();
         assert_eq!(severities, ["page", "ticket", "ticket"]);
     }

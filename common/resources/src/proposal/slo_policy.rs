@@ -24,6 +24,7 @@ kind: BurnRatePolicy
 metadata: {{name: {name}}}
 spec:
   evidence: {{badRuns: {bad_runs}}}  # {BAD_RUNS_PER_PROBER} for each prober that runs the probe
+  noData: {{for: 1d}}  # ProbityBlind reports missing runs sooner, and once for all probes
   rules:
     - {{name: page-1h, severity: page, burnRate: 14.4, long: 1h, short: 5m}}
     - {{name: ticket-6h, severity: ticket, burnRate: 6, long: 6h, short: 30m}}
