@@ -18,9 +18,9 @@ fields! {
         r#match: BTreeMap<String, String> = text_map(),
         /// Names of the receivers.
         receivers: Vec<String> = list_of(1..=usize::MAX, "receivers", name()).required(),
-        /// One message for the incidents that share these labels; [incident] gives one for each
-        /// incident. Without it, each alert has its own message. Alertmanager, and a webhook
-        /// without a budget, always get single alerts.
+        /// One message for the incidents that share these labels; [probe] gives one for each probe.
+        /// Without it, each incident has its own message. Alertmanager, and a webhook without a
+        /// budget, always get single alerts.
         group_by: Vec<String> = list_of(1..=GROUP_LABELS_MAX, "labels", parsed(label, "team")),
         /// How long the first alert of a message waits for others.
         group_wait: u64 = duration_in("0s", "1h").or("30s"),

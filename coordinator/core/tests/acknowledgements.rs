@@ -95,7 +95,7 @@ fn acknowledgement_follows_the_alert_to_pagerduty_but_not_to_slack() {
     acknowledge(&mut world, "shop/page", true);
     assert_eq!(deliver(&mut world), Vec::<String>::new(), "its API has no undo");
 
-    for _ in 0..20 {
+    for _ in 0..35 {
         world.pass(S);
         world.report("default/web", "p0", Reason::Good);
     }

@@ -50,7 +50,7 @@ fn alert_says_what_is_broken_how_badly_for_whom_why_and_what_to_do() {
     assert!(summary.ends_with("% of runs in the last 5 s (connect_refused)"), "{summary}");
     let description = annotation(&world, "description").expect("a description");
     let lines: Vec<&str> = description.lines().collect();
-    assert!(lines[0].starts_with("Since: ") && lines[0].ends_with(" s before this alert"));
+    assert!(lines[0].starts_with("Since: ") && lines[0].ends_with(" UTC"));
     assert!(lines[1].contains("at the present rate the 1 d budget is gone in "), "{description}");
     assert_eq!(
         lines[2..],

@@ -109,8 +109,7 @@ fn burn_alert_that_still_fires_says_since_when_the_service_has_recovered() {
     run(&mut world, 4 * MINUTE, BAD);
     assert_eq!(said(&world, "page-6h").headline, "shop is failing");
     let first_good = next_run(&world);
-    run(&mut world, 4 * MINUTE, Reason::Good);
-
+    run(&mut world, 2 * MINUTE, Reason::Good);
     assert_eq!(episode(&world, "page-6h").cooling_since_us, 0, "it still fires");
     assert_eq!(outage(&world, "page-6h").status, Status::Recovered { since_us: first_good });
     let (words, since) = (said(&world, "page-6h"), moment(first_good, world.time_us));

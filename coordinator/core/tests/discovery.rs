@@ -209,7 +209,7 @@ fn much_smaller_set_is_held_until_it_is_accepted() {
     let over = world.state.episodes.get(&episode.id).expect("kept");
     assert!(
         over.resolved_at_us > 0
-            && world.texts(over)["summary"].starts_with("held of tills is over"),
+            && world.texts(over)["summary"].starts_with("the problem of tills is over"),
         "{over:?}"
     );
     assert_eq!(refusal(accept(&mut world, 2)), RefusalCode::NotFound);

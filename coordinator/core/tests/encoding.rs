@@ -39,7 +39,7 @@ fn stored() -> BTreeMap<&'static str, Reencode> {
         LogFilesRecord BlindAlertRecord BlindCheckRecord BlindnessRecord PushRecord RouteHoursRecord
         BlindSloRecord OverloadedCheckRecord
         DrillNoticeRecord DrillRecord DrillRunRecord DrillScheduleRecord ExternalAlertsRecord
-        ScenarioRecord
+        ScenarioRecord OutageRecord
     }
 }
 

@@ -24,7 +24,7 @@ fn length_s(on_call: &OnCall, number: u64) -> i64 {
 fn one_outage_is_one_incident_and_each_episode_finds_it() {
     let mut on_call = shop("pager", "page");
     on_call.break_(&["web"]);
-    assert_eq!(on_call.run(20), ["pager firing web"]);
+    assert_eq!(on_call.run(70), ["pager firing web"]);
     on_call.break_(&["web", "cart"]);
     on_call.run(10);
     assert_eq!(on_call.incidents(), ["web,shop", "cart"]);
@@ -32,7 +32,7 @@ fn one_outage_is_one_incident_and_each_episode_finds_it() {
     on_call.break_(&[]);
     on_call.run(120);
     assert_eq!(on_call.incidents(), ["web,shop resolved", "cart resolved"]);
-    assert_eq!([1, 2, 3].map(|number| length_s(&on_call, number)), [30, 30, 10]);
+    assert_eq!([1, 2, 3].map(|number| length_s(&on_call, number)), [80, 80, 10]);
     assert!(incidents::find(&on_call.world.state, "other", 1).is_none());
 }
 

@@ -32,6 +32,7 @@ mod maintenance;
 mod names;
 mod older_stores;
 mod on_call;
+mod one_page;
 mod outages;
 mod own_trouble;
 mod probe_alerts;

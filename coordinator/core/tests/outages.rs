@@ -96,7 +96,7 @@ fn flap(on_call: &mut OnCall, times: usize) -> Vec<String> {
 fn flapping_service_is_one_page_even_if_no_alert_outlasts_the_wait() {
     let mut on_call = OnCall::new(by_incident(10), vec![watched("web", "a", 3, &[])]);
 
-    let mut messages = [flap(&mut on_call, 8), on_call.run(30)].concat();
+    let mut messages = [flap(&mut on_call, 8), on_call.run(240)].concat();
 
     messages.retain(|message| message.starts_with("chat"));
     assert_eq!((messages.len(), keys(&on_call)), (2, 1), "{messages:?}");
@@ -193,7 +193,7 @@ fn silence_covers_relapses_but_not_the_next_incident() {
     flap(&mut on_call, 1);
     silence(&mut on_call, 1);
     assert_eq!(flap(&mut on_call, 2), NOTHING);
-    on_call.run(30);
+    on_call.run(90);
     assert_eq!(flap(&mut on_call, 1), ["pager firing web"]);
 }
 

@@ -86,7 +86,7 @@ fn outage_fires_after_its_time_and_resolves_with_the_recovery() {
     assert_eq!(world.texts(&episode)["summary"], "web is down (connect_refused)");
     let texts = world.texts(&episode);
     let description: Vec<&str> = texts["description"].lines().collect();
-    assert!(description[0].ends_with("UTC, 5 min 7 s before this alert"), "{description:?}");
+    assert!(description[0] == "Since: 20:31 UTC", "{description:?}");
     assert!(description[1].starts_with("How bad: each run fails, "), "{description:?}");
     assert_eq!(
         description[2..],
@@ -113,7 +113,7 @@ fn time_counts_from_the_first_failure_also_at_a_long_interval() {
     let episode = world.state.episodes.iter().next().expect("an episode");
     let texts = world.texts(episode);
     let since = texts["description"].lines().next().expect("a line");
-    assert!(since.ends_with("UTC, 1 h 9 min before this alert"), "{since}");
+    assert!(since == "Since: 23:13 UTC", "{since}");
 }
 
 #[test]

@@ -87,7 +87,7 @@ fn only_a_page_still_escalates_after_the_route_has_closed() {
 
         assert_eq!(shop.run(40), wanted, "{severity}");
         shop.break_(&[]);
-        assert!(shop.run(10).contains(&"chat resolved web".to_owned()), "{severity}");
+        assert!(shop.run(35).contains(&"chat resolved web".to_owned()), "{severity}");
     }
 }
 

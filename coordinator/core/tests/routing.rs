@@ -37,7 +37,9 @@ fn labels_of_a_probe_reach_its_alerts_but_built_in_ones_win() {
     let route = RouteSpec { r#match: labels(&[("team", "shop")]), ..to(&["chat"]) };
     let mut on_call = OnCall::new(route, resources);
     on_call.break_(&["web", "db"]);
-    assert_eq!(on_call.run(20), ["chat firing web", "chat firing shop"]);
+    assert_eq!(on_call.run(20), ["chat firing web"]);
+    let told = on_call.world.state.outbox.iter().map(|row| row.delivered_revision);
+    assert_eq!(told.collect::<Vec<_>>(), [1, 1], "the first message stands for both alerts");
     let burn = on_call.world.state.episodes.iter().find(|e| e.slo == "shop").expect("an episode");
     let values = ["severity", "service", "target"].map(|l| burn.labels.get(l).map(String::as_str));
     assert_eq!(values, [Some("page"), Some("shop"), None]);
@@ -55,15 +57,13 @@ fn group_is_one_message_for_people_and_single_alerts_for_programs() {
 }
 
 #[test]
-fn pager_gets_the_resolve_of_a_group_last_and_chat_gets_one_for_each_incident() {
+fn failures_that_end_together_get_one_resolve() {
     let mut on_call = teams(grouped("team", &["chat", "pager"]));
     on_call.break_(&["web", "cart"]);
     assert_eq!(on_call.run(20), ["chat firing cart,web", "pager firing cart,web"]);
     on_call.break_(&[]);
     assert_eq!(on_call.run(25), NOTHING);
-    let resolves = on_call.run(90);
-    assert_eq!(resolves.last().map(String::as_str), Some("pager resolved cart,web,shop"));
-    assert_eq!(resolves.len(), 3, "{resolves:?}");
+    assert_eq!(on_call.run(90), ["chat resolved cart,web,shop", "pager resolved cart,web,shop"]);
 }
 
 /// An outage is repaired, its burn alert still fires, and a reminder and an escalation are overdue.
@@ -78,18 +78,13 @@ fn repaired() -> OnCall {
 }
 
 #[test]
-fn blip_after_a_repair_calls_no_person_but_a_second_outage_does() {
-    // A timer looks at a recovered service every 10 s.
-    for wait_s in 0..10 {
-        let mut on_call = repaired();
-        on_call.run(wait_s);
-        on_call.break_(&["web"]);
-        assert_eq!(on_call.run(2), NOTHING);
-        on_call.break_(&[]);
-        assert_eq!(on_call.run(10), NOTHING);
-        on_call.break_(&["web"]);
-        assert_eq!(on_call.run(14), ["chat reminder shop", "second escalated shop"]);
-    }
+fn overdue_reminder_and_escalation_wait_until_the_service_fails_again() {
+    let mut on_call = repaired();
+    assert_eq!(on_call.run(10), NOTHING);
+
+    on_call.break_(&["web"]);
+
+    assert_eq!(on_call.run(2), ["chat reminder shop", "second escalated shop"]);
 }
 
 #[test]
@@ -112,10 +107,10 @@ fn each_incident_can_be_its_own_group_and_a_short_alert_sends_nothing() {
     assert_eq!(on_call.run(35), NOTHING);
     assert_eq!(on_call.incidents(), ["db resolved"]);
 
+    on_call.break_(&["web"]);
+    assert_eq!(on_call.run(70), ["pager firing web,shop"]);
     on_call.break_(&["web", "cart"]);
-    let mut messages = on_call.run(20);
-    messages.sort();
-    assert_eq!(messages, ["pager firing cart", "pager firing web,shop"]);
+    assert_eq!(on_call.run(20), ["pager firing cart"]);
 }
 
 #[test]
@@ -132,7 +127,8 @@ fn first_page_of_an_incident_is_sent_although_its_ticket_was() {
 fn acknowledged_group_takes_no_further_incident() {
     let mut on_call = teams(grouped("namespace", &["pager"]));
     on_call.break_(&["cart"]);
-    on_call.run(10);
+    // Too late for the incident of `cart`, but in the first minute of its key.
+    on_call.run(62);
     on_call.break_(&["cart", "db"]);
     assert_eq!(on_call.run(10), ["pager firing db"]);
     on_call.acknowledge("default", 1, false);
@@ -187,10 +183,7 @@ fn escalation_counts_from_the_first_alert_and_survives_a_restart() {
     assert_eq!(on_call.run(60), NOTHING);
 
     on_call.break_(&[]);
-    assert_eq!(
-        on_call.run(45),
-        ["chat resolved web", "chat resolved shop", "second resolved web,shop"]
-    );
+    assert_eq!(on_call.run(45), ["chat resolved web,shop", "second resolved web,shop"]);
 }
 
 #[test]

@@ -138,14 +138,24 @@ pub(super) fn slo_note(state: &State, change: &Change<'_>, resource: &Resource) 
     let (_, whole) = specs.first()?;
     let policy = policy::in_force(whole, get(ResourceKind::BurnRatePolicy, &whole.policy));
     let mut facts = Vec::new();
-    match policy.as_ref().map(|policy| policy.rules.first()) {
+    match policy.as_ref().map(|policy| (policy, policy.rules.first())) {
         None => facts.push("no alerts, as asked".to_owned()),
-        Some(None) => facts.push("only missing data fires an alert".to_owned()),
-        Some(Some(rule)) => {
+        Some((_, None)) => facts.push("only missing data fires an alert".to_owned()),
+        Some((policy, Some(rule))) => {
             for (name, spec) in specs.iter().filter(|(_, spec)| spec.parts.is_empty()) {
                 let weight = whole.parts.iter().find(|part| part.slo == **name);
                 let of = if specs.len() > 1 { format!(" of {name}") } else { String::new() };
-                let fires = detection(spec, rule, weight.map_or(1_000, |part| part.weight_milli));
+                let probe = get(ResourceKind::Probe, &spec.probe);
+                let fires =
+                    detection(spec, rule, weight.map_or(1_000, |p| p.weight_milli), |rule| {
+                        detection_time::with_evidence_us(
+                            spec,
+                            rule,
+                            policy,
+                            probe,
+                            state.probers.len(),
+                        )
+                    });
                 facts.push(format!("a full outage{of} {fires}"));
             }
         }
@@ -157,13 +167,18 @@ pub(super) fn slo_note(state: &State, change: &Change<'_>, resource: &Resource) 
 }
 
 /// Says when a full outage of an objective with this weight fires a rule.
-fn detection(spec: &SloSpec, rule: &BurnRateRule, weight_milli: u64) -> String {
+fn detection(
+    spec: &SloSpec,
+    rule: &BurnRateRule,
+    weight_milli: u64,
+    fires_us: impl Fn(&BurnRateRule) -> u64,
+) -> String {
     let burn_rate_milli = rule.burn_rate_milli.saturating_mul(1_000) / weight_milli.max(1);
     let rule = BurnRateRule { burn_rate_milli, ..rule.clone() };
     if detection_time::never_fires(spec.target_ppm, &rule).is_some() {
         return format!("does not fire {}", rule.name);
     }
-    let outage_us = detection_time::of_slo_us(spec, &rule);
+    let outage_us = fires_us(&rule);
     let after = probity_proto::units::format_duration(outage_us / 100_000 * 100_000);
     let delay = if spec.indicator.is_some() { " plus the source's delay" } else { "" };
     format!("fires {} after {after}{delay}", rule.name)

@@ -153,6 +153,7 @@ mod tests {
             is_urgent,
             leads_incident: false,
             is_deleted: false,
+            length_us: 0,
         }
     }
 

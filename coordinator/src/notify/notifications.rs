@@ -1,6 +1,6 @@
 //! Reads from the replicated state what is due, and everything that a message about it needs.
 
-use probity_core::alerting::{firings, words};
+use probity_core::alerting::{firings, outage, words};
 use probity_core::{Record, State, resource_key};
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
@@ -28,7 +28,9 @@ pub(super) fn due(state: &State, row: &OutboxRecord) -> Option<Due> {
     let episode = state.episodes.get(&row.episode)?;
     // The alerts of all targets of a probe have the same source.
     let probe = episode.labels.get("probe").filter(|_| !episode.labels.contains_key("slo"));
+    let outage = if row.resolved && row.group != 0 { outage::of(state, episode) } else { None };
     Some(Due {
+        length_us: outage.map_or(0, |outage| outage.length_us()),
         row: row.clone(),
         source: words::marked(episode, probe.unwrap_or(&episode.slo)),
         number: episode.number,
@@ -63,8 +65,8 @@ fn add_relapses(state: &State, row: &OutboxRecord, episode: &mut EpisodeRecord) 
     let same = state.episodes.prefix(&format!("{}#", alert_of(row)));
     let flaps =
         same.filter(|e| e.incident == episode.incident && e.over_at_us > episode.fired_at_us);
-    let mut all: Vec<BadRuns> =
-        flaps.filter(|e| e.id != episode.id).filter_map(|e| e.outage).collect();
+    let periods = |e: &EpisodeRecord| [&e.earlier_outages[..], e.outage.as_slice()].concat();
+    let mut all: Vec<BadRuns> = flaps.filter(|e| e.id != episode.id).flat_map(periods).collect();
     all.extend(episode.outage);
     all.sort_by_key(|runs| runs.first_us);
     episode.outage = all.pop();
@@ -80,7 +82,7 @@ pub(super) fn delivery(
     let (receiver, template) = receiver(state, &row)?;
     let habits = kind(receiver).habits();
     // For people, a burn alert ends with its outage.
-    if row.resolved && episode.resolved_at_us == 0 {
+    if (row.resolved || row.resolve_follows) && episode.resolved_at_us == 0 {
         episode.resolved_at_us = episode.over_at_us;
     }
     let mut successor = successor(state, &row, &episode);

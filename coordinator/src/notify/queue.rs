@@ -33,6 +33,8 @@ pub(super) struct Due {
     pub(super) leads_incident: bool,
     /// Whether the alert has ended without a recovery.
     pub(super) is_deleted: bool,
+    /// For a resolve: the length of the outage. The longest one leads its message.
+    pub(super) length_us: u64,
 }
 
 /// The notifications of one message, by their sources.
@@ -104,7 +106,9 @@ fn units(mut queue: Vec<Due>, is_one_message: bool) -> Vec<Unit> {
         let is_shared = is_together && later.says() == first.says();
         alert_of(&later.row) == alert_of(&first.row) && !is_shared
     });
-    queue.sort_by_key(|due| (!due.is_urgent, !due.leads_incident, due.number));
+    queue.sort_by_key(|due| {
+        (!due.is_urgent, !due.leads_incident, Reverse(due.length_us), due.number)
+    });
     gather(queue, |due| (due.row.group, due.says(), (due.row.group == 0).then_some(due.number)))
 }
 
@@ -173,6 +177,7 @@ mod tests {
             is_urgent: true,
             leads_incident: false,
             is_deleted: false,
+            length_us: 0,
         }
     }
 

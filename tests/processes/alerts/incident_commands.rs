@@ -52,7 +52,9 @@ fn outage_is_one_incident_with_one_acknowledgement_and_one_length() {
     let undone = client.run(&["incident", "ack", number, "--undo"]);
     assert!(undone.out.contains("is no longer acknowledged"), "{undone:?}");
 
-    let _repaired = TcpListener::bind(("127.0.0.1", port)).expect("the port is still free");
+    let repaired = TcpListener::bind(("127.0.0.1", port)).expect("the port is still free");
+    // A listener that accepts nothing fails again when its queue is full.
+    std::thread::spawn(move || repaired.incoming().take(10_000).count());
     let incident = client.wait_json("the end", &["incident", "show", number], |incident| {
         incident["status"]["state"] == "resolved"
     });

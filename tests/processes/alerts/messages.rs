@@ -83,11 +83,11 @@ fn group_is_one_message_that_is_repeated_escalated_acknowledged_and_resolved() {
     cluster.client.apply(dir.path(), &resources.concat());
 
     let first = message(&inbox, SLACK, "");
-    for part in ["FIRING: 2 alerts: ", "cart is down", "web is down", "group team=shop"] {
+    for part in ["FIRING: ", " is down", "; also ", "cart", "web", "team=shop"] {
         assert!(text(&first.body, "/text").contains(part), "{part}: {}", first.text);
     }
-    let key = message(&inbox, PAGERDUTY, "2 alerts: ").body["dedup_key"].clone();
-    message(&inbox, SLACK, "STILL FIRING, not acknowledged: 2 alerts: ");
+    let key = message(&inbox, PAGERDUTY, "; also ").body["dedup_key"].clone();
+    message(&inbox, SLACK, "STILL FIRING, not acknowledged: ");
     assert_eq!(message(&inbox, PAGERDUTY, "Reminder 1").body["dedup_key"], key);
     let reminder = message(&inbox, "/hook", "\"reminder\":1");
     assert!(text(&reminder.body, "/id").ends_with("/firing/1"), "{}", reminder.text);
@@ -104,7 +104,8 @@ fn group_is_one_message_that_is_repeated_escalated_acknowledged_and_resolved() {
         list.to_string().matches("Anna Example").count() == 2
     });
 
-    let _door = TcpListener::bind(("127.0.0.1", port)).expect("the port is still free");
+    let door = TcpListener::bind(("127.0.0.1", port)).expect("the port is still free");
+    std::thread::spawn(move || door.incoming().take(10_000).count());
     message(&inbox, PAGERDUTY, "\"resolve\"");
     message(&inbox, SLACK, "RESOLVED");
     let events = inbox.all().into_iter().filter(|one| one.path == PAGERDUTY);
@@ -133,7 +134,7 @@ fn storm_reaches_people_as_digests() {
         list.to_string().matches("\"firstDeliveredAt\":\"").count() == 80
     });
 
-    message(&inbox, SLACK, " more alerts)");
+    message(&inbox, SLACK, "; also branches (");
     assert!(count(SLACK) < 20, "{} messages", count(SLACK));
     let events = inbox.all().into_iter().filter(|one| one.path == PAGERDUTY);
     let mut keys: Vec<_> = events.map(|one| one.body["dedup_key"].to_string()).collect();

@@ -57,6 +57,12 @@ kind: Route
 metadata: {name: all}
 spec: {receivers: [pager, dead]}
 ---
+# With a route of its own, `broken` does not share the incident of other probes.
+apiVersion: probity/v1
+kind: Route
+metadata: {name: broken}
+spec: {match: {probe: broken}, receivers: [pager]}
+---
 apiVersion: probity/v1
 kind: Maintenance
 metadata: {name: now}

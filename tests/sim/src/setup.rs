@@ -28,6 +28,8 @@ pub(crate) const JOB_EVERY_S: u64 = 12;
 pub(crate) const JOB_GRACE_S: u64 = 3;
 /// The name of the route that groups, reminds and escalates.
 pub(crate) const TIMED_ROUTE: &str = "timed";
+/// The receiver that this route notifies first.
+pub(crate) const FIRST_LINE: &str = "chat";
 /// The receiver that this route escalates to.
 pub(crate) const SECOND_LINE: &str = "second-line";
 pub(crate) const ESCALATE_AFTER_US: u64 = 2 * SECOND_US;
@@ -251,7 +253,7 @@ fn timed_route() -> [Resource; 3] {
     };
     let step = Escalation { after_us: ESCALATE_AFTER_US, receivers: vec![SECOND_LINE.to_owned()] };
     let route = RouteSpec {
-        receivers: vec!["chat".to_owned()],
+        receivers: vec![FIRST_LINE.to_owned()],
         group_by: vec!["namespace".to_owned()],
         group_wait_us: SECOND_US / 2,
         repeat_every_us: REPEAT_EVERY_US,
@@ -259,7 +261,7 @@ fn timed_route() -> [Resource; 3] {
         ..RouteSpec::default()
     };
     [
-        receiver("chat", Receiver::Slack(SlackReceiver::default())),
+        receiver(FIRST_LINE, Receiver::Slack(SlackReceiver::default())),
         receiver(SECOND_LINE, Receiver::Pagerduty(PagerDutyReceiver::default())),
         resource("Route", TIMED_ROUTE, Spec::Route(route)),
     ]

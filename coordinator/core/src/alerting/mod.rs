@@ -1,20 +1,35 @@
-//! Alerting: what happens when an alert starts or stops firing.
+//! Alerting: from the results of runs to the messages that receivers get.
 //!
-//! An episode records one firing. The outbox notifies the receivers, unless a hold delays the
-//! notification. The state holds facts, and `words/` makes the texts from them. Tickets are alerts
-//! about Probity's own parts, such as a sick prober. The rules are in
-//! `slo_alerts/` and `probe_alerts/`.
+//! ```text
+//! results -> alert -> outage -> incident -> page -> outbox
+//! ```
+//!
+//! `conditions/` and `built_in/` fire and resolve alerts, and `alerts/` stores each firing as an
+//! episode. `advance` then runs the other stages in their order. The state holds facts, and
+//! `words/` makes the texts from them when they are needed.
+//!
+//! | Time | Results of `web` and `cart` | What follows |
+//! |---|---|---|
+//! | 10:00:00 | the proxy in front of both stops | |
+//! | 10:01:10 | the third bad run of `web` | alert, outage, incident; the page waits for `cart` |
+//! | 10:01:25 | the third bad run of `cart` | alert and outage; one message names both |
+//! | 10:05:00 | the proxy is back | |
+//! | 10:05:55 | two good runs of each | the alerts resolve, and Alertmanager learns of that |
+//! | 10:08:25 | good for three minutes | the outages are over, and the page resolves |
 
 mod alerts;
-mod built_in;
+pub(crate) mod built_in;
 mod conditions;
 pub mod incidents;
+mod last_release;
 mod muting;
-mod outages;
+pub(crate) mod outages;
 pub mod outbox;
 pub(crate) mod pages;
 mod recipients;
 pub mod words;
+
+use std::collections::BTreeSet;
 
 use probity_proto::ResourceKind;
 use probity_proto::v1::{
@@ -23,13 +38,14 @@ use probity_proto::v1::{
 
 use crate::refusal::refused;
 pub use crate::state::alert_source::{AlertSource, HasSource, shown_state};
-use crate::state::{State, resource_key};
+use crate::state::{Rule, State, resource_key};
 use crate::table::path_key;
 pub use alerts::named::named;
 pub use alerts::{course, firings};
 pub(crate) use alerts::{episodes, labels, timeline};
 pub use built_in::no_quorum;
-pub(crate) use built_in::{blind, past_outages, tickets, warnings};
+pub use built_in::table::{names_of_warning, warning_kinds};
+pub(crate) use built_in::{blind, past_outages, warnings};
 pub use conditions::{context, probe_alerts};
 pub(crate) use conditions::{evidence, slo_alerts};
 pub(crate) use incidents::{acknowledgements, migration};
@@ -42,8 +58,62 @@ pub use outbox::{senders, stage, undelivered};
 pub(crate) use recipients::unnotified;
 pub use recipients::{matchable, onward, reach, routes, urgent};
 pub use slo_alerts::labels_of as slo_labels;
-pub use tickets::{names_of_warning, warning_kinds};
 pub use unnotified::{ADD_ALERT, Unnotified, is_unnotified};
+
+/// Runs the stages that follow the alerts. Each reads the records of those before it.
+pub(crate) fn advance(state: &mut State) {
+    if !state.follows(Rule::StoredOutages) {
+        last_release::stages::advance(state);
+        state.current.episodes.clear();
+        return;
+    }
+    outlasting::update(state);
+    outages::update(state);
+    incidents::joining::update(state);
+    let changed = changed_namespaces(state);
+    for namespace in &changed {
+        pages::address(state, namespace);
+        holds::update(state, namespace);
+        pages::follow_episodes(state, namespace);
+    }
+    if !changed.is_empty() {
+        holds::set_timer(state);
+    }
+    // A storm has thousands of deliveries, and each needs only this last step.
+    for namespace in std::mem::take(&mut state.current.routed).union(&changed) {
+        pages::update(state, namespace);
+    }
+}
+
+/// The namespaces in which an alert, an outage, a hold or a route has changed. If a timer is due,
+/// these are all that have episodes.
+fn changed_namespaces(state: &mut State) -> BTreeSet<String> {
+    dependents::recheck(state);
+    let prefixes = std::mem::take(&mut state.current.held_alerts);
+    // Namespaces have no characters that a key would escape.
+    let mut changed: BTreeSet<String> =
+        prefixes.iter().filter_map(|at| Some(at.split_once('/')?.0.to_owned())).collect();
+    // A failed delivery can open a route that is closed.
+    let has_hours = |namespace: &&String| {
+        routes::of_namespace(state, namespace).any(|(_, route)| route.hours.is_some())
+    };
+    changed.extend(state.current.routed.iter().filter(has_hours).cloned());
+    let is_route_due = pages::next_deadline(state).is_some_and(|at| at <= state.now());
+    if holds::expire(state) || is_route_due {
+        holds::set_timer(state);
+        state.meta_mut().routes_due_at_us = 0;
+        changed.extend(state.episodes.iter().map(|episode| episode.namespace.clone()));
+    }
+    changed
+}
+
+/// Has the next command examine everything, after a change outside of a command.
+pub(crate) fn examine_all(state: &mut State) {
+    let now = state.now();
+    let meta = state.meta_mut();
+    meta.calm_due_at_us = now;
+    meta.routes_due_at_us = now;
+}
 
 /// Records the test of a receiver. Each test takes two commands, and this function handles both.
 /// The first command adds an audit record. The second stores the receiver's answer to the test
@@ -82,7 +152,10 @@ pub(crate) fn record_test(
 pub(crate) fn on_resources_changed(state: &mut State, changed: &[&ResourceKey]) {
     for key in changed.iter().filter(|key| key.kind == ResourceKind::Route) {
         pages::opening::on_route_changed(state, &key.namespace, &key.name);
-        outbox::follow_route(state, &key.namespace, &key.name);
+        last_release::rows::follow_route(state, &key.namespace, &key.name);
+        if state.follows(Rule::StoredOutages) {
+            state.current.recheck_holds(&[&key.namespace]);
+        }
     }
     // An urgent alert holds back others only if it has a receiver, so holds are checked again.
     for key in changed.iter().filter(|key| key.kind == ResourceKind::Receiver) {

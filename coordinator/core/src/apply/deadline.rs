@@ -26,7 +26,7 @@ pub fn next_deadline(state: &State) -> Option<i64> {
         state_differences::next_deadline(state),
         silent_members::next_deadline(state),
         blindness::next_deadline(state),
-        alerting::incidents::closing::next_deadline(state),
+        alerting::outages::next_deadline(state),
         alerting::holds::next_deadline(state),
         alerting::pages::next_deadline(state),
     ]

@@ -334,7 +334,7 @@ fn held_notifications(state: &State, found: &mut Found) {
         let Some(episode) = state.episodes.get(&row.episode) else { continue };
         let fires = episode.resolved_at_us == 0 && episode.cooling_since_us == 0;
         let waits_for_group = !row.route.is_empty() && state.meta().routes_due_at_us != 0;
-        let is_free = fires && !waits_for_group && holds::of_episode(state, episode).is_empty();
+        let is_free = fires && !waits_for_group && holds::in_effect(state, episode).is_empty();
         found.unless(!is_free, "R4", || {
             format!("{} is not notified of {}, although no hold applies", row.receiver, row.episode)
         });

@@ -210,12 +210,7 @@ fn follow_up(state: &mut State, before: i64) {
 
 /// Routes the alerts that have changed, and shows the facts so far to the game days.
 fn follow_alerts(state: &mut State) {
-    alerting::incidents::joining::update(state);
-    alerting::incidents::closing::update(state);
-    alerting::outlasting::update(state);
-    alerting::pages::opening::update(state);
-    alerting::holds::update(state);
-    alerting::pages::update(state);
+    alerting::advance(state);
     gameday::advance(state);
 }
 

@@ -85,6 +85,7 @@ pub fn into_new_cluster(
         upgrade::migrate(state, version);
     }
     end_open_faults(state, &reason);
+    crate::alerting::examine_all(state);
     let command = Command { actor: "restore".to_owned(), ..Command::default() };
     // These two records get the present time. The state's clock goes back afterwards, because only
     // a command may advance it: the timers that have expired since the backup must run then.

@@ -108,6 +108,33 @@ fn count_streak(
     (if turned { turns_to } else { voter.voice() }, after)
 }
 
+/// The outcomes of a check since `since_us` that the votes of its working probers keep. Those of
+/// one prober stand together, the newest first.
+pub(crate) fn recent_spans<'a>(state: &'a State, check: &str, since_us: i64) -> Vec<SlotSpan<'a>> {
+    let mut spans = Vec::new();
+    for assignment in verdict::deciding(state, check) {
+        let Some(voter) = state.voters.get(&pair_key(check, &assignment.prober)) else { continue };
+        let schedule = assign::schedule(assignment);
+        if schedule.due(voter.last_n) != voter.last_at_us {
+            // The newest outcome belongs to an earlier assignment.
+            continue;
+        }
+        let oldest_n = schedule.first_at_or_after(since_us).max(assignment.first_n);
+        let mut end_n = voter.last_n + 1;
+        for run in voter.recent.iter().rev() {
+            let first_n = end_n.saturating_sub(run.count.into()).max(oldest_n);
+            if first_n >= end_n {
+                break;
+            }
+            let OutcomeRun { slower_than, .. } = *run;
+            let count = end_n - first_n;
+            spans.push(SlotSpan { assignment, first_n, count, reason: run.reason(), slower_than });
+            end_n = first_n;
+        }
+    }
+    spans
+}
+
 /// Whether a prober runs a check now.
 fn assigned(state: &State, check: &str, prober: &str) -> bool {
     assign::of_check(state, check).any(|a| a.until_us == 0 && a.prober == prober)

@@ -6,7 +6,7 @@
 use probity_proto::v1::alert_evidence::{MemberSilent, Problem};
 use probity_proto::v1::*;
 
-use crate::alerting::tickets::{self, Ticket};
+use crate::alerting::built_in::{self, BuiltInAlert};
 use crate::state::{State, events};
 use crate::table::number_key;
 
@@ -43,7 +43,7 @@ pub(crate) fn end(state: &mut State, member: u64) {
     let all = &mut state.meta_mut().silent_members;
     let Some(silent) = all.extract_if(.., |silent| silent.member == member).next() else { return };
     for namespace in &silent.namespaces {
-        tickets::resolve(state, Ticket::MemberSilent { namespace, member: &silent.name });
+        built_in::resolve(state, BuiltInAlert::MemberSilent { namespace, member: &silent.name });
     }
 }
 
@@ -71,11 +71,13 @@ pub(crate) fn alert_due(state: &mut State) {
     let due = waiting(state).filter(|silent| silent.alert_at_us <= now);
     for SilentMember { member: id, name, since_us, .. } in due.cloned().collect::<Vec<_>>() {
         let member = name.as_str();
-        let namespaces =
-            tickets::namespaces_to_page(state, Ticket::MemberSilent { namespace: "", member });
+        let namespaces = built_in::namespaces_to_page(
+            state,
+            BuiltInAlert::MemberSilent { namespace: "", member },
+        );
         for namespace in &namespaces {
             let problem = Problem::MemberSilent(MemberSilent { since_us });
-            tickets::open(state, Ticket::MemberSilent { namespace, member }, problem);
+            built_in::open(state, BuiltInAlert::MemberSilent { namespace, member }, problem);
         }
         if let Some(silent) = state.meta_mut().silent_members.iter_mut().find(|s| s.member == id) {
             silent.namespaces = namespaces;

@@ -7,7 +7,7 @@
 use probity_proto::v1::alert_evidence::{Problem, StateDiffers};
 use probity_proto::v1::*;
 
-use crate::alerting::tickets::{self, Ticket};
+use crate::alerting::built_in::{self, BuiltInAlert};
 use crate::state::{State, events};
 use crate::table::number_key;
 
@@ -49,14 +49,14 @@ fn open(state: &mut State, found: &FoundDifference) {
     let Some(name) = state.members.get(&number_key(member)).map(|m| m.name.clone()) else { return };
     let namespaces = match state.meta().state_differences.iter().find(|d| d.member == member) {
         Some(known) => known.namespaces.clone(),
-        None => tickets::namespaces_to_page(
+        None => built_in::namespaces_to_page(
             state,
-            Ticket::StateDiffers { namespace: "", member: &name },
+            BuiltInAlert::StateDiffers { namespace: "", member: &name },
         ),
     };
     for namespace in &namespaces {
         let problem = Problem::StateDiffers(StateDiffers { index, has_majority });
-        tickets::open(state, Ticket::StateDiffers { namespace, member: &name }, problem);
+        built_in::open(state, BuiltInAlert::StateDiffers { namespace, member: &name }, problem);
     }
     let other = if has_majority { "the majority's" } else { "another member's" };
     let message = format!("its state differed from {other} at log index {index}");
@@ -99,7 +99,7 @@ pub(crate) fn resolve_due(state: &mut State) {
             continue;
         }
         for namespace in namespaces {
-            tickets::resolve(state, Ticket::StateDiffers { namespace, member: name });
+            built_in::resolve(state, BuiltInAlert::StateDiffers { namespace, member: name });
         }
     }
 }

@@ -7,7 +7,7 @@ use probity_proto::v1::drill_told::Status;
 use probity_proto::v1::*;
 
 use super::{assignments, notices, records};
-use crate::alerting::tickets::{self, Ticket};
+use crate::alerting::built_in::{self, BuiltInAlert};
 use crate::number_key;
 use crate::state::State;
 
@@ -71,11 +71,11 @@ pub(super) fn stop_all(
 
 /// Only a scheduled probe alerts: a person who starts a drill sees its result.
 pub(super) fn update_alert(state: &mut State, drill: &DrillRecord) {
-    let ticket = Ticket::DrillRegressed { namespace: &drill.namespace, probe: &drill.probe };
+    let ticket = BuiltInAlert::DrillRegressed { namespace: &drill.namespace, probe: &drill.probe };
     if drill.regressed.is_empty() {
-        tickets::resolve(state, ticket);
+        built_in::resolve(state, ticket);
     } else if records::next_at_us(state, drill).is_some() {
         let modes = drill.regressed.clone();
-        tickets::open(state, ticket, Problem::DrillRegressed(DrillRegressed { modes }));
+        built_in::open(state, ticket, Problem::DrillRegressed(DrillRegressed { modes }));
     }
 }

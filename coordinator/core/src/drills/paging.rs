@@ -11,7 +11,7 @@ use probity_proto::v1::*;
 use super::records::paged_us;
 use super::sandbox::Sandbox;
 use crate::alerting::reach::{Answers, ReceiverReach};
-use crate::alerting::{HasSource, blind, holds, onward, outbox};
+use crate::alerting::{HasSource, blind, holds, onward, pages};
 use crate::checks::recency::RECENT_MIN_US;
 use crate::state::{State, resource_key};
 
@@ -139,7 +139,7 @@ impl Paging<'_> {
             };
             DrillTold { wait_us, onward, ..told(&reach) }
         };
-        outbox::foresee(state, episode).into_iter().map(describe).collect()
+        pages::foresee(state, episode).into_iter().map(describe).collect()
     }
 
     fn ask(&mut self, question: OnwardQuestion) -> OnwardRoute {

@@ -28,7 +28,7 @@ use std::collections::BTreeSet;
 use probity_proto::v1::alert_evidence::{ProberSilent, Problem};
 use probity_proto::v1::*;
 
-use crate::alerting::tickets::{self, Ticket};
+use crate::alerting::built_in::{self, BuiltInAlert};
 use crate::checks::{assign, votes};
 use crate::offers;
 use crate::ranking;
@@ -86,7 +86,7 @@ pub(crate) fn apply_due_changes(state: &mut State, before: i64) {
         }
         if !prober.alive && passed(silent_alert_at(&prober)) {
             let problem = Problem::ProberSilent(ProberSilent { since_us: prober.since_us });
-            tickets::open(state, Ticket::ProberSilent { prober: &prober.name }, problem);
+            built_in::open(state, BuiltInAlert::ProberSilent { prober: &prober.name }, problem);
         }
         if !prober.alive && passed(forget_at(&prober)) {
             forget(state, prober);
@@ -140,8 +140,8 @@ fn drop_record(state: &mut State, name: &str) {
             state.departed.remove(&oldest);
         }
     }
-    tickets::resolve(state, Ticket::ProberSilent { prober: name });
-    tickets::resolve(state, Ticket::ProberSick { prober: name });
+    built_in::resolve(state, BuiltInAlert::ProberSilent { prober: name });
+    built_in::resolve(state, BuiltInAlert::ProberSick { prober: name });
 }
 
 /// Removes a prober for good, on request. Its unreported slots become missed(prober_lost), its
@@ -323,7 +323,7 @@ fn join(state: &mut State, hello: &ProberHello) {
         (prober.spool_id, prober.last_sequence) = (hello.spool_id.clone(), hello.acknowledged);
     }
     state.put_prober(prober);
-    tickets::resolve(state, Ticket::ProberSilent { prober: &hello.name });
+    built_in::resolve(state, BuiltInAlert::ProberSilent { prober: &hello.name });
     if let Some(message) = message {
         blindness::on_return(state, &hello.name);
         events::record(state, "prober", "", &format!("Prober/{}", hello.name), message.to_owned());

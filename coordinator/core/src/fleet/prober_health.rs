@@ -24,8 +24,8 @@ use probity_proto::v1::alert_evidence::{ProberSick, Problem};
 use probity_proto::v1::*;
 
 use super::blindness;
+use crate::alerting::built_in::{self, BuiltInAlert};
 use crate::alerting::probe_alerts;
-use crate::alerting::tickets::{self, Ticket};
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::verdict;
 use crate::state::{State, events};
@@ -262,11 +262,11 @@ fn update_sickness(state: &mut State, mut prober: ProberRecord, since_us: i64, r
     state.put_prober(prober);
     let message = if is { format!("is sick: {reason}") } else { "has recovered".to_owned() };
     events::record(state, "prober", "", &format!("Prober/{name}"), message);
-    let ticket = Ticket::ProberSick { prober: &name };
+    let ticket = BuiltInAlert::ProberSick { prober: &name };
     if is {
-        tickets::open(state, ticket, Problem::ProberSick(ProberSick { reason }));
+        built_in::open(state, ticket, Problem::ProberSick(ProberSick { reason }));
     } else {
-        tickets::resolve(state, ticket);
+        built_in::resolve(state, ticket);
     }
     let checks: BTreeSet<String> = assign::of_prober(state, &name)
         .filter(|a| a.until_us == 0)

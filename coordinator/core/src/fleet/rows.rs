@@ -14,7 +14,7 @@ use probity_proto::v1::*;
 use prost::Message;
 
 use super::{blindness, closing, prober_health};
-use crate::alerting::probe_alerts;
+use crate::alerting::{outages, probe_alerts};
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::{recency, votes};
 use crate::gameday::{lanes, step_runs};
@@ -293,6 +293,7 @@ fn count_as(
     lanes::on_slots(state, &span);
     step_runs::on_slots(state, &span);
     probe_alerts::on_slots(state, &span);
+    outages::results::on_slots(state, &span);
     assign::record_late_slots(state, &span, false);
     if reason.class() == Class::Bad || reported.slower_than > 0 {
         state.current.failed.insert(a.check.clone());

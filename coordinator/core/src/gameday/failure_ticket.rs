@@ -4,7 +4,7 @@
 use probity_proto::v1::alert_evidence::{GameDayFailed, Problem};
 use probity_proto::v1::*;
 
-use crate::alerting::tickets::{self, Ticket};
+use crate::alerting::built_in::{self, BuiltInAlert};
 use crate::shortening::shortened;
 use crate::state::State;
 use crate::table::path_key;
@@ -18,13 +18,13 @@ pub(super) fn update(state: &mut State, day: &GameDayRecord) {
     if day.phase() != GameDayPhase::Ended {
         return;
     }
-    let ticket = Ticket::GameDayFailed { namespace, scenario };
+    let ticket = BuiltInAlert::GameDayFailed { namespace, scenario };
     let record = state.scenarios.get(&path_key([namespace, scenario]));
     if day.result() == GameDayResult::Passed {
-        tickets::resolve(state, ticket);
+        built_in::resolve(state, ticket);
     } else if day.scheduled && record.is_some_and(|record| record.schedule.is_some()) {
         let reason = shortened(&day.result_reason, REASON_BYTES_MAX);
         let failed = GameDayFailed { game_day: name.clone(), reason };
-        tickets::open(state, ticket, Problem::GameDayFailed(failed));
+        built_in::open(state, ticket, Problem::GameDayFailed(failed));
     }
 }

@@ -19,7 +19,7 @@ use probity_proto::v1::*;
 
 use super::check_sync;
 use crate::alerting::blind;
-use crate::alerting::tickets::{self, Ticket};
+use crate::alerting::built_in::{self, BuiltInAlert};
 use crate::bounds::TARGETS_MAX;
 use crate::refusal::refused;
 use crate::state::{State, audit, events, resource_key};
@@ -147,7 +147,7 @@ fn hold(state: &mut State, mut record: DiscoveryRecord, targets: &[Target]) {
         );
         note_event(state, &record, message);
         let problem = Problem::TargetsHeld(TargetsHeld { found: to as u64, kept: from as u64 });
-        tickets::open(state, Ticket::TargetsHeld { namespace, probe }, problem);
+        built_in::open(state, BuiltInAlert::TargetsHeld { namespace, probe }, problem);
     }
     store(state, record);
 }
@@ -222,7 +222,10 @@ fn take(state: &mut State, mut record: DiscoveryRecord, targets: Vec<Target>) {
     let (namespace, probe) = (record.namespace.clone(), record.probe.clone());
     record.held.clear();
     if std::mem::take(&mut record.held_since_us) != 0 {
-        tickets::resolve(state, Ticket::TargetsHeld { namespace: &namespace, probe: &probe });
+        built_in::resolve(
+            state,
+            BuiltInAlert::TargetsHeld { namespace: &namespace, probe: &probe },
+        );
     }
     let changed: Vec<Target> =
         record.targets.iter().filter(|t| old.get(&t.key) != Some(t)).cloned().collect();
@@ -254,7 +257,7 @@ pub(crate) fn follow_resource(state: &mut State, namespace: &str, probe: &str) {
         && let Some(record) = state.discoveries.remove(&path_key([namespace, probe]))
     {
         record.blind.iter().for_each(|record| blind::leave(state, record));
-        tickets::resolve(state, Ticket::TargetsHeld { namespace, probe });
+        built_in::resolve(state, BuiltInAlert::TargetsHeld { namespace, probe });
     }
 }
 

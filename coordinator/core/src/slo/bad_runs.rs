@@ -50,6 +50,11 @@ fn is_beyond_chance(outage: &BadRuns, factor: u64) -> bool {
         >= outage.good_between.saturating_mul(factor)
 }
 
+/// Whether a quarter or more of the runs within an outage were good.
+pub(crate) fn is_partial(outage: &BadRuns) -> bool {
+    outage.good_between > 0 && outage.good_between.saturating_mul(3) >= outage.bad
+}
+
 /// Whether runs are missing between the last bad run and the first good one.
 pub(crate) fn ends_in_gap(outage: &BadRuns) -> bool {
     outage.good_after > 0 && outage.first_good_us - outage.last_us > calm_us(outage)
@@ -191,7 +196,7 @@ pub(crate) fn count_in_episode(state: &mut State, id: &str, span: &SlotSpan<'_>,
 }
 
 /// Counts the runs of `span` in `period`. The first bad run begins it.
-pub(super) fn count_in_period(period: &mut Option<BadRuns>, span: &SlotSpan<'_>, class: Class) {
+pub(crate) fn count_in_period(period: &mut Option<BadRuns>, span: &SlotSpan<'_>, class: Class) {
     let Some(runs) = Runs::of(span) else { return };
     let new = BadRuns { first_us: runs.first_us, ..BadRuns::default() };
     match (class, period) {

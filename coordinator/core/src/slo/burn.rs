@@ -432,6 +432,8 @@ pub(crate) struct Witnesses {
     /// The probers in `assigned` that had a bad run recently. The caller of `witnesses` chooses how
     /// far to look back.
     pub(crate) bad: BTreeSet<String>,
+    /// The lowest number of probers that a failing target has.
+    pub(crate) fewest: Option<usize>,
 }
 
 /// Returns the probers of a probe, and which of them had a bad run. Only runs that were due at or
@@ -439,13 +441,19 @@ pub(crate) struct Witnesses {
 pub(crate) fn witnesses(state: &State, namespace: &str, slo: &SloSpec, since: i64) -> Witnesses {
     let mut found = Witnesses::default();
     for check in checks::of_probe(state, namespace, &slo.probe) {
+        let mut fails = false;
         for a in verdict::deciding(state, &check) {
             found.assigned.insert(a.prober.clone());
             let voter = state.voters.get(&crate::pair_key(&check, &a.prober));
             let was_slow = |v| last_slow_us(a, v, slo) >= Some(since);
             if voter.is_some_and(|v| v.last_bad_at_us >= since || was_slow(v)) {
                 found.bad.insert(a.prober.clone());
+                fails = true;
             }
+        }
+        if fails {
+            let probers = verdict::deciding(state, &check).count();
+            found.fewest = Some(found.fewest.map_or(probers, |fewest| fewest.min(probers)));
         }
     }
     found

@@ -1,7 +1,8 @@
 //! Predicts how a burn-rate rule behaves: how soon it fires in a full outage, how many failures it
 //! needs, and whether it can fire at all (SRE workbook, chapter 5).
 
-use probity_proto::v1::{BurnRateRule, SloSpec};
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::{BurnRatePolicySpec, BurnRateRule, Resource, SloSpec};
 
 use super::budget;
 
@@ -22,6 +23,31 @@ pub fn full_outage_us(target_ppm: u32, rule: &BurnRateRule) -> u64 {
 pub fn of_slo_us(slo: &SloSpec, rule: &BurnRateRule) -> u64 {
     let over_us = full_outage_us(slo.target_ppm, rule) - rule.for_us;
     over_us.next_multiple_of(super::slice_us(slo).unwrap_or(1).max(1)) + rule.for_us
+}
+
+/// [`of_slo_us`], and the time until the probers have had the bad runs that a policy's `evidence`
+/// asks for. `probe` is that of the SLO, and `probers` counts all probers of the cluster.
+pub fn with_evidence_us(
+    slo: &SloSpec,
+    rule: &BurnRateRule,
+    policy: &BurnRatePolicySpec,
+    probe: Option<&Resource>,
+    probers: usize,
+) -> u64 {
+    let by_rate_us = of_slo_us(slo, rule);
+    let Some(Spec::Probe(probe)) = probe.and_then(|probe| probe.spec.as_ref()) else {
+        return by_rate_us;
+    };
+    let each = match &probe.placement {
+        Some(placement) if placement.all => probers,
+        Some(placement) if placement.count != 0 => probers.min(placement.count as usize),
+        Some(_) | None => probers.min(3),
+    };
+    let runs = (each.max(1) * probe.targets.len().max(1)) as u64;
+    let further = policy.evidence.map_or(0, |least| least.bad_runs.saturating_sub(1));
+    let by_runs_us = probe.interval_us.saturating_mul(further.into()) / runs + rule.for_us;
+    // The first two bad runs are within the error of the estimate.
+    if further > 1 && super::counts_runs(slo) { by_rate_us.max(by_runs_us) } else { by_rate_us }
 }
 
 /// How many bad runs make the rule fire, given the number of runs planned in its long window.

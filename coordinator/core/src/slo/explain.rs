@@ -1,11 +1,13 @@
 //! Collects the numbers about one SLO: its objective, its remaining budget, and when its rules
 //! fire.
 
+use probity_proto::ResourceKind;
 use probity_proto::v1::*;
 
+use super::detection_time::with_evidence_us;
 use super::{Burn, buckets, burn, detection_time, feed, find, forecast, policy, recency, unit};
-use crate::state::State;
 use crate::state::alert_source::shown_state;
+use crate::state::{State, resource_key};
 use crate::table::path_key;
 
 /// The numbers that `slo explain` shows.
@@ -75,6 +77,8 @@ pub fn explain(state: &State, namespace: &str, name: &str) -> Option<Explain> {
     let policy = policy::of(state, namespace, slo).unwrap_or_default();
     let evidence = policy.evidence.unwrap_or_default().bad_runs;
     let delay_us = recency::delay_us(state, namespace, name, slo);
+    let probe =
+        state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, &slo.probe));
     let rules = policy
         .rules
         .iter()
@@ -92,7 +96,8 @@ pub fn explain(state: &State, namespace: &str, name: &str) -> Option<Explain> {
                 since_us: alert.since_us,
                 long_burn_milli: long.burn_milli,
                 short_burn_milli: short.burn_milli,
-                full_outage_us: detection_time::of_slo_us(slo, rule) + delay_us,
+                full_outage_us: with_evidence_us(slo, rule, &policy, probe, state.probers.len())
+                    + delay_us,
                 is_unknown: long.bad.min(short.bad) == 0
                     && burn::is_unknown(state, record, slo, rule),
                 failures_to_fire: failures_to_fire(slo, rule, long.planned, evidence),

@@ -13,6 +13,9 @@ use crate::table::path_key;
 /// shortest window of the SLO's rules.
 const RECENT_BUCKETS: u64 = 12;
 
+/// Fewer bad runs than this show no rate.
+const BAD_RUNS_MIN: u64 = 3;
+
 /// Returns when an SLO's budget is used up if its runs go on failing as they do now.
 ///
 /// Returns `None` if the budget is spent already, if the runs are good again or missing, or if they
@@ -71,7 +74,7 @@ fn of_runs(state: &State, ledger: &LedgerRecord, slo: &SloSpec) -> Option<i64> {
     };
     let spent_ppm = burn::budget_spent_ppm(state, namespace, name)?;
     let left_ppm = 1_000_000u64.checked_sub(spent_ppm).filter(|left| *left > 0)?;
-    if bad <= budget::allowed_of(bad + good, slo.target_ppm) {
+    if bad < BAD_RUNS_MIN || bad <= budget::allowed_of(bad + good, slo.target_ppm) {
         return None;
     }
     let time = buckets::window(ledger, state.now())?;

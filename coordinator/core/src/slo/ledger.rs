@@ -26,7 +26,7 @@ use probity_proto::v1::*;
 use super::buckets::{self};
 pub(crate) use super::buckets::{sum, trim};
 use super::retention::Retention;
-use super::{bad_runs, counts_runs, fault_periods, of_probe, slices, target_failures};
+use super::{bad_runs, counts_runs, fault_periods, last_release, of_probe, slices};
 use crate::checks;
 use crate::checks::assign::{self, SlotSpan};
 use crate::state::State;
@@ -64,14 +64,14 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
 fn follow_target(state: &mut State, span: &SlotSpan<'_>) {
     let Some(check) = state.checks.get(&span.assignment.check) else { return };
     let is_fine = span.reason.class() != Class::Bad && span.slower_than == 0;
-    if is_fine && check.failures.is_empty() {
+    if is_fine && check.failures.is_empty() || state.follows(crate::state::Rule::StoredOutages) {
         return;
     }
     let slos = of_probe(state, &check.namespace, &check.probe).map(|(_, slo)| slo.max_duration_us);
     let limits: BTreeSet<u64> = slos.chain(check.failures.keys().copied()).collect();
     for limit_us in limits {
         if let Some(check) = state.checks.get_mut(&span.assignment.check) {
-            target_failures::count(check, limit_us, span, class_for(span, limit_us));
+            last_release::count(check, limit_us, span, class_for(span, limit_us));
         }
     }
 }

@@ -13,6 +13,7 @@ pub(crate) mod fault_periods;
 pub mod feed;
 mod forecast;
 pub mod groups;
+pub(crate) mod last_release;
 pub mod late_counts;
 pub(crate) mod layout;
 pub mod ledger;
@@ -28,7 +29,6 @@ pub(crate) mod recency;
 pub(crate) mod references;
 mod retention;
 pub(crate) mod slices;
-pub(crate) mod target_failures;
 
 pub use buckets::offset_surplus;
 pub(crate) use burn::budget_burnt_ppm;

@@ -65,6 +65,10 @@ pub(crate) struct CurrentCommand {
     pub(crate) ended_failures: Vec<(String, std::ops::Range<i64>)>,
     /// Whether this command has opened an episode without the fact that its alert fired.
     pub(crate) has_quiet_episodes: bool,
+    /// The ids of the episodes that this command has opened, resolved, acknowledged or evaluated.
+    pub(crate) episodes: BTreeSet<String>,
+    /// The keys of the outages that got results during this command.
+    pub(crate) outages: BTreeSet<Key>,
     /// The events that this command has caused, such as a fired alert. A later step passes them to
     /// the game days in progress.
     pub(crate) facts: Vec<Fact>,
@@ -319,6 +323,14 @@ state! {
     /// The checks that stay in their blind alerts until an overload is over.
     overloaded_checks: OverloadedCheckRecord = 300,
         key |r| r.blind.as_ref().map(|blind| Key::from(&blind.check)).unwrap_or_default();
+    /// The outages that are not over.
+    outages: OutageRecord = 400, key |r| r.subject.as_ref().map(outage_key).unwrap_or_default();
+}
+
+/// The key of an outage. The outages of a probe, and those of one of its targets, share a prefix.
+pub(crate) fn outage_key(subject: &OutageSubject) -> Key {
+    let OutageSubject { kind, namespace, name, target, limit_us, rule } = subject;
+    path_key([namespace, name, target, &format!("{kind}:{limit_us}:{rule}")])
 }
 
 /// The key of a resource.

@@ -35,4 +35,16 @@ rules! {
     /// A pager gets one key for all alerts of an outage. Each key that 0.1.0 or 0.2.0 has opened
     /// must get its resolve.
     OneKeyPerOutage = 3;
+
+    /// Outages are stored, and decide when people are notified. `alerting/last_release/` has the
+    /// rules that this replaces.
+    StoredOutages = 4;
+    /// `downFor` waits for the run that shows its length, and also counts failures that return.
+    DownForCountsRuns = 4;
+    /// Each page about Probity itself that no route matches goes to the receivers of urgent alerts.
+    OwnPagesFallBack = 4;
+    /// The checks that a prober misses because its own network is gone share one alert.
+    OneBlindPageForOwnNetwork = 4;
+    /// A burn alert needs no more witnesses than its failing targets have probers.
+    WitnessesOfFailingTargets = 4;
 }

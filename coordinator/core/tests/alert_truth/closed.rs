@@ -63,7 +63,7 @@ fn deleted_alert_claims_no_recovery() {
 }
 
 #[test]
-fn alert_that_fires_again_after_its_incident_opens_a_new_one() {
+fn few_bad_runs_after_an_incident_open_no_new_one() {
     let mut world = world();
     run(&mut world, 5 * MINUTE, BAD);
     run(&mut world, 6 * MINUTE, Reason::Good);
@@ -71,5 +71,5 @@ fn alert_that_fires_again_after_its_incident_opens_a_new_one() {
     run(&mut world, 2 * INTERVAL, BAD);
     run(&mut world, MINUTE, Reason::Good);
 
-    assert_eq!(history(&world), [("5 min".to_owned(), true), ("10 s".to_owned(), false)]);
+    assert_eq!(history(&world), [("5 min".to_owned(), true)]);
 }

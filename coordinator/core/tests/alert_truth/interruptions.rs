@@ -12,7 +12,7 @@ fn blips_add_only_their_own_time_to_an_outage() {
     let mut world = world();
     run(&mut world, 5 * MINUTE, BAD);
     for length in ["5 min 5 s in 2 outages", "5 min 10 s in 3 outages"] {
-        run(&mut world, 3 * MINUTE, Reason::Good);
+        run(&mut world, 2 * MINUTE, Reason::Good);
         run(&mut world, INTERVAL, BAD);
         assert_eq!(said(&world, "page-6h").headline, "shop is failing");
         let since_us = next_run(&world);

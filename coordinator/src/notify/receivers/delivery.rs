@@ -65,6 +65,11 @@ impl Delivery {
         severity::is_urgent(self.episode.severity_text())
     }
 
+    /// Whether a pager gets the alert only for its records, because the outage is over.
+    pub(super) fn is_past(&self) -> bool {
+        self.row.resolve_follows && self.episode.ending() == Ending::Recovered
+    }
+
     /// Returns the id of the notification about `event`. The id is a hash in hex, so it is safe in
     /// headers.
     ///

@@ -4,9 +4,11 @@
 //! line each, and names the others. A digest takes only as many parts as it can name. If all alerts
 //! belong to one part or one incident, the message keeps all details of the first.
 
+use std::collections::BTreeSet;
+
 use probity_core::alerting::incidents;
 use probity_core::alerting::routes::BY_INCIDENT;
-use probity_core::alerting::words::STILL_FAILING;
+use probity_core::alerting::words::{self, STILL_FAILING};
 use probity_proto::text::{printable, shorten};
 use probity_proto::v1::{Ending, EpisodeRecord, OutboxRecord};
 
@@ -16,6 +18,7 @@ use super::texts::{STILL_FIRING, Texts, join_lines, late_note, route_notes};
 /// How many parts get a line of their own. These limits keep a digest within 4,000 characters.
 const LINES_MAX: usize = 12;
 const LINE_CHARS_MAX: usize = 170;
+const NAME_CHARS_MAX: usize = 60;
 /// Limit for a list of names.
 const NAMES_CHARS_MAX: usize = 1_400;
 
@@ -77,7 +80,7 @@ impl Notification {
             self.describe_all(&mut texts, count, now_us);
         }
         if let Some(group) = self.group() {
-            texts.footer += &format!(", group {group}");
+            texts.footer += &format!(", {group}");
         }
         texts
     }
@@ -88,7 +91,7 @@ impl Notification {
         let is_one = self.alerts().all(|(row, _)| row.group == first.group);
         let labels = first.group_labels.iter().map(|(name, value)| match name.as_str() {
             // The incident may have merged with an older one since the group began.
-            BY_INCIDENT => format!("{name}={}", incidents::own_number(&self.lead().episode)),
+            BY_INCIDENT => format!("{name} {}", incidents::own_number(&self.lead().episode)),
             _ => format!("{name}={value}"),
         });
         let labels = shorten(&printable(&labels.collect::<Vec<_>>().join(" ")), LINE_CHARS_MAX);
@@ -100,14 +103,7 @@ impl Notification {
         let incident = lead.episode.incident;
         let is_one_incident = incident != 0 && self.alerts().all(|(_, e)| e.incident == incident);
         if self.more.is_empty() || is_one_incident {
-            let more = and_more(count - 1);
-            texts.title += &more;
-            let end = texts.heading.rfind(STILL_FAILING).unwrap_or(texts.heading.len());
-            texts.heading.insert_str(end, &more);
-            let mut names = self.first.other_names();
-            names.extend(self.more.iter().map(|part| part.name.as_str()));
-            names.dedup();
-            texts.text = join_lines(&[texts.text.clone(), format!("Also: {}", list(&names))]);
+            self.name_all(texts);
         } else {
             self.describe_parts(texts, count, now_us);
         }
@@ -120,6 +116,29 @@ impl Notification {
         texts.footer = format!("{count} alerts in {}", lead.episode.namespace);
         texts.is_digest = true;
         texts.annotations.insert("description".to_owned(), texts.text.clone());
+    }
+
+    /// Names the other subjects of one incident in the texts of its first alert.
+    fn name_all(&self, texts: &mut Texts) {
+        let first = words::subject(&self.lead().episode);
+        let mut known = BTreeSet::from([first.clone()]);
+        let others = self.alerts().map(|(_, episode)| words::subject(episode));
+        let others: Vec<String> = others.filter(|name| known.insert(name.clone())).collect();
+        let names: Vec<&str> = others.iter().map(String::as_str).collect();
+        let Some(second) = names.first().map(|name| shorten(&printable(name), NAME_CHARS_MAX))
+        else {
+            return;
+        };
+        let more = match names.len() - 1 {
+            0 => format!("; also {second}"),
+            more => format!("; also {second} and {more} more"),
+        };
+        texts.title += &more;
+        let end = texts.heading.rfind(STILL_FAILING).unwrap_or(texts.heading.len());
+        texts.heading.insert_str(end, &more);
+        if names.len() > 1 {
+            texts.text = join_lines(&[texts.text.clone(), format!("Also: {}", list(&names))]);
+        }
     }
 
     fn describe_parts(&self, texts: &mut Texts, count: usize, now_us: i64) {
@@ -139,7 +158,9 @@ impl Notification {
             Event::Resolved if self.lead().episode.ending() == Ending::Deleted => "DELETED",
             Event::Resolved => "RESOLVED",
             Event::Reminder => STILL_FIRING,
-            Event::Firing | Event::Acknowledged | Event::Unacknowledged => "FIRING",
+            Event::Firing | Event::Acknowledged | Event::Unacknowledged => {
+                words::firing_word(&self.lead().episode).unwrap_or_default()
+            }
         };
         texts.heading = format!("{word}: {}", texts.title);
         (texts.text, texts.response) = (lines.join("\n"), String::new());
@@ -154,15 +175,5 @@ fn and_more(others: usize) -> String {
         0 => String::new(),
         1 => " (and 1 more alert)".to_owned(),
         others => format!(" (and {others} more alerts)"),
-    }
-}
-
-impl Part {
-    /// The targets of the other alerts, or their rules.
-    fn other_names(&self) -> Vec<&str> {
-        let names = self.others.iter().map(|(_, episode)| {
-            episode.labels.get("target").filter(|t| !t.is_empty()).unwrap_or(&episode.rule).as_str()
-        });
-        names.collect()
     }
 }

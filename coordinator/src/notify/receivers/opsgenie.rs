@@ -144,7 +144,7 @@ fn request(delivery: &Delivery, texts: &Texts) -> Value {
                 "details": details(&episode.labels),
                 "entity": delivery.subject(),
                 "source": source,
-                "priority": if delivery.is_urgent() { "P1" } else { "P3" },
+                "priority": priority(delivery),
             })
         }
     }
@@ -169,6 +169,16 @@ fn details(labels: &BTreeMap<String, String>) -> BTreeMap<&String, &String> {
         length <= DETAILS_MAX
     };
     labels.iter().take_while(fits).collect()
+}
+
+fn priority(delivery: &Delivery) -> &'static str {
+    if delivery.is_past() {
+        "P5"
+    } else if delivery.is_urgent() {
+        "P1"
+    } else {
+        "P3"
+    }
 }
 
 #[cfg(test)]

@@ -122,6 +122,8 @@ fn event(delivery: &Delivery, texts: &Texts) -> Value {
         .collect();
     let links = texts.links.iter().map(|(name, url)| json!({"href": url, "text": name}));
     let links: Vec<Value> = links.collect();
+    let level =
+        if delivery.is_past() { "info" } else { severity::for_pagerduty(episode.severity_text()) };
     let mut event = json!({
         "links": links,
         "event_action": match delivery.event() {
@@ -134,7 +136,7 @@ fn event(delivery: &Delivery, texts: &Texts) -> Value {
         "payload": {
             "summary": shorten(&texts.title, SUMMARY_MAX),
             "source": format!("probity/{}", delivery.cluster),
-            "severity": severity::for_pagerduty(episode.severity_text()),
+            "severity": level,
             "timestamp": rfc3339(episode.fired_at_us),
             "component": episode.slo,
             "group": episode.namespace,

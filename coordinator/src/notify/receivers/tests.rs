@@ -319,6 +319,7 @@ fn alerts_of_one_incident_keep_the_details_of_the_cause() {
                 let mut alert =
                     delivery(slack(), &[("summary", &summary), ("next_step", "restart")]);
                 (alert.episode.incident, alert.row.escalated_after_us) = (number, 900_000_000);
+                alert.episode.slo = name.to_owned();
                 part(name, alert)
             });
         json_of_all(&Notification { first, more: vec![second] })["text"].clone()
@@ -326,8 +327,8 @@ fn alerts_of_one_incident_keep_the_details_of_the_cause() {
 
     assert_eq!(
         message([1, 1]),
-        "FIRING: db is down (and 1 more alert)\nWhat to do: restart\nEscalated: not acknowledged \
-         within 15 min\nAlso: web\n(2 alerts in shop)"
+        "FIRING: db is down; also web\nWhat to do: restart\nEscalated: not acknowledged within 15 \
+         min\n(2 alerts in shop)"
     );
     assert_eq!(
         message([1, 2]),

@@ -71,7 +71,7 @@ spec:
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               groupBy:
-                description: "One message for the incidents that share these labels; [incident] gives one for each incident. Without it, each alert has its own message. Alertmanager, and a webhook without a budget, always get single alerts. Items: 1 to 10."
+                description: "One message for the incidents that share these labels; [probe] gives one for each probe. Without it, each incident has its own message. Alertmanager, and a webhook without a budget, always get single alerts. Items: 1 to 10."
                 items:
                   nullable: true
                   x-kubernetes-preserve-unknown-fields: true

@@ -279,7 +279,7 @@ impl Checks {
                 if let Some(detail) = statement.or_else(|| self.false_delivery(state)) {
                     self.violate(now, "R15", format!("at index {applied}: {detail}"));
                 }
-                if let Some(detail) = notifications::wrong_timer(state) {
+                if let Some(detail) = notifications::wrong_timer(state, &self.truth) {
                     self.violate(now, "routes", format!("at index {applied}: {detail}"));
                 }
             }

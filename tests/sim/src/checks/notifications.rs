@@ -8,7 +8,8 @@ use probity_core::{State, pair_key};
 use probity_proto::v1::*;
 
 use super::Checks;
-use crate::setup::{ESCALATE_AFTER_US, REPEAT_EVERY_US, SECOND_LINE, TIMED_ROUTE};
+use super::truth::Truth;
+use crate::setup::{ESCALATE_AFTER_US, FIRST_LINE, REPEAT_EVERY_US, SECOND_LINE, TIMED_ROUTE};
 
 /// The time of the first delivery that the cluster has shown, by episode and receiver.
 pub(super) type FirstDeliveries = BTreeMap<(String, String), i64>;
@@ -35,29 +36,35 @@ impl Checks {
     }
 }
 
+/// Whether an open page is about runs that all fail, while no person has asked for quiet.
+fn needs_person(state: &State, truth: &Truth, episode: &EpisodeRecord) -> bool {
+    let fails = match episode.source() {
+        // Each SLO of the simulation has the name of its probe.
+        AlertSource::Slo(probe) => truth.all_fail(state, probe, None),
+        AlertSource::Probe { probe, target } => truth.all_fail(state, probe, Some(target)),
+        _ => true,
+    };
+    let is_quiet_asked = !state.silences.is_empty() || !state.maintenance_windows.is_empty();
+    fails && episode.resolved_at_us == 0 && episode.severity_text() == "page" && !is_quiet_asked
+}
+
 /// Returns the first reminder or escalation that came too early, or is overdue.
-pub(super) fn wrong_timer(state: &State) -> Option<String> {
+pub(super) fn wrong_timer(state: &State, truth: &Truth) -> Option<String> {
     let route = probity_core::resource_key("Route", "default", TIMED_ROUTE);
     let created_at_us = state.resources.get(&route)?.created_at_us;
     let has_passed = |since_us: i64, delay_us: u64| state.now() - since_us >= delay_us as i64;
     for episode in state.episodes.iter() {
         let id = &episode.id;
-        // Escalation pauses while the newest runs are good.
-        let is_good_again = episode.outage.as_ref().is_some_and(|runs| runs.good_after > 0);
-        // The alert of an SLO can outlast its outage, and then escalates later.
-        let needs_person = episode.resolved_at_us == 0
-            && episode.acknowledgement.is_none()
-            && !episode.held
-            && !is_good_again
-            && episode.routed_at_us != 0
-            && !matches!(episode.source(), AlertSource::Slo(_));
         let is_escalated = state.outbox.get(&pair_key(id, SECOND_LINE)).is_some();
         let opened_at_us = incidents::of_episode(state, episode).opened_at_us();
         if is_escalated && !has_passed(opened_at_us, ESCALATE_AFTER_US) {
             return Some(format!("{id} was escalated too early"));
         }
-        let is_due = has_passed(episode.routed_at_us.max(created_at_us), ESCALATE_AFTER_US);
-        if is_due && needs_person && !is_escalated {
+        // The time at which the first line got it. `false_delivery` judges that statement.
+        let first_line = state.outbox.get(&pair_key(id, FIRST_LINE));
+        let got_us = first_line.map_or(0, |row| row.first_delivered_at_us);
+        let is_due = got_us != 0 && has_passed(got_us.max(created_at_us), ESCALATE_AFTER_US);
+        if is_due && !is_escalated && needs_person(state, truth, episode) {
             return Some(format!("{id} was not escalated"));
         }
     }

@@ -189,6 +189,15 @@ impl Truth {
         }
     }
 
+    /// Whether the newest runs of each prober of a probe, or of one of its targets, are all bad.
+    pub(super) fn all_fail(&self, state: &State, probe: &str, target: Option<&str>) -> bool {
+        let checks = checks::records_of_probe(state, "default", probe);
+        let checks = checks.filter(|check| target.is_none_or(|key| key == check.target_key));
+        let all = checks.flat_map(|check| assign::of_check(state, &check.check));
+        let mut open = all.filter(|a| a.until_us == 0).peekable();
+        open.peek().is_some() && open.all(|a| self.is_convincing(state, a, true))
+    }
+
     /// Whether the newest runs that the cluster has counted for an assignment all have this result.
     fn is_convincing(&self, state: &State, a: &AssignmentRecord, is_bad: bool) -> bool {
         let mut newest = (1..=CONVINCING_RUNS as u64).map(|back| a.next_n.wrapping_sub(back));

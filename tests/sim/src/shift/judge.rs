@@ -11,8 +11,10 @@ use super::script::{Failure, SHIFT_S, Script, family};
 const TOGETHER_S: u64 = 75;
 /// A failure that returns this soon must not wake anybody again.
 const FLAPS_WITHIN_S: u64 = 90;
-/// All pages end within this time after the repair.
-const RESOLVED_WITHIN_S: u64 = 240;
+/// All pages end within this time after the repair, and the calm time.
+const RESOLVED_WITHIN_S: u64 = 90;
+/// The calm time. Each relapse adds it again, up to ten times as much.
+const CALM_S: u64 = 150;
 
 /// Returns the first thing that went wrong.
 pub(super) fn complaint(script: &Script, log: &Log) -> Option<String> {
@@ -39,12 +41,28 @@ fn is_pooled(script: &Script, failure: &Failure) -> bool {
     failure.thing.0 == "pages" && (!script.list_has_down_for || failure.one_in > 1)
 }
 
+/// How many calm times may follow a failure. One that is partial relapses all the time.
+fn calm_times(script: &Script, failure: &Failure) -> u64 {
+    let mut same = script.failures.iter().filter(|old| old.thing == failure.thing);
+    let last = same.rfind(|old| old.from_s < failure.from_s);
+    let before = last.map_or(0, |old| {
+        let times = calm_times(script, old);
+        if failure.from_s <= old.until_s + RESOLVED_WITHIN_S + times * CALM_S { times } else { 0 }
+    });
+    if failure.one_in > 1 { 10 } else { (before + 1).min(10) }
+}
+
+/// When the page of a failure has ended at the latest, unless another failure keeps it open.
+fn ends_by_s(script: &Script, failure: &Failure) -> u64 {
+    failure.until_s + RESOLVED_WITHIN_S + calm_times(script, failure) * CALM_S
+}
+
 /// When the series of failures began that `failure` continues.
 fn series_start_s(script: &Script, failure: &Failure) -> u64 {
     let earlier = script.failures.iter().filter(|earlier| {
         let is_same = earlier.thing == failure.thing
             || is_pooled(script, earlier) && is_pooled(script, failure);
-        is_same && (earlier.until_s..earlier.until_s + RESOLVED_WITHIN_S).contains(&failure.from_s)
+        is_same && (earlier.until_s..ends_by_s(script, earlier)).contains(&failure.from_s)
     });
     let firsts =
         earlier.filter_map(|earlier| successors(Some(earlier), |f| widened(script, f)).last());
@@ -98,12 +116,9 @@ fn untold(script: &Script, log: &Log, failure: &Failure) -> Option<&'static str>
 
 fn noise(script: &Script, log: &Log, page: &Page) -> Option<&'static str> {
     let own = || script.failures.iter().filter(|failure| family(failure.thing.0) == page.family);
-    let has_failed = |second: u64, within_s: u64| {
-        own().any(|failure| (failure.from_s..=failure.until_s + within_s).contains(&second))
-    };
-    if !(page.opened_s..page.resolved_s.unwrap_or(SHIFT_S))
-        .all(|s| has_failed(s, RESOLVED_WITHIN_S))
-    {
+    let troubled: Vec<_> = own().map(|f| f.from_s..=ends_by_s(script, f)).collect();
+    let is_troubled = |second: u64| troubled.iter().any(|time| time.contains(&second));
+    if !(page.opened_s..page.resolved_s.unwrap_or(SHIFT_S)).all(is_troubled) {
         return Some("a page is open while all is well");
     }
     let has_acted = |from_s, until_s| {
@@ -113,9 +128,10 @@ fn noise(script: &Script, log: &Log, page: &Page) -> Option<&'static str> {
     };
     let is_flap = |new: &&Failure| {
         own().any(|old| {
-            // In a list, another kind of failure is the business of another alert.
+            // In a list, another kind of failure is the business of another alert. A full failure
+            // after a partial one is worse.
             old.thing == new.thing
-                && (old.one_in == new.one_in || new.thing.1.is_empty())
+                && (old.one_in == new.one_in || new.thing.1.is_empty() && new.one_in > 1)
                 && (old.until_s..old.until_s + FLAPS_WITHIN_S).contains(&new.from_s)
         }) && !has_acted(series_start_s(script, new), new.until_s)
             && widened(script, new).is_none()

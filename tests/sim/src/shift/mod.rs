@@ -1,7 +1,7 @@
 //! Simulates a shift on call: outages overlap and return, while people acknowledge, silence, edit
 //! and delete.
 //!
-//! Probity itself is well, and a shift lasts 45 minutes. So this applies commands to one state,
+//! Probity itself is well, and a shift lasts 65 minutes. So this applies commands to one state,
 //! without Raft, whose faults the other seeds cover. Reports are late and deliveries fail at
 //! random. `judge.rs` compares the script with what people received.
 

@@ -5,7 +5,7 @@ use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use super::script::Script;
+use super::script::{Script, family};
 use crate::setup::{probe_of, resource, slo_of};
 
 const SECOND_US: u64 = 1_000_000;
@@ -25,6 +25,7 @@ pub(super) fn probe(script: &Script, name: &str, timeout_us: u64) -> Resource {
             spec.depends_on = vec!["db".to_owned()];
         }
     }
+    probe.labels.insert("team".to_owned(), family(name).to_owned());
     probe.document_json = format!("{:?}", probe.spec);
     probe
 }
@@ -67,9 +68,14 @@ pub(super) fn of(script: &Script) -> Vec<Resource> {
     let mut all = vec![
         receiver("chat", Receiver::Slack(SlackReceiver::default())),
         receiver("pager", Receiver::Pagerduty(PagerDutyReceiver::default())),
-        resource("Route", "all", Spec::Route(route)),
         policy(),
     ];
+    // Each family has a team with a route of its own. Failures of one team that begin together are
+    // one page, which `weather/` judges.
+    for team in ["db", "search", "pages"] {
+        route.r#match = [("team".to_owned(), team.to_owned())].into();
+        all.push(resource("Route", team, Spec::Route(route.clone())));
+    }
     all.extend(PROBES.map(|name| probe(script, name, SECOND_US)));
     all.extend([slo("web"), slo("search")]);
     if script.list_has_slo {

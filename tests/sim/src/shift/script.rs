@@ -5,7 +5,7 @@ use crate::rng::Rng;
 /// No failure begins after this time.
 const BUSY_S: u64 = 1_800;
 /// The length of a shift, which ends with a calm time.
-pub(super) const SHIFT_S: u64 = BUSY_S + 900;
+pub(super) const SHIFT_S: u64 = BUSY_S + 2_100;
 
 /// A probe, and the key of its target.
 pub(super) type Thing = (&'static str, &'static str);

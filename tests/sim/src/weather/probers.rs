@@ -59,7 +59,7 @@ impl<'a> Probers<'a> {
         // The last release blames the target. A newer prober notices that its own link is gone.
         let no_link = match version {
             ..=LAST_RELEASE_VERSION => Reason::ConnectUnreachable,
-            _ => Reason::ProberError,
+            _ => Reason::ProberSick,
         };
         Probers {
             weather,

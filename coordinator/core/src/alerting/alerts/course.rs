@@ -80,6 +80,11 @@ pub(crate) fn acknowledged_in_time(episode: &EpisodeRecord) -> Option<&Acknowled
     episode.acknowledgement.as_ref().filter(is_in_time)
 }
 
+/// Whether a maintenance or a silence has kept an episode from all receivers so far.
+pub(crate) fn is_unseen(episode: &EpisodeRecord) -> bool {
+    episode.routed_at_us == 0 && episode.held_by_maintenance
+}
+
 /// Whether a burn alert has fired because its outage spread to further targets.
 pub(crate) fn has_spread(episode: &EpisodeRecord) -> bool {
     episode

@@ -1,7 +1,7 @@
 //! Episodes: the time from the firing of an alert to its end.
 //!
-//! An episode keeps the labels and the evidence that its alert had when it fired. Opening or
-//! resolving one also notifies the receivers. The newest [`EPISODES_KEPT`] episodes are kept.
+//! An episode keeps the labels and the evidence that its alert had when it fired. The later
+//! stages notify the receivers. The newest [`EPISODES_KEPT`] episodes are kept.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,6 +10,7 @@ use probity_proto::v1::*;
 
 use crate::alerting::course::Course;
 use crate::alerting::evidence::Found;
+use crate::alerting::last_release::rows;
 use crate::alerting::{HasSource, labels, outbox, rehearsals, timeline};
 use crate::state::facts::Fact;
 use crate::state::{Rule, State, events};
@@ -18,8 +19,8 @@ use crate::table::path_key;
 /// How many episodes are kept.
 const EPISODES_KEPT: usize = 500;
 
-/// Opens an episode for `alert`, and queues its notifications in the outbox. The labels decide
-/// which receivers are notified. Returns the episode's id.
+/// Opens an episode for `alert`. The labels decide which receivers are notified.
+/// Returns the episode's id.
 pub(crate) fn open(
     state: &mut State,
     alert: &AlertRecord,
@@ -65,7 +66,8 @@ pub(crate) fn open(
     };
     rehearsals::claim(state, &mut episode);
     state.episodes.put(episode.clone());
-    outbox::open(state, &episode);
+    rows::open(state, &episode);
+    state.current.episodes.insert(id.clone());
     state.current.recheck_holds(&[&episode.namespace, &episode.slo]);
     let (namespace, source) = (alert.namespace.clone(), alert.source());
     let alert = source.alert_name(&alert.rule);
@@ -119,7 +121,7 @@ pub(crate) fn fire_again(state: &mut State, id: &str) {
     timeline::note(state, id, timeline::event(state.now(), EpisodeEventKind::FiredAgain));
 }
 
-/// Ends an episode, and notifies its receivers.
+/// Ends an episode.
 pub(crate) fn resolve(state: &mut State, id: &str) {
     let now = state.now();
     if state.episodes.get(id).is_some_and(|e| e.cooling_since_us == 0) {
@@ -129,7 +131,8 @@ pub(crate) fn resolve(state: &mut State, id: &str) {
     episode.resolved_at_us = now;
     let (namespace, source) = (episode.namespace.clone(), episode.slo.clone());
     timeline::note(state, id, timeline::event(now, EpisodeEventKind::Resolved));
-    outbox::resolve(state, id);
+    rows::resolve(state, id);
+    state.current.episodes.insert(id.to_owned());
     state.current.recheck_holds(&[&namespace, &source]);
 }
 

@@ -1,7 +1,14 @@
-//! Probity's own alerts.
+//! Probity's own alerts. `table.rs` lists them, and `firing.rs` fires and resolves them. The other
+//! modules decide when that happens, for the alerts that need more than a call.
 
 pub(crate) mod blind;
+mod firing;
 pub mod no_quorum;
 pub(crate) mod past_outages;
-pub(crate) mod tickets;
+pub(crate) mod table;
 pub(crate) mod warnings;
+
+pub(crate) use firing::{
+    NAMESPACES_MAX, namespace_to_page, namespaces_to_page, open, resolve, routed_namespaces,
+};
+pub(crate) use table::BuiltInAlert;

@@ -6,18 +6,18 @@
 
 use std::collections::BTreeMap;
 
+use probity_proto::key;
 use probity_proto::times::DAY_US;
 use probity_proto::v1::alert_evidence::{PastOutage, Problem};
 use probity_proto::v1::*;
-use probity_proto::{key, severity};
 
+use super::table::BuiltInAlert;
 use crate::alerting::routes::{self, Audience};
 use crate::alerting::{AlertSource, HasSource, episodes, hours};
 use crate::slo;
 use crate::state::State;
-use crate::table::{pair_prefix, path_key};
+use crate::table::{Record, pair_prefix};
 
-const RULE: &str = "past-outage";
 const OPEN_US: i64 = 15 * 60 * 1_000_000;
 const OPEN_MAX_US: i64 = 3 * DAY_US;
 
@@ -30,8 +30,8 @@ fn outage_of(episode: &EpisodeRecord) -> Option<&PastOutage> {
 
 /// Opens a ticket about the failed runs of a probe, unless one tells of that time already.
 pub(crate) fn report(state: &mut State, namespace: &str, probe: &str, runs: &BadRuns) {
-    let source = AlertSource::Probe { probe, target: "" };
-    let prefix = format!("{}#", &*path_key([namespace, &source.to_string(), RULE]));
+    let alert = BuiltInAlert::PastOutage { namespace, probe };
+    let prefix = format!("{}#", &*alert.record().key());
     let from_us = state.calendar().date_us(runs.first_us);
     let outage = PastOutage { from_us, until_us: from_us + runs.first_good_us - runs.first_us };
     let overlaps = |o: &PastOutage| o.from_us < outage.until_us && outage.from_us < o.until_us;
@@ -39,17 +39,8 @@ pub(crate) fn report(state: &mut State, namespace: &str, probe: &str, runs: &Bad
     if is_told {
         return;
     }
-    let alert = AlertRecord {
-        namespace: namespace.to_owned(),
-        slo: source.to_string(),
-        source: Some(source.record()),
-        rule: RULE.to_owned(),
-        severity_text: severity::TICKET.to_owned(),
-        ..AlertRecord::default()
-    };
-    let labels = [("alertname", "ProbityPastOutage"), source.label(), ("rule", RULE)];
-    let labels = labels.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-    episodes::open(state, &alert, labels, BTreeMap::new(), Problem::PastOutage(outage).into());
+    let found = Problem::PastOutage(outage).into();
+    episodes::open(state, &alert.record(), alert.labels(), BTreeMap::new(), found);
 }
 
 /// Opens a ticket about an alert that ends before an Alertmanager has accepted it. Other receivers

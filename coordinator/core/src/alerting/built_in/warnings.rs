@@ -5,11 +5,9 @@
 use probity_proto::v1::MemberWarning;
 use probity_proto::v1::alert_evidence::Problem;
 
-use crate::alerting::tickets::{self, Ticket};
-use crate::alerting::urgent::UrgentReceivers;
-use crate::alerting::{AlertSource, HasSource, outbox};
-use crate::state::State;
-use crate::table::{pair_key, path_key};
+use crate::alerting::built_in::{self, BuiltInAlert};
+use crate::alerting::{AlertSource, HasSource, last_release};
+use crate::state::{Rule, State};
 
 /// Fires and resolves alerts after the warnings of a member have changed.
 pub(crate) fn update(
@@ -24,7 +22,7 @@ pub(crate) fn update(
     for ended in before.iter().filter(|warning| !has(after, warning)) {
         let alerts = state.alerts.iter().filter(|a| a.source() == AlertSource::Member(member));
         for namespace in alerts.map(|alert| alert.namespace.clone()).collect::<Vec<_>>() {
-            tickets::resolve(state, ticket(&namespace, member, ended));
+            built_in::resolve(state, ticket(&namespace, member, ended));
         }
     }
     for warning in after.iter().filter(|warning| !has(before, warning)) {
@@ -32,33 +30,16 @@ pub(crate) fn update(
     }
 }
 
-fn ticket<'a>(namespace: &'a str, member: &'a str, warning: &MemberWarning) -> Ticket<'a> {
-    Ticket::Warning { namespace, member, kind: warning.kind(), is_urgent: warning.urgent }
+fn ticket<'a>(namespace: &'a str, member: &'a str, warning: &MemberWarning) -> BuiltInAlert<'a> {
+    BuiltInAlert::Warning { namespace, member, kind: warning.kind(), is_urgent: warning.urgent }
 }
 
 fn open(state: &mut State, member: &str, warning: &MemberWarning) {
-    let open_in = |state: &mut State, namespace: &str| {
-        tickets::open(state, ticket(namespace, member, warning), Problem::Warning(warning.clone()));
-    };
-    let anywhere = ticket("", member, warning);
-    for namespace in tickets::namespaces_to_page(state, anywhere) {
-        open_in(state, &namespace);
+    let problem = Problem::Warning(warning.clone());
+    for namespace in built_in::namespaces_to_page(state, ticket("", member, warning)) {
+        built_in::open(state, ticket(&namespace, member, warning), problem.clone());
     }
-    if !warning.urgent || tickets::is_routed(state, anywhere) {
-        return;
-    }
-    // No route matches the page, so it goes to those who rely on this cluster.
-    let source = AlertSource::Member(member).to_string();
-    let (rule, _) = tickets::names_of_warning(warning.kind());
-    let receivers = UrgentReceivers::of(state).0.into_keys();
-    for (namespace, receiver) in receivers.take(tickets::PAGED_NAMESPACES_MAX) {
-        open_in(state, &namespace);
-        if let Some(alert) = state.alerts.get(&path_key([&namespace, &source, rule]))
-            && let Some(episode) = state.episodes.get(&alert.episode)
-            && state.outbox.get(&pair_key(&episode.id, &receiver)).is_none()
-        {
-            let row = outbox::new_row(state, episode, &receiver, None);
-            state.outbox.put(row);
-        }
+    if warning.urgent && !state.follows(Rule::OwnPagesFallBack) {
+        last_release::warnings::fall_back(state, member, warning);
     }
 }

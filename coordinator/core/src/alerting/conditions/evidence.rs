@@ -13,12 +13,14 @@ use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 use prost::Message;
 
+use crate::alerting::outages::subjects;
 use crate::alerting::probe_alerts::evidence::{certificate_expires_us, count_slow, runs_of};
+use crate::alerting::probe_alerts::returning;
 use crate::alerting::{HasSource, context, course, outage};
 use crate::checks::{assign, verdict};
 use crate::slo::{self, bad_runs, buckets, burn, policy};
-use crate::state::State;
 use crate::state::hosts::is_one_host;
+use crate::state::{Rule, State};
 use crate::table::Record;
 use crate::table::{pair_key, path_key};
 
@@ -47,7 +49,7 @@ pub(crate) fn of_burn(
     state: &State,
     alert: &AlertRecord,
     slo: &SloSpec,
-    short_us: u64,
+    rule: &BurnRateRule,
     outage: Option<BadRuns>,
 ) -> Found {
     let mut service = if slo.service.is_empty() { &alert.slo } else { &slo.service }.clone();
@@ -58,7 +60,8 @@ pub(crate) fn of_burn(
         service,
         probe: slo.probe.clone(),
         max_duration_us: slo.max_duration_us,
-        short_us,
+        short_us: rule.short_us,
+        rule_milli: if state.follows(Rule::StoredOutages) { rule.burn_rate_milli } else { 0 },
         unit: slo::unit(slo) as i32,
         ..Burn::default()
     });
@@ -73,8 +76,9 @@ pub(crate) fn of_probe_alert(
     condition: &Condition,
 ) -> Found {
     let (problem, outage) = match condition {
-        Condition::DownForUs(_) => {
-            let outage = outage::of_down_check(state, check, Some(alert.failing_since_us));
+        Condition::DownForUs(for_us) => {
+            let outage = returning::failures(state, check, *for_us)
+                .or_else(|| outage::of_down_check(state, check, Some(alert.failing_since_us)));
             (Problem::Down(Down {}), outage)
         }
         Condition::CertificateExpiresWithinUs(_) => {
@@ -153,10 +157,9 @@ pub(crate) fn present(state: &State, episode: &EpisodeRecord) -> Option<AlertEvi
 
 /// Observes the worst of the targets to which an outage has spread. People know of the others.
 fn observe_spread(state: &State, episode: &EpisodeRecord, burn: &Burn) -> Option<Observed> {
-    let checks = outage::checks_of(state, &episode.namespace, episode.source()).into_iter();
-    let failing = checks.filter_map(|c| Some((c, c.failures.get(&burn.max_duration_us)?)));
+    let failing = subjects::outages_of(state, episode).filter_map(|o| Some((o, o.runs?)));
     let new = failing.filter(|(_, runs)| runs.first_us >= episode.onset_us);
-    let (worst, _) = new.max_by_key(|(_, runs)| runs.bad)?;
+    let worst = subjects::check(state, subjects::of(new.max_by_key(|(_, runs)| runs.bad)?.0))?;
     let since_us = state.now() - burn.period_us as i64;
     let observed = observe(state, &[worst], |a, voter| {
         voter.last_bad_at_us >= since_us || was_slow(a, voter, burn.max_duration_us)
@@ -186,8 +189,10 @@ fn measure(
     let checks = outage::checks_of(state, namespace, alert.source());
     let Some(check) = checks.first().map(|check| check.check.as_str()) else { return };
     let observed = match &mut evidence.problem {
-        Some(Problem::Down(_)) => observe(state, &checks, |a, _| {
+        Some(Problem::Down(_)) => observe(state, &checks, |a, voter| {
             verdict::effective_vote(state, check, &a.prober) == Verdict::Down
+                || outage
+                    .is_some_and(|r| bad_runs::is_partial(r) && voter.last_bad_at_us >= r.first_us)
         }),
         Some(Problem::Slow(Slow { rule: Some(rule), runs, slow })) => {
             let counted = count_slow(state, check, rule);

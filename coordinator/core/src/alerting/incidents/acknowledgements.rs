@@ -18,7 +18,7 @@ use crate::alerting::incidents::coverage::Coverage;
 use crate::alerting::routes::{self, Audience};
 use crate::alerting::{HasSource, incidents, named, outbox, timeline};
 use crate::refusal::refused;
-use crate::state::{State, audit, events};
+use crate::state::{Rule, State, audit, events};
 use crate::table::{Key, Record, pair_key};
 
 /// How far a receiver's clock may be ahead of the cluster's clock.
@@ -84,6 +84,11 @@ fn of_incident<'a>(state: &'a State, op: &Acknowledge) -> Result<Vec<&'a Episode
     Ok(episodes)
 }
 
+/// Whether a person who acknowledges another alert can know of this one.
+fn is_known(state: &State, episode: &EpisodeRecord) -> bool {
+    !course::is_unseen(episode) || !state.follows(Rule::StoredOutages)
+}
+
 fn may_change(namespace: &str, incident: &incidents::Incident<'_>, e: &EpisodeRecord) -> bool {
     namespace == e.namespace || namespace == incident.lead().namespace
 }
@@ -99,7 +104,8 @@ fn with_their_incidents<'a>(
     let all = incidents::all(state);
     for (number, namespace) in asked {
         let Some(incident) = all.get(&number) else { continue };
-        let open = incident.open().filter(|e| may_change(namespace, incident, e));
+        let open =
+            incident.open().filter(|e| may_change(namespace, incident, e) && is_known(state, e));
         named.extend(open.filter(|episode| seen.insert(episode.number)));
     }
     named
@@ -112,7 +118,11 @@ fn with_covered<'a>(state: &'a State, mut named: Vec<&'a EpisodeRecord>) -> Vec<
     for incident in incidents::all(state).values() {
         let seen = |e: &EpisodeRecord| is_named(e).then(|| course::seen_until_us(e, state.now()));
         let coverage = Coverage::of(incident, seen);
-        named.extend(incident.open().filter(|e| !is_named(e) && coverage.covering(e).is_some()));
+        named.extend(
+            incident
+                .open()
+                .filter(|e| !is_named(e) && is_known(state, e) && coverage.covering(e).is_some()),
+        );
     }
     named
 }
@@ -225,6 +235,7 @@ fn set(
         if recorded.insert((episode.namespace.clone(), incidents::current_number(episode))) {
             record(state, command, id, reason, receiver);
         }
+        state.current.episodes.insert(id.clone());
         timeline::note(state, id, timeline::acknowledgement(now, &command.actor, reason, receiver));
     }
     let notice = if reason.is_some() { Notice::Acknowledged } else { Notice::Unacknowledged };

@@ -10,6 +10,7 @@ use probity_proto::v1::*;
 
 use super::view::{self, Incident};
 use crate::alerting::course::{self, Course};
+use crate::alerting::outages::subjects;
 use crate::state::State;
 use crate::table::Record;
 
@@ -31,7 +32,10 @@ impl<'a> Coverage<'a> {
         let mut alerts: Vec<_> = present.filter_map(|e| Some((e, until_us(e)?))).collect();
         alerts.sort_by_key(|(_, until_us)| *until_us);
         // Of alerts that are alike, the latest covers most.
-        let kind = |e: &'a EpisodeRecord| (&e.namespace, e.is_urgent(), e.is_consequence);
+        let kind = |e: &'a EpisodeRecord| {
+            let rule_milli = subjects::burn(e).map_or(0, |burn| burn.rule_milli);
+            (&e.namespace, e.is_urgent(), e.is_consequence, rule_milli)
+        };
         let widest: BTreeMap<_, _> = alerts.into_iter().map(|one| (kind(one.0), one)).collect();
         Coverage { owner: &incident.lead().namespace, alerts: widest.into_values().collect() }
     }
@@ -41,6 +45,7 @@ impl<'a> Coverage<'a> {
         let found = self.alerts.iter().find(|(own, until_us)| {
             (other.onset() <= *until_us || bugs::is_active(Bug::AcknowledgementCoversAll))
                 && (own.is_urgent() || !other.is_urgent())
+                && !subjects::burns_faster(other, own)
                 && (!own.is_consequence || other.is_consequence)
                 && (own.namespace == other.namespace || own.namespace == self.owner)
         });

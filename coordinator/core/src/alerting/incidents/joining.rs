@@ -2,8 +2,8 @@
 //! storm of alerts costs one pass over the episodes, not one for each alert.
 //!
 //! A new episode joins the open incident of its probe or service, or begins one. Then incidents
-//! with the same cause merge, and keep the older number. Last, an acknowledgement passes to the new
-//! episodes that it covers.
+//! with the same cause or the same start merge, and keep the older number. Last, an acknowledgement
+//! passes to the new episodes that it covers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,11 +11,11 @@ use probity_proto::v1::*;
 
 use super::topics::{self, Topic};
 use super::view::{self, Incident, current_number};
-use super::{coverage, dependencies};
+use super::{coverage, dependencies, together};
 use crate::alerting::course::{Course, TOGETHER_US};
 use crate::checks;
-use crate::state::State;
 use crate::state::facts::Fact;
+use crate::state::{Rule, State};
 use crate::table::{Key, Record};
 
 /// How long alerts can join an outage that was reported late. The probers reconnect one by one.
@@ -29,7 +29,34 @@ pub(crate) fn update(state: &mut State) {
     }
     let new = join_by_topic(state);
     join_causes(state);
+    if state.follows(Rule::StoredOutages) {
+        join_together(state, &new);
+        mark_consequences(state);
+    }
     coverage::pass_on(state, &new);
+}
+
+/// Merges the incidents that began at one time.
+fn join_together(state: &mut State, new: &BTreeSet<u64>) {
+    let mut merged = BTreeMap::new();
+    for (first, later) in together::pairs(state, new) {
+        let (first, later) = (follow(&merged, first), follow(&merged, later));
+        if first != later {
+            merged.insert(first.max(later), first.min(later));
+        }
+    }
+    let moved = state.episodes.iter().filter(|e| merged.contains_key(&current_number(e)));
+    let places = moved.map(|episode| {
+        let incident = follow(&merged, current_number(episode));
+        (episode.key(), Place { incident, is_consequence: episode.is_consequence })
+    });
+    let places = places.collect();
+    put(state, places);
+}
+
+/// The number of an incident after the merges so far.
+fn follow(merged: &BTreeMap<u64, u64>, number: u64) -> u64 {
+    std::iter::successors(Some(number), |n| merged.get(n).copied()).last().unwrap_or(number)
 }
 
 /// Where an episode belongs.
@@ -120,16 +147,15 @@ fn join_causes(state: &mut State) {
     let mut first_victims = BTreeMap::new();
     let mut consequences = BTreeSet::new();
     let mut merged: BTreeMap<u64, u64> = BTreeMap::new();
-    let follow = |merged: &BTreeMap<u64, u64>, number: u64| {
-        std::iter::successors(Some(number), |n| merged.get(n).copied()).last().unwrap_or(number)
-    };
     for (incident, causes) in caused {
         let own = follow(&merged, incident.number());
         let alerting = causes.iter().filter_map(|cause| open.about(cause, i64::MAX));
         let mut others = alerting.map(|place| follow(&merged, place.incident));
         let other = match others.find(|other| *other != own) {
             Some(cause) => {
-                consequences.insert(incident.number());
+                if !state.follows(Rule::StoredOutages) {
+                    consequences.insert(incident.number());
+                }
                 cause
             }
             None => {
@@ -171,17 +197,48 @@ fn causes<'a>(
         if !seen.insert((namespace, name)) {
             continue;
         }
-        let began_us = episode.outage.map_or(episode.onset(), |newest| newest.first_us);
-        for (namespace, name) in dependencies::of_probe(state, namespace, name) {
-            let since_us = *down.entry((namespace, name)).or_insert_with(|| {
-                let checks = checks::records_of_probe(state, namespace, name);
-                let down = checks.filter(|check| check.verdict() == Verdict::Down);
-                down.map(|check| check.failing_since_us - check.interval_us as i64).min()
-            });
-            if since_us.is_some_and(|since_us| since_us <= began_us + TOGETHER_US) {
-                causes.push(Topic::Probe { namespace, name });
-            }
+        causes.extend(causes_of(state, episode, down));
+    }
+    causes
+}
+
+/// Like [`causes`], for one episode.
+fn causes_of<'a>(
+    state: &'a State,
+    episode: &'a EpisodeRecord,
+    down: &mut DownSince<'a>,
+) -> Vec<Topic<'a>> {
+    let Some(&Topic::Probe { namespace, name }) = topics::of(state, episode).first() else {
+        return Vec::new();
+    };
+    let began_us = episode.outage.map_or(episode.onset(), |newest| newest.first_us);
+    let mut causes = Vec::new();
+    for (namespace, name) in dependencies::of_probe(state, namespace, name) {
+        let since_us = *down.entry((namespace, name)).or_insert_with(|| {
+            let checks = checks::records_of_probe(state, namespace, name);
+            let down = checks.filter(|check| check.verdict() == Verdict::Down);
+            down.map(|check| check.failing_since_us - check.interval_us as i64).min()
+        });
+        if since_us.is_some_and(|since_us| since_us <= began_us + TOGETHER_US) {
+            causes.push(Topic::Probe { namespace, name });
         }
     }
     causes
+}
+
+/// Marks the episodes whose causes have alerts. An incident can also hold unrelated failures that
+/// began at the same time, so each episode is examined by itself.
+fn mark_consequences(state: &mut State) {
+    let open = Open::of(state);
+    let mut down = DownSince::new();
+    let mut places = Vec::new();
+    for episode in state.episodes.iter().filter(|e| !e.is_over() && !e.is_consequence) {
+        let incident = current_number(episode);
+        let is_here =
+            |cause: &_| open.about(cause, i64::MAX).is_some_and(|place| place.incident == incident);
+        if causes_of(state, episode, &mut down).iter().any(is_here) {
+            places.push((episode.key(), Place { incident, is_consequence: true }));
+        }
+    }
+    put(state, places);
 }

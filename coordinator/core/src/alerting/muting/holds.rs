@@ -1,7 +1,7 @@
 //! Holds: reasons why receivers are not notified of a firing alert for now.
 //!
-//! Each new notification is held back at first. At the end of the command, `update` releases it
-//! unless a hold applies to the alert. When the last hold ends and the alert still fires, the
+//! `update` notes in each episode whether a hold applies, and `pages/` then keeps its
+//! notifications back. When the last hold ends and the alert still fires, the
 //! notification is released, too. Once a receiver has been notified, holds no longer apply to that
 //! receiver: it gets all further updates, including the resolve (rule R4).
 //!
@@ -15,11 +15,12 @@ use std::fmt;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
+use crate::alerting::outages::ending;
 use crate::alerting::{
     AlertSource, HasSource, after_maintenance, dependents, outbox, rehearsals, silences, stop,
 };
 use crate::maintenance;
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::Key;
 
 /// Why notifications are held back.
@@ -36,6 +37,8 @@ pub enum Hold {
     },
     /// A maintenance or a silence has ended, and the service does not fail now.
     AfterMaintenance,
+    /// The newest results are good, so people are notified only if the service fails again.
+    Recovering,
     /// The game day with this name has caused the alert, and suppresses its notifications.
     GameDay(String),
     /// An admin has announced a stop of the cluster.
@@ -68,7 +71,9 @@ impl Hold {
             Hold::Maintenance { until_us, .. }
             | Hold::Silence { until_us, .. }
             | Hold::Stop { until_us } => Some(*until_us),
-            Hold::AfterMaintenance | Hold::GameDay(_) | Hold::Page { .. } => None,
+            Hold::AfterMaintenance | Hold::Recovering | Hold::GameDay(_) | Hold::Page { .. } => {
+                None
+            }
         }
     }
 }
@@ -89,6 +94,7 @@ impl fmt::Display for Hold {
             Hold::Silence { id, actor, reason, .. } => {
                 write!(f, "silence {id} of {actor}: {reason}")
             }
+            Hold::Recovering => f.write_str("the recovery, unless the service goes on failing"),
             Hold::Stop { .. } => f.write_str("the announced stop of the cluster"),
             Hold::GameDay(name) => write!(f, "game day {name}"),
             Hold::Page { rule } => write!(f, "{rule}, which fires too and is more urgent"),
@@ -175,7 +181,12 @@ pub fn of_episode(state: &State, episode: &EpisodeRecord) -> Vec<Hold> {
 /// episode has resolved, or none of its notifications is held back.
 pub fn in_effect(state: &State, episode: &EpisodeRecord) -> Vec<Hold> {
     let is_held = episode.resolved_at_us == 0 && outbox::is_held(state, &episode.id);
-    if is_held { of_episode(state, episode) } else { Vec::new() }
+    if !is_held {
+        return Vec::new();
+    }
+    let holds = of_episode(state, episode);
+    let is_recovering = state.follows(Rule::StoredOutages) && ending::is_recovering(state, episode);
+    if holds.is_empty() && is_recovering { vec![Hold::Recovering] } else { holds }
 }
 
 /// Returns the earliest end of any silence or announced stop, if there is one. The holds must
@@ -192,41 +203,59 @@ pub(crate) fn next_deadline(state: &State) -> Option<i64> {
     Some(state.meta().holds_due_at_us).filter(|at| *at != 0)
 }
 
-/// Decides whether the notifications of firing alerts are held back or released. Runs at the end of
-/// each command.
-///
-/// Normally, only the alerts marked by `recheck_holds` are examined. If a silence has expired, all
-/// firing alerts are examined.
-pub(crate) fn update(state: &mut State) {
-    after_maintenance::recheck_failed(state);
-    dependents::recheck(state);
-    let mut changed = std::mem::take(&mut state.current.held_alerts);
-    if next_deadline(state).is_some_and(|at| at <= state.now()) {
+/// Removes the silences that have ended, and sets the timer for the next one. Returns whether the
+/// timer was due, so that any alert may have lost its hold.
+pub(crate) fn expire(state: &mut State) -> bool {
+    let is_due = next_deadline(state).is_some_and(|at| at <= state.now());
+    if is_due {
         silences::drop_ended(state);
-        // The empty prefix matches every key, so all episodes are checked again.
-        changed = [String::new()].into();
     }
-    if changed.is_empty() {
-        return;
-    }
-    let firing = |prefix: &String| {
-        let episodes = state.episodes.prefix(prefix).filter(|e| e.resolved_at_us == 0);
-        episodes.map(|e| (!is_urgent(e), Key::from(&e.id))).collect::<Vec<_>>()
-    };
-    let mut episodes: Vec<(bool, Key)> = changed.iter().flat_map(firing).collect();
-    // Urgent alerts come first, because they can hold back the others.
-    episodes.sort_unstable();
-    for (_, id) in episodes {
-        after_maintenance::update_mark(state, &id);
-        let Some(episode) = state.episodes.get(&id) else { continue };
-        // While an alert cools down, its problem seems over, so a notification would come too late.
-        let is_held = episode.cooling_since_us != 0 || !of_episode(state, episode).is_empty();
-        outbox::hold_or_release(state, &id, is_held);
-    }
+    is_due
+}
+
+/// Sets the timer for the next hold that ends by itself.
+pub(crate) fn set_timer(state: &mut State) {
     let due_at = next_change_us(state).unwrap_or_default();
     if state.meta().holds_due_at_us != due_at {
         state.meta_mut().holds_due_at_us = due_at;
     }
+}
+
+/// Notes in the firing episodes of a namespace whether they are held.
+pub(crate) fn update(state: &mut State, namespace: &str) {
+    let all = state.episodes.prefix(&key::prefix(&[namespace])).filter(|e| e.resolved_at_us == 0);
+    let mut episodes: Vec<(bool, Key)> = all.map(|e| (!is_urgent(e), Key::from(&e.id))).collect();
+    // Urgent alerts come first, because they can hold back the others.
+    episodes.sort_unstable();
+    for (_, id) in episodes {
+        let Some(episode) = state.episodes.get(&id) else { continue };
+        let is_excused = after_maintenance::is_excused(state, episode);
+        if is_excused != episode.held_by_maintenance {
+            state
+                .episodes
+                .get_mut(&id)
+                .into_iter()
+                .for_each(|e| e.held_by_maintenance = is_excused);
+        }
+        note_hold(state, &id);
+    }
+}
+
+/// Stores whether an episode is held, and returns that. While an alert cools down, its problem
+/// seems over, so a notification would come too late.
+pub(crate) fn note_hold(state: &mut State, id: &str) -> bool {
+    let now = state.now();
+    let Some(episode) = state.episodes.get(id) else { return false };
+    let is_held = episode.cooling_since_us != 0 || !of_episode(state, episode).is_empty();
+    let routed_at_us =
+        if episode.routed_at_us == 0 && !is_held { now } else { episode.routed_at_us };
+    if (episode.held, episode.routed_at_us) != (is_held, routed_at_us)
+        && let Some(episode) = state.episodes.get_mut(id)
+    {
+        episode.held = is_held;
+        episode.routed_at_us = routed_at_us;
+    }
+    is_held
 }
 
 /// Whether an alert needs a person at once.

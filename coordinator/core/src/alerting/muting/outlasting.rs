@@ -6,15 +6,14 @@ use probity_proto::v1::*;
 
 use crate::alerting::course::Course;
 use crate::alerting::evidence::Found;
-use crate::alerting::incidents::joining;
 use crate::alerting::{context, episodes, rehearsals};
 use crate::state::{State, events};
 use crate::table::path_key;
 
-/// Examines the open rehearsals. Runs in each command, before the holds.
-pub(crate) fn update(state: &mut State) {
+/// Examines the open rehearsals. Returns whether any has become a real alert.
+pub(crate) fn update(state: &mut State) -> bool {
     if !state.meta().has_rehearsals {
-        return;
+        return false;
     }
     let (mut is_any_open, mut explained, mut outlasted) = (false, Vec::new(), Vec::new());
     for episode in state.episodes.iter().filter(|episode| episode.is_acute()) {
@@ -40,10 +39,9 @@ pub(crate) fn update(state: &mut State) {
             rehearsal.explained_until_us = until_us;
         }
     }
-    if !outlasted.is_empty() {
-        outlasted.into_iter().for_each(|episode| reopen(state, episode));
-        joining::join_by_topic(state);
-    }
+    let has_outlasted = !outlasted.is_empty();
+    outlasted.into_iter().for_each(|episode| reopen(state, episode));
+    has_outlasted
 }
 
 fn rehearsal_mut<'a>(state: &'a mut State, id: &str) -> Option<&'a mut Rehearsal> {

@@ -1,3 +1,124 @@
-//! Outages.
+//! Outages: one record for each subject that fails, from its first alert until it is over.
+//!
+//! Alerts come and go with their windows, and one failure can fire several. People are notified of
+//! outages instead. `results.rs` counts the runs, `ending.rs` decides when an outage is over,
+//! `joining.rs` gives each new episode its outages, and `worsening.rs` fires an open alert anew if
+//! its failure has returned or grown. A record is removed when its outage is over: `outage.rs`
+//! reads the history from the episodes.
 
+pub(crate) mod ending;
+mod joining;
 pub mod outage;
+pub(crate) mod period;
+pub(crate) mod results;
+pub(crate) mod subjects;
+mod worsening;
+
+use std::collections::BTreeSet;
+
+use probity_proto::v1::*;
+
+use crate::alerting::course::Course;
+use crate::state::State;
+use crate::table::{Key, Record};
+
+/// After a storm, all outages are examined at most this often.
+const PAUSE_US: i64 = 1_000_000;
+
+/// When the next outage may be over without a further result.
+pub(crate) fn next_deadline(state: &State) -> Option<i64> {
+    Some(state.meta().calm_due_at_us).filter(|at| *at != 0)
+}
+
+/// Examines the outages whose alerts or results have changed, or all of them if a timer is due.
+pub(crate) fn update(state: &mut State) {
+    let mut keys = std::mem::take(&mut state.current.outages);
+    if next_deadline(state).is_some_and(|at| at <= state.now()) {
+        state.meta_mut().calm_due_at_us = 0;
+        keys.extend(state.outages.keys());
+    }
+    for key in &keys {
+        worsening::follow_check(state, key);
+    }
+    for id in state.current.episodes.clone() {
+        if !is_new(state, &id) {
+            worsening::follow_burn(state, &id);
+        }
+    }
+    // These include the episodes that the steps above have opened.
+    let mut changed = Vec::from_iter(std::mem::take(&mut state.current.episodes));
+    changed.sort_by_cached_key(|id| state.episodes.get(id).map(|episode| episode.number));
+    let mut unsettled = BTreeSet::new();
+    for id in changed {
+        if is_new(state, &id) {
+            unsettled.extend(joining::join(state, &id));
+        }
+        let Some(episode) = state.episodes.get(&id) else { continue };
+        keys.extend(subjects::outages_of(state, episode).map(Record::key));
+        unsettled.insert(id);
+    }
+    for key in &keys {
+        unsettled.extend(advance(state, key));
+    }
+    for id in &unsettled {
+        settle(state, id);
+    }
+}
+
+/// Whether an episode has fired during this command, and so has no incident yet.
+fn is_new(state: &State, id: &str) -> bool {
+    state.episodes.get(id).is_some_and(|e| e.incident == 0 && e.resolved_at_us == 0)
+}
+
+/// Gives the episodes of the last release their outages.
+pub(crate) fn migrate(state: &mut State) {
+    let mut open: Vec<&EpisodeRecord> = state.episodes.iter().filter(|e| !e.is_over()).collect();
+    open.sort_unstable_by_key(|episode| episode.number);
+    for id in open.iter().map(|episode| episode.id.clone()).collect::<Vec<_>>() {
+        for gone in joining::adopt(state, &id).iter().chain([&id]) {
+            settle(state, gone);
+        }
+    }
+}
+
+/// Stores the state of an outage, or removes it. Returns the episodes that have left it.
+fn advance(state: &mut State, key: &Key) -> Vec<String> {
+    let mut left = joining::leave(state, key);
+    let Some(outage) = state.outages.get(key) else { return left };
+    let ending::Judgement { state: new, ends_at_us } = ending::judge(state, outage);
+    if let Some(at_us) = ends_at_us.map(|at_us| at_us.max(state.now() + PAUSE_US))
+        && next_deadline(state).is_none_or(|next_us| at_us < next_us)
+    {
+        state.meta_mut().calm_due_at_us = at_us;
+    }
+    let Some(outage) = state.outages.get(key).filter(|outage| outage.state() != new) else {
+        return left;
+    };
+    state.current.recheck_holds(&[&subjects::of(outage).namespace]);
+    if new == OutageState::Over {
+        left.extend(subjects::burn_episodes(state, subjects::of(outage)).map(|e| e.id.clone()));
+        left.extend(state.outages.remove(key).into_iter().flat_map(|outage| outage.episodes));
+    } else if let Some(outage) = state.outages.get_mut(key) {
+        outage.set_state(new);
+    }
+    left
+}
+
+/// Notes in an episode whether its outages are over, for its history and its words.
+fn settle(state: &mut State, id: &str) {
+    let Some(episode) = state.episodes.get(id).filter(|e| e.over_at_us == 0) else { return };
+    let goes_on = subjects::outages_of(state, episode).next().is_some();
+    let is_resolved = episode.resolved_at_us != 0;
+    let calming = goes_on && is_resolved;
+    let has_ended = !goes_on && (episode.calming || !is_resolved);
+    if calming == episode.calming && !has_ended {
+        return;
+    }
+    let now = state.now();
+    state.current.recheck_holds(&[&episode.namespace]);
+    let Some(episode) = state.episodes.get_mut(id) else { return };
+    episode.calming = calming;
+    if has_ended {
+        episode.over_at_us = now;
+    }
+}

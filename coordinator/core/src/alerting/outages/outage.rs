@@ -5,140 +5,20 @@
 //! An alert can outlast several periods of failure. Its outage is then their [`total`].
 
 use probity_proto::bugs::{self, Bug};
-use probity_proto::check::CheckName;
-use probity_proto::key;
-use probity_proto::times::duration;
-use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
+pub use super::period::{Outage, Status, merge, total};
+use super::period::{is_over, keeps_returning};
+pub(crate) use super::subjects::checks_of;
+use super::{ending, subjects};
 use crate::alerting::course::Course;
 use crate::alerting::probe_alerts::evidence::rules_of;
-use crate::alerting::{AlertSource, HasSource, labels};
+use crate::alerting::{AlertSource, HasSource, last_release};
 use crate::checks::{self, verdict};
-use crate::slo::{self, bad_runs, burn, policy};
-use crate::state::State;
-use crate::table::{pair_prefix, path_key};
-
-/// What the newest runs say about an outage.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Status {
-    /// Runs fail now.
-    Failing,
-    /// The runs are good again, but the alert has not resolved yet.
-    Recovered {
-        /// The first good run after the last bad one.
-        since_us: i64,
-    },
-    /// Too few runs are reported to tell (rule R15).
-    Unknown,
-    /// The alert has resolved, or only its budget still recovers.
-    Ended,
-}
-
-/// A period in which runs failed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Outage {
-    /// The first bad run.
-    pub start_us: i64,
-    /// The last bad run.
-    pub last_bad_us: i64,
-    /// The first good run after the last bad one, but at most one interval after it. While the
-    /// outage goes on, or nothing is known after it: the last bad run.
-    pub end_us: i64,
-    /// The first good run after the outage. It is later than `end_us` if runs are missing between
-    /// them. `None` while the outage goes on, or if its alert ended without a good run.
-    pub good_us: Option<i64>,
-    /// The number of bad runs. 0: an older release did not count them.
-    pub bad_runs: u64,
-    /// What the newest runs say.
-    pub status: Status,
-    /// Whether good runs followed the last bad one at once. If not, the outage may be longer.
-    pub is_end_seen: bool,
-    /// How often the runs failed again after a recovery.
-    pub relapses: u32,
-    /// The good time before these relapses.
-    pub pauses_us: i64,
-}
-
-impl Outage {
-    /// How long the outage is known to have lasted.
-    pub fn length_us(&self) -> u64 {
-        (self.end_us - self.start_us - self.pauses_us).max(0) as u64
-    }
-
-    /// Whether the outage is over, but runs are missing where it ended.
-    pub fn has_unseen_end(&self) -> bool {
-        matches!(self.status, Status::Recovered { .. } | Status::Ended) && !self.is_end_seen
-    }
-
-    /// The length in words: `2 min`, `at least 2 min`, or `2 min in 3 outages`.
-    pub fn length_text(&self) -> String {
-        let least = if self.has_unseen_end() { "at least " } else { "" };
-        let length = duration(self.length_us().max(1_000_000));
-        match self.relapses {
-            0 => format!("{least}{length}"),
-            relapses => format!("{least}{length} in {} outages", relapses + 1),
-        }
-    }
-
-    /// Returns the period that covers both. The two may count the same runs, so the larger number
-    /// of bad runs is kept.
-    #[must_use]
-    pub fn join(self, other: Outage) -> Outage {
-        let urgency = |status: &Status| match *status {
-            Status::Ended => (0, 0),
-            Status::Recovered { since_us } => (1, since_us),
-            Status::Unknown => (2, 0),
-            Status::Failing => (3, 0),
-        };
-        let last = std::cmp::max_by_key(self, other, |o| (o.last_bad_us, o.good_us));
-        let status = std::cmp::max_by_key(self.status, other.status, urgency);
-        let is_end_seen =
-            [self, other].iter().all(|o| o.is_end_seen || o.last_bad_us < last.last_bad_us);
-        Outage {
-            start_us: self.start_us.min(other.start_us),
-            last_bad_us: last.last_bad_us,
-            end_us: self.end_us.max(other.end_us),
-            bad_runs: self.bad_runs.max(other.bad_runs),
-            good_us: last.good_us.filter(|_| is_over(status, is_end_seen)),
-            status,
-            is_end_seen,
-            relapses: 0,
-            pauses_us: 0,
-        }
-    }
-}
-
-fn is_over(status: Status, is_end_seen: bool) -> bool {
-    is_end_seen || matches!(status, Status::Recovered { .. } | Status::Ended)
-}
-
-/// Joins the periods that overlap. The result is sorted.
-pub fn merge(mut periods: Vec<Outage>) -> Vec<Outage> {
-    periods.sort_by_key(|period| period.start_us);
-    let mut merged: Vec<Outage> = Vec::new();
-    for period in periods {
-        match merged.last_mut() {
-            Some(last) if period.start_us <= last.end_us || last.status == Status::Failing => {
-                *last = last.join(period);
-            }
-            Some(_) | None => merged.push(period),
-        }
-    }
-    merged
-}
-
-/// Sums up periods of failure, which may overlap.
-pub fn total(periods: Vec<Outage>) -> Option<Outage> {
-    merge(periods).into_iter().reduce(|sum, next| Outage {
-        bad_runs: sum.bad_runs + next.bad_runs,
-        is_end_seen: sum.is_end_seen && next.is_end_seen,
-        relapses: sum.relapses + 1,
-        pauses_us: sum.pauses_us + next.start_us - sum.end_us,
-        ..sum.join(next)
-    })
-}
+use crate::slo::{self, bad_runs};
+use crate::state::{Rule, State};
+use crate::table::pair_prefix;
 
 /// Returns the outage of an episode. Returns `None` if the alert is not about bad or slow runs.
 pub fn of(state: &State, episode: &EpisodeRecord) -> Option<Outage> {
@@ -163,29 +43,30 @@ pub fn newest(state: &State, episode: &EpisodeRecord) -> Option<Outage> {
     Some(newest)
 }
 
-/// Whether the runs have failed again after a recovery, but too briefly to call a person. Blips
-/// that keep coming are a problem, and so is each failed run of a job.
-pub(crate) fn is_blip(state: &State, episode: &EpisodeRecord) -> bool {
-    /// The number of relapses of an episode that can pass as blips.
-    const BLIPS_MAX: usize = 3;
-    let checks = || checks_of(state, &episode.namespace, episode.source());
-    (1..=BLIPS_MAX).contains(&episode.earlier_outages.len())
-        && episode.outage.is_some_and(|runs| !bad_runs::is_sustained(&runs))
-        && checks().iter().all(|check| checks::push_spec(check).is_none())
-        && episode.labels.get("alertname").is_none_or(|name| name != labels::PROBE_DOWN)
-}
-
-/// Whether short failures have come regularly, and the next one is not overdue.
-pub(crate) fn keeps_returning(episode: &EpisodeRecord) -> bool {
-    /// With longer pauses, the service does recover between its failures.
-    const PAUSE_INTERVALS_MAX: i64 = 10;
-    let ([.., first, second], Some(third)) = (&episode.earlier_outages[..], &episode.outage) else {
-        return false;
+/// The status of an open episode: the worst one of its outages.
+fn status(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> Status {
+    if !state.follows(Rule::StoredOutages) {
+        return last_release::status::status(state, episode, runs);
+    }
+    let outages = || subjects::outages_of(state, episode);
+    let is_known = |outage: &&OutageRecord| !ending::lacks_results(state, outage);
+    // After a period in which all runs failed, two good rounds need no statistics.
+    let is_plain = runs.good_between == 0 && bad_runs::is_over(runs);
+    let is_failing = |outage: &OutageRecord| {
+        outage.state() == OutageState::Failing
+            || keeps_returning(episode)
+            || !is_plain && !ending::has_recovered(state, outage)
     };
-    let pause_us = (second.first_us - first.last_us).max(third.first_us - second.last_us);
-    ![first, second, third].into_iter().any(bad_runs::is_sustained)
-        && pause_us <= PAUSE_INTERVALS_MAX * third.interval_us as i64
-        && third.newest_good_us - third.last_us < 2 * pause_us
+    if outages().filter(is_known).any(is_failing) {
+        return Status::Failing;
+    }
+    if !outages().all(|outage| is_known(&outage)) {
+        return Status::Unknown;
+    }
+    if runs.good_after == 0 || bugs::is_active(Bug::FailingWhileFiring) {
+        return Status::Failing;
+    }
+    Status::Recovered { since_us: runs.first_good_us }
 }
 
 fn period(state: &State, episode: &EpisodeRecord, runs: BadRuns, status: Status) -> Outage {
@@ -225,97 +106,6 @@ fn period(state: &State, episode: &EpisodeRecord, runs: BadRuns, status: Status)
         is_end_seen,
         relapses: 0,
         pauses_us: 0,
-    }
-}
-
-fn status(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> Status {
-    if let Some(status) = status_of_points(state, episode, runs) {
-        return status;
-    }
-    let checks = checks_of(state, &episode.namespace, episode.source());
-    if let [job] = checks[..]
-        && checks::push_spec(job).is_some()
-    {
-        return status_of_job(job, runs);
-    }
-    let with = |verdict: Verdict| checks.iter().filter(|c| c.verdict() == verdict).count();
-    let timeout_us = checks.first().and_then(|c| c.spec.as_ref()).map_or(0, CheckSpec::longest_us);
-    let unknown = with(Verdict::Unknown);
-    if unknown == checks.len() || bad_runs::is_stale(runs, timeout_us, state.now()) {
-        return Status::Unknown;
-    }
-    if !bad_runs::is_over(runs) || with(Verdict::Down) > 0 || keeps_returning(episode) {
-        return Status::Failing;
-    }
-    // The good runs may all come from other targets than the one that failed.
-    if unknown > 0 {
-        return Status::Unknown;
-    }
-    if bugs::is_active(Bug::FailingWhileFiring) {
-        return Status::Failing;
-    }
-    Status::Recovered { since_us: runs.first_good_us }
-}
-
-/// The status of an outage of an objective that does not count single runs.
-fn status_of_points(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> Option<Status> {
-    let Some(Problem::Burn(fired)) = &episode.evidence.as_ref()?.problem else { return None };
-    if fired.unit() == CountUnit::Runs {
-        return None;
-    }
-    let (_, spec) = slo::find(state, &episode.namespace, &episode.slo)?;
-    let ledger = state.ledgers.get(&path_key([&episode.namespace, &episode.slo]))?;
-    let rule = BurnRateRule { short_us: fired.short_us, ..BurnRateRule::default() };
-    let short = burn::over(state, ledger, spec, policy::bucket_width_us(&rule), rule.short_us);
-    // The errors of a small group can vanish in the sum.
-    let is_failing_group = |other: &EpisodeRecord| {
-        slo::split_group(&other.slo).is_some_and(|(whole, _)| whole == episode.slo)
-            && other.is_acute()
-            && other.outage.is_some_and(|runs| !bad_runs::is_over(&runs))
-    };
-    let has_failing_group = !spec.group_by.is_empty()
-        && state.episodes.prefix(&key::prefix(&[&episode.namespace])).any(is_failing_group);
-    Some(match bad_runs::is_over(runs) && !has_failing_group {
-        false if short.bad > 0 => Status::Failing,
-        true if burn::source_error(state, ledger, spec).is_none()
-            && slo::partial::of_newest(ledger).is_none() =>
-        {
-            Status::Recovered { since_us: runs.first_good_us }
-        }
-        true | false => Status::Unknown,
-    })
-}
-
-/// The newest run of a push check decides, however old it is: the next one may be due in a week,
-/// and silence is a run too.
-fn status_of_job(job: &CheckRecord, runs: &BadRuns) -> Status {
-    match job.verdict() {
-        Verdict::Unknown => Status::Unknown,
-        Verdict::Up if runs.good_after > 0 => Status::Recovered { since_us: runs.first_good_us },
-        Verdict::Up | Verdict::Down => Status::Failing,
-    }
-}
-
-/// Returns the checks whose runs the alerts of `source` are about.
-pub(crate) fn checks_of<'a>(
-    state: &'a State,
-    namespace: &str,
-    source: AlertSource<'_>,
-) -> Vec<&'a CheckRecord> {
-    match source {
-        AlertSource::Slo(name) => slo::find(state, namespace, name)
-            .map(|(_, spec)| checks::records_of_probe(state, namespace, &spec.probe).collect())
-            .unwrap_or_default(),
-        AlertSource::Probe { probe, target } => {
-            let check = CheckName { namespace, probe, target }.to_string();
-            state.checks.get(&check).into_iter().collect()
-        }
-        AlertSource::Prober(_)
-        | AlertSource::Fleet
-        | AlertSource::Member(_)
-        | AlertSource::Drills(_)
-        | AlertSource::Scenario(_)
-        | AlertSource::Targets(_) => Vec::new(),
     }
 }
 

@@ -4,26 +4,23 @@
 //! The leader sends the entries that are due. Each notification is delivered at least once, with an
 //! id that identifies repeats. The notification that an alert has resolved is never lost (rule R4).
 //!
-//! A new entry is held back until the end of the command that added it. [`crate::alerting::holds`] then
-//! releases the entry, or keeps it back while a hold applies. If a route groups the entry,
-//! `routing/groups/` decides when it is sent. `stage.rs` has the stages of an entry.
+//! A new entry is held back until `pages/` releases it. `stage.rs` has the stages of an entry.
 
 pub mod senders;
 pub mod stage;
 pub mod undelivered;
 
 use std::cell::OnceCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use probity_proto::ResourceKind;
-use probity_proto::key;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use crate::alerting::course::Course;
-use crate::alerting::routes::{self, Audience};
+use crate::alerting::routes::{self, Audience, Recipient, Recipients};
 use crate::alerting::stage::{Stage, Transition};
-use crate::alerting::{HasSource, rehearsals, timeline};
+use crate::alerting::{HasSource, hours, rehearsals, timeline};
 use crate::state::facts::Fact;
 use crate::state::{Rule, State, resource_key};
 use crate::table::{Key, pair_key, pair_prefix};
@@ -33,79 +30,24 @@ const FAILED_ATTEMPTS: u32 = 3;
 /// How long after its end a pager is still offered an alert that it has never accepted.
 const LATE_FIRING_US: i64 = 3 * 24 * 3_600 * 1_000_000;
 
-/// Adds the notifications for a new episode to the outbox, one per receiver. The receivers come
-/// from the `Route` resources that match the episode's labels.
-pub(crate) fn open(state: &mut State, episode: &EpisodeRecord) {
-    for row in missing_rows(state, episode, None) {
-        state.outbox.put(row);
-    }
-}
-
-/// Returns the notifications that the routes ask for, and that the outbox lacks. With `only`, just
-/// the receivers of that route count.
-///
-/// A receiver gets one notification, however many routes name it. It is grouped by the first of
-/// these routes, and only if all of them group.
-fn missing_rows(
+/// Returns the notifications that these recipients of an episode lack.
+pub(crate) fn missing_rows(
     state: &State,
     episode: &EpisodeRecord,
-    only: Option<&RouteSpec>,
+    mut recipients: Recipients,
 ) -> Vec<OutboxRecord> {
-    let mut grouped_by: BTreeMap<&String, Option<&String>> = BTreeMap::new();
-    let all = routes::of_namespace(state, &episode.namespace);
-    for (resource, route) in all.filter(|(_, route)| routes::matches(route, &episode.labels)) {
-        for receiver in &route.receivers {
-            let first = grouped_by.entry(receiver).or_insert(Some(&resource.name));
-            if !routes::groups_for(state, &episode.namespace, route, receiver) {
-                *first = None;
-            }
-        }
-    }
-    if let Some(receiver) = routes::only_receiver(episode) {
-        grouped_by = [(receiver, None)].into();
-    }
-    let waiting = crate::alerting::hours::waiting(state, episode);
-    grouped_by.retain(|receiver, _| !waiting.contains_key(receiver));
+    let waiting = hours::waiting(state, episode);
+    recipients.retain(|receiver, _| !waiting.contains_key(receiver));
     // An alert that no route delivers is not diverted either, so that its game day finds the gap.
-    if let Some(receiver) = rehearsals::diverted_to(episode).filter(|_| !grouped_by.is_empty()) {
-        grouped_by = [(receiver, None)].into();
+    if let Some(receiver) = rehearsals::diverted_to(episode).filter(|_| !recipients.is_empty()) {
+        recipients = [(receiver.clone(), Recipient::default())].into();
     }
-    grouped_by.retain(|receiver, _| {
-        only.is_none_or(|route| route.receivers.contains(receiver))
-            && state.outbox.get(&pair_key(&episode.id, receiver)).is_none()
+    recipients.retain(|receiver, _| {
+        state.outbox.get(&pair_key(&episode.id, receiver)).is_none()
             && !(episode.is_over() && routes::is_for_people(state, &episode.namespace, receiver))
     });
-    grouped_by
-        .into_iter()
-        .map(|(receiver, route)| new_row(state, episode, receiver, route))
-        .collect()
-}
-
-/// The receivers that an alert would get if it fired now, each with the `groupWait` of its route.
-pub(crate) fn foresee(state: &State, episode: &EpisodeRecord) -> Vec<(String, u64)> {
-    let new =
-        EpisodeRecord { id: String::new(), resolved_at_us: 0, over_at_us: 0, ..episode.clone() };
-    let with_wait = |row: OutboxRecord| {
-        let route = routes::of_namespace(state, &row.namespace).find(|(r, _)| r.name == row.route);
-        (row.receiver, route.map_or(0, |(_, route)| route.group_wait_us))
-    };
-    missing_rows(state, &new, None).into_iter().map(with_wait).collect()
-}
-
-/// Adds the receivers of a new or changed route to the alerts that are already firing. Otherwise
-/// these receivers would never hear of an alert that fired before the route was applied.
-pub(crate) fn follow_route(state: &mut State, namespace: &str, name: &str) {
-    state.current.routed.insert(namespace.to_owned());
-    let resource = state.resources.get(&resource_key(ResourceKind::Route.name(), namespace, name));
-    let Some(Spec::Route(route)) = resource.and_then(|r| r.spec.as_ref()) else { return };
-    let prefix = key::prefix(&[namespace]);
-    let firing = state.episodes.prefix(&prefix).filter(|e| e.resolved_at_us == 0);
-    let matching = firing.filter(|episode| routes::matches(route, &episode.labels));
-    let rows = matching.flat_map(|episode| missing_rows(state, episode, Some(route)));
-    for row in rows.collect::<Vec<_>>() {
-        state.outbox.put(row);
-    }
-    state.current.recheck_holds(&[namespace]);
+    let row = |(name, to): (&String, &Recipient)| new_row(state, episode, name, to.group.as_ref());
+    recipients.iter().map(row).collect()
 }
 
 /// A notification that is still held back. `route` is the route that groups it.
@@ -115,10 +57,12 @@ pub(crate) fn new_row(
     receiver: &str,
     route: Option<&String>,
 ) -> OutboxRecord {
-    let is_outage_at_pager = state.follows(Rule::OneKeyPerOutage)
-        && episode.outage.is_some()
-        && routes::audience(state, &episode.namespace, receiver) == Some(Audience::Pager);
-    let by_default = if is_outage_at_pager { routes::BY_OUTAGE } else { "" };
+    let is_by_outage = match routes::audience(state, &episode.namespace, receiver) {
+        Some(Audience::Pager | Audience::Readers) if state.follows(Rule::StoredOutages) => true,
+        Some(Audience::Pager) => state.follows(Rule::OneKeyPerOutage) && episode.outage.is_some(),
+        Some(Audience::Readers | Audience::Webhook | Audience::Alertmanager) | None => false,
+    };
+    let by_default = if is_by_outage { routes::BY_OUTAGE } else { "" };
     OutboxRecord {
         episode: episode.id.clone(),
         namespace: episode.namespace.clone(),
@@ -130,22 +74,20 @@ pub(crate) fn new_row(
     }
 }
 
-fn of_episode(state: &State, episode: &str) -> Vec<Key> {
+/// The keys of the notifications about an episode.
+pub(crate) fn of_episode(state: &State, episode: &str) -> Vec<Key> {
     state.outbox.prefix(&pair_prefix(episode)).map(crate::Record::key).collect()
 }
 
-/// Holds back or releases the notifications of a firing episode. Notifications to a receiver that
-/// already knows of the alert are never held back.
-pub(crate) fn hold_or_release(state: &mut State, episode: &str, is_held: bool) {
-    note_hold(state, episode, is_held);
-    for key in of_episode(state, episode) {
-        let Some(row) = state.outbox.get(&key) else { continue };
-        let hold = is_held && row.delivered_revision == 0;
-        match Stage::of(row) {
-            Stage::Waiting | Stage::Held if !hold && !waits_for_group(row) => release(state, &key),
-            Stage::Firing if hold => advance(state, &key, Transition::Hold),
-            _ => {}
-        }
+/// Holds back or releases a notification of a firing episode. It is never held back once its
+/// receiver knows of the alert.
+pub(crate) fn hold_or_release(state: &mut State, key: &str, is_held: bool) {
+    let Some(row) = state.outbox.get(key) else { return };
+    let hold = is_held && row.delivered_revision == 0;
+    match Stage::of(row) {
+        Stage::Waiting | Stage::Held if !hold && !waits_for_group(row) => release(state, key),
+        Stage::Firing if hold => advance(state, key, Transition::Hold),
+        _ => {}
     }
 }
 
@@ -154,20 +96,6 @@ pub(crate) fn advance(state: &mut State, key: &str, transition: Transition) {
     let now = state.now();
     if let Some(row) = state.outbox.get_mut(key) {
         transition.apply(row, now);
-    }
-}
-
-/// Stores whether an episode is held, for the timers of routes.
-fn note_hold(state: &mut State, id: &str, is_held: bool) {
-    let now = state.now();
-    let Some(episode) = state.episodes.get(id) else { return };
-    state.current.routed.insert(episode.namespace.clone());
-    let routed_at_us =
-        if episode.routed_at_us == 0 && !is_held { now } else { episode.routed_at_us };
-    if (episode.held, episode.routed_at_us) != (is_held, routed_at_us)
-        && let Some(episode) = state.episodes.get_mut(id)
-    {
-        (episode.held, episode.routed_at_us) = (is_held, routed_at_us);
     }
 }
 
@@ -207,7 +135,7 @@ pub(crate) fn is_heard(state: &State, episode: &str) -> bool {
     let is_free = state.episodes.get(episode).is_some_and(|episode| !episode.held);
     state.outbox.prefix(&pair_prefix(episode)).any(|row| {
         let receiver = resource_key(ResourceKind::Receiver.name(), &row.namespace, &row.receiver);
-        (is_accepted_or_promising(row) || is_free && waits_for_group(row))
+        (is_accepted_or_promising(row) || is_free && Stage::of(row) == Stage::Waiting)
             && (row.delivered_revision != 0 || state.resources.get(&receiver).is_some())
     })
 }
@@ -217,7 +145,7 @@ fn is_accepted_or_promising(row: &OutboxRecord) -> bool {
         || !row.suppressed && !row.given_up && row.attempts < FAILED_ATTEMPTS
 }
 
-/// Queues the notifications that say that an episode has resolved.
+/// Queues the notification that an episode has ended for one receiver.
 ///
 /// A receiver is skipped only if its "firing" notification was never released for sending. All
 /// other receivers are notified, even if they have not confirmed the "firing" notification.
@@ -226,24 +154,22 @@ fn is_accepted_or_promising(row: &OutboxRecord) -> bool {
 /// there. It gets the "firing" notification first.
 ///
 /// While the budget recovers, this ends the alert only for people.
-pub(crate) fn resolve(state: &mut State, id: &str) {
-    for key in of_episode(state, id) {
-        let Some((row, episode)) = state.outbox.get(&key).zip(state.episodes.get(id)) else {
-            continue;
-        };
-        state.current.routed.insert(row.namespace.clone());
-        let stage = Stage::of(row);
-        let fires_first = stage == Stage::Firing && row.delivered_revision == 0 && !row.given_up;
-        let transition = match routes::audience(state, &row.namespace, &row.receiver) {
-            _ if stage.has_ended() => continue,
-            Some(Audience::Pager) if fires_first => Transition::EndUnconfirmed,
-            Some(Audience::Readers) if episode.ending() == Ending::Replaced => Transition::HandOver,
-            Some(Audience::Pager | Audience::Readers) => Transition::End,
-            _ if episode.is_budget_recovering() => continue,
-            _ => Transition::End,
-        };
-        advance(state, &key, transition);
-    }
+pub(crate) fn end(state: &mut State, key: &str) {
+    let Some(row) = state.outbox.get(key) else { return };
+    let Some(episode) = state.episodes.get(&row.episode) else { return };
+    let stage = Stage::of(row);
+    let fires_first = stage == Stage::Firing && row.delivered_revision == 0 && !row.given_up;
+    let is_handed_over = episode.ending() == Ending::Replaced
+        && (row.route.is_empty() || !state.follows(Rule::StoredOutages));
+    let transition = match routes::audience(state, &row.namespace, &row.receiver) {
+        _ if stage.has_ended() => return,
+        Some(Audience::Pager) if fires_first => Transition::EndUnconfirmed,
+        Some(Audience::Readers) if is_handed_over => Transition::HandOver,
+        Some(Audience::Pager | Audience::Readers) => Transition::End,
+        _ if episode.is_budget_recovering() => return,
+        _ => Transition::End,
+    };
+    advance(state, key, transition);
 }
 
 /// Whether nothing is left to send about an episode: all receivers know its newest state, need not

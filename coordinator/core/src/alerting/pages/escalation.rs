@@ -9,11 +9,11 @@ use super::timers::Timers;
 use crate::alerting::course::Course;
 use crate::alerting::routes::{self, TimedRoute};
 use crate::alerting::{incidents, outbox, rehearsals, timeline};
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::pair_key;
 
 /// Adds the receivers of each step that is due. An alert that is held back or cools down waits.
-pub(super) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], timers: &mut Timers) {
+pub(crate) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], timers: &mut Timers) {
     for route in all.iter().filter(|route| !route.spec.escalate.is_empty()) {
         for row in due_rows(state, namespace, route, timers) {
             let key = pair_key(&row.episode, &row.receiver);
@@ -29,6 +29,19 @@ pub(super) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], tim
                 outbox::release(state, &key);
             }
         }
+    }
+}
+
+/// The incident of an episode, and its key at the route's first receiver for people. Programs have
+/// no keys, so their alerts share the clock of the incident.
+fn page_of(state: &State, route: &TimedRoute, episode: &EpisodeRecord) -> (u64, u64) {
+    let incident = incidents::own_number(episode);
+    let rows = route.spec.receivers.iter().map(|to| state.outbox.get(&pair_key(&episode.id, to)));
+    match rows.flatten().find(|row| !row.route.is_empty()) {
+        Some(row) if state.follows(Rule::StoredOutages) => {
+            (incident, if row.group == 0 { episode.number } else { row.group })
+        }
+        Some(_) | None => (incident, 0),
     }
 }
 
@@ -49,15 +62,15 @@ fn due_rows(
             && routes::only_receiver(e).is_none_or(|to| route.spec.receivers.first() == Some(to))
     });
     let episodes: Vec<&EpisodeRecord> = episodes.collect();
-    // An incident has one clock: a later alert does not start it again.
-    let mut since: BTreeMap<u64, i64> = BTreeMap::new();
+    // A page has one clock: a later alert on it does not start that again.
+    let mut since: BTreeMap<(u64, u64), i64> = BTreeMap::new();
     for episode in &episodes {
-        let first = since.entry(incidents::own_number(episode)).or_insert(i64::MAX);
+        let first = since.entry(page_of(state, route, episode)).or_insert(i64::MAX);
         *first = episode.routed_at_us.max(route.created_at_us).min(*first);
     }
     let mut rows = Vec::new();
     for episode in episodes.into_iter().filter(|e| e.resolved_at_us == 0 && !e.held) {
-        let since_us = since[&incidents::own_number(episode)];
+        let since_us = since[&page_of(state, route, episode)];
         let steps = route.spec.escalate.iter();
         let due = steps.take_while(|step| timers.has_passed(since_us, step.after_us));
         for step in due.collect::<Vec<_>>() {

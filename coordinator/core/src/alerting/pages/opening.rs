@@ -1,11 +1,10 @@
-//! Opens and closes the routes that have hours, and keeps the outbox in step with them.
+//! Opens and closes the routes that have hours.
 
-use probity_proto::key;
 use probity_proto::v1::*;
 
-use crate::alerting::{hours, outbox, routes};
+use crate::alerting::{hours, routes};
 use crate::state::State;
-use crate::table::{pair_key, path_key};
+use crate::table::path_key;
 
 fn hours_of<'a>(state: &'a State, namespace: &str, name: &str) -> Option<&'a RouteHours> {
     let (_, route) = routes::of_namespace(state, namespace).find(|(r, _)| r.name == name)?;
@@ -33,27 +32,5 @@ pub(crate) fn switch(state: &mut State, op: &SwitchRoutes) {
 pub(crate) fn on_route_changed(state: &mut State, namespace: &str, name: &str) {
     if hours_of(state, namespace, name).is_none() {
         state.route_hours.remove(&path_key([namespace, name]));
-    }
-}
-
-/// Adds the notifications that need not wait any more, and takes back the unsent ones that must.
-/// Runs at the end of each command, before the holds.
-pub(crate) fn update(state: &mut State) {
-    for namespace in state.current.routed.clone() {
-        if routes::of_namespace(state, &namespace).all(|(_, route)| route.hours.is_none()) {
-            continue;
-        }
-        let episodes = state.episodes.prefix(&key::prefix(&[&namespace]));
-        for episode in episodes.filter(|e| e.resolved_at_us == 0).cloned().collect::<Vec<_>>() {
-            let waiting = hours::waiting(state, &episode).into_keys();
-            for key in waiting.map(|name| pair_key(&episode.id, name)).collect::<Vec<_>>() {
-                state.outbox.remove(&key);
-            }
-            let rows = state.outbox.len();
-            outbox::open(state, &episode);
-            if state.outbox.len() != rows {
-                state.current.recheck_holds(&[&namespace, &episode.slo]);
-            }
-        }
     }
 }

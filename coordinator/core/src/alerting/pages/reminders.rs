@@ -14,7 +14,7 @@ use crate::table::pair_key;
 
 /// Queues the reminders that are due. The time counts from a receiver's last delivery, so a broken
 /// receiver collects no reminders. The alerts of a group share one reminder.
-pub(super) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], timers: &mut Timers) {
+pub(crate) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], timers: &mut Timers) {
     let repeating = all.iter().filter(|route| route.spec.repeat_every_us != 0);
     let repeating: Vec<&TimedRoute> = repeating.collect();
     if repeating.is_empty() {

@@ -7,8 +7,8 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key};
 
+use crate::alerting::built_in::table::{self, BuiltInAlert};
 use crate::alerting::labels::{self, Labels};
-use crate::alerting::tickets::{self, Ticket};
 use crate::alerting::{episodes, probe_alerts, slo_alerts};
 use crate::state::resource_change::{After, Change};
 use crate::state::{State, slos};
@@ -109,7 +109,7 @@ fn can_match(after: &After<'_>, namespace: &str, wanted: &Labels) -> bool {
     };
     // A firing alert keeps the labels that its probe had when it fired.
     let mut episodes = after.state.episodes.prefix(&key::prefix(&[namespace]));
-    tickets::can_have(namespace, wanted)
+    table::can_have(namespace, wanted)
         || candidates(ResourceKind::Probe, "probe").any(|probe| of_probe(after, probe, wanted))
         || candidates(ResourceKind::Slo, "slo").any(of_slo)
         || candidates(ResourceKind::Scenario, "scenario")
@@ -124,7 +124,7 @@ pub(crate) fn of_schedule(scenario: &Resource) -> Option<Labels> {
         return None;
     };
     spec.schedule.as_ref()?;
-    let mut labels = tickets::labels_of(Ticket::GameDayFailed { namespace, scenario: name });
+    let mut labels = BuiltInAlert::GameDayFailed { namespace, scenario: name }.labels();
     labels::add_of_probe(&mut labels, Some(scenario));
     Some(labels)
 }
@@ -136,16 +136,17 @@ fn of_probe(after: &After<'_>, probe: &Resource, wanted: &Labels) -> bool {
         return false;
     }
     let Resource { namespace, name, .. } = probe;
-    if spec.discovery.is_some() {
-        let mut labels = tickets::labels_of(Ticket::TargetsHeld { namespace, probe: name });
-        labels::add_of_probe(&mut labels, Some(probe));
-        if labels::has_all(&labels, wanted) {
-            return true;
-        }
-    }
     let is_scheduled = |probe| after.state.drill_schedules.holds(&key::joined(&[namespace, probe]));
-    if is_scheduled(name) || is_scheduled("") {
-        let mut labels = tickets::labels_of(Ticket::DrillRegressed { namespace, probe: name });
+    let built_in = [
+        (BuiltInAlert::PastOutage { namespace, probe: name }, true),
+        (BuiltInAlert::TargetsHeld { namespace, probe: name }, spec.discovery.is_some()),
+        (
+            BuiltInAlert::DrillRegressed { namespace, probe: name },
+            is_scheduled(name) || is_scheduled(""),
+        ),
+    ];
+    for (alert, _) in built_in.into_iter().filter(|(_, can_fire)| *can_fire) {
+        let mut labels = alert.labels();
         labels::add_of_probe(&mut labels, Some(probe));
         if labels::has_all(&labels, wanted) {
             return true;

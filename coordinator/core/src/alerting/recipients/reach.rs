@@ -14,7 +14,9 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
-use crate::alerting::{episodes, matchable, routes, tickets};
+use super::who;
+use crate::alerting::built_in::table::{self, BuiltInAlert};
+use crate::alerting::{matchable, routes};
 use crate::checks::{self, assign};
 use crate::notes::Note;
 use crate::state::resource_change::{After, Change};
@@ -248,26 +250,17 @@ fn of_alert(
     labels: BTreeMap<String, String>,
     answers: &Answers,
 ) -> RuleReach {
-    let (mut routes, mut receivers) = (Vec::new(), BTreeMap::new());
-    let mut has_routes = false;
-    for resource in after.with_prefix(&key::prefix(&[ResourceKind::Route.name(), namespace])) {
-        let Some(Spec::Route(route)) = &resource.spec else { continue };
-        has_routes = true;
-        if !routes::matches(route, &labels) {
-            continue;
-        }
-        routes.push(resource.name.clone());
-        for name in &route.receivers {
-            receivers.entry(name.clone()).or_insert_with(|| ReceiverReach {
-                name: name.clone(),
-                exists: after.get(ResourceKind::Receiver.name(), namespace, name).is_some(),
-                last: answers.get(namespace, name).cloned(),
-                problem: problem_of(after.state, namespace, name),
-            });
-        }
-    }
-    routes.sort_unstable();
-    let receivers: Vec<ReceiverReach> = receivers.into_values().collect();
+    let all_routes = key::prefix(&[ResourceKind::Route.name(), namespace]);
+    let has_routes = after.with_prefix(&all_routes).next().is_some();
+    let matching = routes::matching(after, namespace, &labels).into_iter();
+    let routes = matching.map(|(resource, _)| resource.name.clone()).collect();
+    let reach = |name: String| ReceiverReach {
+        exists: after.get(ResourceKind::Receiver.name(), namespace, &name).is_some(),
+        last: answers.get(namespace, &name).cloned(),
+        problem: problem_of(after.state, namespace, &name),
+        name,
+    };
+    let receivers: Vec<_> = who::of(after, namespace, &labels).into_keys().map(reach).collect();
     let severity = labels.get("severity").map_or("", String::as_str);
     let obstacle = match receivers.is_empty() {
         true => Some(no_route(namespace, severity, has_routes)),
@@ -428,8 +421,10 @@ pub fn silent_prober_alerts(state: &State, answers: &Answers) -> Option<String> 
     if state.probers.is_empty() || !has_routes {
         return None;
     }
-    let (namespace, mut labels) = tickets::example_about_probers();
-    episodes::add_labels(&mut labels, namespace, severity::TICKET);
+    let namespace = table::PROBER_NAMESPACE;
+    let mut labels = BuiltInAlert::ProberSilent { prober: "" }.labels();
+    // The sample stands for any prober.
+    labels.remove("prober");
     let after = After { state, change: &Change::default() };
     let obstacle = of_alert(&after, namespace, "silent", labels, answers).obstacle?;
     Some(format!("alerts about probers cannot notify anybody: {obstacle}"))

@@ -1,6 +1,6 @@
 //! Finds the routes of a namespace, and what their receivers can do.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use probity_proto::receiver_kind::Audience;
 use probity_proto::v1::resource::Spec;
@@ -8,17 +8,80 @@ use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key};
 
 use crate::alerting::labels::{self, Labels};
+use crate::state::resource_change::After;
 use crate::state::{State, resource_key};
+use crate::table::Record;
 
 /// In `groupBy`, this name stands for the number of an alert's incident.
 pub const BY_INCIDENT: &str = "incident";
 
-/// Stands in a row for its route, if the row is grouped only because its receiver is a pager.
+/// Stands in a row for its route, if the row is grouped only because people get its messages.
 pub const BY_OUTAGE: &str = "*";
 
 /// Whether a route applies to an alert with these labels.
 pub(crate) fn matches(route: &RouteSpec, labels: &Labels) -> bool {
     labels::has_all(labels, &route.r#match)
+}
+
+/// How an alert reaches one receiver.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Recipient {
+    /// The route that groups its messages: the first that names it, if all of them group.
+    pub(crate) group: Option<String>,
+}
+
+/// The receivers of an alert by their names. Each gets it once, however many routes name it.
+pub(crate) type Recipients = BTreeMap<String, Recipient>;
+
+/// The routes that match an alert with these labels, once a change is applied.
+pub(crate) fn matching<'a>(
+    after: &After<'a>,
+    namespace: &str,
+    labels: &Labels,
+) -> Vec<(&'a Resource, &'a RouteSpec)> {
+    let all = after.with_prefix(&key::prefix(&[ResourceKind::Route.name(), namespace]));
+    let found = all.filter_map(|resource| match &resource.spec {
+        Some(Spec::Route(route)) if matches(route, labels) => Some((resource, route)),
+        _ => None,
+    });
+    let mut found: Vec<_> = found.collect();
+    found.sort_by_key(|(resource, _)| resource.key());
+    found
+}
+
+/// Like [`matching`], for the stored routes.
+pub(crate) fn matching_now<'a>(
+    state: &'a State,
+    namespace: &str,
+    labels: &Labels,
+) -> Vec<(&'a Resource, &'a RouteSpec)> {
+    of_namespace(state, namespace).filter(|(_, route)| matches(route, labels)).collect()
+}
+
+/// The receivers that these routes name.
+pub(crate) fn recipients(state: &State, routes: &[(&Resource, &RouteSpec)]) -> Recipients {
+    let mut found = Recipients::new();
+    for (resource, route) in routes {
+        for receiver in &route.receivers {
+            let first = Recipient { group: Some(resource.name.clone()) };
+            let first = found.entry(receiver.clone()).or_insert(first);
+            if !groups_for(state, &resource.namespace, route, receiver) {
+                first.group = None;
+            }
+        }
+    }
+    found
+}
+
+/// The routes of an alert, each with the values of its `groupBy`. Alerts for which these are equal
+/// go to the same people in the same way.
+pub(crate) fn signature(state: &State, namespace: &str, labels: &Labels) -> Vec<Vec<String>> {
+    let of_route = |(resource, route): (&Resource, &RouteSpec)| {
+        let values =
+            route.group_by.iter().map(|name| labels.get(name).cloned().unwrap_or_default());
+        [resource.name.clone()].into_iter().chain(values).collect()
+    };
+    matching_now(state, namespace, labels).into_iter().map(of_route).collect()
 }
 
 /// Whether the reminders and the escalation of a route apply to an episode.

@@ -85,8 +85,10 @@ impl UrgentReceivers {
     fn add_alert(&mut self, state: &State, namespace: &str, labels: &Labels) {
         for (_, route) in routes::of_namespace(state, namespace) {
             // The labels stand for all targets of a probe.
-            let mut wanted = route.r#match.iter().filter(|(name, _)| *name != "target");
-            if !wanted.all(|(name, value)| labels.get(name) == Some(value)) {
+            let mut labels = labels.clone();
+            labels
+                .extend(route.r#match.get_key_value("target").map(|(k, v)| (k.clone(), v.clone())));
+            if !routes::matches(route, &labels) {
                 continue;
             }
             for receiver in &route.receivers {

@@ -9,6 +9,7 @@ mod context;
 mod fact;
 mod mark;
 mod problem;
+mod uplink;
 pub mod warning;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,13 +20,13 @@ use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
 use super::course::{self, Course};
+use super::evidence;
 use super::outage::{self, Outage, Status};
-use super::{HasSource, evidence};
 use crate::slo::bad_runs;
 use crate::state::State;
 pub use fact::{Fact, FactKind};
 pub use mark::marked;
-pub use problem::since_us;
+pub use problem::{since_us, subject};
 
 /// The annotation with the title of an alert.
 pub const SUMMARY: &str = "summary";
@@ -33,6 +34,9 @@ const DESCRIPTION: &str = "description";
 const NEXT_STEP: &str = "next_step";
 /// The annotation with the address of the runbook.
 const RUNBOOK: &str = "runbook_url";
+
+/// After this many relapses, a few good runs are no sign of a recovery.
+const RELAPSES_DOUBTED: usize = 2;
 
 /// Everything that is said about an alert.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -43,7 +47,7 @@ pub struct Words {
     pub summary: String,
     /// The problem and its cause, for a timeline: `web was down (status 503)`.
     pub label: String,
-    /// The title with `FIRING` or `RESOLVED` in front.
+    /// The title with `FIRING`, `NOTICE` or `RESOLVED` in front.
     pub heading: String,
     /// The lines of the description.
     pub facts: Vec<Fact>,
@@ -87,7 +91,10 @@ pub fn of(state: &State, episode: &EpisodeRecord) -> Words {
         words.summary = format!("{}/{}", episode.slo, episode.rule);
         words.headline.clone_from(&words.summary);
     }
-    words.heading = format!("FIRING: {}", words.summary);
+    words.heading = match firing_word(episode) {
+        Some(word) => format!("{word}: {}", words.summary),
+        None => words.summary.clone(),
+    };
     if is_resolved {
         own.remove(NEXT_STEP);
         say_resolved(&mut words, episode, outage, own.contains_key(SUMMARY));
@@ -106,6 +113,14 @@ pub fn of(state: &State, episode: &EpisodeRecord) -> Words {
     words
 }
 
+/// The word in front of the title of an open alert. A test has none: its title says what it is.
+pub fn firing_word(episode: &EpisodeRecord) -> Option<&'static str> {
+    if episode.labels.get("alertname").is_some_and(|name| name == "ProbityTest") {
+        return None;
+    }
+    Some(if episode.is_urgent() { "FIRING" } else { "NOTICE" })
+}
+
 /// The start of what [`add_still_failing`] adds to a heading.
 pub const STILL_FAILING: &str = "; STILL FAILING: ";
 
@@ -117,8 +132,7 @@ pub fn add_still_failing(state: &State, episode: &EpisodeRecord, words: &mut Wor
         other.incident == episode.incident
             && other.incident != 0
             && outage::newest(state, other).is_some_and(|o| o.status == Status::Failing)
-            && (other.outage.is_some_and(|runs| !bad_runs::seems_over(&runs))
-                || outage::keeps_returning(other))
+            && !seems_over(other)
     });
     let name = |other: &EpisodeRecord| {
         let found = other.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
@@ -176,7 +190,7 @@ fn from_evidence(
     let (mut facts, rollback) =
         around.map(|c| context::describe(c, start_us, episode.fired_at_us)).unwrap_or_default();
     if began_us.is_some() {
-        facts.push(FactKind::Since.with(since(episode, start_us, is_taken_over, state)));
+        facts.push(FactKind::Since.with(since(episode, start_us, outage, state)));
     }
     if episode.reported_late {
         let late = "the runs were reported after the outage, so this alert sent no message";
@@ -187,6 +201,7 @@ fn from_evidence(
         let how_bad: Vec<&str> = how_bad.into_iter().filter(|part| !part.is_empty()).collect();
         facts.push(FactKind::HowBad.with(how_bad.join("; ")));
     }
+    facts.extend(uplink::hint(state, episode).filter(|_| is_present));
     if let Some(observed) = observed.filter(|o| o.probers_bad > 0 && !o.from_job) {
         facts.push(FactKind::SeenFrom.with(seen_from(observed)));
         facts.push(FactKind::Target.with(observed.target.clone()));
@@ -221,18 +236,19 @@ fn worse(state: &State, present: Option<&AlertEvidence>, episode: &EpisodeRecord
     format!("; worse since {since} at {}", observed.target)
 }
 
-/// Says when a problem began, and when it last came back.
-fn since(episode: &EpisodeRecord, start_us: i64, is_taken_over: bool, state: &State) -> String {
-    let start = state.calendar().moment(start_us, state.now());
-    let earlier = duration((episode.fired_at_us - start_us).max(0) as u64);
-    let first = match is_taken_over {
-        true => format!("{start}, while this alert still fired for an earlier outage"),
-        false => format!("{start}, {earlier} before this alert"),
+/// Says when a problem began, when it last came back, and when it ended.
+fn since(episode: &EpisodeRecord, start_us: i64, outage: Option<Outage>, state: &State) -> String {
+    let moment = |at_us: i64| state.calendar().moment(at_us, state.now());
+    let first = moment(start_us);
+    let end_us = match outage {
+        Some(outage) => outage.good_us.map(|_| outage.end_us),
+        None => Some(episode.resolved_at_us).filter(|at_us| *at_us != 0),
     };
+    if let Some(end_us) = end_us.filter(|_| episode.ending() == Ending::Recovered) {
+        return format!("{first}, until {}", moment(end_us));
+    }
     match episode.outage.filter(|_| !episode.earlier_outages.is_empty()) {
-        Some(newest) => {
-            format!("{first}; again from {}", state.calendar().moment(newest.first_us, state.now()))
-        }
+        Some(newest) => format!("{first}; again from {}", moment(newest.first_us)),
         None => first,
     }
 }
@@ -261,6 +277,9 @@ fn from_stored_texts(episode: &EpisodeRecord, own: &mut BTreeMap<String, String>
 /// Says how many of the assigned probers see the problem, and in which zones.
 fn seen_from(observed: &Observed) -> String {
     let Observed { probers_bad, probers_assigned, zones, .. } = observed;
+    if *probers_assigned == 1 && zones.is_empty() {
+        return String::new();
+    }
     let place = if zones.is_empty() { String::new() } else { format!(", in {}", zones.join(", ")) };
     format!("{probers_bad} of {probers_assigned} probers{place}")
 }
@@ -290,10 +309,7 @@ fn say_status(words: &mut Words, episode: &EpisodeRecord, outage: &Outage, state
             (words.rollback, words.next_step) = (None, String::new());
             let since = state.calendar().moment(since_us, state.now());
             let detail = format!("good since {since}, after a problem of {length}");
-            let consequence = match has_runs {
-                true => "the alert resolves when the bad runs have left its window",
-                false => "the alert resolves when the failures have left its window",
-            };
+            let consequence = "the alert resolves if that lasts";
             (format!("{subject} has recovered"), detail, consequence)
         }
         Status::Unknown if !has_runs => {
@@ -333,7 +349,7 @@ fn say_resolved(words: &mut Words, episode: &EpisodeRecord, outage: Option<Outag
         words.headline = if matches!(fired, Some(Problem::Certificate(_))) {
             format!("the warning about the certificate of {} has ended", problem::subject(episode))
         } else {
-            format!("{} of {} is over", episode.rule, episode.source().label().1)
+            format!("the problem of {} is over", problem::subject(episode))
         };
         words.summary = format!("{} after {lasted}; {was}", words.headline);
         words.heading = format!("RESOLVED: {}", words.summary);
@@ -345,7 +361,7 @@ fn seems_over(episode: &EpisodeRecord) -> bool {
     let fired = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
     matches!(fired, Some(Problem::Burn(burn)) if burn.unit() == CountUnit::Runs)
         && episode.outage.as_ref().is_some_and(bad_runs::seems_over)
-        && !outage::keeps_returning(episode)
+        && episode.earlier_outages.len() < RELAPSES_DOUBTED
 }
 
 /// Rewrites the words about an episode that has ended without a recovery, and returns their title.

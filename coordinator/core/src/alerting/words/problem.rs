@@ -9,9 +9,11 @@ use probity_proto::v1::alert_evidence::{
 use probity_proto::v1::*;
 
 use super::warning;
+use crate::alerting::blind::lacks_network;
 use crate::alerting::{AlertSource, HasSource};
 use crate::checks::assign;
-use crate::slo;
+use crate::slo::{self, bad_runs};
+
 use crate::slo::buckets::scaled;
 use crate::slo::partial::PARTIAL;
 use crate::state::State;
@@ -54,7 +56,7 @@ impl Parts {
 }
 
 /// The name of what an alert is about, as its users know it.
-pub(super) fn subject(episode: &EpisodeRecord) -> String {
+pub fn subject(episode: &EpisodeRecord) -> String {
     if let Some(Problem::Burn(burn)) = episode.evidence.as_ref().and_then(|e| e.problem.as_ref())
         && crate::slo::split_group(&episode.slo).is_some()
     {
@@ -163,16 +165,22 @@ fn percent(part: u64, whole: u64) -> u64 {
 }
 
 fn down(episode: &EpisodeRecord, subject: &str, observed: &Observed, next_step: String) -> Parts {
-    let failed = episode.outage.map_or(0, |outage| outage.bad);
+    let runs = episode.outage.unwrap_or_default();
+    let failed = runs.bad;
+    let is_partial = !observed.from_job && bad_runs::is_partial(&runs);
+    let all = failed + runs.good_between + runs.good_after;
     let mut outlook = match observed.probers_bad == observed.probers_assigned {
+        _ if is_partial => format!("{failed} of {all} runs have failed so far"),
         true if observed.from_job => format!("bad runs in a row: {failed}"),
-        true => format!("each run fails, {failed} so far"),
-        false => format!("{failed} runs have failed so far"),
+        true if all == failed => format!("each run fails, {failed} so far"),
+        true | false => format!("{failed} runs have failed so far"),
     };
     if let Some(run) = observed.run.as_ref().filter(|run| !run.message.is_empty()) {
         outlook += &format!("; {}", run.message);
     }
-    Parts { outlook, why: reasons(observed), next_step, ..Parts::of_state(subject, "down") }
+    let keeps_returning = is_partial && observed.probers_bad == observed.probers_assigned;
+    let state = if keeps_returning { "failing" } else { "down" };
+    Parts { outlook, why: reasons(observed), next_step, ..Parts::of_state(subject, state) }
 }
 
 fn slow(subject: &str, counted: &Slow, next_step: String) -> Parts {
@@ -249,6 +257,9 @@ fn blind(namespace: &str, Blind { checks, examples, .. }: &Blind) -> Parts {
     if !examples.is_empty() && examples.iter().all(|e| e.cause() == BlindCause::Source) {
         return blind_slos(namespace, *checks, examples);
     }
+    if !examples.is_empty() && examples.iter().all(lacks_network) {
+        return no_network(*checks, &examples[0]);
+    }
     let lacks_targets =
         !examples.is_empty() && examples.iter().all(|e| e.cause() == BlindCause::Discovery);
     let (noun, lack) =
@@ -281,6 +292,18 @@ fn blind(namespace: &str, Blind { checks, examples, .. }: &Blind) -> Parts {
             format!("`probity describe probe {first} -n {namespace}` shows its probers and runs");
     }
     parts
+}
+
+fn no_network(checks: u64, example: &BlindCheckRecord) -> Parts {
+    let (noun, verb) = if checks == 1 { ("target", "is") } else { ("targets", "are") };
+    Parts {
+        present: format!("Probity's host has no network, so {checks} {noun} {verb} not checked"),
+        past: "Probity's host had no network".to_owned(),
+        outlook: "an outage there would not alert".to_owned(),
+        why: example.error.clone(),
+        next_step: "check the link, the router and the name servers of that host".to_owned(),
+        ..Parts::default()
+    }
 }
 
 fn blind_slos(namespace: &str, count: u64, examples: &[BlindCheckRecord]) -> Parts {

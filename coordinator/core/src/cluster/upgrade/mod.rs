@@ -17,9 +17,9 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use prost::Message as _;
 
-use crate::gameday;
 use crate::refusal::refused;
-use crate::state::{State, audit};
+use crate::state::{Rule, State, audit};
+use crate::{alerting, gameday, slo};
 
 /// The newest command version that this build understands. A cluster can use a version only if
 /// every member understands it.
@@ -86,8 +86,14 @@ pub(crate) fn migrate(state: &mut State, version: u32) {
     older_stores::plan_again(state);
     let members = state.members.iter().map(|m| m.id).collect();
     let meta = state.meta_mut();
+    let had_outages = meta.version >= Rule::StoredOutages.version();
     meta.version = version;
     meta.is_converted = false;
     meta.unaligned_members = members;
+    if !had_outages && state.follows(Rule::StoredOutages) {
+        alerting::outages::migrate(state);
+        alerting::examine_all(state);
+        slo::last_release::forget(state);
+    }
     gameday::abort_for_upgrade(state);
 }

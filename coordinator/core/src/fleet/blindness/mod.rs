@@ -1,7 +1,7 @@
 //! Finds the blind checks (rule R17). A check is blind if no working prober has a recent result of
 //! it: an outage of its target would alert nobody.
 //!
-//! Every 10 s a round examines all checks, and has `alerting/built_in/blind/` tell people. A round needs no
+//! Every 10 s a round examines all checks, and has `alerting/` tell people. A round needs no
 //! event, so it also finds a blindness of which nothing else in the cluster knows.
 
 mod causes;

@@ -233,10 +233,11 @@ pub(crate) fn predicted_us(state: &State, namespace: &str, alert: &str) -> Optio
         let (_, spec) = slo::find(state, namespace, name)?;
         let policy = slo::policy::of(state, namespace, spec)?;
         let rule = policy.rules.iter().find(|r| r.name == rule)?;
-        Some(
-            slo::detection_time::of_slo_us(spec, rule)
-                + slo::delay_us(state, namespace, name, spec),
-        )
+        let kind = probity_proto::ResourceKind::Probe.name();
+        let probe = state.resources.get(&crate::resource_key(kind, namespace, &spec.probe));
+        let fires_us =
+            slo::detection_time::with_evidence_us(spec, rule, &policy, probe, state.probers.len());
+        Some(fires_us + slo::delay_us(state, namespace, name, spec))
     };
     of_slo().or_else(|| probe_alerts::predicted_us(state, namespace, name, rule))
 }

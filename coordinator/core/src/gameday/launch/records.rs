@@ -5,7 +5,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, percent};
 
-use crate::alerting::tickets::{self, Ticket};
+use crate::alerting::built_in::{self, BuiltInAlert};
 use crate::state::{State, events, resource_key};
 use crate::table::path_key;
 
@@ -39,7 +39,7 @@ pub(crate) fn on_resources_changed(state: &mut State, changed: &[&ResourceKey], 
         let key = path_key([&changed.namespace, &changed.name]);
         let ResourceKey { namespace, name, .. } = changed;
         if scenario(state, namespace, name).is_none_or(|(_, spec)| spec.schedule.is_none()) {
-            tickets::resolve(state, Ticket::GameDayFailed { namespace, scenario: name });
+            built_in::resolve(state, BuiltInAlert::GameDayFailed { namespace, scenario: name });
         }
         let Some((generation, spec)) = scenario(state, &changed.namespace, &changed.name) else {
             state.scenarios.remove(&key);

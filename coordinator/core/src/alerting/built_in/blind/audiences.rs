@@ -8,8 +8,8 @@ use probity_proto::severity::{self, PAGE, TICKET};
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key};
 
+use crate::alerting::built_in::{self, BuiltInAlert};
 use crate::alerting::labels::Labels;
-use crate::alerting::tickets::{self, Ticket};
 use crate::alerting::{AlertSource, matchable, routes, silences};
 use crate::checks::account;
 use crate::state::State;
@@ -67,7 +67,7 @@ impl Audience {
 
     pub(super) fn labels(&self) -> Labels {
         let mut labels = self.inherited.clone();
-        labels.extend(tickets::labels_of(Ticket::Blind { namespace: &self.namespace }));
+        labels.extend(BuiltInAlert::Blind { namespace: &self.namespace }.labels());
         labels.insert("severity".to_owned(), self.severity.clone());
         labels.insert("rule".to_owned(), self.rule().to_owned());
         if !self.receiver.is_empty() {
@@ -127,8 +127,7 @@ pub(super) fn of_slo(
     // A route can select a group by its labels. Such a route must hear too.
     let mut known = BTreeSet::new();
     let mut has_new_route = |alert: &EpisodeRecord| {
-        let all = routes::of_namespace(state, &slo.namespace);
-        let matching = all.filter(|(_, route)| routes::matches(route, &alert.labels));
+        let matching = routes::matching_now(state, &slo.namespace, &alert.labels).into_iter();
         matching.filter(|(route, _)| known.insert(route.name.clone())).count() > 0
     };
     alerts.iter().for_each(|alert| _ = has_new_route(alert));
@@ -168,7 +167,7 @@ fn of_alerts(
     alerts.sort_by_key(|labels| rank(&labels["severity"]));
     let is_urgent = alerts.first().is_some_and(|labels| severity::is_urgent(&labels["severity"]))
         || blind.cause() == BlindCause::NoProber && !is_held;
-    let paged_in = tickets::namespace_to_page(state, Ticket::Blind { namespace }, namespace);
+    let paged_in = built_in::namespace_to_page(state, BuiltInAlert::Blind { namespace }, namespace);
     let general = Audience::general(if is_urgent { paged_in } else { namespace }, is_urgent);
     let mut audiences = vec![general];
     if !bugs::is_active(Bug::BlindPageUnrouted) {
@@ -207,9 +206,7 @@ impl NewProbes {
 /// Adds the receivers that an alert with these labels would reach. The first of `audiences` is the
 /// general one.
 fn add_receivers(state: &State, namespace: &str, labels: &Labels, audiences: &mut Vec<Audience>) {
-    let matching = |labels: Labels| {
-        routes::of_namespace(state, namespace).filter(move |(_, r)| routes::matches(r, &labels))
-    };
+    let matching = |labels: Labels| routes::matching_now(state, namespace, &labels).into_iter();
     let mut told_anyway = BTreeSet::new();
     if audiences[0].namespace == namespace {
         told_anyway.extend(matching(audiences[0].labels()).flat_map(|(_, route)| &route.receivers));

@@ -12,9 +12,9 @@ use probity_proto::v1::alert_evidence::{Blind, Problem};
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
-use crate::alerting::{AlertSource, episodes, outbox};
+use crate::alerting::{AlertSource, episodes, last_release};
 use crate::checks::recency;
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::{Key, Record, pair_prefix, path_key};
 use audiences::Audience;
 pub(crate) use audiences::NewProbes;
@@ -150,7 +150,11 @@ fn alert_for(
         episode.inheritance.as_ref().is_some_and(|fired| fired.round == round_us.to_string())
             || blind.since_us <= alert.fired_at_us
                 && now < blind.tell_at_us + ON_TIME_US
-                && examples(episode).iter().any(|named| has_same_fault(named, blind))
+                && examples(episode).iter().any(|named| {
+                    has_same_fault(named, blind)
+                        || state.follows(Rule::OneBlindPageForOwnNetwork)
+                            && [named, blind].into_iter().all(lacks_network)
+                })
     };
     if let Some(alert) = open().find(|alert| is_same_news(alert)) {
         return Some(alert.key());
@@ -180,6 +184,11 @@ fn has_same_fault(named: &BlindCheckRecord, other: &BlindCheckRecord) -> bool {
         Source | Discovery => other.cause == named.cause && other.error == named.error,
         Missed | Unplaceable => false,
     }
+}
+
+/// Whether the runs of a check are missed because its prober has lost its link or its resolver.
+pub(crate) fn lacks_network(blind: &BlindCheckRecord) -> bool {
+    (blind.cause(), blind.reason()) == (BlindCause::Missed, Reason::ProberSick)
 }
 
 fn pause_end_us(alert: &BlindAlertRecord) -> i64 {
@@ -225,10 +234,7 @@ fn fire(state: &mut State, audience: &Audience, wave: u32, since_us: i64, round_
         routes: Vec::new(),
         round: round_us.to_string(),
     });
-    // The receivers follow from the inheritance, which the episode lacked when it was opened.
-    let episode = episode.clone();
-    outbox::forget(state, &id);
-    outbox::open(state, &episode);
+    last_release::rows::open_again(state, &id);
     id
 }
 

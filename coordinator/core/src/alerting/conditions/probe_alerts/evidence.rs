@@ -62,7 +62,8 @@ pub(super) fn down(state: &State, check: &str, for_us: u64, since: Option<i64>) 
                 since_us = since_us.max(relapsed_us.min(failing_since_us(state, check)));
             }
             let due_us = since_us.saturating_add(i64::try_from(for_us).unwrap_or(NEVER));
-            let waits = due_us <= state.now() && !pending::is_confirmed(state, check, due_us);
+            let waits =
+                due_us <= state.now() && !pending::is_confirmed(state, check, for_us, due_us);
             let fires_at_us = if waits { state.now() + CONFIRM_US } else { due_us };
             Evidence::Holds { since_us, fires_at_us }
         }

@@ -12,11 +12,12 @@ use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
 use super::evidence::rules_of;
+use super::pending::NEXT_RUN_US;
 use super::rules::labels_of;
 use crate::alerting::{AlertSource, episodes, evidence, outbox, past_outages};
 use crate::checks::failures::{self, Failure};
 use crate::slo;
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::path_key;
 
 /// A decision is overdue after this time and one interval. Earlier, the outage was just too short.
@@ -55,7 +56,11 @@ fn report_for_slos(state: &mut State, check: &str, failure: &Failure) {
     let alerting = || slo::of_probe(state, namespace, probe).filter(|(_, slo)| !slo.no_alerts);
     let episodes = |slo: &Resource| state.episodes.prefix(&key::prefix(&[namespace, &slo.name]));
     let is_told = alerting().flat_map(|(slo, _)| episodes(slo)).any(|e| {
-        e.outage.is_some() && (e.resolved_at_us == 0 || e.resolved_at_us > failure.since_us)
+        // An alert that fires after the recovery wakes nobody.
+        let is_in_time = e.fired_at_us < state.now() || !state.follows(Rule::StoredOutages);
+        e.outage.is_some()
+            && (e.resolved_at_us == 0 || e.resolved_at_us > failure.since_us)
+            && is_in_time
     });
     if !is_told && alerting().next().is_some() && is_overdue(state, failure.until_us, failure) {
         past_outages::report(state, namespace, probe, &failure.runs);
@@ -68,7 +73,11 @@ fn record(state: &mut State, check: &str, rule: &ProbeAlert, failure: &Failure) 
     let source = AlertSource::Probe { probe, target };
     let key = path_key([namespace, &source.to_string(), &rule.name]);
     let is_noticed = state.alerts.get(&key).is_some_and(|a| a.failing_since_us < failure.until_us);
-    if is_noticed || failure.until_us.abs_diff(failure.since_us) < *for_us {
+    // The failure lasted until its first good run at most, and until its last bad run at least.
+    let is_shown = failure.runs.last_us.abs_diff(failure.since_us) >= *for_us
+        || failure.runs.interval_us > NEXT_RUN_US as u64
+        || !state.follows(Rule::DownForCountsRuns);
+    if is_noticed || !is_shown || failure.until_us.abs_diff(failure.since_us) < *for_us {
         return;
     }
     let alert = AlertRecord {

@@ -11,22 +11,24 @@
 pub(crate) mod evidence;
 pub(crate) mod late;
 mod pending;
+pub(crate) mod returning;
 mod rules;
 
-use probity_proto::ResourceKind;
+use probity_proto::check::CheckName;
 use probity_proto::reason::Class;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
+use probity_proto::{ResourceKind, key};
 
 use crate::checks::assign::{self, SlotSpan};
 use crate::slo::{bad_runs, ledger};
 use crate::state::facts::Fact;
-use crate::state::{State, resource_key};
+use crate::state::{Rule, State, resource_key};
 
 use evidence::{BUCKETS, bucket_width_us, rules_of, runs_of};
-pub(crate) use rules::labels_of;
 pub use rules::predicted_us;
+pub(crate) use rules::{labels_if_due, labels_of};
 
 /// Maximum number of checks that one command evaluates. If a whole site fails, thousands can be due
 /// at the same moment.
@@ -80,6 +82,10 @@ fn slow_runs(condition: &Condition, old: &CheckAlertsRecord) -> Option<SlowRuns>
 
 /// Resolves the alerts of a check, and removes the data behind them.
 pub(crate) fn forget(state: &mut State, check: &str) {
+    if let Some(name) = CheckName::parse(check) {
+        let own = state.outages.prefix(&key::prefix(&[name.namespace, name.probe, name.target]));
+        state.current.outages.extend(own.map(crate::Record::key));
+    }
     if remove_record(state, check) {
         rules::drop_orphans(state, check, &[]);
     }
@@ -111,11 +117,14 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     let counts_slow = !record.slow_runs.is_empty();
     // No alert about failures fires while a check is up, unless this command has made it so.
     let is_up = state.checks.get(check).is_none_or(|c| c.verdict() == Verdict::Up);
-    if counts_slow || !is_up || state.current.turned.contains(check) {
+    let is_bad = span.reason.class() == Class::Bad;
+    // A failure that keeps returning fires while its check is up.
+    let may_return = state.follows(Rule::DownForCountsRuns)
+        && (is_bad || rules::has_down_alert(state, span.assignment));
+    if may_return || counts_slow || !is_up || state.current.turned.contains(check) {
         rules::follow_outages(state, span);
     }
-    let is_bad = span.reason.class() == Class::Bad;
-    if is_bad && !is_up && rules::has_pending_alert(state, check) {
+    if may_return || is_bad && !is_up && rules::has_pending_alert(state, check) {
         let now = state.now();
         update(state, check, |record| record.evaluate_at_us = record.evaluate_at_us.min(now));
     }

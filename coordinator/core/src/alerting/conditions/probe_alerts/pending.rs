@@ -2,7 +2,8 @@
 //!
 //! The clock says when the alert is due, but a vote can be older than the failure's end. That is so
 //! after a restart of the coordinators, while the probers have not reported yet. So the alert fires
-//! only if the times of the runs show one failure that lasted long enough.
+//! only if the times of the runs show one failure that lasted long enough. If the next run is due
+//! within a minute, the alert waits for it: two bad runs 30 s apart do not show a minute.
 
 use std::ops::Range;
 
@@ -12,14 +13,24 @@ use probity_proto::v1::*;
 use crate::checks::votes::LATE_US;
 use crate::checks::{job_schedule, verdict};
 use crate::pair_key;
-use crate::state::State;
+use crate::state::{Rule, State};
 
 /// The time that a prober normally needs to report a bad run.
 const REPORT_US: i64 = 1_000_000;
+/// An alert that is due waits for the next run, if that is due within this time.
+pub(super) const NEXT_RUN_US: i64 = 60 * 1_000_000;
+
+/// How long after the first bad run a `downFor` alert fires, if all further runs fail.
+pub(super) fn shown_after_us(state: &State, spec: &ProbeSpec, for_us: u64) -> u64 {
+    let run_us = for_us.next_multiple_of(spec.interval_us.max(1));
+    let is_job = probity_proto::lower::push(spec.kind.as_ref()).is_some();
+    let waits = state.follows(Rule::DownForCountsRuns) && run_us - for_us <= NEXT_RUN_US as u64;
+    if waits && !is_job { run_us } else { for_us }
+}
 
 /// Whether a quorum of the probers that vote "down" has seen the failure last until `until_us`.
 /// New probers uphold a verdict without a vote, so at least one vote is needed.
-pub(super) fn is_confirmed(state: &State, check: &str, until_us: i64) -> bool {
+pub(super) fn is_confirmed(state: &State, check: &str, for_us: u64, until_us: i64) -> bool {
     let down: Vec<_> = verdict::probers_down(state, check).collect();
     if let Some(job) = state.push_checks.get(check) {
         // The newest run of a job holds until the next one, unless a report may have been lost.
@@ -30,6 +41,14 @@ pub(super) fn is_confirmed(state: &State, check: &str, until_us: i64) -> bool {
     }
     let confirms = |(a, voter): &&(&AssignmentRecord, &VoterRecord)| {
         let next_us = voter.last_bad_at_us.saturating_add_unsigned(a.interval_us);
+        if state.follows(Rule::DownForCountsRuns) {
+            let own_us = voter.failing_since_us.saturating_add_unsigned(for_us);
+            let due_us = if voter.failing_since_us == 0 { until_us } else { until_us.min(own_us) };
+            let is_next_soon = voter.last_bad_at_us < due_us && next_us - due_us <= NEXT_RUN_US;
+            if voter.bad_streak == 0 || is_next_soon {
+                return false;
+            }
+        }
         // The next run may be waiting for its time-out, as the last one did.
         let overdue_us = state.now() - next_us.saturating_add_unsigned(voter.last_duration_us);
         let is_current = voter.bad_streak > 0 && overdue_us < REPORT_US;

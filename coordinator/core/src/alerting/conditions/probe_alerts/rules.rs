@@ -14,15 +14,19 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use super::evidence::{self, Evidence, Subject, rules_of};
+use super::{pending, returning};
 use crate::Record;
 use crate::alerting::evidence as found;
-use crate::alerting::incidents::closing;
+use crate::alerting::last_release::closing;
 use crate::alerting::{AlertSource, HasSource, episodes, labels, past_outages};
 use crate::checks::assign::SlotSpan;
 use crate::slo::bad_runs;
 use crate::slo::ledger::{self, NEVER};
-use crate::state::{State, events, resource_key};
+use crate::state::{Rule, State, events, resource_key};
 use crate::table::{Key, pair_key, path_key};
+
+/// This many good runs in a row fill all that a vote keeps.
+const GOOD_FOR_LONG: u32 = 60;
 
 /// Returns a text that names the check's probe and target as the source of an alert.
 fn source_of(name: &CheckName<'_>) -> String {
@@ -51,7 +55,13 @@ fn evaluate_rule(state: &mut State, subject: &Subject<'_>, rule: &ProbeAlert) ->
     let evidence = match condition {
         Condition::DownForUs(for_us) => {
             let since = known.as_ref().map(|alert| alert.failing_since_us);
-            evidence::down(state, subject.check, *for_us, since)
+            let in_a_row = evidence::down(state, subject.check, *for_us, since);
+            match returning::failures(state, subject.check, *for_us) {
+                Some(runs) if was == AlertState::Firing || runs.good_after == 0 => {
+                    Evidence::Holds { since_us: since.unwrap_or(runs.first_us), fires_at_us: now }
+                }
+                Some(_) | None => in_a_row,
+            }
         }
         Condition::CertificateExpiresWithinUs(within_us) => {
             evidence::certificate(state, subject.check, *within_us)
@@ -104,6 +114,18 @@ fn evaluate_rule(state: &mut State, subject: &Subject<'_>, rule: &ProbeAlert) ->
 /// Whether a check has an alert that is pending or firing.
 pub(super) fn has_alert(state: &State, check: &str) -> bool {
     alerts_of(state, check).next().is_some()
+}
+
+/// Whether the check of an assignment has a `downFor` alert that is pending or firing. Most checks
+/// have had no bad run for long, which is quicker to find out.
+pub(super) fn has_down_alert(state: &State, a: &AssignmentRecord) -> bool {
+    let voter = state.voters.get(&pair_key(&a.check, &a.prober));
+    voter.is_none_or(|voter| voter.recent.len() != 1 || voter.good_streak < GOOD_FOR_LONG)
+        && alerts_of(state, &a.check).any(|alert| {
+            let is_own = |rule: &&ProbeAlert| rule.name == alert.rule;
+            let rule = rules_of(state, &a.check).iter().find(is_own);
+            rule.is_some_and(|rule| matches!(rule.condition, Some(Condition::DownForUs(_))))
+        })
 }
 
 /// Whether a check has an alert that is pending.
@@ -162,7 +184,9 @@ fn end(state: &mut State, key: &Key, ending: Ending) {
     }
     past_outages::report_undelivered(state, &alert.episode);
     episodes::end(state, &alert.episode, ending);
-    closing::await_calm(state, &alert.episode);
+    if !state.follows(Rule::StoredOutages) {
+        closing::await_calm(state, &alert.episode);
+    }
     if let AlertSource::Probe { probe, .. } = alert.source() {
         let is_deleted =
             state.episodes.get(&alert.episode).is_some_and(|e| e.ending() == Ending::Deleted);
@@ -206,6 +230,25 @@ pub(crate) fn labels_of(
     labels.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
+/// The labels that a pending `downFor` alert will have, if it is due by `until_us`.
+pub(crate) fn labels_if_due(
+    state: &State,
+    alert: &AlertRecord,
+    until_us: i64,
+) -> Option<BTreeMap<String, String>> {
+    let AlertSource::Probe { probe, target } = alert.source() else { return None };
+    let check = CheckName { namespace: &alert.namespace, probe, target }.to_string();
+    let rule = rules_of(state, &check).iter().find(|rule| rule.name == alert.rule)?;
+    let condition @ Condition::DownForUs(for_us) = rule.condition.as_ref()? else { return None };
+    if alert.failing_since_us.saturating_add_unsigned(*for_us) > until_us {
+        return None;
+    }
+    let mut labels = labels_of(probe, target, &rule.name, condition);
+    episodes::add_labels(&mut labels, &alert.namespace, &rule.severity);
+    labels::add_of_source(state, &mut labels, &alert.namespace, alert.source());
+    Some(labels)
+}
+
 /// Predicts the time from the start of a full outage until a probe's alert fires. Returns `None` if
 /// the alert does not exist, or does not depend on outages.
 pub fn predicted_us(state: &State, namespace: &str, probe: &str, rule: &str) -> Option<u64> {
@@ -219,7 +262,10 @@ pub fn predicted_us(state: &State, namespace: &str, probe: &str, rule: &str) -> 
             // The first failure comes after half an interval on average. The verdict needs
             // `down_after` failures in a row.
             let verdict_us = u64::from(down_after - 1) * spec.interval_us;
-            Some(spec.interval_us / 2 + verdict_us.max(*for_us))
+            Some(
+                spec.interval_us / 2
+                    + verdict_us.max(pending::shown_after_us(state, spec, *for_us)),
+            )
         }
         Condition::CertificateExpiresWithinUs(_) | Condition::SlowerThan(_) => None,
     }

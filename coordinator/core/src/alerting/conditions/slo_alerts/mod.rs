@@ -2,8 +2,7 @@
 //! their policies. The rules are in `rules.rs`.
 
 mod conditions;
-mod outages;
-mod renewal;
+pub(crate) mod failures;
 mod rules;
 
 use std::collections::BTreeSet;

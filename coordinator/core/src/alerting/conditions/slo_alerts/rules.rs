@@ -23,14 +23,14 @@ use probity_proto::v1::alert_evidence::{NoData, Problem};
 use probity_proto::v1::*;
 
 use super::conditions::{enough_evidence, has_waited, is_doubtful, is_untold};
-use super::outages;
-use super::renewal::{self, Judged};
+use super::failures;
 use crate::alerting::evidence::{self, Found};
+use crate::alerting::last_release::renewal;
 use crate::alerting::{AlertSource, episodes, labels, past_outages};
 use crate::checks::{self, assign};
 use crate::slo::buckets::{self};
 use crate::slo::{self, burn, counts_runs, find, ledger, partial, policy};
-use crate::state::{State, events};
+use crate::state::{Rule, State, events};
 use crate::table::{Key, path_key};
 use crate::{Record, maintenance};
 
@@ -291,16 +291,28 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
         end_episode(state, slo, &mut alert);
     }
     if is_known && !is_runs {
-        outages::follow(state, &alert, &slo.spec, rule);
+        failures::follow(state, &alert, &slo.spec, rule);
     }
     set_state(state, slo, alert, next, |state, alert| {
         if is_stuck {
-            return evidence::of_burn(state, alert, &slo.spec, rule.long_us, None);
+            let over_long = BurnRateRule { short_us: rule.long_us, ..rule.clone() };
+            return evidence::of_burn(state, alert, &slo.spec, &over_long, None);
         }
-        evidence::of_burn(state, alert, &slo.spec, rule.short_us, outage(state, slo, rule, &short))
+        evidence::of_burn(state, alert, &slo.spec, rule, outage(state, slo, rule, &short))
     });
-    let judged = Judged { spec: &slo.spec, policy: &slo.policy, rule, long, short };
-    renewal::follow(state, &path_key([&slo.namespace, &slo.name, &rule.name]), &judged);
+    follow_episode(state, &path_key([&slo.namespace, &slo.name, &rule.name]), rule);
+}
+
+/// Has the outages of an alert examined, after its rule was evaluated.
+fn follow_episode(state: &mut State, key: &str, rule: &BurnRateRule) {
+    episodes::follow_severity(state, key, rule.severity_text());
+    let episode = state.alerts.get(key).and_then(|alert| state.episodes.get(&alert.episode));
+    let Some(episode) = episode else { return };
+    if state.follows(Rule::StoredOutages) {
+        state.current.episodes.insert(episode.id.clone());
+    } else if let Some(judged) = failures::Judged::of(state, episode) {
+        renewal::follow(state, key, &judged);
+    }
 }
 
 /// The outage that makes a rule fire now.
@@ -312,8 +324,8 @@ fn outage(
 ) -> Option<BadRuns> {
     let ledger = state.ledgers.get(&path_key([&slo.namespace, &slo.name]))?;
     match counts_runs(&slo.spec) {
-        true => renewal::explaining(state, ledger, &slo.spec, short.bad),
-        false => outages::newest(state, ledger, &slo.spec, rule),
+        true => failures::explaining(state, ledger, &slo.spec, short.bad),
+        false => failures::newest(state, ledger, &slo.spec, rule),
     }
 }
 

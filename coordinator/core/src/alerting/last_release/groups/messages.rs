@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
 use super::member::{Member, Step, Subject, group_labels};
@@ -110,9 +109,7 @@ impl<'a> Told<'a> {
                 || group.incidents.contains(&new.incident());
             let is_same_news = new.episode.onset() <= group.opened_at_us + TOGETHER_US
                 || group.subjects.contains(&subject) && !course::has_spread(new.episode);
-            is_related
-                && (is_same_news && !group.is_silenced && self.fits(group.sample, new)
-                    || bugs::is_active(Bug::OldKeyTakesAll))
+            is_related && is_same_news && !group.is_silenced && self.fits(group.sample, new)
         })
     }
 }

@@ -4,12 +4,12 @@
 //! open after it has resolved, and a flapping service stays one incident. A burn alert lets its
 //! incident close while it still fires (`slo_alerts/renewal.rs`).
 
-use probity_proto::bugs::{self, Bug};
 use probity_proto::times::MINUTE_US;
 use probity_proto::v1::*;
 
-use super::topics;
-use crate::alerting::{HasSource, outage, outbox};
+use super::rows;
+use crate::alerting::incidents::topics;
+use crate::alerting::{HasSource, outage};
 use crate::state::State;
 use crate::table::pair_prefix;
 
@@ -30,9 +30,6 @@ pub(crate) fn calm_us(episode: &EpisodeRecord) -> i64 {
 
 /// Keeps the incident of a probe's alert open, if the alert has resolved with the first good runs.
 pub(crate) fn await_calm(state: &mut State, id: &str) {
-    if bugs::is_active(Bug::NoTimeToCalm) {
-        return;
-    }
     let Some(episode) = state.episodes.get_mut(id) else { return };
     if episode.ending() == Ending::Recovered && topics::ends_with_its_outage(episode) {
         episode.calming = true;
@@ -41,8 +38,7 @@ pub(crate) fn await_calm(state: &mut State, id: &str) {
     }
 }
 
-/// When the next failure may be over.
-pub(crate) fn next_deadline(state: &State) -> Option<i64> {
+fn next_deadline(state: &State) -> Option<i64> {
     Some(state.meta().calm_due_at_us).filter(|at| *at != 0)
 }
 
@@ -82,5 +78,5 @@ pub(crate) fn mark_over(state: &mut State, id: &str) {
     let Some(episode) = state.episodes.get_mut(id) else { return };
     episode.calming = false;
     episode.over_at_us = now;
-    outbox::resolve(state, id);
+    rows::resolve(state, id);
 }

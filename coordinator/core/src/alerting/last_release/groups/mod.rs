@@ -13,8 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use probity_proto::key;
 use probity_proto::v1::*;
 
-use super::timers::{Timers, has_recovered};
+use super::timers::{has_recovered, next_look_us};
 use crate::alerting::outbox;
+use crate::alerting::pages::timers::Timers;
 use crate::alerting::routes::{self, Audience, BY_INCIDENT, BY_OUTAGE, TimedRoute};
 use crate::alerting::stage::Transition;
 use crate::state::State;
@@ -80,7 +81,7 @@ fn plan_reader_resolves(
     if !members.iter().any(|member| member.owes_resolve()) {
         return;
     }
-    timers.look_again();
+    timers.has_passed(next_look_us(timers.now), 0);
     let open = || members.iter().filter(|member| member.is_open());
     let subjects: BTreeSet<_> = open().flat_map(|member| member.tells_of(state)).collect();
     let ending = open().filter(|m| m.episode.calming || has_recovered(state, m.episode));

@@ -1,5 +1,6 @@
-//! Follows the present failure of each target of a probe, which the sums of a ledger do not tell
-//! apart. Its start decides whether a page or an acknowledgement was about it.
+//! Under command version 3, this follows the present failure of each target of a probe, which the
+//! sums of a ledger do not tell apart.
+//! Its start decides whether a page or an acknowledgement was about it.
 //!
 //! Scattered bad runs are one failure until they stop. If their share rises steeply, a new failure
 //! begins, so the usual errors of a target do not hide its outage.
@@ -80,4 +81,15 @@ pub(crate) fn onset_us(
         }
     }
     None
+}
+
+/// Removes what this module has stored.
+pub(crate) fn forget(state: &mut State) {
+    let failing = state.checks.iter().filter(|c| !c.failures.is_empty() || !c.rises.is_empty());
+    for name in failing.map(|check| check.check.clone()).collect::<Vec<_>>() {
+        if let Some(check) = state.checks.get_mut(&name) {
+            check.failures.clear();
+            check.rises.clear();
+        }
+    }
 }

@@ -1,0 +1,66 @@
+//! Failures that begin together, and that go to the same people, are one incident.
+//!
+//! They usually have one cause, such as a proxy. If they have two, one page still names both. Their
+//! first bad runs must lie within a minute, or else their alerts: a few earlier errors of one
+//! target make its failure look older than it is. Pages are compared only with pages, so a ticket
+//! that has been open for days does not keep the page of its probe apart.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use probity_proto::v1::alert_evidence::Problem;
+use probity_proto::v1::*;
+
+use super::view::current_number;
+use crate::alerting::course::{Course, TOGETHER_US};
+use crate::alerting::{after_maintenance, routes};
+use crate::state::State;
+
+/// Only alerts that are equal in all of this are compared.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Class<'a> {
+    namespace: &'a str,
+    is_certificate: bool,
+    is_urgent: bool,
+}
+
+fn class(episode: &EpisodeRecord) -> Option<Class<'_>> {
+    let is_certificate = match episode.evidence.as_ref()?.problem.as_ref()? {
+        Problem::Down(_) | Problem::Slow(_) | Problem::Burn(_) => false,
+        Problem::Certificate(_) => true,
+        _ => return None,
+    };
+    if episode.rehearsal.is_some() || episode.is_over() {
+        return None;
+    }
+    Some(Class { namespace: &episode.namespace, is_certificate, is_urgent: episode.is_urgent() })
+}
+
+fn are_together(first: &EpisodeRecord, later: &EpisodeRecord) -> bool {
+    (first.onset() - later.onset()).abs().min(later.fired_at_us - first.fired_at_us) <= TOGETHER_US
+}
+
+/// Returns the pairs of incidents that must merge because of the episodes numbered `new`.
+pub(super) fn pairs(state: &State, new: &BTreeSet<u64>) -> Vec<(u64, u64)> {
+    let mut open: Vec<_> = state.episodes.iter().filter_map(|e| Some((class(e)?, e))).collect();
+    open.sort_unstable_by_key(|(_, episode)| episode.number);
+    let mut seen = BTreeSet::new();
+    // The first episodes of the incidents, by their classes and routes.
+    let mut firsts: BTreeMap<_, Vec<&EpisodeRecord>> = BTreeMap::new();
+    let mut pairs = Vec::new();
+    for (class, episode) in open {
+        // A muted failure is not on the page, so nobody who acknowledges that page knows of it.
+        let is_muted = episode.routed_at_us == 0 && after_maintenance::is_excused(state, episode);
+        if is_muted || !seen.insert((current_number(episode), class.is_urgent, class.namespace)) {
+            continue;
+        }
+        let routes = routes::signature(state, &episode.namespace, &episode.labels);
+        let earlier = firsts.entry((class, routes)).or_default();
+        match earlier.iter().rfind(|first| are_together(first, episode)) {
+            Some(first) if new.contains(&episode.number) => {
+                pairs.push((current_number(first), current_number(episode)));
+            }
+            Some(_) | None => earlier.push(episode),
+        }
+    }
+    pairs
+}

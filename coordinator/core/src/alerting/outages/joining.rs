@@ -1,0 +1,108 @@
+//! Gives each new episode its outages. An outage opens with the first alert about its subject, and
+//! later alerts about that subject join it.
+
+use probity_proto::v1::*;
+
+use super::{results, subjects, worsening};
+use crate::alerting::course::Course;
+use crate::checks;
+use crate::slo::bad_runs;
+use crate::state::{State, outage_key};
+use crate::table::Key;
+
+/// An outage keeps this many of its episodes. A service can flap for days.
+const EPISODES_MAX: usize = 32;
+/// An outage whose runs fail only in part begins as if it had relapsed this often.
+const PARTIAL_RELAPSES: u32 = 2;
+
+/// Lets a new episode join its outages. Returns the episodes that had to leave them.
+pub(super) fn join(state: &mut State, id: &str) -> Vec<String> {
+    if state.episodes.get(id).is_some_and(|episode| worsening::is_echo(state, episode)) {
+        state.episodes.get_mut(id).into_iter().for_each(|episode| episode.is_echo = true);
+    }
+    worsening::date_further_targets(state, id);
+    adopt(state, id)
+}
+
+/// Like [`join`], for an episode that is known to have outages.
+pub(super) fn adopt(state: &mut State, id: &str) -> Vec<String> {
+    let Some(episode) = state.episodes.get(id).cloned() else { return Vec::new() };
+    let found = failing_subjects(state, &episode).into_iter();
+    found.flat_map(|(subject, runs)| add(state, &episode, subject, runs)).collect()
+}
+
+/// The subjects of an episode, each with its results since the failure began.
+fn failing_subjects(
+    state: &State,
+    episode: &EpisodeRecord,
+) -> Vec<(OutageSubject, Option<BadRuns>)> {
+    let since_us = episode.outage.map_or(episode.onset(), |runs| runs.first_us);
+    let Some(burn) = subjects::burn_of_runs(episode) else {
+        let subject = subjects::of_episode(episode);
+        let is_check = subject.kind() == SubjectKind::Check;
+        let runs = if is_check { results::recent(state, &subject, since_us) } else { None };
+        return vec![(subject, runs.or(episode.outage))];
+    };
+    let mut limits = vec![0, burn.max_duration_us];
+    limits.dedup();
+    let all: Vec<OutageSubject> = checks::records_of_probe(state, &episode.namespace, &burn.probe)
+        .flat_map(|check| limits.iter().map(|limit_us| subjects::of_check(check, *limit_us)))
+        .collect();
+    let with_runs = |subject: &OutageSubject| {
+        let known = || state.outages.get(&outage_key(subject))?.runs;
+        Some((subject.clone(), Some(results::recent(state, subject, since_us).or_else(known)?)))
+    };
+    let mut failing: Vec<_> = all.iter().filter_map(with_runs).collect();
+    if failing.is_empty() {
+        // The probers that saw the failures have handed their checks over.
+        failing.extend(all.into_iter().next().map(|subject| (subject, episode.outage)));
+    }
+    failing
+}
+
+fn add(
+    state: &mut State,
+    episode: &EpisodeRecord,
+    subject: OutageSubject,
+    runs: Option<BadRuns>,
+) -> Vec<String> {
+    let known = state.outages.get(&outage_key(&subject)).cloned();
+    let mut outage = known.unwrap_or(OutageRecord { subject: Some(subject), ..Default::default() });
+    // A burn alert dates the failures of all its checks together, so their own records know better.
+    let runs = if subjects::burn_of_runs(episode).is_some() { outage.runs.or(runs) } else { runs };
+    let is_partial = runs.as_ref().is_some_and(bad_runs::is_partial);
+    let is_first = subjects::present_episodes(state, &outage)
+        .all(|earlier| episode.is_urgent() && !earlier.is_urgent());
+    if is_first && let Some(runs) = runs {
+        outage.runs = Some(runs);
+        outage.calm = Some(results::calm_after(&runs));
+        outage.is_partial = is_partial;
+        outage.relapses = if is_partial { PARTIAL_RELAPSES } else { 0 };
+    }
+    outage.is_partial &= is_partial && worsening::full_failure(state, &outage).is_none();
+    outage.episodes.push(episode.id.clone());
+    let is_resolved = |id: &String| state.episodes.get(id).is_none_or(|e| e.resolved_at_us != 0);
+    let oldest = outage.episodes.iter().skip(1).position(is_resolved);
+    let surplus = oldest.filter(|_| outage.episodes.len() > EPISODES_MAX);
+    let left = Vec::from_iter(surplus.map(|place| outage.episodes.remove(place + 1)));
+    state.outages.put(outage);
+    left
+}
+
+/// Takes the episodes out of an outage that have ended without a recovery, and returns them.
+pub(super) fn leave(state: &mut State, key: &Key) -> Vec<String> {
+    let has_left = |id: &&String| {
+        state.episodes.get(id).is_none_or(|episode| {
+            episode.ending() != Ending::Recovered
+                || episode.rehearsal.as_ref().is_some_and(|rehearsal| rehearsal.outlasted)
+        })
+    };
+    let all = state.outages.get(key).into_iter().flat_map(|outage| &outage.episodes);
+    let left: Vec<String> = all.filter(has_left).cloned().collect();
+    if !left.is_empty()
+        && let Some(outage) = state.outages.get_mut(key)
+    {
+        outage.episodes.retain(|id| !left.contains(id));
+    }
+    left
+}

@@ -1,0 +1,193 @@
+//! Counts the results of a check in its outages.
+//!
+//! Probers report at different moments, so each run counts by the time of its slot. A missed run
+//! counts for nothing. For an outage of slow runs, neither does a run that failed.
+
+use probity_proto::key;
+use probity_proto::reason::Class;
+use probity_proto::v1::*;
+
+use super::{ending, subjects};
+use crate::alerting::course::Course;
+use crate::checks::assign::{self, SlotSpan};
+use crate::checks::{self, verdict};
+use crate::slo::{self, bad_runs, budget, ledger};
+use crate::state::{Rule, State, outage_key};
+use crate::table::{Key, Record, pair_key};
+
+/// If a quorum of probers sees this share of the results fail, the outage goes on.
+const MATTERS_PPM: u64 = 100_000;
+
+fn class_of(span: &SlotSpan<'_>, limit_us: u64) -> Class {
+    match span.reason.class() {
+        Class::Bad if limit_us != 0 => Class::Missed,
+        Class::Good | Class::Bad | Class::Missed => ledger::class_for(span, limit_us),
+    }
+}
+
+/// The keys of the outages of one check.
+pub(crate) fn keys_of(state: &State, check: &CheckRecord) -> Vec<Key> {
+    let prefix = key::prefix(&[&check.namespace, &check.probe, &check.target_key]);
+    let own = state.outages.prefix(&prefix);
+    own.filter(|o| subjects::of(o).kind() == SubjectKind::Check).map(Record::key).collect()
+}
+
+/// Counts the runs of `span`. Call this before the prober's vote counts them.
+pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
+    let is_fine = span.reason.class() != Class::Bad && span.slower_than == 0;
+    if is_fine && state.outages.is_empty() || !state.follows(Rule::StoredOutages) {
+        return;
+    }
+    if !is_fine {
+        open_under_burn(state, span);
+    }
+    let Some(check) = state.checks.get(&span.assignment.check) else { return };
+    for key in keys_of(state, check) {
+        let Some(mut outage) = state.outages.get(&key).cloned() else { continue };
+        let class = class_of(span, subjects::of(&outage).limit_us);
+        match class {
+            Class::Good => count_good(&mut outage, span),
+            Class::Bad => count_bad(state, &mut outage, span),
+            Class::Missed => {}
+        }
+        bad_runs::count_in_period(&mut outage.runs, span, class);
+        if class == Class::Bad && outage.runs.as_ref().is_some_and(bad_runs::is_partial) {
+            // People who were told "down" cannot be told anything worse.
+            let is_of_slos =
+                subjects::present_episodes(state, &outage).all(|e| subjects::burn(e).is_some());
+            outage.is_partial |= is_of_slos;
+        }
+        state.outages.put(outage);
+        state.current.outages.insert(key);
+    }
+}
+
+/// A burn alert that fires already cannot fire for a further failure. So each failure of its checks
+/// gets an outage at once, and `worsening.rs` decides whether it is worth an alert.
+fn open_under_burn(state: &mut State, span: &SlotSpan<'_>) {
+    let Some(check) = state.checks.get(&span.assignment.check) else { return };
+    let failures = subjects::of_check(check, 0);
+    let burns = subjects::burn_episodes(state, &failures).filter_map(subjects::burn);
+    let limits = burns.flat_map(|burn| [0, burn.max_duration_us]);
+    let failed = limits.filter(|limit_us| class_of(span, *limit_us) == Class::Bad);
+    for subject in failed.map(|limit_us| subjects::of_check(check, limit_us)).collect::<Vec<_>>() {
+        if !state.outages.holds(&outage_key(&subject)) {
+            state.current.recheck_holds(&[&subject.namespace]);
+            state.outages.put(OutageRecord { subject: Some(subject), ..OutageRecord::default() });
+        }
+    }
+}
+
+fn last_slot_us(span: &SlotSpan<'_>) -> i64 {
+    assign::schedule(span.assignment).due(span.first_n + span.count.saturating_sub(1))
+}
+
+fn count_good(outage: &mut OutageRecord, span: &SlotSpan<'_>) {
+    let calm = outage.calm.get_or_insert_default();
+    let schedule = assign::schedule(span.assignment);
+    let first_n = span.first_n.max(schedule.first_at_or_after(calm.failed_at_us + 1));
+    let Some(count) = (span.first_n + span.count).checked_sub(first_n).filter(|n| *n > 0) else {
+        return;
+    };
+    let first_us = schedule.due(first_n);
+    let until_us = last_slot_us(span).saturating_add_unsigned(span.assignment.interval_us);
+    if calm.since_us == 0 {
+        calm.since_us = first_us;
+    }
+    calm.good += count;
+    calm.watched_us += (until_us - first_us.max(calm.until_us)).max(0);
+    calm.until_us = calm.until_us.max(until_us);
+}
+
+fn count_bad(state: &State, outage: &mut OutageRecord, span: &SlotSpan<'_>) {
+    let failed_at_us = last_slot_us(span);
+    let mut calm = outage.calm.unwrap_or_default();
+    if failed_at_us <= calm.failed_at_us {
+        return;
+    }
+    // The pause after a long failure says nothing about the share of the runs that fail.
+    if ending::has_recovered(state, outage)
+        && has_ended_with_streak(state, outage, span)
+        && subjects::present_episodes(state, outage).next().is_some()
+        && let Some(runs) = outage.runs.as_mut().filter(|r| r.newest_good_us < failed_at_us)
+    {
+        *runs = BadRuns { good_after: 0, first_good_us: 0, newest_good_us: 0, ..*runs };
+    }
+    calm.bad += span.count;
+    let share_ppm = calm.bad.saturating_mul(1_000_000) / (calm.good + calm.bad).max(1);
+    let matters = share_ppm >= MATTERS_PPM && is_seen_by_quorum(state, outage, span)
+        || firing_ppm(state, outage).is_some_and(|firing_ppm| share_ppm >= firing_ppm);
+    if matters {
+        let pause_us = if calm.since_us == 0 { 0 } else { failed_at_us - calm.since_us };
+        outage.relapses += u32::from(pause_us > span.assignment.interval_us as i64);
+        calm = Calm { failed_at_us, ..Calm::default() };
+    }
+    outage.calm = Some(calm);
+}
+
+/// Whether the last failure of an outage was several bad runs in a row.
+fn has_ended_with_streak(state: &State, outage: &OutageRecord, span: &SlotSpan<'_>) -> bool {
+    let AssignmentRecord { check, prober, .. } = span.assignment;
+    let streak = state.voters.get(&pair_key(check, prober)).and_then(|v| v.failures.last());
+    streak.zip(outage.runs).is_some_and(|(streak, runs)| {
+        bad_runs::is_sustained(streak) && runs.last_us - streak.last_us <= runs.interval_us as i64
+    })
+}
+
+/// Whether enough probers have had a bad run during the calm time. One broken path must not keep a
+/// page open.
+fn is_seen_by_quorum(state: &State, outage: &OutageRecord, span: &SlotSpan<'_>) -> bool {
+    let AssignmentRecord { check, prober, .. } = span.assignment;
+    let since_us = outage.calm.map_or(0, |calm| calm.failed_at_us);
+    let others: Vec<_> = verdict::deciding(state, check).filter(|a| a.prober != *prober).collect();
+    let voters = others.iter().filter_map(|a| state.voters.get(&pair_key(check, &a.prober)));
+    let failed = 1 + voters.filter(|voter| voter.last_bad_at_us >= since_us).count();
+    let quorum = verdict::rule(state, check).quorum as usize;
+    subjects::of(outage).limit_us != 0 || failed >= quorum.min(1 + others.len())
+}
+
+/// The lowest share of bad runs that fires a burn alert of the outage. A ticket does not count
+/// beside a page: the usual errors of a service would keep that page open.
+fn firing_ppm(state: &State, outage: &OutageRecord) -> Option<u64> {
+    let own = outage.episodes.iter().filter_map(|id| state.episodes.get(id));
+    let mut episodes: Vec<&EpisodeRecord> = own.collect();
+    if episodes.is_empty() {
+        episodes.extend(subjects::burn_episodes(state, subjects::of(outage)));
+    }
+    let is_urgent = episodes.iter().any(|episode| episode.is_urgent());
+    let share_ppm = |episode: &EpisodeRecord| {
+        let rule_milli = subjects::burn(episode).filter(|burn| burn.rule_milli > 0)?.rule_milli;
+        let (_, spec) = slo::find(state, &episode.namespace, &episode.slo)?;
+        Some(budget::allowed_ppm(spec.target_ppm).saturating_mul(rule_milli) / 1_000)
+    };
+    episodes.retain(|e| e.resolved_at_us == 0 && e.is_urgent() == is_urgent);
+    episodes.into_iter().filter_map(share_ppm).min()
+}
+
+/// The results of a check since `since_us`, as far as the votes keep them. `None` if none was bad.
+pub(super) fn recent(state: &State, subject: &OutageSubject, since_us: i64) -> Option<BadRuns> {
+    let check = subjects::check(state, subject)?;
+    let mut spans = checks::votes::recent_spans(state, &check.check, since_us);
+    // A prober that still reaches the target does not make its outage a partial one.
+    let failed = spans.iter().filter(|span| class_of(span, subject.limit_us) == Class::Bad);
+    let witnesses: Vec<u64> = failed.map(|span| span.assignment.id).collect();
+    spans.retain(|span| witnesses.contains(&span.assignment.id));
+    spans.sort_by_key(|span| class_of(span, subject.limit_us) != Class::Bad);
+    let mut runs = None;
+    for span in &spans {
+        bad_runs::count_in_period(&mut runs, span, class_of(span, subject.limit_us));
+    }
+    runs
+}
+
+/// The calm time so far, for an outage that begins with these results.
+pub(super) fn calm_after(runs: &BadRuns) -> Calm {
+    Calm {
+        failed_at_us: runs.last_us,
+        since_us: runs.first_good_us,
+        watched_us: runs.newest_good_us - runs.first_good_us,
+        until_us: runs.newest_good_us,
+        good: runs.good_after,
+        bad: 0,
+    }
+}

@@ -1,0 +1,67 @@
+//! Decides how long a message waits for further alerts.
+//!
+//! It waits for its route's `groupWait`. The runs of twenty probes are spread over an interval, so
+//! their alerts about one failure are too. A message therefore also waits for the alerts that are
+//! about to join it, for at most one interval and 30 s. A failure of one target waits for nothing.
+
+use probity_proto::key;
+use probity_proto::times::SECOND_US;
+use probity_proto::v1::alert_evidence::Problem;
+use probity_proto::v1::*;
+
+use super::lines::{Channel, Line};
+use super::timers::Timers;
+use crate::alerting::course::Course;
+use crate::alerting::outages::subjects;
+use crate::alerting::{HasSource, probe_alerts, routes};
+use crate::state::State;
+
+const WAIT_MAX_US: u64 = 30 * SECOND_US as u64;
+/// A report can be this late.
+const REPORT_US: u64 = SECOND_US as u64;
+
+/// Whether a message is due. Each of its lines comes with the time since which it waits.
+pub(super) fn is_complete(
+    state: &State,
+    channel: &Channel<'_>,
+    waiting: &[(Line<'_>, i64)],
+    timers: &mut Timers,
+) -> bool {
+    let Some((first, since_us)) = waiting.iter().copied().min_by_key(|(_, at_us)| *at_us) else {
+        return false;
+    };
+    if waiting.iter().any(|(line, _)| line.row.escalated_after_us != 0) {
+        return true;
+    }
+    if !timers.has_passed(since_us, channel.route.map_or(0, |route| route.group_wait_us)) {
+        return false;
+    }
+    let episode = first.episode;
+    let checks = subjects::checks_of(state, &episode.namespace, episode.source());
+    let wait_us = checks.first().map_or(0, |check| check.interval_us.min(WAIT_MAX_US) + REPORT_US);
+    let until_us = since_us.saturating_add_unsigned(wait_us);
+    if until_us <= state.now() || !expects_more(state, episode, until_us) {
+        return true;
+    }
+    // An alert that stays away causes no event.
+    timers.has_passed(state.now(), until_us.abs_diff(state.now()).min(2 * REPORT_US))
+}
+
+/// Whether another alert for the same people may fire by `until_us`, about the same trouble.
+fn expects_more(state: &State, episode: &EpisodeRecord, until_us: i64) -> bool {
+    let namespace = &episode.namespace;
+    match episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref()) {
+        // A certificate that many sites share is seen by one after the other. It can wait.
+        Some(Problem::Certificate(_)) => !episode.is_urgent(),
+        Some(Problem::Down(_) | Problem::Burn(_)) => {
+            let own = routes::signature(state, namespace, &episode.labels);
+            let alerts = state.alerts.prefix(&key::prefix(&[namespace]));
+            let mut pending = alerts.filter(|alert| alert.state() == AlertState::Pending);
+            pending.any(|alert| {
+                probe_alerts::labels_if_due(state, alert, until_us)
+                    .is_some_and(|labels| routes::signature(state, namespace, &labels) == own)
+            })
+        }
+        Some(_) | None => false,
+    }
+}

@@ -1,0 +1,194 @@
+//! Decides which new alerts are news to a receiver, and under which key it gets them.
+//!
+//! An alert is news unless the receiver's open pages have all its outages, at least as urgently.
+//! Only a new key wakes a person. So a key takes only what began in its first minute, and the
+//! relapses of that, until a person acts on it.
+//!
+//! | Time | Alert | The pager gets |
+//! |---|---|---|
+//! | 10:01:00 | `web` and `cart` are down since 10:00 | key 1, with both |
+//! | 10:02:00 | the SLO of `web` burns | nothing: key 1 has that outage |
+//! | 10:04:00 | `search` is down since 10:03 | key 4 |
+//! | 10:06:00 | `cart` has recovered, and is down again | key 1 again |
+//! | 10:09:00 | the same, after an acknowledgement | key 6 |
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use probity_proto::bugs::{self, Bug};
+use probity_proto::v1::OutageRecord;
+
+use super::gathering;
+use super::lines::{Channel, Line, PageKey, Step};
+use super::timers::Timers;
+use crate::alerting::course::{self, Course, TOGETHER_US};
+use crate::alerting::labels::Labels;
+use crate::alerting::outages::{ending, subjects};
+use crate::alerting::routes::BY_INCIDENT;
+use crate::alerting::stage::Stage;
+use crate::alerting::{rehearsals, silences};
+use crate::state::State;
+use crate::table::{Key, Record};
+
+/// A key that the receiver has open.
+struct Page<'a> {
+    first: Line<'a>,
+    opened_at_us: i64,
+    /// Whether a person has acknowledged or closed any of its alerts.
+    is_acknowledged: bool,
+    /// Whether a person has silenced any of its alerts, and so no longer looks at it.
+    is_silenced: bool,
+    incidents: BTreeSet<u64>,
+}
+
+/// What a receiver has been told, and still believes.
+struct Notified<'a> {
+    state: &'a State,
+    is_pager: bool,
+    pages: BTreeMap<u64, Page<'a>>,
+    /// The lines of these pages, by their episodes.
+    lines: BTreeMap<&'a str, Line<'a>>,
+}
+
+impl<'a> Notified<'a> {
+    fn of(state: &'a State, channel: &Channel<'a>) -> Notified<'a> {
+        let (mut pages, mut lines) = (BTreeMap::new(), BTreeMap::new());
+        let open = channel.lines.iter().filter(|line| line.is_open() && !line.episode.is_over());
+        for line in open.copied() {
+            let page = pages.entry(line.row.group).or_insert_with(|| Page {
+                first: line,
+                opened_at_us: i64::MAX,
+                is_acknowledged: false,
+                is_silenced: false,
+                incidents: BTreeSet::new(),
+            });
+            page.is_silenced |= silences::matching(state, line.episode).next().is_some();
+            page.incidents.insert(line.incident());
+            lines.insert(line.episode.id.as_str(), line);
+        }
+        for line in &channel.lines {
+            if let Some(page) = pages.get_mut(&line.row.group) {
+                page.opened_at_us = page.opened_at_us.min(line.episode.routed_at_us);
+                page.is_acknowledged |=
+                    line.episode.acknowledgement.is_some() || line.row.event_at_us != 0;
+            }
+        }
+        Notified { state, is_pager: channel.is_pager, pages, lines }
+    }
+
+    /// Whether `new` would get the attention that it needs on the page of `old`. At a pager, a
+    /// ticket must not keep the key of a page open either.
+    fn fits(&self, old: Line<'_>, new: Line<'_>) -> bool {
+        let is_acknowledged = self.pages.get(&old.row.group).is_some_and(|p| p.is_acknowledged);
+        let is_urgent = old.episode.is_urgent();
+        (is_urgent == new.episode.is_urgent() || is_urgent && !self.is_pager)
+            && is_acknowledged == new.episode.acknowledgement.is_some()
+    }
+
+    /// Finds a line that is about each outage of `new`, and that `accept` takes.
+    fn about(&self, new: Line<'a>, accept: impl Fn(Line<'a>) -> bool) -> Option<Line<'a>> {
+        let outages = subjects::outages_of(self.state, new.episode);
+        let mut found = None;
+        // An alert that has spread is news only for the targets to which it has spread.
+        let is_own = |outage: &&OutageRecord| {
+            outage.episodes.contains(&new.episode.id)
+                && (!course::has_spread(new.episode)
+                    || outage.runs.is_some_and(|runs| runs.first_us >= new.episode.onset()))
+        };
+        for outage in outages.filter(is_own) {
+            let episodes = subjects::present_episodes(self.state, outage);
+            let lines = episodes.filter_map(|e| self.lines.get(e.id.as_str()).copied());
+            let own = lines.filter(|old| old.incident() == new.incident() && self.fits(*old, new));
+            found = Some(own.filter(|old| accept(*old)).last()?);
+        }
+        found
+    }
+
+    /// Finds the alert whose message has told the receiver all that `new` would.
+    fn covering(&self, new: Line<'a>) -> Option<Line<'a>> {
+        self.about(new, |old| {
+            // A pager gets each relapse, because a person may have closed the key there unnoticed.
+            old.row.delivered_revision != 0
+                && (old.episode.is_acute() || !self.is_pager)
+                && !subjects::burns_faster(new.episode, old.episode)
+        })
+    }
+
+    /// Finds the open page that takes `new`.
+    fn taking(&self, new: Line<'a>, labels: &Labels) -> Option<&Page<'a>> {
+        // For its receivers, an outage that was muted begins when the muting ends.
+        let was_muted = new.episode.routed_at_us > new.episode.fired_at_us;
+        let began_us = if was_muted { new.episode.routed_at_us } else { new.episode.onset() };
+        let relapsed = self.about(new, |_| !course::has_spread(new.episode));
+        self.pages.values().rfind(|page| {
+            let row = page.first.row;
+            let is_related =
+                row.group_labels == *labels || page.incidents.contains(&new.incident());
+            let is_same_news = began_us <= page.opened_at_us + TOGETHER_US
+                || relapsed.is_some_and(|old| old.row.group == row.group);
+            is_related
+                && (is_same_news && !page.is_silenced && self.fits(page.first, new)
+                    || bugs::is_active(Bug::OldKeyTakesAll))
+        })
+    }
+}
+
+/// Returns the steps for the rows of a channel that wait for their first message.
+pub(super) fn plan(state: &State, channel: &Channel<'_>, timers: &mut Timers) -> Vec<(Key, Step)> {
+    let is_waiting = |line: &Line<'_>| {
+        line.stage() == Stage::Waiting && line.episode.is_acute() && !line.episode.held
+    };
+    let mut steps = Vec::new();
+    if !channel.lines.iter().any(is_waiting) {
+        return steps;
+    }
+    let notified = Notified::of(state, channel);
+    // All alerts of an incident go where its first one went, whatever their own labels are.
+    let mut labels: BTreeMap<u64, Labels> = BTreeMap::new();
+    // An alert that flaps does not begin its wait again, or it might never be sent.
+    let mut since_us: BTreeMap<&str, i64> = BTreeMap::new();
+    let mut messages: BTreeMap<(Labels, bool), Vec<(Line<'_>, i64)>> = BTreeMap::new();
+    let present = channel.lines.iter().filter(|l| !l.episode.is_over());
+    for line in present.filter(|line| line.episode.routed_at_us != 0).copied() {
+        let labels = labels.entry(line.incident()).or_insert_with(|| group_labels(channel, line));
+        if line.stage() != Stage::Waiting {
+            continue;
+        }
+        let since_us = *since_us.entry(&line.episode.slo).or_insert(line.episode.routed_at_us);
+        if !is_waiting(&line) {
+            continue;
+        }
+        if let Some(by) = notified.covering(line) {
+            steps.push((line.row.key(), Step::Cover(Box::new(by.row.clone()))));
+        } else if !ending::is_recovering(state, line.episode) {
+            let apart = channel.is_pager && line.episode.is_urgent();
+            messages.entry((labels.clone(), apart)).or_default().push((line, since_us));
+        }
+    }
+    for ((labels, _), waiting) in messages {
+        if !gathering::is_complete(state, channel, &waiting, timers) {
+            continue;
+        }
+        let mut new_key = None;
+        for (line, _) in waiting {
+            let key = match notified.taking(line, &labels) {
+                Some(page) => PageKey::of(page.first.row),
+                None => new_key.get_or_insert_with(|| PageKey::new(state, line, &labels)).clone(),
+            };
+            steps.push((line.row.key(), Step::Send(key)));
+        }
+    }
+    steps
+}
+
+/// The values of the route's `groupBy` for an alert. Alerts that lack a label share a group.
+pub(super) fn group_labels(channel: &Channel<'_>, line: Line<'_>) -> Labels {
+    let value = |name: &str| match name {
+        BY_INCIDENT => Some(line.incident().to_string()),
+        name => line.episode.labels.get(name).cloned(),
+    };
+    let own = channel.route.iter().flat_map(|route| &route.group_by).map(String::as_str);
+    let by_default = channel.route.is_none().then_some(BY_INCIDENT);
+    let apart = line.episode.rehearsal.as_ref().map(|_| rehearsals::LABEL);
+    let names = own.chain(by_default).chain(apart);
+    names.filter_map(|name| Some((name.to_owned(), value(name)?))).collect()
+}

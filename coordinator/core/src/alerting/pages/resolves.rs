@@ -1,0 +1,97 @@
+//! Decides when people learn that an alert has ended: when its outages are over.
+//!
+//! A pager has one key for a whole page, so its resolve waits for all outages of that page. A chat
+//! gets a message for those that are over, together with the ones that are about to be. An outage
+//! that was over before a chat could get it is reported once, as over.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use probity_proto::v1::*;
+
+use super::lines::{Channel, Line, PageKey, Step};
+use super::messages::group_labels;
+use crate::alerting::course::Course;
+use crate::alerting::outages::subjects;
+use crate::alerting::stage::Stage;
+use crate::alerting::{holds, news};
+use crate::state::State;
+use crate::table::{Key, Record};
+
+/// Returns the steps for the rows of a channel whose alerts have ended.
+pub(super) fn plan(state: &State, channel: &Channel<'_>) -> Vec<(Key, Step)> {
+    let lines = || channel.lines.iter().copied();
+    let mut steps = plan_unsent(state, channel);
+    if !lines().any(|line| line.stage().owes_resolve()) {
+        return steps;
+    }
+    let holds_back = |line: &Line<'_>| {
+        line.is_open() && (channel.is_pager || is_about_to_end(state, line.episode))
+    };
+    // A chat's group can have several incidents, which end by themselves.
+    let page =
+        |line: Line<'_>| (line.row.group, if channel.is_pager { 0 } else { line.incident() });
+    let mut open: BTreeSet<_> = lines().filter(holds_back).map(page).collect();
+    let newest: BTreeMap<_, _> = lines().map(|l| ((&l.episode.slo, &l.episode.rule), l)).collect();
+    // The line of the episode that has replaced this one.
+    let successor = |line: Line<'_>| {
+        let newest = newest.get(&(&line.episode.slo, &line.episode.rule)).copied();
+        let is_replaced = line.episode.ending() == Ending::Replaced;
+        newest.filter(|new| is_replaced && new.episode.number > line.episode.number)
+    };
+    let hands_over = |line: &Line<'_>| {
+        successor(*line)
+            .is_some_and(|new| !new.stage().has_ended() && new.row.delivered_revision == 0)
+    };
+    open.extend(lines().filter(|line| line.stage().owes_resolve()).filter(hands_over).map(page));
+    for line in lines().filter(|line| line.stage().owes_resolve()) {
+        let waits = line.episode.calming || open.contains(&page(line));
+        let step = match line.stage() {
+            _ if !channel.is_pager && successor(line).is_some_and(|l| l.row.offered) => Step::Drop,
+            Stage::Resolving if waits => Step::DelayResolve,
+            Stage::ResolveWaits if !waits => Step::SendResolve,
+            _ => continue,
+        };
+        steps.push((line.row.key(), step));
+    }
+    steps
+}
+
+/// Whether the outages of an episode recover, and have only the shortest calm time.
+fn is_about_to_end(state: &State, episode: &EpisodeRecord) -> bool {
+    let mut outages = subjects::outages_of(state, episode);
+    outages.all(|outage| outage.state() == OutageState::Recovering && outage.relapses == 0)
+}
+
+/// Ends the rows whose outages were over before their first message.
+fn plan_unsent(state: &State, channel: &Channel<'_>) -> Vec<(Key, Step)> {
+    let is_unsent = |line: &&Line<'_>| line.stage() == Stage::Waiting && line.episode.is_over();
+    let mut steps = Vec::new();
+    if !channel.lines.iter().any(|line| is_unsent(&line)) {
+        return steps;
+    }
+    let subject = |line: &Line<'_>| {
+        let name = news::probe_of(state, line.episode).unwrap_or(&line.episode.slo);
+        (line.incident(), name.to_owned())
+    };
+    let is_told = |line: &&Line<'_>| line.row.offered || !line.episode.is_over();
+    let mut told: BTreeSet<_> = channel.lines.iter().filter(is_told).map(subject).collect();
+    let mut keys: BTreeMap<u64, PageKey> = BTreeMap::new();
+    for line in channel.lines.iter().rev().filter(is_unsent) {
+        let episode = line.episode;
+        let is_muted = episode.routed_at_us == 0 || !holds::of_episode(state, episode).is_empty();
+        let is_reported = !channel.is_pager
+            && !is_muted
+            && !episode.is_echo
+            && episode.outage.is_some()
+            && episode.ending() == Ending::Recovered
+            && told.insert(subject(line));
+        let step = if is_reported {
+            let new = || PageKey::new(state, *line, &group_labels(channel, *line));
+            Step::SendAsOver(keys.entry(line.incident()).or_insert_with(new).clone())
+        } else {
+            Step::Drop
+        };
+        steps.push((line.row.key(), step));
+    }
+    steps
+}

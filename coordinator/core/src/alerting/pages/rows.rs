@@ -1,0 +1,118 @@
+//! Keeps one row in the outbox for each episode and recipient, and its stage in step with the
+//! episode.
+
+use std::collections::BTreeSet;
+
+use probity_proto::key;
+use probity_proto::v1::*;
+
+use crate::alerting::course::Course;
+use crate::alerting::outages::ending;
+use crate::alerting::routes::{self, Audience};
+use crate::alerting::stage::Stage;
+use crate::alerting::{holds, hours, outbox, recipients};
+use crate::state::State;
+use crate::table::{Key, Record, pair_key};
+
+fn missing_rows(state: &State, episode: &EpisodeRecord) -> Vec<OutboxRecord> {
+    outbox::missing_rows(state, episode, recipients::of_episode(state, episode))
+}
+
+/// The receivers that an alert would get if it fired now, each with the `groupWait` of its route.
+pub(crate) fn foresee(state: &State, episode: &EpisodeRecord) -> Vec<(String, u64)> {
+    let new =
+        EpisodeRecord { id: String::new(), resolved_at_us: 0, over_at_us: 0, ..episode.clone() };
+    let with_wait = |row: OutboxRecord| {
+        let route = routes::of_namespace(state, &row.namespace).find(|(r, _)| r.name == row.route);
+        (row.receiver, route.map_or(0, |(_, route)| route.group_wait_us))
+    };
+    missing_rows(state, &new).into_iter().map(with_wait).collect()
+}
+
+/// Adds the rows that the firing alerts of a namespace lack, and takes back the unsent ones of
+/// routes that have closed.
+pub(crate) fn address(state: &mut State, namespace: &str) {
+    let (mut closed, mut missing) = (Vec::new(), Vec::new());
+    let episodes = state.episodes.prefix(&key::prefix(&[namespace]));
+    for episode in episodes.filter(|episode| episode.resolved_at_us == 0) {
+        let waiting = hours::waiting(state, episode).into_keys();
+        closed.extend(waiting.map(|name| pair_key(&episode.id, name)));
+        missing.extend(missing_rows(state, episode));
+    }
+    for key in closed {
+        state.outbox.remove(&key);
+    }
+    for row in missing {
+        state.outbox.put(row);
+    }
+}
+
+/// Pages by their receivers and keys.
+type Pages<'a> = BTreeSet<(&'a String, u64)>;
+
+enum Next {
+    Send,
+    Hold,
+    End,
+    /// A pager that could not be reached gets the alert and its end together.
+    EndAfterFiring,
+    /// The same, but another alert tells the pager of this key.
+    EndUnsent,
+}
+
+/// Holds back, releases and ends the rows of a namespace.
+pub(crate) fn follow_episodes(state: &mut State, namespace: &str) {
+    let rows = || state.outbox.prefix(&key::prefix(&[namespace]));
+    let is_shown = |row: &&OutboxRecord| {
+        row.group != 0
+            && (row.delivered_revision != 0
+                || state.episodes.get(&row.episode).is_some_and(|episode| !episode.is_over()))
+    };
+    let shown: Pages<'_> = rows().filter(is_shown).map(|row| (&row.receiver, row.group)).collect();
+    let open = rows().filter(|row| !Stage::of(row).has_ended());
+    let steps: Vec<(Key, Next)> =
+        open.filter_map(|row| Some((row.key(), next(state, row, &shown)?))).collect();
+    for (key, next) in steps {
+        match next {
+            Next::Send => outbox::hold_or_release(state, &key, false),
+            Next::Hold => outbox::hold_or_release(state, &key, true),
+            Next::End => outbox::end(state, &key),
+            Next::EndUnsent => {
+                outbox::hold_or_release(state, &key, true);
+                outbox::end(state, &key);
+            }
+            Next::EndAfterFiring => {
+                outbox::release(state, &key);
+                outbox::end(state, &key);
+            }
+        }
+    }
+}
+
+/// `shown` are the pages that their receivers have, or will get with an outage that goes on.
+fn next(state: &State, row: &OutboxRecord, shown: &Pages<'_>) -> Option<Next> {
+    let episode = state.episodes.get(&row.episode)?;
+    let audience = routes::audience(state, &row.namespace, &row.receiver);
+    let is_for_people = matches!(audience, Some(Audience::Pager | Audience::Readers));
+    if episode.is_acute() || !is_for_people && episode.resolved_at_us == 0 {
+        let is_unsent = row.delivered_revision == 0;
+        let is_held =
+            episode.held || is_for_people && is_unsent && ending::is_recovering(state, episode);
+        return Some(if is_held { Next::Hold } else { Next::Send });
+    }
+    if outbox::waits_for_group(row) {
+        // `resolves.rs` decides whether it is reported as over.
+        return None;
+    }
+    let is_untold = audience == Some(Audience::Pager)
+        && row.delivered_revision == 0
+        && row.offered
+        && !row.given_up
+        && holds::of_episode(state, episode).is_empty();
+    Some(match is_untold {
+        true if episode.calming => Next::Hold,
+        true if shown.contains(&(&row.receiver, row.group)) => Next::EndUnsent,
+        true => Next::EndAfterFiring,
+        false => Next::End,
+    })
+}
