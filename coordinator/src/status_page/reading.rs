@@ -7,7 +7,7 @@ use jiff::tz::TimeZone;
 use probity_core::alerting::course::Course;
 use probity_core::alerting::dependents;
 use probity_core::alerting::incidents::{self, Incident};
-use probity_core::alerting::outage::Status;
+use probity_core::alerting::outage::{self, Status};
 use probity_core::verdict::{self, Finding};
 use probity_core::{State, checks, maintenance, news, pair_prefix, resource_key};
 use probity_pages::public::{
@@ -140,6 +140,19 @@ fn goes_on(state: &State, incident: &Incident<'_>) -> bool {
     incident.resolved_at_us().is_none() && incident.outage(state).is_none_or(|o| !is_over(o.status))
 }
 
+/// The probes whose news about an incident are current. Failures that only began together end by
+/// themselves, but a cause stays current for as long as its consequences.
+fn failing_probes<'a>(state: &'a State, incident: &Incident<'a>) -> BTreeSet<Option<&'a str>> {
+    if !goes_on(state, incident) {
+        return BTreeSet::new();
+    }
+    let has_consequences = incident.current().any(|episode| episode.is_consequence);
+    let fails = |e: &&EpisodeRecord| {
+        has_consequences || outage::of(state, e).is_none_or(|outage| !is_over(outage.status))
+    };
+    incident.own().filter(fails).map(|episode| news::probe_of(state, episode)).collect()
+}
+
 /// Whether an episode is an urgent alert about bad or slow runs, and its outage is not over.
 fn pages_now(episode: &EpisodeRecord) -> bool {
     episode.is_acute() && episode.outage.is_some() && severity::is_urgent(episode.severity_text())
@@ -237,8 +250,9 @@ fn all_news(state: &State, page: &Page) -> Vec<News> {
     // A news item names one of the episodes of its incident.
     let mut known = BTreeMap::new();
     for (number, incident) in incidents::all(state) {
-        let is_current = goes_on(state, &incident);
-        known.extend(incident.own().map(|episode| (episode.number, (number, is_current))));
+        let failing = failing_probes(state, &incident);
+        let is_current = |episode| failing.contains(&news::probe_of(state, episode));
+        known.extend(incident.own().map(|episode| (episode.number, (number, is_current(episode)))));
     }
     let mut records: Vec<_> = state.news.iter().collect();
     records.sort_by_key(|record| std::cmp::Reverse(record.at_us));
