@@ -75,7 +75,7 @@ fn run_seeds(run: Simulation, seeds: Range<u64>, bug: Option<Bug>) -> (Counts, O
 fn seeds_meet_their_rare_cases_and_break_no_rule() {
     for (seed, case) in [
         (2, "rare: a forecast for a probe that had no runs for a while"),
-        (4, "rare: a forecast for a probe that had no runs for a while"),
+        (101_010, "rare: a forecast for a probe that had no runs for a while"),
         (12, "rare: only an earlier step's message covers a page"),
         (227, "rare: downgrade refused"),
         (377, "rare: downgrade refused"),
