@@ -169,6 +169,8 @@ fn growth_of_a_silenced_outage_reaches_the_first_line_before_its_old_key_ends() 
     on_call.break_(&[JOBS, HOME]);
 
     assert_eq!(on_call.run(40), ["chat firing shop", "pager firing shop", "pager resolved shop"]);
+    let mut rows = on_call.world.state.outbox.iter();
+    assert!(rows.all(|row| row.suppressed || row.delivered_revision == row.revision));
 }
 
 #[test]

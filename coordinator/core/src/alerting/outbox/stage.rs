@@ -115,6 +115,7 @@ impl Transition {
             Transition::HandOver => {
                 row.suppressed = true;
                 row.offered = false;
+                row.resolved = false;
                 Transition::End.apply(row, now);
                 stop_attempts(row);
             }
