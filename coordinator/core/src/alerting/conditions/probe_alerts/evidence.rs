@@ -8,7 +8,7 @@ use probity_proto::v1::*;
 use super::pending;
 use crate::checks::{self, assign, verdict};
 use crate::slo::ledger::{self, NEVER};
-use crate::state::{State, resource_key};
+use crate::state::{Rule, State, resource_key};
 
 /// The number of buckets that the window of a `slowerThan` rule is divided into.
 pub(super) const BUCKETS: u64 = 12;
@@ -80,6 +80,12 @@ pub(super) fn down(state: &State, check: &str, for_us: u64, since: Option<i64>) 
 fn failing_since_us(state: &State, check: &str) -> i64 {
     let mut first_failures: Vec<i64> = verdict::probers_down(state, check)
         .map(|(a, voter)| {
+            // The vote is still "down" after the first good run.
+            if let Some(ended) = voter.failures.last().filter(|_| voter.bad_streak == 0)
+                && state.follows(Rule::DownForCountsRuns)
+            {
+                return ended.first_us;
+            }
             let first = (voter.last_n + 1).saturating_sub(u64::from(voter.bad_streak));
             assign::schedule(a).due(first.max(a.first_n))
         })
