@@ -57,7 +57,7 @@ fn each_outage_wakes_a_person_once_and_the_weather_does_not() {
 
 #[test]
 fn site_that_fails_partly_pages_no_later_than_in_the_last_release() {
-    for (setup, spells) in [(Setup::Plain, 8), (Setup::Slo, 2), (Setup::ThreeProbers, 2)] {
+    for (setup, spells) in [(Setup::Plain, 8), (Setup::Slo, 2), (Setup::ThreeProbers, 18)] {
         let waits_us = |monitor| {
             let score = score(setup, monitor, 0, spells, &[Kind::FailsPartly]);
             score.of(Some(Kind::FailsPartly)).mean_and_worst_wait_us()

@@ -63,7 +63,9 @@ pub(super) fn wrong_timer(state: &State, truth: &Truth) -> Option<String> {
         // The time at which the first line got it. `false_delivery` judges that statement.
         let first_line = state.outbox.get(&pair_key(id, FIRST_LINE));
         let got_us = first_line.map_or(0, |row| row.first_delivered_at_us);
-        let is_due = got_us != 0 && has_passed(got_us.max(created_at_us), ESCALATE_AFTER_US);
+        // An earlier message can stand for it.
+        let since_us = got_us.max(created_at_us).max(episode.fired_at_us);
+        let is_due = got_us != 0 && has_passed(since_us, ESCALATE_AFTER_US);
         if is_due && !is_escalated && needs_person(state, truth, episode) {
             return Some(format!("{id} was not escalated"));
         }
