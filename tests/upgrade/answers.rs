@@ -37,6 +37,14 @@ const REWORDED: [(&str, &str); 2] = [
     ),
 ];
 
+/// Removes ", 8 s before this alert" from the start of a failure. A message can be sent long after
+/// its alert, so today's text has only the time.
+fn without_time_to_alert(text: &str) -> String {
+    let Some((start, rest)) = text.split_once(" before this alert") else { return text.to_owned() };
+    let (start, _) = start.rsplit_once(", ").expect("a time, and a duration after a comma");
+    format!("{start}{rest}")
+}
+
 /// Returns each value of `old` that `new` lacks or has changed. Added fields are no difference.
 pub(crate) fn differences(commit: &str, place: &str, old: &Value, new: &Value) -> Vec<String> {
     let changed = CHANGED.iter().filter(|(release, _)| *release == commit).map(|(_, end)| end);
@@ -58,6 +66,9 @@ pub(crate) fn differences(commit: &str, place: &str, old: &Value, new: &Value) -
                 .collect()
         }
         _ if old == new => Vec::new(),
+        (Value::String(old), Value::String(new)) if without_time_to_alert(old) == *new => {
+            Vec::new()
+        }
         _ => vec![format!("{place}\n  was {old}\n  is  {new}")],
     }
 }
