@@ -51,6 +51,7 @@ pub(crate) use conditions::{evidence, slo_alerts};
 pub(crate) use incidents::{acknowledgements, migration};
 pub use incidents::{annotations, news};
 pub use labels::inherit_labels;
+pub(crate) use last_release::pending::date_pending_alerts;
 pub(crate) use muting::{after_maintenance, outlasting, rehearsals, watched};
 pub use muting::{dependents, holds, hours, silences, stop};
 pub use outages::outage;

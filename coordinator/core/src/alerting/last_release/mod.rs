@@ -4,6 +4,7 @@
 mod after_maintenance;
 pub(crate) mod closing;
 mod groups;
+pub(crate) mod pending;
 pub(crate) mod renewal;
 pub(crate) mod rows;
 pub(crate) mod stages;

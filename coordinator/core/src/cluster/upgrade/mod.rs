@@ -91,6 +91,7 @@ pub(crate) fn migrate(state: &mut State, version: u32) {
     meta.is_converted = false;
     meta.unaligned_members = members;
     if !had_outages && state.follows(Rule::StoredOutages) {
+        alerting::date_pending_alerts(state);
         alerting::outages::migrate(state);
         alerting::examine_all(state);
         slo::last_release::forget(state);

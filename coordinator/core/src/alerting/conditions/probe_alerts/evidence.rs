@@ -80,14 +80,13 @@ pub(super) fn down(state: &State, check: &str, for_us: u64, since: Option<i64>) 
 fn failing_since_us(state: &State, check: &str) -> i64 {
     let mut first_failures: Vec<i64> = verdict::probers_down(state, check)
         .map(|(a, voter)| {
-            // The vote is still "down" after the first good run.
-            if let Some(ended) = voter.failures.last().filter(|_| voter.bad_streak == 0)
-                && state.follows(Rule::DownForCountsRuns)
-            {
-                return ended.first_us;
-            }
             let first = (voter.last_n + 1).saturating_sub(u64::from(voter.bad_streak));
-            assign::schedule(a).due(first.max(a.first_n))
+            let first_us = assign::schedule(a).due(first.max(a.first_n));
+            if !state.follows(Rule::DownForCountsRuns) {
+                return first_us;
+            }
+            // A vote outlasts its bad runs: by a good run, or into the prober's next assignment.
+            first_us.min(voter.last_bad_at_us)
         })
         .collect();
     first_failures.sort_unstable();
