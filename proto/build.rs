@@ -18,6 +18,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".probity.v1.Applied.token")
         .boxed(".probity.v1.Command.browser_edit")
         .boxed(".probity.v1.RunDetail.journey")
+        .boxed(".probity.v1.ReportRow.look")
+        .boxed(".probity.v1.VoterRecord.looks")
         .boxed(".probity.v1.DrillAssignment.journey")
         // Most SLOs are plain, and a cluster can have 10,000.
         .boxed(".probity.v1.SloSpec.indicator")

@@ -346,6 +346,9 @@ impl Driver {
             let ended_us = now - done.ended_at.elapsed().as_micros() as i64;
             self.session.on_run_done(done.assignment, done.n, done.run, ended_us);
         }
+        for (assignment, look) in self.runs.take_looks() {
+            self.session.on_look_done(assignment, look, now);
+        }
         self.session.close_rows(now);
         self.session.save_faults();
         self.disk_wait = self.disk.write(&mut self.session, now);

@@ -25,6 +25,10 @@ probity_server::metrics! {
     LAG: Histogram "probity_prober_slot_lag_seconds" [prober] "How late the slots started.";
     FAILED_ATTEMPTS: Counter "probity_prober_failed_attempts_total" [prober]
         "Failed attempts that were followed by a retry.";
+    LOOKS: Counter "probity_prober_second_looks_total" [prober, outcome]
+        "Second looks: with a finding, with nothing, or skipped because of their limits.";
+    LOOK_REQUESTS: Counter "probity_prober_second_look_requests_total" [prober]
+        "Requests that second looks have sent to targets. They are not runs.";
     ASSIGNMENTS: Gauge "probity_prober_assignments" [prober] "Checks that this prober runs.";
     CONNECTED: Gauge "probity_prober_connected" [prober]
         "Whether the prober is connected to a coordinator.";
@@ -73,7 +77,18 @@ struct Shown {
     lag: [u64; LAG_BUCKETS_US.len() + 1],
     lag_sum_us: u64,
     failed_attempts: u64,
+    /// The number of looks for each [`LookOutcome`].
+    looks: [u64; 3],
+    look_requests: u64,
     readings: Readings,
+}
+
+/// What became of a second look that was due.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum LookOutcome {
+    Finding,
+    Nothing,
+    Skipped,
 }
 
 /// Finished runs of one probe.
@@ -111,6 +126,14 @@ impl Health {
     /// Whether a coordinator has accepted this prober, and is still connected.
     pub(crate) fn is_connected(&self) -> bool {
         self.0.lock().is_ok_and(|shown| shown.connected)
+    }
+
+    /// Counts a second look, and its requests.
+    pub(crate) fn count_look(&self, outcome: LookOutcome, requests: u32) {
+        if let Ok(mut shown) = self.0.lock() {
+            shown.looks[outcome as usize] += 1;
+            shown.look_requests += u64::from(requests);
+        }
     }
 
     /// Counts a finished run.
@@ -176,6 +199,9 @@ impl Health {
         out.add(&LAG, [([prober], Histogram { bounds_us: &LAG_BUCKETS_US, counts, sum_us })]);
         let (spool_rows, spool_bytes, dropped_slots) = shown.spool;
         out.add(&FAILED_ATTEMPTS, [([prober], shown.failed_attempts)]);
+        let looks = ["finding", "nothing", "skipped"].into_iter().zip(shown.looks);
+        out.add(&LOOKS, looks.map(|(outcome, count)| ([prober, outcome], count)));
+        out.add(&LOOK_REQUESTS, [([prober], shown.look_requests)]);
         out.add(&ASSIGNMENTS, [([prober], shown.assignments as f64)]);
         out.add(&CONNECTED, [([prober], f64::from(shown.connected))]);
         out.add(&SPOOL_ROWS, [([prober], spool_rows as f64)]);

@@ -47,6 +47,7 @@ pub fn parse_target(target: &str, options: &ProbeOptions) -> Result<CheckSpec, S
         invert: options.invert,
         limits: options.limits.clone(),
         fail_on: options.fail_on.clone(),
+        second_look: options.second_look as i32,
         ..CheckSpec::default()
     })
 }

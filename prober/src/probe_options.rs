@@ -34,6 +34,8 @@ pub struct ProbeOptions {
     pub limits: Vec<PhaseLimit>,
     /// The names of the oddities that make a run bad, or `any`.
     pub fail_on: Vec<String>,
+    /// What a second look may do after a failure.
+    pub second_look: probity_proto::v1::LookMode,
     /// Address family, source address, resolver and fixed addresses.
     pub net: NetOptions,
 }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-use probity_proto::v1::{AssignmentSpec, CheckSpec, FailedAttempt, Reason};
+use probity_proto::v1::{AssignmentSpec, CheckSpec, FailedAttempt, Reason, SecondLook};
 use probity_session::{RunDone, Session, SlotStart};
 use prost::DecodeError;
 use tokio::sync::Notify;
@@ -24,6 +24,7 @@ use crate::recordings::Recordings;
 use crate::run::{ContextConfig, ProbeContext, RunInfo, RunResult};
 use crate::run_metrics;
 use crate::run_threads::{Lanes, Scheduled};
+use crate::second_look::scheduler::Looks;
 use crate::selfcheck::per_run::HostNetwork;
 
 /// Maximum number of concurrent runs. Further slots count as missed(overloaded). They are not
@@ -104,8 +105,9 @@ struct Shared {
     /// Outcomes that the driver has not collected yet. A run counts as active until its outcome is
     /// collected.
     outcomes: Mutex<Vec<Done>>,
-    /// Signals an outcome that is not good.
-    trouble: Notify,
+    /// Signals an outcome that is not good, or the end of a look.
+    trouble: Arc<Notify>,
+    looks: Arc<Looks>,
     /// Decoded checks by assignment.
     prepared: Cache<u64, Arc<Prepared>>,
 }
@@ -174,7 +176,9 @@ impl Runs {
         health: Health,
         config: &ProberConfig,
     ) -> io::Result<Runs> {
+        let trouble = Arc::new(Notify::new());
         let shared = Shared {
+            looks: Looks::new(context.clone(), health.clone(), trouble.clone()),
             context,
             network: config.self_check.per_run.then(|| HostNetwork::new(config.self_check.timeout)),
             health,
@@ -184,7 +188,7 @@ impl Runs {
             prober: config.name.clone(),
             ahead_us: AtomicI64::new(0),
             outcomes: Mutex::default(),
-            trouble: Notify::new(),
+            trouble,
             prepared: Cache::new(KEPT_MAX),
         };
         Ok(Runs {
@@ -205,11 +209,15 @@ impl Runs {
         self.shared.ahead_us.store(ahead_us, Ordering::Relaxed);
     }
 
-    /// Tells the exported metrics about changed assignments, so that removed checks leave them.
+    /// Tells the looks and the exported metrics about changed assignments, so that removed checks
+    /// leave them.
     pub(crate) fn follow(&mut self, session: &Session) {
-        let Some(metrics) = self.shared.context.otel.metrics() else { return };
         let present = (session.revision(), session.assignments());
-        if self.followed.replace(present) != Some(present) {
+        if self.followed.replace(present) == Some(present) {
+            return;
+        }
+        self.shared.looks.keep_only(session.assignments(), session.assignment_ids());
+        if let Some(metrics) = self.shared.context.otel.metrics() {
             metrics.set_assignments(session.assignment_ids().collect());
         }
     }
@@ -266,6 +274,11 @@ impl Runs {
         self.active_copies -= copies;
         self.active -= ended.len() - copies;
         ended
+    }
+
+    /// Takes the looks that have ended since the last call, with their assignments.
+    pub(crate) fn take_looks(&self) -> Vec<(u64, SecondLook)> {
+        self.shared.looks.take_ended()
     }
 
     /// Waits until all runs have ended.
@@ -373,7 +386,8 @@ async fn run(
         result
     };
     if probity_proto::runner::wait_us(check.kind.as_ref()).is_none() {
-        return outcome_of(result, started_at_us, lag_us);
+        let is_looked_at = !slot.is_copy && shared.looks.on_run(check, &info, &result);
+        return RunDone { is_looked_at, ..outcome_of(result, started_at_us, lag_us) };
     }
     if !slot.is_copy {
         let last = LastRun {
@@ -409,6 +423,7 @@ pub(crate) fn outcome_of(result: RunResult, started_at_us: i64, lag_us: u64) -> 
         peer: result.peer,
         lag_us,
         failed_attempts: result.failed.into_iter().map(failed_attempt).collect(),
+        is_looked_at: false,
     }
 }
 

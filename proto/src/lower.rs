@@ -113,6 +113,7 @@ pub fn check_spec(probe: &ProbeSpec, target: &Target) -> Result<CheckSpec, Lower
         attempt_timeout_us: probe.attempt_timeout_us,
         limits: probe.limits.clone(),
         fail_on: probe.fail_on.clone(),
+        second_look: probe.second_look,
         ..CheckSpec::default()
     })
 }

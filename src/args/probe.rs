@@ -9,11 +9,11 @@ use std::collections::BTreeMap;
 use clap::Args;
 use probity_prober::oneshot::{self, ProbeOptions};
 use probity_proto::units;
-use probity_proto::v1::{CheckSpec, PhaseLimit};
+use probity_proto::v1::{CheckSpec, LookMode, PhaseLimit};
 use probity_resources::{DEFAULT_TIMEOUT, RETRIES_MAX};
 
 use super::probe_files::ProbeFilesArgs;
-use flags::{HttpArgs, NetArgs, TlsArgs, limit};
+use flags::{HttpArgs, NetArgs, TlsArgs, limit, look_mode};
 
 /// Secrets by name. `probity probe` takes secrets from its flags, whereas a prober reads them from
 /// its secrets directory.
@@ -125,6 +125,9 @@ pub(crate) struct ProbeArgs {
         value_name = "ODDITY,..."
     )]
     fail_on: Vec<String>,
+    /// After a failure, look for its cause: safe repeats no POST and no dialogue, and full does
+    #[arg(long, value_parser = look_mode, default_value = "safe", value_name = "safe|full|none")]
+    second_look: LookMode,
     /// Number of runs, one per second
     #[arg(
         short = 'c',
@@ -159,6 +162,7 @@ impl ProbeArgs {
             invert: self.invert,
             limits: self.max_duration.clone(),
             fail_on: self.fail_on.clone(),
+            second_look: self.second_look,
             net: self.net.options(),
         };
         Ok((options, secrets))

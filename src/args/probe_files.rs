@@ -15,6 +15,7 @@ const OF_TARGETS: [&str; 12] = [
     "retries",
     "max_duration",
     "fail_on",
+    "second_look",
     "count",
     "NetArgs",
     "TlsArgs",

@@ -10,7 +10,7 @@ use probity_api::{
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{gameday, maintenance_cells, slo};
+use super::{gameday, look_lines, maintenance_cells, slo};
 use crate::Outcome;
 use crate::api::{Api, encode, parse};
 use crate::args::{Format, OneArgs};
@@ -196,6 +196,8 @@ fn probe(item: &Object<Probe>) -> Vec<Line> {
         let probers = Table::of(VOTER_COLUMNS, &check.probers);
         lines.extend(probers.lines().into_iter().map(Line::indented));
         lines.extend(sample(check).into_iter().map(Line::from));
+        let looks = check.probers.iter().filter_map(|voter| voter.second_look.as_deref());
+        lines.extend(looks.flat_map(look_lines::lines));
     }
     lines
 }

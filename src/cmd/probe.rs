@@ -3,15 +3,21 @@
 
 use std::process::ExitCode;
 
+use futures_util::StreamExt;
+use futures_util::future::join_all;
+use futures_util::stream::FuturesOrdered;
+use probity_api::SecondLook;
 use probity_prober::kinds::{ContextConfig, Hop, run_boxed as run_once};
 use probity_prober::oneshot::{ProbeVerdict, verdict_of_probe};
 use probity_prober::policy::AddressPolicy;
+use probity_prober::second_look::look_once;
 use probity_prober::{ProbeContext, RunInfo, RunResult};
 use probity_proto::lower;
 use probity_proto::reason::Class;
 use probity_proto::v1::{CheckSpec, Reason};
 use serde_json::{Value, json};
 
+use super::look_lines;
 use crate::args::ProbeArgs;
 use crate::cells::{date, seconds};
 use crate::exit;
@@ -41,6 +47,7 @@ pub(crate) async fn run(args: ProbeArgs, as_json: bool) -> ExitCode {
     });
     let mut all_good = true;
     let mut items = Vec::new();
+    let mut has_look = vec![false; checks.len()];
     for round in 0..args.count {
         if round > 0 {
             tokio::time::sleep(std::time::Duration::from_secs(1)).await;
@@ -50,32 +57,35 @@ pub(crate) async fn run(args: ProbeArgs, as_json: bool) -> ExitCode {
             started_at_us: jiff::Timestamp::now().as_microsecond(),
             ..RunInfo::default()
         };
-        let results = futures_util::future::join_all(
-            checks.iter().map(|check| run_once(&context, check, &info)),
-        )
-        .await;
+        let results = join_all(checks.iter().map(|check| run_once(&context, check, &info))).await;
+        // Each target gets one look, so that a long series does not multiply its requests.
+        let looks = checks.iter().zip(&results).zip(&mut has_look).map(|((check, run), has)| {
+            let context = &context;
+            async move {
+                let look = if *has { None } else { look_once(context, check, run).await };
+                *has |= look.is_some();
+                let is_news =
+                    |look: &SecondLook| run.reason != Reason::Good || look.finding.is_some();
+                look.as_ref().map(SecondLook::from).filter(is_news)
+            }
+        });
+        let mut looks: FuturesOrdered<_> = looks.collect();
         for (check, result) in checks.iter().zip(&results) {
             all_good &= result.reason.class() == Class::Good;
             let of_probe = verdict_of_probe(check, args.has_status_flag(), result);
             if as_json {
-                let mut item = json(check, result);
-                if let Some(ProbeVerdict { reason, message, hint }) = of_probe {
-                    item["asProbe"] = json!({
-                        "outcome": reason.class().label(),
-                        "reason": reason.label(),
-                        "message": message,
-                        "hint": hint,
-                    });
-                }
-                items.push(item);
-            } else {
-                print_lines(&lines(check, result));
-                if let Some(ProbeVerdict { reason, message, hint }) = of_probe {
-                    print_lines(&[
-                        format!("  a Probe would say bad {}: {message}", reason.label()),
-                        format!("  to make it agree, {hint}"),
-                    ]);
-                }
+                items.push(item(check, result, of_probe, looks.next().await.flatten()));
+                continue;
+            }
+            print_lines(&lines(check, result));
+            if let Some(ProbeVerdict { reason, message, hint }) = of_probe {
+                print_lines(&[
+                    format!("  a Probe would say bad {}: {message}", reason.label()),
+                    format!("  to make it agree, {hint}"),
+                ]);
+            }
+            if let Some(look) = looks.next().await.flatten() {
+                print_lines(&look_lines::lines(&look));
             }
         }
     }
@@ -83,6 +93,28 @@ pub(crate) async fn run(args: ProbeArgs, as_json: bool) -> ExitCode {
         print_json(&json!({"items": items}));
     }
     if all_good { ExitCode::SUCCESS } else { ExitCode::from(exit::NO) }
+}
+
+/// The JSON of one run, with what only this command adds.
+fn item(
+    check: &CheckSpec,
+    result: &RunResult,
+    of_probe: Option<ProbeVerdict>,
+    look: Option<SecondLook>,
+) -> Value {
+    let mut item = json(check, result);
+    if let Some(ProbeVerdict { reason, message, hint }) = of_probe {
+        item["asProbe"] = json!({
+            "outcome": reason.class().label(),
+            "reason": reason.label(),
+            "message": message,
+            "hint": hint,
+        });
+    }
+    if let Some(look) = look {
+        item["secondLook"] = json!(look);
+    }
+    item
 }
 
 pub(super) fn target(check: &CheckSpec) -> (&'static str, String) {

@@ -141,6 +141,21 @@ pub fn addresses_with_files<'a>(
     })
 }
 
+/// Sends one query to one server, without search domains. The name `.` is the root. The caller
+/// limits the time.
+pub fn ask_server(
+    server: SocketAddr,
+    name: &str,
+    record_type: RecordType,
+) -> BoxFuture<'_, Result<Vec<RData>, Error>> {
+    use hickory_resolver::proto::{op::Query, rr::Name};
+    Box::pin(async move {
+        let name = if name == "." { Name::root() } else { host::query_name(name)? };
+        let options = ResolvConf::parse("", &Environment::default()).options;
+        exchange::ask(server, &Query::query(name, record_type), &options).await
+    })
+}
+
 /// The DNS servers of this host, in their order. The list is never empty.
 pub fn servers_of_host() -> std::io::Result<Vec<SocketAddr>> {
     Ok(RESOLV_CONF.get()?.servers.clone())

@@ -55,8 +55,8 @@ pub use docs::{FieldDoc, explain, explain_in, json_schema, reference, structural
 pub use import::chaostoolkit;
 pub use probe::{
     BODY_BYTES_DEFAULT, BODY_BYTES_MAX, CODINGS, DECOMPRESSED_BYTES_DEFAULT, DEFAULT_INTERVAL,
-    DEFAULT_TIMEOUT, FAMILIES, HTTP_VERSIONS, MIN_DAYS_MAX, REDIRECTS_MAX, RETRIES_MAX, STARTTLS,
-    TLS_VERSIONS, interface, json_path, pin, proxy_url, rcode_name, record_type_name,
+    DEFAULT_TIMEOUT, FAMILIES, HTTP_VERSIONS, LOOK_MODES, MIN_DAYS_MAX, REDIRECTS_MAX, RETRIES_MAX,
+    STARTTLS, TLS_VERSIONS, interface, json_path, pin, proxy_url, rcode_name, record_type_name,
     record_type_number, regex, resolver_server, status_range, target_check,
 };
 pub use problem::Problem;

@@ -45,6 +45,7 @@ mod route_hours;
 mod routing;
 mod rows;
 mod runners;
+mod second_looks;
 mod sickness;
 mod slo_sources;
 mod undelivered;

@@ -4,6 +4,7 @@
 
 mod advice;
 mod head;
+mod looks;
 mod timeline;
 mod view;
 
@@ -13,6 +14,7 @@ use probity_proto::alert_source::AlertSource;
 
 use self::advice::advice;
 use self::head::head;
+use self::looks::looks;
 use self::timeline::timeline;
 pub use self::view::{Incident, Link};
 use crate::attention::{Handling, acknowledge_button, fact, is_job, place};
@@ -182,12 +184,17 @@ fn why(site: &Site, view: &Incident) -> Markup {
     let mut ended = view.around.failures().filter_map(|event| Some((event, event.to?)));
     let facts = view.episode.status.explanation.iter().flat_map(|words| &words.facts);
     let facts = facts.filter(|line| !site.is_one_host || line.kind != FactKind::SeenFrom);
+    let explanation = view.episode.status.explanation.as_ref();
+    let second_looks = explanation.map_or(&[][..], |words| &words.second_looks);
+    // The only look says the same above its table.
+    let facts = facts.filter(|line| line.kind != FactKind::Finding || second_looks.len() > 1);
     let is_shown = |kind| IN_THE_HEAD.contains(kind) || bad.is_some() && IN_THE_RUNS.contains(kind);
     html! {
         section.o3 {
             h2 { "Why" }
             @if let Some((kind, run)) = bad { (ladder(kind, run)) }
             dl.facts { @for line in facts.filter(|line| !is_shown(&line.kind)) { (fact(line)) } }
+            (looks(second_looks, now))
             ul.ev {
                 @if bad.is_some() && !fine.is_empty() {
                     li {

@@ -209,6 +209,11 @@ pub(super) fn check(state: &State, c: &CheckRecord) -> wire::Check {
     let voter = |name: &str| {
         let record = state.voters.get(&pair_key(&c.check, name));
         let prober = state.probers.get(name);
+        let is_own = |a: &&AssignmentRecord| a.until_us == 0 && a.prober == name;
+        let look = record.filter(|voter| voter.looks.is_some()).and_then(|voter| {
+            let assignment = assign::of_check(state, &c.check).find(is_own)?;
+            probity_core::checks::looks::present(assignment, voter)
+        });
         let unheard = || wire::Voter {
             prober: name.to_owned(),
             voice: wire::Verdict::Unknown,
@@ -218,6 +223,7 @@ pub(super) fn check(state: &State, c: &CheckRecord) -> wire::Check {
             zone: prober.and_then(|p| p.labels.get("zone")).cloned(),
             sick: prober.is_some_and(|p| p.sick),
             details: record.into_iter().flat_map(details).map(detail).collect(),
+            second_look: look.map(evidence::second_look).map(Box::new),
             ..record.map_or_else(unheard, vote)
         }
     };

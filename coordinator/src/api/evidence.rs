@@ -7,7 +7,7 @@ use probity_core::alerting::outage::{self, Outage, Status};
 use probity_core::alerting::words::{Fact, FactKind, Words};
 use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::{
-    CountUnit, EpisodeEvent, EpisodeEventKind, EpisodeRecord, Origin, SourceKind,
+    CountUnit, EpisodeEvent, EpisodeEventKind, EpisodeRecord, Origin, ProberLook, SourceKind,
 };
 
 use super::convert::{seconds_u, text, timestamp};
@@ -90,12 +90,27 @@ pub(super) fn explanation(words: &Words) -> wire::Explanation {
         facts: words.facts.iter().map(fact).collect(),
         rollback: words.rollback.clone(),
         next_step: text(&words.next_step),
+        second_looks: second_looks(words),
+    }
+}
+
+/// The looks that the words about an alert rest on.
+pub(crate) fn second_looks(words: &Words) -> Vec<wire::SecondLook> {
+    words.observed.iter().flat_map(|observed| &observed.looks).map(second_look).collect()
+}
+
+pub(super) fn second_look(look: &ProberLook) -> wire::SecondLook {
+    wire::SecondLook {
+        prober: text(&look.prober),
+        at: Some(timestamp(look.at_us)),
+        ..look.look.as_ref().map(wire::SecondLook::from).unwrap_or_default()
     }
 }
 
 fn fact(fact: &Fact) -> wire::Fact {
     let kind = match fact.kind {
         FactKind::Text => wire::FactKind::Text,
+        FactKind::Finding => wire::FactKind::Finding,
         FactKind::Since => wire::FactKind::Since,
         FactKind::Now => wire::FactKind::Now,
         FactKind::HowBad => wire::FactKind::HowBad,

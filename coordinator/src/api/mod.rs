@@ -55,6 +55,7 @@ pub(crate) use checks::detail as run_detail;
 pub(crate) use convert::rfc3339;
 pub(crate) use diff::diff;
 pub(crate) use error::ViewError;
+pub(crate) use evidence::second_looks;
 #[cfg(any(test, feature = "fuzz"))]
 pub(crate) use fixed_state::FixedState;
 pub(crate) use game_days::plan_json;

@@ -51,18 +51,29 @@ struct Open {
     newest_good: Option<(u64, RunDone)>,
 }
 
+/// Returns the open row. If there is none, opens one that begins with slot `n`.
+fn open_at(open: &mut Option<Box<Open>>, n: u64, now_us: i64) -> &mut Open {
+    open.get_or_insert_with(|| {
+        Box::new(Open {
+            row: ReportRow { first_n: n, ..ReportRow::default() },
+            opened_at_us: now_us,
+            is_urgent: false,
+            newest_good: None,
+        })
+    })
+}
+
 impl OpenRow {
+    /// Adds a look. `n` is the next slot that lacks an outcome.
+    pub(crate) fn add_look(&mut self, n: u64, look: SecondLook, now_us: i64) {
+        let open = open_at(&mut self.open, n, now_us);
+        open.row.look = Some(Box::new(look));
+        open.is_urgent = true;
+    }
+
     pub(crate) fn add(&mut self, n: u64, count: u64, slower_than: u32, run: RunDone, now_us: i64) {
         let good = run.reason == Reason::Good;
-        let open = || {
-            Box::new(Open {
-                row: ReportRow { first_n: n, ..ReportRow::default() },
-                opened_at_us: now_us,
-                is_urgent: false,
-                newest_good: None,
-            })
-        };
-        let Open { row, newest_good, is_urgent, .. } = &mut **self.open.get_or_insert_with(open);
+        let Open { row, newest_good, is_urgent, .. } = open_at(&mut self.open, n, now_us);
         match run.reason.class() {
             Class::Good => {
                 *is_urgent |= self.unsteady_runs > 0 || slower_than > 0;
@@ -173,6 +184,7 @@ pub fn detail(n: u64, run: RunDone) -> RunDetail {
         http_status: run.http_status.into(),
         body_excerpt: truncate(run.body_excerpt),
         journey: run.journey,
+        is_looked_at: run.is_looked_at,
         path: if run.reason == Reason::Good {
             String::new()
         } else {
@@ -229,6 +241,9 @@ pub(crate) fn merge(row: &mut ReportRow, next: &ReportRow) {
         add_to_bucket(row.latency.get_or_insert_default(), *index, *count);
     }
     row.retried += next.retried;
+    if next.look.is_some() {
+        row.look.clone_from(&next.look);
+    }
     row.clock_error_us = row.clock_error_us.max(next.clock_error_us);
     let is_good = |detail: &RunDetail| detail.reason() == Reason::Good;
     for detail in &next.details {
@@ -256,6 +271,7 @@ pub(crate) fn without_content(row: &ReportRow) -> ReportRow {
         latency: None,
         details: Vec::new(),
         retried: 0,
+        look: None,
         ..row.clone()
     }
 }

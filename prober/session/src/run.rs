@@ -70,4 +70,6 @@ pub struct RunDone {
     pub body_excerpt: String,
     /// The failed step or the hosts of a journey.
     pub journey: Option<Box<JourneyDetail>>,
+    /// Whether a look has begun that an alert should wait for.
+    pub is_looked_at: bool,
 }

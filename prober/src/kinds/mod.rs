@@ -125,9 +125,22 @@ pub(crate) async fn run_with(
     result.attempts = failed.len() as u32 + 1;
     result.failed = failed;
     result.trace_id = ids.trace;
+    result.span_id = ids.span;
     trace_path(context, spec, info, &mut result).await;
     trace::export(context, spec, info, &result, ids, share_sampled, describe_span);
     result
+}
+
+/// Makes one attempt for a second look. It is not a run, so no metric counts it.
+pub(crate) fn attempt_for_look<'a>(
+    context: &'a ProbeContext,
+    spec: &'a CheckSpec,
+    check: &'a str,
+    (span, deadline): (SpanIds, Instant),
+) -> BoxFuture<'a, RunResult> {
+    let namespace = CheckName::parse(check).map_or("", |name| name.namespace);
+    let scope = RunScope { check, namespace, hidden: None, span: (span, true), procedure: None };
+    Box::pin(attempt_families(context, spec, scope, deadline))
 }
 
 /// Traces the network path to the target of an ICMP check that has just turned bad. The time for

@@ -201,6 +201,7 @@ async fn upgrade(
     let mut connection = http1::Connection::new(stream);
     let response = connection.send(attempt, request, &spellings).await?;
     attempt.fact("http.response.status_code", response.status().as_str());
+    attempt.trail.note_response(response.status(), response.headers());
     check_upgrade(&response, &accept_key)?;
     let (stream, received) = connection.into_upgraded();
     let bound = usize::try_from(check.max_message_bytes).ok();

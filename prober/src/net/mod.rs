@@ -74,6 +74,7 @@ impl Attempt<'_> {
         if let Some(detour) = self.detour {
             return Box::pin(self.resolve_for_copy(host, detour)).await;
         }
+        host.clone_into(&mut self.trail.host);
         self.resolver_allowed()?;
         let source: Option<IpAddr> = self.net.source_address.parse().ok();
         let wanted = match (self.family, source) {
@@ -191,6 +192,10 @@ impl Attempt<'_> {
                 Ok(opened) => {
                     self.peer = address.to_string();
                     self.note_family(address);
+                    // It is normal that this host lacks IPv6, or that a local server does.
+                    let mut skipped = addresses.iter().take_while(|a| a.ip() != address.ip());
+                    self.trail.fell_back =
+                        skipped.any(|a| !a.ip().is_loopback() && source_for(self.net, *a).is_ok());
                     return Ok(opened);
                 }
                 Err(e) => last = connect_failure(address, &e),

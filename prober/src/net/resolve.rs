@@ -121,7 +121,8 @@ fn create(
     Resolver::of_servers(servers, Some(&tls)).map(Arc::new)
 }
 
-fn reason(error: &Error) -> Reason {
+/// The reason of a run whose lookup has this error.
+pub(crate) fn reason(error: &Error) -> Reason {
     match error {
         Error::Timeout => Reason::DnsTimeout,
         Error::NoSuchName => Reason::DnsNxdomain,

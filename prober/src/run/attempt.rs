@@ -18,6 +18,7 @@ use super::needs::Needs;
 use super::oddities;
 use super::phases::Phases;
 use super::result::RunResult;
+use super::trail::Trail;
 use super::work::OwnWork;
 use crate::net::detour::Detour;
 use crate::secret::Purpose;
@@ -51,6 +52,7 @@ pub(crate) struct Attempt<'c> {
     pub(crate) phases: Phases,
     pub(crate) peer: String,
     pub(crate) needs: Needs,
+    pub(crate) trail: Trail,
     pub(crate) facts: Vec<(&'static str, String)>,
     pub(crate) oddities: BTreeSet<Oddity>,
     /// The earliest expiry among the chains of all connections so far, in Unix time.
@@ -86,6 +88,7 @@ impl<'c> Attempt<'c> {
             phases: Phases::start(),
             peer: String::new(),
             needs: Needs::default(),
+            trail: Trail::default(),
             facts: Vec::new(),
             oddities: BTreeSet::new(),
             certificate_expires_s: None,
@@ -147,6 +150,7 @@ impl<'c> Attempt<'c> {
             }
         }
         oddities::set_fact(&mut self.facts, &self.oddities);
+        self.trail.redirect = self.hidden.text(std::mem::take(&mut self.trail.redirect));
         RunResult {
             reason,
             duration,
@@ -156,6 +160,7 @@ impl<'c> Attempt<'c> {
             body_excerpt: excerpt::of(body_start, &self.hidden),
             peer: self.peer,
             needs: self.needs,
+            trail: self.trail,
             facts: self.facts,
             oddities: self.oddities,
             certificate_expires_s: self.certificate_expires_s,

@@ -22,6 +22,7 @@ pub(crate) mod phases;
 mod procedure;
 mod result;
 pub(crate) mod stalls;
+pub(crate) mod trail;
 pub(crate) mod work;
 
 pub(crate) use attempt::Attempt;

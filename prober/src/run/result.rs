@@ -11,6 +11,7 @@ use probity_session::Phase;
 
 use super::hop::Hop;
 use super::needs::Needs;
+use super::trail::Trail;
 
 /// Background information about a run, such as the name of its check. The prober uses it to label
 /// traces and metrics, and to decide which secrets the run may read. Any field may keep its default
@@ -58,6 +59,10 @@ pub struct RunResult {
     pub peer: String,
     /// What the run needed from the network of this host.
     pub needs: Needs,
+    /// What a second look compares.
+    pub trail: Trail,
+    /// The id of the run's root span.
+    pub span_id: u64,
     /// The id of the run's trace. It is set even if the trace is not exported.
     pub trace_id: u128,
     /// Named values that the run found, such as `http.response.status_code` and

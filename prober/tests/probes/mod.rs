@@ -13,6 +13,7 @@ mod odd_tls;
 mod oddities;
 mod overload;
 mod reasons;
+mod second_look;
 mod secrets;
 mod short_certificates;
 mod tcp;

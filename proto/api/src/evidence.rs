@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::looks::SecondLook;
 use crate::time::{OptionalTime, Time};
 use crate::words::words;
 
@@ -116,6 +117,9 @@ pub struct Explanation {
     /// What to do otherwise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_step: Option<String>,
+    /// The newest second look with a finding of each prober. They stay when the alert resolves.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub second_looks: Vec<SecondLook>,
 }
 
 /// One line in the description of an alert.
@@ -132,6 +136,8 @@ words! {
     FactKind {
         /// A description that a policy or an older release wrote. It can have several lines.
         Text = "text",
+        /// The cause that a second look has found.
+        Finding = "finding",
         /// When the problem began.
         Since = "since",
         /// That the runs are good again, or missing.

@@ -310,6 +310,9 @@ pub struct Voter {
     pub recent: Vec<Outcomes>,
     /// Some of the newest runs in detail, oldest first.
     pub details: Vec<Run>,
+    /// The prober's second look, if it has a finding that still holds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub second_look: Option<Box<crate::looks::SecondLook>>,
 }
 
 /// Consecutive runs with the same outcome.

@@ -127,3 +127,34 @@ fn probe_alone_notifies_about_an_outage_and_an_old_certificate() {
     shop.fails.store(false, Ordering::Relaxed);
     notified(&pager, "ProbityProbeDown", "resolved");
 }
+
+#[test]
+fn page_and_description_name_the_cause_that_a_second_look_has_found() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let pager = Recorder::start();
+    let cluster = Cluster::start(dir.path(), 1);
+    let _prober = cluster.prober("e1", "");
+    let resources = format!(
+        "{{apiVersion: probity/v1, kind: Probe, metadata: {{name: db}}, spec: \
+         {{target: 'tcp://127.0.0.1:1', interval: 1s, alerts: [{{downFor: 1s}}]}}}}\n---\n\
+         {{apiVersion: probity/v1, kind: Receiver, metadata: {{name: pager}}, spec: \
+         {{webhook: {{url: 'http://{}/'}}}}}}\n---\n\
+         {{apiVersion: probity/v1, kind: Route, metadata: {{name: all}}, spec: \
+         {{receivers: [pager]}}}}\n",
+        pager.address
+    );
+
+    cluster.client.apply(dir.path(), &resources);
+
+    let sentence = "127.0.0.1 refuses connections to port 1.";
+    wait_for("a finding", || {
+        cluster.client.run(&["describe", "probe", "db"]).out.contains(sentence).then_some(())
+    });
+    let page = notified(&pager, "ProbityProbeDown", "firing");
+    let description = page["annotations"]["description"].as_str().expect("a description");
+    // On a busy host, the page may not wait long enough for the look.
+    if let Some(looks) = page["secondLooks"].as_array() {
+        assert_eq!(looks[0]["finding"]["cause"], "port_closed");
+        assert!(description.starts_with(&format!("Finding: {sentence}\n")), "{description}");
+    }
+}

@@ -60,6 +60,9 @@ pub const DEFAULT_INTERVAL: &str = "30s";
 pub const DEFAULT_TIMEOUT: &str = "10s";
 /// The highest `retries`.
 pub const RETRIES_MAX: u32 = 10;
+/// The values of `secondLook`.
+pub const LOOK_MODES: &[(&str, LookMode)] =
+    &[("safe", LookMode::Safe), ("full", LookMode::Full), ("none", LookMode::None)];
 const KIND_IS_MISSING: &str = "the kind of probe is missing";
 
 fields! {
@@ -90,6 +93,9 @@ fields! {
         /// Oddities that make a run bad, such as tls-old-cipher, or any. Other oddities only appear
         /// in the facts of the run.
         fail_on: Vec<String> = list_of(0..=128, "oddities", string(fail_on_item, "any")),
+        /// What a prober does when the probe fails. With safe it looks for the cause, and repeats
+        /// only requests that change nothing. With full it also repeats a POST or a dialogue.
+        second_look: LookMode = words(LOOK_MODES).or("safe"),
         net: Option<NetOptions> = inline(net::net),
         /// Selects the probers that run the probe.
         placement: Placement = object(placement::placement),
@@ -271,6 +277,7 @@ fn probe(mut f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
         discovery,
         alerts: Vec::new(),
         fail_on: f.fail_on,
+        second_look: f.second_look as i32,
         depends_on: f.depends_on,
         drill: f.drill,
         secrets: Vec::new(),

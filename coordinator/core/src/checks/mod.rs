@@ -7,6 +7,7 @@ pub mod account;
 pub mod assign;
 pub(crate) mod failures;
 pub(crate) mod job_schedule;
+pub mod looks;
 pub(crate) mod recency;
 pub mod verdict;
 pub mod votes;

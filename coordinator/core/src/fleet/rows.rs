@@ -16,6 +16,7 @@ use prost::Message;
 use super::{blindness, closing, prober_health};
 use crate::alerting::{outages, probe_alerts};
 use crate::checks::assign::{self, SlotSpan};
+use crate::checks::looks;
 use crate::checks::{recency, votes};
 use crate::gameday::{lanes, step_runs};
 use crate::state::State;
@@ -151,6 +152,10 @@ pub(crate) fn count_row(state: &mut State, row: &ReportRow) -> bool {
     }
     votes::keep_details(state, &a, row);
     probe_alerts::on_details(state, &a, row);
+    if looks::keep(state, &a, row) {
+        probe_alerts::on_look(state, &a.check);
+        crate::alerting::outages::on_look(state, &a.check);
+    }
     closing::fold_if_done(state, row.assignment);
     true
 }

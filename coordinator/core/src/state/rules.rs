@@ -47,4 +47,6 @@ rules! {
     OneBlindPageForOwnNetwork = 4;
     /// A burn alert needs no more witnesses than its failing targets have probers.
     WitnessesOfFailingTargets = 4;
+    /// The second looks of probers are stored, and count for `downFor` and for incidents.
+    SecondLooks = 4;
 }

@@ -139,6 +139,15 @@ impl Notification {
         if names.len() > 1 {
             texts.text = join_lines(&[texts.text.clone(), format!("Also: {}", list(&names))]);
         }
+        if self.lead().words.finding.is_some() {
+            let part = words::shared_part(&self.lead().episode);
+            let is_shared = self.alerts().all(|(_, episode)| words::shared_part(episode) == part);
+            let reach = match part.is_some() && is_shared {
+                true => "The finding holds for all of them.".to_owned(),
+                false => format!("The finding is about {}.", printable(&first)),
+            };
+            texts.text = join_lines(&[texts.text.clone(), reach]);
+        }
     }
 
     fn describe_parts(&self, texts: &mut Texts, count: usize, now_us: i64) {

@@ -162,6 +162,7 @@ fn observations(delivery: &Delivery) -> BTreeMap<String, String> {
     let Some(observed) = &delivery.words.observed else { return BTreeMap::new() };
     let is_failing = delivery.words.outage.is_some_and(|outage| outage.status == Status::Failing);
     let mut found = vec![("target", observed.target.clone())];
+    found.extend(delivery.words.finding.clone().map(|finding| ("finding", finding)));
     if let Some(run) = observed.run.as_ref().filter(|run| run.http_status != 0) {
         found.push(("http_status", run.http_status.to_string()));
         if is_failing {

@@ -82,6 +82,10 @@ fn cloud_event(delivery: &Delivery, texts: &Texts) -> Value {
             data[key] = url.as_str().into();
         }
     }
+    let looks = crate::api::second_looks(&delivery.words);
+    if !looks.is_empty() {
+        data["secondLooks"] = json!(looks);
+    }
     if let Some(slo) = &delivery.slo {
         data["slo"] = json!(slo);
     }

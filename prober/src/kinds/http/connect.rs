@@ -209,6 +209,7 @@ impl Exchange<'_> {
         attempt.phases.begin("transfer");
         let (parts, incoming) = response.into_parts();
         attempt.fact("http.response.status_code", parts.status.as_str());
+        attempt.trail.note_response(parts.status, &parts.headers);
         attempt.fact("network.protocol.version", assert::version_word(parts.version));
         let text = |name| parts.headers.get(name).and_then(|v| v.to_str().ok());
         if let Some(length) = text(http::header::CONTENT_LENGTH) {

@@ -147,6 +147,16 @@ pub(crate) async fn path_of_bad(
         .unwrap_or_default()
 }
 
+/// Traces the path to an address for a second look. Returns no hops if this process may not.
+pub(crate) async fn path_to(context: &ProbeContext, net: &NetOptions, to: SocketAddr) -> Vec<Hop> {
+    const TIME_MAX: Duration = Duration::from_secs(7);
+    let options = TraceOptions { max_hops: 30, queries: 3, wait_us: 900_000, ..Default::default() };
+    let Ok(sending) = sending(net, &IcmpCheck::default(), to) else { return Vec::new() };
+    let engine = context.states.get::<Sockets>().get(to.is_ipv6(), false);
+    let until = Instant::now() + TIME_MAX;
+    path::trace(engine.as_deref(), net, to, &sending, &options, until).await.unwrap_or_default()
+}
+
 /// Formats a path in one line.
 pub(crate) fn path_text(path: &[Hop]) -> String {
     hop::text(path)

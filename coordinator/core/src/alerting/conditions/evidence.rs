@@ -13,10 +13,12 @@ use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 use prost::Message;
 
+use super::findings;
 use crate::alerting::outages::subjects;
 use crate::alerting::probe_alerts::evidence::{certificate_expires_us, count_slow, runs_of};
 use crate::alerting::probe_alerts::returning;
 use crate::alerting::{HasSource, context, course, outage};
+use crate::checks::looks;
 use crate::checks::{assign, verdict};
 use crate::slo::{self, bad_runs, buckets, burn, policy};
 use crate::state::hosts::is_one_host;
@@ -77,7 +79,7 @@ pub(crate) fn of_probe_alert(
 ) -> Found {
     let (problem, outage) = match condition {
         Condition::DownForUs(for_us) => {
-            let outage = returning::failures(state, check, *for_us)
+            let outage = returning::failures(state, check, *for_us, returning::Awaited::Counts)
                 .or_else(|| outage::of_down_check(state, check, Some(alert.failing_since_us)));
             (Problem::Down(Down {}), outage)
         }
@@ -191,6 +193,7 @@ fn measure(
     let observed = match &mut evidence.problem {
         Some(Problem::Down(_)) => observe(state, &checks, |a, voter| {
             verdict::effective_vote(state, check, &a.prober) == Verdict::Down
+                || looks::sees_share(a, voter)
                 || outage
                     .is_some_and(|r| bad_runs::is_partial(r) && voter.last_bad_at_us >= r.first_us)
         }),
@@ -287,7 +290,11 @@ fn observe(
         zones.clear();
     }
     let example = example(&votes);
+    let seen = example.as_ref().map(|(check, _)| findings::of_check(state, &check.check));
+    let (looks, good_zones) = seen.unwrap_or_default();
     Observed {
+        looks,
+        good_zones,
         reasons: common_reasons(&votes),
         probers_bad: probers.len() as u32,
         probers_assigned: assigned.len() as u32,
@@ -334,7 +341,7 @@ fn example<'a>(
 
 /// The address or URL of a check. The user, password and query of a URL are left out, because they
 /// can hold credentials, and notifications leave the cluster.
-fn address(check: &CheckRecord) -> String {
+pub(crate) fn address(check: &CheckRecord) -> String {
     let kind = check.spec.as_ref().and_then(|spec| spec.kind.as_ref());
     let Some(kind) = kind.filter(|_| lower::push(kind).is_none()) else {
         return String::new();

@@ -2,5 +2,6 @@
 
 pub mod context;
 pub(crate) mod evidence;
+pub(crate) mod findings;
 pub mod probe_alerts;
 pub(crate) mod slo_alerts;

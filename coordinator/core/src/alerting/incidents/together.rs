@@ -3,7 +3,8 @@
 //! They usually have one cause, such as a proxy. If they have two, one page still names both. Their
 //! first bad runs must lie within a minute, or else their alerts: a few earlier errors of one
 //! target make its failure look older than it is. Pages are compared only with pages, so a ticket
-//! that has been open for days does not keep the page of its probe apart.
+//! that has been open for days does not keep the page of its probe apart. Failures for which second
+//! looks have found one cause are together too, whenever they began.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,6 +12,7 @@ use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
 use super::view::current_number;
+use crate::alerting::conditions::findings::shared_part;
 use crate::alerting::course::{Course, TOGETHER_US};
 use crate::alerting::{after_maintenance, routes};
 use crate::state::State;
@@ -36,7 +38,9 @@ fn class(episode: &EpisodeRecord) -> Option<Class<'_>> {
 }
 
 fn are_together(first: &EpisodeRecord, later: &EpisodeRecord) -> bool {
-    (first.onset() - later.onset()).abs().min(later.fired_at_us - first.fired_at_us) <= TOGETHER_US
+    let apart_us = (first.onset() - later.onset()).abs().min(later.fired_at_us - first.fired_at_us);
+    apart_us <= TOGETHER_US
+        || first.is_acute() && shared_part(first).is_some_and(|p| Some(p) == shared_part(later))
 }
 
 /// Returns the pairs of incidents that must merge because of the episodes numbered `new`.

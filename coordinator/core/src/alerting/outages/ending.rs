@@ -62,7 +62,9 @@ pub(crate) fn judge(state: &State, outage: &OutageRecord) -> Judgement {
         return OutageState::Over.into();
     }
     let is_failing = match subject.kind() {
-        SubjectKind::Check | SubjectKind::Objective => has_newest_failed(outage, check),
+        SubjectKind::Check | SubjectKind::Objective => {
+            has_newest_failed(outage, check) || looks_fail(state, outage)
+        }
         SubjectKind::Certificate | SubjectKind::Other => fires,
     };
     if is_failing {
@@ -118,6 +120,15 @@ fn has_newest_failed(outage: &OutageRecord, check: Option<&CheckRecord>) -> bool
     runs.good_after == 0 || runs.good_between > 0 && !is_full_round && !is_one_stream
 }
 
+/// Whether second looks see a share of the requests fail, whatever the newest runs say.
+pub(super) fn looks_fail(state: &State, outage: &OutageRecord) -> bool {
+    let subject = subjects::of(outage);
+    let check = subjects::check(state, subject).filter(|_| subject.kind() == SubjectKind::Check);
+    subject.limit_us == 0
+        && outage.runs.is_some()
+        && check.is_some_and(|check| checks::looks::fails_partly(state, &check.check))
+}
+
 /// Whether the good results since the newest failure are more than chance.
 pub(crate) fn has_recovered(state: &State, outage: &OutageRecord) -> bool {
     let Some(runs) = outage.runs else { return true };
@@ -130,6 +141,7 @@ pub(crate) fn has_recovered(state: &State, outage: &OutageRecord) -> bool {
         return runs.good_after > 0;
     }
     runs.newest_good_us - runs.last_us >= RECOVERY_INTERVALS * runs.interval_us as i64
+        && !looks_fail(state, outage)
         && runs.good_after.saturating_mul(runs.bad.max(1))
             >= runs.good_between.saturating_mul(RECOVERY_FACTOR)
 }

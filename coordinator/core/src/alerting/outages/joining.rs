@@ -70,7 +70,8 @@ fn add(
     let mut outage = known.unwrap_or(OutageRecord { subject: Some(subject), ..Default::default() });
     // A burn alert dates the failures of all its checks together, so their own records know better.
     let runs = if subjects::burn_of_runs(episode).is_some() { outage.runs.or(runs) } else { runs };
-    let is_partial = runs.as_ref().is_some_and(bad_runs::is_partial);
+    let is_partial = runs.as_ref().is_some_and(bad_runs::is_partial)
+        || super::ending::looks_fail(state, &OutageRecord { runs, ..outage.clone() });
     let is_first = subjects::present_episodes(state, &outage)
         .all(|earlier| episode.is_urgent() && !earlier.is_urgent());
     if is_first && let Some(runs) = runs {

@@ -14,6 +14,7 @@ pub(crate) mod results;
 pub(crate) mod subjects;
 mod worsening;
 
+pub(crate) use results::on_look;
 use std::collections::BTreeSet;
 
 use probity_proto::v1::*;

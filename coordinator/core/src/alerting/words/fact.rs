@@ -7,6 +7,8 @@ use std::fmt;
 pub enum FactKind {
     /// A description that a policy or an older release wrote. It can have several lines.
     Text,
+    /// The cause that a second look has found.
+    Finding,
     /// When the problem began.
     Since,
     /// That the runs are good again, or missing.
@@ -32,6 +34,7 @@ impl FactKind {
     pub fn label(self) -> &'static str {
         match self {
             FactKind::Text => "",
+            FactKind::Finding => "Finding",
             FactKind::Since => "Since",
             FactKind::Now => "Now",
             FactKind::HowBad => "How bad",

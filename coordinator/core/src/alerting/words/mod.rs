@@ -7,6 +7,7 @@
 
 mod context;
 mod fact;
+mod finding;
 mod mark;
 mod problem;
 mod uplink;
@@ -19,6 +20,7 @@ use probity_proto::times::duration;
 use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
+pub use super::conditions::findings::shared_part;
 use super::course::{self, Course};
 use super::evidence;
 use super::outage::{self, Outage, Status};
@@ -59,6 +61,8 @@ pub struct Words {
     pub outage: Option<Outage>,
     /// What the probers saw: now if the runs fail, otherwise when the alert fired.
     pub observed: Option<Observed>,
+    /// What second looks have found, while the runs fail.
+    pub finding: Option<String>,
     /// The policy's annotations, with `summary`, `description` and `next_step` added.
     pub annotations: BTreeMap<String, String>,
 }
@@ -207,6 +211,8 @@ fn from_evidence(
         facts.push(FactKind::Target.with(observed.target.clone()));
     }
     facts.push(FactKind::Why.with(parts.why.clone()));
+    let finding = observed.filter(|_| is_present).and_then(finding::sentence);
+    facts.extend(finding.clone().map(|text| FactKind::Finding.with(text)));
     let headline = match (is_present, parts.past.is_empty()) {
         (true, _) => parts.present.clone(),
         (false, false) => parts.past.clone(),
@@ -220,7 +226,8 @@ fn from_evidence(
         facts,
         rollback,
         next_step: runbook.map_or(parts.next_step, |url| format!("follow {url}")),
-        observed: observed.cloned(),
+        observed: observed.cloned().map(|observed| finding::with_stored(observed, stored)),
+        finding,
         ..Words::default()
     }
 }

@@ -167,7 +167,9 @@ fn percent(part: u64, whole: u64) -> u64 {
 fn down(episode: &EpisodeRecord, subject: &str, observed: &Observed, next_step: String) -> Parts {
     let runs = episode.outage.unwrap_or_default();
     let failed = runs.bad;
-    let is_partial = !observed.from_job && bad_runs::is_partial(&runs);
+    let mut repeats = observed.looks.iter().filter_map(|look| look.look.as_ref()?.repeats);
+    let is_share = runs.good_after > 0 && repeats.any(Repeats::fails_partly);
+    let is_partial = !observed.from_job && bad_runs::is_partial(&runs) || is_share;
     let all = failed + runs.good_between + runs.good_after;
     let mut outlook = match observed.probers_bad == observed.probers_assigned {
         _ if is_partial => format!("{failed} of {all} runs have failed so far"),

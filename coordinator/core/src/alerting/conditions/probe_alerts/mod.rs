@@ -190,6 +190,12 @@ pub(crate) fn on_details(state: &mut State, a: &AssignmentRecord, row: &ReportRo
     });
 }
 
+/// Makes the alerts of a check due, because a second look has ended.
+pub(crate) fn on_look(state: &mut State, check: &str) {
+    let now = state.now();
+    update(state, check, |record| record.evaluate_at_us = record.evaluate_at_us.min(now));
+}
+
 /// Evaluates the checks that are due. If there are more than [`EVALUATED_PER_COMMAND`], the next
 /// commands evaluate the rest.
 pub(crate) fn evaluate(state: &mut State) {

@@ -3,7 +3,8 @@
 //! The clock says when the alert is due, but a vote can be older than the failure's end. That is so
 //! after a restart of the coordinators, while the probers have not reported yet. So the alert fires
 //! only if the times of the runs show one failure that lasted long enough. If the next run is due
-//! within a minute, the alert waits for it: two bad runs 30 s apart do not show a minute.
+//! within a minute, the alert waits for it: two bad runs 30 s apart do not show a minute. If a
+//! second look got good answers during the failure, the alert needs one bad run more.
 
 use std::ops::Range;
 
@@ -11,7 +12,7 @@ use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
 use crate::checks::votes::LATE_US;
-use crate::checks::{job_schedule, verdict};
+use crate::checks::{job_schedule, looks, verdict};
 use crate::pair_key;
 use crate::state::{Rule, State};
 
@@ -45,7 +46,7 @@ pub(super) fn is_confirmed(state: &State, check: &str, for_us: u64, until_us: i6
             let own_us = voter.failing_since_us.saturating_add_unsigned(for_us);
             let due_us = if voter.failing_since_us == 0 { until_us } else { until_us.min(own_us) };
             let is_next_soon = voter.last_bad_at_us < due_us && next_us - due_us <= NEXT_RUN_US;
-            if voter.bad_streak == 0 || is_next_soon {
+            if voter.bad_streak == 0 || is_next_soon || is_doubted(state, a, voter, for_us) {
                 return false;
             }
         }
@@ -56,6 +57,19 @@ pub(super) fn is_confirmed(state: &State, check: &str, for_us: u64, until_us: i6
     };
     let quorum = verdict::rule(state, check).quorum as usize;
     down.iter().filter(confirms).count() >= quorum.min(down.len()).max(1)
+}
+
+/// Whether a prober has just the bad runs that `downFor` needs, and a look doubts one of them or may
+/// still do so. A further bad run ends the doubt, whatever the looks say.
+fn is_doubted(state: &State, a: &AssignmentRecord, voter: &VoterRecord, for_us: u64) -> bool {
+    let down_after = verdict::rule(state, &a.check).down_after;
+    let needed = (for_us.div_ceil(a.interval_us.max(1)) + 1).max(down_after.into());
+    let is_blip =
+        |(at_us, repeats): (i64, Repeats)| at_us >= voter.failing_since_us && repeats.works();
+    let is_next_soon = a.interval_us <= NEXT_RUN_US as u64;
+    u64::from(voter.bad_streak) <= needed
+        && (looks::awaited_until_us(state, voter).is_some()
+            || is_next_soon && looks::repeats(a, voter).any(is_blip))
 }
 
 /// Returns when the check last began to fail again after a recovery, by the times of its runs.

@@ -9,24 +9,52 @@
 //! | `....xx......xx` | no: these are two restarts |
 //! | `..x....x.....x` | no: these are three bad runs |
 //! | `..x...xx.....x` | yes |
+//!
+//! A second look corrects its run in both directions. If its repeats fail (`F`), the run counts as a
+//! failure of its own, even if it was good. If they work, the bad run was a blip (`b`) and does not
+//! count, unless there are ten blips in 60 runs. So good looks cannot hide runs that keep failing.
+//!
+//! | Newest runs | Fires |
+//! |---|---|
+//! | `..b...bb.....b` | no: 2 % of the requests fail at random |
+//! | `..........FFFF` | yes: 30 % fail |
+//!
+//! This is a part of `downFor`, and not an alert of its own, so that it also guards stored probes.
 
 use probity_proto::reason::Class;
 use probity_proto::times::MINUTE_US;
 use probity_proto::v1::*;
 
-use crate::checks::{self, verdict, votes};
+use crate::checks::assign::{self, SlotSpan};
+use crate::checks::{self, looks, verdict, votes};
 use crate::slo::bad_runs;
 use crate::state::{Rule, State};
-use crate::table::pair_prefix;
+use crate::table::{pair_key, pair_prefix};
 
 /// The newest runs of a prober that count, unless they are older than `WINDOW_MAX_US`.
 const WINDOW_RUNS: i64 = 20;
 const WINDOW_MAX_US: i64 = 10 * MINUTE_US;
 const FAILURES_MIN: usize = 3;
 const BAD_RUNS_MIN: u64 = 4;
+/// With 2 % of random failures, twenty checks reach this about once a year.
+const BLIPS_MAX: usize = 9;
+
+/// Whether the run that a look is under way for counts already.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Awaited {
+    /// It keeps an alert that fires.
+    Counts,
+    /// It does not fire one.
+    Waits,
+}
 
 /// The bad runs of a check, if a quorum of its probers sees its failures keep returning.
-pub(crate) fn failures(state: &State, check: &str, for_us: u64) -> Option<BadRuns> {
+pub(crate) fn failures(
+    state: &State,
+    check: &str,
+    for_us: u64,
+    awaited: Awaited,
+) -> Option<BadRuns> {
     let record = state.checks.get(check).filter(|c| checks::push_spec(c).is_none())?;
     if !state.follows(Rule::DownForCountsRuns) {
         return None;
@@ -40,11 +68,9 @@ pub(crate) fn failures(state: &State, check: &str, for_us: u64) -> Option<BadRun
     let newest_us = voters.map(|voter| voter.last_at_us).max()?;
     let mut spans = votes::recent_spans(state, check, newest_us - window_us + 1);
     spans.retain(|span| span.reason.class() != Class::Missed);
-    let sees_it = |own: &&[checks::assign::SlotSpan<'_>]| {
-        let streaks = own.chunk_by(|a, b| a.reason.class() == b.reason.class());
-        let bad = streaks.filter(|streak| streak[0].reason.class() == Class::Bad);
-        let lengths: Vec<u64> = bad.map(|streak| streak.iter().map(|s| s.count).sum()).collect();
-        lengths.len() >= FAILURES_MIN && lengths.iter().sum::<u64>() >= needed
+    let sees_it = |own: &&[SlotSpan<'_>]| {
+        let (failed, failures) = count(state, own, awaited);
+        failures >= FAILURES_MIN && failed >= needed
     };
     let witnesses = spans.chunk_by(|a, b| a.assignment.id == b.assignment.id).filter(sees_it);
     let quorum = (rule.quorum as usize).min(verdict::deciding(state, check).count()).max(1);
@@ -55,4 +81,28 @@ pub(crate) fn failures(state: &State, check: &str, for_us: u64) -> Option<BadRun
     let mut runs = None;
     spans.iter().for_each(|span| bad_runs::count_in_period(&mut runs, span, span.reason.class()));
     runs
+}
+
+/// Counts the failed runs of one prober, and the separate failures that they form. The newest span
+/// comes first.
+fn count(state: &State, spans: &[SlotSpan<'_>], awaited: Awaited) -> (u64, usize) {
+    let Some(a) = spans.first().map(|span| span.assignment) else { return (0, 0) };
+    let Some(voter) = state.voters.get(&pair_key(&a.check, &a.prober)) else { return (0, 0) };
+    let repeated: Vec<(i64, Repeats)> = looks::repeats(a, voter).collect();
+    let forgives = repeated.iter().filter(|(_, repeats)| repeats.works()).count() <= BLIPS_MAX;
+    let waits = awaited == Awaited::Waits && looks::awaited_until_us(state, voter).is_some();
+    let (mut failed, mut failures, mut is_in_failure) = (0, 0, false);
+    for span in spans {
+        for n in (span.first_n..span.first_n + span.count).rev() {
+            let at_us = assign::schedule(a).due(n);
+            let repeats = repeated.iter().find(|(of_us, _)| *of_us == at_us).map(|(_, r)| *r);
+            let repeats = repeats.unwrap_or_default();
+            let is_doubted = forgives && repeats.works() || waits && at_us == voter.last_bad_at_us;
+            let has_failed = repeats.fails() || span.reason.class() == Class::Bad && !is_doubted;
+            failed += u64::from(has_failed);
+            failures += usize::from(has_failed && (!is_in_failure || repeats.fails_partly()));
+            is_in_failure = has_failed;
+        }
+    }
+    (failed, failures)
 }

@@ -14,16 +14,18 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use super::evidence::{self, Evidence, Subject, rules_of};
-use super::{pending, returning};
+use super::pending;
+use super::returning::{self, Awaited};
 use crate::Record;
 use crate::alerting::evidence as found;
 use crate::alerting::last_release::closing;
 use crate::alerting::{AlertSource, HasSource, episodes, labels, past_outages};
 use crate::checks::assign::SlotSpan;
+use crate::checks::looks;
 use crate::slo::bad_runs;
 use crate::slo::ledger::{self, NEVER};
 use crate::state::{Rule, State, events, resource_key};
-use crate::table::{Key, pair_key, path_key};
+use crate::table::{Key, pair_key, pair_prefix, path_key};
 
 /// This many good runs in a row fill all that a vote keeps.
 const GOOD_FOR_LONG: u32 = 60;
@@ -43,7 +45,11 @@ pub(super) fn evaluate_check(state: &mut State, check: &str) -> i64 {
     let Some(name) = CheckName::parse(check) else { return NEVER };
     let subject = Subject { check, source: source_of(&name), name };
     let rules = rules_of(state, check).to_vec();
-    rules.iter().map(|rule| evaluate_rule(state, &subject, rule)).min().unwrap_or(NEVER)
+    let again_at = rules.iter().map(|rule| evaluate_rule(state, &subject, rule)).min();
+    // A look that is lost must not hold an alert back (rule R17).
+    let voters = state.voters.prefix(&pair_prefix(check));
+    let awaited = voters.filter_map(|voter| looks::awaited_until_us(state, voter));
+    awaited.chain(again_at).min().unwrap_or(NEVER)
 }
 
 fn evaluate_rule(state: &mut State, subject: &Subject<'_>, rule: &ProbeAlert) -> i64 {
@@ -56,8 +62,11 @@ fn evaluate_rule(state: &mut State, subject: &Subject<'_>, rule: &ProbeAlert) ->
         Condition::DownForUs(for_us) => {
             let since = known.as_ref().map(|alert| alert.failing_since_us);
             let in_a_row = evidence::down(state, subject.check, *for_us, since);
-            match returning::failures(state, subject.check, *for_us) {
-                Some(runs) if was == AlertState::Firing || runs.good_after == 0 => {
+            let awaited = if was == AlertState::Firing { Awaited::Counts } else { Awaited::Waits };
+            let fails_now =
+                |runs: &BadRuns| runs.good_after == 0 || looks::fails_partly(state, subject.check);
+            match returning::failures(state, subject.check, *for_us, awaited) {
+                Some(runs) if was == AlertState::Firing || fails_now(&runs) => {
                     Evidence::Holds { since_us: since.unwrap_or(runs.first_us), fires_at_us: now }
                 }
                 Some(_) | None => in_a_row,

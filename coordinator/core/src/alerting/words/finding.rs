@@ -1,0 +1,31 @@
+//! Says in one line what the second looks of all probers have found.
+
+use probity_proto::finding::list;
+use probity_proto::v1::{AlertEvidence, Observed};
+
+use crate::alerting::conditions::findings;
+
+/// The finding of most probers, with how many have it, and the zones from which the target works.
+pub(super) fn sentence(observed: &Observed) -> Option<String> {
+    let (look, probers) = findings::common(&observed.looks)?;
+    let mut text = look.sentence()?;
+    match observed.probers_assigned as usize {
+        0 | 1 => {}
+        all if all == probers => text += &format!(" All {all} probers see this."),
+        all if probers == 1 => text += &format!(" 1 of {all} probers sees this."),
+        all => text += &format!(" {probers} of {all} probers see this."),
+    }
+    if !observed.good_zones.is_empty() {
+        text += &format!(" From {}, the target works.", list(&observed.good_zones));
+    }
+    Some(text)
+}
+
+/// Adds the looks that an episode has kept, if there are no newer ones. Each has its time.
+pub(super) fn with_stored(mut observed: Observed, stored: &AlertEvidence) -> Observed {
+    let kept = stored.observed.as_ref().filter(|kept| kept.target == observed.target);
+    if let Some(kept) = kept.filter(|_| observed.looks.is_empty()) {
+        observed.looks.clone_from(&kept.looks);
+    }
+    observed
+}

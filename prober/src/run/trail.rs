@@ -1,0 +1,71 @@
+//! What a run notes on its way, so that a second look can compare it with other runs.
+
+use http::header::{LOCATION, RETRY_AFTER, SERVER};
+use http::{HeaderMap, StatusCode};
+
+/// Enough for a product and its version.
+const SERVER_BYTES_MAX: usize = 24;
+
+/// Where a run went, and who answered.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Trail {
+    /// The host that the run has looked up last.
+    pub(crate) host: String,
+    /// Whether the run has connected to a later address, because the first one failed.
+    pub(crate) fell_back: bool,
+    /// The status of the last response, or 0.
+    pub(crate) http_status: u16,
+    /// Whether that response had `Retry-After`.
+    pub(crate) has_retry_after: bool,
+    /// The start of its `Server` header, filled with zeros. An array saves each run an allocation.
+    pub(crate) server: [u8; SERVER_BYTES_MAX],
+    /// The `Location` of the last redirect, without user and query.
+    pub(crate) redirect: String,
+}
+
+impl Trail {
+    /// Notes the head of a response.
+    pub(crate) fn note_response(&mut self, status: StatusCode, headers: &HeaderMap) {
+        self.http_status = status.as_u16();
+        self.has_retry_after = headers.contains_key(RETRY_AFTER);
+        self.server = [0; SERVER_BYTES_MAX];
+        let server = headers.get(SERVER).map_or(&[][..], |value| value.as_bytes());
+        self.server.iter_mut().zip(server).for_each(|(to, from)| *to = *from);
+        if let Some(location) = headers.get(LOCATION).filter(|_| status.is_redirection()) {
+            self.redirect = without_credentials(&String::from_utf8_lossy(location.as_bytes()));
+        }
+    }
+
+    /// Whether the server does not want further requests.
+    pub(crate) fn asks_to_stop(&self) -> bool {
+        self.has_retry_after || matches!(self.http_status, 401 | 403 | 429)
+    }
+
+    /// The `Server` header as text.
+    pub(crate) fn server_text(&self) -> String {
+        String::from_utf8_lossy(&self.server).trim_end_matches('\0').to_owned()
+    }
+}
+
+fn without_credentials(url: &str) -> String {
+    let url = url.split(['?', '#', ';']).next().unwrap_or_default();
+    let Some((scheme, rest)) = url.split_once("//") else { return url.to_owned() };
+    let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+    format!("{scheme}//{}{path}", authority.rsplit('@').next().unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn redirect_loses_its_credentials() {
+        for (location, kept) in [
+            ("https://me:secret@sso.example/login?token=secret", "https://sso.example/login"),
+            ("/login;jsessionid=secret", "/login"),
+            ("//sso.example#secret", "//sso.example"),
+        ] {
+            assert_eq!(without_credentials(location), kept);
+        }
+    }
+}

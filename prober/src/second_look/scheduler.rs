@@ -1,0 +1,172 @@
+//! Starts the looks at a prober's checks, and collects their results for the driver.
+//!
+//! A look runs beside the schedule, so it delays no run and no report. While a check works, it
+//! costs one entry with what its last good run saw.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use probity_proto::lower;
+use probity_proto::reason::Class;
+use probity_proto::v1::{CheckSpec, Reason, SecondLook};
+use probity_session::looks::{Budget, Pace, Watch};
+use tokio::sync::Notify;
+
+use super::plan;
+use super::take::{Subject, take};
+use super::usual::Usual;
+use crate::health::{Health, LookOutcome};
+use crate::run::memory::is_memory_scarce;
+use crate::run::{ProbeContext, RunInfo, RunResult};
+
+#[derive(Debug, Default)]
+struct Known {
+    usual: Option<Usual>,
+    watch: Option<Box<Watch>>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    by_assignment: HashMap<u64, Known>,
+    budget: Budget,
+    /// The looks that the driver has not collected yet, with their assignments.
+    ended: Vec<(u64, SecondLook)>,
+}
+
+/// The looks of one prober.
+#[derive(Debug)]
+pub(crate) struct Looks {
+    context: Arc<ProbeContext>,
+    health: Health,
+    /// Wakes the driver.
+    trouble: Arc<Notify>,
+    since: Instant,
+    state: Mutex<State>,
+}
+
+impl Looks {
+    pub(crate) fn new(
+        context: Arc<ProbeContext>,
+        health: Health,
+        trouble: Arc<Notify>,
+    ) -> Arc<Looks> {
+        let (since, state) = (Instant::now(), Mutex::default());
+        Arc::new(Looks { context, health, trouble, since, state })
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn now_us(&self) -> i64 {
+        self.since.elapsed().as_micros() as i64
+    }
+
+    /// Notes a run, and starts a look if one is due. Returns whether an alert should wait for it.
+    pub(crate) fn on_run(
+        self: &Arc<Self>,
+        spec: &CheckSpec,
+        info: &RunInfo<'_>,
+        run: &RunResult,
+    ) -> bool {
+        let (Some(kind), Some(assignment)) = (plan::kind_of(spec), info.assignment) else {
+            return false;
+        };
+        let host = || match (&spec.kind, run.trail.host.as_str()) {
+            (Some(kind), "") => lower::describe(kind).1,
+            (_, host) => host.to_owned(),
+        };
+        let Some((pace, usual, host)) = self.begin(assignment, run, host) else { return false };
+        let plan = plan::of(spec, kind, run, pace);
+        let (looks, spec, check) = (self.clone(), spec.clone(), info.check.to_owned());
+        let (n, run) = (info.n, run.clone());
+        let ended_at_us = info.started_at_us + (run.offset + run.duration).as_micros() as i64;
+        let is_awaited = pace == Pace::Quick && run.reason.class() == Class::Bad;
+        let mut ending = Ending { looks, assignment, host, result: None };
+        tokio::spawn(async move {
+            let subject =
+                Subject { check: &check, spec: &spec, run: &run, usual, pace, ended_at_us };
+            let (look, requests) = take(&ending.looks.context, &subject, &plan).await;
+            ending.set(SecondLook { n, ..look }, requests);
+        });
+        is_awaited
+    }
+
+    /// Returns the pace of the look that begins now, the last good run, and the host that pays.
+    fn begin(
+        &self,
+        assignment: u64,
+        run: &RunResult,
+        host: impl FnOnce() -> String,
+    ) -> Option<(Pace, Option<Usual>, String)> {
+        let mut state = self.state();
+        let State { by_assignment, budget, .. } = &mut *state;
+        let known = by_assignment.entry(assignment).or_default();
+        if run.reason == Reason::Good {
+            known.usual = Some(Usual::of(run, known.usual));
+            if known.watch.is_none() && !run.trail.fell_back {
+                return None;
+            }
+        }
+        let now_us = self.now_us();
+        let watch = known.watch.get_or_insert_default();
+        let Some(pace) = watch.on_run(run.reason, run.trail.fell_back, now_us) else {
+            known.watch.take_if(|watch| watch.is_idle(now_us));
+            return None;
+        };
+        let host = host();
+        if is_memory_scarce() || !budget.begin(&host, now_us) {
+            self.health.count_look(LookOutcome::Skipped, 0);
+            return None;
+        }
+        watch.begin(run.reason, now_us);
+        Some((pace, known.usual, host))
+    }
+
+    /// Takes the looks that have ended since the last call, with their assignments.
+    pub(crate) fn take_ended(&self) -> Vec<(u64, SecondLook)> {
+        std::mem::take(&mut self.state().ended)
+    }
+
+    /// Forgets ended assignments, once they are as many as the present ones.
+    pub(crate) fn keep_only(&self, count: usize, present: impl Iterator<Item = u64>) {
+        let mut state = self.state();
+        if state.by_assignment.len() > 2 * count {
+            let present: HashSet<u64> = present.collect();
+            state.by_assignment.retain(|id, _| present.contains(id));
+        }
+    }
+}
+
+/// Ends a look when it is dropped, so that a panic does not keep its place in the budget.
+struct Ending {
+    looks: Arc<Looks>,
+    assignment: u64,
+    host: String,
+    result: Option<(SecondLook, u32)>,
+}
+
+impl Ending {
+    fn set(&mut self, look: SecondLook, requests: u32) {
+        self.result = Some((look, requests));
+    }
+}
+
+impl Drop for Ending {
+    fn drop(&mut self) {
+        let (look, requests) = self.result.take().unzip();
+        let requests = requests.unwrap_or(0);
+        let has_finding = look.as_ref().is_some_and(|look| look.finding.is_some());
+        let outcome = if has_finding { LookOutcome::Finding } else { LookOutcome::Nothing };
+        self.looks.health.count_look(outcome, requests);
+        let mut state = self.looks.state();
+        state.budget.end(&self.host, requests, self.looks.now_us());
+        let known = state.by_assignment.get_mut(&self.assignment);
+        if let Some(watch) = known.and_then(|known| known.watch.as_mut()) {
+            watch.end(look.as_ref().and_then(|look| look.repeats).unwrap_or_default());
+        }
+        state.ended.extend(look.map(|look| (self.assignment, look)));
+        self.looks.trouble.notify_one();
+    }
+}

@@ -1,0 +1,102 @@
+//! Takes one look: makes the planned tries at the same time, and names the cause.
+
+use futures_util::future::{BoxFuture, OptionFuture};
+use probity_otel::SpanIds;
+use probity_proto::reason::Class;
+use probity_proto::v1::{CheckSpec, NetOptions, Reason, SecondLook};
+use probity_session::looks::Pace;
+use tokio::time::Instant;
+
+use super::diagnosis::Case;
+use super::evidence::Evidence;
+use super::plan::{self, Plan};
+use super::spans::{self, Place};
+use super::tries::Tries;
+use super::usual::Usual;
+use crate::kinds::icmp;
+use crate::run::{ProbeContext, RunResult};
+
+/// A run to look at.
+pub(super) struct Subject<'a> {
+    pub(super) check: &'a str,
+    pub(super) spec: &'a CheckSpec,
+    pub(super) run: &'a RunResult,
+    pub(super) usual: Option<Usual>,
+    pub(super) pace: Pace,
+    /// The end of the run, in Unix time.
+    pub(super) ended_at_us: i64,
+}
+
+/// Looks at a run that no schedule has started. Returns `None` if the run gives no cause for a
+/// look, or if its check allows none.
+pub fn look_once<'a>(
+    context: &'a ProbeContext,
+    spec: &'a CheckSpec,
+    run: &'a RunResult,
+) -> BoxFuture<'a, Option<SecondLook>> {
+    Box::pin(async move {
+        let is_due = match run.reason.class() {
+            Class::Good => run.trail.fell_back,
+            Class::Bad => true,
+            Class::Missed => false,
+        };
+        let kind = plan::kind_of(spec).filter(|_| is_due)?;
+        let ended_at_us = jiff::Timestamp::now().as_microsecond();
+        let subject = Subject { check: "", spec, run, usual: None, pace: Pace::Quick, ended_at_us };
+        Some(take(context, &subject, &plan::of(spec, kind, run, Pace::Quick)).await.0)
+    })
+}
+
+/// Returns the look without its slot, and the number of its requests to the target.
+pub(super) async fn take(
+    context: &ProbeContext,
+    subject: &Subject<'_>,
+    plan: &Plan,
+) -> (SecondLook, u32) {
+    let Subject { check, spec, run, usual, pace, ended_at_us } = *subject;
+    let of_run = SpanIds { trace: run.trace_id, span: run.span_id };
+    let parent = (run.reason != Reason::Good).then_some(of_run);
+    let tries = Tries {
+        context,
+        check,
+        pace,
+        span: parent.map_or_else(SpanIds::root, SpanIds::child),
+        began: Instant::now(),
+        is_stopped: false.into(),
+        requests: 0.into(),
+    };
+    let default = NetOptions::default();
+    let net = spec.net.as_ref().unwrap_or(&default);
+    let at_addresses = async {
+        let addresses = tries.addresses(spec, run).await;
+        let each = plan.addresses.map(|step| tries.each_address(step, (spec, run), &addresses));
+        let tried = OptionFuture::from(each).await.unwrap_or_default();
+        (addresses, tried)
+    };
+    let (repeated, (addresses, at_addresses), queries, path) = tokio::join!(
+        OptionFuture::from(plan.repeats.then(|| tries.repeat(spec))),
+        at_addresses,
+        OptionFuture::from(plan.question.as_ref().map(|question| tries.ask_servers(question))),
+        OptionFuture::from(plan.path.map(|to| icmp::path_to(context, net, to))),
+    );
+    let (repeats, repeated) = repeated.unwrap_or_default();
+    let evidence = Evidence {
+        tries: [repeated, at_addresses, queries.unwrap_or_default()].concat(),
+        addresses: if plan.is_behind_proxy { Vec::new() } else { addresses },
+        path: path.unwrap_or_default(),
+    };
+    let case = Case { run, usual, question: plan.question.as_ref(), repeats, evidence: &evidence };
+    let look = SecondLook {
+        n: 0,
+        reason: run.reason as i32,
+        repeats: Some(repeats),
+        finding: case.finding().filter(|found| plan.allows(found.cause())),
+        tries: evidence.table(),
+    };
+    if context.otel.enabled() && !evidence.tries.is_empty() {
+        let duration = tries.began.elapsed();
+        let place = Place { check, span: tries.span, parent, start_us: ended_at_us, duration };
+        spans::export(&context.otel, &place, &look, &evidence.tries);
+    }
+    (look, tries.requests.into_inner())
+}
