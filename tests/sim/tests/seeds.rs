@@ -76,6 +76,7 @@ fn seeds_meet_their_rare_cases_and_break_no_rule() {
     for (seed, case) in [
         (2, "rare: a forecast for a probe that had no runs for a while"),
         (101_010, "rare: a forecast for a probe that had no runs for a while"),
+        (101_801, "rare: a forecast for a probe that had no runs for a while"),
         (12, "rare: only an earlier step's message covers a page"),
         (227, "rare: downgrade refused"),
         (377, "rare: downgrade refused"),

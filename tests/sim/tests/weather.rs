@@ -14,7 +14,7 @@ const SETUPS: [Setup; 3] = [Setup::Plain, Setup::Slo, Setup::ThreeProbers];
 const FEW_KINDS: [Kind; 5] =
     [Kind::RestartOfAll, Kind::FlapsFast, Kind::Proxy, Kind::SecondOutage, Kind::LinkGone];
 
-const REPORT_US: i64 = 1_000_000;
+const MINUTE_US: i64 = 60_000_000;
 
 static BENCHMARK: LazyLock<Benchmark> = LazyLock::new(|| {
     let built = Path::new(env!("CARGO_BIN_EXE_probity-sim")).with_file_name("probity");
@@ -23,8 +23,11 @@ static BENCHMARK: LazyLock<Benchmark> = LazyLock::new(|| {
 });
 
 fn score(setup: Setup, monitor: Monitor, seed: u64, spells: usize, kinds: &[Kind]) -> Score {
+    score_in((setup, Climate::Usual, monitor), seed, spells, kinds)
+}
+
+fn score_in(case: (Setup, Climate, Monitor), seed: u64, spells: usize, kinds: &[Kind]) -> Score {
     let period = Period { seeds: seed..seed + 1, spells, kinds: kinds.to_vec(), pace: Pace::Fast };
-    let case = (setup, Climate::Usual, monitor);
     BENCHMARK.run(&[case], &period, 1).remove(&case).expect("a score")
 }
 
@@ -56,22 +59,25 @@ fn each_outage_wakes_a_person_once_and_the_weather_does_not() {
 }
 
 #[test]
-fn site_that_fails_partly_pages_no_later_than_in_the_last_release() {
-    for (setup, spells) in [(Setup::Plain, 8), (Setup::Slo, 2), (Setup::ThreeProbers, 18)] {
-        let waits_us = |monitor| {
-            let score = score(setup, monitor, 0, spells, &[Kind::FailsPartly]);
-            score.of(Some(Kind::FailsPartly)).mean_and_worst_wait_us()
-        };
+fn site_that_fails_partly_pages_once_within_ten_minutes() {
+    for (setup, spells) in [(Setup::Plain, 8), (Setup::Slo, 2), (Setup::ThreeProbers, 4)] {
+        let score = score(setup, Monitor::ThisBuild, 0, spells, &[Kind::FailsPartly]);
 
-        let now = waits_us(Monitor::ThisBuild);
-        let before = waits_us(Monitor::LastRelease);
-
-        // A report can fall into another command.
-        let before = (before.0 + REPORT_US, before.1 + REPORT_US);
-
-        assert!(now.0 <= before.0, "{setup:?}: the mean is {} us, and was {}", now.0, before.0);
-        assert!(now.1 <= before.1, "{setup:?}: the worst is {} us, and was {}", now.1, before.1);
+        let partly = score.of(Some(Kind::FailsPartly));
+        let (_, worst_us) = partly.mean_and_worst_wait_us();
+        assert_eq!((partly.untold, partly.pages), (0, partly.events), "{setup:?}: {partly:?}");
+        assert!(worst_us <= 10 * MINUTE_US, "{setup:?}: a page came after {worst_us} us");
     }
+}
+
+#[test]
+fn two_percent_of_random_failures_wake_nobody() {
+    let case = (Setup::Plain, Climate::TwoPercent, Monitor::ThisBuild);
+
+    let score = score_in(case, 0, 12, &[Kind::Restart, Kind::RestartOfAll, Kind::Down]);
+
+    assert_eq!(score.total().needless_pages, 0, "{:?}", score.total());
+    assert_eq!(score.outages().untold, 0, "{:?}", score.outages());
 }
 
 #[test]

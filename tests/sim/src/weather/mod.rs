@@ -11,6 +11,7 @@ mod command;
 mod files;
 mod judge;
 mod log;
+mod looks;
 mod probers;
 mod prometheus;
 mod score;

@@ -2,7 +2,8 @@
 //!
 //! As on a real prober, a run takes its time, and a bad or slow run is reported at once, like the
 //! five runs after a bad one. Other runs wait for the next batch. Only the real `Session` is left
-//! out, because its spool would make a month take hours.
+//! out, because its spool would make a month take hours. Second looks repeat their runs by the real
+//! rules, but have no findings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +13,10 @@ use probity_proto::slots::Schedule;
 use probity_proto::times::SECOND_US;
 use probity_proto::v1::*;
 
-use super::script::{Answer, Sites, Weather};
+use probity_session::looks::{Budget, Pace, Watch};
+
+use super::looks;
+use super::script::{Answer, NAMES, Sites, Weather};
 use crate::clock::EPOCH_US;
 
 /// The good runs after a bad one that are still reported at once.
@@ -39,6 +43,9 @@ struct Lane {
     first_n: u64,
     /// The newest good run among them, and the newest other one.
     details: Vec<RunDetail>,
+    watch: Watch,
+    /// The look that waits for a report.
+    look: Option<Box<SecondLook>>,
 }
 
 pub(super) struct Probers<'a> {
@@ -48,6 +55,10 @@ pub(super) struct Probers<'a> {
     lanes: BTreeMap<u64, Lane>,
     /// When the current run of each assignment ends.
     endings: BTreeSet<(i64, u64)>,
+    /// The looks under way and the numbers of their requests, by their ends and assignments.
+    looks: BTreeMap<(i64, u64), (SecondLook, u32)>,
+    /// One for each prober. The last release takes no looks, and has none.
+    budgets: Vec<Budget>,
     /// The number of each prober's last row.
     sequences: Vec<u64>,
     /// The time and the site of each request that failed.
@@ -61,7 +72,10 @@ impl<'a> Probers<'a> {
             ..=LAST_RELEASE_VERSION => Reason::ConnectUnreachable,
             _ => Reason::ProberSick,
         };
+        let budgets = if version > LAST_RELEASE_VERSION { count } else { 0 };
         Probers {
+            looks: BTreeMap::new(),
+            budgets: (0..budgets).map(|_| Budget::default()).collect(),
             weather,
             no_link,
             lanes: BTreeMap::new(),
@@ -93,17 +107,17 @@ impl<'a> Probers<'a> {
                 outcomes: Vec::new(),
                 first_n: a.next_n,
                 details: Vec::new(),
+                watch: Watch::default(),
+                look: None,
             };
             self.lanes.insert(a.id, lane);
             self.start_run(a.id, a.next_n);
         }
     }
 
-    fn start_run(&mut self, id: u64, n: u64) {
-        let Some(lane) = self.lanes.get_mut(&id) else { return };
-        let started_at_us = lane.schedule.due(n);
-        let at_us = started_at_us - EPOCH_US;
-        let mut run = RunDetail { n, started_at_us, ..RunDetail::default() };
+    /// A request of a lane at this time. The result lacks its slot.
+    fn request(&self, lane: &Lane, at_us: i64) -> RunDetail {
+        let mut run = RunDetail { started_at_us: EPOCH_US + at_us, ..RunDetail::default() };
         let (reason, duration_us) = match self.weather.answer(lane.site, lane.prober, at_us) {
             Answer::Good { duration_us, certificate_expires_us } => {
                 run.certificate_expires_s = (EPOCH_US + certificate_expires_us) / SECOND_US;
@@ -121,16 +135,63 @@ impl<'a> Probers<'a> {
         };
         run.set_reason(reason);
         run.duration_us = duration_us as u64;
-        lane.running = run;
-        self.endings.insert((at_us + duration_us, id));
+        run
     }
 
-    /// Finishes the runs that end up to `until_us`. Stops at the first run that must be reported at
-    /// once, and returns its end and its assignment.
+    fn start_run(&mut self, id: u64, n: u64) {
+        let Some(lane) = self.lanes.get(&id) else { return };
+        let at_us = lane.schedule.due(n) - EPOCH_US;
+        let run = RunDetail { n, ..self.request(lane, at_us) };
+        self.endings.insert((at_us + run.duration_us as i64, id));
+        self.lanes.entry(id).and_modify(|lane| lane.running = run);
+    }
+
+    /// Starts a look at the run that has just ended, if one is due.
+    fn start_look(&mut self, id: u64, at_us: i64) -> Option<()> {
+        let lane = self.lanes.get_mut(&id)?;
+        let (n, reason) = (lane.running.n, lane.running.reason());
+        let budget = self.budgets.get_mut(lane.prober)?;
+        let pace = lane.watch.on_run(reason, false, at_us)?;
+        if !budget.begin(NAMES[lane.site], at_us) {
+            return None;
+        }
+        lane.watch.begin(reason, at_us);
+        lane.running.is_looked_at = pace == Pace::Quick;
+        let lane = self.lanes.get(&id)?;
+        let (repeats, requests, end_us) = looks::repeat(pace, at_us, |at_us| {
+            let request = self.request(lane, at_us);
+            (request.reason().class(), request.duration_us as i64)
+        });
+        let repeats = Some(repeats);
+        let look = SecondLook { n, reason: reason as i32, repeats, ..SecondLook::default() };
+        self.looks.insert((end_us, id), (look, requests));
+        Some(())
+    }
+
+    /// Ends the first look, and returns its end and its assignment.
+    fn end_look(&mut self) -> Option<(i64, u64)> {
+        let ((at_us, id), (look, requests)) = self.looks.pop_first()?;
+        let lane = self.lanes.get_mut(&id)?;
+        self.budgets[lane.prober].end(NAMES[lane.site], requests, at_us);
+        lane.watch.end(look.repeats.unwrap_or_default());
+        lane.look = Some(Box::new(look));
+        Some((at_us, id))
+    }
+
+    /// Finishes the runs and the looks that end up to `until_us`. Stops at the first that must be
+    /// reported at once, and returns its end and its assignment.
     pub(super) fn run_until(&mut self, until_us: i64) -> Option<(i64, u64)> {
-        while self.endings.first()?.0 <= until_us {
+        loop {
+            let run_us = self.endings.first().map_or(i64::MAX, |(at_us, _)| *at_us);
+            let look_us = self.looks.keys().next().map_or(i64::MAX, |(at_us, _)| *at_us);
+            if run_us.min(look_us) > until_us {
+                return None;
+            }
+            if look_us < run_us {
+                return self.end_look();
+            }
             let (at_us, id) = self.endings.pop_first()?;
-            let lane = self.lanes.get_mut(&id)?;
+            let lane = self.lanes.get(&id)?;
             let n = lane.running.n;
             if n >= lane.end_n {
                 continue;
@@ -138,13 +199,13 @@ impl<'a> Probers<'a> {
             if lane.running.reason().class() == Class::Bad {
                 self.failed.push((lane.running.started_at_us - EPOCH_US, lane.site));
             }
-            let is_urgent = lane.finish_run();
+            self.start_look(id, at_us);
+            let is_urgent = self.lanes.get_mut(&id)?.finish_run();
             self.start_run(id, n + 1);
             if is_urgent {
                 return Some((at_us, id));
             }
         }
-        None
     }
 
     pub(super) fn take_row(&mut self, id: u64) -> Option<ReportRow> {
@@ -154,7 +215,8 @@ impl<'a> Probers<'a> {
     pub(super) fn take_all_rows(&mut self) -> Vec<ReportRow> {
         let lanes = self.lanes.iter_mut();
         let rows = lanes.filter_map(|(id, lane)| lane.take_row(*id, &mut self.sequences)).collect();
-        self.lanes.retain(|_, lane| lane.running.n < lane.end_n);
+        let has_look = |id: &u64| self.looks.keys().any(|(_, own)| own == id);
+        self.lanes.retain(|id, lane| lane.running.n < lane.end_n || has_look(id));
         self.endings.retain(|(_, id)| self.lanes.contains_key(id));
         rows
     }
@@ -186,7 +248,7 @@ impl Lane {
     }
 
     fn take_row(&mut self, assignment: u64, sequences: &mut [u64]) -> Option<ReportRow> {
-        if self.outcomes.is_empty() {
+        if self.outcomes.is_empty() && self.look.is_none() {
             return None;
         }
         let mut details = std::mem::take(&mut self.details);
@@ -204,6 +266,7 @@ impl Lane {
             first_n: std::mem::replace(&mut self.first_n, self.running.n),
             outcomes: std::mem::take(&mut self.outcomes),
             details,
+            look: self.look.take(),
             ..ReportRow::default()
         })
     }
