@@ -10,7 +10,7 @@ full_computing=("${pure[@]}" weather more-seeds parsers repository examples page
 full_waiting=(traces alertmanager alert-sources receivers blackbox toxiproxy odd-servers
     burn-alerts operator)
 system_alone=(deny put-back-bugs new-seeds fuzz upgrade bad-days game-day-kills differences vm
-    drills explore tutorial packages crates cross kubernetes live-burn-alerts journeys)
+    drills explore tutorial packages crates cross kubernetes live-burn-alerts journeys second-look)
 declare -A steps_of=(
     [basic]="build ${basic_computing[*]} ${basic_waiting[*]}"
     [full]="install full-build ${full_alone[*]} ${full_computing[*]} ${full_waiting[*]}"
@@ -153,6 +153,7 @@ step_runner() {
     with "npm chromium pg_ctlcluster /usr/sbin/sshd /usr/lib/nagios/plugins/check_pgsql" \
         tests/runner/run test_probes test_cells.Isolated.test_isolation
 }
+step_second_look() { with "python3 nginx knotd dnsmasq nft openssl" tests/second_look/run; }
 step_toxiproxy() { with python3 tests/toxiproxy/run; }
 step_operator() { with "micromamba jq lua5.1 openssl python3" tests/kubernetes/without-nodes; }
 step_odd_servers() { with python3 tests/odd_servers/run; }
