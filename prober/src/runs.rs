@@ -420,6 +420,7 @@ pub(crate) fn outcome_of(result: RunResult, started_at_us: i64, lag_us: u64) -> 
         phases: result.phases,
         message: result.message,
         trace_id: result.trace_id,
+        sampled: result.sampled,
         peer: result.peer,
         lag_us,
         failed_attempts: result.failed.into_iter().map(failed_attempt).collect(),

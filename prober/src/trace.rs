@@ -1,5 +1,6 @@
 //! Exports a run as an OpenTelemetry trace: a root span, and a child span for each phase. Every bad
-//! run is exported, and a configured share of the good ones. Also counts all runs in metrics.
+//! run is exported, and every sampled one (see `run/sampling.rs`), because the spans of its target
+//! need their parent. Also counts all runs in metrics.
 
 use std::borrow::Cow;
 
@@ -8,20 +9,56 @@ use probity_otel::{Otel, Span, SpanIds};
 use probity_proto::check::CheckName;
 use probity_proto::lower;
 use probity_proto::reason::Class;
+use probity_proto::run_steps::RunStep;
 use probity_proto::v1::check_kind::Kind;
-use probity_proto::v1::{CheckKind, CheckSpec};
+use probity_proto::v1::{CheckKind, CheckSpec, PhaseLimit, Reason};
 
 use crate::net::grpc_codes::CODES as GRPC_CODES;
+use crate::run::outcome_rules::check_phase_limits;
 use crate::run::{ProbeContext, RunInfo, RunResult};
 use crate::run_metrics;
 
 /// What a kind of probe adds to the root span.
 #[derive(Default)]
 pub(crate) struct KindSpan {
-    /// For HTTP and gRPC probes it is the request's method, as OpenTelemetry's semantic conventions
-    /// require. `None` stands for a name such as `probe tcp`.
+    /// The start of the span's name. For HTTP and gRPC probes it is the request's method, as in
+    /// OpenTelemetry's semantic conventions. `None` stands for words such as `probe tcp`.
     pub(crate) name: Option<Cow<'static, str>>,
     pub(crate) attributes: Vec<KeyValue>,
+}
+
+/// Returns the ids for the root span of a new run. The span id is the first half of the trace id,
+/// so that a coordinator, which knows only the trace id, can link to the span.
+pub(crate) fn root_ids() -> SpanIds {
+    let trace = SpanIds::root().trace.max(1 << 64);
+    SpanIds { trace, span: (trace >> 64) as u64 }
+}
+
+/// Returns the place of the phase that made an attempt bad. An oddity, or a limit on the total
+/// duration, belongs to no single phase.
+pub(crate) fn failed_phase(limits: &[PhaseLimit], attempt: &RunResult) -> Option<usize> {
+    let RunResult { reason, duration, phases, .. } = attempt;
+    if reason.class() != Class::Bad || *reason == Reason::Oddity {
+        return None;
+    }
+    if *reason == Reason::TooSlow {
+        let is_exceeded = |limit: &&PhaseLimit| {
+            check_phase_limits(std::slice::from_ref(*limit), *duration, phases).is_err()
+        };
+        let name = &limits.iter().find(is_exceeded)?.phase;
+        let named = phases.iter().enumerate().filter(|(_, phase)| phase.name == name);
+        return named.max_by_key(|(_, phase)| phase.duration_us).map(|(place, _)| place);
+    }
+    let last_of = |name: &str| phases.iter().rposition(|phase| phase.name == name);
+    // The prober may go on after these phases, before it judges what they have shown.
+    let judged_later = if matches!(reason, Reason::StatusMismatch | Reason::HeaderMismatch) {
+        last_of("first_byte")
+    } else if reason.step() == Some(RunStep::Tls) {
+        last_of("tls")
+    } else {
+        None
+    };
+    judged_later.or(phases.len().checked_sub(1))
 }
 
 /// Calls `describe_span` only for a run that is exported.
@@ -31,7 +68,6 @@ pub(crate) fn export(
     info: &RunInfo<'_>,
     result: &RunResult,
     root: SpanIds,
-    share_sampled: bool,
     describe_span: fn(&CheckKind) -> KindSpan,
 ) {
     let otel = &context.otel;
@@ -42,7 +78,13 @@ pub(crate) fn export(
         return;
     }
     let class = result.reason.class();
-    if class == Class::Missed || class == Class::Good && !share_sampled {
+    let is_exported = match class {
+        Class::Bad => true,
+        Class::Good => result.sampled,
+        // A run can be missed after its request was sent, for example if the prober stalled.
+        Class::Missed => result.sampled && !(result.phases.is_empty() && result.failed.is_empty()),
+    };
+    if !is_exported {
         return;
     }
     let default = CheckKind::default();
@@ -63,7 +105,7 @@ pub(crate) fn export(
         trace_id: root.trace_id(),
         span_id: root.span_id(),
         parent_id: String::new(),
-        name: span.name.unwrap_or_else(|| Cow::Owned(format!("probe {label}"))),
+        name: Cow::Owned(root_name(span.name.as_deref(), label, info.check)),
         client: true,
         // The span begins with the first attempt. The time before is the prober's lag, not the
         // target's.
@@ -77,6 +119,16 @@ pub(crate) fn export(
         },
         error: (class == Class::Bad).then(|| result.message.clone()),
     });
+}
+
+/// The name of the root span, such as `GET shop/cart` or `probe tcp shop/db`. It leaves out the
+/// target, because a probe can have thousands, and backends make an index of all names.
+fn root_name(method: Option<&str>, kind: &str, check: &str) -> String {
+    let operation = method.map_or_else(|| format!("probe {kind}"), str::to_owned);
+    match CheckName::parse(check) {
+        Some(name) => format!("{operation} {}/{}", name.namespace, name.probe),
+        None => operation,
+    }
 }
 
 /// The attributes of the root span.
@@ -175,7 +227,9 @@ fn export_attempt(
 
 fn export_phases(otel: &Otel, info: &RunInfo<'_>, attempt: &RunResult, parent: SpanIds) {
     let at = |us: u64| start_us(info, attempt) + us as i64;
-    for phase in &attempt.phases {
+    for (place, phase) in attempt.phases.iter().enumerate() {
+        let has_failed = attempt.failed_phase == Some(place);
+        let error_type = has_failed.then(|| KeyValue::new("error.type", attempt.reason.label()));
         otel.export(Span {
             trace_id: parent.trace_id(),
             span_id: parent.child().span_id(),
@@ -184,9 +238,9 @@ fn export_phases(otel: &Otel, info: &RunInfo<'_>, attempt: &RunResult, parent: S
             client: false,
             start_us: at(phase.start_us),
             end_us: at(phase.start_us + phase.duration_us),
-            attributes: Vec::new(),
+            attributes: Vec::from_iter(error_type),
             links: Vec::new(),
-            error: None,
+            error: has_failed.then(|| attempt.message.clone()),
         });
     }
 }
@@ -269,6 +323,7 @@ fn fact_attribute(name: &'static str, value: &str) -> KeyValue {
 #[cfg(test)]
 mod tests {
     use probity_proto::v1::{GrpcCheck, HttpCheck, TcpCheck};
+    use probity_session::Phase;
 
     use super::*;
     use crate::kinds::describe_span;
@@ -300,6 +355,40 @@ mod tests {
             assert_eq!(span.name.as_deref(), name);
             let attributes = texts(&span.attributes);
             assert!(attributes.ends_with(&server.map(str::to_owned)), "{attributes:?}");
+        }
+    }
+
+    #[test]
+    fn root_span_names_the_probe_but_not_the_target() {
+        for (method, check, name) in [
+            (Some("GET"), "shop/cart/http://a.test/", "GET shop/cart"),
+            (None, "shop/db", "probe tcp shop/db"),
+            (Some("GET"), "", "GET"),
+        ] {
+            assert_eq!(root_name(method, "tcp", check), name);
+        }
+    }
+
+    #[test]
+    fn reason_decides_which_phase_has_failed() {
+        let names = ["connect", "tls", "first_byte", "transfer"];
+        let phases = names.map(|name| Phase { name, start_us: 0, duration_us: 10 }).to_vec();
+        for (reason, limited, expected) in [
+            (Reason::Good, "tls", None),
+            (Reason::Overloaded, "tls", None),
+            (Reason::BodyMismatch, "tls", Some("transfer")),
+            (Reason::StatusMismatch, "tls", Some("first_byte")),
+            (Reason::TlsExpiresSoon, "connect", Some("tls")),
+            (Reason::TooSlow, "connect", Some("connect")),
+            (Reason::TooSlow, "total", None),
+        ] {
+            let duration = std::time::Duration::from_micros(40);
+            let run = RunResult { reason, duration, phases: phases.clone(), ..Default::default() };
+            let limits = [PhaseLimit { phase: limited.to_owned(), max_us: 5 }];
+
+            let failed = failed_phase(&limits, &run).map(|place| names[place]);
+
+            assert_eq!(failed, expected, "{reason:?}");
         }
     }
 

@@ -24,6 +24,8 @@ from opentelemetry.proto.collector.trace.v1 import trace_service_pb2 as trace_pb
 PROBITY = os.environ.get("PROBITY", Path(__file__).parents[2] / "target/debug/probity")
 PATIENCE_S = 120
 FILES = Path()
+# The root span of each run.
+RUN = "GET default/shop"
 
 
 def setUpModule():
@@ -193,7 +195,7 @@ class Exports(unittest.TestCase):
         variables = {"ENDPOINT": f"{receiver.url}/otlp", "PROTOCOL": "http/protobuf"}
         self.up(variables | {"COMPRESSION": "gzip", "HEADERS": "tenant=a%20b"} | mutual_tls())
 
-        self.wait_for(lambda: "GET" in receiver.spans and receiver.series("probity.runs"))
+        self.wait_for(lambda: RUN in receiver.spans and receiver.series("probity.runs"))
         expected = {("/otlp/v1/metrics", "a b", "gzip"), ("/otlp/v1/traces", "a b", "gzip")}
         self.assertEqual(receiver.requests, expected)
 
@@ -236,7 +238,7 @@ class Exports(unittest.TestCase):
         variables = {"ENDPOINT": f"127.0.0.1:{receiver.port}", "INSECURE": "true"}
         self.up(variables | {"CERTIFICATE": FILES / "missing.crt"})
 
-        self.wait_for(lambda: "GET" in receiver.spans and receiver.series("probity.runs"))
+        self.wait_for(lambda: RUN in receiver.spans and receiver.series("probity.runs"))
 
     def test_plain_http_needs_no_authorities_on_the_host(self):
         receiver = HttpReceiver(self, scheme="http")
@@ -244,7 +246,7 @@ class Exports(unittest.TestCase):
         empty = self.enterContext(tempfile.TemporaryDirectory())
         self.up(variables, environment={"SSL_CERT_FILE": os.devnull, "SSL_CERT_DIR": empty})
 
-        self.wait_for(lambda: "GET" in receiver.spans and receiver.series("probity.runs"))
+        self.wait_for(lambda: RUN in receiver.spans and receiver.series("probity.runs"))
 
     def test_unusable_client_certificate_gives_a_warning(self):
         receiver = HttpReceiver(self, ssl.CERT_NONE)
@@ -253,7 +255,7 @@ class Exports(unittest.TestCase):
         variables["TRACES_CLIENT_KEY"] = FILES / "missing.key"
         self.up(variables)
 
-        self.wait_for(lambda: "GET" in receiver.spans and receiver.series("probity.runs"))
+        self.wait_for(lambda: RUN in receiver.spans and receiver.series("probity.runs"))
         for warning in ["expected a certificate and its unencrypted key", "missing.key"]:
             self.assertIn(warning, self.log.read_text())
 

@@ -115,6 +115,9 @@ def judge():
             by_parent[parent].append(s)
             if parent in spans and spans[parent].trace_id != s.trace_id:
                 wrong.append(f"{s.name}: its parent is in another trace")
+        check = next((a.value.string_value for a in s.attributes if a.key == "probity.check"), "")
+        if check and not parent and not s.name.endswith(" " + "/".join(check.split("/")[:2])):
+            wrong.append(f"{s.name}: the name lacks the probe of {check}")
     summed = 0
     for parent, children in by_parent.items():
         p = spans.get(parent)

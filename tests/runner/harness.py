@@ -80,12 +80,12 @@ class Case(unittest.TestCase):
         with contextlib.suppress(OSError), Connection(self.dir / "socket", "Offers") as connection:
             return json.loads(connection.read_frame())
 
-    def order(self, work, timeout=60, wait=60):
+    def order(self, work, timeout=60, wait=60, traceparent=TRACEPARENT):
         """Returns the connection of a run that has left the queue."""
         order = {
             "namespace": "default", "work": work, "secrets": {"PASSWORD": PASSWORD},
             "timeout_us": int(timeout * 1e6), "wait_us_max": int(wait * 1e6), "is_extra": False,
-            "traceparent": TRACEPARENT, "check": "default/a",
+            "traceparent": traceparent, "check": "default/a",
         }
         connection = self.enterContext(Connection(self.dir / "socket", {"Run": order}))
         connection.read_start()

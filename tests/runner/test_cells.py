@@ -60,6 +60,9 @@ class Isolated(Case):
             self.assertEqual(names, {"HOME", "LANG", "PASSWORD", "PATH", "TMPDIR", "TRACEPARENT"})
             self.assertEqual((report["end"], report["stderr"]), ({"Exit": 3}, "oops\n"))
 
+    def test_run_without_a_trace_has_no_traceparent(self):
+        self.assertNotIn("TRACEPARENT", self.command("env", traceparent="").finish()["stdout"])
+
     def test_run_cannot_use_the_socket(self):
         self.assertNotIn("isolation", self.command("ask").finish()["stdout"])
 

@@ -142,6 +142,10 @@ class Projects(Case):
         for other in ["shop.localhost", "fetch", "page", "request"]:
             self.assertIsNone(self.seen[f"other/{other}"], other)
 
+    def test_run_without_a_trace_sends_no_traceparent(self):
+        self.assert_passes(self.begin_body("await page.goto('/');", traceparent=""), ["buys"])
+        self.assertIsNone(self.seen["shop/"])
+
     def test_failure_has_evidence_without_typed_values(self):
         run = self.begin_body("""
             await page.goto('/?token=hidden');

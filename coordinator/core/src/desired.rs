@@ -17,7 +17,7 @@ pub use crate::state::desired_changes::{Touched, is_news, knows_changes, touched
 pub use crate::state::desired_log::CHANGES_KEPT;
 use crate::{drills, gameday, number_key};
 
-/// The share of good runs that are traced, in parts per million.
+/// The default share of good runs that are traced, in parts per million.
 pub const TRACE_PPM: u32 = 10_000;
 
 /// Builds the message that brings a prober's desired set up to date. `revision` is the version of

@@ -209,6 +209,7 @@ impl FleetService {
             flush_us: self.flush.as_micros() as u64,
             unsteady_flush_us: 200_000,
             takes_unwritten_rows: true,
+            trace_ppm: Some(self.trace_ppm),
         };
         let _ = tx.send(message(ToProber::Welcome(welcome))).await;
         let (name, spool) = (prober.clone(), spool_id.clone());

@@ -53,7 +53,7 @@ pub struct Order {
     pub wait_us_max: u64,
     /// A drill or a trial. Planned runs go first.
     pub is_extra: bool,
-    /// The span of the run, as in W3C Trace Context.
+    /// The span of the run, as in W3C Trace Context. Empty if the prober exports no traces.
     pub traceparent: String,
 }
 

@@ -40,7 +40,9 @@ impl Run<'_> {
         let mut command = Command::new(program);
         command.env_clear().env("PATH", tools::search_path()).env("LANG", "C.UTF-8");
         command.env("HOME", &self.folder).env("TMPDIR", &self.folder).current_dir(&self.folder);
-        command.env("TRACEPARENT", &self.job.traceparent);
+        if !self.job.traceparent.is_empty() {
+            command.env("TRACEPARENT", &self.job.traceparent);
+        }
         command.envs(&self.job.env).envs(&self.job.secrets);
         command
     }

@@ -173,6 +173,7 @@ pub fn detail(n: u64, run: RunDone) -> RunDetail {
         phases: run.phases.into_iter().map(phase).collect(),
         message: truncate(run.message),
         trace_id: if run.trace_id == 0 { String::new() } else { format!("{:032x}", run.trace_id) },
+        sampled: run.sampled,
         peer: run.peer,
         lag_us: run.lag_us,
         failed_attempts: run

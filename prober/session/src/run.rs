@@ -54,6 +54,8 @@ pub struct RunDone {
     pub message: String,
     /// The id of the run's trace, or 0 if the run has no trace.
     pub trace_id: u128,
+    /// Whether the target was told to record its part of the trace.
+    pub sampled: bool,
     /// The address of the target.
     pub peer: String,
     /// How late the run started.

@@ -57,6 +57,9 @@ impl Driver {
                 }
                 self.session.set_flush(welcome.flush_us, welcome.unsteady_flush_us);
                 self.session.set_sends_unwritten(welcome.takes_unwritten_rows);
+                if let Some(sampler) = &self.context.sampler {
+                    sampler.follow_cluster(welcome.trace_ppm);
+                }
                 self.heartbeat =
                     Duration::from_micros(welcome.heartbeat_us.clamp(100_000, 60_000_000));
                 self.send_heartbeat();

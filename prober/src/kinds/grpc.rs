@@ -172,9 +172,9 @@ async fn call(
         .header(header::TE, "trailers")
         .header(header::USER_AGENT, concat!("probity/", env!("CARGO_PKG_VERSION")))
         .header("grpc-timeout", format!("{left}m"))
-        .header("traceparent", attempt.traceparent())
         .body(Full::new(encode_request(&check.service)))
         .map_err(|e| Failure::new(Reason::Unsupported, e.to_string()))?;
+    request.headers_mut().extend(attempt.trace_header());
     request.headers_mut().extend(headers);
     let mut builder = http2::Builder::new(attempt.own_work.clock.clone());
     builder.max_header_list_size(super::http::HEAD_BYTES_MAX as u32);

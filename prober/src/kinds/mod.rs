@@ -88,15 +88,15 @@ pub(crate) async fn run_with(
     info: &RunInfo<'_>,
     procedure: Option<&dyn Procedure>,
 ) -> RunResult {
-    let ids = SpanIds::root();
-    let share_sampled = sampled(ids.trace, info.trace_ppm);
+    let ids = trace::root_ids();
+    let sampling = context.sampler.as_ref().map(|s| (s, s.decide(spec, info, ids.trace)));
     let start = Instant::now();
     let deadline = start + Duration::from_micros(spec.timeout_us);
-    let scope = RunScope {
+    let mut scope = RunScope {
         check: info.check,
         namespace: CheckName::parse(info.check).map_or("", |c| c.namespace),
         hidden: info.hidden,
-        span: (ids, share_sampled),
+        span: (ids, sampling.is_some_and(|(_, decision)| decision.is_sampled)),
         procedure,
     };
     let mut failed: Vec<RunResult> = Vec::new();
@@ -121,13 +121,19 @@ pub(crate) async fn run_with(
             break result;
         }
         failed.push(result);
+        // A retry is likely to fail too, so the target should record it.
+        scope.span.1 = sampling.is_some();
     };
     result.attempts = failed.len() as u32 + 1;
     result.failed = failed;
     result.trace_id = ids.trace;
     result.span_id = ids.span;
+    result.sampled = scope.span.1;
+    if let Some((sampler, decision)) = sampling {
+        sampler.record(decision, result.reason.class());
+    }
     trace_path(context, spec, info, &mut result).await;
-    trace::export(context, spec, info, &result, ids, share_sampled, describe_span);
+    trace::export(context, spec, info, &result, ids, describe_span);
     result
 }
 
@@ -167,11 +173,6 @@ async fn trace_path(
     }
 }
 
-/// Whether a good run with this trace id is sampled for tracing, at a rate of `ppm` per million.
-fn sampled(trace_id: u128, ppm: u32) -> bool {
-    trace_id as u64 % 1_000_000 < u64::from(ppm)
-}
-
 /// Values that all attempts of a run share.
 #[derive(Clone, Copy)]
 struct RunScope<'r> {
@@ -206,6 +207,7 @@ async fn attempt_families(
 fn combine_families(mut v6: RunResult, mut v4: RunResult) -> RunResult {
     let before_us = v6.duration.as_micros() as u64;
     let mut phases = std::mem::take(&mut v6.phases);
+    v4.failed_phase = v4.failed_phase.map(|place| phases.len() + place);
     phases.extend(v4.phases.drain(..).map(|p| Phase { start_us: p.start_us + before_us, ..p }));
     let duration = v6.duration + v4.duration;
     for (result, family) in [(&mut v6, "IPv6"), (&mut v4, "IPv4")] {
@@ -263,7 +265,9 @@ async fn attempt(
     .and_then(|()| {
         stalls.excuse_failure(outcome_rules::check_phase_limits(&spec.limits, timed.0, &timed.1))
     });
-    attempt.result(outcome, timed)
+    let mut result = attempt.result(outcome, timed);
+    result.failed_phase = trace::failed_phase(&spec.limits, &result);
+    result
 }
 
 /// Runs a probe of one kind. If the probe succeeds, an oddity in `fail_on` still fails it.
@@ -330,4 +334,20 @@ fn timed_out(attempt: &Attempt<'_>, spec: &CheckSpec, whole: Duration) -> Failur
             probity_proto::units::format_duration(asked)
         ),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_phase_belongs_to_the_family_that_failed() {
+        let phases = vec![Phase { name: "connect", start_us: 0, duration_us: 1 }];
+        let good = RunResult { phases, ..RunResult::default() };
+        let bad =
+            RunResult { reason: Reason::ConnectRefused, failed_phase: Some(0), ..good.clone() };
+
+        assert_eq!(combine_families(bad.clone(), good.clone()).failed_phase, Some(0));
+        assert_eq!(combine_families(good, bad).failed_phase, Some(1));
+    }
 }

@@ -177,8 +177,8 @@ async fn request(
             HeaderValue::try_from(offered).map_err(|e| unsupported(e.to_string()))?,
         );
     }
-    if let Ok(traceparent) = HeaderValue::try_from(attempt.traceparent()) {
-        headers.insert("traceparent", traceparent);
+    if let Some((name, value)) = attempt.trace_header() {
+        headers.insert(name, value);
     }
     request.headers_mut().extend(headers);
     Ok(request)

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use http::{HeaderName, HeaderValue};
 use probity_otel::SpanIds;
 use probity_proto::v1::{AddressFamily, NetOptions, Reason};
 use probity_resources::oddity::Oddity;
@@ -101,9 +102,15 @@ impl<'c> Attempt<'c> {
     }
 
     /// The `traceparent` header, which tells the target which trace a request belongs to (W3C Trace
-    /// Context).
-    pub(crate) fn traceparent(&self) -> String {
-        probity_otel::traceparent(self.span.0, self.span.1)
+    /// Context). `None` without an exporter, so that the target decides itself what it records.
+    pub(crate) fn traceparent(&self) -> Option<String> {
+        self.context.otel.enabled().then(|| probity_otel::traceparent(self.span.0, self.span.1))
+    }
+
+    /// The name and the value of [`Attempt::traceparent`], for a request.
+    pub(crate) fn trace_header(&self) -> Option<(HeaderName, HeaderValue)> {
+        let value = HeaderValue::try_from(self.traceparent()?).ok()?;
+        Some((HeaderName::from_static("traceparent"), value))
     }
 
     /// Reads a secret of this host. `to` is the host that the secret will be sent to.

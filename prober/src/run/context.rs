@@ -10,6 +10,7 @@ use super::body_budget::BodyBudget;
 use super::kind_states::KindStates;
 use super::memory;
 use super::patterns::Patterns;
+use super::sampling::Sampler;
 use crate::net::host_drops::HostDrops;
 use crate::net::resolve::Resolvers;
 use crate::policy::AddressPolicy;
@@ -31,6 +32,8 @@ pub struct ProbeContext {
     pub(crate) bad_checks: BadChecks,
     pub(crate) bodies: Arc<BodyBudget>,
     pub(crate) otel: Otel,
+    /// `None` if no traces are exported.
+    pub(crate) sampler: Option<Sampler>,
     pub(crate) runner: Option<probity_runner::Client>,
 }
 
@@ -73,6 +76,7 @@ impl ProbeContext {
             drops: HostDrops::default(),
             bad_checks: BadChecks::default(),
             bodies: memory::body_budget(config.bodies_bytes_max),
+            sampler: config.otel.enabled().then(Sampler::from_env),
             otel: config.otel,
             runner: config.runner.map(probity_runner::Client::new),
         }

@@ -21,6 +21,7 @@ pub(crate) mod patterns;
 pub(crate) mod phases;
 mod procedure;
 mod result;
+mod sampling;
 pub(crate) mod stalls;
 pub(crate) mod trail;
 pub(crate) mod work;

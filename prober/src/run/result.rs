@@ -26,8 +26,8 @@ pub struct RunInfo<'r> {
     pub n: u64,
     /// The trace id of the game day that affects the check.
     pub game_day_trace: &'r str,
-    /// How many of every million good runs export a trace. Bad runs always export a trace, if
-    /// tracing is on.
+    /// How many of every million runs of a healthy check are sampled, unless the prober knows a
+    /// newer share. Bad runs always export a trace, if tracing is on.
     pub trace_ppm: u32,
     /// The wall-clock time at which the run started. Used for the trace's spans.
     pub started_at_us: i64,
@@ -65,6 +65,10 @@ pub struct RunResult {
     pub span_id: u64,
     /// The id of the run's trace. It is set even if the trace is not exported.
     pub trace_id: u128,
+    /// Whether the target was told to record its part of the trace.
+    pub sampled: bool,
+    /// The place in `phases` of the phase that made the attempt bad.
+    pub failed_phase: Option<usize>,
     /// Named values that the run found, such as `http.response.status_code` and
     /// `tls.server.not_after`.
     pub facts: Vec<(&'static str, String)>,

@@ -353,6 +353,7 @@ impl World {
             flush_us: FLUSH_US,
             unsteady_flush_us: 200_000,
             takes_unwritten_rows: true,
+            trace_ppm: None,
         };
         self.tell_prober(stream, ToProber::Welcome(welcome));
         self.tell_prober(stream, ToProber::Ack(ack));

@@ -45,6 +45,8 @@ rules! {
     OwnPagesFallBack = 4;
     /// The checks that a prober misses because its own network is gone share one alert.
     OneBlindPageForOwnNetwork = 4;
+    /// An alert prefers the trace of a bad run that its target was told to record.
+    SampledTraceFirst = 4;
     /// A burn alert needs no more witnesses than its failing targets have probers.
     WitnessesOfFailingTargets = 4;
     /// The second looks of probers are stored, and count for `downFor` and for incidents.

@@ -61,11 +61,7 @@ impl Content {
             HeaderValue::from_static(concat!("probity/", env!("CARGO_PKG_VERSION"))),
         );
         headers.insert(header::ACCEPT, HeaderValue::from_static("*/*"));
-        headers.extend(
-            HeaderValue::try_from(attempt.traceparent())
-                .ok()
-                .map(|v| (HeaderName::from_static("traceparent"), v)),
-        );
+        headers.extend(attempt.trace_header());
         if !shared.check.compression.is_empty() {
             headers.insert(
                 header::ACCEPT_ENCODING,

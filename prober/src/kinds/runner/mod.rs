@@ -164,6 +164,6 @@ async fn order(
             Some(_) => wait_us,
         },
         is_extra: is_copy || info.assignment.is_none(),
-        traceparent: attempt.traceparent(),
+        traceparent: attempt.traceparent().unwrap_or_default(),
     })
 }

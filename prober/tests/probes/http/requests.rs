@@ -20,7 +20,6 @@ async fn requests_contain_the_configured_method_headers_and_body() {
                     "GET /p HTTP/1.1\r\n",
                     &format!("Host: {a}\r\n"),
                     "User-Agent: probity/",
-                    "traceparent: 00-",
                     "Connection: close",
                 ],
             ),

@@ -24,8 +24,7 @@ async fn requests_and_expectations_work_over_http3() {
         &authority,
         a,
         "expect: {version: ['3'], headers: [{name: x-kind, equals: \
-        echo}], body: [{contains: 'GET https://shop.test'}, {contains: 'user-agent: probity/'}, \
-        {contains: 'traceparent: 00-'}]}",
+        echo}], body: [{contains: 'GET https://shop.test'}, {contains: 'user-agent: probity/'}]}",
         "",
     )
     .await;

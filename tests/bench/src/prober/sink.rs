@@ -99,6 +99,7 @@ impl Sink {
                                         flush_us: self.flush_us,
                                         unsteady_flush_us: 200_000,
                                         takes_unwritten_rows: true,
+                                        trace_ppm: None,
                                     };
                                     send(&tx, ToProber::Welcome(welcome)).await?;
                                     let (spool_id, sequence) = (hello.spool_id, hello.acknowledged);

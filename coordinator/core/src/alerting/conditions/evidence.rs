@@ -289,7 +289,7 @@ fn observe(
     if is_one_host(state) {
         zones.clear();
     }
-    let example = example(&votes);
+    let example = example(state, &votes);
     let seen = example.as_ref().map(|(check, _)| findings::of_check(state, &check.check));
     let (looks, good_zones) = seen.unwrap_or_default();
     Observed {
@@ -320,8 +320,9 @@ fn common_reasons(votes: &[(&CheckRecord, &VoterRecord)]) -> Vec<i32> {
 }
 
 /// Picks a failing check, and its newest bad run that has details. If only an earlier bad run
-/// was traced, the result has that run's trace.
+/// was sampled or traced, the result has that run's trace.
 fn example<'a>(
+    state: &State,
     votes: &[(&'a CheckRecord, &VoterRecord)],
 ) -> Option<(&'a CheckRecord, Option<RunDetail>)> {
     let mut runs: Vec<(&CheckRecord, RunDetail)> = Vec::new();
@@ -330,13 +331,16 @@ fn example<'a>(
         runs.extend(details.filter(|run| run.reason().class() == Class::Bad).map(|r| (*check, r)));
     }
     runs.sort_by_key(|(_, run)| Reverse(run.started_at_us));
-    let traced = runs.iter().find(|(_, run)| !run.trace_id.is_empty());
-    let trace_id = traced.map(|(_, run)| run.trace_id.clone()).unwrap_or_default();
+    let prefers_sampled = state.follows(Rule::SampledTraceFirst);
+    let traced = runs.iter().map(|(_, run)| run).filter(|run| !run.trace_id.is_empty());
+    let traced = traced.min_by_key(|run| prefers_sampled && !run.sampled);
+    let (trace_id, sampled) =
+        traced.map(|run| (run.trace_id.clone(), run.sampled)).unwrap_or_default();
     let Some((check, run)) = runs.into_iter().next() else {
         return votes.first().map(|(check, _)| (*check, None));
     };
     let (phases, failed_attempts, path) = Default::default();
-    Some((check, Some(RunDetail { trace_id, phases, failed_attempts, path, ..run })))
+    Some((check, Some(RunDetail { trace_id, sampled, phases, failed_attempts, path, ..run })))
 }
 
 /// The address or URL of a check. The user, password and query of a URL are left out, because they
