@@ -181,6 +181,10 @@ async fn conclude(
     output: Output,
 ) -> Outcome {
     print_report(output, day, |day| terminal::result_lines(&day.status))?;
+    let status = parse::<Object<GameDay>>(day)?.status;
+    if let Some(url) = &status.trace_url {
+        print_progress(output, vec![format!("trace   {url}").into()]);
+    }
     if let Some(home) = home_url(api, &start.external_url).await {
         let namespace =
             if api.namespace == "default" { String::new() } else { format!("{}/", api.namespace) };
@@ -189,7 +193,7 @@ async fn conclude(
             vec![format!("report  {home}/gamedays/{namespace}{}", start.name).into()],
         );
     }
-    Ok(exit_code(&parse::<Object<GameDay>>(day)?.status))
+    Ok(exit_code(&status))
 }
 
 /// The URL of the web pages: `externalUrl`, or else the address of the leader.

@@ -101,6 +101,12 @@ pub(super) async fn coordinator(args: ServerArgs) -> Outcome {
         return print_report(&args.config, &server, &report);
     }
     begin("info", &config.otel);
+    if std::env::var("OTEL_TRACES_SAMPLER").is_ok_and(|sampler| !sampler.is_empty()) {
+        tracing::info!(
+            "OTEL_TRACES_SAMPLER applies only to this coordinator's own work; for runs, set \
+             traceGoodRuns, or set the variable on the probers"
+        );
+    }
     let name = config.name.clone();
     complete_renewal(config.tls.as_ref())?;
     let stop = stop_on_signal();

@@ -193,7 +193,7 @@ fn cluster_name(data_dir: &Path, is_demo: bool) -> String {
 }
 
 fn complete_config(
-    file: UpFile,
+    mut file: UpFile,
     args: &UpArgs,
     name: &str,
     ports: &mut Ports,
@@ -212,6 +212,9 @@ fn complete_config(
     };
     let http = choose("web page", http, args.http_port, HTTP_PORT)?;
     let grpc = choose("gRPC API", grpc, args.grpc_port, GRPC_PORT)?;
+    if args.demo {
+        file.trace_all_runs_by_default();
+    }
     let host = &probity_os::host_name();
     let mut config = file.complete(name, host, [http, grpc]).map_err(Fail::misuse)?;
     let coordinator = &mut config.coordinator;
@@ -222,9 +225,6 @@ fn complete_config(
     // All parts run in one process, so their internal spans share one service name.
     coordinator.otel = server::otel("probity-coordinator", &coordinator.name)?;
     coordinator.flush = if args.demo { DEMO_FLUSH_INTERVAL } else { FLUSH_INTERVAL };
-    if args.demo {
-        coordinator.trace_ppm = 1_000_000;
-    }
     Ok(config)
 }
 

@@ -190,6 +190,10 @@ fn errors_name_place_key_and_expected_value() {
             format!("{coordinator}{listen}traceUrl: https://jaeger.example.com/trace/"),
             "{traceId} is missing, expected for example https://jaeger.example.com/trace/{traceId}",
         ),
+        (
+            format!("{coordinator}{listen}traceGoodRuns: 150%"),
+            "traceGoodRuns: invalid percentage \"150%\": expected for example 50%",
+        ),
     ];
     check_errors(&table);
 }

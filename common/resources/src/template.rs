@@ -57,6 +57,7 @@ pub const VARIABLES: &[(&str, &str)] = &[
     ("http_status", "the status of the bad response, such as 503; may be empty"),
     ("response", "the start of the body of the bad response; may be empty"),
     ("url", "the page of the incident; empty without externalUrl"),
+    ("trace_url", "the trace of a failed run; empty without traceUrl, and in a resolve"),
 ];
 const FILTERS: [&str; 8] =
     ["upper", "lower", "trim", "default", "truncate", "items", "html", "markdown"];

@@ -55,6 +55,7 @@ pub fn gameday(site: &Site, day: &Object<GameDay>, all: &List<GameDay>) -> Strin
             (end_faults_buttons(&site.may, day))
             a.btn href={ (game_day_path(metadata)) "?report=true" }
                 download={ (metadata.name) ".html" } { "Report as a file" }
+            @if let Some(url) = &status.trace_url { a.btn href=(url) { "Trace" } }
         }
     };
     let main = html! {
@@ -86,15 +87,21 @@ fn again(day: &Object<GameDay>) -> Markup {
     }
 }
 
-/// Builds the report of a game day as of the time `at`. The report is one HTML file without scripts
-/// or links, and shows times in UTC.
+/// Builds the report of a game day as of the time `at`. The report is one HTML file without
+/// scripts, and shows times in UTC. Its only link leads to the trace.
 pub fn gameday_report(day: &Object<GameDay>, at: jiff::Timestamp) -> String {
     const STYLE: &str = concat!(include_str!("style.css"), include_str!("charts.css"));
     let now = Now { at, zone: &Zone::default() };
     let head = head(day, now);
     let page = html! {
         body.(head.tone.class()) {
-            header { h1 { (head.sentence) } p.more { (head.more) } }
+            header {
+                h1 { (head.sentence) }
+                p.more {
+                    (head.more)
+                    @if let Some(url) = &day.status.trace_url { " " a href=(url) { "Trace" } }
+                }
+            }
             main { (body(&day.status, &html! {}, now)) }
             footer { span { "Probity, " (now.format(at, "%F %T")) ". Times are UTC." } }
         }

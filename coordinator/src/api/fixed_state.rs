@@ -60,7 +60,15 @@ pub(super) fn with_live<T>(
     let (now_us, age_us, violations) = (state.now(), 0, 0);
     look(
         state,
-        &Live { status, now_us, age_us, conditions: &conditions, fleet: &fleet, violations },
+        &Live {
+            status,
+            now_us,
+            age_us,
+            conditions: &conditions,
+            fleet: &fleet,
+            violations,
+            own_traces: None,
+        },
     )
 }
 

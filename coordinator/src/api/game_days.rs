@@ -151,7 +151,7 @@ pub(super) fn fault(f: &FaultRecord) -> Object<wire::Fault> {
 }
 
 /// A game day without its lanes.
-pub(super) fn game_day(state: &State, d: &GameDayRecord) -> Object<wire::GameDay> {
+pub(crate) fn game_day(state: &State, d: &GameDayRecord) -> Object<wire::GameDay> {
     let stored = d.plan.clone().unwrap_or_default();
     let key = path_key([&stored.namespace, &stored.name]);
     let timeline = d.timeline.iter().map(|t| wire::Happening {
@@ -203,6 +203,7 @@ pub(super) fn game_day(state: &State, d: &GameDayRecord) -> Object<wire::GameDay
         undone_at: time(d.undone_at_us).filter(|_| !is_left),
         ended_at: time(d.ended_at_us),
         trace_id: text(&d.trace_id),
+        trace_url: None,
         timeline: timeline.collect(),
         measured: d.measured.iter().map(measured).collect(),
         pages: d

@@ -99,6 +99,10 @@ pub(super) fn find_item(
             let found = state.game_days.get(&path_key([namespace, name]))?;
             let mut day = game_days::game_day(state, found);
             day.status.lanes = Some(game_days::lanes(state, found));
+            // The leader exports the trace when the game day ends.
+            if found.ended_at_us != 0 {
+                day.status.trace_url = live.own_traces.and_then(|to| to.trace(&found.trace_id));
+            }
             Some(Picked::made(day))
         }
         (Kind::Resources(ResourceKind::Slo), [namespace, name]) => find_slo(state, namespace, name),

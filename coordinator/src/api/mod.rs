@@ -58,7 +58,7 @@ pub(crate) use error::ViewError;
 pub(crate) use evidence::second_looks;
 #[cfg(any(test, feature = "fuzz"))]
 pub(crate) use fixed_state::FixedState;
-pub(crate) use game_days::plan_json;
+pub(crate) use game_days::{game_day, plan_json};
 pub(crate) use incident::{Incident, incident};
 pub(crate) use incremental::{TimeSlice, fold, fold_kind, walk};
 pub(crate) use item::{Item, Listed};

@@ -1,5 +1,6 @@
 //! The configuration of a coordinator. It comes from `coordinator.yaml`, or `probity up` builds it.
 
+pub(crate) mod links;
 mod secrets;
 mod up;
 
@@ -14,12 +15,14 @@ use crate::backups::rotation::{BackupsConfig, BackupsFile};
 use crate::http_tls::{HttpCertificate, HttpTls};
 use crate::pods::config::{KubernetesConfig, KubernetesFile};
 use crate::status_page::{StatusPageConfig, StatusPageFile};
+pub use links::LinkConfig;
+use probity_core::desired::TRACE_PPM;
 use probity_otel::Otel;
 use probity_proto::docs::FieldRow;
 use probity_proto::names::{self, Name};
 use probity_rpc::address::AddressPolicy;
 use probity_rpc::config::{
-    HostPort, ListenAddress, SecretRef, Time, TlsDir, TraceUrl, WebUrl, file_docs,
+    HostPort, ListenAddress, SecretRef, Share, Time, TlsDir, TraceUrl, WebUrl, file_docs,
 };
 use probity_rpc::config_object;
 use probity_rpc::tls::{TlsFiles, is_loopback};
@@ -106,22 +109,6 @@ pub struct ProxyConfig {
     pub login: Option<(String, String)>,
     /// The hosts, domains and networks that are reached directly.
     pub except: Vec<String>,
-}
-
-/// The addresses of web pages that notifications link to. Without an address, there is no link.
-#[derive(Debug, Clone, Default)]
-pub struct LinkConfig {
-    /// The URL by which people reach the web page of the cluster, without a slash at its end.
-    pub external_url: String,
-    /// The URL of a trace, with `{traceId}` in the place of its id.
-    pub trace_url: String,
-}
-
-impl LinkConfig {
-    /// The host of `external_url`, as browsers send it in the `Host` header.
-    pub(crate) fn host(&self) -> Option<String> {
-        url::Url::parse(&self.external_url).ok()?.host_str().map(str::to_owned)
-    }
 }
 
 /// The settings of a dead man's switch: an outside service that raises an alarm when its heartbeats
@@ -218,8 +205,11 @@ config_object! {
         /// links to its incident there.
         external_url: Option<WebUrl>,
         /// URL of a trace, for example `https://jaeger.example.com/trace/{traceId}`.
-        /// Notifications then link to the trace of a failed run.
+        /// Notifications, incidents and game days then link to their traces.
         trace_url: Option<TraceUrl>,
+        /// Share of the runs of healthy checks that probers trace, for example `10%`.
+        /// `OTEL_TRACES_SAMPLER` in the environment of a prober overrides it.
+        trace_good_runs: Option<Share> => "1%",
         /// OpenID identity provider whose users may use the web interface and read the HTTP API. A
         /// user's access depends on the roles of the user's groups.
         openid: Option<OpenIdFile>,
@@ -368,7 +358,7 @@ impl CoordinatorConfig {
             ),
             proxy: file.proxy.map(|proxy| proxy.checked(&mut problems)),
             flush: Duration::from_secs(10),
-            trace_ppm: probity_core::desired::TRACE_PPM,
+            trace_ppm: file.trace_good_runs.map_or(TRACE_PPM, |share| share.0),
             otel: Otel::default(),
         };
         problems.extend(config.problems(insecure));

@@ -7,7 +7,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use probity_rpc::config::{HostPort, ListenAddress, TlsDir, WebUrl};
+use probity_rpc::config::{HostPort, ListenAddress, Share, TlsDir, WebUrl};
 use probity_rpc::tls::is_loopback;
 use probity_rpc::yaml;
 
@@ -74,6 +74,11 @@ impl UpFile {
     /// The addresses for HTTP and for gRPC, as far as they are set.
     pub fn listen(&self) -> [Option<SocketAddr>; 2] {
         [&self.file.listen.http, &self.file.listen.grpc].map(|set| set.as_ref().map(|a| a.0))
+    }
+
+    /// Traces every run, unless the file sets `traceGoodRuns`.
+    pub fn trace_all_runs_by_default(&mut self) {
+        self.file.trace_good_runs.get_or_insert(Share(1_000_000));
     }
 
     /// See [`UpConfig::is_server`].

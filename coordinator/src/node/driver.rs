@@ -435,6 +435,7 @@ impl ReplicaThread {
             conditions: &conditions,
             fleet: &fleet,
             violations: self.patrol.found().count(),
+            own_traces: shared.own_traces.as_ref(),
         };
         let began = Instant::now();
         while began.elapsed() < LOOKS

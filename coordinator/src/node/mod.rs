@@ -53,6 +53,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tracing::Span;
 pub use warnings::Warnings;
 
+use crate::config::links::LinkConfig;
 use crate::tasks::{Untyped, typed};
 
 /// Capacity of the request channel. When it is full, callers wait.
@@ -96,6 +97,8 @@ pub struct Live<'a> {
     pub fleet: &'a HashMap<String, fleet_memory::LastHeartbeat>,
     /// Number of broken design rules that the last full check of the state found.
     pub violations: usize,
+    /// Makes the links to the traces that coordinators export. `None` if this member exports none.
+    pub own_traces: Option<&'a LinkConfig>,
 }
 
 type LookFn = dyn FnOnce(&State, &Live<'_>) + Send;
@@ -170,6 +173,8 @@ pub(crate) struct Shared {
     pub(crate) agenda: watch::Sender<agenda::Agenda>,
     /// When commands were applied, for traces.
     pub(crate) apply_times: ApplyTimes,
+    /// See [`Live::own_traces`].
+    pub(crate) own_traces: Option<LinkConfig>,
     /// Whether this member is applying a large change, which can take many seconds.
     pub(crate) applying: watch::Sender<bool>,
 }

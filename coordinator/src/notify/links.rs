@@ -3,8 +3,8 @@
 
 use probity_core::alerting::incidents;
 use probity_proto::text::printable;
-use probity_proto::v1::EpisodeRecord;
-use probity_rpc::config::{TRACE_ID_MARK, check_web_url};
+use probity_proto::v1::{EpisodeRecord, Observed};
+use probity_rpc::config::check_web_url;
 
 use crate::config::LinkConfig;
 
@@ -34,17 +34,29 @@ impl Links {
         if episode.resolved_at_us != 0 {
             return Links { incident, overview, ..Links::default() };
         }
-        // The trace id comes from a prober and may be any text, so check it before it goes into a
-        // URL.
-        let is_id =
-            !episode.trace_id.is_empty() && episode.trace_id.bytes().all(|b| b.is_ascii_hexdigit());
-        let trace = match is_id {
-            true => config.trace_url.replace(TRACE_ID_MARK, &episode.trace_id),
-            false => String::new(),
-        };
+        let trace = config.trace(&episode.trace_id).unwrap_or_default();
         let runbook = episode.annotations.get("runbook_url").map(|url| printable(url));
         let runbook = runbook.filter(|url| check_web_url(url).is_ok()).unwrap_or_default();
         Links { incident, overview, runbook: runbook.into_owned(), trace }
+    }
+
+    /// Like [`Links::of`], for a notification. An alert can fire on the first bad runs, which their
+    /// target did not record. The link then leads to a sampled run in `present`, if there is one.
+    pub(crate) fn of_present(
+        config: &LinkConfig,
+        episode: &EpisodeRecord,
+        present: Option<&Observed>,
+    ) -> Links {
+        let mut links = Links::of(config, episode);
+        let at_firing = episode.evidence.as_ref().and_then(|evidence| evidence.observed.as_ref());
+        let runs = [at_firing, present].into_iter().flatten().filter_map(|seen| seen.run.as_ref());
+        if episode.resolved_at_us == 0
+            && let Some(url) =
+                runs.filter(|run| run.sampled).find_map(|run| config.trace(&run.trace_id))
+        {
+            links.trace = url;
+        }
+        links
     }
 
     /// Returns the name and URL of each link that is set. The most important comes first: incident,
@@ -58,7 +70,33 @@ impl Links {
 
 #[cfg(test)]
 mod tests {
+    use probity_proto::v1::{AlertEvidence, RunDetail};
+
     use super::*;
+
+    #[test]
+    fn notification_links_to_the_first_run_that_was_sampled() {
+        let config = LinkConfig { trace_url: "/{traceId}".to_owned(), ..LinkConfig::default() };
+        let observed = |trace_id: &str, sampled| {
+            let run = RunDetail { trace_id: trace_id.to_owned(), sampled, ..RunDetail::default() };
+            Observed { run: Some(run), ..Observed::default() }
+        };
+        for (at_firing, now, expected) in
+            [(true, true, "/a"), (false, true, "/b"), (false, false, "/a")]
+        {
+            let evidence =
+                AlertEvidence { observed: Some(observed("a", at_firing)), ..Default::default() };
+            let episode = EpisodeRecord {
+                trace_id: "a".to_owned(),
+                evidence: Some(evidence),
+                ..EpisodeRecord::default()
+            };
+
+            let links = Links::of_present(&config, &episode, Some(&observed("b", now)));
+
+            assert_eq!(links.trace, expected, "sampled at first: {at_firing}, now: {now}");
+        }
+    }
 
     #[test]
     fn only_valid_links_are_made() {

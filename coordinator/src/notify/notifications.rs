@@ -100,8 +100,8 @@ pub(super) fn delivery(
         receiver: receiver.clone(),
         template: template.cloned().unwrap_or_default(),
         cluster: state.meta().cluster_name.clone(),
+        links: Links::of_present(links, &episode, words.observed.as_ref()),
         words,
-        links: Links::of(links, &episode),
         slo: habits
             .shows_slo
             .then(|| api::slo_status(state, &row.namespace, &episode.slo))

@@ -302,6 +302,7 @@ impl Member {
             revisions: std::sync::Mutex::new(replica.state().revisions()),
             agenda: watch::Sender::new(Agenda::of(replica.state())),
             apply_times,
+            own_traces: config.otel.enabled().then(|| config.links.clone()),
             applying: watch::Sender::new(false),
         });
         let node = Node {

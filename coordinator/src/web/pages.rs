@@ -174,8 +174,11 @@ page!(incident(reader, Path((namespace, number)) => Path<(String, String)>) {
 /// The links of an incident's alerts, one of each kind, and the link to the editor of its news.
 async fn links(reader: &Reader, found: &api::Incident) -> Result<Vec<Link>, Problem> {
     let mut all: Vec<Link> = Vec::new();
+    let config = &reader.shared.operator.config.links;
     for episode in &found.related {
-        for (name, url) in Links::of(&reader.shared.operator.config.links, episode).named() {
+        // The message of a resolve has no trace, but people look for it in a review.
+        let trace = config.trace(&episode.trace_id).unwrap_or_default();
+        for (name, url) in (Links { trace, ..Links::of(config, episode) }).named() {
             if name != "Incident" && all.iter().all(|link| link.name != name) {
                 all.push(Link { name: name.to_owned(), url: url.to_owned() });
             }

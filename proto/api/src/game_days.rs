@@ -54,6 +54,10 @@ pub struct GameDay {
     /// The id of the game day's trace.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trace_id: Option<String>,
+    /// The link to that trace. Present if you read one game day that has ended, and the coordinator
+    /// exports traces and has a `traceUrl`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trace_url: Option<String>,
     /// The events of the game day.
     pub timeline: Vec<Happening>,
     /// The expectations of the scenario, with the measured values.

@@ -239,6 +239,8 @@ text_types! {
     Time(Duration): "duration", |text| units::parse_duration(text).map(Duration::from_micros);
     /// A number of bytes such as `256MiB`.
     Size(u64): "size", units::parse_bytes;
+    /// A share such as `1%`, in parts per million.
+    Share(u32): "percentage", units::parse_percent_ppm;
     /// An IP address with a port, to listen on.
     ListenAddress(SocketAddr): "ip:port", |text| {
         let expected = "expected IP:PORT, for example 127.0.0.1:7600 or [::1]:7600";

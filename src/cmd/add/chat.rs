@@ -11,7 +11,8 @@ const DISCORD: &str = r#"    budget: {messages: 30, per: 1m}
          "embeds": [{
            "title": "{{ heading | truncate(120) | markdown }}",
            "description":
-             "{{ text | truncate(1500) | markdown }}\n{{ response | markdown }}\n{{ url }}",
+             "{{ text | truncate(1500) | markdown }}\n{{ response | markdown }}\n{{ url }}
+             {%- if trace_url %}\nTrace: {{ trace_url }}{% endif %}",
            "color": {% if status == "firing" %}14687834{% else %}3061373{% endif %} }]}
 "#;
 /// Plain text goes to the URL of the topic, so the topic stays in the secret.
@@ -21,7 +22,8 @@ const NTFY: &str = "    budget: {messages: 12, per: 1m}
       template: |
         {{ heading | truncate(200) }}
         {{ text | truncate(800) }}
-        {{ url }}
+        {{ url }}{% if trace_url %}
+        Trace: {{ trace_url }}{% endif %}
 ";
 const GOOGLE_CHAT: &str = r#"    budget: {messages: 60, per: 1m}
     body:
@@ -29,7 +31,8 @@ const GOOGLE_CHAT: &str = r#"    budget: {messages: 60, per: 1m}
         {"cardsV2": [{"cardId": "alert", "card": {"sections": [{"widgets": [
           {"textParagraph": {"text": "<b>{{ heading | truncate(300) | html }}</b>"} },
           {"textParagraph": {"text":
-            "{{ text | truncate(3000) | html }}\n{{ response | html }}\n{{ url | html }}"} }
+            "{{ text | truncate(3000) | html }}\n{{ response | html }}\n{{ url | html }}
+            {%- if trace_url %}\nTrace: {{ trace_url | html }}{% endif %}"} }
         ]}]} }]}
 "#;
 
@@ -160,6 +163,26 @@ mod tests {
             assert_eq!(chat.title(), title);
             assert!(parsed.problems.is_empty() && parsed.warnings.is_empty(), "{parsed:?}");
             assert!(!chat.url.path().starts_with("/api/webhooks"));
+        }
+    }
+
+    #[test]
+    fn each_format_links_to_the_trace_if_there_is_one() {
+        use probity_resources::template::{VARIABLES, render_body};
+        let json = "application/json";
+        for (format, content_type) in [(DISCORD, json), (NTFY, "text/plain"), (GOOGLE_CHAT, json)] {
+            let template = format.split_once("template: |\n").expect("a template").1;
+            let render = |trace_url: &str| {
+                let mut values: serde_json::Value =
+                    VARIABLES.iter().map(|(name, _)| (*name, "text")).collect();
+                values["trace_url"] = trace_url.into();
+                render_body(template, content_type, &values).expect(template)
+            };
+
+            let (with, without) = (render("https://my-traces.test/4bf9"), render(""));
+
+            assert!(with.contains("Trace: https://my-traces.test/4bf9"), "{with}");
+            assert!(!without.contains("Trace"), "{without}");
         }
     }
 

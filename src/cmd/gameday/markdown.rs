@@ -19,8 +19,14 @@ pub(super) fn report(Object { metadata, status: day, .. }: &Object<GameDay>) -> 
     out += &format!("{}\n\n", escape(&words::sentence(day)));
     let reason = day.reason.clone().map(|reason| ("reason", reason));
     let facts = reason.into_iter().chain(tables::facts(day));
+    let facts = facts.filter(|(name, _)| *name != tables::TRACE);
     for line in facts.map(|(name, value)| format!("{name}: {value}")).chain(tables::remarks(day)) {
         out += &format!("- {}\n", escape(&line));
+    }
+    if let Some(url) = &day.trace_url {
+        // Escapes would become a part of the link.
+        let url = printable(url).replace('<', "%3C").replace('>', "%3E");
+        out += &format!("- {}: <{url}>\n", tables::TRACE);
     }
     let mut timeline = day.timeline.clone();
     timeline.sort_by_key(|event| event.at);

@@ -31,6 +31,9 @@ pub(super) const DEPENDENCIES: &[Column<exploration_words::Row>] = &[
     ("WOULD PAGE", |row| row.would_page.clone()),
 ];
 
+/// The name of the fact whose value is the link to the trace.
+pub(super) const TRACE: &str = "trace";
+
 /// An expectation with its result.
 pub(super) type Row = (Measured, Judgement);
 
@@ -79,6 +82,7 @@ pub(super) fn facts(day: &GameDay) -> Vec<(&'static str, String)> {
     if !words::is_observed(day) {
         facts.push(("seed", day.plan.seed.to_string()));
     }
+    facts.extend(day.trace_url.clone().map(|url| (TRACE, url)));
     facts.retain(|(_, value)| !value.is_empty());
     facts
 }

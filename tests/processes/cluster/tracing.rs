@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::common::collector::Collector;
-use crate::common::{Client, Cluster, Server, free_ports, quick_slo};
+use crate::common::{Client, Cluster, Server, answers_text, free_ports, quick_slo, wait_for};
 
 #[test]
 fn change_is_one_trace_from_the_command_to_the_apply() {
@@ -83,7 +83,10 @@ fn discovery_is_a_trace() {
 fn fault_and_its_notification_are_traces() {
     let dir = tempfile::tempdir().expect("a directory");
     let collector = Collector::start();
-    let cluster = Cluster::builder(dir.path()).environment(collector.environment()).start();
+    let cluster = Cluster::builder(dir.path())
+        .environment(collector.environment())
+        .config("traceUrl: 'https://traces.test/?a_b&id={traceId}'")
+        .start();
     let (_servers, proxy) = start_prober(dir.path(), &cluster);
     let resources = format!(
         "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: shop}}\n\
@@ -107,7 +110,7 @@ fn fault_and_its_notification_are_traces() {
         probe["status"]["verdict"] == "up"
     });
 
-    let said = cluster.client.run(&["gameday", "run", "outage", "--yes", "--detach"]);
+    let said = cluster.client.run(&["gameday", "run", "outage", "--yes"]);
 
     assert_eq!(said.code, 0, "{said:?}");
     collector.wait_for_paths("notification", &["c1:notification/c1:attempt".to_owned()]);
@@ -120,6 +123,44 @@ fn fault_and_its_notification_are_traces() {
     assert_eq!(errors[..2], ["the receiver answered 503 Service Unavailable", ""], "{errors:?}");
     let order = "c1:gameday outage-1/c1:order a fault/p1:start a fault/p1:engine";
     collector.wait_for_paths("gameday outage-1", &[order.to_owned()]);
+    assert_trace_explains_the_game_day(&collector);
+    assert_reports_link_to_the_trace(&cluster, &said.out);
+}
+
+fn assert_trace_explains_the_game_day(collector: &Collector) {
+    let parts = [
+        "fault proxy.reset on p1",
+        "injected proxy.reset on p1",
+        "down shop",
+        "expect shop: detected after injection",
+        "bad run shop",
+    ];
+    let paths = parts.map(|part| format!("c1:gameday outage-1/c1:{part}"));
+    collector.wait_for_paths("gameday outage-1", &paths);
+    let spans = || collector.spans().into_iter().map(|(_, span)| span);
+    let link = spans().find(|span| span.name == "bad run shop").expect("a span").links.remove(0);
+    let run = wait_for("the linked run", || {
+        spans().find(|span| (&span.trace_id, &span.span_id) == (&link.trace_id, &link.span_id))
+    });
+    assert_eq!(run.name, "GET default/shop");
+    assert_eq!(run.status.map(|status| status.code), Some(2), "the run is bad");
+}
+
+/// `followed` is the output of `gameday run`.
+fn assert_reports_link_to_the_trace(cluster: &Cluster, followed: &str) {
+    let day = cluster.client.json(&["gameday", "report", "outage-1"]).expect("the report");
+    let id = day["status"]["traceId"].as_str().expect("an id");
+    let link = format!("https://traces.test/?a_b&id={id}");
+    let report = |form| cluster.client.run(&["gameday", "report", "outage-1", "-o", form]).out;
+    let page = answers_text(cluster.http(0).port(), "/gamedays/outage-1").expect("the page");
+    for (text, part) in [
+        (followed.to_owned(), format!("trace   {link}\n")),
+        (report("table"), format!(" {link}\n")),
+        (report("markdown"), format!("- trace: <{link}>\n")),
+        (page, format!("href=\"{}\"", link.replace('&', "&amp;"))),
+    ] {
+        assert!(text.contains(&part), "{part} is not in {text}");
+    }
 }
 
 /// Starts a server that only answers the TLS handshake of an OTLP exporter. Returns its address,

@@ -7,3 +7,4 @@ mod kinds;
 mod one_shot;
 mod push;
 mod spool;
+mod traces;

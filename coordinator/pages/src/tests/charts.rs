@@ -66,6 +66,17 @@ fn report_has_the_chart_of_the_page_and_needs_no_other_file() {
 }
 
 #[test]
+fn page_and_report_of_a_game_day_link_to_its_trace() {
+    let mut day = samples::game_day();
+    day["status"]["traceUrl"] = "https://traces.example.com/4bf9".into();
+    let day = of(day);
+
+    for page in [gameday_report(&day, site().now().at), gameday(&site(), &day, &List::default())] {
+        assert_has(&page, &["href=\"https://traces.example.com/4bf9\">Trace</a>"]);
+    }
+}
+
+#[test]
 fn overview_names_the_zone_that_cannot_reach_a_probe() {
     let mut cut_off = samples::probe("search", "up");
     let check = &mut cut_off["status"]["checks"][0];

@@ -239,5 +239,6 @@ pub(super) fn template_values(delivery: &Delivery, texts: &Texts) -> serde_json:
         "http_status": annotation("http_status"),
         "response": texts.response,
         "url": delivery.links.incident,
+        "trace_url": delivery.links.trace,
     })
 }

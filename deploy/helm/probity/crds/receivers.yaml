@@ -564,7 +564,7 @@ spec:
                   Custom notification texts, in Jinja syntax (values, if blocks and for loops).
                   The values are status, summary, description, next_step, severity, alertname,
                   namespace, service, slo, rule, labels, annotations, starts_at, ends_at, cluster,
-                  receiver, heading, text, target, http_status, response and url.
+                  receiver, heading, text, target, http_status, response, url and trace_url.
                 nullable: true
                 properties:
                   text:
