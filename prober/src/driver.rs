@@ -401,6 +401,7 @@ impl Driver {
             sick_since_us,
             sick_reason,
             pods: self.announced.take_changed_pods(),
+            span_export: crate::health::span_export(self.context.otel.span_report()),
         };
         permit.send(ProberMessage { message: Some(ToCoordinator::Heartbeat(heartbeat)) });
     }

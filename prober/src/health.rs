@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
+use probity_otel::SpanReport;
 use probity_proto::check::CheckName;
 use probity_proto::reason::Class;
-use probity_proto::v1::Reason;
+use probity_proto::v1::{Reason, SpanExport};
 use probity_server::metrics::{Histogram, Scrape};
 
 use crate::readings::{LastRun, Readings};
@@ -45,6 +46,10 @@ probity_server::metrics! {
         "Duration of a step in the last run of a journey.";
     DROPPED_VALUES: Counter "probity_prober_dropped_values_total" [prober]
         "Values and steps beyond the limit of 50,000 series.";
+    WAITING_SPANS: Gauge "probity_prober_waiting_spans" [prober]
+        "Spans that the OpenTelemetry collector has not accepted yet.";
+    DROPPED_SPANS: Counter "probity_prober_dropped_spans_total" [prober, trace, reason]
+        "Spans that were dropped; the trace of a bad run is `failed`.";
 }
 
 /// Upper bounds of the duration buckets, in microseconds. They cover 1 ms to 10 s, the usual
@@ -173,7 +178,7 @@ impl Health {
         }
     }
 
-    pub(crate) fn text(&self, body_bytes: u64) -> String {
+    pub(crate) fn text(&self, body_bytes: u64, spans: &SpanReport) -> String {
         // Copy the metrics, so that the thread that keeps the schedule does not wait for the lock
         // while the text is written.
         let Ok(shown) = self.0.lock().map(|shown| shown.clone()) else { return String::new() };
@@ -208,9 +213,24 @@ impl Health {
         out.add(&SPOOL_BYTES, [([prober], spool_bytes as f64)]);
         out.add(&DROPPED_SLOTS, [([prober], dropped_slots)]);
         out.add(&BODY_BYTES, [([prober], body_bytes as f64)]);
+        out.add(&WAITING_SPANS, [([prober], spans.waiting as f64)]);
+        let dropped = spans.dropped_by_label();
+        out.add(&DROPPED_SPANS, dropped.map(|([trace, reason], n)| ([prober, trace, reason], n)));
         add_readings(&mut out, prober, &shown.readings);
         out.into_text()
     }
+}
+
+/// Describes the export of spans for a heartbeat, unless all is well.
+pub(crate) fn span_export(report: SpanReport) -> Option<SpanExport> {
+    let dropped = report.dropped();
+    (dropped.total() > 0 || report.error.is_some()).then(|| SpanExport {
+        waiting: report.waiting,
+        dropped: dropped.total(),
+        dropped_of_failures: dropped.failed,
+        since_drop_us: report.since_drop.unwrap_or_default().as_micros() as u64,
+        error: report.error.unwrap_or_default(),
+    })
 }
 
 fn add_readings(out: &mut Scrape, prober: &str, readings: &Readings) {
@@ -247,7 +267,7 @@ mod tests {
         for lag_us in [0, 200, 201, 9_000_000] {
             health.started(lag_us, 1);
         }
-        let text = health.text(7);
+        let text = health.text(7, &SpanReport::default());
         for line in [
             r#"probity_prober_body_bytes{prober="p"} 7"#,
             r#"probity_prober_slot_lag_seconds_bucket{prober="p",le="0.00005"} 1"#,

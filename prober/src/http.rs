@@ -96,7 +96,7 @@ impl Site {
 fn routes(health: Health, context: Arc<ProbeContext>, exporter: Option<Arc<Exporter>>) -> Router {
     let own = exporter.clone();
     let text = move || {
-        health.text(context.bodies.reserved_bytes())
+        health.text(context.bodies.reserved_bytes(), &context.otel.span_report())
             + &own.map_or(String::new(), |exporter| exporter.own_metrics())
     };
     let metrics = get(move || async move {

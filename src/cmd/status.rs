@@ -2,7 +2,9 @@
 
 use std::process::ExitCode;
 
-use probity_api::{AlertCounts, Answer, CheckCounts, Member, ProberCounts, Runs, Status};
+use probity_api::{
+    AlertCounts, Answer, CheckCounts, Member, ProberCounts, Runs, SpanExport, Status,
+};
 
 use super::alert_cells::held_by;
 use crate::Outcome;
@@ -78,7 +80,23 @@ fn summary(status: &Status) -> Vec<Line> {
     for name in &status.game_days.running {
         lines.push(format!("game day  {name} is running").into());
     }
+    lines.extend(status.span_exports.iter().map(|export| traces_line(export).into()));
     lines
+}
+
+fn traces_line(export: &SpanExport) -> String {
+    let SpanExport { process, waiting, dropped, dropped_of_failures, .. } = export;
+    let mut parts = Vec::new();
+    if let Some(at) = export.dropped_at {
+        let last = ago(at);
+        parts.push(format!(
+            "{dropped} spans dropped ({dropped_of_failures} of failures), last {last}"
+        ));
+    }
+    if let Some(error) = &export.error {
+        parts.push(format!("{waiting} spans wait, the last request failed: {error}"));
+    }
+    format!("traces    {process}: {}", parts.join("; "))
 }
 
 /// The alert counts. Acknowledged and held-back alerts also count as firing.

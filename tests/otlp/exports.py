@@ -7,6 +7,7 @@ import gzip
 import http.server
 import json
 import os
+import re
 import socket
 import ssl
 import subprocess
@@ -49,6 +50,10 @@ class Receiver:
 
     def __init__(self):
         self.points, self.spans, self.requests = {}, set(), set()
+        # The spans of each trace, and the attributes of each process.
+        self.traces, self.resources = {}, set()
+        # An answer that replaces success.
+        self.refusal = None
 
     def take_metrics(self, body):
         request = metrics_pb.ExportMetricsServiceRequest.FromString(body)
@@ -60,8 +65,18 @@ class Receiver:
 
     def take_spans(self, body):
         request = trace_pb.ExportTraceServiceRequest.FromString(body)
-        scopes = (scope for part in request.resource_spans for scope in part.scope_spans)
-        self.spans |= {span.name for scope in scopes for span in scope.spans}
+        for part in request.resource_spans:
+            attributes = part.resource.attributes
+            self.resources.add(frozenset((a.key, a.value.string_value) for a in attributes))
+            for span in (span for scope in part.scope_spans for span in scope.spans):
+                self.traces.setdefault(span.trace_id.hex(), []).append(span)
+                self.spans.add(span.name)
+
+    def has_failed_run(self, trace):
+        """Whether a trace has its failed root, and the phases without an error."""
+        spans = self.traces.get(trace, [])
+        has_root = any(not span.parent_span_id and span.status.code == 2 for span in spans)
+        return has_root and {"connect", "first_byte"} <= {span.name for span in spans}
 
     def series(self, metric):
         points = self.points.copy().items()
@@ -71,7 +86,7 @@ class Receiver:
 class GrpcReceiver(Receiver):
     """Has gRPC's default limit of 4 MiB. With TLS, it needs a client certificate and gzip."""
 
-    def __init__(self, test, is_secure):
+    def __init__(self, test, is_secure, port=0):
         super().__init__()
         # A set of bits: 1 is for no compression, and 4 for gzip.
         options = [("grpc.compression_enabled_algorithms_bitset", 5 if is_secure else 1)]
@@ -88,13 +103,15 @@ class GrpcReceiver(Receiver):
             credentials = grpc.ssl_server_credentials([(key, chain)], authority, True)
             self.port = server.add_secure_port("127.0.0.1:0", credentials)
         else:
-            self.port = server.add_insecure_port("127.0.0.1:0")
+            self.port = server.add_insecure_port(f"127.0.0.1:{port}")
         server.start()
         test.addCleanup(server.stop, 0)
 
     def service(self, name, take):
         def export(body, context):
             self.requests.add((name, dict(context.invocation_metadata()).get("tenant")))
+            if self.refusal:
+                context.abort(self.refusal, "refused")
             take(body)
             return b""
 
@@ -106,7 +123,9 @@ class GrpcReceiver(Receiver):
 
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
-        self.send_response(204)
+        if self.path == "/broken":
+            self.server.receiver.probed.append(self.headers["traceparent"].split("-")[1])
+        self.send_response(500 if self.path == "/broken" else 204)
         self.end_headers()
 
     def do_POST(self):
@@ -114,8 +133,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers["content-length"]))
         receiver.requests.add((self.path, self.headers["tenant"], coding))
         take = receiver.take_metrics if "metrics" in self.path else receiver.take_spans
-        take(gzip.decompress(body) if coding == "gzip" else body)
-        self.send_response(200)
+        status, headers = receiver.refusal or (200, {})
+        if status == 200:
+            take(gzip.decompress(body) if coding == "gzip" else body)
+        self.send_response(status)
+        for name, value in headers.items():
+            self.send_header(name, value)
         self.send_header("content-length", "0")
         self.end_headers()
 
@@ -124,12 +147,14 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 class HttpReceiver(Receiver):
-    def __init__(self, test, client_certificate=ssl.CERT_REQUIRED, scheme="https"):
+    def __init__(self, test, client_certificate=ssl.CERT_REQUIRED, scheme="https", port=0):
         super().__init__()
+        # The trace ids of the runs that asked for /broken.
+        self.probed = []
         context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=FILES / "ca.crt")
         context.load_cert_chain(FILES / "server.crt", FILES / "server.key")
         context.verify_mode = client_certificate
-        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+        server = http.server.ThreadingHTTPServer(("127.0.0.1", port), Handler)
         if scheme == "https":
             server.socket = context.wrap_socket(server.socket, server_side=True)
         server.receiver, self.url = self, f"{scheme}://127.0.0.1:{server.server_port}"
@@ -157,7 +182,8 @@ class Exports(unittest.TestCase):
         environment = variables | (environment or {})
         environment |= {"HOME": str(folder), "OTEL_BSP_SCHEDULE_DELAY": "100"}
         environment["OTEL_METRIC_EXPORT_INTERVAL"] = "6000" if "targets" in spec else "200"
-        ports = ["--http-port", str(free_port()), "--grpc-port", str(free_port())]
+        self.http_port, self.grpc_port = free_port(), free_port()
+        ports = ["--http-port", str(self.http_port), "--grpc-port", str(self.grpc_port)]
         self.log = folder / "log"
         with self.log.open("w") as log:
             command = [PROBITY, "up", "-f", "probe.json", *ports]
@@ -171,6 +197,96 @@ class Exports(unittest.TestCase):
             if self.process.poll() is not None or time.monotonic() > deadline:
                 self.fail(self.log.read_text()[-3000:])
             time.sleep(0.1)
+
+    def status(self):
+        command = [PROBITY, "status", "--server", f"127.0.0.1:{self.grpc_port}"]
+        environment = {"HOME": str(self.log.parent)}
+        said = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+        return said.stdout
+
+    def up_with_broken_site(self, variables):
+        """Returns the list of the failed runs' trace ids, which grows."""
+        site = HttpReceiver(self, scheme="http")
+        self.up(variables, {"target": f"{site.url}/broken"})
+        return site.probed
+
+    def test_collector_that_is_away_for_a_minute_gets_every_bad_run(self):
+        for_grpc, for_http, probed = free_port(), free_port(), []
+        for url in [f"127.0.0.1:{for_grpc}", f"127.0.0.1:{for_http}/v1/traces"]:
+            probed.append(self.up_with_broken_site({"TRACES_ENDPOINT": f"http://{url}"}))
+            self.wait_for(lambda: "spans wait" in self.status())
+        time.sleep(60)
+        by_grpc, by_http = (list(traces) for traces in probed)
+
+        one = GrpcReceiver(self, is_secure=False, port=for_grpc)
+        other = HttpReceiver(self, scheme="http", port=for_http)
+
+        self.assertTrue(by_grpc and by_http)
+        self.wait_for(lambda: all(map(one.has_failed_run, by_grpc)))
+        self.wait_for(lambda: all(map(other.has_failed_run, by_http)))
+        self.wait_for(lambda: "traces " not in self.status())
+        self.assertNotIn("will be lost", self.log.read_text())
+
+    def test_spans_wait_after_an_answer_that_allows_a_retry(self):
+        one, other = GrpcReceiver(self, is_secure=False), HttpReceiver(self, scheme="http")
+        for receiver, url, refusal in [
+            (one, f"http://127.0.0.1:{one.port}", grpc.StatusCode.RESOURCE_EXHAUSTED),
+            (other, f"{other.url}/v1/traces", (503, {})),
+        ]:
+            receiver.refusal = refusal
+            probed = self.up_with_broken_site({"TRACES_ENDPOINT": url})
+            self.wait_for(lambda: "traces    prober" in self.status())
+
+            receiver.refusal = None
+
+            self.wait_for(lambda r=receiver, first=probed[0]: r.has_failed_run(first))
+            self.assertNotIn("dropped", self.status())
+
+    def test_rejected_spans_show_in_the_status(self):
+        one, other = GrpcReceiver(self, is_secure=False), HttpReceiver(self, scheme="http")
+        one.refusal, other.refusal = grpc.StatusCode.UNAUTHENTICATED, (401, {})
+        for url in [f"http://127.0.0.1:{one.port}", f"{other.url}/v1/traces"]:
+            self.up({"TRACES_ENDPOINT": url})
+
+            self.wait_for(lambda: re.search(r"prober \S+: \d+ spans dropped", self.status()))
+            self.assertIn("OTEL_EXPORTER_OTLP_HEADERS", self.status())
+
+    def test_collector_that_hangs_does_not_block_the_shutdown(self):
+        listener = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        url = f"http://127.0.0.1:{listener.getsockname()[1]}/v1/traces"
+        probed = self.up_with_broken_site({"ENDPOINT": url, "TIMEOUT": 3_600_000})
+        self.wait_for(lambda: len(probed) > 6)
+
+        self.process.terminate()
+
+        self.assertEqual(self.process.wait(PATIENCE_S), 0)
+        self.assertIn("dropped unsent spans at shutdown", self.log.read_text())
+
+    def test_path_of_traces_chooses_http_for_both_signals(self):
+        receiver = HttpReceiver(self, scheme="http")
+        self.up({"ENDPOINT": f"{receiver.url}/otlp/v1/traces"})
+
+        self.wait_for(lambda: receiver.spans and receiver.series("probity.runs"))
+        paths = {path for path, _, _ in receiver.requests}
+        self.assertEqual(paths, {"/otlp/v1/metrics", "/otlp/v1/traces"})
+
+    def test_grpc_to_a_port_for_http_gets_a_hint(self):
+        self.up({"TRACES_ENDPOINT": HttpReceiver(self, scheme="http").url})
+
+        self.wait_for(lambda: "OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf" in self.log.read_text())
+
+    def test_resource_attributes_of_the_user_win(self):
+        given = "service.name=mine,service.instance.id=i%2C1,team=a%20b"
+        for name, more in [("mine", {}), ("first", {"OTEL_SERVICE_NAME": "first"})]:
+            receiver = HttpReceiver(self, scheme="http")
+            environment = {"OTEL_RESOURCE_ATTRIBUTES": given} | more
+            self.up({"TRACES_ENDPOINT": f"{receiver.url}/v1/traces"}, environment=environment)
+
+            self.wait_for(lambda r=receiver: r.spans)
+            expected = {("service.name", name), ("service.instance.id", "i,1"), ("team", "a b")}
+            for resource in receiver.resources.copy():
+                self.assertLessEqual(expected, resource)
+                self.assertLessEqual({"service.version", "telemetry.sdk.name"}, set(dict(resource)))
 
     def test_full_outage_exports_every_bad_point(self):
         receiver, url = GrpcReceiver(self, is_secure=False), f"http://127.0.0.1:{free_port()}/"

@@ -1,20 +1,23 @@
 //! Creates the exporters that the environment variables configure.
 //!
 //! Each `OTEL_EXPORTER_OTLP_` variable has a form for one signal, which wins over the shared form.
-//! The OpenTelemetry SDK for Rust reads those for the endpoint, headers, compression, timeout and
-//! temporality. This module reads the rest: what turns a signal on, its protocol, and certificates.
+//! The OpenTelemetry SDK for Rust reads those for headers, compression, timeout and temporality.
+//! This module reads the rest: what turns a signal on, its endpoint and protocol, and certificates.
 //! It also passes the host's certificate authorities to the gRPC client, which knows none.
 
 use std::time::Duration;
 
 use opentelemetry_otlp::tonic_types::transport::{Certificate, ClientTlsConfig, Identity};
 use opentelemetry_otlp::{
-    MetricExporter, Protocol, SpanExporter, WithExportConfig, WithHttpConfig, WithTonicConfig,
+    MetricExporter, SpanExporter, WithExportConfig, WithHttpConfig, WithTonicConfig,
 };
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
+
+use crate::endpoint::{Endpoint, Given, Protocol};
+use crate::failure::Hints;
 
 /// How long the HTTP client waits for the collector, unless `OTEL_EXPORTER_OTLP_TIMEOUT` is set.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
@@ -50,6 +53,16 @@ pub(crate) fn duration(variable: Option<Variable>, warnings: &mut Vec<String>) -
         warnings.push(format!("{name}={value} is ignored: expected milliseconds, such as 5000"));
     }
     ms.map(Duration::from_millis)
+}
+
+/// Reads a positive number of spans. Any other value gives a warning and `None`.
+pub(crate) fn count(variable: Option<Variable>, warnings: &mut Vec<String>) -> Option<usize> {
+    let (name, value) = variable?;
+    let count = value.parse().ok().filter(|count| *count > 0);
+    if count.is_none() {
+        warnings.push(format!("{name}={value} is ignored: expected a number, such as 2048"));
+    }
+    count
 }
 
 /// A kind of telemetry data.
@@ -103,10 +116,25 @@ impl Signal {
     }
 
     /// Returns `None` if the signal is off. `warnings` gets the values that have no effect.
-    fn transport(self, warnings: &mut Vec<String>) -> Result<Option<Transport>, OtelError> {
-        if !self.is_on() {
-            return Ok(None);
-        }
+    fn endpoint(self, warnings: &mut Vec<String>) -> Option<Endpoint> {
+        let (name, url) = self.setting("ENDPOINT").filter(|_| self.is_on())?;
+        Some(Endpoint::of(Given {
+            url: &url,
+            is_shared: name == "OTEL_EXPORTER_OTLP_ENDPOINT",
+            protocol: self.protocol(warnings),
+            is_insecure: self.setting("INSECURE").is_some_and(|v| v.1.eq_ignore_ascii_case("true")),
+            signal_path: match self {
+                Signal::Traces => "/v1/traces",
+                Signal::Metrics => "/v1/metrics",
+            },
+        }))
+    }
+
+    fn transport(
+        self,
+        endpoint: &Endpoint,
+        warnings: &mut Vec<String>,
+    ) -> Result<Transport, OtelError> {
         // The SDK's own warning is lost, because logging starts later.
         if let Some((name, value)) = self.setting("COMPRESSION")
             && !["gzip", "none"].iter().any(|word| value.eq_ignore_ascii_case(word))
@@ -114,26 +142,18 @@ impl Signal {
             warnings.push(format!("{name}={value} is ignored: expected gzip or none"));
         }
         let timeout = duration(self.setting("TIMEOUT"), warnings).unwrap_or(TIMEOUT_DEFAULT);
-        if self.uses_http(warnings) {
-            return Ok(Some(Transport::Http(self.certificates(warnings)?.http_client(timeout)?)));
+        if endpoint.protocol == Protocol::Http {
+            let client = reqwest::blocking::Client::builder().timeout(timeout);
+            return Ok(Transport::Http(self.certificates(warnings)?.http_client(client)?));
         }
-        if self.is_plain_grpc() {
-            return Ok(Some(Transport::Grpc(None)));
+        if !endpoint.uses_tls() {
+            return Ok(Transport::Grpc(None));
         }
-        Ok(Some(Transport::Grpc(Some(Box::new(self.certificates(warnings)?.grpc_tls())))))
+        Ok(Transport::Grpc(Some(Box::new(self.certificates(warnings)?.grpc_tls()))))
     }
 
-    /// Whether the gRPC endpoint works without TLS. Its scheme wins over the variable `INSECURE`.
-    fn is_plain_grpc(self) -> bool {
-        let (_, url) = self.setting("ENDPOINT").unwrap_or_default();
-        match url.split_once("://") {
-            Some((scheme, _)) => !scheme.eq_ignore_ascii_case("https"),
-            None => self.setting("INSECURE").is_some_and(|(_, v)| v.eq_ignore_ascii_case("true")),
-        }
-    }
-
-    fn uses_http(self, warnings: &mut Vec<String>) -> bool {
-        let Some((name, value)) = self.setting("PROTOCOL") else { return false };
+    fn protocol(self, warnings: &mut Vec<String>) -> Option<Protocol> {
+        let (name, value) = self.setting("PROTOCOL")?;
         let given = value.trim().to_ascii_lowercase();
         let uses_http = given.starts_with("http/");
         let used = if uses_http { "http/protobuf" } else { "grpc" };
@@ -141,7 +161,7 @@ impl Signal {
             let expected = "expected grpc or http/protobuf";
             warnings.push(format!("{name}={value} is read as {used}: {expected}"));
         }
-        uses_http
+        Some(if uses_http { Protocol::Http } else { Protocol::Grpc })
     }
 
     fn certificates(self, warnings: &mut Vec<String>) -> Result<Certificates, OtelError> {
@@ -202,8 +222,10 @@ impl Certificates {
         tls.trust_anchors(host_authorities().roots)
     }
 
-    fn http_client(self, timeout: Duration) -> Result<reqwest::blocking::Client, OtelError> {
-        let mut client = reqwest::blocking::Client::builder().timeout(timeout);
+    fn http_client(
+        self,
+        mut client: reqwest::blocking::ClientBuilder,
+    ) -> Result<reqwest::blocking::Client, OtelError> {
         if let Some(pem) = self.authorities {
             let authorities =
                 reqwest::Certificate::from_pem_bundle(&pem).map_err(OtelError::new)?;
@@ -222,30 +244,36 @@ impl Certificates {
     }
 }
 
-/// Builds an exporter of a type. The SDK's builders for spans and metrics share no trait.
+/// Builds the exporter of a signal, with its hints. The SDK's builders for spans and metrics share
+/// no trait.
 macro_rules! build {
-    ($exporter:ty, $transport:expr) => {
-        match $transport {
-            Transport::Grpc(None) => <$exporter>::builder().with_tonic().build(),
+    ($exporter:ty, $signal:expr, $warnings:expr) => {{
+        let Some(endpoint) = $signal.endpoint($warnings) else { return Ok(None) };
+        let (builder, url) = (<$exporter>::builder(), endpoint.url.as_str());
+        let exporter = match $signal.transport(&endpoint, $warnings)? {
+            Transport::Grpc(None) => builder.with_tonic().with_endpoint(url).build(),
             Transport::Grpc(Some(tls)) => {
-                <$exporter>::builder().with_tonic().with_tls_config(*tls).build()
+                builder.with_tonic().with_endpoint(url).with_tls_config(*tls).build()
             }
             Transport::Http(client) => {
-                let builder = <$exporter>::builder().with_http();
-                builder.with_protocol(Protocol::HttpBinary).with_http_client(client).build()
+                let builder = builder.with_http().with_endpoint(url).with_http_client(client);
+                builder.with_protocol(opentelemetry_otlp::Protocol::HttpBinary).build()
             }
-        }
-    };
+        };
+        Ok(Some((exporter.map_err(OtelError::new)?, Hints::of(&endpoint))))
+    }};
 }
 
 /// Creates the exporter of spans, unless they are off. Call it on a tokio runtime.
-pub(crate) fn of_spans(warnings: &mut Vec<String>) -> Result<Option<SpanExporter>, OtelError> {
-    let Some(transport) = Signal::Traces.transport(warnings)? else { return Ok(None) };
-    build!(SpanExporter, transport).map(Some).map_err(OtelError::new)
+pub(crate) fn of_spans(
+    warnings: &mut Vec<String>,
+) -> Result<Option<(SpanExporter, Hints)>, OtelError> {
+    build!(SpanExporter, Signal::Traces, warnings)
 }
 
 /// Creates the exporter of metrics, unless they are off. Call it on a tokio runtime.
-pub(crate) fn of_metrics(warnings: &mut Vec<String>) -> Result<Option<MetricExporter>, OtelError> {
-    let Some(transport) = Signal::Metrics.transport(warnings)? else { return Ok(None) };
-    build!(MetricExporter, transport).map(Some).map_err(OtelError::new)
+pub(crate) fn of_metrics(
+    warnings: &mut Vec<String>,
+) -> Result<Option<(MetricExporter, Hints)>, OtelError> {
+    build!(MetricExporter, Signal::Metrics, warnings)
 }

@@ -5,11 +5,15 @@
 //! (see [`work`]).
 //!
 //! A signal is exported only if the environment has an endpoint for it. Spans wait in a bounded
-//! queue. If the collector is down, spans are dropped, and nothing else is affected.
+//! queue, also while the collector is away. Nothing else waits for the collector.
 
+mod endpoint;
 mod exporters;
+mod failure;
 mod metrics;
+mod resource;
 mod scope;
+mod spans;
 pub mod work;
 
 use std::borrow::Cow;
@@ -20,14 +24,13 @@ use opentelemetry::KeyValue;
 use opentelemetry::trace::{
     Link, SpanContext, SpanId, SpanKind, Status, TraceFlags, TraceId, TraceState,
 };
-use opentelemetry_sdk::Resource;
-use opentelemetry_sdk::trace::{
-    BatchSpanProcessor, SpanData, SpanEvents, SpanLinks, SpanProcessor,
-};
+use opentelemetry_sdk::trace::{SpanData, SpanEvents, SpanExporter, SpanLinks};
 
 pub use exporters::OtelError;
 use exporters::{Signal, duration, variable};
 pub use metrics::{Measured, Metrics, Reading, Run};
+pub use spans::{Dropped, SpanReport};
+use spans::{Settings, SpanQueue};
 
 /// The time limit for sending the remaining spans and metrics at shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
@@ -59,6 +62,41 @@ pub struct Span {
     pub links: Vec<String>,
     /// Why the operation failed.
     pub error: Option<String>,
+}
+
+impl Span {
+    fn into_data(self) -> SpanData {
+        let context = |trace: &str, span: &str| {
+            let trace = TraceId::from_hex(trace).unwrap_or(TraceId::INVALID);
+            let span = SpanId::from_hex(span).unwrap_or(SpanId::INVALID);
+            SpanContext::new(trace, span, TraceFlags::SAMPLED, false, TraceState::default())
+        };
+        let time = |us: i64| SystemTime::UNIX_EPOCH + Duration::from_micros(us.max(0) as u64);
+        let mut links = SpanLinks::default();
+        // A link needs a span id. The id of a game day's first span is the first half of its trace
+        // id.
+        links.links = self
+            .links
+            .iter()
+            .filter(|t| t.len() == 32)
+            .map(|t| Link::with_context(context(t, &t[..16])))
+            .collect();
+        SpanData {
+            span_context: context(&self.trace_id, &self.span_id),
+            parent_span_id: SpanId::from_hex(&self.parent_id).unwrap_or(SpanId::INVALID),
+            parent_span_is_remote: false,
+            span_kind: if self.client { SpanKind::Client } else { SpanKind::Internal },
+            name: self.name,
+            start_time: time(self.start_us),
+            end_time: time(self.end_us),
+            attributes: self.attributes,
+            dropped_attributes_count: 0,
+            events: SpanEvents::default(),
+            links,
+            status: self.error.map_or(Status::Unset, Status::error),
+            instrumentation_scope: scope::of_spans(),
+        }
+    }
 }
 
 /// A random trace id.
@@ -129,35 +167,30 @@ pub fn is_configured() -> bool {
 /// The exporter of spans and metrics. It is cheap to clone. Without an endpoint it does nothing.
 #[derive(Debug, Clone, Default)]
 pub struct Otel {
-    spans: Option<Arc<BatchSpanProcessor>>,
+    spans: Option<Arc<SpanQueue>>,
     metrics: Option<Arc<Metrics>>,
     /// Describes the variables that have no effect. Logging starts later than the export.
     warnings: Arc<[String]>,
 }
 
 impl Otel {
-    /// Creates the exporter that the environment variables describe. `service` is used as
-    /// `service.name` unless `OTEL_SERVICE_NAME` is set. Call it on a tokio runtime.
+    /// Creates the exporter that the environment variables describe. `service` and `attributes`
+    /// describe the process, unless the variables give other values. Call it on a tokio runtime.
     pub fn from_env(
         service: &str,
         attributes: &[(&'static str, String)],
     ) -> Result<Otel, OtelError> {
-        let mut resource = Resource::builder()
-            .with_attributes(attributes.iter().map(|(k, v)| KeyValue::new(*k, v.clone())));
-        if variable("OTEL_SERVICE_NAME").is_none() {
-            resource = resource.with_service_name(service.to_owned());
-        }
-        let resource = resource.build();
         let (mut otel, mut warnings) = (Otel::default(), Vec::new());
-        if let Some(exporter) = exporters::of_spans(&mut warnings)? {
-            let mut spans = BatchSpanProcessor::builder(exporter).build();
-            spans.set_resource(&resource);
-            otel.spans = Some(Arc::new(spans));
+        let resource = resource::from_env(service, attributes, &mut warnings);
+        if let Some((mut exporter, hints)) = exporters::of_spans(&mut warnings)? {
+            exporter.set_resource(&resource);
+            let settings = Settings::from_env(&mut warnings);
+            otel.spans = Some(Arc::new(SpanQueue::start(exporter, hints, settings)?));
         }
-        if let Some(exporter) = exporters::of_metrics(&mut warnings)? {
+        if let Some((exporter, hints)) = exporters::of_metrics(&mut warnings)? {
             let interval = duration(variable("OTEL_METRIC_EXPORT_INTERVAL"), &mut warnings);
             let interval = interval.unwrap_or(metrics::INTERVAL_DEFAULT);
-            otel.metrics = Some(Arc::new(Metrics::start(exporter, resource, interval)?));
+            otel.metrics = Some(Arc::new(Metrics::start(exporter, hints, resource, interval)?));
         }
         warnings.sort();
         warnings.dedup();
@@ -174,51 +207,31 @@ impl Otel {
         self.metrics.as_deref()
     }
 
-    /// Queues a span for export. A full queue drops it.
+    /// Queues a span for export. A full queue drops whole traces, and last those whose root span
+    /// has an error. Spans may come before or after the root of their trace.
     pub fn export(&self, span: Span) {
-        let Some(spans) = &self.spans else { return };
-        let context = |trace: &str, span: &str| {
-            let trace = TraceId::from_hex(trace).unwrap_or(TraceId::INVALID);
-            let span = SpanId::from_hex(span).unwrap_or(SpanId::INVALID);
-            SpanContext::new(trace, span, TraceFlags::SAMPLED, false, TraceState::default())
-        };
-        let time = |us: i64| SystemTime::UNIX_EPOCH + Duration::from_micros(us.max(0) as u64);
-        let mut links = SpanLinks::default();
-        // A link needs a span id. The id of a game day's first span is the first half of its trace
-        // id.
-        links.links = span
-            .links
-            .iter()
-            .filter(|t| t.len() == 32)
-            .map(|t| Link::with_context(context(t, &t[..16])))
-            .collect();
-        spans.on_end(SpanData {
-            span_context: context(&span.trace_id, &span.span_id),
-            parent_span_id: SpanId::from_hex(&span.parent_id).unwrap_or(SpanId::INVALID),
-            parent_span_is_remote: false,
-            span_kind: if span.client { SpanKind::Client } else { SpanKind::Internal },
-            name: span.name,
-            start_time: time(span.start_us),
-            end_time: time(span.end_us),
-            attributes: span.attributes,
-            dropped_attributes_count: 0,
-            events: SpanEvents::default(),
-            links,
-            status: span.error.map_or(Status::Unset, Status::error),
-            instrumentation_scope: scope::of_spans(),
-        });
+        if let Some(spans) = &self.spans {
+            spans.push(span.into_data());
+        }
     }
 
-    /// Sends the remaining spans and metrics.
+    /// How many spans wait, and how many were dropped. All are 0 if spans are not exported.
+    pub fn span_report(&self) -> SpanReport {
+        self.spans.as_ref().map(|spans| spans.report()).unwrap_or_default()
+    }
+
+    /// Sends the remaining spans and metrics. It does not wait for a collector that is away.
     pub async fn shutdown(&self) {
-        let spans = self.spans.clone().map(|spans| {
-            tokio::task::spawn_blocking(move || spans.shutdown_with_timeout(SHUTDOWN_TIMEOUT))
-        });
-        if let Some(metrics) = &self.metrics {
-            let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, metrics.flush()).await;
-        }
-        if let Some(spans) = spans {
-            let _ = spans.await;
-        }
+        let spans = async {
+            if let Some(spans) = &self.spans {
+                spans.shutdown(SHUTDOWN_TIMEOUT).await;
+            }
+        };
+        let metrics = async {
+            if let Some(metrics) = &self.metrics {
+                let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, metrics.flush()).await;
+            }
+        };
+        tokio::join!(spans, metrics);
     }
 }

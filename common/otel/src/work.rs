@@ -22,16 +22,17 @@ use opentelemetry::propagation::TextMapPropagator;
 use opentelemetry::trace::{SpanContext, Status, TraceContextExt, TracerProvider};
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
-use opentelemetry_sdk::trace::{BatchSpanProcessor, SdkTracerProvider, SpanData, SpanProcessor};
+use opentelemetry_sdk::trace::{SdkTracerProvider, SpanData, SpanProcessor};
 use tracing::Subscriber;
 use tracing::level_filters::LevelFilter;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
-use tracing_subscriber::filter::{EnvFilter, Targets};
+use tracing_subscriber::filter::{EnvFilter, FilterExt, Targets, filter_fn};
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, registry};
 
+use crate::spans::SpanQueue;
 use crate::{Otel, SpanIds, traceparent};
 
 /// The `tracing` target of the spans that record Probity's own work.
@@ -42,13 +43,13 @@ pub const TRACEPARENT: &str = "traceparent";
 /// A span processor that adds finished spans to the export queue. It never flushes the queue,
 /// because the queue belongs to [`Otel`]. [`Otel::export`] also adds spans to this queue.
 #[derive(Debug)]
-struct Queue(Arc<BatchSpanProcessor>);
+struct Queue(Arc<SpanQueue>);
 
 impl SpanProcessor for Queue {
     fn on_start(&self, _: &mut opentelemetry_sdk::trace::Span, _: &Context) {}
 
     fn on_end(&self, span: SpanData) {
-        self.0.on_end(span);
+        self.0.push(span);
     }
 
     fn force_flush(&self) -> OTelSdkResult {
@@ -85,9 +86,13 @@ impl Otel {
         L: Layer<Registry> + Send + Sync,
     {
         let off = format!("{WORK}=off").parse().expect("a directive");
+        // The SDK says of each failed request that its data is lost, although spans are kept. The
+        // callers of the exporters log what really happens.
+        let is_true = filter_fn(|line| !line.name().starts_with("Export.Failed."))
+            .with_max_level_hint(LevelFilter::TRACE);
         // Without an exporter, the layer is left out of the list. A layer that is `None` would
         // enable all spans.
-        let mut layers = vec![log.with_filter(filter.add_directive(off)).boxed()];
+        let mut layers = vec![log.with_filter(filter.add_directive(off).and(is_true)).boxed()];
         layers.extend(self.layer());
         registry().with(layers)
     }
@@ -155,11 +160,13 @@ pub fn fail(span: &tracing::Span, error: &str) {
 mod tests {
     use std::sync::{Mutex, PoisonError};
 
-    use opentelemetry_sdk::trace::{BatchSpanProcessor, SpanExporter};
+    use opentelemetry_sdk::trace::SpanExporter;
     use tracing::{Span, info_span};
     use tracing_subscriber::fmt;
 
     use super::*;
+    use crate::failure::Hints;
+    use crate::spans::Settings;
 
     /// Remembers the exported spans.
     #[derive(Debug, Clone, Default)]
@@ -187,8 +194,8 @@ mod tests {
     fn spans_join_the_work_of_another_process() {
         let _only = ONLY_SUBSCRIBER.lock().unwrap_or_else(PoisonError::into_inner);
         let exported = Spans::default();
-        let spans = BatchSpanProcessor::builder(exported.clone()).build();
-        let otel = Otel { spans: Some(Arc::new(spans)), ..Otel::default() };
+        let spans = SpanQueue::start(exported.clone(), Hints::default(), Settings::default());
+        let otel = Otel { spans: Some(Arc::new(spans.expect("a thread"))), ..Otel::default() };
         let remote = SpanIds::root();
 
         let header = tracing::subscriber::with_default(subscriber(&otel), || {
@@ -200,7 +207,8 @@ mod tests {
             fail(&request, "gRPC status 9");
             header_of(&request)
         });
-        otel.spans.as_ref().expect("it is on").force_flush().expect("exported");
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
+        runtime.expect("a runtime").block_on(otel.shutdown());
 
         let spans = exported.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let names: Vec<&str> = spans.iter().map(|s| s.name.as_ref()).collect();

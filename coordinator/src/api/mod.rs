@@ -39,6 +39,7 @@ mod routes;
 mod scenarios;
 mod scope;
 pub(crate) mod slos;
+mod span_exports;
 pub(crate) mod spending;
 #[cfg(test)]
 mod split_reads_tests;

@@ -13,8 +13,9 @@ use probity_proto::v1::*;
 use super::alerts::AlertSum;
 use super::convert::{runs, text, timestamp};
 use super::members::{member, member_name, of_members};
-use super::problems::{FirstLines, Found};
+use super::problems::{FirstLines, Found, TOLD};
 use super::scope::Scope;
+use super::span_exports;
 use super::survey::Survey;
 use crate::node::Live;
 
@@ -59,6 +60,7 @@ pub(super) struct Overview {
     faults: usize,
     silent: FirstLines,
     sickly: FirstLines,
+    span_exports: Vec<wire::SpanExport>,
     failing: FirstLines,
     held: FirstLines,
     alerts: FirstLines,
@@ -78,6 +80,7 @@ impl Overview {
             faults: 0,
             silent: FirstLines::default(),
             sickly: FirstLines::default(),
+            span_exports: Vec::new(),
             failing: FirstLines::default(),
             held: FirstLines::default(),
             alerts: FirstLines::default(),
@@ -88,7 +91,7 @@ impl Overview {
         }
     }
 
-    pub(super) fn prober(&mut self, p: &ProberRecord) {
+    pub(super) fn prober(&mut self, live: &Live<'_>, p: &ProberRecord) {
         self.probers.total += 1;
         self.probers.alive += u64::from(p.alive);
         self.probers.sick += u64::from(p.sick);
@@ -96,6 +99,9 @@ impl Overview {
             self.silent.add(|| format!("prober {} is silent", p.name));
         } else if p.sick {
             self.sickly.add(|| format!("prober {} is sick: {}", p.name, p.sick_reason));
+        }
+        if p.alive && self.span_exports.len() < TOLD {
+            self.span_exports.extend(span_exports::of_prober(live, &p.name));
         }
     }
 
@@ -271,6 +277,7 @@ pub(super) fn head(state: &State, live: &Live<'_>, scope: &Scope) -> Head {
         game_days: wire::RunningGameDays { running },
         halt,
         muted: mutes.map(to_mute).collect(),
+        span_exports: span_exports::of_members(state, live),
         ..wire::Status::default()
     };
     let mut members = of_members(state, live);
@@ -356,6 +363,7 @@ pub(super) fn combine(head: Head, overview: Overview, seen: Seen, survey: Survey
         notifications: wire::NotificationCounts { undelivered: o.undelivered },
         faults: wire::FaultCounts { active: o.faults },
         runs: runs(total),
+        span_exports: [status.span_exports, o.span_exports].concat(),
         degraded: found.0.iter().map(|problem| problem.message.clone()).collect(),
         problems: found.0,
         ..status

@@ -57,12 +57,12 @@ pub(super) async fn doubted_checks(
 }
 
 impl IncrementalRead for Overview {
-    fn read_next(&mut self, state: &State, _: &Live<'_>, turn: &mut TimeSlice) -> bool {
+    fn read_next(&mut self, state: &State, live: &Live<'_>, turn: &mut TimeSlice) -> bool {
         let mut after = std::mem::take(&mut self.after);
         while let Some(part) = self.part {
             let (part_after, turn) = (&mut after, &*turn);
             let over = match part {
-                Part::Probers => walk(&state.probers, part_after, turn, |p| self.prober(p)),
+                Part::Probers => walk(&state.probers, part_after, turn, |p| self.prober(live, p)),
                 Part::Alerts => walk(&state.alerts, part_after, turn, |a| self.alert(state, a)),
                 Part::Discoveries => {
                     walk(&state.discoveries, part_after, turn, |d| self.discovery(d))

@@ -65,7 +65,8 @@ pub(crate) async fn mark_usable(
 }
 
 /// Keeps this member's record in the state up to date: its addresses, its version, and the
-/// receivers that it cannot notify. Sends the record to the leader whenever the stored one differs.
+/// receivers that it cannot notify. Sends the record to the leader whenever the stored one differs,
+/// and in each round while the export of spans has something to report.
 pub(crate) async fn keep_own_record(
     node: Node,
     own: MemberRecord,
@@ -132,18 +133,19 @@ async fn announce(node: &Node, own: &MemberRecord, leader: u64, tls: Option<&Tls
             .is_some_and(|m| MemberRecord { replaces: m.replaces, ..mine } == *m);
         (known, state.members.get(&number_key(leader)).map(|m| m.address.clone()))
     };
+    let span_export = node.shared.span_exports.own();
     match node.query(look).await {
-        Ok((true, _)) => true,
-        Ok((false, Some(address))) => {
+        Ok((true, _)) if span_export.is_none() => true,
+        Ok((is_known, Some(address))) => {
             let Ok(channel) = channel(&address, tls) else { return false };
             let mut client = PeerClient::new(channel);
             // The report counts as delivered only when the state contains it.
             let _ = tokio::time::timeout(
                 CALL_TIMEOUT,
-                client.announce(AnnounceRequest { member: Some(own.clone()) }),
+                client.announce(AnnounceRequest { member: Some(own.clone()), span_export }),
             )
             .await;
-            false
+            is_known
         }
         _ => false,
     }

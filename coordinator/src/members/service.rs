@@ -177,7 +177,7 @@ impl Peer for PeerService {
         request: Rpc<AnnounceRequest>,
     ) -> Result<Response<AnnounceReply>, Status> {
         let admitted = Admitted::of(&request)?;
-        let Some(member) = request.into_inner().member else {
+        let AnnounceRequest { member: Some(member), span_export } = request.into_inner() else {
             return Err(Status::invalid_argument("the request has no member"));
         };
         if !admitted.is(&member.name) {
@@ -188,6 +188,7 @@ impl Peer for PeerService {
         }
         // The id must match too: the record decides where the messages for that member go.
         self.verify_sender(&admitted, member.id).await?;
+        self.node.shared.span_exports.record(member.id, span_export);
         records::put_record(&self.node, member).await.map_err(Status::from)?;
         Ok(Response::new(AnnounceReply {}))
     }

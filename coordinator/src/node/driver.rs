@@ -434,6 +434,7 @@ impl ReplicaThread {
             age_us: self.current_at.elapsed().as_micros() as u64,
             conditions: &conditions,
             fleet: &fleet,
+            span_exports: &shared.span_exports,
             violations: self.patrol.found().count(),
             own_traces: shared.own_traces.as_ref(),
         };

@@ -26,6 +26,7 @@ pub(crate) mod peers;
 mod propose_error;
 pub(crate) mod pulse;
 pub(crate) mod query_times;
+pub(crate) mod span_exports;
 mod ticker;
 pub(crate) mod trial_file;
 mod trial_lines;
@@ -95,6 +96,8 @@ pub struct Live<'a> {
     pub conditions: &'a BTreeMap<u64, String>,
     /// The last message from each prober. Only the leader knows this.
     pub fleet: &'a HashMap<String, fleet_memory::LastHeartbeat>,
+    /// How the members' exports of spans fare. Only the leader knows those of the others.
+    pub span_exports: &'a span_exports::SpanExports,
     /// Number of broken design rules that the last full check of the state found.
     pub violations: usize,
     /// Makes the links to the traces that coordinators export. `None` if this member exports none.
@@ -164,6 +167,7 @@ pub(crate) struct Shared {
     /// the member's id. The leader fills this map by asking the inactive members.
     pub(crate) conditions: Mutex<BTreeMap<u64, String>>,
     pub(crate) warnings: Warnings,
+    pub(crate) span_exports: span_exports::SpanExports,
     pub(crate) leader_signs: leader_signs::LeaderSigns,
     /// Times each "look" (a read of the state on the replica's thread), and counts the slow ones.
     pub(crate) looks: QueryTimes,

@@ -45,6 +45,10 @@ probity_server::metrics! {
         "Whether the last regular backup of this member failed.";
     WARNING: Gauge "probity_member_warning" [kind]
         "Whether this member has a warning of this kind; probity status gives advice.";
+    WAITING_SPANS: Gauge "probity_waiting_spans" []
+        "Spans that the OpenTelemetry collector has not accepted yet.";
+    DROPPED_SPANS: Counter "probity_dropped_spans_total" [trace, reason]
+        "Spans that were dropped; the trace of work that ended with an error is `failed`.";
 }
 
 probity_server::metrics! {
@@ -95,6 +99,9 @@ pub(crate) async fn scrape(node: &Node, connections: &Connections) -> Result<Str
     let warns = |kind| f64::from(node.warnings().detail(kind).is_some());
     out.set(&BACKUP_FAILING, warns(probity_proto::v1::WarningKind::BackupFails));
     out.add(&WARNING, warning_kinds().map(|kind| ([names_of_warning(kind).0], warns(kind))));
+    let spans = node.shared.span_exports.own_report();
+    out.set(&WAITING_SPANS, spans.waiting as f64);
+    out.add(&DROPPED_SPANS, spans.dropped_by_label());
     if status.role == Role::Leader {
         out.set(&VIOLATIONS, violations as f64);
         cluster(node, &mut out).await?;

@@ -54,6 +54,10 @@ pub struct Status {
     pub halt: Option<Halt>,
     /// The counts of all runs in the cluster.
     pub runs: Runs,
+    /// The first 20 coordinators and the first 20 probers that cannot export spans, or that have
+    /// dropped some in the last hour.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub span_exports: Vec<SpanExport>,
     /// The problems that a person should look at, at most 20 of each kind. The wording can change.
     pub degraded: Vec<String>,
     /// The same problems as in `degraded`, each with the object that it is about.
@@ -78,6 +82,26 @@ impl From<String> for Problem {
     fn from(message: String) -> Problem {
         Problem { message, probe: None, alert: None }
     }
+}
+
+/// How the export of spans fares in one process. The counts begin at its start.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SpanExport {
+    /// The process, as `member NAME` or `prober NAME`.
+    pub process: String,
+    /// The spans that the collector has not accepted yet.
+    pub waiting: u64,
+    /// The dropped spans.
+    pub dropped: u64,
+    /// The part of `dropped` that belongs to bad runs, or to other work that failed.
+    pub dropped_of_failures: u64,
+    /// When a span was last dropped.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub dropped_at: Option<Timestamp>,
+    /// Why the last request failed. Absent if it succeeded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
 }
 
 /// The identity of a cluster.

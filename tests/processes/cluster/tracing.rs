@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::common::collector::Collector;
-use crate::common::{Client, Cluster, Server, answers_text, free_ports, quick_slo, wait_for};
+use crate::common::{
+    Client, Cluster, Recorder, Response, Server, answers_text, free_ports, quick_slo, wait_for,
+};
 
 #[test]
 fn change_is_one_trace_from_the_command_to_the_apply() {

@@ -24,6 +24,7 @@ use opentelemetry_sdk::metrics::exporter::PushMetricExporter;
 use tokio::sync::oneshot;
 
 use crate::exporters::OtelError;
+use crate::failure::Hints;
 use gauges::seconds;
 pub use gauges::{Measured, Reading};
 use group::lock;
@@ -51,6 +52,7 @@ pub struct Metrics {
 impl Metrics {
     pub(crate) fn start(
         exporter: impl PushMetricExporter,
+        hints: Hints,
         resource: Resource,
         interval: Duration,
     ) -> Result<Metrics, OtelError> {
@@ -65,7 +67,7 @@ impl Metrics {
             .with_description("How late runs started.")
             .build();
         let (flushes, requests) = mpsc::channel();
-        let reader = Reader { exporter, origin, store: store.clone(), lag_provider };
+        let reader = Reader { exporter, hints, origin, store: store.clone(), lag_provider };
         let thread = std::thread::Builder::new().name("otlp-metrics".to_owned());
         thread.spawn(move || reader.run(interval, &requests)).map_err(OtelError::new)?;
         Ok(Metrics { store, lag, flushes })
@@ -95,6 +97,7 @@ impl Metrics {
 /// The thread that reads the providers, and passes their points to the exporter.
 struct Reader<E> {
     exporter: E,
+    hints: Hints,
     origin: Origin,
     store: Arc<Mutex<Store>>,
     lag_provider: Arc<Provider>,
@@ -134,6 +137,7 @@ impl<E: PushMetricExporter> Reader<E> {
             }
         }
         if let Some(error) = last_error {
+            let error = self.hints.explain(&error).message;
             tracing::warn!(%error, "could not export metrics");
         }
     }

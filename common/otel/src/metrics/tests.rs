@@ -62,7 +62,8 @@ impl PushMetricExporter for Exporter {
 impl Exporter {
     fn start(&self, assignments: u64) -> Metrics {
         let resource = Resource::builder_empty().build();
-        let metrics = Metrics::start(self.clone(), resource, Duration::MAX).expect("a thread");
+        let metrics = Metrics::start(self.clone(), Hints::default(), resource, Duration::MAX)
+            .expect("a thread");
         metrics.set_assignments((0..assignments).collect());
         metrics
     }
