@@ -341,6 +341,22 @@ class Exports(unittest.TestCase):
         self.assertEqual(one.requests, {(service, "shared")})
         self.assertEqual(other.requests, {(path, "own", None)})
 
+    def test_unknown_scheme_means_tls(self):
+        receiver = GrpcReceiver(self, is_secure=True)
+        self.up({"ENDPOINT": f"grpcs://127.0.0.1:{receiver.port}"} | mutual_tls())
+
+        self.wait_for(lambda: receiver.spans)
+
+    def test_redirect_from_tls_to_clear_text_is_not_followed(self):
+        secure, plain = HttpReceiver(self, ssl.CERT_NONE), HttpReceiver(self, scheme="http")
+        secure.refusal = (307, {"location": f"{plain.url}/v1/traces"})
+        variables = {"TRACES_ENDPOINT": f"{secure.url}/v1/traces", "HEADERS": "tenant=secret"}
+        self.up(variables | {"CERTIFICATE": FILES / "ca.crt"})
+
+        self.wait_for(lambda: plain.requests or "could not export spans" in self.log.read_text())
+        self.assertTrue(secure.requests)
+        self.assertEqual(plain.requests, set())
+
     def test_grpc_is_compressed(self):
         receiver = GrpcReceiver(self, is_secure=False)
         self.up({"METRICS_ENDPOINT": f"http://127.0.0.1:{receiver.port}", "COMPRESSION": "gzip"})

@@ -8,6 +8,7 @@ pub(crate) const GRPC_PORT: u16 = 4317;
 /// The usual port of OTLP over HTTP.
 const HTTP_PORT: u16 = 4318;
 const SIGNAL_PATHS: [&str; 2] = ["/v1/traces", "/v1/metrics"];
+const PLAIN_SCHEMES: [&str; 3] = ["http", "grpc", "unix"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Protocol {
@@ -41,7 +42,9 @@ impl Endpoint {
         let url = given.url.trim();
         let default_scheme = if given.is_insecure { "http" } else { "https" };
         let (scheme, rest) = url.split_once("://").unwrap_or((default_scheme, url));
-        let scheme = scheme.to_ascii_lowercase();
+        // The gRPC client would speak clear text for any scheme except https, even for grpcs.
+        let plain = PLAIN_SCHEMES.into_iter().find(|plain| plain.eq_ignore_ascii_case(scheme));
+        let scheme = plain.unwrap_or("https");
         let (rest, query) = rest.split_at(rest.find('?').unwrap_or(rest.len()));
         let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
         let port = authority.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
@@ -85,6 +88,8 @@ mod tests {
         for (given, url, protocol, expected) in [
             (SHARED, "http://c:4317", Grpc, "http://c:4317"),
             (SHARED, "c:4317", Grpc, "https://c:4317"),
+            (SHARED, "grpc://c:4317", Grpc, "grpc://c:4317"),
+            (SHARED, "grpcs://c:4317", Grpc, "https://c:4317"),
             (SHARED, "unix:///run/otel", Grpc, "unix:///run/otel"),
             (SHARED, "http://c:4318/", Http, "http://c:4318/v1/metrics"),
             (SHARED, "http://[::1]:4318", Http, "http://[::1]:4318/v1/metrics"),

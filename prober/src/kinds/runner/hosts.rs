@@ -6,18 +6,19 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use probity_proto::runner::DRILLED_HOSTS_MAX;
-use probity_proto::v1::{BrowserCheck, DrillMode, JourneyDetail, Reason};
+use probity_proto::v1::{BrowserCheck, DrillMode, JourneyDetail, Reason, TlsOptions};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
 use super::proxy::{self, CONNECTIONS_MAX, Dial};
+use crate::net::TcpConnection;
 use crate::run::{Attempt, Failure};
 
 /// Limits the hosts that are remembered. Further ones are still connected.
 const HOSTS_MAX: usize = 1_000;
 /// The list of hosts must fit into the details of a row.
 const LIST_BYTES_MAX: usize = 2_048;
-/// The time for a lookup and a connection.
+/// The time for a lookup, a connection and its handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How the connections to one host fared.
@@ -32,6 +33,8 @@ enum Contact {
 pub(super) struct Hosts<'a> {
     check: &'a BrowserCheck,
     mode: DrillMode,
+    /// For the requests for which the proxy speaks TLS itself.
+    tls: TlsOptions,
     contacts: Vec<(String, Contact)>,
 }
 
@@ -42,7 +45,7 @@ fn name(host: &str, port: u16) -> String {
 
 impl<'a> Hosts<'a> {
     pub(super) fn new(check: &'a BrowserCheck, mode: DrillMode) -> Hosts<'a> {
-        Hosts { check, mode, contacts: Vec::new() }
+        Hosts { check, mode, tls: TlsOptions::default(), contacts: Vec::new() }
     }
 
     /// Serves the browser until the future is dropped. It ends only if this host fails.
@@ -53,6 +56,7 @@ impl<'a> Hosts<'a> {
     ) -> Failure {
         let (sender, mut dials) = mpsc::channel(CONNECTIONS_MAX);
         let mut proxy = std::pin::pin!(proxy::serve(listener, sender));
+        let tls = &self.tls.clone();
         let mut opening = FuturesUnordered::new();
         loop {
             tokio::select! {
@@ -64,7 +68,7 @@ impl<'a> Hosts<'a> {
                     let is_failing = name == self.check.failing_host;
                     let mode = if is_failing { self.mode } else { DrillMode::None };
                     self.note(&name, Contact::Asked);
-                    opening.push(async move { (name, open(run, dial, mode).await) });
+                    opening.push(async move { (name, open(run, dial, mode, tls).await) });
                 }
                 Some((name, contact)) = opening.next() => self.note(&name, contact),
             }
@@ -132,7 +136,7 @@ impl<'a> Hosts<'a> {
     }
 }
 
-async fn open(run: &Attempt<'_>, mut dial: Dial, mode: DrillMode) -> Contact {
+async fn open(run: &Attempt<'_>, mut dial: Dial, mode: DrillMode, tls: &TlsOptions) -> Contact {
     if mode == DrillMode::Hangs {
         dial.answer.closed().await;
     }
@@ -143,7 +147,12 @@ async fn open(run: &Attempt<'_>, mut dial: Dial, mode: DrillMode) -> Contact {
     let mut attempt = Attempt::new(run.context, run.net, deadline, run.span);
     let connect = async {
         let addresses = attempt.resolve(&dial.host).await?;
-        attempt.connect(&addresses, dial.port).await
+        let stream = attempt.connect(&addresses, dial.port).await?;
+        if !dial.needs_tls {
+            return Ok(TcpConnection::Plain(stream));
+        }
+        let stream = Box::pin(attempt.tls(stream, &dial.host, tls, &[b"http/1.1"])).await?;
+        Ok(TcpConnection::Tls(Box::new(stream)))
     };
     let connected = tokio::select! {
         connected = timeout_at(deadline, connect) => connected,
@@ -164,8 +173,11 @@ async fn open(run: &Attempt<'_>, mut dial: Dial, mode: DrillMode) -> Contact {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use probity_otel::SpanIds;
     use probity_proto::v1::NetOptions;
+    use probity_test_support::{Recorder, Response};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::{TcpListener, TcpStream};
 
@@ -179,21 +191,28 @@ mod tests {
 
     /// Sends a request through the proxy. Returns the answer, and why the host was not reached.
     async fn ask(request: &str, allows_loopback: bool, mode: DrillMode) -> (String, Vec<Reason>) {
-        let _ = rustls::crypto::ring::default_provider().install_default();
         let site = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let host = site.local_addr().expect("an address").to_string();
         let echo = axum::Router::new().fallback(async |uri: http::Uri| format!("asked {uri}"));
         tokio::spawn(axum::serve(site, echo).into_future());
-        let address_policy = AddressPolicy::of(allows_loopback, false);
+        let check = BrowserCheck { failing_host: host.clone(), ..BrowserCheck::default() };
+        let policy = AddressPolicy::of(allows_loopback, false);
+        send(&request.replace("HOST", &host), policy, Hosts::new(&check, mode)).await
+    }
+
+    async fn send(
+        request: &str,
+        address_policy: AddressPolicy,
+        mut hosts: Hosts<'_>,
+    ) -> (String, Vec<Reason>) {
+        let _ = rustls::crypto::ring::default_provider().install_default();
         let context = ProbeContext::new(ContextConfig { address_policy, ..Default::default() });
         let net = NetOptions::default();
         let run = Attempt::new(&context, &net, Instant::now(), (SpanIds::root(), false));
-        let check = BrowserCheck { failing_host: host.clone(), ..BrowserCheck::default() };
-        let mut hosts = Hosts::new(&check, mode);
         let proxy = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = proxy.local_addr().expect("an address");
         let mut browser = TcpStream::connect(address).await.expect("connected");
-        browser.write_all(request.replace("HOST", &host).as_bytes()).await.expect("sent");
+        browser.write_all(request.as_bytes()).await.expect("sent");
         let mut answer = String::new();
         tokio::select! {
             _ = browser.read_to_string(&mut answer) => {}
@@ -211,5 +230,33 @@ mod tests {
             assert_eq!(forbidden, (String::new(), vec![Reason::AddressForbidden]));
             assert_eq!(ask(request, true, DrillMode::Refused).await, (String::new(), vec![]));
         }
+    }
+
+    /// Starts a site with TLS. Returns it and its certificate.
+    fn start_tls_site() -> (Recorder, String) {
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a pair");
+        let key = rustls::pki_types::PrivateKeyDer::try_from(own.signing_key.serialize_der());
+        let config = rustls::ServerConfig::builder()
+            .with_no_client_auth()
+            .with_single_cert(vec![own.cert.der().clone()], key.expect("a key"));
+        let config = Some(Arc::new(config.expect("a valid certificate")));
+        (Recorder::listen("127.0.0.1:0", config, |_| Response::new(200, "orders")), own.cert.pem())
+    }
+
+    #[tokio::test]
+    async fn https_without_a_tunnel_reaches_only_a_host_with_a_trusted_certificate() {
+        let (site, certificate) = start_tls_site();
+        let request = GET.replace("http://HOST", &format!("https://{}", site.address));
+        let (check, policy) = (BrowserCheck::default(), AddressPolicy::of(true, false));
+        let hosts = || Hosts::new(&check, DrillMode::None);
+        let tls = TlsOptions { ca_pem: certificate, ..TlsOptions::default() };
+
+        let (_, unreached) = send(&request, policy, hosts()).await;
+        let (answer, _) = send(&request, policy, Hosts { tls, ..hosts() }).await;
+
+        assert_eq!(unreached.len(), 1, "{unreached:?}");
+        assert!(answer.ends_with("orders"), "{answer}");
+        assert_eq!(site.count("/a?b"), 1, "{:?}", site.requests());
     }
 }

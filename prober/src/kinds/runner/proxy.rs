@@ -3,6 +3,9 @@
 //! HTTPS and WebSockets come as tunnels, so the proxy sees only their hosts. If a host cannot be
 //! reached, the proxy resets the connection: a test would take an error page of the proxy for a
 //! page of the site, and after an orderly close, the `fetch` of Node.js connects again forever.
+//!
+//! Some libraries, such as axios 1.7, ask for `GET https://host/` without a tunnel. The proxy then
+//! speaks TLS to the host itself.
 
 use std::io;
 use std::time::Duration;
@@ -21,6 +24,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
+use crate::net::TcpConnection;
+
 /// Limit for the connections of one journey. Further ones wait. Chromium has the same limit.
 pub(super) const CONNECTIONS_MAX: usize = 256;
 /// Browsers accept more headers than hyper's default of 100.
@@ -30,7 +35,9 @@ const HEADERS_MAX: usize = 1_000;
 pub(super) struct Dial {
     pub(super) host: String,
     pub(super) port: u16,
-    pub(super) answer: oneshot::Sender<TcpStream>,
+    /// Whether the connection must have TLS, with a verified certificate.
+    pub(super) needs_tls: bool,
+    pub(super) answer: oneshot::Sender<TcpConnection>,
 }
 
 type Body = Either<Incoming, Empty<Bytes>>;
@@ -75,14 +82,21 @@ async fn serve_connection(browser: TcpStream, dials: mpsc::Sender<Dial>) -> Opti
 async fn answer(
     request: Request<Incoming>,
     dials: mpsc::Sender<Dial>,
-    tunnels: mpsc::Sender<(OnUpgrade, TcpStream)>,
+    tunnels: mpsc::Sender<(OnUpgrade, TcpConnection)>,
 ) -> io::Result<Response<Body>> {
     let host = request.uri().host().ok_or(io::ErrorKind::InvalidInput)?.to_ascii_lowercase();
-    let port = request.uri().port_u16().unwrap_or(80);
+    let is_tunnel = request.method() == Method::CONNECT;
+    let needs_tls = match request.uri().scheme_str().map(str::to_ascii_lowercase).as_deref() {
+        None if is_tunnel => false,
+        Some("http" | "ws") if !is_tunnel => false,
+        Some("https" | "wss") if !is_tunnel => true,
+        _ => return Err(io::ErrorKind::InvalidInput.into()),
+    };
+    let port = request.uri().port_u16().unwrap_or(if needs_tls { 443 } else { 80 });
     let (answer, target) = oneshot::channel();
-    let _ = dials.send(Dial { host, port, answer }).await;
+    let _ = dials.send(Dial { host, port, needs_tls, answer }).await;
     let target = target.await.map_err(io::Error::other)?;
-    if request.method() != Method::CONNECT {
+    if !is_tunnel {
         return forward(request, target).await.map_err(io::Error::other);
     }
     let _ = tunnels.try_send((hyper::upgrade::on(request), target));
@@ -91,7 +105,7 @@ async fn answer(
 
 async fn forward(
     mut request: Request<Incoming>,
-    target: TcpStream,
+    target: TcpConnection,
 ) -> hyper::Result<Response<Body>> {
     let path = request.uri().path_and_query().cloned();
     *request.uri_mut() = path.unwrap_or(PathAndQuery::from_static("/")).into();
@@ -107,4 +121,40 @@ async fn forward(
     // The task ends when the request and its response are dropped.
     tokio::spawn(connection);
     Ok(sender.send_request(request).await?.map(Either::Left))
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn scheme_chooses_the_port_and_tls_and_an_unknown_one_is_refused() {
+        for (request, expected) in [
+            ("GET http://shop.test/", Some((80, false))),
+            ("GET https://shop.test/", Some((443, true))),
+            ("GET HTTPS://shop.test:80/", Some((80, true))),
+            ("GET WSS://shop.test/", Some((443, true))),
+            ("CONNECT shop.test:443", Some((443, false))),
+            ("CONNECT https://shop.test/", None),
+            ("GET ftps://shop.test/", None),
+            ("GET shop.test:443", None),
+        ] {
+            let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+            let address = listener.local_addr().expect("an address");
+            let mut browser = TcpStream::connect(address).await.expect("connected");
+            let (sender, mut dials) = mpsc::channel(1);
+
+            let head = format!("{request} HTTP/1.1\r\nHost: shop.test\r\n\r\n");
+            browser.write_all(head.as_bytes()).await.expect("sent");
+            let dial = tokio::select! {
+                error = serve(listener, sender) => panic!("{error}"),
+                dial = dials.recv() => dial,
+                _ = browser.read_u8() => None,
+            };
+
+            assert_eq!(dial.map(|dial| (dial.port, dial.needs_tls)), expected, "{request}");
+        }
+    }
 }
