@@ -3,27 +3,20 @@
 //!
 //! `PROBITY_WRITE=1 cargo test --test repository dashboards` writes the files. Without it the test
 //! fails if they are outdated. A new metric appears on the dashboard by itself, and an alert on a
-//! removed metric fails the test.
+//! removed metric fails the test. `tests/dashboard/run` evaluates the queries in Prometheus.
 
-use std::collections::BTreeMap;
+mod details;
+mod grafana;
+mod questions;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use probity_coordinator::{LEADER_METRICS, MEMBER_METRICS};
-use probity_server::metrics::{Definition, MetricType};
-use serde_json::{Value, json};
+use probity_server::metrics::Definition;
+use serde_json::Value;
 
 use crate::generated::check;
-
-/// The rows of the dashboard: a title, and the prefixes of its metrics. A metric belongs to the
-/// first row that matches.
-const ROWS: [(&str, &[&str]); 6] = [
-    ("Objectives and alerts", &["probity_slo_", "probity_alert_", "probity_notifications_"]),
-    ("Checks", &["probity_check_", "probity_probe_", "probity_discovery_"]),
-    ("Planned and counted runs", &["probity_runs_", "probity_invariant_"]),
-    ("Faults", &["probity_fault", "probity_game"]),
-    ("Probers", &["probity_prober_"]),
-    ("Coordinators", &["probity_"]),
-];
 
 /// The Prometheus alert rules, each as (name, expression, duration, severity, summary).
 const ALERTS: [(&str, &str, &str, &str, &str); 10] = [
@@ -105,114 +98,20 @@ fn metrics() -> BTreeMap<&'static str, Definition> {
     all.into_iter().map(|metric| (metric.name, metric)).collect()
 }
 
-/// The queries for a metric, each with a prefix for its legend.
-fn query(name: &str, kind: MetricType) -> Vec<(String, &'static str)> {
-    match kind {
-        MetricType::Counter => vec![(format!("rate({name}[$__rate_interval])"), "")],
-        MetricType::Histogram => ["0.5", "0.99"]
-            .map(|q| {
-                (
-                    format!(
-                        "histogram_quantile({q}, sum by (le, instance) \
-                    (rate({name}_bucket[$__rate_interval])))"
-                    ),
-                    if q == "0.5" { "p50 " } else { "p99 " },
-                )
-            })
-            .to_vec(),
-        _ => vec![(name.to_owned(), "")],
-    }
+fn dashboard() -> Value {
+    let rows: Vec<_> = questions::rows().into_iter().chain(details::rows(&metrics())).collect();
+    grafana::dashboard(&rows)
 }
 
-fn unit(name: &str) -> &'static str {
-    match name {
-        n if n.ends_with("_seconds") => "s",
-        n if n.ends_with("_bytes") => "bytes",
-        n if n.ends_with("_ratio") => "percentunit",
-        n if n.ends_with("_total") => "ops",
-        _ => "short",
-    }
+/// All panels except the headings, also those in collapsed rows.
+fn panels() -> Vec<Value> {
+    let top = dashboard()["panels"].as_array().cloned().expect("a list");
+    top.into_iter().flat_map(|p| p["panels"].as_array().cloned().unwrap_or(vec![p])).collect()
 }
 
-/// Returns the queries for the Grafana panel that shows one metric. Grafana calls a panel's queries
-/// "targets".
-fn targets(name: &str, metric: &Definition, source: &Value) -> Vec<Value> {
-    let mut targets = Vec::new();
-    for ((expr, legend), id) in query(name, metric.kind).into_iter().zip('A'..) {
-        let legend = if legend.is_empty() {
-            "__auto".to_owned()
-        } else {
-            format!("{legend}{{{{instance}}}}")
-        };
-        targets.push(json!({
-            "refId": id.to_string(),
-            "expr": expr,
-            "legendFormat": legend,
-            "datasource": source,
-        }));
-    }
-    targets
-}
-
-fn dashboard(metrics: &BTreeMap<&str, Definition>) -> Value {
-    let source = json!({"type": "prometheus", "uid": "${datasource}"});
-    let mut panels = Vec::new();
-    let mut y = 0;
-    for (row, (title, _)) in ROWS.iter().enumerate() {
-        let of_row = |name: &str| {
-            ROWS.iter().position(|(_, prefixes)| prefixes.iter().any(|p| name.starts_with(p)))
-                == Some(row)
-        };
-        let in_row: Vec<_> = metrics.iter().filter(|(name, _)| of_row(name)).collect();
-        if in_row.is_empty() {
-            continue;
-        }
-        panels.push(json!({
-            "id": panels.len() + 1,
-            "type": "row",
-            "title": title,
-            "collapsed": false,
-            "gridPos": {"h": 1, "w": 24, "x": 0, "y": y},
-            "panels": [],
-        }));
-        y += 1;
-        for (i, (name, metric)) in in_row.iter().enumerate() {
-            panels.push(json!({
-                "id": panels.len() + 1,
-                "type": "timeseries",
-                "title": name,
-                "description": metric.help,
-                "datasource": source,
-                "gridPos": {"h": 8, "w": 8, "x": i % 3 * 8, "y": y + i / 3 * 8},
-                "fieldConfig": {
-                    "defaults": {"unit": unit(name), "min": 0, "custom": {"fillOpacity": 5}},
-                    "overrides": [],
-                },
-                "options": {
-                    "legend": {"displayMode": "list", "placement": "bottom"},
-                    "tooltip": {"mode": "multi"},
-                },
-                "targets": targets(name, metric, &source),
-            }));
-        }
-        y += in_row.len().div_ceil(3) * 8;
-    }
-    json!({
-        "uid": "probity",
-        "title": "Probity",
-        "tags": ["probity"],
-        "schemaVersion": 39,
-        "editable": true,
-        "refresh": "10s",
-        "time": {"from": "now-1h", "to": "now"},
-        "templating": {"list": [{
-            "name": "datasource",
-            "type": "datasource",
-            "query": "prometheus",
-            "label": "Data source",
-        }]},
-        "panels": panels,
-    })
+fn metrics_in(query: &str) -> impl Iterator<Item = &str> {
+    let words = query.split(|c: char| !c.is_ascii_lowercase() && !c.is_ascii_digit() && c != '_');
+    words.filter(|word| word.starts_with("probity_")).map(|word| word.trim_end_matches("_bucket"))
 }
 
 fn alerts() -> String {
@@ -231,9 +130,38 @@ fn alerts() -> String {
 
 #[test]
 fn dashboard_has_all_metrics() {
-    let text = serde_json::to_string_pretty(&dashboard(&metrics())).expect("valid JSON");
+    let text = serde_json::to_string_pretty(&dashboard()).expect("valid JSON");
 
     check_with_copy("probity.json", &format!("{text}\n"));
+    let used: BTreeSet<_> = metrics_in(&text).collect();
+    assert_eq!(used, metrics().into_keys().collect::<BTreeSet<_>>());
+}
+
+#[test]
+fn titles_are_words() {
+    for panel in panels() {
+        let title = panel["title"].as_str().expect("a text");
+        assert!(title.starts_with(char::is_uppercase) && !title.contains('_'), "{title}");
+    }
+}
+
+#[test]
+fn no_panel_hides_a_negative_value() {
+    for panel in panels() {
+        assert_eq!(panel["fieldConfig"]["defaults"].get("min"), None, "{}", panel["title"]);
+    }
+}
+
+#[test]
+fn each_query_obeys_the_filters_of_its_metrics() {
+    let metrics = metrics();
+    for target in panels().iter().flat_map(|panel| panel["targets"].as_array().expect("a list")) {
+        let query = target["expr"].as_str().expect("a text");
+        let labels: Vec<_> = metrics_in(query).flat_map(|name| metrics[name].labels).collect();
+        for (label, ..) in grafana::FILTERS.iter().filter(|(label, ..)| labels.contains(&label)) {
+            assert!(query.contains(&format!(r#"{label}=~"${label}""#)), "{label}: {query}");
+        }
+    }
 }
 
 /// A chart can read only its own files, and Helm warns of each symbolic link.
@@ -247,10 +175,7 @@ fn check_with_copy(name: &str, text: &str) {
 fn alerts_use_existing_metrics() {
     let metrics = metrics();
     for (alert, expr, ..) in ALERTS {
-        let words = expr
-            .split(|c: char| !c.is_ascii_lowercase() && !c.is_ascii_digit() && c != '_')
-            .filter(|w| w.starts_with("probity_"));
-        for word in words {
+        for word in metrics_in(expr) {
             assert!(
                 metrics.contains_key(word),
                 "{alert} uses the metric {word}, which does not exist"

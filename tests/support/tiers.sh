@@ -8,7 +8,7 @@ full_alone=(processes host-faults prober all-units stored-data)
 full_computing=("${pure[@]}" weather more-seeds parsers repository examples pages logins
     behind-nginx daily-work runner)
 full_waiting=(traces alertmanager alert-sources receivers blackbox toxiproxy odd-servers
-    burn-alerts operator)
+    burn-alerts dashboard operator)
 system_alone=(deny put-back-bugs new-seeds fuzz upgrade bad-days game-day-kills differences vm
     drills explore tutorial packages crates cross kubernetes live-burn-alerts journeys second-look)
 declare -A steps_of=(
@@ -141,6 +141,7 @@ step_alertmanager() { with "prometheus-alertmanager curl" tests/alertmanager/run
 step_alert_sources() { with "prometheus-alertmanager amtool python3" tests/alertmanager/sources; }
 step_receivers() { with "prometheus-alertmanager postfix squid python3" tests/receivers/run; }
 step_burn_alerts() { with "prometheus python3" tests/burn_alerts/run --seeds 7; }
+step_dashboard() { with "prometheus python3" tests/dashboard/run; }
 step_live_burn_alerts() {
     with "prometheus python3" tests/burn_alerts/run --seeds 200
     with "prometheus python3" tests/burn_alerts/run --seeds 35 --live
