@@ -232,3 +232,46 @@ fn environment_decides_who_gets_the_traces() {
         assert_eq!(found, is_trusted, "{environment:?} {applied:?}");
     }
 }
+
+/// Whether a server's `/metrics` has this series with a value above 0.
+fn has_counted(port: u16, series: &str) -> Option<()> {
+    let text = answers_text(port, "/metrics")?;
+    let value = text.lines().find_map(|line| line.strip_prefix(series))?;
+    (value != " 0").then_some(())
+}
+
+#[test]
+fn dropped_spans_of_each_process_show_in_its_metrics_and_in_the_status() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let away = Recorder::answering(|_| Response::new(503, ""));
+    let endpoint = format!("http://{}/v1/traces", away.address);
+    let environment = [
+        ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", endpoint.as_str()),
+        ("OTEL_BSP_MAX_QUEUE_SIZE", "2"),
+    ];
+    let environment = environment.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let cluster = Cluster::builder(dir.path()).members(3).environment(environment.into()).start();
+    cluster.wait_for_members(&["c1", "c2", "c3"]);
+    let port = free_ports(1)[0];
+    let _prober = cluster.prober("p1", &format!("listen: {{http: '127.0.0.1:{port}'}}"));
+    let probe = format!(
+        "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: shop}}\n\
+         spec: {{interval: 1s, target: \"http://{}/\"}}\n",
+        away.address
+    );
+
+    // A follower has one span for each request that it forwards.
+    for member in [0, 1, 2].repeat(4) {
+        Client { server: cluster.address(member), tls_dir: None }.apply(dir.path(), &probe);
+    }
+
+    let labels = r#"{prober="p1",trace="failed",reason="queue_full"}"#;
+    let series = format!("probity_prober_dropped_spans_total{labels}");
+    wait_for("the prober's metric", || has_counted(port, &series));
+    let series = r#"probity_dropped_spans_total{trace="other",reason="queue_full"}"#;
+    wait_for("the member's metric", || has_counted(cluster.http(0).port(), series));
+    cluster.client.wait_json("drops of all processes", &["status"], |status| {
+        let exports = status["spanExports"].as_array().into_iter().flatten();
+        exports.filter(|export| export["dropped"].as_u64() > Some(0)).count() == 4
+    });
+}
