@@ -6,7 +6,7 @@ use clap::Args;
 
 const FILES: &str = "Probe files";
 /// The arguments that describe a probe. With files, they would have no effect.
-const OF_TARGETS: [&str; 12] = [
+const OF_TARGETS: [&str; 13] = [
     "targets",
     "timeout",
     "send",

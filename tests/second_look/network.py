@@ -31,15 +31,16 @@ for n in r1 r2 servers; do
         net.ipv4.icmp_ratemask=0 net.ipv6.conf.default.accept_dad=0 net.ipv6.ip_nonlocal_bind=1
 done
 sysctl -qw net.ipv6.conf.default.accept_dad=0
-ip link add up type veth peer down netns r1
-ip -n r1 link add up type veth peer down netns r2
-ip -n r2 link add up type veth peer down netns servers
+ip link add north type veth peer south netns r1
+ip -n r1 link add north type veth peer south netns r2
+ip -n r2 link add north type veth peer south netns servers
 side() {{
     ip $1 address add 10.8.$3.$4/24 dev $2; ip $1 address add fd08:$3::$4/64 dev $2 nodad
     ip $1 link set dev $2 up
 }}
-side "" up 0 1; side "-n r1" down 0 2; side "-n r1" up 1 1; side "-n r2" down 1 2
-side "-n r2" up 2 1; side "-n servers" down 2 2
+side "" north 0 1; side "-n r1" south 0 2
+side "-n r1" north 1 1; side "-n r2" south 1 2
+side "-n r2" north 2 1; side "-n servers" south 2 2
 route() {{ ip $1 route add $2 via 10.8.$4.$5; ip $1 route add $3 via fd08:$4::$5; }}
 route "" 10.0.0.0/8 fd00::/8 0 2; route "-n r1" 10.9.0.0/16 fd09::/64 1 2
 route "-n r2" 10.9.0.0/16 fd09::/64 2 2; route "-n r2" 10.8.0.0/24 fd08::/64 1 1
@@ -142,7 +143,7 @@ def get(path, port=7600):
 
 
 def probity(*words):
-    command = [PROBITY, "--server", "127.0.0.1:7601", "--insecure", *words]
+    command = [PROBITY, "--server", "127.0.0.1:7601", *words]
     return subprocess.run(command, capture_output=True, text=True, check=False)
 
 
@@ -257,7 +258,7 @@ def start_cluster(zones):
     common = "allowLoopback: true\n"
     listen = "listen: {http: '127.0.0.1:7600', grpc: '127.0.0.1:7601'}\n"
     members = "initialMembers: {c: '127.0.0.1:7601'}\nautoMembers: true\n"
-    Path("c.yaml").write_text(f"name: c\ndataDir: c\n{listen}{members}{common}")
+    Path("c.yaml").write_text(f"cluster: test\nname: c\ndataDir: c\n{listen}{members}{common}")
     start("c", PROBITY, "coordinator", "--config", "c.yaml", "--insecure")
     probers = []
     for port, zone in enumerate(zones, 7610):

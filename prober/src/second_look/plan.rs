@@ -54,7 +54,7 @@ pub(super) fn kind_of(spec: &CheckSpec) -> Option<&Kind> {
     let kind = spec.kind.as_ref()?.kind.as_ref()?;
     let has_looks = match kind.probe_kind() {
         Http | Tls | Tcp | Grpc | Websocket | Dns => true,
-        Icmp => !matches!(kind, Kind::Icmp(check) if check.only_traces()),
+        Icmp => kind.label() != "trace",
         Udp | Push | Command | Browser => false,
     };
     (has_looks && !spec.invert && spec.second_look() != LookMode::None).then_some(kind)

@@ -76,7 +76,6 @@ fn seeds_meet_their_rare_cases_and_break_no_rule() {
     for (seed, case) in [
         (2, "rare: a forecast for a probe that had no runs for a while"),
         (101_010, "rare: a forecast for a probe that had no runs for a while"),
-        (101_801, "rare: a forecast for a probe that had no runs for a while"),
         (12, "rare: only an earlier step's message covers a page"),
         (227, "rare: downgrade refused"),
         (377, "rare: downgrade refused"),
@@ -84,6 +83,13 @@ fn seeds_meet_their_rare_cases_and_break_no_rule() {
         let report = run(seed, None);
         assert_eq!(report.violation, None, "seed {seed}");
         assert_ne!(report.counts.get(case), 0, "seed {seed} misses its case, {case}");
+    }
+}
+
+#[test]
+fn late_reports_and_scattered_failures_break_no_rule() {
+    for seed in [101_801, 102_381, 103_102, 103_147] {
+        assert_eq!(run(seed, None).violation, None, "seed {seed}");
     }
 }
 

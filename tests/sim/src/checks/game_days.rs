@@ -69,8 +69,10 @@ impl Checks {
             Expect::Verdict(e) if e.within_us == 0 => (good == 0).then_some("no run was good"),
             Expect::Alert(e) if e.never => {
                 let has_fired = episodes(state, &e.alert).any(|episode| {
-                    episode.fired_at_us <= day.ended_at_us
-                        && (episode.resolved_at_us == 0 || episode.resolved_at_us > fault.start)
+                    // The record of an outage that was reported late has the time of that report.
+                    let late = episode.outage.filter(|_| episode.reported_late);
+                    let end_us = late.map_or(episode.resolved_at_us, |runs| runs.last_us);
+                    episode.fired_at_us <= day.ended_at_us && (end_us == 0 || end_us > fault.start)
                 });
                 (has_fired || good + bad == 0).then_some("the alert fired, or had no run")
             }

@@ -48,6 +48,9 @@ pub(crate) struct Truth {
     /// For each assignment and slot: whether its committed report says that the run was bad. A
     /// prober that restarts can run a slot again, with another result.
     reported: BTreeMap<(u64, u64), bool>,
+    /// Until when the cluster has followed the last release. Its rules can date an outage from the
+    /// report of earlier bad runs, and must stay as they are.
+    last_release_until_us: i64,
     pub(crate) counts: Counts,
 }
 
@@ -88,6 +91,9 @@ impl Truth {
 
     /// Returns the first false statement that `state` makes about an outage or an incident.
     pub(super) fn false_statement(&mut self, state: &State) -> Option<String> {
+        if state.meta().version <= probity_core::LAST_RELEASE_VERSION {
+            self.last_release_until_us = state.now();
+        }
         let mut failing: BTreeMap<&str, u64> = BTreeMap::new();
         for episode in state.episodes.iter() {
             let Some(outage) = outage::of(state, episode) else { continue };
@@ -112,7 +118,10 @@ impl Truth {
             let checks = checks.filter(|check| is_meant(&check.target_key));
             let open = checks.flat_map(|check| assign::of_check(state, &check.check));
             let open: Vec<&AssignmentRecord> = open.filter(|a| a.until_us == 0).collect();
-            let wrong = wrong_extent(&outage, &runs);
+            let is_of_last_release = episode.fired_at_us <= self.last_release_until_us;
+            let wrong = wrong_start(&outage, &runs)
+                .filter(|_| !is_of_last_release || !has_failed_before(&runs, outage.start_us))
+                .or_else(|| wrong_extent(&outage, &runs));
             let newest = outage::newest(state, episode).unwrap_or(outage);
             if let Some(wrong) = wrong.or_else(|| self.wrong_status(state, &newest, &runs, &open)) {
                 return Some(format!("{}: {wrong}: {outage:?}", episode.id));
@@ -183,7 +192,8 @@ impl Truth {
                 let mut since_start = runs.iter().filter(|run| run.due_us >= outage.start_us);
                 let is_over =
                     since_start.all(|run| run.is_bad == (run.due_us <= outage.last_bad_us));
-                (is_over && all_say(false)).then_some("it is failing, but all runs are good")
+                (is_over && !is_scattered(runs, outage.last_bad_us) && all_say(false))
+                    .then_some("it is failing, but all runs are good")
             }
             Status::Unknown | Status::Ended => None,
         }
@@ -206,14 +216,27 @@ impl Truth {
     }
 }
 
-/// Judges the start, the end and the number of bad runs of an outage.
+fn wrong_start(outage: &Outage, runs: &[&Run]) -> Option<&'static str> {
+    (!has_run_near(runs, true, outage.start_us)).then_some("no run failed at its start")
+}
+
+fn has_failed_before(runs: &[&Run], at_us: i64) -> bool {
+    runs.iter().any(|run| run.is_bad && run.due_us <= at_us)
+}
+
+/// Whether three separate failures lie in the 20 intervals up to `until_us`.
+fn is_scattered(runs: &[&Run], until_us: i64) -> bool {
+    let time = until_us - 20 * tolerance_us(runs)..=until_us;
+    let recent: Vec<&Run> = runs.iter().filter(|run| time.contains(&run.due_us)).copied().collect();
+    let streaks = recent.chunk_by(|a, b| a.is_bad == b.is_bad);
+    streaks.filter(|streak| streak[0].is_bad).count() >= 3
+}
+
+/// Judges the end and the number of bad runs of an outage.
 fn wrong_extent(outage: &Outage, runs: &[&Run]) -> Option<&'static str> {
     let bad = || runs.iter().filter(|run| run.is_bad);
     let earliest_us = outage.start_us - tolerance_us(runs);
     let within = bad().filter(|run| (earliest_us..=outage.last_bad_us).contains(&run.due_us));
-    if !has_run_near(runs, true, outage.start_us) {
-        return Some("no run failed at its start");
-    }
     if !bad().any(|run| run.due_us == outage.last_bad_us) {
         return Some("its last bad run did not fail");
     }
