@@ -1,7 +1,7 @@
 //! Words for the finding of a second look, which pages and `probity probe` share.
 //!
 //! A sentence says only what the look saw. It names no culprit that it could not see: a silent port
-//! on a host that answers pings is "dropped", whoever drops it.
+//! on a host that answers pings is "blocked", by an unknown firewall.
 
 use crate::times::measured;
 use crate::v1::{Cause, LookFinding, LookStep, LookTry, Reason, Repeats, SecondLook};

@@ -2,7 +2,7 @@
 
 use crate::v1::Repeats;
 
-/// A look has at most this many repeats.
+/// A look with mixed answers has this many repeats, or a few more.
 pub const REPEATS_MAX: u32 = 20;
 /// With 2 % of random failures, about one look in 200 has this many. With 30 %, 19 in 20 do.
 const FAILED_MIN: u32 = 3;

@@ -10,10 +10,10 @@ use clap::Args;
 use probity_prober::oneshot::{self, ProbeOptions};
 use probity_proto::units;
 use probity_proto::v1::{CheckSpec, LookMode, PhaseLimit};
-use probity_resources::{DEFAULT_TIMEOUT, RETRIES_MAX};
+use probity_resources::{DEFAULT_TIMEOUT, LOOK_MODES, RETRIES_MAX, choose};
 
 use super::probe_files::ProbeFilesArgs;
-use flags::{HttpArgs, NetArgs, TlsArgs, limit, look_mode};
+use flags::{HttpArgs, NetArgs, TlsArgs, limit};
 
 /// Secrets by name. `probity probe` takes secrets from its flags, whereas a prober reads them from
 /// its secrets directory.
@@ -126,7 +126,12 @@ pub(crate) struct ProbeArgs {
     )]
     fail_on: Vec<String>,
     /// After a failure, look for its cause: safe repeats no POST and no dialogue, and full does
-    #[arg(long, value_parser = look_mode, default_value = "safe", value_name = "safe|full|none")]
+    #[arg(
+        long,
+        value_parser = |text: &str| choose(LOOK_MODES, text),
+        default_value = "safe",
+        value_name = "safe|full|none"
+    )]
     second_look: LookMode,
     /// Number of runs, one per second
     #[arg(

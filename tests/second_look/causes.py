@@ -4,7 +4,13 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from network import OTHER_RESOLVER, OTHER_ZONE_SERVER, RESOLVER, SECOND_ROUTER, SLOW_RESOLVER
+from network import (
+    OTHER_RESOLVER,
+    OTHER_ZONE_SERVER,
+    RESOLVER,
+    SECOND_ROUTER,
+    SLOW_RESOLVER,
+)
 
 CASES = []
 

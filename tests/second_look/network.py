@@ -120,8 +120,8 @@ def sh(command):
 
 
 def start(name, *command):
-    log = stack.enter_context(Path(f"{name}.out").open("a"))
-    child = subprocess.Popen(command, stdout=log, stderr=log)
+    with Path(f"{name}.out").open("a") as log:
+        child = subprocess.Popen(command, stdout=log, stderr=log)
     stack.callback(child.wait)
     stack.callback(child.terminate)
     return child

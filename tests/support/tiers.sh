@@ -8,9 +8,10 @@ full_alone=(processes host-faults prober all-units stored-data)
 full_computing=("${pure[@]}" weather more-seeds parsers repository examples pages logins
     behind-nginx daily-work runner)
 full_waiting=(traces alertmanager alert-sources receivers blackbox toxiproxy odd-servers
-    burn-alerts dashboard operator)
+    burn-alerts operator)
 system_alone=(deny put-back-bugs new-seeds fuzz upgrade bad-days game-day-kills differences vm
-    drills explore tutorial packages crates cross kubernetes live-burn-alerts journeys second-look)
+    drills explore tutorial packages crates cross kubernetes live-burn-alerts journeys second-look
+    dashboard)
 declare -A steps_of=(
     [basic]="build ${basic_computing[*]} ${basic_waiting[*]}"
     [full]="install full-build ${full_alone[*]} ${full_computing[*]} ${full_waiting[*]}"

@@ -3,7 +3,7 @@
 
 use probity_core::alerting::incidents;
 use probity_proto::text::printable;
-use probity_proto::v1::{EpisodeRecord, Observed};
+use probity_proto::v1::{EpisodeRecord, Observed, RunDetail};
 use probity_rpc::config::check_web_url;
 
 use crate::config::LinkConfig;
@@ -42,6 +42,7 @@ impl Links {
 
     /// Like [`Links::of`], for a notification. An alert can fire on the first bad runs, which their
     /// target did not record. The link then leads to a sampled run in `present`, if there is one.
+    /// So it does if the runs fail in another way now.
     pub(crate) fn of_present(
         config: &LinkConfig,
         episode: &EpisodeRecord,
@@ -50,6 +51,9 @@ impl Links {
         let mut links = Links::of(config, episode);
         let at_firing = episode.evidence.as_ref().and_then(|evidence| evidence.observed.as_ref());
         let runs = [at_firing, present].into_iter().flatten().filter_map(|seen| seen.run.as_ref());
+        let how = |run: &RunDetail| (run.reason, run.http_status);
+        let now = present.and_then(|seen| seen.run.as_ref()).map(how);
+        let runs = runs.filter(|run| now.is_none_or(|now| now == how(run)));
         if episode.resolved_at_us == 0
             && let Some(url) =
                 runs.filter(|run| run.sampled).find_map(|run| config.trace(&run.trace_id))
@@ -70,7 +74,7 @@ impl Links {
 
 #[cfg(test)]
 mod tests {
-    use probity_proto::v1::{AlertEvidence, RunDetail};
+    use probity_proto::v1::AlertEvidence;
 
     use super::*;
 
@@ -96,6 +100,22 @@ mod tests {
 
             assert_eq!(links.trace, expected, "sampled at first: {at_firing}, now: {now}");
         }
+    }
+
+    #[test]
+    fn link_follows_a_change_of_the_reason() {
+        let config = LinkConfig { trace_url: "/{traceId}".to_owned(), ..LinkConfig::default() };
+        let observed = |trace_id: &str, http_status| {
+            let trace_id = trace_id.to_owned();
+            let run = RunDetail { trace_id, sampled: true, http_status, ..RunDetail::default() };
+            Observed { run: Some(run), ..Observed::default() }
+        };
+        let evidence = AlertEvidence { observed: Some(observed("a", 500)), ..Default::default() };
+        let episode = EpisodeRecord { evidence: Some(evidence), ..EpisodeRecord::default() };
+
+        let links = Links::of_present(&config, &episode, Some(&observed("b", 502)));
+
+        assert_eq!(links.trace, "/b");
     }
 
     #[test]

@@ -240,6 +240,10 @@ impl Case<'_> {
             return None;
         }
         let how = summary(repeats.into_iter());
+        // The sentence counts the repeats that failed as a run did, so these must be most.
+        if 2 * self.repeats.failed <= how.failed {
+            return None;
+        }
         let all = self.evidence.addresses.iter().copied();
         let failing = texts(all.filter(|address| self.evidence.at(*address).failed > 0));
         let found = self.found(Cause::Share, failing);

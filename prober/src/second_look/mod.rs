@@ -1,5 +1,5 @@
-//! The second look: when a check fails, its prober does what a person would do next. It tries again,
-//! and changes one thing at a time.
+//! The second look: when a check fails, its prober does what a person would do next. It tries
+//! again, and changes one thing at a time.
 //!
 //! | File | Its job |
 //! |---|---|

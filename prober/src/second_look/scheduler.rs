@@ -10,11 +10,11 @@ use std::time::Instant;
 use probity_proto::lower;
 use probity_proto::reason::Class;
 use probity_proto::v1::{CheckSpec, Reason, SecondLook};
-use probity_session::looks::{Budget, Pace, Watch};
+use probity_session::looks::{Address, Budget, Pace, Watch};
 use tokio::sync::Notify;
 
 use super::plan;
-use super::take::{Subject, take};
+use super::take::{Past, Subject, take};
 use super::usual::Usual;
 use crate::health::{Health, LookOutcome};
 use crate::run::memory::is_memory_scarce;
@@ -24,6 +24,8 @@ use crate::run::{ProbeContext, RunInfo, RunResult};
 struct Known {
     usual: Option<Usual>,
     watch: Option<Box<Watch>>,
+    /// The reason and the HTTP status of the newest bad run.
+    failure: (Reason, u16),
 }
 
 #[derive(Debug, Default)]
@@ -77,7 +79,7 @@ impl Looks {
             (Some(kind), "") => lower::describe(kind).1,
             (_, host) => host.to_owned(),
         };
-        let Some((pace, usual, host)) = self.begin(assignment, run, host) else { return false };
+        let Some((pace, past, host)) = self.begin(assignment, run, host) else { return false };
         let plan = plan::of(spec, kind, run, pace);
         let (looks, spec, check) = (self.clone(), spec.clone(), info.check.to_owned());
         let (n, run) = (info.n, run.clone());
@@ -86,20 +88,20 @@ impl Looks {
         let mut ending = Ending { looks, assignment, host, result: None };
         tokio::spawn(async move {
             let subject =
-                Subject { check: &check, spec: &spec, run: &run, usual, pace, ended_at_us };
+                Subject { check: &check, spec: &spec, run: &run, past, pace, ended_at_us };
             let (look, requests) = take(&ending.looks.context, &subject, &plan).await;
             ending.set(SecondLook { n, ..look }, requests);
         });
         is_awaited
     }
 
-    /// Returns the pace of the look that begins now, the last good run, and the host that pays.
+    /// Returns the pace of the look that begins now, the check's past, and the host that pays.
     fn begin(
         &self,
         assignment: u64,
         run: &RunResult,
         host: impl FnOnce() -> String,
-    ) -> Option<(Pace, Option<Usual>, String)> {
+    ) -> Option<(Pace, Past, String)> {
         let mut state = self.state();
         let State { by_assignment, budget, .. } = &mut *state;
         let known = by_assignment.entry(assignment).or_default();
@@ -109,9 +111,13 @@ impl Looks {
                 return None;
             }
         }
+        if run.reason.class() == Class::Bad {
+            known.failure = (run.reason, run.http_status);
+        }
         let now_us = self.now_us();
         let watch = known.watch.get_or_insert_default();
-        let Some(pace) = watch.on_run(run.reason, run.trail.fell_back, now_us) else {
+        let address = if run.trail.fell_back { Address::Later } else { Address::First };
+        let Some(pace) = watch.on_run(run.reason, address, now_us) else {
             known.watch.take_if(|watch| watch.is_idle(now_us));
             return None;
         };
@@ -121,7 +127,7 @@ impl Looks {
             return None;
         }
         watch.begin(run.reason, now_us);
-        Some((pace, known.usual, host))
+        Some((pace, Past { usual: known.usual, failure: known.failure }, host))
     }
 
     /// Takes the looks that have ended since the last call, with their assignments.

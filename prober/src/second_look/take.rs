@@ -16,12 +16,20 @@ use super::usual::Usual;
 use crate::kinds::icmp;
 use crate::run::{ProbeContext, RunResult};
 
+/// What a prober knows of the runs of a check.
+#[derive(Clone, Copy)]
+pub(super) struct Past {
+    pub(super) usual: Option<Usual>,
+    /// The reason and the HTTP status of the newest bad run.
+    pub(super) failure: (Reason, u16),
+}
+
 /// A run to look at.
 pub(super) struct Subject<'a> {
     pub(super) check: &'a str,
     pub(super) spec: &'a CheckSpec,
     pub(super) run: &'a RunResult,
-    pub(super) usual: Option<Usual>,
+    pub(super) past: Past,
     pub(super) pace: Pace,
     /// The end of the run, in Unix time.
     pub(super) ended_at_us: i64,
@@ -42,7 +50,8 @@ pub fn look_once<'a>(
         };
         let kind = plan::kind_of(spec).filter(|_| is_due)?;
         let ended_at_us = jiff::Timestamp::now().as_microsecond();
-        let subject = Subject { check: "", spec, run, usual: None, pace: Pace::Quick, ended_at_us };
+        let past = Past { usual: None, failure: (run.reason, run.http_status) };
+        let subject = Subject { check: "", spec, run, past, pace: Pace::Quick, ended_at_us };
         Some(take(context, &subject, &plan::of(spec, kind, run, Pace::Quick)).await.0)
     })
 }
@@ -53,7 +62,7 @@ pub(super) async fn take(
     subject: &Subject<'_>,
     plan: &Plan,
 ) -> (SecondLook, u32) {
-    let Subject { check, spec, run, usual, pace, ended_at_us } = *subject;
+    let Subject { check, spec, run, past: Past { usual, failure }, pace, ended_at_us } = *subject;
     let of_run = SpanIds { trace: run.trace_id, span: run.span_id };
     let parent = (run.reason != Reason::Good).then_some(of_run);
     let tries = Tries {
@@ -74,7 +83,7 @@ pub(super) async fn take(
         (addresses, tried)
     };
     let (repeated, (addresses, at_addresses), queries, path) = tokio::join!(
-        OptionFuture::from(plan.repeats.then(|| tries.repeat(spec))),
+        OptionFuture::from(plan.repeats.then(|| tries.repeat(spec, failure))),
         at_addresses,
         OptionFuture::from(plan.question.as_ref().map(|question| tries.ask_servers(question))),
         OptionFuture::from(plan.path.map(|to| icmp::path_to(context, net, to))),

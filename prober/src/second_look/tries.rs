@@ -78,12 +78,17 @@ impl Tries<'_> {
         }
     }
 
-    /// Repeats the run, each time on a new connection.
-    pub(super) async fn repeat(&self, spec: &CheckSpec) -> (Repeats, Vec<Try>) {
+    /// Repeats the run, each time on a new connection. Only repeats with the reason and the status
+    /// in `failure` count as failed: the look itself can cause others, as at a rate limit.
+    pub(super) async fn repeat(
+        &self,
+        spec: &CheckSpec,
+        failure: (Reason, u16),
+    ) -> (Repeats, Vec<Try>) {
         let spec = on_new_connection(spec);
         let mut ticks = interval(Duration::from_micros(self.pace.gap_us()));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut sampling = Sampling::default();
+        let mut sampling = Sampling::new(rand::random());
         let mut running = FuturesUnordered::new();
         let mut ended = Vec::new();
         while !sampling.is_over() {
@@ -94,7 +99,8 @@ impl Tries<'_> {
                     }
                 }
                 Some(tried) = running.next() => {
-                    sampling.count(tried.reason.class());
+                    let is_other = tried.has_failed() && (tried.reason, tried.http_status) != failure;
+                    sampling.count(if is_other { Class::Missed } else { tried.reason.class() });
                     ended.push(tried);
                 }
             }

@@ -42,10 +42,9 @@ fn cause(look: Option<&SecondLook>) -> Option<Cause> {
 
 #[tokio::test]
 async fn look_repeats_only_what_the_probe_and_the_server_allow() {
-    let cases: [(&[&str], &str, usize, Option<Cause>); 11] = [
+    let cases: [(&[&str], &str, usize, Option<Cause>); 10] = [
         (&["200 OK"], "", 1, None),
         (&["502 Bad"], "", 6, None),
-        (&["502 Bad", "200 OK", "200 OK"], "", 21, Some(Cause::Share)),
         (&["502 Bad"], "secondLook: none", 1, None),
         (&["502 Bad"], "http: {method: POST}", 1, None),
         (&["502 Bad"], "http: {method: POST}\nsecondLook: full", 6, None),
@@ -74,6 +73,33 @@ async fn limit_that_the_look_has_hit_ends_it_and_counts_as_no_failure() {
 
     assert_eq!(look.repeats.unwrap_or_default().failed, 0);
     assert_eq!(look.finding, None);
+}
+
+#[tokio::test]
+async fn only_repeats_that_fail_as_the_run_did_are_a_share() {
+    const OK: &str = "200 OK";
+    const LIMITED: &[&str] = &[
+        "500 Error",
+        OK,
+        OK,
+        "503 Limit",
+        "503 Limit",
+        "503 Limit",
+        OK,
+        "503 Limit",
+        "503 Limit",
+        "503 Limit",
+        OK,
+        "503 Limit",
+    ];
+    for (heads, expected) in [(&["500 Error", OK, OK][..], Some(Cause::Share)), (LIMITED, None)] {
+        let (address, _) = counting(heads).await;
+
+        let look = look_at(&format!("target: http://{address}/")).await.expect("a look");
+
+        assert_eq!(cause(Some(&look)), expected, "{look:?}");
+        assert_eq!(look.repeats.unwrap_or_default().fails(), expected.is_some(), "{look:?}");
+    }
 }
 
 #[tokio::test]

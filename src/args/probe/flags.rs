@@ -9,8 +9,8 @@ use clap::Args;
 use probity_proto::units;
 use probity_proto::v1::*;
 use probity_resources::{
-    CODINGS, FAMILIES, HTTP_VERSIONS, LOOK_MODES, MIN_DAYS_MAX, REDIRECTS_MAX, STARTTLS,
-    TLS_VERSIONS, choose, interface, pin, proxy_url, resolver_server, status_range,
+    CODINGS, FAMILIES, HTTP_VERSIONS, MIN_DAYS_MAX, REDIRECTS_MAX, STARTTLS, TLS_VERSIONS, choose,
+    interface, pin, proxy_url, resolver_server, status_range,
 };
 
 const CONNECTION: &str = "Connection";
@@ -65,10 +65,6 @@ impl NetArgs {
             ..NetOptions::default()
         }
     }
-}
-
-pub(super) fn look_mode(text: &str) -> Result<LookMode, String> {
-    choose(LOOK_MODES, text)
 }
 
 fn family(text: &str) -> Result<AddressFamily, String> {

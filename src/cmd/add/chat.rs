@@ -22,8 +22,8 @@ const NTFY: &str = "    budget: {messages: 12, per: 1m}
       template: |
         {{ heading | truncate(200) }}
         {{ text | truncate(800) }}
-        {{ url }}{% if trace_url %}
-        Trace: {{ trace_url }}{% endif %}
+        {{ url }}
+        {% if trace_url %}Trace: {{ trace_url }}{% endif %}
 ";
 const GOOGLE_CHAT: &str = r#"    budget: {messages: 60, per: 1m}
     body:
@@ -182,6 +182,7 @@ mod tests {
             let (with, without) = (render("https://my-traces.test/4bf9"), render(""));
 
             assert!(with.contains("Trace: https://my-traces.test/4bf9"), "{with}");
+            assert!(!with.contains("textTrace"), "two links run together: {with}");
             assert!(!without.contains("Trace"), "{without}");
         }
     }

@@ -94,7 +94,9 @@ fn outage_is_one_incident_with_one_key_and_one_acknowledgement() {
     assert!(undone.out.contains("is no longer acknowledged"), "{undone:?}");
     assert_eq!(client.run(&["incident", "ack", number]).code, 0);
 
-    let _repaired = TcpListener::bind(("127.0.0.1", port)).expect("the port is still free");
+    let repaired = TcpListener::bind(("127.0.0.1", port)).expect("the port is still free");
+    // Connections that nothing accepts would fill the queue of the port.
+    std::thread::spawn(move || repaired.incoming().for_each(drop));
     assert_eq!(first.wait_for("resolve", 1), key);
     assert_eq!(second.wait_for("resolve", 1), escalated);
     let incident = client.json(&["incident", "show", number]).expect("the incident");

@@ -98,10 +98,9 @@ fn check_that_fails_a_third_of_its_runs_is_sampled_and_exported() {
     let cluster = start(dir.path(), &collector, "");
     let _prober = cluster.prober("p1", "");
     let target = start_target(|n| if n.is_multiple_of(3) { 500 } else { 200 });
+    let spec = format!("target: 'http://{}/', secondLook: none", target.address);
 
-    cluster
-        .client
-        .apply(dir.path(), &probe("cart", &format!("target: 'http://{}/'", target.address)));
+    cluster.client.apply(dir.path(), &probe("cart", &spec));
 
     let parents = wait_for_parents(&target, 10);
     assert!(!parents[0].1, "no run has failed before the first one");

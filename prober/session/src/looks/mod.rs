@@ -9,4 +9,4 @@ mod watch;
 
 pub use budget::Budget;
 pub use sampling::{Pace, Sampling};
-pub use watch::Watch;
+pub use watch::{Address, Watch};

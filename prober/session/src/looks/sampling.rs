@@ -1,7 +1,8 @@
 //! Decides how often a look repeats a run.
 //!
 //! The repeats start at a steady pace and overlap, so time-outs do not add up. The look stops early
-//! if the first five fail, or if ten are good and none fails. Otherwise it makes twenty.
+//! if the first five fail, or if ten are good and none fails. Otherwise it makes twenty,
+//! and up to three more.
 
 use probity_proto::reason::Class;
 use probity_proto::repeats::REPEATS_MAX;
@@ -35,6 +36,7 @@ impl Pace {
 /// The repeats of one look.
 #[derive(Debug, Default)]
 pub struct Sampling {
+    extra: u32,
     ticks: u32,
     started: u32,
     ended: u32,
@@ -42,6 +44,12 @@ pub struct Sampling {
 }
 
 impl Sampling {
+    /// `chance` is any random number. Each repeat turns a DNS server's list of addresses, so a fixed
+    /// number of them could lead all runs to one address.
+    pub fn new(chance: u32) -> Sampling {
+        Sampling { extra: chance % 4, ..Sampling::default() }
+    }
+
     /// Call this at the look's pace. Returns whether to start a repeat now.
     pub fn tick(&mut self) -> bool {
         let starts = self.wants_more();
@@ -79,7 +87,7 @@ impl Sampling {
         let Repeats { good, failed } = self.repeats;
         let all_fail = good == 0 && self.started >= ALL_FAIL_AFTER;
         let all_work = failed == 0 && good >= ALL_GOOD_AFTER;
-        self.ticks < TICKS_MAX && self.started < REPEATS_MAX && !all_fail && !all_work
+        self.ticks < TICKS_MAX && self.started < REPEATS_MAX + self.extra && !all_fail && !all_work
     }
 }
 

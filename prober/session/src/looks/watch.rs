@@ -29,6 +29,15 @@ enum Stage {
     FollowingUp,
 }
 
+/// Which address of its name a run has used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Address {
+    /// The first one, or none.
+    First,
+    /// A later one, because the first failed.
+    Later,
+}
+
 /// The looks at one check that has had trouble lately.
 #[derive(Debug, Default)]
 pub struct Watch {
@@ -41,9 +50,8 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// Notes a run, and returns the pace of the look that it should get. `fell_back` says that the
-    /// run has skipped an address that failed.
-    pub fn on_run(&mut self, reason: Reason, fell_back: bool, now_us: i64) -> Option<Pace> {
+    /// Notes a run, and returns the pace of the look that it should get.
+    pub fn on_run(&mut self, reason: Reason, address: Address, now_us: i64) -> Option<Pace> {
         let class = reason.class();
         match class {
             Class::Good => (self.looks, self.good_runs) = (0, self.good_runs.saturating_add(1)),
@@ -62,7 +70,7 @@ impl Watch {
         let is_new = self.looks < FIRST_LOOKS || self.last.is_some_and(|(_, was)| was != reason);
         let is_due = match class {
             Class::Bad => is_new || age_us >= REFRESH_US,
-            Class::Good | Class::Missed => fell_back && age_us >= REFRESH_US,
+            Class::Good | Class::Missed => address == Address::Later && age_us >= REFRESH_US,
         };
         is_due.then_some(Pace::Quick)
     }
@@ -100,7 +108,8 @@ mod tests {
                 't' => Reason::ConnectTimeout,
                 _ => Reason::Good,
             };
-            let Some(pace) = watch.on_run(reason, run == 'f', now_s * SECOND_US) else {
+            let address = if run == 'f' { Address::Later } else { Address::First };
+            let Some(pace) = watch.on_run(reason, address, now_s * SECOND_US) else {
                 return '-';
             };
             watch.begin(reason, now_s * SECOND_US);

@@ -11,7 +11,7 @@ pub(super) fn repeat(
     from_us: i64,
     answer: impl Fn(i64) -> (Class, i64),
 ) -> (Repeats, u32, i64) {
-    let mut sampling = Sampling::default();
+    let mut sampling = Sampling::new((from_us / 1_000_000) as u32);
     let mut running: Vec<(i64, Class)> = Vec::new();
     let (mut tick_us, mut now_us, mut requests) = (from_us, from_us, 0);
     while !sampling.is_over() {

@@ -13,7 +13,7 @@ use probity_proto::slots::Schedule;
 use probity_proto::times::SECOND_US;
 use probity_proto::v1::*;
 
-use probity_session::looks::{Budget, Pace, Watch};
+use probity_session::looks::{Address, Budget, Pace, Watch};
 
 use super::looks;
 use super::script::{Answer, NAMES, Sites, Weather};
@@ -44,6 +44,8 @@ struct Lane {
     /// The newest good run among them, and the newest other one.
     details: Vec<RunDetail>,
     watch: Watch,
+    /// The reason of the newest bad run.
+    failure: Reason,
     /// The look that waits for a report.
     look: Option<Box<SecondLook>>,
 }
@@ -108,6 +110,7 @@ impl<'a> Probers<'a> {
                 first_n: a.next_n,
                 details: Vec::new(),
                 watch: Watch::default(),
+                failure: Reason::Good,
                 look: None,
             };
             self.lanes.insert(a.id, lane);
@@ -150,8 +153,11 @@ impl<'a> Probers<'a> {
     fn start_look(&mut self, id: u64, at_us: i64) -> Option<()> {
         let lane = self.lanes.get_mut(&id)?;
         let (n, reason) = (lane.running.n, lane.running.reason());
+        if reason.class() == Class::Bad {
+            lane.failure = reason;
+        }
         let budget = self.budgets.get_mut(lane.prober)?;
-        let pace = lane.watch.on_run(reason, false, at_us)?;
+        let pace = lane.watch.on_run(reason, Address::First, at_us)?;
         if !budget.begin(NAMES[lane.site], at_us) {
             return None;
         }
@@ -160,7 +166,9 @@ impl<'a> Probers<'a> {
         let lane = self.lanes.get(&id)?;
         let (repeats, requests, end_us) = looks::repeat(pace, at_us, |at_us| {
             let request = self.request(lane, at_us);
-            (request.reason().class(), request.duration_us as i64)
+            let (reason, class) = (request.reason(), request.reason().class());
+            let is_other = class == Class::Bad && reason != lane.failure;
+            (if is_other { Class::Missed } else { class }, request.duration_us as i64)
         });
         let repeats = Some(repeats);
         let look = SecondLook { n, reason: reason as i32, repeats, ..SecondLook::default() };

@@ -10,8 +10,9 @@ use probity_proto::v1::*;
 
 use super::warning;
 use crate::alerting::blind::lacks_network;
+use crate::alerting::outages::subjects;
 use crate::alerting::{AlertSource, HasSource};
-use crate::checks::assign;
+use crate::checks::{assign, looks};
 use crate::slo::{self, bad_runs};
 
 use crate::slo::buckets::scaled;
@@ -84,7 +85,7 @@ pub(super) fn describe(
     let show_runs = format!("`probity describe probe {name} -n {namespace}` shows the runs");
     let observed = evidence.observed.clone().unwrap_or_default();
     let present = match &evidence.problem {
-        Some(Problem::Down(_)) => return down(episode, &subject, &observed, show_runs),
+        Some(Problem::Down(_)) => return down(episode, state, &subject, &observed, show_runs),
         Some(Problem::Slow(counted)) => return slow(&subject, counted, show_runs),
         Some(Problem::Certificate(c)) => return certificate(&subject, c.expires_at_us, now),
         Some(Problem::Burn(b)) => return burn(episode, b, &observed, state),
@@ -164,12 +165,27 @@ fn percent(part: u64, whole: u64) -> u64 {
     scaled(100, part, whole.max(1)).clamp(1, 100)
 }
 
-fn down(episode: &EpisodeRecord, subject: &str, observed: &Observed, next_step: String) -> Parts {
+/// Whether second looks see that a share of the requests works.
+fn has_share(episode: &EpisodeRecord, state: Option<&State>, observed: &Observed) -> bool {
+    let Some(state) = state else {
+        let mut repeats = observed.looks.iter().filter_map(|look| look.look.as_ref()?.repeats);
+        return repeats.any(Repeats::fails_partly);
+    };
+    let checks = subjects::checks_of(state, &episode.namespace, episode.source());
+    checks.first().is_some_and(|check| looks::fails_partly(state, &check.check))
+}
+
+fn down(
+    episode: &EpisodeRecord,
+    state: Option<&State>,
+    subject: &str,
+    observed: &Observed,
+    next_step: String,
+) -> Parts {
     let runs = episode.outage.unwrap_or_default();
     let failed = runs.bad;
-    let mut repeats = observed.looks.iter().filter_map(|look| look.look.as_ref()?.repeats);
-    let is_share = runs.good_after > 0 && repeats.any(Repeats::fails_partly);
-    let is_partial = !observed.from_job && bad_runs::is_partial(&runs) || is_share;
+    let is_partial =
+        !observed.from_job && bad_runs::is_partial(&runs) || has_share(episode, state, observed);
     let all = failed + runs.good_between + runs.good_after;
     let mut outlook = match observed.probers_bad == observed.probers_assigned {
         _ if is_partial => format!("{failed} of {all} runs have failed so far"),

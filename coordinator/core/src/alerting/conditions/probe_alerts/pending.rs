@@ -59,8 +59,8 @@ pub(super) fn is_confirmed(state: &State, check: &str, for_us: u64, until_us: i6
     down.iter().filter(confirms).count() >= quorum.min(down.len()).max(1)
 }
 
-/// Whether a prober has just the bad runs that `downFor` needs, and a look doubts one of them or may
-/// still do so. A further bad run ends the doubt, whatever the looks say.
+/// Whether a prober has just the bad runs that `downFor` needs, and a look doubts one of them or
+/// may still do so. A further bad run ends the doubt, whatever the looks say.
 fn is_doubted(state: &State, a: &AssignmentRecord, voter: &VoterRecord, for_us: u64) -> bool {
     let down_after = verdict::rule(state, &a.check).down_after;
     let needed = (for_us.div_ceil(a.interval_us.max(1)) + 1).max(down_after.into());

@@ -10,9 +10,9 @@
 //! | `..x....x.....x` | no: these are three bad runs |
 //! | `..x...xx.....x` | yes |
 //!
-//! A second look corrects its run in both directions. If its repeats fail (`F`), the run counts as a
-//! failure of its own, even if it was good. If they work, the bad run was a blip (`b`) and does not
-//! count, unless there are ten blips in 60 runs. So good looks cannot hide runs that keep failing.
+//! A second look corrects its run in both directions. If its repeats fail (`F`), the run counts as
+//! a failure of its own, even if it was good. If they work, the bad run was a blip (`b`) and does
+//! not count, unless there are ten blips in 60 runs. So looks cannot hide runs that keep failing.
 //!
 //! | Newest runs | Fires |
 //! |---|---|
