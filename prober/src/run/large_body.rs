@@ -123,6 +123,7 @@ mod tests {
             phases: Phases::start(),
             peer: String::new(),
             needs: Default::default(),
+            trail: Default::default(),
             facts: Vec::new(),
             oddities: Default::default(),
             certificate_expires_s: None,
