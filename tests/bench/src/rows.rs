@@ -401,6 +401,7 @@ fn row(
         ..RunDetail::default()
     };
     ReportRow {
+        look: None,
         prober: prober.to_owned(),
         spool_id: spool_id.to_owned(),
         sequence,

@@ -129,7 +129,8 @@ fn memory_stays_within_its_limit_with_small_and_large_spans() {
             }
         });
 
-        assert!(used.bytes_max < 1_200 << 10, "{used:?}");
+        // The limit, the span that exceeds it, and the ids of 2,000 failed traces.
+        assert!(used.bytes_max < (1_024 + 50 + 200) << 10, "{used:?}");
     }
 }
 
