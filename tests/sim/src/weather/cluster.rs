@@ -108,6 +108,7 @@ pub(super) fn run(
     cluster.run_until(weather.end_us());
     assert_eq!(cluster.state.meta().refused_rows, 0, "the core has refused rows");
     cluster.log.failed = cluster.probers.failed;
+    cluster.log.looks = cluster.probers.looked;
     cluster.log
 }
 

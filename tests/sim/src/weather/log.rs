@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use probity_proto::v1::Repeats;
+
 use super::script::Sites;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,6 +75,8 @@ pub(super) struct Log {
     pub(super) pages: Vec<Page>,
     /// The time and the site of each request that failed.
     pub(super) failed: Vec<(i64, usize)>,
+    /// The end, the site and the outcomes of each second look.
+    pub(super) looks: Vec<(i64, usize, Repeats)>,
     /// The position in `pages` for each open key.
     open: BTreeMap<u64, usize>,
 }

@@ -65,6 +65,8 @@ pub(super) struct Probers<'a> {
     sequences: Vec<u64>,
     /// The time and the site of each request that failed.
     pub(super) failed: Vec<(i64, usize)>,
+    /// The end, the site and the outcomes of each look.
+    pub(super) looked: Vec<(i64, usize, Repeats)>,
 }
 
 impl<'a> Probers<'a> {
@@ -84,11 +86,13 @@ impl<'a> Probers<'a> {
             endings: BTreeSet::new(),
             sequences: vec![0; count],
             failed: Vec::new(),
+            looked: Vec::new(),
         }
     }
 
-    /// Takes over the new and the changed assignments.
+    /// Takes over the new and the changed assignments, and ends those that are gone.
     pub(super) fn follow(&mut self, state: &State) {
+        self.lanes.values_mut().for_each(|lane| lane.end_n = 0);
         for a in state.assignments.iter().filter(|a| a.prober != assign::JOB) {
             if let Some(lane) = self.lanes.get_mut(&a.id) {
                 lane.end_n = assign::last_end_n(a);
@@ -181,7 +185,9 @@ impl<'a> Probers<'a> {
         let ((at_us, id), (look, requests)) = self.looks.pop_first()?;
         let lane = self.lanes.get_mut(&id)?;
         self.budgets[lane.prober].end(NAMES[lane.site], requests, at_us);
-        lane.watch.end(look.repeats.unwrap_or_default());
+        let repeats = look.repeats.unwrap_or_default();
+        lane.watch.end(repeats);
+        self.looked.push((at_us, lane.site, repeats));
         lane.look = Some(Box::new(look));
         Some((at_us, id))
     }

@@ -2,6 +2,7 @@
 //! A person reads this to understand a complaint of the judge.
 
 use probity_proto::times::{DAY_US, HOUR_US, MINUTE_US, SECOND_US};
+use probity_proto::v1::Repeats;
 
 use super::log::{Log, Message};
 use super::script::{NAMES, SPELL_US, Weather};
@@ -43,6 +44,12 @@ pub(super) fn of_spell(weather: &Weather, log: &Log, spell: usize) -> String {
     for &(at_us, site) in &log.failed {
         if period.contains(&at_us) && !is_repeated(at_us, site) {
             lines.push((at_us, format!("  a request to {} fails", NAMES[site])));
+        }
+    }
+    for &(at_us, site, Repeats { good, failed }) in &log.looks {
+        if period.contains(&at_us) && !is_repeated(at_us, site) {
+            let (site, all) = (NAMES[site], good + failed);
+            lines.push((at_us, format!("  a look at {site} ends: {failed} of {all} failed")));
         }
     }
     lines.sort_by_key(|(at_us, _)| *at_us);
