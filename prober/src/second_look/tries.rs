@@ -99,7 +99,8 @@ impl Tries<'_> {
                     }
                 }
                 Some(tried) = running.next() => {
-                    let is_other = tried.has_failed() && (tried.reason, tried.http_status) != failure;
+                    let outcome = (tried.reason, tried.http_status);
+                    let is_other = tried.has_failed() && outcome != failure;
                     sampling.count(if is_other { Class::Missed } else { tried.reason.class() });
                     ended.push(tried);
                 }

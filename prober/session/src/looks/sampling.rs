@@ -44,8 +44,8 @@ pub struct Sampling {
 }
 
 impl Sampling {
-    /// `chance` is any random number. Each repeat turns a DNS server's list of addresses, so a fixed
-    /// number of them could lead all runs to one address.
+    /// `chance` is any random number. Each repeat turns a DNS server's list of addresses, so a
+    /// fixed number of them could lead all runs to one address.
     pub fn new(chance: u32) -> Sampling {
         Sampling { extra: chance % 4, ..Sampling::default() }
     }

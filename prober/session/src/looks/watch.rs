@@ -3,7 +3,7 @@
 //! | The run | Gets a look |
 //! |---|---|
 //! | is bad | at the start of a failure, four times; then for a new reason, or every 5 min |
-//! | is good, but only at a second address | every 5 min |
+//! | is good, but only at a second address | after a look at a bad run, or every 5 min |
 //! | follows a look that has found a share of failures | a slow one, until 20 runs were good |
 //!
 //! Two looks begin at least 10 s apart.
@@ -67,10 +67,10 @@ impl Watch {
             return Some(Pace::Slow);
         }
         self.stage = Stage::Waiting;
-        let is_new = self.looks < FIRST_LOOKS || self.last.is_some_and(|(_, was)| was != reason);
+        let is_news = age_us >= REFRESH_US || self.last.is_some_and(|(_, was)| was != reason);
         let is_due = match class {
-            Class::Bad => is_new || age_us >= REFRESH_US,
-            Class::Good | Class::Missed => address == Address::Later && age_us >= REFRESH_US,
+            Class::Bad => is_news || self.looks < FIRST_LOOKS,
+            Class::Good | Class::Missed => is_news && address == Address::Later,
         };
         is_due.then_some(Pace::Quick)
     }
@@ -130,6 +130,7 @@ mod tests {
             ("xxxxxxt", 30, down, "qqqq--q"),
             ("xxxxxxxxxxxx", 1, down, "q---------q-"),
             ("ffffffffffff", 30, works, "q---------q-"),
+            ("x.ff", 30, works, "q-q-"),
             ("x......................", 30, share, "qsssssssssssssssssss---"),
         ] {
             assert_eq!(looks(runs, interval_s, repeats), expected, "{runs}");
