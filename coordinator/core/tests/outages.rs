@@ -278,6 +278,29 @@ fn full_outage_pages_although_its_scattered_errors_were_acknowledged() {
 }
 
 #[test]
+fn page_for_a_worse_outage_speaks_of_no_earlier_resolve() {
+    let mut on_call = OnCall::new(to(&["pager"]), vec![watched("web", "a", 3, &[])]);
+    let newest = |on_call: &OnCall| {
+        let episode = on_call.world.state.episodes.iter().max_by_key(|e| e.number).unwrap();
+        (episode.number, on_call.world.texts(episode)["description"].contains("Again: "))
+    };
+    for (broken, seconds) in [(&["web"][..], 10), (&[], 60)] {
+        on_call.break_(broken);
+        on_call.run(seconds);
+    }
+    for second in 0..30 {
+        on_call.break_(if second % 3 == 0 { &["web"] } else { &[] });
+        on_call.run(1);
+    }
+    assert_eq!(newest(&on_call), (2, true));
+
+    on_call.break_(&["web"]);
+    on_call.run(15);
+
+    assert_eq!(newest(&on_call), (3, false));
+}
+
+#[test]
 fn page_for_a_further_target_names_it() {
     let mut resources = list(false);
     if let Some(Spec::Probe(spec)) = &mut resources[0].spec {

@@ -238,5 +238,10 @@ fn renew(state: &mut State, old: &EpisodeRecord, found: Found, onset_us: i64) {
     let id = episodes::replace(state, alert, Ending::Replaced, found);
     if let Some(new) = state.episodes.get_mut(&id) {
         new.onset_us = onset_us;
+        // The alert has fired all along, whatever happened before it.
+        if let Some(context) = new.evidence.as_mut().and_then(|evidence| evidence.context.as_mut())
+        {
+            context.resolved_before_us = 0;
+        }
     }
 }
