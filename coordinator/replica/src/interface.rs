@@ -306,7 +306,7 @@ pub struct Outputs {
 pub struct Progress {
     /// The other member's log is equal to the leader's up to this index.
     pub matched: u64,
-    /// Whether the leader has heard from the other member recently.
+    /// Whether the other member has answered the leader recently.
     pub recent: bool,
 }
 

@@ -300,7 +300,7 @@ impl Replica {
         }
     }
 
-    /// Whether this member has heard from the member `id` within the last two election time-outs.
+    /// Whether the member `id` has answered this member within the last two election time-outs.
     ///
     /// The raft crate has its own "recently active" flag, which this function does not use. The
     /// crate clears that flag at regular intervals, and every member then looks silent for a

@@ -123,7 +123,7 @@ pub struct Replica {
     /// file. Measuring walks through the file, so a member does it only once per turn.
     pub(crate) looked_in_turn: i64,
     pub(crate) disks: Disks,
-    /// When this member last heard from each other member, in ticks.
+    /// When each other member last answered this member, in ticks.
     pub(crate) heard: BTreeMap<u64, u64>,
     /// The index of the entry that removed this member, and the tick at which it was applied.
     pub(crate) removed_at: Option<(u64, u64)>,

@@ -35,7 +35,7 @@ impl Replica {
             return Ok(());
         }
         let Some(raft) = &mut self.raft else { return Ok(()) };
-        if raft.store().is_member(message.from) {
+        if raft.store().is_member(message.from) && is_answer(&message) {
             self.heard.insert(message.from, self.ticks);
         }
         // Entries are most of the traffic, so their messages are not copied.
@@ -156,6 +156,20 @@ impl Replica {
         out.rejected_messages.push((message.from, far));
         None
     }
+}
+
+/// Whether the sender of a message must have received one. A member that receives nothing still
+/// asks for votes, and reports on its disk.
+fn is_answer(message: &PeerMessage) -> bool {
+    use eraftpb::MessageType::*;
+    let answers = [
+        MsgAppendResponse,
+        MsgHeartbeatResponse,
+        MsgRequestVoteResponse,
+        MsgRequestPreVoteResponse,
+    ];
+    let Some(Peer::Raft(m)) = &message.message else { return false };
+    answers.into_iter().any(|answer| answer as u32 == m.msg_type)
 }
 
 /// Whether the snapshot that raft is about to restore has this manifest.

@@ -43,6 +43,25 @@ fn leader_with_a_slow_disk_hands_over_to_the_fastest_member() {
 }
 
 #[test]
+fn member_that_receives_nothing_does_not_answer() {
+    let mut net = Net::formed(&[1, 2, 3]);
+    let leader = net.leader().expect("a leader");
+    let deaf = (1..=3).find(|id| *id != leader).expect("another member");
+    let answering = |net: &Net| {
+        net.member(leader).status().progress.values().filter(|member| member.recent).count()
+    };
+
+    net.cut.extend((1..=3).map(|from| (from, deaf)));
+    seconds(&mut net, 10, |_| 1_000);
+
+    assert_eq!(answering(&net), 2);
+    assert_ne!(net.member(leader).status().successor, Some(deaf));
+    net.cut.clear();
+    seconds(&mut net, 1, |_| 1_000);
+    assert_eq!(answering(&net), 3);
+}
+
+#[test]
 fn successor_has_the_longest_log() {
     let mut net = Net::formed(&[1, 2, 3]);
     let leader = net.leader().expect("a leader");
