@@ -62,6 +62,7 @@ pub fn run(commit: Option<&str>) -> ExitCode {
     // All tasks were told to stop and have ended. A blocking task that is stuck must not keep the
     // process running.
     runtime.shutdown_timeout(std::time::Duration::from_secs(3));
+    probity_server::log::finish();
     match outcome {
         Ok(code) => code,
         Err(fail) => {

@@ -50,6 +50,8 @@ probity_server::metrics! {
         "Spans that the OpenTelemetry collector has not accepted yet.";
     DROPPED_SPANS: Counter "probity_prober_dropped_spans_total" [prober, trace, reason]
         "Spans that were dropped; the trace of a bad run is `failed`.";
+    DROPPED_LINES: Counter "probity_prober_dropped_log_lines_total" [prober]
+        "Lines that were dropped because the reader of the log was too slow.";
 }
 
 /// Upper bounds of the duration buckets, in microseconds. They cover 1 ms to 10 s, the usual
@@ -216,6 +218,7 @@ impl Health {
         out.add(&WAITING_SPANS, [([prober], spans.waiting as f64)]);
         let dropped = spans.dropped_by_label();
         out.add(&DROPPED_SPANS, dropped.map(|([trace, reason], n)| ([prober, trace, reason], n)));
+        out.add(&DROPPED_LINES, [([prober], probity_server::log::count_dropped())]);
         add_readings(&mut out, prober, &shown.readings);
         out.into_text()
     }

@@ -125,7 +125,7 @@ fn start_logging(args: &BlackboxArgs, otel: &Otel) {
     // `LogWriter` hides secrets, because libraries log whole requests.
     let lines = tracing_subscriber::fmt::layer()
         .event_format(args.log_format)
-        .with_writer(|| LogWriter(std::io::stderr()));
+        .with_writer(|| LogWriter(probity_server::log::writer()));
     let _ = otel.subscriber(lines, filter).try_init();
     // blackbox_exporter starts with an unknown level too.
     if of_probes.is_err() {

@@ -13,7 +13,7 @@ use probity_rpc::pki::PROBER_HOST;
 use probity_rpc::redact::{LogWriter, note_for_log};
 use probity_rpc::tls::{Certified, TlsError, TlsFiles, format_time};
 use probity_server::preflight::{self, Report};
-use probity_server::{descriptors, panics};
+use probity_server::{descriptors, log, panics};
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
@@ -42,6 +42,7 @@ pub(super) fn stop_on_signal() -> CancellationToken {
         stop_signal().await;
         cancelled.cancel();
         stop_signal().await;
+        log::finish();
         std::process::exit(130);
     });
     stop
@@ -51,7 +52,7 @@ pub(super) fn stop_on_signal() -> CancellationToken {
 /// and raises the limit of open files.
 pub(super) fn begin(log_level: &str, otel: &Otel) {
     // `LogWriter` hides secrets, because libraries log whole requests.
-    otel.start_logging(BoxMakeWriter::new(|| LogWriter(std::io::stderr())), log_level);
+    otel.start_logging(BoxMakeWriter::new(|| LogWriter(log::writer())), log_level);
     begin_after_logging();
 }
 

@@ -2,8 +2,8 @@
 //! and `probity blackbox`.
 //!
 //! This crate accepts connections within limits, and checks incoming HTTP requests. It decides how
-//! many file descriptors the connections may use. It writes metrics for Prometheus, and ends the
-//! process after any panic.
+//! many file descriptors the connections may use. It writes the log and the metrics for Prometheus,
+//! and ends the process after any panic.
 
 pub mod beat;
 mod coalescing_stream;
@@ -13,6 +13,7 @@ pub mod descriptors;
 pub mod grpc;
 mod handshakes;
 pub mod listen;
+pub mod log;
 pub mod metrics;
 pub mod panics;
 pub mod preflight;

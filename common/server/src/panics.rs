@@ -31,6 +31,7 @@ pub fn end_the_process() {
             return;
         }
         nix::unistd::alarm::set(EXIT_TIMEOUT_S);
+        crate::log::finish();
         // The log is not used: it can be the cause of the panic, and `RUST_LOG` can disable it.
         print(panic);
         // Use a single write, so that a panic in another thread cannot split the line.

@@ -49,6 +49,8 @@ probity_server::metrics! {
         "Spans that the OpenTelemetry collector has not accepted yet.";
     DROPPED_SPANS: Counter "probity_dropped_spans_total" [trace, reason]
         "Spans that were dropped; the trace of work that ended with an error is `failed`.";
+    DROPPED_LINES: Counter "probity_dropped_log_lines_total" []
+        "Lines that were dropped because the reader of the log was too slow.";
 }
 
 probity_server::metrics! {
@@ -102,6 +104,7 @@ pub(crate) async fn scrape(node: &Node, connections: &Connections) -> Result<Str
     let spans = node.shared.span_exports.own_report();
     out.set(&WAITING_SPANS, spans.waiting as f64);
     out.add(&DROPPED_SPANS, spans.dropped_by_label());
+    out.set(&DROPPED_LINES, probity_server::log::count_dropped());
     if status.role == Role::Leader {
         out.set(&VIOLATIONS, violations as f64);
         cluster(node, &mut out).await?;
