@@ -1,6 +1,9 @@
 """Each function gives a cluster one trouble of its own, and then expects a page for an outage."""
 
+import contextlib
 import itertools
+import os
+import resource
 import signal
 import time
 
@@ -66,6 +69,47 @@ def leader_disk_hangs(day):
     day.trouble(Host(disk_hangs=True), leader)
     said = day.fail_until_paged(DOWN)
     wait_for("/healthz to fail", lambda: day.health(leader) == 503)
+    return said
+
+
+def leader_opens_no_files(day):
+    day.begin()
+    pid = day.processes[day.leader()].pid
+    _, most = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(pid, resource.RLIMIT_NOFILE, (3, most))
+    return day.fail_until_paged(DOWN)
+
+
+def logs_stall(day):
+    """The leader logs that its attempt has failed, before another member can send."""
+    pipes = []
+    for member in MEMBERS:
+        os.mkfifo(day.directory / f"{member}.log")
+        pipes.append(os.open(day.directory / f"{member}.log", os.O_RDWR | os.O_NONBLOCK))
+    day.begin()
+    leader = day.leader()
+    for pipe in pipes:
+        with contextlib.suppress(BlockingIOError):
+            while os.write(pipe, b"\n"):
+                pass
+    day.trouble(Host(unreachable_port=ALERTMANAGER_PORT), leader)
+    said = day.fail_until_paged(DOWN)
+    day.stop(signal.SIGTERM, leader)
+    return said
+
+
+def leader_wakes_after_the_outage(day):
+    day.begin()
+    leader = day.processes[day.leader()]
+    day.trouble(Host(unreachable_port=ALERTMANAGER_PORT), *MEMBERS)
+    day.services.down.add("web")
+    time.sleep(15)
+    leader.send_signal(signal.SIGSTOP)
+    day.trouble(Host(), *MEMBERS)
+    said = page_and_resolve(day)
+    leader.send_signal(signal.SIGCONT)
+    time.sleep(20)
+    require_equal("the pages for the outage", day.paged().count(DOWN), 1)
     return said
 
 
@@ -193,6 +237,9 @@ TROUBLES = [
     two_probers_sick,
     leader_cut_from_pager,
     leader_disk_hangs,
+    leader_opens_no_files,
+    logs_stall,
+    leader_wakes_after_the_outage,
     clocks_step_forward,
     clocks_step_back,
     clocks_behind_alertmanager,

@@ -21,6 +21,7 @@ pub(crate) mod history_files;
 pub(crate) mod leader_signs;
 pub(crate) mod look_timer;
 mod outcome;
+mod peer_connections;
 pub(crate) mod peer_runtime;
 pub(crate) mod peers;
 mod propose_error;
@@ -153,6 +154,7 @@ pub(crate) struct Shared {
     pub(crate) clock: ClusterClock,
     pub(crate) fleet: FleetMemory,
     pub(crate) pulse: pulse::Pulse,
+    pub(crate) peer_connections: peer_connections::Connections,
     pub(crate) history_files: history_files::HistoryFiles,
     /// The halts (requests to end all faults) that are already in effect on this member, but are
     /// not committed yet.
@@ -403,6 +405,16 @@ impl Node {
             }
         }
         Err(last)
+    }
+
+    /// Whether a quorum confirms that this member has led since `term`. After a freeze, a member
+    /// believes that it leads until it hears of its successor.
+    pub(crate) async fn still_leads(&self, term: u64) -> bool {
+        // A follower can read too, so the role is checked afterwards.
+        let leads = move |_: &State, live: &Live<'_>| {
+            live.status.role == probity_replica::Role::Leader && live.status.term == term
+        };
+        self.read_index().await.is_ok() && self.query(leads).await.unwrap_or(false)
     }
 
     pub(crate) fn agenda(&self) -> agenda::Agenda {

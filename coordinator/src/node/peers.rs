@@ -16,6 +16,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::peer_connections::Connections;
 use super::{Event, peer_runtime};
 
 /// Capacity of the queue for one member, in messages.
@@ -34,6 +35,7 @@ type Queue = (mpsc::Sender<PeerMessage>, watch::Sender<String>);
 /// The queues to the other members.
 #[derive(Debug, Clone)]
 pub(crate) struct Peers {
+    connections: Connections,
     queues: Arc<Mutex<HashMap<u64, Queue>>>,
     tls: Option<TlsFiles>,
     messages: mpsc::Sender<Event>,
@@ -46,12 +48,14 @@ pub(crate) struct Peers {
 impl Peers {
     pub(crate) fn new(
         own_id: u64,
+        connections: Connections,
         tls: Option<TlsFiles>,
         messages: mpsc::Sender<Event>,
         tasks: TaskTracker,
         stop: CancellationToken,
     ) -> Peers {
         Peers {
+            connections,
             queues: Arc::default(),
             tls,
             messages,
@@ -75,7 +79,8 @@ impl Peers {
         let (tx, rx) = mpsc::channel(QUEUE);
         let (address_tx, address_rx) = watch::channel(address.to_owned());
         queues.insert(id, (tx, address_tx));
-        let task = deliver(id, address_rx, rx, self.tls.clone(), self.messages.clone());
+        let (connections, tls) = (self.connections.clone(), self.tls.clone());
+        let task = deliver(id, address_rx, rx, connections, tls, self.messages.clone());
         let stop = self.stop.clone();
         self.tasks.spawn_on(
             async move {
@@ -102,6 +107,7 @@ async fn deliver(
     id: u64,
     address: watch::Receiver<String>,
     mut queue: mpsc::Receiver<PeerMessage>,
+    connections: Connections,
     tls: Option<TlsFiles>,
     messages: mpsc::Sender<Event>,
 ) {
@@ -111,6 +117,7 @@ async fn deliver(
         let Some(first) = queue.recv().await else { return };
         let to = address.borrow().clone();
         if let Ok(channel) = channel(&to, tls.as_ref()) {
+            connections.insert(id, channel.clone());
             let mut client = PeerClient::new(channel)
                 .max_decoding_message_size(MESSAGE_BYTES_MAX)
                 .max_encoding_message_size(MESSAGE_BYTES_MAX);
@@ -137,6 +144,7 @@ async fn deliver(
                 }
             }
         }
+        connections.remove(id);
         let _ = messages.try_send(Event::Unreachable(id));
         // The queued messages are outdated by now.
         while queue.try_recv().is_ok() {}

@@ -68,9 +68,16 @@ impl Notifier {
 
     /// Starts the messages that are due, as far as the limits of their receivers allow.
     pub(crate) async fn deliver_due(&self, node: &Node) {
+        let term = node.leadership.borrow().term;
         let (batches, begun): (Vec<Batch>, Vec<InProgress>) =
             self.begin_due(node).await.into_iter().unzip();
         if begun.is_empty() {
+            return;
+        }
+        if !node.still_leads(term).await {
+            for due in batches.iter().filter_map(|batch| batch.iter().flatten().next()) {
+                self.balances.change(&receiver_of(&due.row), Balance::refund);
+            }
             return;
         }
         let links = self.links.clone();
@@ -270,7 +277,7 @@ impl Notifier {
         };
         let settled = &progress.settled;
         if let Ok(Some(member)) = node.query(choose).await {
-            return relay::ask(&member, self.tls.as_ref(), lead, message, settled).await;
+            return relay::ask(node, &member, self.tls.as_ref(), lead, message, settled).await;
         }
         self.endpoints
             .send_to_all(&lead.row.namespace, &lead.receiver, message, settled, hidden)

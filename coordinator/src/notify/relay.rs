@@ -31,6 +31,7 @@ const MAIL_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Asks a member to send a message, and returns what the receiver answered.
 pub(super) async fn ask(
+    node: &Node,
     member: &MemberRecord,
     tls: Option<&TlsFiles>,
     delivery: &Delivery,
@@ -55,7 +56,11 @@ pub(super) async fn ask(
     let is_mail = matches!(delivery.receiver, Receiver::Email(_));
     let limit = if is_mail { MAIL_TIMEOUT } else { kind(&delivery.receiver).habits().timeout };
     let failed = |why: String| format!("member {} could not be asked to send: {why}", member.name);
-    let channel = channel(&member.address, tls).map_err(|error| failed(error.to_string()))?;
+    // The leader may have failed to send because it can open no further connection.
+    let channel = match node.shared.peer_connections.get(member.id) {
+        Some(open) => open,
+        None => channel(&member.address, tls).map_err(|error| failed(error.to_string()))?,
+    };
     let reply = tokio::time::timeout(limit + MARGIN, PeerClient::new(channel).relay(request))
         .await
         .map_err(|_| failed("it did not answer in time".to_owned()))?

@@ -305,6 +305,7 @@ impl Member {
             apply_times,
             own_traces: config.otel.enabled().then(|| config.links.clone()),
             applying: watch::Sender::new(false),
+            peer_connections: Default::default(),
         });
         let node = Node {
             requests: requests_tx,
@@ -314,8 +315,8 @@ impl Member {
             shared,
         };
         let tasks = TaskTracker::new();
-        let peers =
-            Peers::new(own.id, config.tls.clone(), messages_tx, tasks.clone(), stop.clone());
+        let (connections, tls) = (node.shared.peer_connections.clone(), config.tls.clone());
+        let peers = Peers::new(own.id, connections, tls, messages_tx, tasks.clone(), stop.clone());
         let channels = Channels { requests, messages, applied, leadership, peers: peers.clone() };
         let thread = ReplicaThread::new(replica, sync_times, node.clone(), channels);
         let driver = spawn_driver(thread, stop.clone());
