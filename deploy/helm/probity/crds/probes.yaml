@@ -1784,6 +1784,10 @@ spec:
                 description: "Number of immediate retries after a failed attempt; the run is bad if all attempts fail. Range: 0 to 10. Default: 0."
                 nullable: true
                 type: integer
+              secondLook:
+                description: "What a prober does when the probe fails. With safe it looks for the cause, and repeats only requests that change nothing. With full it also repeats a POST or a dialogue. Values: safe, full, none. Default: safe."
+                nullable: true
+                type: string
               slo:
                 description: "The share of runs that must be good in 30 days, such as 99.9%. It creates the SLO NAME-availability, which is changed and deleted with the probe. Range: above 94 and below 100."
                 nullable: true
