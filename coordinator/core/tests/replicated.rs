@@ -16,7 +16,10 @@ use crate::common::*;
 type Rows = Vec<(u32, Key, Vec<u8>)>;
 
 fn rows_of(state: &State) -> Rows {
-    state.rows().collect()
+    // The state does not list its tables in the order of their numbers.
+    let mut rows: Rows = state.rows().collect();
+    rows.sort();
+    rows
 }
 
 fn load(rows: impl IntoIterator<Item = (u32, Key, Vec<u8>)>) -> State {
