@@ -10,7 +10,7 @@ use crate::words::{duration, optional, text};
 pub(super) fn looks(all: &[SecondLook], now: Now<'_>) -> Markup {
     html! {
         @for (place, look) in all.iter().enumerate() {
-            details open[place == 0] {
+            details.look open[place == 0] {
                 summary {
                     "Second look by " (optional(&look.prober))
                     @if let Some(at) = look.at { ", " (moment(at, now)) }
