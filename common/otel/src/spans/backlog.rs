@@ -4,9 +4,9 @@
 //! The root arrives after its children, and further spans can follow seconds later. So a part of
 //! the room is reserved for traces without a root, and the backlog remembers which traces failed.
 
-use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use opentelemetry::trace::{SpanId, Status, TraceId};
+use opentelemetry::trace::{SpanId, Status};
 use opentelemetry::{KeyValue, Value};
 use opentelemetry_sdk::trace::SpanData;
 
@@ -21,6 +21,9 @@ const BATCH_BYTES_MAX: usize = 1 << 20;
 const RESERVE_DIVISOR: usize = 8;
 /// The number of failed traces whose late spans are recognised: a minute of 270 bad runs a second.
 const REMEMBERED_MAX: usize = 16_384;
+
+/// The key of the maps. They are trees, because a hash table doubles at a random moment.
+type TraceId = [u8; 16];
 
 /// What is known about the end of a trace. Later variants are sent first and dropped last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -157,12 +160,12 @@ fn has_room(batch: Size, spans_max: usize) -> bool {
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     spans_max: usize,
-    traces: HashMap<TraceId, Trace>,
+    traces: BTreeMap<TraceId, Trace>,
     order: BTreeMap<(Ending, u64), TraceId>,
     next_number: u64,
     all: Size,
     failed: Size,
-    remembered: HashSet<TraceId>,
+    remembered: BTreeSet<TraceId>,
     remembered_order: VecDeque<TraceId>,
     /// The spans for which there was no room.
     pub(super) dropped: Dropped,
@@ -178,7 +181,7 @@ impl Backlog {
     }
 
     pub(super) fn push(&mut self, span: SpanData) {
-        let id = span.span_context.trace_id();
+        let id = span.span_context.trace_id().to_bytes();
         let mut ending = Ending::of(&span);
         if ending == Ending::Failed {
             self.remember(id);
