@@ -20,6 +20,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".probity.v1.RunDetail.journey")
         .boxed(".probity.v1.ReportRow.look")
         .boxed(".probity.v1.VoterRecord.looks")
+        .boxed(".probity.v1.CheckRecord.late_runs")
         .boxed(".probity.v1.DrillAssignment.journey")
         // Most SLOs are plain, and a cluster can have 10,000.
         .boxed(".probity.v1.SloSpec.indicator")

@@ -27,6 +27,7 @@ mod gameday_strict;
 mod history;
 mod holds;
 mod incidents;
+mod late_runs;
 mod launches;
 mod maintenance;
 mod names;

@@ -2,7 +2,8 @@
 //!
 //! A verdict needs a quorum of votes at one moment. After a time without coordinators, each prober
 //! reports a whole outage at once, so that moment never comes. Each vote therefore keeps its newest
-//! streaks, and this module compares them by the times of their runs.
+//! streaks, and this module compares them by the times of their runs. `witnesses.rs` knows which
+//! probers count for those times.
 
 use std::ops::Range;
 
@@ -11,8 +12,9 @@ use probity_proto::v1::*;
 
 use super::assign::{self, SlotSpan};
 use super::verdict;
+use super::witnesses::{self, History};
 use crate::pair_key;
-use crate::state::State;
+use crate::state::{Rule, State};
 
 /// How many ended streaks a vote keeps.
 const STREAKS_KEPT: usize = 8;
@@ -57,32 +59,54 @@ pub(super) fn note_end(
     Some(ended.first_us..first_good_us)
 }
 
-/// Returns the failures of a check that overlap the time `during`, oldest first.
-pub(crate) fn find(state: &State, check: &str, during: &Range<i64>) -> Vec<Failure> {
-    let rule = verdict::rule(state, check);
-    let (mut streaks, mut probers) = (Vec::new(), 0);
-    for a in verdict::deciding(state, check) {
-        probers += 1;
-        let voter = state.voters.get(&pair_key(check, &a.prober));
-        if let Some((voter, prober)) = voter.zip(state.probers.get(&a.prober)) {
-            let all = voter.failures.iter().copied().chain(streak(voter, a, &rule));
-            streaks.extend(all.filter(|s| !prober.sick && s.first_us >= prober.sick_until_us));
+/// The streaks of a check that are long enough for a vote, each with its prober.
+fn streaks_of<'a>(state: &'a State, check: &str, rule: &VerdictRule) -> Vec<(&'a str, BadRuns)> {
+    let mut all: Vec<(&str, BadRuns)> = Vec::new();
+    let counts = |a: &&AssignmentRecord| !a.stale || state.follows(Rule::WitnessesOfLateRuns);
+    for a in assign::of_check(state, check).filter(|a| a.until_us == 0).filter(counts) {
+        if let Some(voter) = state.voters.get(&pair_key(check, &a.prober)) {
+            let own = voter.failures.iter().copied().chain(streak(voter, a, rule));
+            all.extend(own.map(|runs| (a.prober.as_str(), runs)));
         }
     }
-    let quorum = rule.quorum.min(probers).max(1) as usize;
+    let former = witnesses::streaks(state, check).iter();
+    all.extend(former.filter_map(|streak| Some((streak.prober.as_str(), streak.runs?))));
+    all.retain(|(name, runs)| {
+        state.probers.get(name).is_some_and(|p| !p.sick && runs.first_us >= p.sick_until_us)
+    });
+    all
+}
+
+/// Returns the failures of a check that overlap the time `during`, oldest first. A check is down
+/// while a quorum of probers fails, or all that could see it.
+pub(crate) fn find(state: &State, check: &str, during: &Range<i64>) -> Vec<Failure> {
+    let rule = verdict::rule(state, check);
+    let named = streaks_of(state, check, &rule);
+    let streaks: Vec<BadRuns> = named.iter().map(|(_, runs)| *runs).collect();
+    let Some(first) = streaks.first() else { return Vec::new() };
+    let history = History::of(state, check);
+    // A failure goes on until the probers that return have had the time to vote.
+    let delay_us = first.interval_us.saturating_mul(u64::from(rule.down_after) + 1);
+    let delay_us = delay_us.min(assign::SPOOL_AGE_US as u64) as i64;
     // When a streak is a vote for "down". Missed runs within a streak do not make it longer.
     let vote = |s: &BadRuns| {
         let run_us = |n: u64| s.first_us.saturating_add_unsigned(n.saturating_mul(s.interval_us));
         run_us(u64::from(rule.down_after) - 1)..run_us(s.bad)
     };
     let mut edges: Vec<i64> = streaks.iter().map(vote).flat_map(|v| [v.start, v.end]).collect();
+    edges.extend(history.periods().flat_map(|period| [period.start, period.end + delay_us]));
     edges.sort_unstable();
     let (mut found, mut since) = (Vec::new(), None);
     for at_us in edges {
-        let down = streaks.iter().filter(|streak| vote(streak).contains(&at_us));
-        let mut starts: Vec<i64> = down.map(|streak| streak.first_us).collect();
+        let down = named.iter().filter(|(_, streak)| vote(streak).contains(&at_us));
+        let (failing, mut starts): (Vec<&str>, Vec<i64>) =
+            down.map(|(prober, streak)| (*prober, streak.first_us)).unzip();
         starts.sort_unstable();
-        if let Some(start_us) = starts.get(quorum - 1) {
+        let mut start_us = starts.get(rule.quorum as usize - 1);
+        if history.all_fail(&failing, at_us, if since.is_some() { delay_us } else { 0 }) {
+            start_us = start_us.or(starts.last());
+        }
+        if let Some(start_us) = start_us {
             since.get_or_insert(*start_us);
         } else if let Some(since_us) = since.take() {
             found.extend(failure(&streaks, since_us, at_us));

@@ -11,6 +11,7 @@ pub mod looks;
 pub(crate) mod recency;
 pub mod verdict;
 pub mod votes;
+pub(crate) mod witnesses;
 
 use probity_proto::ResourceKind;
 use probity_proto::check::CheckName;

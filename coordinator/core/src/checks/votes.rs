@@ -4,13 +4,15 @@
 //! A vote changes after several consecutive runs are all good or all bad. A new prober abstains
 //! until it has such a streak. A prober abstains again if it misses too many consecutive runs.
 
+use std::ops::Range;
+
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 use prost::Message;
 
 use super::assign::{self, SlotSpan};
 pub(crate) use super::recency::LATE_US;
-use super::{failures, recency, verdict};
+use super::{failures, recency, verdict, witnesses};
 use crate::state::State;
 use crate::{number_key, pair_key, pair_prefix};
 
@@ -28,13 +30,14 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     // Most rows belong to open assignments. Rows of an ended assignment affect the vote only if the
     // prober has a new assignment for the same check.
     if a.until_us != 0 && !assigned(state, &a.check, &a.prober) {
-        return;
+        return witnesses::on_former_slots(state, span);
     }
     let schedule = assign::schedule(a);
     let (end_n, last_n) = (span.first_n + span.count, span.first_n + span.count - 1);
     let rule = verdict::rule(state, &a.check);
     let first_timely = schedule.first_at_or_after(state.now() - recency::late_us(state, a));
     let key = pair_key(&a.check, &a.prober);
+    let is_late = witnesses::is_late(state, a, span.first_n);
     let is_stale = a.stale && state.assignments.get(&number_key(a.id)).is_some_and(|a| a.stale);
     if state.voters.get(&key).is_none() {
         state.voters.put(VoterRecord {
@@ -45,9 +48,9 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     }
     let Some(voter) = state.voters.get_mut(&key) else { return };
     // Rows of an ended assignment can arrive after the first rows of its successor. They are too
-    // old to count.
+    // old for the vote.
     if schedule.due(last_n) < voter.last_at_us {
-        return;
+        return witnesses::on_former_slots(state, span);
     }
     voter.last_reason = span.reason as i32;
     voter.last_n = last_n;
@@ -63,6 +66,10 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     }
     let before = voter.voice();
     let (next, after) = count_streak(voter, span, &rule, schedule.due(last_n));
+    if is_late && voter.missed_streak >= MISSED_ABSTAINS {
+        let absence = note_absence(voter, a, end_n);
+        state.current.ended_failures.push((a.check.clone(), absence));
+    }
     if next == before || last_n < first_timely || is_stale {
         if before == Verdict::Unknown {
             // The time in which a new prober upholds the verdict may be over.
@@ -77,6 +84,14 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
         (span.first_n + u64::from(after.saturating_sub(1))).clamp(first_timely.min(last_n), last_n);
     let seen_at_us = assign::ended_at(a, row, turned_n, (turned_n + 1).min(end_n));
     verdict::update(state, &a.check, seen_at_us, row.map_or(0, |r| r.clock_error_us));
+}
+
+/// Keeps and returns the period of the missed runs that end before the slot `end_n`.
+fn note_absence(voter: &mut VoterRecord, a: &AssignmentRecord, end_n: u64) -> Range<i64> {
+    let schedule = assign::schedule(a);
+    voter.absent_from_us = schedule.due(end_n.saturating_sub(voter.missed_streak.into()));
+    voter.absent_until_us = schedule.due(end_n);
+    voter.absent_from_us..voter.absent_until_us
 }
 
 /// Adds the outcomes in `span` to the voter's counts of consecutive good, bad and missed runs.

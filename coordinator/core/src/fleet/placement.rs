@@ -14,7 +14,7 @@ use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
 use super::closing;
-use crate::checks::{assign, verdict, votes};
+use crate::checks::{assign, verdict, votes, witnesses};
 use crate::maintenance;
 use crate::offers;
 use crate::ranking::{CachedScores, Candidate, choose, choose_ranked, prober_count, selects};
@@ -117,6 +117,7 @@ pub(crate) fn place(state: &mut State, fleet: &Fleet, check: &str) -> bool {
         return false;
     }
     let Some(record) = state.checks.get(check).cloned() else { return false };
+    witnesses::before_move(state, check, &ended);
     for id in ended {
         closing::end(state, id);
     }

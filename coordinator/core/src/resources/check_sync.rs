@@ -85,6 +85,7 @@ fn put(state: &mut State, fleet: &placement::Fleet, mut new: CheckRecord) {
                 closed: old.closed.clone(),
                 failures: old.failures.clone(),
                 rises: old.rises.clone(),
+                late_runs: old.late_runs.clone(),
                 ..new
             };
             new.failures.retain(|limit, _| *limit == 0 || new.thresholds_us.contains(limit));

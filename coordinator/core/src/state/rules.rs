@@ -51,4 +51,10 @@ rules! {
     WitnessesOfFailingTargets = 4;
     /// The second looks of probers are stored, and count for `downFor` and for incidents.
     SecondLooks = 4;
+    /// Late runs are judged by the probers that could see the target at their time.
+    WitnessesOfLateRuns = 4;
+    /// An alert that a member may have sent after its resolve is resolved again.
+    LateSendsCorrected = 4;
+    /// Two long time-outs show a failing receiver, as three failed attempts do.
+    LongTimeoutsCount = 4;
 }

@@ -1,0 +1,132 @@
+//! Runs that are reported late are judged by the probers that could see the target at their time.
+
+use probity_core::assign;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+
+use crate::common::*;
+
+const CHECK: &str = "default/web";
+const OUTAGE: &[(u32, Reason)] = &[(10, Reason::Good), (12, Reason::ConnectRefused)];
+
+/// Three probers see that `web` is up.
+fn world() -> World {
+    let mut world = World::new();
+    ["p0", "p1", "p2"].iter().for_each(|name| world.join(name, name));
+    let mut probe = probe("web", 5 * S);
+    if let Some(Spec::Probe(spec)) = &mut probe.spec {
+        let condition = Some(probe_alert::Condition::DownForUs(20 * S as u64));
+        spec.alerts = vec![ProbeAlert { name: "down".into(), severity: "page".into(), condition }];
+    }
+    world.put(vec![probe]);
+    run(&mut world, 40, &["p0", "p1", "p2"]);
+    world
+}
+
+/// Lets time pass, while these probers report good runs if they have the check.
+fn run(world: &mut World, seconds: i64, probers: &[&str]) {
+    for _ in 0..seconds / 5 {
+        world.pass(5 * S);
+        for prober in world.runners(CHECK).iter().filter(|name| probers.contains(&name.as_str())) {
+            world.report(CHECK, prober, Reason::Good);
+        }
+    }
+}
+
+/// Reports the oldest assignment of a prober: `first`, and then `rest` for all further slots.
+fn report_late(world: &mut World, prober: &str, first: &[(u32, Reason)], rest: Reason) {
+    let mut all = assign::of_check(&world.state, CHECK);
+    let a = all.find(|a| a.prober == prober).expect("an assignment").clone();
+    drop(all);
+    let slots = (assign::end_n(&a, world.time_us) - a.next_n) as u32;
+    let outcomes = [first, &[(slots - first.iter().map(|(n, _)| n).sum::<u32>(), rest)]].concat();
+    let row = world.next_row(prober, a.id, a.next_n, &outcomes);
+    world.rows(vec![row]);
+}
+
+fn count_tickets(world: &World) -> usize {
+    world.state.episodes.iter().filter(|e| e.labels["alertname"] == "ProbityPastOutage").count()
+}
+
+/// `p2` runs the check alone, and then loses the coordinators for three minutes.
+fn world_with_lone_prober() -> World {
+    let mut world = world();
+    world.leave(&["p0", "p1"]);
+    run(&mut world, 30, &["p2"]);
+    world.leave(&["p2"]);
+    world.pass(180 * S);
+    world
+}
+
+#[test]
+fn outage_that_a_lone_prober_saw_is_told_after_the_others_have_returned() {
+    for (returned, away_s) in [(&["p0", "p1"][..], 10), (&["p0", "p1", "p3"], 120)] {
+        let mut world = world_with_lone_prober();
+        returned.iter().for_each(|name| world.join(name, name));
+        run(&mut world, away_s, returned);
+        world.join("p2", "p2");
+
+        report_late(&mut world, "p2", OUTAGE, Reason::Good);
+
+        assert_eq!(count_tickets(&world), 1, "{returned:?}");
+        assert_eq!(world.state.episodes.iter().filter(|e| e.reported_late).count(), 1);
+    }
+}
+
+#[test]
+fn outage_that_ends_as_the_lone_prober_loses_the_check_is_told() {
+    let mut world = world_with_lone_prober();
+    ["p0", "p1", "p3"].iter().for_each(|name| world.join(name, name));
+    run(&mut world, 120, &["p0", "p1", "p3"]);
+    world.join("p2", "p2");
+
+    report_late(&mut world, "p2", &[(10, Reason::Good)], Reason::ConnectRefused);
+
+    assert_eq!(count_tickets(&world), 1);
+}
+
+#[test]
+fn probers_that_were_off_with_the_coordinators_do_not_outvote_the_one_that_ran() {
+    for (others, tickets) in [(Reason::ProberOff, 1), (Reason::Good, 0)] {
+        for order in [["p0", "p1", "p2"], ["p2", "p1", "p0"]] {
+            let mut world = world();
+            world.time_us += 300 * S;
+
+            for prober in order {
+                match prober {
+                    "p2" => report_late(&mut world, prober, OUTAGE, Reason::Good),
+                    _ => report_late(&mut world, prober, &[], others),
+                }
+            }
+
+            assert_eq!(count_tickets(&world), tickets, "{others:?} {order:?}");
+        }
+    }
+}
+
+#[test]
+fn probers_that_never_return_do_not_outvote_the_one_that_ran() {
+    let mut world = world();
+    world.time_us += 300 * S;
+    report_late(&mut world, "p2", OUTAGE, Reason::Good);
+    assert_eq!(count_tickets(&world), 0);
+
+    world.leave(&["p0", "p1"]);
+
+    assert_eq!(count_tickets(&world), 1);
+}
+
+#[test]
+fn late_failure_of_one_prober_is_not_an_outage_if_the_others_saw_none() {
+    let mut world = world();
+    world.time_us += 300 * S;
+    ["p0", "p1"].iter().for_each(|prober| report_late(&mut world, prober, &[], Reason::Good));
+    world.join("p3", "p3");
+    world.leave(&["p2"]);
+    run(&mut world, 60, &["p0", "p1", "p3"]);
+    world.join("p2", "p2");
+
+    report_late(&mut world, "p2", OUTAGE, Reason::Good);
+
+    assert_eq!(count_tickets(&world), 0);
+}
