@@ -92,6 +92,22 @@ pub enum Bug {
     ClosedIncidentGrows,
     /// Each relapse of a flapping service is a new incident.
     NoTimeToCalm,
+    /// A leader opens a new connection to ask another member to send, and stays if that fails.
+    NewConnectionsNeeded,
+    /// A member counts as well if it sends any message, even if it receives none.
+    AnyMessageCounts,
+    /// A leader keeps its lead while its notifications are overdue.
+    UnfitLeaderStays,
+    /// A leader sends from its state without confirming that it still leads.
+    LeadNotConfirmed,
+    /// An alert that was sent after its resolve is not resolved again.
+    LateSendStays,
+    /// A member without a quorum repeats alerts that the majority has resolved.
+    RepeatsRevive,
+    /// The page about the quorum is resolved at receivers that never got it.
+    ResolveWithoutAlert,
+    /// An attempt after a time-out waits no longer for its answer.
+    TimeoutIsRefusal,
 }
 
 /// All deliberate bugs that the simulator must find. Each has a name, which switches the bug on
@@ -137,6 +153,14 @@ pub const BUGS: &[(&str, Bug)] = &[
     ("old-key-takes-all", Bug::OldKeyTakesAll),
     ("closed-incident-grows", Bug::ClosedIncidentGrows),
     ("no-time-to-calm", Bug::NoTimeToCalm),
+    ("new-connections-needed", Bug::NewConnectionsNeeded),
+    ("any-message-counts", Bug::AnyMessageCounts),
+    ("unfit-leader-stays", Bug::UnfitLeaderStays),
+    ("lead-not-confirmed", Bug::LeadNotConfirmed),
+    ("late-send-stays", Bug::LateSendStays),
+    ("repeats-revive", Bug::RepeatsRevive),
+    ("resolve-without-alert", Bug::ResolveWithoutAlert),
+    ("timeout-is-refusal", Bug::TimeoutIsRefusal),
 ];
 
 #[cfg(feature = "sim-bugs")]

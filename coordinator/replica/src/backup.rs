@@ -70,6 +70,7 @@ impl Replica {
             state_hash: store.state_hash(),
             version: meta.version,
             time_us: meta.time_us,
+            without_leader: self.leader().is_none(),
         };
         Ok(Backup {
             read: store.read()?,
@@ -196,6 +197,11 @@ impl Checked {
             .filter(|_| self.ended)
             .ok_or(BackupError::Parts("its end is missing"))?;
         Ok((header, self.loader.rows()))
+    }
+
+    /// The state in the backup.
+    pub fn state(&self) -> &probity_core::State {
+        self.loader.loaded()
     }
 
     /// How many history files the backup contains, and how many its state lists.

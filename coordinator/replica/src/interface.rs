@@ -208,7 +208,7 @@ pub enum Role {
 /// Why a leader gives up its leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HandoverReason {
-    /// An operator asked for it.
+    /// An operator asked for it, or the coordinator, because it cannot send its notifications.
     Operator,
     /// This leader is being removed, or another member replaces it.
     Removed,
@@ -225,7 +225,7 @@ pub enum HandoverReason {
 impl std::fmt::Display for HandoverReason {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            HandoverReason::Operator => "an operator asked for it",
+            HandoverReason::Operator => "a transfer was requested",
             HandoverReason::Removed => "this member is being removed",
             HandoverReason::SlowDisk => "the disk of this member is slow",
             HandoverReason::Clock => "the wall clock of this member is wrong",

@@ -9,6 +9,7 @@
 //! that step if the leader changes. So Probity does not use that feature.
 
 use probity_core::{number_key, requests};
+use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::peer_message::Message as Peer;
 use probity_proto::v1::*;
@@ -300,14 +301,18 @@ impl Replica {
         }
     }
 
-    /// Whether the member `id` has answered this member within the last two election time-outs.
+    /// Whether the member `id` has answered this member within the last two election time-outs, and
+    /// stores the entries that it gets.
     ///
     /// The raft crate has its own "recently active" flag, which this function does not use. The
     /// crate clears that flag at regular intervals, and every member then looks silent for a
     /// moment.
     pub(crate) fn answers(&self, id: u64) -> bool {
         let lately = 2 * self.config.election_ticks as u64;
-        self.heard.get(&id).is_some_and(|at| self.ticks.saturating_sub(*at) <= lately)
+        let is_heard =
+            self.heard.get(&id).is_some_and(|at| self.ticks.saturating_sub(*at) <= lately);
+        let is_stalled = self.acknowledgements.is_stalled(id, self.ticks);
+        is_heard && (!is_stalled || bugs::is_active(Bug::AnyMessageCounts))
     }
 
     /// Applies a committed membership change. The affected member's record and raft's configuration

@@ -19,6 +19,7 @@ use probity_proto::v1::*;
 use raft::{RawNode, StateRole, eraftpb};
 
 use crate::Fatal;
+use crate::acknowledgements::Acknowledgements;
 use crate::apply_job::Beside;
 use crate::clock_quorum::{ClockQuorum, HostTime};
 use crate::disk_latencies::Disks;
@@ -125,6 +126,7 @@ pub struct Replica {
     pub(crate) disks: Disks,
     /// When each other member last answered this member, in ticks.
     pub(crate) heard: BTreeMap<u64, u64>,
+    pub(crate) acknowledgements: Acknowledgements,
     /// The index of the entry that removed this member, and the tick at which it was applied.
     pub(crate) removed_at: Option<(u64, u64)>,
     pub(crate) leaps: TermLimiter,
@@ -200,6 +202,7 @@ impl Replica {
             looked_in_turn: -1,
             disks: Disks::default(),
             heard: BTreeMap::new(),
+            acknowledgements: Acknowledgements::default(),
             removed_at: None,
             leaps: TermLimiter::default(),
             said_removed: Claim::default(),
@@ -393,6 +396,7 @@ impl Replica {
                 self.ticks_since_flush += 1;
                 self.applied_at_tick = self.applied;
                 self.ticks += 1;
+                self.acknowledgements.tick(raft, self.ticks);
                 if self.ticks.is_multiple_of(SNAPSHOT_RETRY_TICKS) {
                     retry_snapshots(raft);
                 }

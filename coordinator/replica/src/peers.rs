@@ -1,6 +1,7 @@
 //! Receives messages from other members: checks them, and passes them to raft, to the snapshot
 //! transfer, or to the comparisons of clocks and states.
 
+use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::peer_message::Message as Peer;
 use probity_proto::v1::*;
 use prost::Message as _;
@@ -35,7 +36,8 @@ impl Replica {
             return Ok(());
         }
         let Some(raft) = &mut self.raft else { return Ok(()) };
-        if raft.store().is_member(message.from) && is_answer(&message) {
+        let counts = is_answer(&message) || bugs::is_active(Bug::AnyMessageCounts);
+        if counts && raft.store().is_member(message.from) {
             self.heard.insert(message.from, self.ticks);
         }
         // Entries are most of the traffic, so their messages are not copied.
@@ -52,6 +54,7 @@ impl Replica {
                 self.on_snapshot_offer(message, manifest, out);
             }
             Some(Peer::Pull(pull)) => {
+                self.acknowledgements.on_pull(message.from, pull.chunk, self.ticks);
                 let chunk = SnapshotSource::answer(raft.mut_store().source.as_mut(), &pull)?;
                 let reply = PeerMessage {
                     cluster_id: message.cluster_id,

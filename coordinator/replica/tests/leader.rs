@@ -62,6 +62,25 @@ fn member_that_receives_nothing_does_not_answer() {
 }
 
 #[test]
+fn member_that_gets_heartbeats_but_no_entries_does_not_answer() {
+    let mut net = Net::formed(&[1, 2, 3]);
+    let leader = net.leader().expect("a leader");
+    let narrow = (1..=3).find(|id| *id != leader).expect("another member");
+    let answers = |net: &Net| net.member(leader).status().progress[&narrow].recent;
+    net.narrow = Some(narrow);
+    seconds(&mut net, 20, |_| 1_000);
+    assert!(answers(&net), "it lacks no entry");
+
+    net.write(&"x".repeat(600));
+    seconds(&mut net, 11, |_| 1_000);
+
+    assert!(!answers(&net));
+    net.narrow = None;
+    seconds(&mut net, 1, |_| 1_000);
+    assert!(answers(&net));
+}
+
+#[test]
 fn successor_has_the_longest_log() {
     let mut net = Net::formed(&[1, 2, 3]);
     let leader = net.leader().expect("a leader");

@@ -145,6 +145,8 @@ pub struct Net {
     pub disks: BTreeMap<u64, Disk>,
     /// Links that lose all messages, as (from, to).
     pub cut: BTreeSet<(u64, u64)>,
+    /// The member that gets only small messages.
+    pub narrow: Option<u64>,
     /// The error that stopped each member.
     pub ended: BTreeMap<u64, Fatal>,
     pub replies: Vec<(u64, u64, Reply)>,
@@ -183,6 +185,7 @@ impl Net {
             members: BTreeMap::new(),
             disks: BTreeMap::new(),
             cut: BTreeSet::new(),
+            narrow: None,
             ended: BTreeMap::new(),
             replies: Vec::new(),
             handovers: Vec::new(),
@@ -290,7 +293,8 @@ impl Net {
             self.handovers.extend(outputs.handovers.into_iter().map(|handover| (to, handover)));
             self.replies.extend(outputs.replies.into_iter().map(|(tag, reply)| (to, tag, reply)));
             for message in outputs.messages {
-                if !self.cut.contains(&(message.from, message.to)) {
+                let is_too_large = self.narrow == Some(message.to) && message.encoded_len() > 500;
+                if !self.cut.contains(&(message.from, message.to)) && !is_too_large {
                     todo.push_back((message.to, vec![Input::Peer(message)]));
                 }
             }
