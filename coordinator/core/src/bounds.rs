@@ -14,6 +14,7 @@
 //! finds nothing. The limits for resource documents are in the parser (probity-resources). Report
 //! rows have further limits in `rows.rs`.
 
+mod notifications;
 mod plans;
 mod slos;
 mod texts;
@@ -62,6 +63,8 @@ pub const MEMBERS_MAX: usize = 64;
 /// Each coordinator lists the receivers that it would be unable to notify as the leader. This is
 /// the maximum length of that list.
 pub const UNUSABLE_RECEIVERS_MAX: usize = 100;
+/// How many episodes one report of late messages has.
+pub const LATE_EPISODES_MAX: usize = 500;
 /// Maximum number of roles that one token grants. Two other lists use this limit too: the host
 /// names in a token, and the issuers of a certificate.
 pub const GRANTS_MAX: usize = 64;
@@ -403,9 +406,8 @@ impl FieldChecks {
             Op::NoteGameDay(op) => self.note_game_day(op),
             Op::AbortGameDay(op) => _ = self.resource(&op.namespace, &op.name),
             Op::FaultReports(op) => self.fault_reports(op),
-            Op::EffectsDone(op) => op.done.iter().for_each(|done| {
-                self.episode(&done.episode).name("the receiver", &done.receiver);
-            }),
+            Op::EffectsDone(op) => self.effects_done(op),
+            Op::SentLate(op) => self.sent_late(op),
             Op::PutMember(PutMember { member }) | Op::AddMember(AddMember { member }) => {
                 member.iter().for_each(|member| self.member(member));
             }

@@ -139,6 +139,43 @@ fn resolve_waits_for_the_page_and_is_retried() {
 }
 
 #[test]
+fn page_is_resolved_only_if_an_attempt_may_have_arrived() {
+    let pages = prepared(&world(), 2);
+    let (refused, broken) = (Outcome::NotTaken { pause_us: 0 }, Outcome::Failed { pause_us: 0 });
+    for (outcomes, resolves) in [([refused, refused], 0), ([broken, refused], 1)] {
+        let mut watch = Watch::default();
+        watch_for(&mut watch, &pages, 0..60, ALONE);
+        for (second, outcome) in [60, 62].into_iter().zip(outcomes) {
+            let mono_us = second * S as u64;
+            let sent = watch.look(Look { mono_us, ..ALONE }, &pages);
+            watch.on_sent(&sent[0], outcome, mono_us);
+        }
+
+        let sent = watch_for(&mut Watch::new(watch.stored()), &pages, 63..99, LED);
+
+        assert_eq!(sent.len(), resolves, "{outcomes:?}");
+    }
+}
+
+#[test]
+fn full_disk_pages_once_although_the_process_is_restarted_again_and_again() {
+    let full = |page| QuorumPage { disk_full: true, ..page };
+    let pages: Vec<_> = prepared(&world(), 2).into_iter().map(full).collect();
+    let mut watch = Watch::default();
+    let mut sent = Vec::new();
+    for _ in 0..3 {
+        sent.extend(watch_for(&mut watch, &pages, 0..5, LED));
+        watch.stop();
+        sent.extend(watch_for(&mut watch, &pages, 5..6, LED));
+        assert!(watch.is_told());
+        watch = Watch::new(watch.stored());
+    }
+
+    assert_eq!(sent, [(5, false)]);
+    assert_eq!(watch_for(&mut watch, &pages, 0..99, LED), [(60, true)]);
+}
+
+#[test]
 fn only_a_recent_sign_a_suspension_or_a_stop_of_an_hour_keeps_a_member_quiet() {
     let pages = prepared(&world(), 2);
     let sent = |look| watch_for(&mut Watch::default(), &pages, 0..4_000, look);

@@ -106,6 +106,25 @@ fn resolve_is_sent_although_the_alert_was_refused() {
     assert!(resolved.resolved && outbox::due(&resolved, world.time_us), "{resolved:?}");
 }
 
+#[test]
+fn alert_that_may_have_been_sent_after_its_resolve_is_resolved_again() {
+    for receiver in [webhook("http://a.example"), pager(Receiver::Pagerduty(Default::default()))] {
+        let mut world = world(receiver);
+        report_for(&mut world, 30, Reason::ConnectRefused);
+        answer(&mut world, true, false);
+        let late = SentLate { receiver: "pager".to_owned(), episodes: vec![row(&world).episode] };
+        world.apply(Op::SentLate(late.clone()));
+        assert!(!outbox::due(&row(&world), i64::MAX), "a true alert needs no correction");
+        report_for(&mut world, 400, Reason::Good);
+        answer(&mut world, true, false);
+        assert!(row(&world).resolved && !outbox::due(&row(&world), i64::MAX));
+
+        world.apply(Op::SentLate(late));
+
+        assert!(row(&world).resolved && outbox::due(&row(&world), world.time_us));
+    }
+}
+
 /// Lets the alert fire three times while its receiver does not answer.
 fn fire_three_times(world: &mut World) {
     for _ in 0..3 {

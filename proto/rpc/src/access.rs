@@ -352,6 +352,7 @@ pub const RULES: &[Rule] = &[
     rule("Peer/Announce", &[Role::Coordinator], Scope::Cluster),
     rule("Peer/ForwardReceiverEvent", &[Role::Coordinator], Scope::Cluster),
     rule("Peer/Relay", &[Role::Coordinator], Scope::Cluster),
+    rule("Peer/ReportLateSend", &[Role::Coordinator], Scope::Cluster),
     rule("Peer/LastLeader", &[Role::Coordinator], Scope::Cluster),
     rule("Peer/Vouch", &[Role::Prober], Scope::Cluster),
     rule("Peer/ReadSecret", &[Role::Prober], Scope::Cluster),

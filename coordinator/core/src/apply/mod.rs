@@ -109,6 +109,7 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::AnnounceStop(op) => alerting::stop::announce(state, command, op)?,
         Op::LiftHalt(_) => lift_halt(state, command),
         Op::EffectsDone(op) => effects_done(state, &op.done),
+        Op::SentLate(op) => alerting::outbox::late_sends::correct(state, op),
         Op::SetClusterVersion(op) => upgrade::set_version(state, command, op.version)?,
         Op::StatesCompared(op) => state_differences::record(state, op),
         Op::MembersSilent(op) => silent_members::record(state, op),

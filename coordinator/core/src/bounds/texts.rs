@@ -73,6 +73,7 @@ pub(super) fn texts(op: &mut Op) -> Vec<&mut String> {
         | Op::RetryNotifications(_)
         | Op::EndSilence(_)
         | Op::ReceiverEvent(_)
+        | Op::SentLate(_)
         | Op::Annotate(_) => Vec::new(),
     }
 }
@@ -104,6 +105,7 @@ pub(super) fn has_text(op: &Op) -> bool {
         | Op::AddSilence(_)
         | Op::Acknowledge(_) => true,
         Op::LeaderStarted(_)
+        | Op::SentLate(_)
         | Op::Tick(_)
         | Op::ApplyResources(_)
         | Op::AcceptRows(_)

@@ -47,6 +47,7 @@ fn access_by_method_and_role_is_as_documented() {
         ("Peer/Identify", "        y     .    .    .    .     y       .   .   .   .    .   . "),
         ("Peer/Form", "            y     .    .    .    .     .       .   .   .   .    .   . "),
         ("Peer/Relay", "           y     .    .    .    .     .       .   .   .   .    .   . "),
+        ("Peer/ReportLateSend", "  y     .    .    .    .     .       .   .   .   .    .   . "),
         ("Peer/Vouch", "           .     y    .    .    .     .       .   .   .   .    .   . "),
         ("Peer/ReadSecret", "      .     y    .    .    .     .       .   .   .   .    .   . "),
         ("Operator/Diagnose", "    .     .    y    y    y     y       y   y   y   y    .   . "),

@@ -122,6 +122,7 @@ pub fn names_of_warning(kind: WarningKind) -> (&'static str, &'static str) {
         WarningKind::FilesRefused => ("files-refused", "ProbityFilesRefused"),
         WarningKind::ClocksDiffer => ("clocks-differ", "ProbityClocksDiffer"),
         WarningKind::StateLost => ("state-lost", "ProbityStateLost"),
+        WarningKind::StoreDeleted => ("store-deleted", "ProbityStoreDeleted"),
     }
 }
 

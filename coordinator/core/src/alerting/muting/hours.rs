@@ -11,13 +11,10 @@ use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
 use crate::alerting::course::Course;
-use crate::alerting::rehearsals;
 use crate::alerting::routes::{self, TimedRoute};
+use crate::alerting::{rehearsals, undelivered};
 use crate::state::State;
 use crate::table::{pair_key, path_key};
-
-/// After this many failed attempts, a receiver no longer stands in for a closed route.
-const FAILED_ATTEMPTS: u32 = 3;
 
 /// Why a receiver does not get an alert yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,7 +73,7 @@ fn takes(state: &State, episode: &EpisodeRecord, receiver: &str) -> bool {
         let is_paused =
             row.attempts > 0 && row.next_attempt_at_us - row.attempted_at_us > MINUTE_US;
         row.delivered_revision == 0
-            && (row.given_up || row.attempts >= FAILED_ATTEMPTS || is_paused)
+            && (row.given_up || undelivered::has_failed_often(state, row) || is_paused)
     };
     routes::audience(state, &episode.namespace, receiver).is_some()
         && !state.outbox.get(&pair_key(&episode.id, receiver)).is_some_and(fails)

@@ -6,6 +6,9 @@
 //!
 //! A new entry is held back until `pages/` releases it. `stage.rs` has the stages of an entry.
 
+pub mod late_sends;
+pub mod overdue;
+pub mod patience;
 pub mod senders;
 pub mod stage;
 pub mod undelivered;
@@ -25,8 +28,6 @@ use crate::state::facts::Fact;
 use crate::state::{Rule, State, resource_key};
 use crate::table::{Key, pair_key, pair_prefix};
 
-/// After this many failed attempts in a row, a receiver is not expected to answer soon.
-const FAILED_ATTEMPTS: u32 = 3;
 /// How long after its end a pager is still offered an alert that it has never accepted.
 const LATE_FIRING_US: i64 = 3 * 24 * 3_600 * 1_000_000;
 
@@ -130,19 +131,19 @@ pub(crate) fn is_held(state: &State, episode: &str) -> bool {
 
 /// Whether at least one receiver knows of this episode, or probably will soon. A receiver counts if
 /// its notification has been delivered. It also counts if the notification is still being sent, and
-/// has failed fewer than `FAILED_ATTEMPTS` times in a row.
+/// has not failed often.
 pub(crate) fn is_heard(state: &State, episode: &str) -> bool {
     let is_free = state.episodes.get(episode).is_some_and(|episode| !episode.held);
     state.outbox.prefix(&pair_prefix(episode)).any(|row| {
         let receiver = resource_key(ResourceKind::Receiver.name(), &row.namespace, &row.receiver);
-        (is_accepted_or_promising(row) || is_free && Stage::of(row) == Stage::Waiting)
+        (is_accepted_or_promising(state, row) || is_free && Stage::of(row) == Stage::Waiting)
             && (row.delivered_revision != 0 || state.resources.get(&receiver).is_some())
     })
 }
 
-fn is_accepted_or_promising(row: &OutboxRecord) -> bool {
+fn is_accepted_or_promising(state: &State, row: &OutboxRecord) -> bool {
     row.delivered_revision != 0
-        || !row.suppressed && !row.given_up && row.attempts < FAILED_ATTEMPTS
+        || !row.suppressed && !row.given_up && !undelivered::has_failed_often(state, row)
 }
 
 /// Queues the notification that an episode has ended for one receiver.
@@ -257,13 +258,14 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
     for effect in done {
         timeline::note_delivery(state, effect);
         let key = pair_key(&effect.episode, &effect.receiver);
+        let was_promising =
+            state.outbox.get(&key).is_some_and(|row| is_accepted_or_promising(state, row));
         let Some(row) = state.outbox.get_mut(&key) else { continue };
         // The episode changed while the notification was sent. The newer state still has to be
         // sent.
         if row.revision != effect.revision {
             continue;
         }
-        let was_promising = is_accepted_or_promising(row);
         let is_news = effect.delivered && row.delivered_revision != effect.revision;
         row.last_status = effect.status;
         row.attempted_at_us = effect.at_us;
@@ -296,7 +298,7 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
         state.current.routed.insert(row.namespace.clone());
         // An urgent alert holds back other alerts only while it reaches a receiver. If that has
         // changed, the holds are checked again.
-        if is_accepted_or_promising(&row) != was_promising
+        if is_accepted_or_promising(state, &row) != was_promising
             && let Some(episode) = state.episodes.get(&row.episode)
         {
             state.current.recheck_holds(&[&episode.namespace, &episode.slo]);

@@ -128,11 +128,6 @@ impl ReceiverReach {
     }
 }
 
-/// Whether no coordinator can notify a receiver. The status lists such receivers with the reason.
-pub fn is_unusable(state: &State, namespace: &str, receiver: &str) -> bool {
-    problem_of(state, namespace, receiver).is_some()
-}
-
 /// Returns the reason why a receiver is unusable, but only if all coordinators report it as
 /// unusable. If their reasons differ, the reason comes from the first coordinator in
 /// `state.members`.
@@ -158,6 +153,14 @@ pub struct RuleReach {
     pub receivers: Vec<ReceiverReach>,
     /// Why no receiver can be notified; `None` if one can.
     pub obstacle: Option<Obstacle>,
+}
+
+impl RuleReach {
+    /// Whether the rule has receivers, and all of them fail. The status names each by itself.
+    pub fn has_only_broken_receivers(&self) -> bool {
+        let existing = || self.receivers.iter().filter(|receiver| receiver.exists);
+        existing().next().is_some() && existing().all(|receiver| receiver.failure().is_some())
+    }
 }
 
 /// A reason why an alert or a route cannot notify any receiver, and how to fix it.
@@ -410,8 +413,7 @@ pub fn untested_receiver(resource: &Resource, answers: &Answers) -> Option<Strin
     })
 }
 
-/// Returns a warning if an alert about a prober would not reach any receiver. The warning gives the
-/// reason.
+/// Returns a warning if an alert about a prober has no receiver. The warning gives the reason.
 ///
 /// Never warns if the cluster has no `Route` resources, because such a cluster is not meant to send
 /// notifications.
@@ -426,7 +428,11 @@ pub fn silent_prober_alerts(state: &State, answers: &Answers) -> Option<String> 
     // The sample stands for any prober.
     labels.remove("prober");
     let after = After { state, change: &Change::default() };
-    let obstacle = of_alert(&after, namespace, "silent", labels, answers).obstacle?;
+    let reach = of_alert(&after, namespace, "silent", labels, answers);
+    if reach.has_only_broken_receivers() {
+        return None;
+    }
+    let obstacle = reach.obstacle?;
     Some(format!("alerts about probers cannot notify anybody: {obstacle}"))
 }
 

@@ -29,6 +29,13 @@ pub fn problem(member: &str, warning: &MemberWarning) -> String {
         WarningKind::StateLost => "all coordinators have lost their volumes: history, budgets, \
              silences, revocations, and resources that are not objects of Kubernetes are gone"
             .to_owned(),
+        WarningKind::StoreDeleted => {
+            let loss = if warning.urgent { ", and most members have no files left" } else { "" };
+            format!(
+                "{detail} was deleted or replaced while member {member} runs; its next start \
+                 loses its data{loss}"
+            )
+        }
         WarningKind::Unknown => format!("member {member} warns: {detail}"),
     }
 }
@@ -59,6 +66,11 @@ pub fn advice(member: &str, warning: &MemberWarning) -> String {
         WarningKind::ClocksDiffer => "run NTP on the host of each member".to_owned(),
         WarningKind::StateLost => {
             format!("restore a backup, or accept the loss with `{}`", warning.detail)
+        }
+        WarningKind::StoreDeleted => {
+            "run `probity cluster backup FILE` before you stop it; then follow \"The files of \
+             a running member are deleted\" in docs/how-to/recovery.md"
+                .to_owned()
         }
         WarningKind::Unknown => "see the log of that member".to_owned(),
     }

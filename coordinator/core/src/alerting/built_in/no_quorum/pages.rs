@@ -61,8 +61,8 @@ pub fn key(page: &QuorumPage) -> String {
 /// Gives a page the form of all other alerts. It says only what its member knows.
 pub fn episode(page: &QuorumPage) -> EpisodeRecord {
     let QuorumPage { member, cluster_name, .. } = page;
-    let (summary, description) = if page.resolved_at_us == 0 {
-        (
+    let (summary, description) = match (page.disk_full, page.resolved_at_us != 0) {
+        (false, false) => (
             format!(
                 "Probity's coordinator {member} reaches no majority; outages may not be reported"
             ),
@@ -70,15 +70,26 @@ pub fn episode(page: &QuorumPage) -> EpisodeRecord {
                 "{member} has had no sign of a working leader in cluster {cluster_name} for at \
                  least a minute."
             ),
-        )
-    } else {
-        (
+        ),
+        (false, true) => (
             format!("Probity's cluster {cluster_name} has a majority"),
             format!("{member} has a sign of a working leader again."),
-        )
+        ),
+        (true, false) => (
+            format!("the disk of Probity's coordinator {member} is full; outages are not reported"),
+            format!("{member} can store nothing, and no other member of {cluster_name} leads."),
+        ),
+        (true, true) => (
+            format!("Probity's cluster {cluster_name} works again after a full disk"),
+            format!("{member} has had a working leader for a minute."),
+        ),
     };
-    let next_step = "start the other coordinators, and check their network and their disks; \
-                     `probity cluster status --stale` lists them";
+    let next_step = if page.disk_full {
+        "free space on that disk, and start Probity again if it has stopped"
+    } else {
+        "start the other coordinators, and check their network and their disks; \
+         `probity cluster status --stale` lists them"
+    };
     let texts =
         [("summary", summary), ("description", description), ("next_step", next_step.into())];
     EpisodeRecord {

@@ -23,6 +23,9 @@ const STORED_STEP_US: u64 = 15_000_000;
 const REPEAT_US: u64 = 60_000_000;
 /// A resolve is given up after about three days, as in the outbox.
 const RESOLVE_ATTEMPTS_MAX: u32 = 3 * 24 * 60;
+/// A page about a full disk ends after this long with a leader, because a disk can be full again at
+/// once, and a service manager restarts `up` every few seconds.
+const DISK_CALM_US: u64 = 60_000_000;
 /// The limit for messages in progress. Others wait for the next look.
 const SENDING_MAX: usize = 64;
 
@@ -49,9 +52,14 @@ pub struct Look {
 pub enum Outcome {
     /// The receiver has the message.
     Accepted,
-    /// The attempt has failed.
+    /// The attempt has failed, but the message may have arrived.
     Failed {
-        /// The pause that the receiver has asked for.
+        /// The shortest pause before the next attempt.
+        pause_us: u64,
+    },
+    /// The receiver was not reached, or has rejected the message.
+    NotTaken {
+        /// The shortest pause before the next attempt.
         pause_us: u64,
     },
 }
@@ -60,6 +68,8 @@ pub enum Outcome {
 struct Entry {
     page: QuorumPage,
     is_sending: bool,
+    /// `page.unsent` before the attempt in progress. A crash can hide the outcome of that attempt.
+    was_unsent: bool,
     failures: u32,
     due_us: u64,
 }
@@ -93,6 +103,9 @@ pub struct Watch {
     looked_at_us: Option<u64>,
     /// How long the member has listened without a sign of a leader.
     unled_us: u64,
+    /// Since when the member has had fresh signs without a break.
+    led_since_us: Option<u64>,
+    is_stopping: bool,
 }
 
 impl Watch {
@@ -100,7 +113,7 @@ impl Watch {
     pub fn new(stored: QuorumPages) -> Watch {
         let entry = |page| (audience_of(&page), Entry { page, ..Entry::default() });
         let entries = stored.pages.into_iter().map(entry).collect();
-        Watch { entries, looked_at_us: None, unled_us: stored.unled_us }
+        Watch { entries, unled_us: stored.unled_us, ..Watch::default() }
     }
 
     /// What must survive a restart. The caller stores it before it sends.
@@ -123,15 +136,34 @@ impl Watch {
         self.unled_us >= PAGE_AFTER_US
     }
 
+    /// Makes the next look page, whatever the signs of a leader say: this process is about to end.
+    pub fn stop(&mut self) {
+        self.is_stopping = true;
+    }
+
+    /// Whether each receiver has accepted the present state of its page.
+    pub fn is_told(&self) -> bool {
+        self.entries.values().all(|entry| entry.page.told)
+    }
+
+    /// How many attempts have failed since the state of this page last changed.
+    pub fn count_failures(&self, page: &QuorumPage) -> u32 {
+        self.entries.get(&audience_of(page)).map_or(0, |entry| entry.failures)
+    }
+
     /// Returns the messages to send now. `prepared` comes from the last state that could be read.
     pub fn look(&mut self, look: Look, prepared: &[QuorumPage]) -> Vec<QuorumPage> {
         let before_us = self.looked_at_us.replace(look.mono_us).unwrap_or(look.mono_us);
         self.unled_us += look.mono_us.saturating_sub(before_us).min(LOOK_GAP_MAX_US);
         // A clock that is set back cannot lengthen a stop.
         let is_excused = look.is_stop_announced && self.unled_us < stop::LENGTH_MAX_US;
-        if let Some(age_us) = look.leader_age_us.filter(|age_us| *age_us < PAGE_AFTER_US) {
+        let is_led = look.leader_age_us.is_some_and(|age_us| age_us < ASK_AFTER_US);
+        self.led_since_us = is_led.then(|| self.led_since_us.unwrap_or(look.mono_us));
+        if self.is_stopping {
+            self.fire(look.wall_us, prepared);
+        } else if let Some(age_us) = look.leader_age_us.filter(|age_us| *age_us < PAGE_AFTER_US) {
             self.unled_us = self.unled_us.min(age_us);
-            self.resolve(look.wall_us, prepared);
+            self.resolve(look, prepared);
         } else if self.is_unled() && !is_excused {
             self.fire(look.wall_us, prepared);
         }
@@ -142,6 +174,7 @@ impl Watch {
         let mut messages = Vec::new();
         for entry in due.into_iter().take(room) {
             entry.is_sending = true;
+            entry.was_unsent = std::mem::take(&mut entry.page.unsent);
             messages.push(entry.page.clone());
         }
         messages
@@ -153,23 +186,29 @@ impl Watch {
         }
         for page in prepared {
             let entry = self.entries.entry(audience_of(page)).or_insert_with(|| Entry {
-                page: QuorumPage { fired_at_us: wall_us, ..page.clone() },
+                page: QuorumPage { fired_at_us: wall_us, unsent: true, ..page.clone() },
                 ..Entry::default()
             });
             // The receiver still has the last page open, so that one goes on.
             if entry.page.resolved_at_us != 0 {
+                entry.page.disk_full = page.disk_full;
                 entry.restart(0);
             }
         }
     }
 
-    fn resolve(&mut self, wall_us: i64, prepared: &[QuorumPage]) {
+    fn resolve(&mut self, look: Look, prepared: &[QuorumPage]) {
+        if !bugs::is_active(Bug::ResolveWithoutAlert) {
+            self.entries.retain(|_, entry| !entry.page.unsent);
+        }
         if self.entries.is_empty() {
             return;
         }
-        // Even an attempt that failed may have arrived.
+        let led_us = self.led_since_us.map_or(0, |since_us| look.mono_us.saturating_sub(since_us));
         for entry in self.entries.values_mut().filter(|entry| entry.page.resolved_at_us == 0) {
-            entry.restart(wall_us.max(entry.page.fired_at_us + 1));
+            if !entry.page.disk_full || led_us >= DISK_CALM_US {
+                entry.restart(look.wall_us.max(entry.page.fired_at_us + 1));
+            }
         }
         // A person may have corrected a receiver.
         for page in prepared {
@@ -184,6 +223,7 @@ impl Watch {
         let audience = audience_of(sent);
         let Some(entry) = self.entries.get_mut(&audience) else { return };
         entry.is_sending = false;
+        entry.page.unsent = entry.was_unsent && matches!(outcome, Outcome::NotTaken { .. });
         if entry.page.resolved_at_us != sent.resolved_at_us {
             return;
         }
@@ -193,7 +233,7 @@ impl Watch {
                 entry.failures = 0;
                 entry.due_us = mono_us + REPEAT_US;
             }
-            Outcome::Failed { pause_us } => {
+            Outcome::Failed { pause_us } | Outcome::NotTaken { pause_us } => {
                 let wait_us = REPEAT_US.min(1_000_000 << entry.failures.min(6));
                 entry.failures = entry.failures.saturating_add(1);
                 entry.due_us = mono_us + wait_us.max(pause_us);
