@@ -13,11 +13,13 @@ use probity_rpc::kept_secrets::{KeptSecrets, NoValue, Reading};
 use probity_rpc::redact::note_for_log;
 use probity_rpc::secrets::{self, allowed};
 
+use crate::limited_reads::LimitedReads;
 use crate::pods::team_secrets::TeamSecrets;
 
 /// The secrets of a host.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Secrets {
+    reads: LimitedReads,
     dir: Option<PathBuf>,
     /// The names of the secrets that are reserved for the coordinator, because its configuration
     /// names them. Resources may never use these secrets.
@@ -30,7 +32,7 @@ pub(crate) struct Secrets {
 
 impl Secrets {
     pub(crate) fn new(dir: Option<PathBuf>, own: BTreeSet<String>, need_allow: bool) -> Secrets {
-        Secrets { dir, own, need_allow, of_kubernetes: None }
+        Secrets { dir, own, need_allow, of_kubernetes: None, reads: LimitedReads::default() }
     }
 
     /// Also reads the Secrets of Kubernetes.
@@ -78,7 +80,12 @@ impl Secrets {
         }
         secret_name(name)?;
         if let Some(dir) = &self.dir {
-            allowed(dir, self.need_allow, name, namespace, host).await?;
+            let (dir, need_allow) = (dir.clone(), self.need_allow);
+            let (file, namespace, host) =
+                (name.to_owned(), namespace.to_owned(), host.map(str::to_owned));
+            let check =
+                async move { allowed(&dir, need_allow, &file, &namespace, host.as_deref()).await };
+            self.reads.run(name, check).await.map_err(|hung| hung.to_string())??;
         }
         self.read(name).await
     }
@@ -89,7 +96,9 @@ impl Secrets {
         let dir = self.dir.as_ref().ok_or_else(|| {
             format!("secret {name:?} cannot be read: secretsDir is not set on this host")
         })?;
-        let read = secrets::read(dir, name).await;
+        let (dir, file) = (dir.clone(), name.to_owned());
+        let read = self.reads.run(name, async move { secrets::read(&dir, &file).await }).await;
+        let read = read.map_err(|hung| hung.to_string())?;
         let text = read.map_err(|e| format!("secret {name:?} cannot be read: {e}"))?;
         let secret = text.trim_end().to_owned();
         note_for_log(&secret);
