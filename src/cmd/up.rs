@@ -19,7 +19,7 @@ use futures_util::FutureExt;
 use futures_util::future::join;
 use probity_api::Status;
 use probity_coordinator::config::{UpConfig, UpFile, UpFlags};
-use probity_coordinator::{Fatal, OpenError, StartError};
+use probity_coordinator::{Fatal, Node, OpenError, StartError};
 use probity_prober::ProberConfig;
 use probity_prober::config::SPOOL_AGE_MAX;
 use probity_prober::selfcheck::SelfCheckConfig;
@@ -111,9 +111,10 @@ pub(super) async fn run(mut args: UpArgs) -> Outcome {
         injector: None,
         runner_socket,
     };
+    let run = system.run(resources, started, coordinator.node.clone());
     // Either end causes the other. So a service manager sees it if the coordinator's store fails.
     let (outcome, ended) = tokio::join!(
-        system.run(resources, started).inspect(|_| coordinator_stop.cancel()),
+        run.inspect(|_| coordinator_stop.cancel()),
         coordinator.wait().inspect(|_| stop.cancel()),
     );
     if matches!(ended, Err(Fatal::Removed { .. })) {
@@ -258,8 +259,11 @@ struct System {
 }
 
 impl System {
-    async fn run(mut self, resources: Resources, started: Instant) -> Result<(), Fail> {
+    async fn run(mut self, resources: Resources, started: Instant, node: Node) -> Result<(), Fail> {
         let outcome = self.serve(resources, started).await;
+        if outcome.is_err() {
+            node.page_if_disk_is_full().await;
+        }
         self.stops.probers.cancel();
         let mut failed = self.join_probers(1).await;
         self.stops.proxy.cancel();

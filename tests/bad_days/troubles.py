@@ -165,6 +165,23 @@ def stop_during_outage(day):
     return quorum_lost_during_outage(day, is_announced=True)
 
 
+def outdated_member_revives_nothing(day):
+    """Its state has an alert that the others have resolved, and it gets no quorum."""
+    day.begin()
+    said = day.fail_until_paged(DOWN)
+    time.sleep(3)
+    outdated = day.followers()[0]
+    day.stop(signal.SIGTERM, outdated)
+    day.services.down.clear()
+    wait_for("the resolve", lambda: DOWN in day.paged("resolved"))
+    day.stop(signal.SIGKILL, *(member for member in MEMBERS if member != outdated))
+    day.start(day.client, outdated)
+    wait_for("the page about the quorum", lambda: "ProbityNoQuorum" in day.paged())
+    time.sleep(15)
+    require_equal("the pages for the outage", day.paged().count(DOWN), 1)
+    return said
+
+
 def skew_and_death(day):
     day.begin()
     day.trouble(Host(clock_seconds=3), day.followers()[0])
@@ -244,5 +261,6 @@ TROUBLES = [
     clocks_step_back,
     clocks_behind_alertmanager,
     clocks_ahead_of_alertmanager,
+    outdated_member_revives_nothing,
     skew_and_death,
 ]

@@ -68,6 +68,7 @@ pub(super) fn with_live<T>(
             fleet: &fleet,
             violations,
             own_traces: None,
+            overdue: None,
             span_exports: &Default::default(),
         },
     )

@@ -78,6 +78,7 @@ pub(crate) async fn run(
             () = node.shared.fleet.sickness_changed.notified(), if is_calm => fleet.is_calm = false,
             () = beat::wait(if is_calm { CALM_LOOK_EVERY } else { LOOK_EVERY }) => {}
         }
+        effects.signs.on_round();
         if !node.leadership.borrow().leading {
             fleet.is_calm = false;
             traces.on_not_leading();

@@ -7,6 +7,7 @@ pub(crate) mod find;
 pub(crate) mod form;
 pub(crate) mod group;
 pub(crate) mod own_clock;
+pub(crate) mod own_files;
 pub(crate) mod records;
 pub(crate) mod service;
 pub(crate) mod upkeep;

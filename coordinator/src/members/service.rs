@@ -2,7 +2,7 @@
 //! requests to form or join a cluster. `node/peers.rs` is the sending side.
 
 use probity_core::State;
-use probity_proto::v1::{MemberRecord, PeerMessage};
+use probity_proto::v1::{MemberRecord, PeerMessage, SentLate};
 use probity_rpc::kept_secrets::NoValue;
 use probity_rpc::v1::peer_server::Peer;
 use probity_rpc::v1::*;
@@ -12,7 +12,7 @@ use super::records;
 use crate::auth::Admitted;
 use crate::node::{DISK_FULL, Event, Live, Node, Peers};
 use crate::notify::endpoints::Endpoints;
-use crate::notify::{receiver_events, relay};
+use crate::notify::{late_sends, receiver_events, relay};
 use crate::pods::team_secrets::is_needed_by;
 
 /// The gRPC service for other members.
@@ -200,6 +200,14 @@ impl Peer for PeerService {
         // If the leader gives up, a late message could overtake its successor.
         let task = tokio_util::task::AbortOnDropHandle::new(self.main_runtime.spawn(send));
         task.await.map_err(|e| Status::unavailable(e.to_string()))?.map(Response::new)
+    }
+
+    async fn report_late_send(
+        &self,
+        request: Rpc<SentLate>,
+    ) -> Result<Response<ReportLateSendReply>, Status> {
+        late_sends::commit(&self.node, request.into_inner()).await?;
+        Ok(Response::new(ReportLateSendReply {}))
     }
 
     async fn last_leader(

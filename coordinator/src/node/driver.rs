@@ -427,8 +427,9 @@ impl ReplicaThread {
         let status = replica.status();
         let shared = &self.node.shared;
         let conditions = shared.conditions.lock().map(|c| c.clone()).unwrap_or_default();
-        let fleet = shared.fleet.lock();
+        let (fleet, overdue) = (shared.fleet.lock(), shared.overdue.borrow().clone());
         let live = Live {
+            overdue: overdue.as_ref(),
             status: &status,
             now_us: self.node.now_us(),
             age_us: self.current_at.elapsed().as_micros() as u64,

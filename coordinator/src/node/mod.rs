@@ -18,15 +18,19 @@ pub(crate) mod format;
 pub(crate) mod halt_latch;
 mod halts;
 pub(crate) mod history_files;
+pub(crate) mod last_page;
+pub(crate) mod late_sends;
 pub(crate) mod leader_signs;
 pub(crate) mod look_timer;
 mod outcome;
+pub(crate) mod overdue;
 mod peer_connections;
 pub(crate) mod peer_runtime;
 pub(crate) mod peers;
 mod propose_error;
 pub(crate) mod pulse;
 pub(crate) mod query_times;
+mod shared;
 pub(crate) mod span_exports;
 mod ticker;
 pub(crate) mod trial_file;
@@ -34,13 +38,10 @@ mod trial_lines;
 mod warnings;
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use clock::ClusterClock;
-use commit_trace::{ApplyTimes, Committing};
-use fleet_memory::FleetMemory;
-use halt_latch::HaltLatch;
+use commit_trace::Committing;
 use outcome::{applied, outcome_in_time};
 pub(crate) use peers::Peers;
 use probity_core::{Revisions, State, bounds};
@@ -50,8 +51,9 @@ pub use probity_replica::Leadership;
 use probity_replica::{Backup, Draft, DriverEvent, Fatal, FormError, Proposal, Status};
 use probity_rpc::refusal::Refusal;
 pub use propose_error::ProposeError;
-use query_times::{QueryTimes, function_name};
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use query_times::function_name;
+pub(crate) use shared::Shared;
+use tokio::sync::{mpsc, oneshot, watch};
 use tracing::Span;
 pub use warnings::Warnings;
 
@@ -99,6 +101,8 @@ pub struct Live<'a> {
     pub fleet: &'a HashMap<String, fleet_memory::LastHeartbeat>,
     /// How the members' exports of spans fare. Only the leader knows those of the others.
     pub span_exports: &'a span_exports::SpanExports,
+    /// The notification that this leader has not sent because it is stuck.
+    pub(crate) overdue: Option<&'a overdue::Overdue>,
     /// Number of broken design rules that the last full check of the state found.
     pub violations: usize,
     /// Makes the links to the traces that coordinators export. `None` if this member exports none.
@@ -145,44 +149,6 @@ pub(crate) enum Request {
     Backup(oneshot::Sender<Result<Backup, Fatal>>),
     Transfer(u64, Outcome),
     Campaign,
-}
-
-/// The data that all `Node` handles share with the replica's thread. They access this data
-/// directly, without sending a request.
-#[derive(Debug)]
-pub(crate) struct Shared {
-    pub(crate) clock: ClusterClock,
-    pub(crate) fleet: FleetMemory,
-    pub(crate) pulse: pulse::Pulse,
-    pub(crate) peer_connections: peer_connections::Connections,
-    pub(crate) history_files: history_files::HistoryFiles,
-    /// The halts (requests to end all faults) that are already in effect on this member, but are
-    /// not committed yet.
-    pub(crate) halt_latch: HaltLatch,
-    /// Limits the probers' uncommitted rows to [`REPORTED_BYTES`]. A report holds one permit for
-    /// each of its bytes until it is committed.
-    pub(crate) reported: Semaphore,
-    /// Why this member cannot join the cluster that it was started for. `None` if no such problem
-    /// is known.
-    pub(crate) stranger: Mutex<Option<String>>,
-    /// The problem that keeps a member from working in the cluster, such as a full disk. The key is
-    /// the member's id. The leader fills this map by asking the inactive members.
-    pub(crate) conditions: Mutex<BTreeMap<u64, String>>,
-    pub(crate) warnings: Warnings,
-    pub(crate) span_exports: span_exports::SpanExports,
-    pub(crate) leader_signs: leader_signs::LeaderSigns,
-    /// Times each "look" (a read of the state on the replica's thread), and counts the slow ones.
-    pub(crate) looks: QueryTimes,
-    /// The current revision (version number) of each table in the state. A task compares these
-    /// numbers over time to see which tables have changed.
-    pub(crate) revisions: Mutex<Revisions>,
-    pub(crate) agenda: watch::Sender<agenda::Agenda>,
-    /// When commands were applied, for traces.
-    pub(crate) apply_times: ApplyTimes,
-    /// See [`Live::own_traces`].
-    pub(crate) own_traces: Option<LinkConfig>,
-    /// Whether this member is applying a large change, which can take many seconds.
-    pub(crate) applying: watch::Sender<bool>,
 }
 
 /// A handle on this member; clones share the same replica.
@@ -435,6 +401,12 @@ impl Node {
     /// The warnings of this member.
     pub fn warnings(&self) -> &Warnings {
         &self.shared.warnings
+    }
+
+    /// Call this before a failure ends the process. If the disk is full, it pages the receivers of
+    /// urgent alerts, and waits a short time for their answers.
+    pub async fn page_if_disk_is_full(&self) {
+        self.shared.last_page.ask().await;
     }
 
     /// Watches the leadership.

@@ -26,6 +26,9 @@ type ReceiverName = (String, String);
 struct Deliveries {
     /// The receiver of each message in progress.
     messages: Vec<ReceiverName>,
+    /// When each message in progress must have its outcome, by the message's number.
+    deadlines: HashMap<u64, Instant>,
+    last_number: u64,
     /// The alerts and groups in these messages. A receiver gets one message about each at a time;
     /// otherwise a resolve could overtake the alert that it resolves, or the alert's next firing.
     alerts: HashSet<(ReceiverName, String)>,
@@ -73,7 +76,15 @@ impl DeliveriesInProgress {
         }
         all.messages.push(receiver.clone());
         all.alerts.extend(alerts.iter().cloned());
-        Some(InProgress { all: self.clone(), receiver: Some(receiver), alerts })
+        all.last_number += 1;
+        let number = all.last_number;
+        Some(InProgress { all: self.clone(), number, receiver: Some(receiver), alerts })
+    }
+
+    /// Whether an attempt has outlasted all its time limits.
+    pub(super) fn is_any_stuck(&self) -> bool {
+        let now = Instant::now();
+        self.lock().deadlines.values().any(|deadline| *deadline < now)
     }
 
     /// How long the pause of a receiver still lasts.
@@ -107,17 +118,24 @@ pub(super) fn receiver_of(row: &OutboxRecord) -> ReceiverName {
 #[derive(Debug)]
 pub(super) struct InProgress {
     all: DeliveriesInProgress,
+    number: u64,
     /// `None` once the receiver has answered.
     receiver: Option<ReceiverName>,
     alerts: Vec<(ReceiverName, String)>,
 }
 
 impl InProgress {
+    /// Says how long the attempt can take at most.
+    pub(super) fn allow(&self, time: Duration) {
+        self.all.lock().deadlines.insert(self.number, Instant::now() + time);
+    }
+
     /// Makes room for the receiver's next message. The alerts stay in progress until the outcome is
     /// committed.
     pub(super) fn answered(&mut self) {
         let Some(receiver) = self.receiver.take() else { return };
         let mut all = self.all.lock();
+        all.deadlines.remove(&self.number);
         if let Some(at) = all.messages.iter().position(|other| *other == receiver) {
             all.messages.swap_remove(at);
         }

@@ -73,11 +73,11 @@ fn notification(
 }
 
 async fn send(node: Node, notifier: Notifier, row: OutboxRecord, message: Option<Notification>) {
-    let Some(_begun) = notifier.in_progress.begin([&row]) else { return };
+    let Some(begun) = notifier.in_progress.begin([&row]) else { return };
     let done = if let Some(message) = message {
         notifier.in_progress.pause(&row, kind(&message.lead().receiver).habits().pause);
         notifier.count_trial(&node, &message).await;
-        notifier.deliver(&node, &message).await
+        notifier.deliver(&node, &message, &begun).await
     } else {
         let OutboxRecord { episode, receiver, revision, .. } = row;
         let (error, given_up) = ("the receiver was deleted".to_owned(), true);

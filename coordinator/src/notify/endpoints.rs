@@ -23,7 +23,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing::{Instrument, Span, info_span};
 
-use super::failure::Failure;
+use super::failure::{Failure, Fate};
 use super::http_endpoint::{self, HttpEndpoint, parse_url};
 use super::mail_token::Tokens;
 use super::reachability::{self, ReceiverName, Unreachable};
@@ -120,7 +120,20 @@ impl Endpoints {
         settled: &BTreeSet<String>,
         hidden: &Redactor,
     ) -> Result<Accepted, Failure> {
-        let endpoints = self.resolve(namespace, receiver, hidden).await?;
+        let endpoints = self.resolve(namespace, receiver, hidden).await;
+        let endpoints = endpoints.map_err(Failure::not_taken)?;
+        self.send_to_each(endpoints, receiver, message, settled, hidden).await
+    }
+
+    /// Like `send_to_all`, for some of the receiver's endpoints.
+    pub(super) async fn send_to_each(
+        &self,
+        endpoints: Vec<Endpoint>,
+        receiver: &Receiver,
+        message: Message,
+        settled: &BTreeSet<String>,
+        hidden: &Redactor,
+    ) -> Result<Accepted, Failure> {
         let shared = Arc::new((receiver.clone(), message, settled.clone()));
         let mut sent = JoinSet::new();
         for endpoint in endpoints {
@@ -141,6 +154,8 @@ impl Endpoints {
         while let Some(one) = sent.join_next().await {
             match one.unwrap_or_else(|e| Err(e.to_string().into())) {
                 Ok(answer) => accepted = Some(answer),
+                // The message may have arrived if it may have at one replica.
+                Err(failure) if failure.fate == Fate::NotTaken && failed.is_some() => {}
                 Err(failure) => failed = Some(failure),
             }
         }
@@ -177,7 +192,8 @@ impl Endpoints {
             None => send("").await,
             Some((_, Proof::Password(password))) => send(password).await,
             Some((_, Proof::Token(request))) => {
-                let sent = send(&self.tokens.get(request, hidden).await?).await;
+                let token = self.tokens.get(request, hidden).await.map_err(Failure::not_taken)?;
+                let sent = send(&token).await;
                 if sent.is_err() {
                     self.tokens.forget(request).await;
                 }

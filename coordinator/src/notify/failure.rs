@@ -2,6 +2,18 @@
 
 use std::time::Duration;
 
+/// What is known about a message whose delivery failed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Fate {
+    /// It may have arrived, for example before a connection broke.
+    #[default]
+    Unknown,
+    /// The receiver was not reached, or has rejected it.
+    NotTaken,
+    /// It was sent, and the answer did not come in time.
+    Unanswered,
+}
+
 /// A delivery that failed.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Failure {
@@ -13,6 +25,14 @@ pub(crate) struct Failure {
     pub(crate) text: String,
     /// The delay that the receiver requests before the next attempt.
     pub(crate) retry_after: Option<Duration>,
+    pub(crate) fate: Fate,
+}
+
+impl Failure {
+    /// A failure before the message was sent.
+    pub(super) fn not_taken(failure: impl Into<Failure>) -> Failure {
+        Failure { fate: Fate::NotTaken, ..failure.into() }
+    }
 }
 
 /// Turns an error message into a failure with status 0, which means that the receiver sent no

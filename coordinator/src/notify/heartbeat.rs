@@ -32,10 +32,14 @@ use crate::config::HeartbeatConfig;
 use crate::egress::cause;
 use crate::node::{Live, Node};
 use crate::notify::endpoints::Endpoints;
+use crate::notify::notifications;
+use crate::notify::receivers::kind;
 use crate::notify::urgent::Urgent;
 
 /// After this many failed attempts a delivery is stuck.
 const STUCK_ATTEMPTS: u32 = 5;
+/// The pauses between these attempts, in total.
+const STUCK_PAUSES: Duration = Duration::from_secs(15);
 /// After this many failed calls in a row, the member warns.
 const FAILED_CALLS: u32 = 3;
 /// The time-out of a call.
@@ -163,9 +167,12 @@ async fn check_alerting(
     urgent: &Urgent,
     endpoints: &Endpoints,
 ) -> Result<(), String> {
+    if let Some(overdue) = node.shared.overdue.borrow().as_ref().filter(|one| one.is_urgent) {
+        return Err(format!("this member is stuck, and has not sent {}", overdue.episode));
+    }
     node.read_index().await.map_err(|e| e.to_string())?;
-    let add = |stuck: &mut BTreeSet<_>, state: &State, _: &Live<'_>, row: &OutboxRecord| {
-        stuck.extend(stuck_receiver(state, row));
+    let add = |stuck: &mut BTreeSet<_>, state: &State, live: &Live<'_>, row: &OutboxRecord| {
+        stuck.extend(stuck_receiver(state, row, live.now_us));
     };
     let stuck = api::fold(node, |state| &state.outbox, BTreeSet::new(), add)
         .await
@@ -209,17 +216,22 @@ struct Covered {
     is_relayed: bool,
 }
 
-fn exists(state: &State, namespace: &str, receiver: &str) -> bool {
-    state.resources.get(&resource_key(ResourceKind::Receiver.name(), namespace, receiver)).is_some()
-}
-
 /// Returns the receiver of a notification if the notification is stuck, and otherwise `None`. Stuck
 /// means that five attempts have failed, or that the receiver has permanently refused a firing
 /// alert. A notification for a deleted receiver never counts as stuck.
-fn stuck_receiver(state: &State, row: &OutboxRecord) -> Option<ReceiverName> {
-    ((row.attempts >= STUCK_ATTEMPTS || (row.given_up && !row.resolved))
-        && exists(state, &row.namespace, &row.receiver))
-    .then(|| (row.namespace.clone(), row.receiver.clone()))
+///
+/// Attempts without an answer get longer. So they count by the time that five usual ones take.
+fn stuck_receiver(state: &State, row: &OutboxRecord, now_us: i64) -> Option<ReceiverName> {
+    if row.attempts == 0 && !row.given_up {
+        return None;
+    }
+    let (receiver, _) = notifications::receiver(state, row)?;
+    let usual = kind(receiver).habits().timeout * (STUCK_ATTEMPTS - 1) + STUCK_PAUSES;
+    let is_silent = row.last_status == 0
+        && !row.given_up
+        && now_us - row.undelivered_since_us >= usual.as_micros() as i64;
+    (row.attempts >= STUCK_ATTEMPTS || is_silent || (row.given_up && !row.resolved))
+        .then(|| (row.namespace.clone(), row.receiver.clone()))
 }
 
 /// Returns the alert receivers that a dead man's switch monitors. The leader sends heartbeats to
@@ -307,176 +319,4 @@ async fn check_receivers(
 }
 
 #[cfg(test)]
-mod tests {
-    use probity_proto::v1::*;
-    use probity_rpc::address::AddressPolicy;
-
-    use super::*;
-    use crate::egress::Policy;
-    use crate::secrets::Secrets;
-
-    fn switch(namespace: &str, receiver: &str) -> HeartbeatConfig {
-        HeartbeatConfig {
-            namespace: namespace.to_owned(),
-            receiver: receiver.to_owned(),
-            ..HeartbeatConfig::default()
-        }
-    }
-
-    fn state(receivers: &[(&str, &str)], rows: &[(&str, &str, u32)]) -> State {
-        let mut state = State::default();
-        for (namespace, name) in receivers {
-            let resource = |kind: &str, spec: Spec| Resource {
-                kind: kind.to_owned(),
-                namespace: (*namespace).to_owned(),
-                name: (*name).to_owned(),
-                spec: Some(spec),
-                ..Resource::default()
-            };
-            let route = RouteSpec { receivers: vec![(*name).to_owned()], ..RouteSpec::default() };
-            // A receiver whose secret is missing has the name of the secret.
-            let url_secret_ref = if *name == "no-secret" { "absent" } else { "" }.to_owned();
-            let url = "http://127.0.0.1:1/".to_owned();
-            let webhook = WebhookReceiver { url, url_secret_ref, ..WebhookReceiver::default() };
-            let receiver = Some(Receiver::Webhook(webhook));
-            let receiver = ReceiverSpec { receiver, template: None };
-            state.resources.put(resource("Receiver", Spec::Receiver(receiver)));
-            state.resources.put(resource("Route", Spec::Route(route)));
-        }
-        for (n, (namespace, receiver, attempts)) in rows.iter().enumerate() {
-            let (namespace, receiver) = ((*namespace).to_owned(), (*receiver).to_owned());
-            state.outbox.put(OutboxRecord {
-                episode: n.to_string(),
-                namespace,
-                receiver,
-                attempts: *attempts,
-                ..OutboxRecord::default()
-            });
-        }
-        state
-    }
-
-    fn checked(state: &State, switch: &HeartbeatConfig) -> Result<(), String> {
-        let stuck = state.outbox.iter().filter_map(|row| stuck_receiver(state, row)).collect();
-        let endpoints = Endpoints::new(
-            Secrets::default(),
-            Policy(AddressPolicy::LoopbackToo).into(),
-            "unused".as_ref(),
-        );
-        let covered = covered_receivers(state, switch, &UrgentReceivers::of(state), 0)?;
-        let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
-        runtime.block_on(check_receivers(&covered, switch, &stuck, &endpoints))
-    }
-
-    #[test]
-    fn receiver_without_its_secret_stops_its_switch() {
-        let state = state(&[("shop", "no-secret"), ("shop", "pager")], &[]);
-        for (namespace, receiver, calls) in [
-            ("shop", "no-secret", false),
-            ("shop", "", false),
-            ("shop", "pager", true),
-            ("", "", true),
-        ] {
-            let checked = checked(&state, &switch(namespace, receiver));
-            assert_eq!(checked.is_ok(), calls, "{namespace}/{receiver}: {checked:?}");
-        }
-    }
-
-    #[test]
-    fn cluster_switch_is_silent_if_every_secret_is_missing() {
-        let state = state(&[("shop", "no-secret")], &[]);
-        let checked = checked(&state, &switch("", ""));
-        assert!(checked.as_ref().is_err_and(|why| why.contains("\"absent\"")), "{checked:?}");
-    }
-
-    #[test]
-    fn blindness_stops_the_switches_of_its_namespace_and_of_the_cluster() {
-        let mut state = State::new();
-        state.meta_mut().time_us = 100;
-        // The page about `search` is not due yet.
-        for (namespace, tell_at_us) in [("shop", 50), ("search", 150)] {
-            let check = format!("{namespace}/web");
-            let namespace = namespace.to_owned();
-            state.checks.put(CheckRecord {
-                check: check.clone(),
-                namespace: namespace.clone(),
-                ..Default::default()
-            });
-            let cause = BlindCause::NoProber.into();
-            state.blind_checks.put(BlindCheckRecord {
-                check,
-                cause,
-                tell_at_us,
-                ..Default::default()
-            });
-            state.blindness.put(BlindnessRecord { namespace, ..Default::default() });
-        }
-        for (namespace, calls) in [("", false), ("shop", false), ("search", true), ("other", true)]
-        {
-            let checked = check_probers(&state, &switch(namespace, ""));
-            assert_eq!(checked.is_ok(), calls, "{namespace}: {checked:?}");
-        }
-    }
-
-    #[test]
-    fn new_leader_calls_at_once_and_keeps_its_interval() {
-        let now = Instant::now();
-        let later = now + Duration::from_secs(30);
-        for (next, leading, wanted) in [
-            (NextCall::Never, true, NextCall::At(now)),
-            (NextCall::At(later), true, NextCall::At(later)),
-            (NextCall::At(later), false, NextCall::Never),
-            (NextCall::Never, false, NextCall::Never),
-        ] {
-            assert_eq!(next.follow(leading, now), wanted, "{next:?}, leading: {leading}");
-        }
-    }
-
-    #[test]
-    fn broken_receiver_of_a_team_stops_only_its_own_switch() {
-        let state = state(
-            &[("shop", "pager"), ("search", "chat"), ("search", "pager")],
-            &[("search", "chat", 5), ("search", "pager", 1), ("shop", "pager", 4)],
-        );
-        for (namespace, receiver, calls) in [
-            ("", "", true),
-            ("shop", "", true),
-            ("search", "", false),
-            ("search", "chat", false),
-            ("search", "pager", true),
-            ("shop", "pager", true),
-        ] {
-            assert_eq!(
-                checked(&state, &switch(namespace, receiver)).is_ok(),
-                calls,
-                "{namespace} {receiver}"
-            );
-        }
-    }
-
-    #[test]
-    fn switch_of_a_missing_receiver_is_silent() {
-        let state = state(&[("shop", "pager")], &[]);
-        assert!(checked(&state, &switch("shop", "pager")).is_ok());
-        assert!(
-            checked(&state, &switch("shop", "pagr"))
-                .is_err_and(|why| why.contains("receiver pagr does not exist in namespace shop"))
-        );
-    }
-
-    #[test]
-    fn cluster_switch_is_silent_if_no_receiver_can_be_notified() {
-        let both = [("shop", "pager"), ("search", "chat")];
-        assert!(
-            checked(&state(&both, &[("shop", "pager", 5), ("search", "chat", 9)]), &switch("", ""))
-                .is_err()
-        );
-        assert!(checked(&state(&both[..1], &[("shop", "pager", 5)]), &switch("", "")).is_err());
-        assert!(
-            checked(&state(&[], &[]), &switch("", "")).is_ok(),
-            "without receivers nothing is stuck"
-        );
-        // Stuck deliveries to a deleted receiver do not count.
-        assert!(checked(&state(&both[..1], &[("search", "chat", 9)]), &switch("", "")).is_ok());
-    }
-}
+mod tests;

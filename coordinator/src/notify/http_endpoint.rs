@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::Value;
 
-use super::failure::Failure;
+use super::failure::{Failure, Fate};
 use super::receivers::{Body, Message};
 use super::signature::SigningKeys;
 use crate::egress::{Egress, TlsTexts, cause};
@@ -85,7 +85,8 @@ impl HttpEndpoint {
         message: &Message,
         timeout: Duration,
     ) -> Result<reqwest::Response, Failure> {
-        let url = parse_url(&format!("{}{}", self.url, message.path))?;
+        let url = parse_url(&format!("{}{}", self.url, message.path));
+        let url = url.map_err(Failure::not_taken)?;
         let body = match (&message.body, &self.credential) {
             (Body::Json(body), Credential::Field { name, value }) => {
                 let mut body = body.clone();
@@ -95,7 +96,8 @@ impl HttpEndpoint {
             (Body::Json(body), _) => body.to_string(),
             (Body::Text(body), _) => body.clone(),
         };
-        let mut request = self.request(reqwest::Method::POST, url).await?;
+        let request = self.request(reqwest::Method::POST, url).await;
+        let mut request = request.map_err(Failure::not_taken)?;
         for (name, value) in self.keys.headers(&message.id, since_1970().as_secs(), &body) {
             request = request.header(name, value);
         }
@@ -112,7 +114,7 @@ fn since_1970() -> Duration {
 pub(crate) async fn execute(
     request: reqwest::RequestBuilder,
 ) -> Result<reqwest::Response, Failure> {
-    let mut response = request.send().await.map_err(|e| cause(&e.without_url()))?;
+    let mut response = request.send().await.map_err(without_response)?;
     let status = response.status();
     if status.is_success() {
         return Ok(response);
@@ -125,7 +127,18 @@ pub(crate) async fn execute(
     let line = String::from_utf8_lossy(&body).split_whitespace().collect::<Vec<_>>().join(" ");
     let colon = if line.is_empty() { "" } else { ": " };
     let text = format!("the receiver answered {status}{colon}{line}");
-    Err(Failure { status: status.as_u16(), code, text, retry_after })
+    // A gateway can answer with an error after it has passed the request on.
+    let fate = if status.is_server_error() { Fate::Unknown } else { Fate::NotTaken };
+    Err(Failure { status: status.as_u16(), code, text, retry_after, fate })
+}
+
+fn without_response(error: reqwest::Error) -> Failure {
+    let fate = match (error.is_connect(), error.is_timeout()) {
+        (true, _) => Fate::NotTaken,
+        (false, true) => Fate::Unanswered,
+        (false, false) => Fate::Unknown,
+    };
+    Failure { fate, ..cause(&error.without_url()).into() }
 }
 
 /// Reads the body of a response as JSON.

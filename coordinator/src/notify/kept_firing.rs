@@ -1,17 +1,23 @@
 //! Repeats the firing alerts to Alertmanagers while there is no quorum. They would otherwise expire
 //! there, and people would be told that their outage is over.
+//!
+//! A member that is cut off cannot know whether the others still work, and its state grows old. So
+//! it repeats an alert only to the replicas that still have it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use probity_core::State;
 use probity_proto::v1::OutboxRecord;
 use probity_rpc::redact::Redactor;
+use serde_json::json;
 
+use super::endpoints::Endpoint;
 use super::notifications;
 use super::notifier::Notifier;
-use super::receivers::{Delivery, Notification, Part, kind, message};
+use super::receivers::{Delivery, Notification, Part, alertmanager_labels, kind, message};
 use crate::config::LinkConfig;
+use crate::egress::encode;
 use crate::node::{Live, Node};
 
 const REPEAT_EVERY: Duration = Duration::from_secs(60);
@@ -48,10 +54,37 @@ pub(super) async fn run(node: Node, notifier: Notifier) {
 }
 
 async fn repeat(notifier: &Notifier, lead: Delivery, now_us: i64) -> Result<(), String> {
-    let (namespace, receiver) = (lead.row.namespace.clone(), lead.receiver.clone());
+    let (receiver, labels) = (lead.receiver.clone(), alertmanager_labels(&lead.episode));
+    let (settled, hidden) = (BTreeSet::new(), Redactor::default());
+    let all = notifier.endpoints.resolve(&lead.row.namespace, &receiver, &hidden).await;
+    let mut replicas = Vec::new();
+    for endpoint in all.map_err(|error| hidden.text(error))? {
+        if !has_ended(&endpoint, &labels).await {
+            replicas.push(endpoint);
+        }
+    }
+    if replicas.is_empty() {
+        return Ok(());
+    }
     let first = Part { name: String::new(), lead, others: Vec::new() };
     let message = message(&Notification { first, more: Vec::new() }, now_us)?;
-    let (settled, hidden) = (BTreeSet::new(), Redactor::default());
-    let sent = notifier.endpoints.send_to_all(&namespace, &receiver, message, &settled, &hidden);
+    let sent = notifier.endpoints.send_to_each(replicas, &receiver, message, &settled, &hidden);
     sent.await.map(drop).map_err(|failure| hidden.text(failure.text))
+}
+
+/// Whether a replica says that it has no such alert. If it cannot be read, the alert is repeated.
+async fn has_ended(endpoint: &Endpoint, labels: &BTreeMap<String, String>) -> bool {
+    let Endpoint::Http(http) = endpoint else { return false };
+    // Versions of Alertmanager differ in how a filter escapes other characters.
+    let is_plain = |text: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    let plain = labels
+        .iter()
+        .filter(|(name, value)| is_plain(name) && value.split(['-', '.', ':', '/']).all(is_plain));
+    let filters =
+        plain.map(|(name, value)| format!("filter={}", encode(&format!("{name}=\"{value}\""))));
+    let query = format!("?{}", filters.collect::<Vec<_>>().join("&"));
+    let Ok(found) = http.get(&query).await else { return false };
+    // Alertmanager drops a label without a value.
+    let kept: BTreeMap<_, _> = labels.iter().filter(|(_, value)| !value.is_empty()).collect();
+    found.as_array().is_some_and(|all| all.iter().all(|alert| alert["labels"] != json!(kept)))
 }

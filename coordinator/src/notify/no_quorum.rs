@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use probity_core::alerting::no_quorum::{self, Look, Outcome, Watch};
 use probity_core::alerting::words;
@@ -20,11 +20,11 @@ use probity_server::beat;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::failure::Failure;
+use super::failure::{Failure, Fate};
 use super::links::Links;
 use super::notifier::Notifier;
-use super::page_file::PageFile;
-use super::receivers::{Accepted, Delivery, Notification, Part, message};
+use super::page_file::{self, PageFile};
+use super::receivers::{Accepted, Delivery, Message, Notification, Part, message};
 use super::urgent::Urgent;
 use super::{kept_firing, retries};
 use crate::dates;
@@ -44,6 +44,7 @@ struct View {
     peers: Vec<String>,
     silent_peers: Vec<String>,
     has_leader: bool,
+    disk_full: bool,
 }
 
 impl View {
@@ -58,6 +59,7 @@ impl View {
             stop_until_us: state.meta().stop_until_us,
             peers: peers().map(|member| member.address.clone()).collect(),
             silent_peers: silent.map(|member| member.address.clone()).collect(),
+            disk_full: status.disk_full,
             has_leader: !status.disk_full
                 && no_quorum::has_leader(state, own, status.leader, is_leading),
         }
@@ -96,7 +98,7 @@ impl Memory {
     }
 }
 
-/// Watches the quorum. Never returns.
+/// Watches the quorum. Returns only when the process is about to end.
 pub(crate) async fn run(node: Node, notifier: Notifier, mut urgent: Urgent, data_dir: PathBuf) {
     let mut file = PageFile::open(&data_dir).await;
     let mut watch = Watch::new(file.content.clone());
@@ -104,8 +106,20 @@ pub(crate) async fn run(node: Node, notifier: Notifier, mut urgent: Urgent, data
     let mut sending = JoinSet::new();
     let mut repeating = JoinSet::new();
     let mut was_lost = false;
+    let last_page = &node.shared.last_page;
+    let _done = last_page.done.clone().drop_guard();
+    let mut is_stopping = false;
     loop {
+        if last_page.asked.is_cancelled() && !is_stopping {
+            if !page_file::is_disk_full(&data_dir).await {
+                return;
+            }
+            is_stopping = true;
+            watch.stop();
+        }
         let _ = timeout(ANSWER_TIMEOUT, memory.refresh(&node, &mut urgent)).await;
+        let disk_full = is_stopping || memory.view.disk_full;
+        memory.pages.iter_mut().for_each(|page| page.disk_full = disk_full);
         let mut ages_us = Vec::new();
         if watch.is_in_doubt() {
             ages_us = ask_peers(&memory.view, notifier.tls.as_ref()).await;
@@ -127,11 +141,15 @@ pub(crate) async fn run(node: Node, notifier: Notifier, mut urgent: Urgent, data
         } else if repeating.is_empty() {
             repeating.spawn(kept_firing::run(node.clone(), notifier.clone()));
         }
+        if is_stopping && watch.is_told() {
+            return;
+        }
         for page in due {
-            sending.spawn(attempt(notifier.clone(), page));
+            sending.spawn(attempt(notifier.clone(), watch.count_failures(&page), page));
         }
         let mut ended = tokio::select! {
             () = beat::wait(LOOK_EVERY) => None,
+            () = last_page.asked.cancelled(), if !is_stopping => None,
             Some(ended) = sending.join_next() => Some(ended),
         };
         while let Some(Ok((page, outcome))) = ended {
@@ -171,20 +189,28 @@ async fn ask_peers(view: &View, tls: Option<&TlsFiles>) -> Vec<u64> {
     calls.join_all().await.into_iter().flatten().collect()
 }
 
-async fn attempt(notifier: Notifier, page: QuorumPage) -> (QuorumPage, Outcome) {
+async fn attempt(notifier: Notifier, failures: u32, page: QuorumPage) -> (QuorumPage, Outcome) {
     let hidden = Redactor::default();
     let QuorumPage { namespace, receiver, .. } = &page;
     let resolved = page.resolved_at_us != 0;
-    let outcome = match send(&notifier, &page, &hidden).await {
+    let (name, began) = ((namespace.clone(), receiver.clone()), Instant::now());
+    let sent = send(&notifier, &page, notifier.slow.doublings(&name), &hidden).await;
+    let kind = page.spec.as_ref().and_then(|spec| spec.receiver.as_ref());
+    let record = |kind| notifier.slow.record((&name, kind), failures, &sent, began.elapsed());
+    let pause_us = kind.map_or(0, record);
+    let outcome = match sent {
         Ok(_) => {
             tracing::warn!(namespace, receiver, resolved, "notified about the quorum");
             Outcome::Accepted
         }
         Err(failure) => {
-            let pause_us = retries::asked_pause(&failure).as_micros() as u64;
+            let pause_us = pause_us.max(retries::asked_pause(&failure).as_micros() as u64);
             let error = hidden.text(failure.text);
             tracing::error!(namespace, receiver, error, "could not notify about the quorum");
-            Outcome::Failed { pause_us }
+            match failure.fate {
+                Fate::NotTaken => Outcome::NotTaken { pause_us },
+                Fate::Unknown | Fate::Unanswered => Outcome::Failed { pause_us },
+            }
         }
     };
     (page, outcome)
@@ -193,6 +219,7 @@ async fn attempt(notifier: Notifier, page: QuorumPage) -> (QuorumPage, Outcome) 
 async fn send(
     notifier: &Notifier,
     page: &QuorumPage,
+    doublings: u32,
     hidden: &Redactor,
 ) -> Result<Accepted, Failure> {
     let spec = page.spec.clone().unwrap_or_default();
@@ -224,6 +251,7 @@ async fn send(
     };
     let first = Part { name: String::new(), lead, others: Vec::new() };
     let message = message(&Notification { first, more: Vec::new() }, dates::log_us(wall_us()))?;
+    let message = Message { doublings, ..message };
     let settled = BTreeSet::new();
     notifier.endpoints.send_to_all(&page.namespace, &receiver, message, &settled, hidden).await
 }

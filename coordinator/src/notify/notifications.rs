@@ -60,6 +60,13 @@ pub(super) fn of_batch(state: &State, batch: Batch, links: &LinkConfig) -> Optio
     Some(Notification { first: parts.next()?, more: parts.collect() })
 }
 
+/// The episodes that a message reports as firing.
+pub(super) fn firing(message: &Notification) -> SentLate {
+    let rows = message.alerts().map(|(row, _)| row).filter(|row| !row.resolved);
+    let episodes = rows.map(|row| row.episode.clone()).collect();
+    SentLate { receiver: message.lead().row.receiver.clone(), episodes }
+}
+
 /// Lets the resolve of an alert that has flapped give the length of all its outages.
 fn add_relapses(state: &State, row: &OutboxRecord, episode: &mut EpisodeRecord) {
     let same = state.episodes.prefix(&format!("{}#", alert_of(row)));

@@ -22,11 +22,13 @@ use super::budget::{Balance, Balances};
 use super::deliveries::{DeliveriesInProgress, InProgress, receiver_of};
 use super::endpoints::Endpoints;
 use super::failure::Failure;
+use super::fitness::{self, Signs};
 use super::notification_trace::Attempt;
 use super::queue::{self, Batch, Due};
 use super::reachability::ReceiverName;
 use super::reached::{Progress, Reached};
-use super::receivers::{Accepted, Habits, Notification, kind, message};
+use super::receivers::{Accepted, Habits, Message, Notification, kind, message};
+use super::slow_receivers::SlowReceivers;
 use super::{notifications, relay, retries};
 use crate::api;
 use crate::config::{CoordinatorConfig, LinkConfig};
@@ -46,6 +48,8 @@ pub(crate) struct Notifier {
     pub(super) in_progress: DeliveriesInProgress,
     /// For calls to other members.
     pub(super) tls: Option<TlsFiles>,
+    pub(crate) signs: Arc<Signs>,
+    pub(super) slow: SlowReceivers,
     reached: Reached,
     balances: Balances,
     tasks: TaskTracker,
@@ -59,6 +63,8 @@ impl Notifier {
             links: Arc::new(config.links.clone()),
             tls: config.tls.clone(),
             in_progress: DeliveriesInProgress::default(),
+            signs: Arc::default(),
+            slow: SlowReceivers::default(),
             reached: Reached::default(),
             balances: Balances::default(),
             tasks: TaskTracker::new(),
@@ -87,30 +93,38 @@ impl Notifier {
             all.collect::<Vec<_>>()
         };
         let Ok(all) = node.query(look).await else { return };
-        for (notification, mut begun) in all.into_iter().zip(begun) {
-            let Some(notification) = notification else { continue };
-            let (notifier, node) = (self.clone(), node.clone());
-            self.tasks.spawn(async move {
-                let begin = |(row, episode)| Attempt::begin(row, episode);
-                let attempts: Vec<Attempt> = notification.alerts().map(begin).collect();
-                let span = attempts.first().map_or_else(Span::none, |first| first.span.clone());
-                let mut done = notifier.deliver(&node, &notification).instrument(span).await;
-                begun.answered();
-                if done.iter().all(|done| !done.delivered) {
-                    notifier
-                        .balances
-                        .change(&receiver_of(&notification.lead().row), Balance::refund);
-                }
-                for ((attempt, (row, episode)), done) in
-                    attempts.into_iter().zip(notification.alerts()).zip(&mut done)
-                {
-                    attempt.end(&notifier.otel, row, episode, done);
-                }
-                // If this is not committed, the rows are still due, and the message is sent again.
-                let _ = node.propose(Node::command(Op::EffectsDone(EffectsDone { done }))).await;
-                drop(begun);
-            });
+        for (notification, begun) in all.into_iter().zip(begun) {
+            if let Some(notification) = notification {
+                self.tasks.spawn(self.clone().attempt(node.clone(), term, notification, begun));
+            }
         }
+    }
+
+    /// Sends a message that was due in `term`, and commits the outcome.
+    async fn attempt(self, node: Node, term: u64, message: Notification, mut begun: InProgress) {
+        let begin = |(row, episode)| Attempt::begin(row, episode);
+        let attempts: Vec<Attempt> = message.alerts().map(begin).collect();
+        let span = attempts.first().map_or_else(Span::none, |first| first.span.clone());
+        let mut done = self.deliver(&node, &message, &begun).instrument(span).await;
+        begun.answered();
+        if done.iter().all(|done| !done.delivered) {
+            self.balances.change(&receiver_of(&message.lead().row), Balance::refund);
+        }
+        for ((attempt, (row, episode)), done) in
+            attempts.into_iter().zip(message.alerts()).zip(&mut done)
+        {
+            attempt.end(&self.otel, row, episode, done);
+        }
+        // If this is not committed, the rows are still due, and the message is sent again.
+        let committed = node.propose(Node::command(Op::EffectsDone(EffectsDone { done }))).await;
+        if committed.is_err() || node.leadership.borrow().term != term {
+            node.shared.late_sends.add(notifications::firing(&message));
+        }
+    }
+
+    /// Hands the lead over if this notifier cannot do its work. Never returns.
+    pub(crate) async fn watch_fitness(self, node: Node) {
+        fitness::watch(&node, &self.signs, &self.in_progress).await;
     }
 
     /// Chooses the next messages, and registers them as in progress.
@@ -189,10 +203,18 @@ impl Notifier {
     }
 
     /// Sends one message, and returns the outcome for each of its alerts.
-    pub(super) async fn deliver(&self, node: &Node, message: &Notification) -> Vec<EffectDone> {
+    pub(super) async fn deliver(
+        &self,
+        node: &Node,
+        message: &Notification,
+        begun: &InProgress,
+    ) -> Vec<EffectDone> {
         let (lead, hidden) = (message.lead(), Redactor::default());
         let progress = self.reached.of(message.alerts().map(|(row, _)| row));
-        let sent = self.send(node, message, &progress, &hidden).await;
+        let began = Instant::now();
+        let sent = self.send(node, message, begun, &progress, &hidden).await;
+        let to = (&receiver_of(&lead.row), &lead.receiver);
+        let pause_us = self.slow.record(to, count_failures(message), &sent, began.elapsed());
         let (kind, at_us) = (kind(&lead.receiver), node.now_us());
         let (status, error) = match &sent {
             Ok(accepted) => (accepted.status, accepted.partial_error.clone().unwrap_or_default()),
@@ -218,7 +240,8 @@ impl Notifier {
                         .filter(|_| !lead.has_successor)
                 }
                 Err(failure) if kind.is_final(failure) => None,
-                Err(failure) => retries::after_failure((row, episode), failure, at_us),
+                Err(failure) => retries::after_failure((row, episode), failure, at_us)
+                    .map(|next_us| next_us.max(at_us.saturating_add_unsigned(pause_us))),
             };
             EffectDone {
                 episode: row.episode.clone(),
@@ -234,27 +257,10 @@ impl Notifier {
             }
         };
         let done: Vec<EffectDone> = message.alerts().map(outcome).collect();
-        let (receiver, episode, alerts) = (&lead.row.receiver, &lead.row.episode, done.len());
         if let Err(failure) = &sent {
             self.in_progress.pause(&lead.row, retries::asked_pause(failure));
-            let given_up = done.iter().any(|done| done.given_up);
-            tracing::warn!(
-                receiver,
-                episode,
-                alerts,
-                error,
-                given_up,
-                "could not deliver a notification"
-            );
-        } else if !error.is_empty() {
-            tracing::warn!(
-                receiver,
-                episode,
-                alerts,
-                error,
-                "a notification did not reach all replicas or recipients"
-            );
         }
+        log_outcome(&done);
         done
     }
 
@@ -263,21 +269,28 @@ impl Notifier {
         &self,
         node: &Node,
         notification: &Notification,
+        begun: &InProgress,
         progress: &Progress,
         hidden: &Redactor,
     ) -> Result<Accepted, Failure> {
         let lead = notification.lead();
-        let message = message(notification, node.now_us())?;
+        let doublings = self.slow.doublings(&receiver_of(&lead.row));
+        let message = Message { doublings, ..message(notification, node.now_us())? };
+        begun.allow(relay::time_max(&lead.receiver, &message));
+        // In debug builds, a test can make the attempts hang.
+        if cfg!(debug_assertions) && std::env::var_os("PROBITY_TEST_STUCK_ATTEMPTS").is_some() {
+            std::future::pending::<()>().await;
+        }
         let OutboxRecord { namespace, receiver, .. } = lead.row.clone();
-        // A new alert that joins a failing message must not begin the turns again.
-        let attempts = notification.alerts().map(|(row, _)| row.attempts).max().unwrap_or(0);
+        let attempts = count_failures(notification);
         let choose = move |state: &State, live: &Live<'_>| {
             senders::choose(state, live.status.identity.id, (&namespace, &receiver), attempts)
                 .cloned()
         };
         let settled = &progress.settled;
         if let Ok(Some(member)) = node.query(choose).await {
-            return relay::ask(node, &member, self.tls.as_ref(), lead, message, settled).await;
+            let member = (&member, self.tls.as_ref());
+            return relay::ask(node, member, &self.signs, notification, message, settled).await;
         }
         self.endpoints
             .send_to_all(&lead.row.namespace, &lead.receiver, message, settled, hidden)
@@ -299,7 +312,7 @@ impl Notifier {
             revision: 1,
             ..OutboxRecord::default()
         };
-        let Some(_begun) = self.in_progress.begin([&row]) else {
+        let Some(begun) = self.in_progress.begin([&row]) else {
             let seconds = self.in_progress.pause_left(&receiver_of(&row)).as_secs().max(9) + 1;
             return Err(Status::resource_exhausted(format!(
                 "{} does not answer earlier notifications, or needs a pause; try again in \
@@ -314,7 +327,7 @@ impl Notifier {
         let delivery = delivery.ok_or_else(|| Status::not_found("the receiver was deleted"))?;
         self.count_trial(node, &delivery).await;
         let begun_at = Instant::now();
-        let done = self.deliver(node, &delivery).await.pop().unwrap_or_default();
+        let done = self.deliver(node, &delivery, &begun).await.pop().unwrap_or_default();
         if done.delivered {
             self.endpoints.unreachable.send_if_modified(|all| all.remove(&name).is_some());
         }
@@ -324,5 +337,34 @@ impl Notifier {
             error: done.error,
             duration_us: begun_at.elapsed().as_micros() as u64,
         })
+    }
+}
+
+/// The failed attempts at a message. A new alert that joins it does not begin the count again.
+fn count_failures(message: &Notification) -> u32 {
+    message.alerts().map(|(row, _)| row.attempts).max().unwrap_or(0)
+}
+
+/// Logs a message that has not reached everybody. `done` has the outcome for each of its alerts.
+fn log_outcome(done: &[EffectDone]) {
+    let Some(EffectDone { receiver, episode, error, delivered, .. }) = done.first() else { return };
+    let (alerts, given_up) = (done.len(), done.iter().any(|done| done.given_up));
+    if !delivered {
+        tracing::warn!(
+            receiver,
+            episode,
+            alerts,
+            error,
+            given_up,
+            "could not deliver a notification"
+        );
+    } else if !error.is_empty() {
+        tracing::warn!(
+            receiver,
+            episode,
+            alerts,
+            error,
+            "a notification did not reach all replicas or recipients"
+        );
     }
 }

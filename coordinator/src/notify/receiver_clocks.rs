@@ -50,16 +50,17 @@ impl ReceiverClocks {
         message: &Message,
     ) -> Result<Response, Failure> {
         let habits = kind.habits();
+        let timeout = message.timeout(habits);
         if !habits.needs_refresh {
-            return http.post(message, habits.timeout).await;
+            return http.post(message, timeout).await;
         }
         let fitted = self.now(&http.url).and_then(|now| kind.for_clock(message, now));
         let message = fitted.as_ref().unwrap_or(message);
-        let response = http.post(message, habits.timeout).await?;
+        let response = http.post(message, timeout).await?;
         match self.learn(&http.url, &response).and_then(|now| kind.for_clock(message, now)) {
             Some(corrected) => {
                 tracing::warn!("the clock of an Alertmanager differs from this cluster's");
-                http.post(&corrected, habits.timeout).await
+                http.post(&corrected, timeout).await
             }
             None => Ok(response),
         }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use probity_proto::v1::receiver_spec::Receiver;
-use probity_proto::v1::{MemberRecord, OutboxRecord, ReceiverSpec};
+use probity_proto::v1::{MemberRecord, OutboxRecord, ReceiverSpec, SentLate};
 use probity_rpc::client::{cause, channel};
 use probity_rpc::redact::Redactor;
 use probity_rpc::tls::TlsFiles;
@@ -16,9 +16,10 @@ use probity_rpc::v1::{RelayReply, RelayRequest};
 use tonic::Status;
 
 use super::endpoints::Endpoints;
-use super::failure::Failure;
+use super::failure::{Failure, Fate};
+use super::fitness::Signs;
 use super::notifications;
-use super::receivers::{Accepted, Body, Delivery, Message, kind};
+use super::receivers::{Accepted, Body, Message, Notification, kind};
 use crate::auth::Admitted;
 use crate::node::Node;
 
@@ -29,19 +30,29 @@ const MARGIN: Duration = Duration::from_secs(15);
 /// A mail server may take minutes to accept a message.
 const MAIL_TIMEOUT: Duration = Duration::from_secs(300);
 
+/// How long an attempt can take, on this member or on another.
+pub(super) fn time_max(receiver: &Receiver, message: &Message) -> Duration {
+    let is_mail = matches!(receiver, Receiver::Email(_));
+    MARGIN + if is_mail { MAIL_TIMEOUT } else { message.timeout(kind(receiver).habits()) }
+}
+
 /// Asks a member to send a message, and returns what the receiver answered.
 pub(super) async fn ask(
     node: &Node,
-    member: &MemberRecord,
-    tls: Option<&TlsFiles>,
-    delivery: &Delivery,
+    (member, tls): (&MemberRecord, Option<&TlsFiles>),
+    signs: &Signs,
+    notification: &Notification,
     message: Message,
     settled: &BTreeSet<String>,
 ) -> Result<Accepted, Failure> {
+    let delivery = notification.lead();
+    let limit = time_max(&delivery.receiver, &message);
     let request = RelayRequest {
         namespace: delivery.row.namespace.clone(),
         receiver: delivery.row.receiver.clone(),
         spec: Some(ReceiverSpec { receiver: Some(delivery.receiver.clone()), template: None }),
+        firing: notifications::firing(notification).episodes,
+        doublings: message.doublings,
         id: message.id,
         is_firing: message.is_firing,
         path: message.path,
@@ -53,19 +64,11 @@ pub(super) async fn ask(
         },
         settled: settled.iter().cloned().collect(),
     };
-    let is_mail = matches!(delivery.receiver, Receiver::Email(_));
-    let limit = if is_mail { MAIL_TIMEOUT } else { kind(&delivery.receiver).habits().timeout };
-    let failed = |why: String| format!("member {} could not be asked to send: {why}", member.name);
-    // The leader may have failed to send because it can open no further connection.
-    let channel = match node.shared.peer_connections.get(member.id) {
-        Some(open) => open,
-        None => channel(&member.address, tls).map_err(|error| failed(error.to_string()))?,
-    };
-    let reply = tokio::time::timeout(limit + MARGIN, PeerClient::new(channel).relay(request))
-        .await
-        .map_err(|_| failed("it did not answer in time".to_owned()))?
-        .map_err(|status| failed(cause(&status)))?
-        .into_inner();
+    let reply = call(node, (member, tls), request, limit).await.map_err(|status| {
+        signs.on_relay_failed();
+        format!("member {} could not be asked to send: {}", member.name, cause(&status))
+    })?;
+    signs.on_relay_answered();
     let status = u16::try_from(reply.status).unwrap_or_default();
     let error = reply.error.map(|error| format!("{error} (sent by {})", member.name));
     if !reply.accepted {
@@ -75,11 +78,40 @@ pub(super) async fn ask(
             code: reply.code,
             text: error.unwrap_or_default(),
             retry_after,
+            fate: if reply.unanswered { Fate::Unanswered } else { Fate::Unknown },
         });
     }
     let unfinished =
         if reply.unfinished { Some(reply.settled.into_iter().collect()) } else { None };
     Ok(Accepted { status, partial_error: error, unfinished })
+}
+
+async fn call(
+    node: &Node,
+    (member, tls): (&MemberRecord, Option<&TlsFiles>),
+    request: RelayRequest,
+    limit: Duration,
+) -> Result<RelayReply, Status> {
+    // The leader may have failed to send because it can open no further connection.
+    let channel = match node.shared.peer_connections.get(member.id) {
+        Some(open) => open,
+        None => {
+            channel(&member.address, tls).map_err(|error| Status::unavailable(error.to_string()))?
+        }
+    };
+    let reply = tokio::time::timeout(limit, PeerClient::new(channel).relay(request)).await;
+    let reply = reply.map_err(|_| Status::unavailable("it did not answer in time"))?;
+    reply.map(tonic::Response::into_inner)
+}
+
+/// Has a relayed message compared with the present state when its attempt ends or is aborted. Its
+/// request may have waited while this member was frozen.
+struct Relayed(Node, SentLate);
+
+impl Drop for Relayed {
+    fn drop(&mut self) {
+        self.0.shared.late_sends.add(std::mem::take(&mut self.1));
+    }
 }
 
 /// Sends a message for the leader.
@@ -106,7 +138,9 @@ pub(crate) async fn serve(
     } else {
         Body::Text(body)
     };
-    let message = Message { id, path, content_type, body, is_firing: request.is_firing };
+    let RelayRequest { is_firing, doublings, .. } = request;
+    let message = Message { id, path, content_type, body, is_firing, doublings };
+    let _relayed = Relayed(node, SentLate { receiver: request.receiver, episodes: request.firing });
     let hidden = Redactor::default();
     let settled = settled.into_iter().collect();
     Ok(match endpoints.send_to_all(&namespace, &receiver, message, &settled, &hidden).await {
@@ -123,6 +157,7 @@ pub(crate) async fn serve(
             code: hidden.text(failure.code),
             error: Some(hidden.text(failure.text)),
             retry_after_s: failure.retry_after.map(|pause| pause.as_secs()),
+            unanswered: failure.fate == Fate::Unanswered,
             ..RelayReply::default()
         },
     })

@@ -17,7 +17,7 @@ use probity_proto::v1::EmailTls;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
-use super::failure::Failure;
+use super::failure::{Failure, Fate};
 use super::mail_token::TokenRequest;
 use super::reachability;
 use super::receivers::{Accepted, is_final_in_smtp};
@@ -82,7 +82,8 @@ impl MailServer {
             let recipients = self.name_recipients(&mut connection, settled).await?;
             Ok((connection, recipients))
         })
-        .await?;
+        .await
+        .map_err(Failure::not_taken)?;
         let Recipients { is_any_accepted, settled: now_settled, deferred, refused } = recipients;
         let text = refused.iter().map(|one| one.text.as_str()).collect::<Vec<_>>().join("; ");
         let mut accepted = Accepted {
@@ -100,7 +101,7 @@ impl MailServer {
         quit(connection);
         if !is_any_accepted && settled.is_empty() {
             let first = deferred.or(refused.into_iter().next()).unwrap_or_default();
-            return Err(Failure { text, ..first });
+            return Err(Failure::not_taken(Failure { text, ..first }));
         }
         Ok(accepted)
     }
@@ -210,7 +211,8 @@ async fn within<T>(
     work: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
     tokio::time::timeout(limit, work).await.unwrap_or_else(|_| {
-        Err(format!("the mail server did not answer within {} s", limit.as_secs()).into())
+        let text = format!("the mail server did not answer within {} s", limit.as_secs());
+        Err(Failure { fate: Fate::Unanswered, ..text.into() })
     })
 }
 
@@ -236,7 +238,7 @@ fn failure(error: lettre::transport::smtp::Error) -> Failure {
     };
     // The enhanced status code (RFC 2034) is the first word of the answer.
     let code = detail.split(' ').next().unwrap_or_default().to_owned();
-    Failure { status, code, text, retry_after: None }
+    Failure { status, code, text, ..Failure::default() }
 }
 
 #[cfg(test)]

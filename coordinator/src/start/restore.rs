@@ -4,7 +4,13 @@
 use std::fs::File;
 use std::path::Path;
 
-use probity_proto::v1::{BackupHeader, MemberRecord};
+use probity_core::State;
+use probity_core::alerting::no_quorum;
+use probity_core::alerting::urgent::UrgentReceivers;
+use probity_proto::ResourceKind;
+use probity_proto::receiver_kind::Audience;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::{BackupHeader, MemberRecord, QuorumPages};
 use probity_replica::Medium;
 
 use crate::backups::file::{FileError, read, read_with};
@@ -12,6 +18,7 @@ use crate::config::CoordinatorConfig;
 use crate::node::disk::DataFiles;
 use crate::node::format::{self, STATE_FILE};
 use crate::node::history_files::HistoryFiles;
+use crate::notify::page_file;
 
 /// The result of a restore.
 #[derive(Debug)]
@@ -20,6 +27,33 @@ pub struct Restored {
     pub cluster_id: String,
     /// The header of the backup.
     pub header: BackupHeader,
+    /// The date of the backup's newest change.
+    pub backed_up_at_us: i64,
+    /// The receivers that may still have pages which the backup does not know: `NAMESPACE/NAME`.
+    pub receivers_to_check: Vec<String>,
+}
+
+/// The resolves of the pages that the old members have sent about their lost quorum.
+fn quorum_resolves(state: &State, member: &str, now_us: i64) -> QuorumPages {
+    let any_member = state.members.iter().next().map_or(0, |member| member.id);
+    let mut pages = no_quorum::prepare(state, any_member, &UrgentReceivers::of(state));
+    for page in &mut pages {
+        member.clone_into(&mut page.member);
+        page.fired_at_us = state.calendar().date_us(state.now()).min(now_us - 1);
+        page.resolved_at_us = now_us;
+    }
+    QuorumPages { pages, unled_us: 0 }
+}
+
+/// The receivers at which an alert stays open until its resolve. In Alertmanager, it expires.
+fn receivers_that_keep_alerts(state: &State) -> Vec<String> {
+    let all = state.resources.prefix(&probity_proto::key::prefix(&[ResourceKind::Receiver.name()]));
+    let keeping = all.filter(|resource| {
+        let Some(Spec::Receiver(spec)) = &resource.spec else { return false };
+        let audience = spec.receiver.as_ref().map(|receiver| receiver.audience());
+        matches!(audience, Some(Audience::Pager | Audience::Webhook))
+    });
+    keeping.map(|resource| format!("{}/{}", resource.namespace, resource.name)).collect()
 }
 
 /// Restores a backup into the data directory of `config`, as the first member of a new cluster.
@@ -44,6 +78,10 @@ pub fn restore(path: &Path, config: &CoordinatorConfig) -> Result<Restored, File
         ..MemberRecord::default()
     };
     let cluster_id = format!("{:016x}", rand::random::<u64>());
+    let (old, now_us) = (checked.state(), jiff::Timestamp::now().as_microsecond());
+    let resolves = quorum_resolves(old, &config.name, now_us);
+    let backed_up_at_us = old.calendar().date_us(old.now());
+    let receivers_to_check = receivers_that_keep_alerts(old);
     // The store gets its final name only when it is complete. An interrupted restore therefore
     // leaves no store that a coordinator would start with.
     let (partial, store) = (dir.join("coordinator.redb.partial"), dir.join(STATE_FILE));
@@ -51,16 +89,13 @@ pub fn restore(path: &Path, config: &CoordinatorConfig) -> Result<Restored, File
         .open()
         .map_err(|source| FileError::Store { path: dir.clone(), source })?;
     let header = checked
-        .restore(
-            files,
-            &cluster_id,
-            member,
-            jiff::Timestamp::now().as_microsecond(),
-            rand::random(),
-        )
+        .restore(files, &cluster_id, member, now_us, rand::random())
         .map_err(|source| FileError::Content { path: path.to_owned(), source })?;
+    if header.without_leader {
+        page_file::write(dir, &resolves).map_err(io)?;
+    }
     format::mark(dir)?;
     std::fs::rename(&partial, &store).map_err(io)?;
     File::open(dir).and_then(|d| d.sync_all()).map_err(io)?;
-    Ok(Restored { cluster_id, header })
+    Ok(Restored { cluster_id, header, backed_up_at_us, receivers_to_check })
 }

@@ -5,8 +5,9 @@ use tokio::sync::watch;
 
 use super::Member;
 use crate::config::CoordinatorConfig;
+use crate::members::own_files;
 use crate::notify::notifier::Notifier;
-use crate::notify::{heartbeat, no_quorum, urgent};
+use crate::notify::{heartbeat, late_sends, no_quorum, urgent};
 
 impl Member {
     pub(super) fn spawn_watchers(&self, config: &CoordinatorConfig, notifier: &Notifier) {
@@ -31,9 +32,18 @@ impl Member {
         }
         let search = urgent::follow(node(), found);
         let watch = no_quorum::run(node(), notifier.clone(), urgent, config.data_dir.clone());
+        self.spawn_until_stop(async {
+            tokio::join!(search, watch);
+        });
+        self.spawn_until_stop(notifier.clone().watch_fitness(node()));
+        self.spawn_until_stop(late_sends::run(node(), config.tls.clone()));
+        self.spawn_until_stop(own_files::watch(node(), config.data_dir.clone()));
+    }
+
+    fn spawn_until_stop(&self, task: impl Future<Output = ()> + Send + 'static) {
         let stop = self.stop.clone();
         self.spawn(async move {
-            stop.run_until_cancelled(async { tokio::join!(search, watch) }).await;
+            stop.run_until_cancelled(task).await;
         });
     }
 }

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use http::HeaderMap;
+use probity_core::alerting::outbox::patience::DOUBLINGS_MAX;
 use probity_proto::v1::receiver_auth::Auth;
 use probity_proto::v1::{
     EmailReceiver, HttpProxy, MessageBudget, ReceiverAuth, ReceiverEventKind, ReceiverTls,
@@ -56,7 +57,7 @@ pub(crate) struct Habits {
     pub(crate) pause: Duration,
     /// Limits the messages in a longer period.
     pub(crate) budget: Option<MessageBudget>,
-    /// The time limit for a request.
+    /// The usual time limit for a request.
     pub(crate) timeout: Duration,
     /// Whether the receiver knows an alert only by its labels, and forgets it unless it is resent.
     pub(crate) needs_refresh: bool,
@@ -148,6 +149,8 @@ pub(crate) struct Message {
     pub(crate) body: Body,
     /// For a receiver that knows the state of an alert only from its dates.
     pub(crate) is_firing: bool,
+    /// How often the usual time limit is doubled, because the receiver has been slow.
+    pub(crate) doublings: u32,
 }
 
 #[derive(Debug, Clone)]
@@ -160,7 +163,12 @@ pub(crate) enum Body {
 impl Message {
     pub(super) fn new(texts: &Texts, content_type: &str, body: Body) -> Message {
         let (id, content_type) = (texts.id.clone(), content_type.to_owned());
-        Message { id, path: String::new(), content_type, body, is_firing: false }
+        Message { id, path: String::new(), content_type, body, is_firing: false, doublings: 0 }
+    }
+
+    /// The time limit for the request.
+    pub(crate) fn timeout(&self, habits: Habits) -> Duration {
+        habits.timeout * (1 << self.doublings.min(DOUBLINGS_MAX))
     }
 
     pub(super) fn json(texts: &Texts, body: Value) -> Message {

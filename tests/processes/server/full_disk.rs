@@ -1,0 +1,37 @@
+//! `up` on a disk that fills up. Mounting one needs root.
+
+use super::up::Up;
+use crate::common::small::SmallDisk;
+use crate::common::{Recorder, free_ports, wait_for};
+
+#[test]
+fn up_pages_about_its_full_disk_before_it_stops() {
+    let up = Up::new();
+    let Some(disk) = SmallDisk::mount(&up.path("data"), "32m") else { return };
+    let pager = Recorder::start();
+    let resources = format!(
+        "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: web}}\n\
+         spec: {{interval: 100ms, timeout: 90ms, target: '127.0.0.1:{}', tcp: {{}}, \
+         alerts: [{{downFor: 1h}}]}}\n---\n\
+         apiVersion: probity/v1\nkind: Receiver\nmetadata: {{name: pager}}\n\
+         spec: {{webhook: {{url: 'http://{}/'}}}}\n---\n\
+         apiVersion: probity/v1\nkind: Route\nmetadata: {{name: all}}\n\
+         spec: {{receivers: [pager]}}\n",
+        free_ports(1)[0],
+        pager.address
+    );
+    up.write("resources/a.yaml", &resources);
+    let server = up.start(&[]);
+
+    disk.fill();
+
+    // Files that have room left in them take some more writes. Without an end, a minute passes.
+    let is_told =
+        || pager.bodies().iter().any(|body| body.to_string().contains("is full; outages"));
+    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(120);
+    while !is_told() && std::time::Instant::now() < deadline {
+        std::thread::sleep(std::time::Duration::from_millis(200));
+    }
+    wait_for("the page", || is_told().then_some(()));
+    assert!(up.path("data/coordinator/no-quorum").exists(), "{}", server.log());
+}
