@@ -66,6 +66,12 @@ pub(crate) fn differences(commit: &str, place: &str, old: &Value, new: &Value) -
                 .collect()
         }
         _ if old == new => Vec::new(),
+        (Value::String(old), Value::String(new))
+            if place.starts_with("status.") && new.starts_with(&format!("{old}; ")) =>
+        {
+            // A problem now ends with its repair.
+            Vec::new()
+        }
         (Value::String(old), Value::String(new)) if without_time_to_alert(old) == *new => {
             Vec::new()
         }

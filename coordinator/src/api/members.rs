@@ -11,7 +11,10 @@ use probity_replica::{Comparison, Role};
 
 use super::convert::text;
 use super::problems::Found;
+use crate::members::own_files::has_lost_files;
 use crate::node::{DISK_FULL, Live};
+
+const FILES_LOST: &str = "its files are deleted: take a backup before you stop it";
 
 /// How the state of a member compares with that of the others.
 #[derive(Debug, Clone, Copy)]
@@ -111,7 +114,9 @@ pub(super) fn member(state: &State, live: &Live<'_>, m: &MemberRecord) -> Member
         state: standing.word(),
         state_problem: standing.problem(),
         state_compared_index: status.comparisons.get(&m.id).map(|c| c.index()),
-        condition: condition(live, m.id).map(str::to_owned),
+        condition: condition(live, m.id)
+            .or(has_lost_files(m).then_some(FILES_LOST))
+            .map(str::to_owned),
         cannot_issue: text(&m.cannot_issue),
         match_index: progress.map(|p| p.matched),
         lag_entries: progress.map(|p| status.last.saturating_sub(p.matched)),
@@ -138,20 +143,32 @@ fn condition<'l>(live: &'l Live<'_>, id: u64) -> Option<&'l str> {
     live.conditions.get(&id).map(String::as_str)
 }
 
+/// The line about a member that does not answer.
+fn silence(live: &Live<'_>, MemberRecord { id, name, address, .. }: &MemberRecord) -> String {
+    match live.conditions.get(id) {
+        Some(condition) => format!("member {name} is silent: {condition}"),
+        None => format!(
+            "member {name} does not answer; start it, and check that the leader reaches {address}, \
+             also with large packets; if it has moved or lost its data, run `probity cluster \
+             replace {name} ADDRESS`"
+        ),
+    }
+}
+
 pub(super) fn of_members(state: &State, live: &Live<'_>) -> Found {
     let mut found = Found::default();
     if live.status.disk_full {
         found.add(format!("member {}: {DISK_FULL}", member_name(state, live.status.identity.id)));
     } else if live.status.leader.is_none() {
-        found.add("no leader: there is no quorum".to_owned());
+        found.add(
+            "no leader: there is no quorum; start the other coordinators, and check the network \
+             between them"
+                .to_owned(),
+        );
     }
     for m in state.members.iter() {
         if reachable(state, live, m.id) == Some(false) {
-            let why = live
-                .conditions
-                .get(&m.id)
-                .map_or("does not answer".to_owned(), |text| format!("is silent: {text}"));
-            found.add(format!("member {} {why}", m.name));
+            found.add(silence(live, m));
         }
         if let Some(problem) = Standing::of(state, live, m.id).problem() {
             found.add(format!("member {}: {problem}", m.name));

@@ -5,6 +5,7 @@
 mod alerts;
 mod answer;
 mod as_of;
+mod broken_receivers;
 mod checks;
 mod convert;
 mod diff;

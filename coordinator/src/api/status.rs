@@ -1,16 +1,16 @@
 //! `/api/v1/status`: an overview of the cluster, with a list of the problems that a person should
 //! look at.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use probity_api::{self as wire, Problem};
 use probity_core::alerting::holds::{self, Mute};
-use probity_core::alerting::reach::{self, Answers};
-use probity_core::alerting::undelivered::{is_listed, is_undelivered};
+use probity_core::alerting::{AlertSource, HasSource};
 use probity_core::{Key, State, gameday, number_key};
 use probity_proto::v1::*;
 
 use super::alerts::AlertSum;
+use super::broken_receivers::BrokenReceivers;
 use super::convert::{runs, text, timestamp};
 use super::members::{member, member_name, of_members};
 use super::problems::{FirstLines, Found, TOLD};
@@ -66,8 +66,7 @@ pub(super) struct Overview {
     alerts: FirstLines,
     alert_sum: AlertSum,
     untold: FirstLines,
-    undelivered: usize,
-    answers: Answers,
+    receivers: BrokenReceivers,
 }
 
 impl Overview {
@@ -86,8 +85,7 @@ impl Overview {
             alerts: FirstLines::default(),
             alert_sum: AlertSum::default(),
             untold: FirstLines::default(),
-            undelivered: 0,
-            answers: Answers::default(),
+            receivers: BrokenReceivers::default(),
         }
     }
 
@@ -96,9 +94,16 @@ impl Overview {
         self.probers.alive += u64::from(p.alive);
         self.probers.sick += u64::from(p.sick);
         if !p.alive {
-            self.silent.add(|| format!("prober {} is silent", p.name));
+            let name = &p.name;
+            self.silent.add(|| {
+                format!(
+                    "prober {name} is silent; start it, or remove it with `probity delete prober \
+                     {name}`"
+                )
+            });
         } else if p.sick {
-            self.sickly.add(|| format!("prober {} is sick: {}", p.name, p.sick_reason));
+            let ProberRecord { name, sick_reason, .. } = p;
+            self.sickly.add(|| format!("prober {name} is sick: {sick_reason}; repair its network"));
         }
         if p.alive && self.span_exports.len() < TOLD {
             self.span_exports.extend(span_exports::of_prober(live, &p.name));
@@ -109,7 +114,14 @@ impl Overview {
         if !self.scope.may_read(&a.namespace) {
             return;
         }
-        self.alert_sum.add(state, a).into_iter().for_each(|line| self.alerts.add(|| line));
+        // Probers, members and blind checks have lines of their own.
+        let is_said = matches!(
+            a.source(),
+            AlertSource::Prober(_) | AlertSource::Member(_) | AlertSource::Fleet
+        );
+        if let Some(line) = self.alert_sum.add(state, a).filter(|_| !is_said) {
+            self.alerts.add(|| line);
+        }
     }
 
     pub(super) fn discovery(&mut self, d: &DiscoveryRecord) {
@@ -133,45 +145,15 @@ impl Overview {
         }
     }
 
-    /// Reports each receiver whose most recent notification was a test that failed. Skips receivers
-    /// that the caller may not see, and those that the status already reports as unusable.
-    ///
-    /// Call this after reading the outbox. The outbox shows whether a real notification followed
-    /// the test, in which case the test result is outdated.
-    pub(super) fn add_failed_tests(&mut self, state: &State) {
-        state.receiver_tests.iter().for_each(|test| self.answers.add_test(test));
-        for test in state.receiver_tests.iter().filter(|t| self.scope.may_read(&t.namespace)) {
-            let (namespace, receiver) = (&test.namespace, &test.receiver);
-            if let Some(error) = self.answers.failed_test(test)
-                && !reach::is_unusable(state, namespace, receiver)
-            {
-                self.untold.add(|| {
-                    format!("receiver {namespace}/{receiver} did not accept its last test: {error}")
-                });
-            }
+    /// Reports the receivers that have a problem. Call this after reading the outbox.
+    pub(super) fn add_receivers(&mut self, state: &State) {
+        for line in self.receivers.lines(state, &self.scope) {
+            self.untold.add(|| line);
         }
     }
 
     pub(super) fn delivery(&mut self, state: &State, r: &OutboxRecord) {
-        self.answers.add(r);
-        if r.last_error.is_empty() || !self.scope.may_read(&r.namespace) {
-            return;
-        }
-        let (receiver, error) = (format!("{}/{}", r.namespace, r.receiver), &r.last_error);
-        let is_known = reach::is_unusable(state, &r.namespace, &r.receiver);
-        if is_listed(state, r) {
-            self.undelivered += 1;
-            if is_known {
-                return;
-            }
-            self.untold.add(|| format!("receiver {receiver} cannot be notified: {error}"));
-        } else if is_undelivered(r) {
-            // The receiver was deleted.
-        } else if r.next_attempt_at_us != 0 {
-            self.untold.add(|| {
-                format!("receiver {receiver} is notified, but not all of its replicas: {error}")
-            });
-        }
+        self.receivers.add(state, &self.scope, r);
     }
 
     pub(super) fn fault(&mut self, f: &FaultRecord) {
@@ -281,7 +263,9 @@ pub(super) fn head(state: &State, live: &Live<'_>, scope: &Scope) -> Head {
         ..wire::Status::default()
     };
     let mut members = of_members(state, live);
-    members.some(unusable_receivers(state, scope), "receivers cannot be notified", |line| line);
+    if let Some(overdue) = live.overdue.filter(|overdue| scope.may_read(&overdue.namespace)) {
+        members.add(overdue.describe(&member_name(state, live.status.identity.id), live.now_us));
+    }
     Head { status, members }
 }
 
@@ -292,25 +276,6 @@ fn to_mute(mute: Mute) -> wire::Mute {
         of: text(&mute.of),
         until: mute.hold.until_us().map(timestamp),
     }
-}
-
-/// Describes each receiver that cannot be notified, and names the coordinators that are affected.
-fn unusable_receivers(state: &State, scope: &Scope) -> Vec<String> {
-    let mut found: BTreeMap<_, Vec<&str>> = BTreeMap::new();
-    for member in state.members.iter() {
-        for unusable in member.unusable_receivers.iter().filter(|u| scope.may_read(&u.namespace)) {
-            let receiver = (&unusable.namespace, &unusable.receiver, &unusable.error);
-            found.entry(receiver).or_default().push(&member.name);
-        }
-    }
-    let line = |((namespace, receiver, error), members): ((_, _, _), Vec<&str>)| {
-        let who = match members.len() == state.members.len() {
-            true => String::new(),
-            false => format!(" by {}", members.join(" or ")),
-        };
-        format!("receiver {namespace}/{receiver} cannot be notified{who}: {error}")
-    };
-    found.into_iter().map(line).collect()
 }
 
 fn count_checks(n: usize) -> String {
@@ -326,7 +291,10 @@ pub(super) fn combine(head: Head, overview: Overview, seen: Seen, survey: Survey
     let (o, total) = (overview, &survey.runs);
     if status.checks.blind > 0 {
         let checks = count_checks(status.checks.blind);
-        found.0.insert(0, format!("Probity is blind: it gets no results of {checks}").into());
+        let hint = "`probity get probes -A` shows which";
+        found
+            .0
+            .insert(0, format!("Probity is blind: it gets no results of {checks}; {hint}").into());
     }
     if total.unexplained != 0 {
         found.add(format!("{} runs are unexplained: a bug, please report it", total.unexplained));
@@ -344,15 +312,13 @@ pub(super) fn combine(head: Head, overview: Overview, seen: Seen, survey: Survey
     let (broken, down) = (seen.broken - seen.first_broken.len(), seen.down - seen.first_down.len());
     found.counted(seen.first_broken, broken, "checks cannot be reached from some probers");
     found.counted(seen.first_down, down, "checks are down");
-    found.first(o.untold, "deliveries fail");
-    if o.undelivered > 0 {
-        let (count, noun) =
-            (o.undelivered, if o.undelivered == 1 { "notification" } else { "notifications" });
-        found.add(format!("{count} {noun} not delivered: see `probity alert undelivered -A`"));
-    }
+    found.first(o.untold, "receivers cannot be notified");
     found.0.extend(survey.routing);
     if let Some(halt) = &status.halt {
-        found.add(format!("halted by {}: {}", halt.actor, halt.reason));
+        found.add(format!(
+            "halted by {}: {}; `probity halt lift` ends that",
+            halt.actor, halt.reason
+        ));
     }
     let Seen { up, down, unknown, paused, .. } = seen;
     wire::Status {
@@ -360,7 +326,7 @@ pub(super) fn combine(head: Head, overview: Overview, seen: Seen, survey: Survey
         checks: wire::CheckCounts { up, down, unknown, paused, ..status.checks },
         alerts: o.alert_sum.counts,
         held_alerts: o.alert_sum.first_held,
-        notifications: wire::NotificationCounts { undelivered: o.undelivered },
+        notifications: wire::NotificationCounts { undelivered: o.receivers.count_undelivered() },
         faults: wire::FaultCounts { active: o.faults },
         runs: runs(total),
         span_exports: [status.span_exports, o.span_exports].concat(),

@@ -71,7 +71,8 @@ impl Routing {
         if !self.scope.may_read(&resource.namespace) {
             return;
         }
-        let rules = reach::of_resource(state, &Change::default(), resource, &self.answers);
+        let mut rules = reach::of_resource(state, &Change::default(), resource, &self.answers);
+        rules.retain(|rule| !rule.has_only_broken_receivers());
         if let Some(problem) = reach::dead_route(state, &Change::default(), resource) {
             self.dead.add(|| problem);
         }

@@ -76,7 +76,7 @@ impl IncrementalRead for Overview {
             }
             self.part = part.next();
         }
-        self.add_failed_tests(state);
+        self.add_receivers(state);
         true
     }
 }

@@ -7,8 +7,8 @@ use probity_core::{Key, Record, State, pair_prefix, resource_key};
 use probity_proto::v1::{EpisodeRecord, OutboxRecord};
 use probity_proto::{ResourceKind, key};
 
-const TURN: &str =
-    "waits for its turn: the receiver is busy, asked for a pause, or is at its budget";
+const TURN: &str = "waits for its turn: the receiver is busy, asked for a pause, or is at its \
+     budget, unless `probity status` says that the leader is stuck";
 
 /// Returns the notifications whose keys follow `after`, in order. For one that waits, `last_error`
 /// has the reason.

@@ -61,8 +61,8 @@ fn alert_that_reaches_nobody_is_named_until_a_receiver_accepts_it() {
     let refused = wait_for("the refusal", || Some(explain()).filter(|said| said.code == 1));
     assert!(refused.out.contains("not accepted") && refused.out.contains("404"), "{refused:?}");
     let status = client.run(&["status"]);
-    let reason = "receiver team did not accept the last notification";
-    assert!(status.out.contains(reason), "{status:?}");
+    assert!(status.out.contains("receiver default/team cannot be notified"), "{status:?}");
+    assert_eq!(status.out.matches("answered 404").count(), 1, "{status:?}");
 
     let pager = Recorder::start();
     client.apply(dir.path(), &receiver(pager.address));
