@@ -34,14 +34,15 @@ pub(crate) enum ClusterCommand {
         #[arg(long)]
         no_wait: bool,
     },
-    /// Replace a lost coordinator with a new one, in one step
+    /// Replace a lost coordinator with a new one, or give a member its new address
     #[command(
         after_help = "Examples:\n  probity cluster replace c2 c2.example.com:7601     c2 lost its \
             disk, and now runs with an empty one\n  probity cluster replace c2 \
-            c4.example.com:7601     c2 is gone, and c4 takes its place"
+            c4.example.com:7601     c2 is gone, and c4 takes its place\n  probity cluster \
+            replace c2 10.0.0.7:7601           c2 has moved there with its data"
     )]
     Replace {
-        /// Name (or id) of the lost member
+        /// Name (or id) of the member that is lost or has moved
         member: String,
         /// gRPC address of the new member, host:port
         address: String,

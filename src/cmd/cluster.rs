@@ -10,7 +10,7 @@ use probity_coordinator::CoordinatorConfig;
 use probity_coordinator::backup::{self, Writer};
 use probity_coordinator::backup_rotation::Series;
 use probity_coordinator::restore::Restored;
-use probity_proto::v1::AnnounceStop;
+use probity_proto::v1::{AnnounceStop, MemberRecord};
 use probity_rpc::v1::{
     AnnounceStopRequest, BackupRequest, InitClusterRequest, JoinMemberRequest, MembershipReply,
     RemoveMemberRequest, TransferLeaderRequest,
@@ -135,6 +135,8 @@ async fn add(
     let member = reply.member.clone().unwrap_or_default();
     let id = format!("{:x}", member.id);
     let is_learner = !before.items.iter().any(|m| m.status.id == id && m.status.votes);
+    let has_moved =
+        before.items.iter().any(|m| m.status.id == id && m.status.address != member.address);
     if is_learner && no_wait {
         print_change("is a learner, and becomes a voter when it has caught up", &reply, format);
         return Ok(ExitCode::SUCCESS);
@@ -142,6 +144,24 @@ async fn add(
     if is_learner && format != Format::Json {
         print_out!("{} is a learner; it becomes a voter when it has caught up", member.name);
     }
+    let moved = format!("answers at {}", member.address);
+    wait_until_member_works(api, &member, format).await?;
+    // The leader already counts the new member as a voter, but a quorum may not know this yet. The
+    // leader answers a repeated join request only when a quorum does. From then on, an election
+    // does not need the replaced member.
+    let again = JoinMemberRequest { request_id: request_id(), replaces: String::new(), ..request };
+    api.call(async |mut c| c.join_member(again.clone()).await).await?;
+    print_change(if has_moved { &moved } else { "votes" }, &reply, format);
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Waits until a member votes, and answers the leader.
+async fn wait_until_member_works(
+    api: &mut Api,
+    member: &MemberRecord,
+    format: Format,
+) -> Result<(), Fail> {
+    let id = format!("{:x}", member.id);
     let deadline = Instant::now() + CATCH_UP_TIMEOUT;
     let mut last_lag = None;
     let mut hint_at = (format != Format::Json).then(|| Instant::now() + HINT_AFTER);
@@ -162,18 +182,8 @@ async fn add(
                 others.join(" ")
             );
         }
-        if settled && found.is_some_and(|m| m.votes) {
-            // The leader already counts the new member as a voter, but a quorum may not know this
-            // yet. The leader answers a repeated join request only when a quorum does. From then
-            // on, an election does not need the replaced member.
-            let again = JoinMemberRequest {
-                request_id: request_id(),
-                address: request.address.clone(),
-                replaces: String::new(),
-            };
-            api.call(async |mut c| c.join_member(again.clone()).await).await?;
-            print_change("votes", &reply, format);
-            return Ok(ExitCode::SUCCESS);
+        if settled && found.is_some_and(|m| m.votes && m.reachable == Some(true)) {
+            return Ok(());
         }
         let lag = found.and_then(lag);
         if let Some(lag) = lag.filter(|l| Some(*l) != last_lag && format != Format::Json) {
@@ -305,6 +315,18 @@ pub(super) fn restore_with_warning(
         "warning: tokens and certificates that were revoked after this backup may be valid again: \
          repeat `probity ca revoke` for them"
     );
+    if restored.header.without_leader {
+        print_err!("note: the new cluster resolves the page ProbityNoQuorum when it starts");
+    }
+    if !restored.receivers_to_check.is_empty() {
+        let at = probity_proto::times::moment(restored.backed_up_at_us, 0);
+        print_err!(
+            "warning: alerts that fired after {at} get no resolve: close them at {}; at a pager, \
+             their keys begin with {}/",
+            restored.receivers_to_check.join(", "),
+            restored.header.cluster_id
+        );
+    }
     Ok(restored)
 }
 
@@ -316,6 +338,7 @@ fn restore(path: &Path, config_path: &Path, config: &CoordinatorConfig, format: 
             "clusterId": restored.cluster_id,
             "restoredFrom": {"clusterId": old, "index": index},
             "dataDir": config.data_dir,
+            "receiversToCheck": restored.receivers_to_check,
         }));
         return Ok(ExitCode::SUCCESS);
     }
@@ -345,6 +368,7 @@ async fn status(api: &mut Api, format: Format) -> Outcome {
             && m.lag_entries < Some(LAGGING_ENTRIES_MIN)
             && m.role != MemberRole::Unknown
             && m.state_problem.is_none()
+            && m.condition.is_none()
     };
     let are_well = parse::<List<Member>>(&members)?.items.iter().all(is_well);
     Ok(if are_well { ExitCode::SUCCESS } else { ExitCode::from(exit::NO) })

@@ -29,7 +29,8 @@ pub(super) async fn run(api: &mut Api, args: HaltArgs, format: Format) -> Outcom
         }
         if let Ok(there) = other.call(async |mut c| c.halt(request.clone()).await).await {
             reply.committed = there.committed;
-            reply.probers_told += there.probers_told;
+            // A prober that looks for the leader is known to several coordinators.
+            reply.probers_told = reply.probers_told.max(there.probers_told);
             reply.all_ended_by_us = reply.all_ended_by_us.max(there.all_ended_by_us);
         }
     }

@@ -72,7 +72,8 @@ impl OperatorService {
                 Ok(HaltReply {
                     committed,
                     all_ended_by_us,
-                    probers_told: probers_told + told_there,
+                    // A former leader still remembers the probers that the leader has now.
+                    probers_told: if told_there > 0 { told_there } else { probers_told },
                 })
             }
             Err(status)

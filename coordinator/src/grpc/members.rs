@@ -53,7 +53,8 @@ fn failed_precondition(message: String) -> Status {
 }
 
 impl OperatorService {
-    /// Handles `cluster join` and `cluster replace`.
+    /// Handles `cluster join` and `cluster replace`. For a member that has moved with its data, it
+    /// stores the new address.
     pub(crate) async fn add(
         &self,
         request: Request<JoinMemberRequest>,
@@ -65,7 +66,7 @@ impl OperatorService {
             identify(&asked.address, self.config.tls.as_ref(), None).await.map_err(|e| {
                 failed_precondition(format!(
                     "{e} (start it first: `probity coordinator \
-                --config FILE`, with an empty data directory)"
+                --config FILE`, with an empty data directory unless it only moves)"
                 ))
             })?;
         let group = Group::of(&self.node).await.map_err(Status::from)?;
@@ -93,10 +94,20 @@ impl OperatorService {
                 Op::AddMember(AddMember { member: Some(record.clone()) }),
             );
             self.node.configure(command).await.map_err(Status::from)?;
-        } else if replaced.as_ref().is_some_and(|m| m.id == found.id) {
+        } else if let Some(known) = group.members.iter().find(|m| m.id == found.id)
+            && known.address != found.address
+        {
+            let MemberRecord { address, http_address, .. } = record.clone();
+            let member = Some(MemberRecord { address, http_address, ..known.clone() });
+            let command = admitted.command(&asked.request_id, Op::PutMember(PutMember { member }));
+            self.node.propose(command).await?;
+        } else if replaced.as_ref().is_some_and(|m| m.id == found.id)
+            && !self.was_applied(&admitted, &asked.request_id).await?
+        {
             return Err(failed_precondition(format!(
-                "{} itself answers at {}: give the address of the new member",
-                found.name, asked.address
+                "{} itself answers at {}, and advertises {} as before: give the address of the new \
+                 member, or change `advertise` and restart it",
+                found.name, asked.address, found.address
             )));
         }
         // If the new member votes already, this is a retry. Answer when a quorum knows the new

@@ -18,7 +18,7 @@ pub(super) fn route(name: &str, labels: &str, url: &str) -> String {
 }
 
 /// A probe that fails. Only a route by team leads to `/pager`, and tickets go to `/chat`.
-fn apply_outage(cluster: &Cluster, pager: &Recorder) {
+pub(super) fn apply_outage(cluster: &Cluster, pager: &Recorder) {
     let probe = format!(
         "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: web, labels: {{team: shop}}}}\n\
          spec: {{interval: 1s, target: '127.0.0.1:{}', tcp: {{}}, \
@@ -30,7 +30,7 @@ fn apply_outage(cluster: &Cluster, pager: &Recorder) {
     cluster.client.apply(&cluster.dir, &[pages, tickets, probe].concat());
 }
 
-fn told(pager: &Recorder, alert: &str, status: &str) -> Vec<Value> {
+pub(super) fn told(pager: &Recorder, alert: &str, status: &str) -> Vec<Value> {
     let all = pager.bodies().into_iter().map(|mut body| body["data"].take());
     all.filter(|data| data["labels"]["alertname"] == alert && data["status"] == status).collect()
 }
@@ -39,7 +39,7 @@ pub(super) fn wait_until_told(pager: &Recorder, alert: &str, status: &str) -> Va
     wait_for(&format!("{alert} {status}"), || told(pager, alert, status).pop())
 }
 
-fn transfer(cluster: &Cluster, to: &str) {
+pub(super) fn transfer(cluster: &Cluster, to: &str) {
     wait_for("the transfer", || {
         (cluster.client.run(&["cluster", "transfer", to]).code == 0).then_some(())
     });

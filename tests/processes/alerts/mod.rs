@@ -8,6 +8,7 @@ mod incident_commands;
 mod incidents;
 mod maintenance;
 mod messages;
+mod own_faults;
 mod probe_alerts;
 mod reach;
 mod receivers;
