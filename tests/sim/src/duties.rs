@@ -7,6 +7,7 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 
 use crate::bad_day::pager::Posted;
+use crate::bad_day::script::Task;
 use crate::member::{Request, Waiter, command};
 use crate::world::{Event, World};
 
@@ -32,7 +33,7 @@ impl World {
         }
         self.after(LOOK_EVERY_US, Event::Duties { m, life });
         if self.bad_day.is_some() {
-            self.watch_quorum(m);
+            return self.bad_day_duties(m, life);
         }
         if self.members[m].node.as_ref().is_some_and(|n| n.leadership.leading) {
             self.report_silent_probers(m);
@@ -40,6 +41,27 @@ impl World {
             self.deliver_due(m, life);
             self.ask_inventory(m, life);
         }
+    }
+
+    /// The same work on a bad day, when one task can stall.
+    fn bad_day_duties(&mut self, m: usize, life: u64) {
+        let stalled = self.members[m].stalled;
+        if stalled != Some(Task::QuorumWatch) {
+            self.watch_quorum(m);
+        }
+        self.check_late_sends(m);
+        if !self.members[m].node.as_ref().is_some_and(|n| n.leadership.leading) {
+            return;
+        }
+        if stalled != Some(Task::FitnessWatch) {
+            self.watch_fitness(m);
+        }
+        if stalled != Some(Task::LeaderLoop) {
+            self.report_silent_probers(m);
+            self.begin_attempts(m);
+        }
+        self.announce(m);
+        self.ask_inventory(m, life);
     }
 
     /// Reports all silent probers in one command, so that their checks move at the same time.
@@ -70,7 +92,7 @@ impl World {
     }
 
     /// Puts a row of the outbox into the form that goes over the wire.
-    fn posted(&self, m: usize, row: &OutboxRecord) -> Option<Posted> {
+    pub(crate) fn posted(&self, m: usize, row: &OutboxRecord) -> Option<Posted> {
         let state = self.members[m].node.as_ref()?.replica().state();
         let episode = state.episodes.get(&row.episode)?;
         let ends_at_us =

@@ -95,10 +95,11 @@ impl World {
             matches!(result.result, Some(command_result::Result::Refused(_)))
         };
         let applied = matches!(&reply, Some(Reply::Applied { result, .. }) if !refused(result));
+        let is_read = matches!(reply, Some(Reply::ReadReady));
         match waiter {
             Waiter::Call { caller, ask, tries } => self.call_reply(m, caller, *ask, tries, reply),
             Waiter::Read { caller, key } => {
-                if matches!(reply, Some(Reply::ReadReady)) {
+                if is_read {
                     let value = self.members[m]
                         .node
                         .as_ref()
@@ -121,6 +122,9 @@ impl World {
                     node.deliveries.remove(&key);
                 }
             }
+            Waiter::Confirm(attempt) => self.on_confirmed(m, attempt, is_read),
+            Waiter::Commit(attempt) => self.on_committed(m, &attempt, applied),
+            Waiter::LateSends => self.on_late_sends_read(m, is_read),
             Waiter::Operator => {}
             Waiter::Prober { stream, command, said } if matches!(reply, Some(Reply::Busy)) => {
                 self.counts.add("report proposed again");

@@ -12,6 +12,8 @@ use probity_replica::{
     ClusterClock, Config, Driver, DriverEvent, HostTime, Leadership, Medium, OpenError, Replica,
 };
 
+use crate::bad_day::script::Task;
+use crate::bad_day::sending::{Attempt, Sending};
 use crate::checks::Applied;
 use crate::client::{Ask, Caller};
 use crate::clock::HostClock;
@@ -55,6 +57,10 @@ pub(crate) enum Waiter {
     Effect {
         key: (String, String, u32),
     },
+    /// The actions of a bad day's attempt that wait for raft.
+    Confirm(Box<Attempt>),
+    Commit(Box<Attempt>),
+    LateSends,
     /// The simulation itself proposed the change. It needs no reply, because it reads the result
     /// from the state.
     Operator,
@@ -113,6 +119,9 @@ pub(crate) struct Node {
     /// When this member last had a leader, in true time.
     pub(crate) led_at: Option<u64>,
     pub(crate) deliveries: BTreeSet<(String, String, u32)>,
+    pub(crate) sending: Sending,
+    /// When it last repeated its firing alerts without a quorum, in true time.
+    pub(crate) repeated_at: Option<u64>,
     pub(crate) sessions: BTreeMap<u64, Session>,
     pub(crate) asked: QueryState,
 }
@@ -145,6 +154,11 @@ pub(crate) struct Member {
     /// Whether the pause comes from a sync that hangs. The process then still accepts connections.
     pub(crate) disk_hangs: bool,
     pub(crate) reaches_pager: bool,
+    /// Whether the member can open new connections.
+    pub(crate) dials: bool,
+    /// Whether the process runs, but cannot count for a quorum.
+    pub(crate) is_lost: bool,
+    pub(crate) stalled: Option<Task>,
     /// The file with the pages about a lost quorum.
     pub(crate) quorum_pages: QuorumPages,
     /// Whether the host is unused: it is not a member of the cluster, and runs no process. Only an
@@ -181,6 +195,9 @@ impl Member {
             accepts: true,
             disk_hangs: false,
             reaches_pager: true,
+            dials: true,
+            is_lost: false,
+            stalled: None,
             quorum_pages: QuorumPages::default(),
             gone: m >= plan.members,
             build: plan.first_build(),
@@ -377,6 +394,8 @@ impl World {
             watch: Watch::new(member.quorum_pages.clone()),
             led_at: None,
             deliveries: BTreeSet::new(),
+            sending: Sending::default(),
+            repeated_at: None,
             sessions: BTreeMap::new(),
             asked: QueryState::default(),
         });

@@ -235,7 +235,7 @@ impl World {
                 "elected member without a quorum of clocks"
             }
             Notice::HandsOver(handover) => match handover.reason {
-                HandoverReason::Operator => "leadership handed over by an operator",
+                HandoverReason::Operator => "leadership handed over on request",
                 HandoverReason::Removed => "leadership handed over by a removed member",
                 HandoverReason::SlowDisk => "leadership handed over for a slow disk",
                 HandoverReason::Clock => "leadership handed over for a wall clock",

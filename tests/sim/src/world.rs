@@ -10,6 +10,7 @@ use prost::Message as _;
 
 use crate::bad_day::BadDay;
 use crate::bad_day::script::Script;
+use crate::bad_day::sending::Attempt;
 use crate::change::Change;
 use crate::checks::Checks;
 use crate::client::{Answer, Call, Caller, Client};
@@ -40,6 +41,7 @@ pub(crate) enum Event {
     Expire { m: usize, life: u64, ticket: u64 },
     ProposeAgain { m: usize, life: u64, stream: u64, command: Box<Command>, said: ProberInput },
     Delivered { m: usize, life: u64, delivery: Box<Delivery> },
+    Attempt { m: usize, life: u64, attempt: Box<Attempt> },
     Found { m: usize, life: u64, found: Box<DiscoverTargets> },
     Peer { m: usize, message: PeerMessage },
     Call { m: usize, call: Call },
@@ -183,7 +185,7 @@ impl World {
             targets_up: true,
             receivers_up: true,
             inventory: Inventory::new(),
-            bad_day: script.map(|script| BadDay { script, pager: Default::default() }),
+            bad_day: script.map(BadDay::new),
             plan,
         };
         world.set_up();
@@ -259,6 +261,7 @@ impl World {
             | Event::HandedBack { m, .. }
             | Event::Found { m, .. }
             | Event::Delivered { m, .. }
+            | Event::Attempt { m, .. }
             | Event::Peer { m, .. }
             | Event::Call { m, .. } => Some(*m),
             Event::ToMember { stream, .. } | Event::MemberLearnsBreak { stream } => {
@@ -313,6 +316,7 @@ impl World {
                 self.propose_again(m, life, stream, command, said)
             }
             Event::Delivered { m, life, delivery } => self.member_delivered(m, life, *delivery),
+            Event::Attempt { m, life, attempt } => self.continue_attempt(m, life, attempt),
             Event::Found { m, life, found } => self.member_found(m, life, *found),
             Event::Peer { m, message } => self.receive_peer_message(m, message),
             Event::Call { m, call } => self.member_call(m, call),

@@ -12,7 +12,7 @@ use probity_sim::{BUGS, Bug, Counts, Report, run, run_bad_day, run_shift};
 /// The usual number of seeds. These are enough to meet everything in `WANTED`.
 const SEEDS: u64 = 300;
 /// The usual number of bad days: each trouble alone, and each pair once.
-const BAD_DAYS: u64 = 91;
+const BAD_DAYS: u64 = 190;
 /// The usual number of shifts on call.
 const SHIFTS: u64 = 30;
 
@@ -99,7 +99,7 @@ const WANTED: &[&str] = &[
     "disk full",
     "entries sent before they were written",
     "file made smaller",
-    "leadership handed over by an operator",
+    "leadership handed over on request",
     "little processor time",
     "no descriptors left",
     "leadership handed over for a slow disk",
@@ -215,7 +215,7 @@ const WITHIN: &[(Bug, u64)] = &[
     (Bug::RowNumbersReused, 30),
 ];
 
-/// The deliberate bugs that lose a page. The judge of rule R17 must find each within `BAD_DAYS`.
+/// The deliberate bugs that lose a page, or leave one open. Each must be found within `BAD_DAYS`.
 const ON_BAD_DAYS: &[Bug] = &[
     Bug::VotesNeverAge,
     Bug::SickProbersBlockQuorum,
@@ -228,6 +228,14 @@ const ON_BAD_DAYS: &[Bug] = &[
     Bug::OnlyLeaderSends,
     Bug::SilentWithoutQuorum,
     Bug::QuorumPageForgotten,
+    Bug::NewConnectionsNeeded,
+    Bug::AnyMessageCounts,
+    Bug::UnfitLeaderStays,
+    Bug::LeadNotConfirmed,
+    Bug::LateSendStays,
+    Bug::RepeatsRevive,
+    Bug::ResolveWithoutAlert,
+    Bug::TimeoutIsRefusal,
 ];
 
 /// The deliberate bugs in incidents. Each must be found within `SHIFTS`.

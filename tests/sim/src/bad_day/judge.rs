@@ -6,10 +6,13 @@ use super::script::{Script, Trouble};
 
 /// An outage is told within this time. docs/design/guarantees.md promises it.
 const TOLD_WITHIN_S: u64 = 120;
-/// All pages end within this time after the repair.
+/// All pages end within this time after the last trouble, and none opens again.
 const RESOLVED_WITHIN_S: u64 = 120;
 /// The outage may page once, and so may each trouble that can hide it.
 const PAGES_MAX: usize = 3;
+
+/// Each member may resolve its own page, and a slow pager gets each resolve twice.
+const RESOLVES_MAX: u32 = 6;
 
 pub(super) enum Ruling {
     GoesOn,
@@ -35,13 +38,16 @@ pub(super) fn judge(script: &Script, pager: &Pager, second: u64) -> Ruling {
             return Ruling::Broken("the outage can be known, but its own page is not open");
         }
     }
-    if second <= script.repair_s {
+    if second <= script.well_s {
         return Ruling::GoesOn;
     }
     if open().next().is_some() {
-        if second > script.repair_s + RESOLVED_WITHIN_S {
+        if second > script.well_s + RESOLVED_WITHIN_S {
             return Ruling::Broken("all is repaired, and a page is still open");
         }
+        return Ruling::GoesOn;
+    }
+    if second < script.well_s + script.watch_s {
         return Ruling::GoesOn;
     }
     Ruling::Passed(match (pager.pages().any(is_about_target), pager.pages().count()) {
@@ -52,11 +58,22 @@ pub(super) fn judge(script: &Script, pager: &Pager, second: u64) -> Ruling {
 }
 
 fn needless_page(script: &Script, pager: &Pager) -> Option<&'static str> {
-    // The thin uplink begins with a time without any.
-    let can_always_see = script.can_be_known() && !script.has(Trouble::ThinUplink);
+    // The thin uplink begins with a time without any. A member that is cut off knows nothing.
+    let can_always_see = script.can_be_known()
+        && !script.has(Trouble::ThinUplink)
+        && !script.has(Trouble::MemberCutOff);
+    if pager.stray_resolves.iter().any(|name| name == "ProbityNoQuorum") {
+        return Some("the page about the quorum was resolved, but never sent");
+    }
     for page in pager.pages() {
         if is_about_target(page) && script.outage_s.is_none_or(|from_s| page.at_s < from_s) {
             return Some("a target that works has paged");
+        }
+        if is_about_target(page) && page.is_revived && !script.may_send_late() {
+            return Some("an outage that is over has paged again");
+        }
+        if page.resolves > RESOLVES_MAX {
+            return Some("the pager gets copies without end");
         }
         if !is_about_target(page) && can_always_see {
             return Some("Probity paged about itself, although it can see");

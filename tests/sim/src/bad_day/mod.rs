@@ -1,19 +1,21 @@
 //! Simulates a bad day: Probity has one or two troubles of its own, and then a target fails.
 //!
 //! The faults of the other seeds last for seconds, which is too short for rule R17. Here they last
-//! for minutes, and the judge decides while they last. `troubles.rs` causes them, `pager.rs` is the
-//! receiver, and `judge.rs` compares what it got with what the world did.
+//! for minutes, and the judge decides while they last. `troubles.rs` causes them,
+//! `sending.rs` sends to the receiver in `pager.rs`, and `judge.rs` compares what that got with
+//! what the world did.
 
 mod judge;
 pub(crate) mod pager;
 mod resources;
 pub(crate) mod script;
+pub(crate) mod sending;
 mod troubles;
 
 use crate::client::Ask;
 use crate::world::{Event, Phase, World};
 use pager::Pager;
-use script::Script;
+use script::{Action, Script};
 
 const SECOND_US: u64 = 1_000_000;
 
@@ -22,6 +24,23 @@ const SECOND_US: u64 = 1_000_000;
 pub(crate) struct BadDay {
     pub(crate) script: Script,
     pub(crate) pager: Pager,
+    /// The member that is cut off from all others.
+    cut_off: Option<usize>,
+    /// The action before which the next leader freezes.
+    freezes_before: Option<Action>,
+    frozen: Option<usize>,
+}
+
+impl BadDay {
+    pub(crate) fn new(script: Script) -> BadDay {
+        BadDay {
+            script,
+            pager: Pager::default(),
+            cut_off: None,
+            freezes_before: None,
+            frozen: None,
+        }
+    }
 }
 
 impl World {
@@ -52,13 +71,14 @@ impl World {
             if let Some(age_s) = second.checked_sub(*from_s)
                 && second < script.repair_s
             {
-                self.cause(*trouble, age_s);
+                self.cause(&script, *trouble, age_s);
             }
         }
         self.targets_up = !script.is_down(second);
-        if second == script.repair_s {
+        if second == script.repair_s || second == script.well_s {
             self.end_troubles();
         }
+        self.keep_long_troubles(&script, second);
         self.after(SECOND_US, Event::BadDay);
     }
 }

@@ -23,26 +23,48 @@ pub(super) struct Page {
     pub(super) at_s: u64,
     /// `None` until the receiver gets the resolve.
     pub(super) ends_s: Option<u64>,
+    /// Whether it was opened again after its resolve.
+    pub(super) is_revived: bool,
+    /// How many resolves have arrived.
+    pub(super) resolves: u32,
 }
 
-/// The pages by their keys.
 #[derive(Debug, Default)]
-pub(crate) struct Pager(BTreeMap<String, Page>);
+pub(crate) struct Pager {
+    /// By their keys.
+    pages: BTreeMap<String, Page>,
+    /// The names of the urgent alerts of which only the resolve has arrived.
+    pub(super) stray_resolves: Vec<String>,
+    /// How long an answer takes.
+    pub(super) delay_us: u64,
+}
 
 impl Pager {
     pub(crate) fn take(&mut self, posted: Posted, now: u64) {
         let ends_us = (posted.ends_at_us - EPOCH_US).max(0) as u64;
-        if posted.is_resolved {
-            if let Some(page) = self.0.get_mut(&posted.key) {
+        match self.pages.get_mut(&posted.key) {
+            Some(page) if posted.is_resolved => {
                 page.ends_s = Some(ends_us / 1_000_000);
+                page.resolves += 1;
             }
-        } else if posted.is_urgent && ends_us > now {
-            let page = Page { alert_name: posted.alert_name, at_s: now / 1_000_000, ends_s: None };
-            self.0.entry(posted.key).or_insert(page).ends_s = None;
+            _ if !posted.is_urgent => {}
+            None if posted.is_resolved => self.stray_resolves.push(posted.alert_name),
+            _ if ends_us <= now => {}
+            Some(page) => page.is_revived |= page.ends_s.take().is_some(),
+            None => {
+                let Posted { key, alert_name, .. } = posted;
+                let at_s = now / 1_000_000;
+                let page = Page { alert_name, at_s, ends_s: None, is_revived: false, resolves: 0 };
+                self.pages.insert(key, page);
+            }
         }
     }
 
+    pub(crate) fn is_open(&self, key: &str) -> bool {
+        self.pages.get(key).is_some_and(|page| page.ends_s.is_none())
+    }
+
     pub(super) fn pages(&self) -> impl Iterator<Item = &Page> {
-        self.0.values()
+        self.pages.values()
     }
 }

@@ -31,11 +31,43 @@ pub(crate) enum Trouble {
     SkewAndDeath,
     /// Two of three coordinators die.
     QuorumLost,
+    /// The leader can open no new connection, while its old ones work.
+    NoNewConnections,
+    /// A follower receives nothing from the other members, or they nothing from it. An operator
+    /// stops a further member if the leader calls all of them well.
+    OneWayDead,
+    /// One task of the leader stalls.
+    TaskStalls,
+    /// The leader freezes between two actions of an attempt, and wakes after the outage.
+    Freeze,
+    /// The pager takes each message at once, but answers after the usual time limit.
+    PagerAnswersLate,
+    /// During the outage, one member loses all other members and the probers, until long after it.
+    MemberCutOff,
+}
+
+/// A task of a coordinator.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Task {
+    /// The loop that starts messages, and finds silent probers.
+    LeaderLoop,
+    /// Each attempt, before it sends.
+    Attempt,
+    FitnessWatch,
+    QuorumWatch,
+}
+
+/// The next action of an attempt to send a notification.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Action {
+    Confirm,
+    Post,
+    Commit,
 }
 
 use Trouble::*;
 
-const ALL: [Trouble; 13] = [
+const ALL: [Trouble; 19] = [
     Restarts,
     ProberClocksAhead,
     TwoProbersSick,
@@ -49,16 +81,25 @@ const ALL: [Trouble; 13] = [
     ClocksStepBack,
     SkewAndDeath,
     QuorumLost,
+    NoNewConnections,
+    OneWayDead,
+    TaskStalls,
+    Freeze,
+    PagerAnswersLate,
+    MemberCutOff,
 ];
 
 /// How long the troubles and the outage last together.
 const OUTAGE_S: u64 = 130;
+/// How much longer some troubles last, so that a member acts on a state that is long outdated.
+const OUTLAST_S: u64 = 130;
 
 impl Trouble {
     /// How many coordinators stop working.
     fn lost_members(self) -> usize {
-        usize::from([LeaderDiskHangs, SkewAndDeath].contains(&self))
-            + 2 * usize::from(self == QuorumLost)
+        usize::from(
+            [LeaderDiskHangs, SkewAndDeath, OneWayDead, Freeze, MemberCutOff].contains(&self),
+        ) + 2 * usize::from(self == QuorumLost)
     }
 }
 
@@ -71,6 +112,14 @@ pub(crate) struct Script {
     pub(super) outage_s: Option<u64>,
     /// When the troubles and the outage end.
     pub(super) repair_s: u64,
+    /// When the last trouble ends.
+    pub(super) well_s: u64,
+    /// How long the judge watches after that.
+    pub(super) watch_s: u64,
+    pub(super) stalled_task: Task,
+    pub(super) freezes_before: Action,
+    /// Chooses between two forms of a trouble, such as the direction that is dead.
+    pub(super) is_variant: bool,
     pub(super) interval_s: u64,
     /// Whether the probe pages through an SLO, and not through `downFor`.
     pub(super) has_slo: bool,
@@ -88,7 +137,11 @@ impl Script {
             troubles.push((second, rng.between(15, 40)));
         }
         let outage_s = rng.between(42, 60);
-        let needs_three = |t: &Trouble| t.lost_members() > 0 || *t == LeaderCutFromPager;
+        let needs_three = |t: &Trouble| {
+            t.lost_members() > 0 || [LeaderCutFromPager, NoNewConnections, TaskStalls].contains(t)
+        };
+        let outlasts =
+            [first, second].iter().any(|t| [TaskStalls, Freeze, MemberCutOff].contains(t));
         let is_single = rng.percent(40) && ![first, second].iter().any(needs_three);
         // The first seeds have each trouble alone, with an outage.
         let is_calm = seed >= kinds && rng.percent(15);
@@ -99,6 +152,17 @@ impl Script {
             interval_s: *rng.pick(&[1, 2, 5]),
             has_slo: rng.percent(40),
             members: if is_single { 1 } else { 3 },
+            well_s: outage_s + OUTAGE_S + if outlasts { OUTLAST_S } else { 0 },
+            // Ten quiet minutes take most of a day's time, so not each day has them.
+            watch_s: if seed < kinds || rng.percent(10) { 600 } else { 20 },
+            stalled_task: *rng.pick(&[
+                Task::LeaderLoop,
+                Task::Attempt,
+                Task::FitnessWatch,
+                Task::QuorumWatch,
+            ]),
+            freezes_before: *rng.pick(&[Action::Confirm, Action::Post, Action::Commit]),
+            is_variant: rng.percent(50),
         }
     }
 
@@ -114,6 +178,12 @@ impl Script {
     pub(super) fn can_be_known(&self) -> bool {
         let lost: usize = self.troubles.iter().map(|(trouble, _)| trouble.lost_members()).sum();
         lost < 2 && !self.has(ResolverDead) && !self.has(SecretGone)
+    }
+
+    /// Whether a member stops after it has confirmed its lead. No rule can keep its message back.
+    pub(super) fn may_send_late(&self) -> bool {
+        self.has(Freeze) && self.freezes_before == Action::Post
+            || self.has(TaskStalls) && self.stalled_task == Task::Attempt
     }
 
     /// How far the coordinators' clocks are off at the start.

@@ -1,7 +1,8 @@
 //! Causes and ends the troubles of a bad day. One coordinator always keeps working and keeps its
 //! way to the pager, because rule R17 ends there.
 
-use super::script::Trouble;
+use super::script::{Action, Script, Trouble};
+use crate::member::Member;
 use crate::net::Host;
 use crate::world::World;
 
@@ -13,9 +14,16 @@ const CUT_OFF_S: u64 = 90;
 /// The backlog of that time needs many seconds on this uplink.
 const THIN_BYTES_PER_S: u64 = 1_000;
 
+/// Longer than the usual time limit of a pager.
+const LATE_ANSWER_US: u64 = 12 * SECOND_US;
+/// When the operator asks whether all members are well.
+const UPGRADE_AGE_S: u64 = 20;
+/// How long before the repair a member is cut off. The page has been sent by then.
+const CUT_BEFORE_S: u64 = 60;
+
 impl World {
     /// Does what `trouble` does when it is `age_s` seconds old.
-    pub(super) fn cause(&mut self, trouble: Trouble, age_s: u64) {
+    pub(super) fn cause(&mut self, script: &Script, trouble: Trouble, age_s: u64) {
         match trouble {
             Trouble::Restarts => self.restart_in_turn(age_s),
             Trouble::ThinUplink => self.thin_uplink(age_s),
@@ -26,6 +34,7 @@ impl World {
                     self.crash_member(m, false);
                 }
             }
+            Trouble::OneWayDead if age_s == UPGRADE_AGE_S => self.stop_member_if_all_are_well(),
             _ if age_s > 0 => {}
             Trouble::ProberClocksAhead => {
                 for p in 0..self.probers.len() {
@@ -39,17 +48,11 @@ impl World {
                 self.probers[..2].iter_mut().for_each(|p| p.has_secret = false);
             }
             Trouble::SecretGone => self.probers.iter_mut().for_each(|p| p.has_secret = false),
-            Trouble::LeaderCutFromPager => {
-                if let Some(m) = self.victim() {
-                    self.members[m].reaches_pager = false;
-                }
-            }
-            Trouble::LeaderDiskHangs => {
-                if let Some(m) = self.victim() {
-                    self.members[m].paused_until = FOR_GOOD_US;
-                    self.members[m].disk_hangs = true;
-                }
-            }
+            Trouble::LeaderCutFromPager => self.harm_victim(|member| member.reaches_pager = false),
+            Trouble::LeaderDiskHangs => self.harm_victim(|member| {
+                member.paused_until = FOR_GOOD_US;
+                member.disk_hangs = true;
+            }),
             Trouble::ClocksStepForward | Trouble::ClocksStepBack => {
                 (0..self.members.len()).for_each(|m| self.correct_clock(m));
             }
@@ -60,22 +63,104 @@ impl World {
                 }
             }
             Trouble::QuorumLost => (0..2).for_each(|_| self.kill_for_good()),
+            Trouble::NoNewConnections => self.harm_victim(|member| {
+                member.reaches_pager = false;
+                member.dials = false;
+            }),
+            Trouble::OneWayDead => self.kill_one_way(script.is_variant),
+            Trouble::TaskStalls => self.harm_victim(|m| m.stalled = Some(script.stalled_task)),
+            Trouble::Freeze => {
+                if let Some(day) = &mut self.bad_day {
+                    day.freezes_before = Some(script.freezes_before);
+                }
+            }
+            Trouble::PagerAnswersLate => {
+                if let Some(day) = &mut self.bad_day {
+                    day.pager.delay_us = LATE_ANSWER_US;
+                }
+            }
+            Trouble::MemberCutOff => {}
+        }
+    }
+
+    fn harm_victim(&mut self, harm: impl FnOnce(&mut Member)) {
+        if let Some(m) = self.victim() {
+            harm(&mut self.members[m]);
+        }
+    }
+
+    fn kill_one_way(&mut self, is_outbound: bool) {
+        let Some(m) = self.working().into_iter().rfind(|m| self.is_spare(*m)) else { return };
+        self.members[m].is_lost = true;
+        for other in (0..self.members.len()).filter(|other| *other != m) {
+            let (from, to) = if is_outbound { (m, other) } else { (other, m) };
+            self.net.block(Host::Member(from), Host::Member(to));
+        }
+    }
+
+    /// The next step of a rolling upgrade.
+    fn stop_member_if_all_are_well(&mut self) {
+        let Some(node) = self.leader().and_then(|m| self.members[m].node.as_ref()) else { return };
+        if node.replica().status().progress.values().all(|member| member.recent) {
+            self.kill_for_good();
+        }
+    }
+
+    /// Freezes a leader if the script has that happen before this action.
+    pub(super) fn freeze_before(&mut self, m: usize, action: Action) {
+        let is_spare = self.is_spare(m);
+        let Some(day) = &mut self.bad_day else { return };
+        if is_spare && day.freezes_before.take_if(|before| *before == action).is_some() {
+            day.frozen = Some(m);
+            self.members[m].paused_until = day.script.well_s * SECOND_US;
+            self.members[m].is_lost = true;
+        }
+    }
+
+    /// Causes the troubles that outlast the outage. Runs each second, also after the repair.
+    pub(super) fn keep_long_troubles(&mut self, script: &Script, second: u64) {
+        let victim = self.victim();
+        let Some(day) = &mut self.bad_day else { return };
+        if second >= script.well_s {
+            return self.members.iter_mut().for_each(|member| member.stalled = None);
+        }
+        if script.has(Trouble::MemberCutOff) && second == script.repair_s - CUT_BEFORE_S {
+            day.cut_off = victim;
+        }
+        if let Some(m) = day.frozen {
+            self.members[m].paused_until = script.well_s * SECOND_US;
+            self.members[m].is_lost = true;
+        }
+        let Some(m) = day.cut_off else { return };
+        self.members[m].is_lost = true;
+        self.members[m].reaches_pager &= !script.is_variant;
+        let members = (0..self.members.len()).filter(|other| *other != m).map(Host::Member);
+        for other in members.chain((0..self.probers.len()).map(Host::Prober)) {
+            self.net.block(Host::Member(m), other);
+            self.net.block(other, Host::Member(m));
         }
     }
 
     /// The members that work, or that are only restarting. The leader comes first.
     fn working(&self) -> Vec<usize> {
-        let works = |m: &usize| !self.members[*m].gone && !self.members[*m].disk_hangs;
+        let works = |m: &usize| {
+            let member = &self.members[*m];
+            !member.gone && !member.disk_hangs && !member.is_lost
+        };
         let mut working: Vec<usize> = (0..self.members.len()).filter(works).collect();
         working.sort_by_key(|m| Some(*m) != self.leader());
         working
     }
 
-    /// The leader, or else another member, without which some member can still reach the pager.
+    /// Whether another member can still send to the pager.
+    fn is_spare(&self, m: usize) -> bool {
+        let sends = |o: usize| self.members[o].reaches_pager && self.members[o].stalled.is_none();
+        self.working().into_iter().any(|other| other != m && sends(other))
+    }
+
+    /// The leader if it is spare, or else another member.
     fn victim(&self) -> Option<usize> {
-        let working = self.working();
-        let is_spare = |m: &usize| working.iter().any(|o| o != m && self.members[*o].reaches_pager);
-        working.iter().copied().find(is_spare)
+        self.working().into_iter().find(|m| self.is_spare(*m))
     }
 
     fn kill_for_good(&mut self) {
@@ -120,11 +205,16 @@ impl World {
             }
             self.members[m].gone = false;
             self.members[m].reaches_pager = true;
+            self.members[m].dials = true;
+            self.members[m].is_lost = false;
         }
         for prober in &mut self.probers {
             prober.is_sick = false;
             prober.has_secret = true;
             prober.uplink_bytes_per_s = None;
+        }
+        if let Some(day) = &mut self.bad_day {
+            day.freezes_before = None;
         }
         self.heal();
     }
