@@ -88,7 +88,7 @@ fn seeds_meet_their_rare_cases_and_break_no_rule() {
 
 #[test]
 fn late_reports_and_scattered_failures_break_no_rule() {
-    for seed in [101_801, 102_381, 103_102, 103_147] {
+    for seed in [101_801, 102_381, 103_102, 103_147, 300_464] {
         assert_eq!(run(seed, None).violation, None, "seed {seed}");
     }
 }

@@ -117,10 +117,28 @@ pub(super) fn follow_burn(state: &mut State, id: &str) {
     if new.bad < judged.bad_needed() && !since_us.is_some_and(|at| judged.fires_since(state, at)) {
         return;
     }
-    let runs = since_us.and_then(|at| failures::after(state, &judged, at));
+    let runs = since_us.and_then(|at| runs_since(state, &episode, &judged, at));
     let Some(runs) = runs.or(episode.outage.filter(|_| since_us.is_none())) else { return };
     let found = evidence::of_burn(state, &judged.alert, &judged.spec, &judged.rule, Some(runs));
     renew(state, &episode, found, new.onset_us.unwrap_or(runs.first_us));
+}
+
+/// The present failure of a burn alert, from `since_us`. The ledger has counts only for its whole
+/// period, so those of a part come from the outages of the checks.
+fn runs_since(
+    state: &State,
+    episode: &EpisodeRecord,
+    judged: &Judged,
+    since_us: i64,
+) -> Option<BadRuns> {
+    let runs = failures::after(state, judged, since_us)?;
+    if runs.first_us > since_us || subjects::burn_of_runs(episode).is_none() {
+        return Some(runs);
+    }
+    let own = subjects::under_burn(state, episode).filter_map(|outage| outage.runs);
+    let counted: u64 = own.filter(|own| own.first_us >= since_us).map(|own| own.bad).sum();
+    let bad = counted.min(runs.bad).max(1);
+    Some(BadRuns { bad, good_between: scaled(runs.good_between, bad, runs.bad.max(1)), ..runs })
 }
 
 /// Copies the newest period of an episode on points into its outage.
