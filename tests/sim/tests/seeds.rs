@@ -252,6 +252,11 @@ fn each_outage_of_a_shift_wakes_a_person_once() {
     assert_no_violation(run_shift, chosen_seeds(SHIFTS), "--shifts");
 }
 
+#[test]
+fn relapse_just_after_the_acknowledgement_of_a_recovered_outage_pages() {
+    assert_eq!(run_shift(300_087, None).violation, None);
+}
+
 mod bad_days {
     use super::*;
 

@@ -38,6 +38,11 @@ pub(crate) fn update(state: &mut State) {
         state.meta_mut().calm_due_at_us = 0;
         keys.extend(state.outages.keys());
     }
+    // An acknowledgement cannot wait for the next result to end: that one may be a relapse.
+    let touched = state.current.episodes.iter().filter_map(|id| state.episodes.get(id));
+    for episode in touched.filter(|episode| episode.acknowledgement.is_some()) {
+        keys.extend(subjects::outages_of(state, episode).map(Record::key));
+    }
     for key in &keys {
         worsening::follow_check(state, key);
     }
