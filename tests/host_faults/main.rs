@@ -18,6 +18,7 @@ mod killed;
 mod matrix;
 mod moving;
 mod objects;
+mod open_connections;
 mod ordinary;
 mod pods;
 mod proxied;

@@ -195,6 +195,11 @@ impl NetworkFault {
             return Ok(Observation::Requests { matched, disturbed, skipped });
         }
         let mut disturbed = self.count(EFFECT_CHAINS)?;
+        if self.deed == Deed::Rejected {
+            // The other packets that match are the fault's own answers, and acknowledgements.
+            disturbed += self.queues.iter().map(Queue::disturbed).sum::<u64>();
+            return Ok(Observation::Packets { matched: disturbed, disturbed, deed: self.deed });
+        }
         // The chains count every queued packet, but some pass unchanged. So use the queues' counts.
         if !self.queues.is_empty() && self.deed != Deed::Lost {
             disturbed = self.queues.iter().map(Queue::disturbed).sum();

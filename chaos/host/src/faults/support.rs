@@ -167,7 +167,10 @@ impl Plan {
     }
 
     fn choose_mechanism(mut self) -> Result<Plan, Problem> {
-        let forms: &[Option<QueueForm>] = if self.needs_queue() {
+        let rejects = matches!(self.fault, Fault::Network { effect: Effect::Reject, .. });
+        let forms: &[Option<QueueForm>] = if rejects {
+            &[Some(QueueForm::Native), Some(QueueForm::Iptables), None]
+        } else if self.needs_queue() {
             &[Some(QueueForm::Native), Some(QueueForm::Iptables)]
         } else if matches!(&self.fault, Fault::Network { effect, .. } if effect.drops_packets()) {
             // Before Linux 5.16, only a queue can drop a datagram without an error for its sender.
@@ -192,6 +195,9 @@ impl Plan {
     pub fn mechanism(&self) -> &'static str {
         match (&self.fault, self.queue_form) {
             (Fault::Network { effect: Effect::Proxy(_), .. }, None) => "nftables and a proxy",
+            (Fault::Network { effect: Effect::Reject, .. }, None) => {
+                "nftables without a queue, which resets only the end that sends"
+            }
             (Fault::Network { .. }, None) => "nftables",
             (Fault::Network { .. }, Some(QueueForm::Native)) => "nftables with a queue",
             (Fault::Network { .. }, Some(QueueForm::Iptables)) => "nftables with NFQUEUE",

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use probity_scenario::host::{DnsEffect, Names};
 
 use super::local_queries::Exchange;
-use super::packet::{Layout, UDP, layout};
+use super::packet::{Layout, UDP, layout, seal};
 
 const HEADER: usize = 12;
 const IPV4: u16 = 1;
@@ -77,43 +77,12 @@ fn answer(dns: &[u8], question_end: usize, code: u8, address: Option<IpAddr>) ->
     message
 }
 
-/// Adds up 16-bit words for the internet checksum (RFC 1071), without folding the carries.
-fn sum(bytes: &[u8]) -> u32 {
-    let pair = |pair: &[u8]| u32::from(pair[0]) << 8 | u32::from(*pair.get(1).unwrap_or(&0));
-    bytes.chunks(2).map(pair).sum()
-}
-
-fn checksum(mut sum: u32) -> [u8; 2] {
-    while sum > 0xffff {
-        sum = (sum & 0xffff) + (sum >> 16);
-    }
-    (!(sum as u16)).to_be_bytes()
-}
-
 /// Returns a copy of the packet with `message` as its payload, and updated lengths and checksums.
 fn replace(packet: &[u8], layout: &Layout, message: &[u8]) -> Vec<u8> {
     let mut new = [&packet[..layout.payload], message].concat();
     let udp_length = (new.len() - layout.transport) as u16;
     new[layout.transport + 4..layout.transport + 6].copy_from_slice(&udp_length.to_be_bytes());
-    new[layout.transport + 6..layout.transport + 8].fill(0);
-    let addresses = if new[0] >> 4 == 4 {
-        let length = (new.len() as u16).to_be_bytes();
-        new[2..4].copy_from_slice(&length);
-        new[10..12].fill(0);
-        let header = checksum(sum(&new[..layout.transport]));
-        new[10..12].copy_from_slice(&header);
-        12..20
-    } else {
-        new[4..6].copy_from_slice(&udp_length.to_be_bytes());
-        8..40
-    };
-    let pseudo = sum(&new[addresses]) + u32::from(UDP) + u32::from(udp_length);
-    let udp = match checksum(pseudo + sum(&new[layout.transport..])) {
-        // 0 would mean that there is no checksum.
-        [0, 0] => [0xff, 0xff],
-        udp => udp,
-    };
-    new[layout.transport + 6..layout.transport + 8].copy_from_slice(&udp);
+    seal(&mut new, layout);
     new
 }
 
@@ -159,6 +128,7 @@ pub(crate) fn change(packet: &[u8], names: &Names, effect: &DnsEffect) -> Change
 
 #[cfg(test)]
 mod tests {
+    use super::super::packet::{checksum, sum};
     use super::*;
 
     /// An answer to a question about the IPv4 address of `shop.example`: 10.0.0.1.

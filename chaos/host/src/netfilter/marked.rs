@@ -15,6 +15,8 @@ use super::packet::destination;
 pub(crate) const MARK: u32 = 0x7072_6f62;
 /// The mark of the connections that test the path to a proxy. No fault disturbs them.
 pub(crate) const TRIAL_MARK: u32 = 0x6000_10b7;
+/// The mark with which the worker hands a packet back to the kernel for rejection.
+pub(crate) const REJECT_MARK: u32 = 0x6000_10b8;
 
 /// The mark of the connections that are redirected to this fault's proxy. Its lower 24 bits are the
 /// id of the fault.

@@ -95,6 +95,10 @@ pub(crate) fn opens_connection() -> Rule {
     tcp_flags_are(TCP_SYN | TCP_ACK, TCP_SYN)
 }
 
+pub(crate) fn follows_handshake() -> Rule {
+    tcp_flags_are(TCP_SYN, 0)
+}
+
 pub(crate) fn resets_connection() -> Rule {
     tcp_flags_are(TCP_RESET, TCP_RESET)
 }

@@ -11,6 +11,7 @@ pub(crate) mod nft;
 mod pace;
 pub(crate) mod packet;
 pub(crate) mod queue;
+mod resets;
 pub(crate) mod rules;
 pub(crate) mod server_sets;
 pub(crate) mod treatment;

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 /// The protocol number of UDP in the IP header.
 pub(crate) const UDP: u8 = 17;
-const TCP: u8 = 6;
+pub(crate) const TCP: u8 = 6;
 const UDP_HEADER: usize = 8;
 
 /// Where the parts of a packet begin.
@@ -41,6 +41,47 @@ pub(crate) fn destination(packet: &[u8]) -> Option<IpAddr> {
         6 => Some(IpAddr::from(*packet.get(24..)?.first_chunk::<16>()?)),
         _ => None,
     }
+}
+
+/// The source address, followed by the destination address, of a packet that has a layout.
+pub(crate) fn addresses(packet: &[u8]) -> &[u8] {
+    packet.get(if packet[0] >> 4 == 4 { 12..20 } else { 8..40 }).unwrap_or_default()
+}
+
+/// Adds up 16-bit words for the internet checksum (RFC 1071), without folding the carries.
+pub(super) fn sum(bytes: &[u8]) -> u32 {
+    let pair = |pair: &[u8]| u32::from(pair[0]) << 8 | u32::from(*pair.get(1).unwrap_or(&0));
+    bytes.chunks(2).map(pair).sum()
+}
+
+pub(super) fn checksum(mut sum: u32) -> [u8; 2] {
+    while sum > 0xffff {
+        sum = (sum & 0xffff) + (sum >> 16);
+    }
+    (!(sum as u16)).to_be_bytes()
+}
+
+/// Writes the IP length and the checksums of a changed packet.
+pub(crate) fn seal(packet: &mut [u8], layout: &Layout) {
+    let length = (packet.len() - layout.transport) as u16;
+    if packet[0] >> 4 == 4 {
+        let whole = (packet.len() as u16).to_be_bytes();
+        packet[2..4].copy_from_slice(&whole);
+        packet[10..12].fill(0);
+        let header = checksum(sum(&packet[..layout.transport]));
+        packet[10..12].copy_from_slice(&header);
+    } else {
+        packet[4..6].copy_from_slice(&length.to_be_bytes());
+    }
+    let at = layout.transport + if layout.protocol == UDP { 6 } else { 16 };
+    packet[at..at + 2].fill(0);
+    let pseudo = sum(addresses(packet)) + u32::from(layout.protocol) + u32::from(length);
+    let transport = match checksum(pseudo + sum(&packet[layout.transport..])) {
+        // 0 would mean that a datagram has no checksum.
+        [0, 0] if layout.protocol == UDP => [0xff, 0xff],
+        other => other,
+    };
+    packet[at..at + 2].copy_from_slice(&transport);
 }
 
 /// Returns a copy of the packet with a corrupted payload. The function splits the payload into

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
-use super::marked::CopySender;
+use super::marked::{CopySender, REJECT_MARK};
 use super::netlink::{Attributes, Netfilter, QUEUE, Request, attribute, messages};
 use super::treatment::{Decision, Treatment};
 
@@ -23,6 +23,8 @@ const VERDICTS: u16 = 3;
 
 const DROP: u32 = 0;
 const ACCEPT: u32 = 1;
+/// The packet passes the chain that has queued it once more.
+const REPEAT: u32 = 4;
 
 const BIND: u8 = 1;
 const COPY_PACKET: u8 = 2;
@@ -78,7 +80,8 @@ fn bind(netfilter: &mut Netfilter, number: u16, treatment: &Treatment) -> io::Re
     netfilter.request(&request(CONFIGURE, number, command))?;
     let copy = [&treatment.needed_bytes().to_be_bytes()[..], &[COPY_PACKET]].concat();
     let keep_large = if treatment.replaces_packets() { 0 } else { KEEP_LARGE };
-    let when_full = if matches!(treatment, Treatment::Drop) { 0 } else { PASS_WHEN_FULL };
+    let stops_all = matches!(treatment, Treatment::Drop | Treatment::Reject(_));
+    let when_full = if stops_all { 0 } else { PASS_WHEN_FULL };
     let settings = Attributes::default()
         .bytes(2, &copy)
         .number(3, PACKETS_MAX)
@@ -241,6 +244,13 @@ impl PacketReceiver {
                 Some(verdict(VERDICT, self.number, id, ACCEPT))
             }
             Decision::Drop => Some(verdict(VERDICT, self.number, id, DROP)),
+            Decision::Reject => {
+                // The rule that rejects the packet counts it.
+                is_disturbed = false;
+                let mut request = verdict(VERDICT, self.number, id, REPEAT);
+                request.attributes = request.attributes.number(3, REJECT_MARK);
+                Some(request)
+            }
             Decision::Replace(new) => {
                 let mut request = verdict(VERDICT, self.number, id, ACCEPT);
                 request.attributes = request.attributes.bytes(10, &new);

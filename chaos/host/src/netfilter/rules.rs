@@ -23,11 +23,11 @@ use super::hooks::{
     BEFORE_TRACKING, Dropping, Entrance, INPUT, LAST, OUTPUT, POSTROUTING, egress_hook, entrances,
     hook,
 };
-use super::marked::{MARK, TRIAL_MARK, connection_mark};
+use super::marked::{MARK, REJECT_MARK, TRIAL_MARK, connection_mark};
 use super::matching::{
-    End, ICMP, ICMP_V6, Matcher, Rule, TCP, UDP, each_with, echo_requests, interface_is, is,
-    lease_is_valid, mark_is, opens_connection, port_is, protocol_is, resets_connection,
-    translated_packets,
+    End, ICMP, ICMP_V6, Matcher, Rule, TCP, UDP, each_with, echo_requests, follows_handshake,
+    interface_is, is, lease_is_valid, mark_is, opens_connection, port_is, protocol_is,
+    resets_connection, translated_packets,
 };
 use super::nft::{
     Chain, Comparison, Expression, Family, Header, PREFIX, QueueForm, QueueTarget, Table,
@@ -122,14 +122,18 @@ pub(crate) fn redirect_to(port: u16, mark: u32) -> Rule {
     vec![mark, Expression::MarkConnection, port, Expression::Redirect]
 }
 
-fn reject_rules() -> Vec<Rule> {
+/// With the actions `hand_over`, the worker resets both ends of open connections.
+fn reject_rules(hand_over: &[Expression]) -> Vec<Rule> {
+    let with_reset = [Expression::Count, Expression::RejectWithReset];
     let with_icmp = [Expression::Count, Expression::RejectWithIcmp];
     // The kernel's answers to rejected packets pass the same hooks, and must not be rejected too.
     let answers = vec![resets_connection(), protocol_is(ICMP), protocol_is(ICMP_V6)];
     [
         each_with(echo_requests(), &with_icmp),
         each_with(answers, &[Expression::Return]),
-        each_with(vec![protocol_is(TCP)], &[Expression::Count, Expression::RejectWithReset]),
+        each_with(vec![[protocol_is(TCP), mark_is(REJECT_MARK)].concat()], &with_reset),
+        each_with(vec![follows_handshake()], hand_over),
+        each_with(vec![protocol_is(TCP)], &with_reset),
         vec![with_icmp.to_vec()],
     ]
     .concat()
@@ -323,7 +327,7 @@ impl Rules<'_> {
                 [vec![spare], self.drop_rules(way)].concat()
             }
             Effect::Partition => self.drop_rules(way),
-            Effect::Reject => reject_rules(),
+            Effect::Reject => reject_rules(&self.hand_over(way)),
             Effect::Watch => Vec::new(),
         }
     }

@@ -8,6 +8,7 @@ use super::dns::{Change, change};
 use super::local_queries::LocalQueries;
 use super::pace::{Delay, Pace, Rate};
 use super::packet::corrupt;
+use super::resets::{Reset, Resets};
 
 /// What to do with a packet.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,6 +22,8 @@ pub(crate) enum Decision {
     Replace(Vec<u8>),
     /// The packet passes twice.
     Duplicate,
+    /// The kernel answers the packet with a reset.
+    Reject,
 }
 
 /// How a fault disturbs the packets that wait in the kernel's packet queue.
@@ -36,6 +39,7 @@ pub(crate) enum Treatment {
     Corrupt(u32),
     /// Delivers random packets twice. The value is the probability, in parts per million.
     Duplicate(u32),
+    Reject(Resets),
 }
 
 fn is_chosen(ppm: u32, random: f64) -> bool {
@@ -60,7 +64,8 @@ impl Treatment {
             Effect::Corrupt { ppm } => Some(Treatment::Corrupt(*ppm)),
             Effect::Duplicate { ppm } => Some(Treatment::Duplicate(*ppm)),
             Effect::Loss { .. } | Effect::Partition => Some(Treatment::Drop),
-            Effect::Reject | Effect::Proxy(_) | Effect::Watch => None,
+            Effect::Reject => Some(Treatment::Reject(Resets::default())),
+            Effect::Proxy(_) | Effect::Watch => None,
         }
     }
 
@@ -70,6 +75,8 @@ impl Treatment {
         match self {
             Treatment::Pace(_) | Treatment::Reorder(..) | Treatment::Drop => 20,
             Treatment::Dns(..) | Treatment::Corrupt(_) | Treatment::Duplicate(_) => 0xffff,
+            // The longest headers, and a byte that shows whether data follow.
+            Treatment::Reject(_) => 121,
         }
     }
 
@@ -79,7 +86,10 @@ impl Treatment {
     pub(crate) fn replaces_packets(&self) -> bool {
         match self {
             Treatment::Pace(_) | Treatment::Reorder(..) | Treatment::Drop => false,
-            Treatment::Dns(..) | Treatment::Corrupt(_) | Treatment::Duplicate(_) => true,
+            Treatment::Dns(..)
+            | Treatment::Corrupt(_)
+            | Treatment::Duplicate(_)
+            | Treatment::Reject(_) => true,
         }
     }
 
@@ -97,7 +107,8 @@ impl Treatment {
         random: f64,
     ) -> Decision {
         // A truncated packet cannot be changed or copied. Only loopback has such large packets.
-        if self.replaces_packets() && packet.len() as u64 != length {
+        let needs_data = self.replaces_packets() && !matches!(self, Treatment::Reject(_));
+        if needs_data && packet.len() as u64 != length {
             return Decision::Pass;
         }
         match self {
@@ -117,6 +128,11 @@ impl Treatment {
                 Decision::Pass
             }
             Treatment::Drop => Decision::Drop,
+            Treatment::Reject(resets) => match resets.decide(packet) {
+                Reset::Neither => Decision::Pass,
+                Reset::Receiver(reset) => Decision::Replace(reset),
+                Reset::Sender => Decision::Reject,
+            },
             Treatment::Dns(names, effect, queries) => match change(packet, names, effect) {
                 Change::Keep => Decision::Pass,
                 Change::Drop => Decision::Drop,
