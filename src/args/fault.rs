@@ -135,6 +135,9 @@ pub(crate) struct Parameters {
     /// affects all its clients, or those in --to
     #[arg(long, value_name = "PORTS")]
     port: Option<String>,
+    /// Ports that a network.* fault leaves alone, of this host or a peer, separated by commas
+    #[arg(long, value_name = "PORTS")]
+    spare: Option<String>,
     /// Delay to add to packets, DNS answers or HTTP requests
     #[arg(long, value_name = "DURATION")]
     delay: Option<String>,
@@ -206,6 +209,9 @@ pub(crate) struct Parameters {
     /// Refuse the fault if --process matches more than this many processes [default: 1]
     #[arg(long, value_name = "NUMBER")]
     max: Option<String>,
+    /// Signal of the fault process.kill: KILL or TERM [default: KILL]
+    #[arg(long)]
+    signal: Option<String>,
 }
 
 impl Parameters {
@@ -214,6 +220,8 @@ impl Parameters {
         let all = [
             ("to", &self.to),
             ("port", &self.port),
+            ("spare", &self.spare),
+            ("signal", &self.signal),
             ("delay", &self.delay),
             ("jitter", &self.jitter),
             ("percent", &self.percent),

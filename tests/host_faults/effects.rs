@@ -276,6 +276,28 @@ fn killed_process_must_be_accepted_as_permanent() {
 }
 
 #[test]
+fn sigterm_has_an_effect_only_if_the_process_ends() {
+    on_own_host(|| {
+        let records = tempfile::tempdir().expect("a directory");
+        for (handling, expected) in [("-", "seen: 1 of 1"), ("''", "without effect: 0 of 1")] {
+            let script = format!("trap {handling} TERM; echo; exec sleep 300");
+            let mut shell = std::process::Command::new("sh");
+            shell.args(["-c", &script]).stdout(std::process::Stdio::piped());
+            let mut child = shell.spawn().expect("it runs");
+            child.stdout.take().expect("a pipe").read_exact(&mut [0]).expect("it is ready");
+            let run = "process.kill --signal TERM --undo permanent --for 2s --process";
+
+            let said =
+                RunningFault::start(records.path(), &format!("{run} {}", child.id())).finish();
+
+            child.kill().expect("it is not reaped");
+            child.wait().expect("it ends");
+            assert!(said.output.contains(expected), "{}", said.output);
+        }
+    });
+}
+
+#[test]
 fn load_shows_what_it_has_used() {
     on_own_host(|| {
         let records = tempfile::tempdir().expect("a directory");

@@ -38,6 +38,13 @@ pub enum Observation {
         /// Whether the fault paused the processes or killed them.
         deed: Deed,
     },
+    /// What processes have done after SIGTERM.
+    Shutdown {
+        /// The number of processes that got the signal.
+        asked: usize,
+        /// How many of them have ended.
+        ended: usize,
+    },
     /// How much memory or disk space the fault has used up.
     Space {
         /// The bytes that are used up.
@@ -241,6 +248,8 @@ impl Observation {
             Observation::Packets { .. } | Observation::Requests { .. } => EffectSeen::Seen,
             Observation::Processes { number: 0, .. } => EffectSeen::NothingMatched,
             Observation::Processes { .. } => EffectSeen::Seen,
+            Observation::Shutdown { ended: 0, .. } => EffectSeen::WithoutEffect,
+            Observation::Shutdown { .. } => EffectSeen::Seen,
             Observation::Disk { measured: 0, .. } => EffectSeen::NothingMatched,
             Observation::Disk { pauses: 0, .. } => EffectSeen::WithoutEffect,
             Observation::Disk { .. } => EffectSeen::Seen,
@@ -278,6 +287,9 @@ impl fmt::Display for Observation {
             Observation::Processes { number: 1, deed } => write!(f, "1 process {}", deed.word()),
             Observation::Processes { number, deed } => {
                 write!(f, "{number} processes {}", deed.word())
+            }
+            Observation::Shutdown { asked, ended } => {
+                write!(f, "{ended} of {asked} processes ended after SIGTERM")
             }
             Observation::Space { bytes } => write!(f, "{} MiB used up", bytes >> 20),
             Observation::Unit { stopped: true } => write!(f, "the unit is stopped"),

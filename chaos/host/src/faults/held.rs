@@ -5,7 +5,8 @@
 use std::io;
 
 use nix::sys::signal::Signal;
-use probity_scenario::host::{Effect, Fault};
+use probity_scenario::Process;
+use probity_scenario::host::{Effect, Fault, KillSignal};
 
 use super::fill::{Filled, fill};
 use super::load::Load;
@@ -29,6 +30,8 @@ pub(crate) enum Held {
     Paused(Paused),
     /// The number of killed processes.
     Killed(usize),
+    /// The processes that got SIGTERM, which they can ignore.
+    Terminated(Vec<Process>),
     Throttle(Throttle),
     SlowDisk(SlowDisk),
     /// The name of a stopped unit.
@@ -59,7 +62,13 @@ impl Held {
                 in_network_of(plan.container.as_ref(), inject).map(Held::Network)
             }
             Fault::Pause { processes } => Paused::pause(processes).map(Held::Paused),
-            Fault::Kill { processes } => {
+            Fault::Kill { processes, signal: KillSignal::Term } => {
+                let all = processes.iter().map(|target| target.process);
+                let alive: Vec<Process> = all.filter(|process| is_alive(*process)).collect();
+                alive.iter().for_each(|process| send_signal(*process, Signal::SIGTERM));
+                Ok(Held::Terminated(alive))
+            }
+            Fault::Kill { processes, signal: KillSignal::Kill } => {
                 let alive = processes.iter().filter(|target| is_alive(target.process));
                 Ok(Held::Killed(
                     alive.map(|target| send_signal(target.process, Signal::SIGKILL)).count(),
@@ -89,6 +98,7 @@ impl Held {
             Held::Watch(watch) => watch.renew(lease_ms),
             Held::Paused(_)
             | Held::Killed(_)
+            | Held::Terminated(_)
             | Held::Throttle(_)
             | Held::SlowDisk(_)
             | Held::Stopped(_)
@@ -106,6 +116,10 @@ impl Held {
                 Observation::Processes { number: paused.number(), deed: Deed::Paused }
             }
             Held::Killed(number) => Observation::Processes { number: *number, deed: Deed::Killed },
+            Held::Terminated(processes) => Observation::Shutdown {
+                asked: processes.len(),
+                ended: processes.iter().filter(|process| !is_alive(**process)).count(),
+            },
             Held::Throttle(throttle) => {
                 let (asked, measured, pauses) = throttle.measure();
                 Observation::Throttle { asked, measured, pauses }
@@ -134,7 +148,11 @@ impl Held {
                 Ok(())
             }
             Held::Stopped(unit) => unit::start(&unit),
-            Held::Killed(_) | Held::SlowDisk(_) | Held::Load(_) | Held::Filled(_) => Ok(()),
+            Held::Killed(_)
+            | Held::Terminated(_)
+            | Held::SlowDisk(_)
+            | Held::Load(_)
+            | Held::Filled(_) => Ok(()),
         }
     }
 }

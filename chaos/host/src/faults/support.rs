@@ -6,7 +6,7 @@ use std::io::{self, Error};
 use std::process::{Child, Command, Stdio};
 
 use nix::sched::{CloneFlags, unshare};
-use probity_scenario::host::{Effect, Fault, KINDS, Kind, Problem, Space, Target};
+use probity_scenario::host::{Effect, Fault, KINDS, KillSignal, Kind, Problem, Space, Target};
 
 use super::held::Held;
 use super::proxy_path::{REMEDY, find_blocked_peer};
@@ -202,7 +202,8 @@ impl Plan {
             (Fault::Network { .. }, Some(QueueForm::Native)) => "nftables with a queue",
             (Fault::Network { .. }, Some(QueueForm::Iptables)) => "nftables with NFQUEUE",
             (Fault::Pause { .. }, _) => "ptrace",
-            (Fault::Kill { .. }, _) => "SIGKILL",
+            (Fault::Kill { signal: KillSignal::Kill, .. }, _) => "SIGKILL",
+            (Fault::Kill { signal: KillSignal::Term, .. }, _) => "SIGTERM",
             (Fault::Throttle { .. } | Fault::SlowDisk { .. }, _) => "ptrace",
             (Fault::StopUnit { .. }, _) => "systemctl",
             (Fault::Fill { space: Space::Memory, .. }, _) => "memory of a process",

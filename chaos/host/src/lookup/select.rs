@@ -4,7 +4,7 @@
 use std::fs;
 use std::os::unix::process::parent_id;
 
-use probity_scenario::host::{Container, Target};
+use probity_scenario::host::{Container, PROCESSES_MAX, Target};
 
 use super::cgroup::cgroups_of;
 use super::container::{has_id, in_network_of};
@@ -147,7 +147,10 @@ pub(crate) fn select(
         }
         match (names, find_process(pid)) {
             (Some(names), Some(process)) if !is_protected(&names) && !own_line.contains(&pid) => {
-                let [name, _] = names;
+                // A program can be a link to another, and the kernel shortens the own name.
+                let [program, own] = names;
+                let name =
+                    if program.starts_with(&own) || program == wanted { program } else { own };
                 found.push(Target { process, name });
             }
             // The process is protected, or is a kernel thread, which has no names.
@@ -166,8 +169,8 @@ pub(crate) fn select(
         (number, _) if number > max => {
             let ids: Vec<String> = found.iter().map(|t| t.process.pid.to_string()).collect();
             Err(format!(
-                "{number} processes match: {}. Choose one by its id, or allow all with --max \
-                 {number}",
+                "{number} processes match now: {}. Choose the main one by its pid file or id, or \
+                 raise max, up to {PROCESSES_MAX}",
                 ids.join(", ")
             ))
         }

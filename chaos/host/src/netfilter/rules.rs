@@ -278,6 +278,9 @@ impl Rules<'_> {
         for end in End::BOTH {
             let ssh_ports = surroundings.ssh_ports.iter();
             rules.extend(ssh_ports.flat_map(|port| matcher.port(TCP, end, *port)));
+            for port in &self.traffic.spared_ports {
+                rules.extend([TCP, UDP].map(|number| matcher.port(number, end, *port)).concat());
+            }
             rules.extend(DHCP_PORTS.map(|port| port_is(UDP, end, port)));
         }
         let mut discovery = protocol_is(ICMP_V6);

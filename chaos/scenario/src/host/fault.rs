@@ -65,6 +65,9 @@ pub struct Traffic {
     /// Only packets of these ports of the host itself. Empty means all.
     #[serde(default)]
     pub ports: Vec<u16>,
+    /// Packets with one of these ports at either end pass.
+    #[serde(default)]
+    pub spared_ports: Vec<u16>,
     /// The direction of the packets.
     pub direction: Direction,
     /// The protocol of the packets.
@@ -175,6 +178,16 @@ impl Effect {
     }
 }
 
+/// The signal with which `process.kill` ends a process.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum KillSignal {
+    /// SIGKILL, which is a crash.
+    #[default]
+    Kill,
+    /// SIGTERM, which asks for a clean shutdown.
+    Term,
+}
+
 /// A fault on this host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Fault {
@@ -194,6 +207,9 @@ pub enum Fault {
     Kill {
         /// The processes to kill.
         processes: Vec<Target>,
+        /// The signal that they get.
+        #[serde(default)]
+        signal: KillSignal,
     },
     /// Processes get only a part of one processor.
     Throttle {
@@ -246,6 +262,10 @@ impl fmt::Display for Traffic {
         if !self.ports.is_empty() {
             let ports: Vec<String> = self.ports.iter().map(u16::to_string).collect();
             write!(f, " at local port {}", ports.join(", "))?;
+        }
+        if !self.spared_ports.is_empty() {
+            let ports: Vec<String> = self.spared_ports.iter().map(u16::to_string).collect();
+            write!(f, " (except port {})", ports.join(", "))?;
         }
         match &self.interface {
             Some(interface) => write!(f, " through {interface}"),
@@ -312,7 +332,7 @@ impl Fault {
     pub fn processes(&self) -> &[Target] {
         match self {
             Fault::Pause { processes }
-            | Fault::Kill { processes }
+            | Fault::Kill { processes, .. }
             | Fault::Throttle { processes, .. }
             | Fault::SlowDisk { processes, .. } => processes,
             Fault::Network { .. }
@@ -345,7 +365,12 @@ impl fmt::Display for Fault {
             }
             Fault::Network { effect, traffic } => write!(f, "{traffic} {effect}"),
             Fault::Pause { processes } => write!(f, "{} is paused", names(processes)),
-            Fault::Kill { processes } => write!(f, "{} is killed", names(processes)),
+            Fault::Kill { processes, signal: KillSignal::Term } => {
+                write!(f, "{} gets SIGTERM", names(processes))
+            }
+            Fault::Kill { processes, signal: KillSignal::Kill } => {
+                write!(f, "{} is killed", names(processes))
+            }
             Fault::Throttle { processes, ppm } => {
                 let percent = decimal(u64::from(*ppm), 10_000);
                 write!(f, "{} gets at most {percent} % of one processor", names(processes))

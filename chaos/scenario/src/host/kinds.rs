@@ -54,6 +54,7 @@ pub struct Parsed {
 const TO: Parameter = required("to", "10.0.0.7:5432");
 /// With this parameter, `to` can be left out.
 const PORT: Parameter = optional("port", "");
+const SPARE: Parameter = optional("spare", "");
 const DIRECTION: Parameter = optional("direction", "both");
 const PROTOCOL: Parameter = optional("protocol", "any");
 const INTERFACE: Parameter = optional("interface", "");
@@ -75,7 +76,7 @@ const URL_PATH: Parameter = optional("path", "*");
 pub const KINDS: &[Kind] = &[
     Kind {
         name: "network.latency",
-        parameters: &[TO, DELAY, optional("jitter", "0s"), PROTOCOL, INTERFACE, PORT],
+        parameters: &[TO, DELAY, optional("jitter", "0s"), PROTOCOL, INTERFACE, PORT, SPARE],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "delays the packets that arrive from a peer, so each round trip takes longer",
@@ -90,7 +91,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "network.loss",
-        parameters: &[TO, PERCENT, DIRECTION, PROTOCOL, INTERFACE, PORT],
+        parameters: &[TO, PERCENT, DIRECTION, PROTOCOL, INTERFACE, PORT, SPARE],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "drops a random part of the packets to and from a peer",
@@ -102,7 +103,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "network.partition",
-        parameters: &[TO, DIRECTION, PROTOCOL, INTERFACE, PORT],
+        parameters: &[TO, DIRECTION, PROTOCOL, INTERFACE, PORT, SPARE],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "drops all packets to and from a peer",
@@ -113,7 +114,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "network.reject",
-        parameters: &[TO, PROTOCOL, INTERFACE, PORT],
+        parameters: &[TO, PROTOCOL, INTERFACE, PORT, SPARE],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "resets connections with a peer (TCP RST), and answers other packets with ICMP \
@@ -133,7 +134,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "network.bandwidth",
-        parameters: &[TO, required("rate", "10Mbit"), DIRECTION, PROTOCOL, INTERFACE, PORT],
+        parameters: &[TO, required("rate", "10Mbit"), DIRECTION, PROTOCOL, INTERFACE, PORT, SPARE],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "limits the bytes per second with a peer, in each direction",
@@ -145,7 +146,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "network.reorder",
-        parameters: &[TO, PERCENT, DELAY, PROTOCOL, INTERFACE, PORT],
+        parameters: &[TO, PERCENT, DELAY, PROTOCOL, INTERFACE, PORT, SPARE],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "delays a random part of the packets from a peer, so others overtake them",
@@ -156,7 +157,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "network.corrupt",
-        parameters: &[TO, PERCENT, DIRECTION, PROTOCOL, INTERFACE, PORT],
+        parameters: &[TO, PERCENT, DIRECTION, PROTOCOL, INTERFACE, PORT, SPARE],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "changes data in a random part of the packets to and from a peer, unnoticed by \
@@ -169,7 +170,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "network.duplicate",
-        parameters: &[TO, PERCENT, DIRECTION, PROTOCOL, INTERFACE, PORT],
+        parameters: &[TO, PERCENT, DIRECTION, PROTOCOL, INTERFACE, PORT, SPARE],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "delivers a random part of the packets to and from a peer twice",
@@ -311,11 +312,11 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "process.kill",
-        parameters: &[PROCESS, MAX],
+        parameters: &[PROCESS, MAX, optional("signal", "KILL")],
         scope: Scope::Container,
         undo: UndoClass::Permanent,
-        text: "kills a process (SIGKILL)",
-        build: |read| Fault::Kill { processes: read.processes() },
+        text: "ends a process with SIGKILL or SIGTERM",
+        build: |read| Fault::Kill { processes: read.processes(), signal: read.signal() },
     },
     Kind {
         name: "process.stop-unit",
@@ -424,7 +425,7 @@ mod tests {
             ),
             [
                 "--delay: network.loss has no such parameter; it has to, percent, direction, \
-                 protocol, interface, port, container, pod, follow, process",
+                 protocol, interface, port, spare, container, pod, follow, process",
                 "--percent: invalid percentage \"ten%\": expected for example 50%",
                 "--direction: unknown direction \"up\": expected in, out or both",
                 "--to: invalid port \"0\" in \"10.0.0.7:0\": expected a number from 1 to 65535",
@@ -446,6 +447,11 @@ mod tests {
                 "network.reject",
                 vec![("port", "")],
                 "--port: invalid port \"\": expected a number from 1 to 65535",
+            ),
+            (
+                "network.reject",
+                vec![("port", "80"), ("spare", "80")],
+                "--spare: port 80 is also chosen for the fault: remove it from one of the two",
             ),
             (
                 "http.abort",

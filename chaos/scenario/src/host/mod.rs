@@ -14,11 +14,11 @@ mod pod;
 mod proxied;
 mod proxied_parameters;
 
-pub use fault::{Direction, DnsEffect, Effect, Fault, Names, Protocol, Traffic, Way};
+pub use fault::{Direction, DnsEffect, Effect, Fault, KillSignal, Names, Protocol, Traffic, Way};
 pub use kinds::{KINDS, Kind, Parsed, Scope, kind};
 pub use label_expression::Expression;
 pub use objects::{Cgroup, Container, Lookup, Space, Successors, Target};
-pub use parameters::{Parameter, Problem};
+pub use parameters::{PROCESSES_MAX, Parameter, Problem};
 pub use peer::{LOOPBACK, Peer, parse_peer};
 pub use pod::PodSelector;
 pub use proxied::{HttpEffect, HttpFault, Proxied, TlsFault};

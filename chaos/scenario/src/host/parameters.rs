@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use probity_proto::units;
 use serde::{Deserialize, Serialize};
 
-use super::fault::{Direction, DnsEffect, Effect, Fault, Names, Protocol, Traffic};
+use super::fault::{Direction, DnsEffect, Effect, Fault, KillSignal, Names, Protocol, Traffic};
 use super::objects::{Cgroup, Container, Lookup, Space, Target};
 use super::peer::{Peer, parse_peer};
 use super::pod::PodSelector;
@@ -24,7 +24,7 @@ const DNS_PORT: u16 = 53;
 const ID_DIGITS_MIN: usize = 12;
 /// The highest value of the parameter `max`, which limits how many processes a fault may select. A
 /// higher value would probably cover a whole host, or be a mistake.
-const PROCESSES_MAX: usize = 100;
+pub const PROCESSES_MAX: usize = 100;
 /// The longest delay. Longer ones look like a partition: use `network.partition`.
 const DELAY_MAX_US: u64 = 60_000_000;
 
@@ -232,6 +232,14 @@ impl<'g> Reader<'g> {
         })
     }
 
+    pub(crate) fn signal(&mut self) -> KillSignal {
+        self.parsed("signal", |text| match text.to_ascii_uppercase().as_str() {
+            "KILL" | "SIGKILL" | "9" => Ok(KillSignal::Kill),
+            "TERM" | "SIGTERM" | "15" => Ok(KillSignal::Term),
+            _ => Err(format!("unknown signal {text:?}: expected KILL or TERM")),
+        })
+    }
+
     fn protocol(&mut self) -> Protocol {
         self.parsed("protocol", |text| match text {
             "tcp" => Ok(Protocol::Tcp),
@@ -336,6 +344,7 @@ impl<'g> Reader<'g> {
                 any_server(Ipv6Addr::UNSPECIFIED.into()),
             ],
             ports: Vec::new(),
+            spared_ports: Vec::new(),
             direction: Direction::In,
             protocol: Protocol::Udp,
             interface: None,
@@ -391,15 +400,23 @@ impl<'g> Reader<'g> {
 
     pub(crate) fn network(&mut self, effect: Effect, direction: Direction) -> Fault {
         let has_ports = self.given.contains_key("port");
+        let spares = self.given.contains_key("spare");
         let is_for_all = has_ports && !self.given.contains_key("to");
         let traffic = Traffic {
             peers: if is_for_all { Vec::new() } else { self.peers() },
             ports: if has_ports { self.parsed("port", parse_ports) } else { Vec::new() },
+            spared_ports: if spares { self.parsed("spare", parse_ports) } else { Vec::new() },
             direction,
             protocol: self.protocol(),
             interface: self.text("interface").filter(|name| !name.is_empty()),
             cgroup: self.cgroup(),
         };
+        let chosen = traffic.peers.iter().flat_map(|peer| &peer.port).chain(&traffic.ports);
+        if let Some(port) = chosen.into_iter().find(|port| traffic.spared_ports.contains(port)) {
+            let message =
+                format!("port {port} is also chosen for the fault: remove it from one of the two");
+            self.report("spare", message);
+        }
         Fault::Network { effect, traffic }
     }
 }

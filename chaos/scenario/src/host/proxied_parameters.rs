@@ -47,6 +47,7 @@ impl Reader<'_> {
         let traffic = Traffic {
             peers,
             ports: Vec::new(),
+            spared_ports: Vec::new(),
             direction: Direction::Out,
             protocol: Protocol::Tcp,
             interface: None,
