@@ -100,6 +100,9 @@ impl Engine {
     pub async fn open(
         config: EngineConfig,
     ) -> Result<(Engine, mpsc::Receiver<FaultEvent>), EngineError> {
+        if !config.allow.is_empty() {
+            probity_os::own_traffic::start_tagging();
+        }
         let dir = config.journal_dir.clone();
         let unusable = |source| EngineError::Journal { dir: dir.clone(), source };
         let (mut journal, left, ago) = Journal::open(&dir).map_err(unusable)?;
@@ -132,6 +135,7 @@ impl Engine {
             };
             let _ = events_tx.try_send(FaultEvent {
                 contacts: Vec::new(),
+                met_only_prober: false,
                 fault_id: entry.fault.clone(),
                 state,
                 detail,

@@ -432,6 +432,9 @@ impl Driver {
         self.fault_orders.on_event(&event);
         self.session.faults.on_event(&event.fault_id, event.state, event.detail, event.undo, at);
         self.session.faults.add_contacts(&event.contacts);
+        if event.met_only_prober {
+            self.session.faults.mark_own_traffic();
+        }
         self.session.save_faults();
     }
 }

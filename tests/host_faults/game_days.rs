@@ -164,6 +164,40 @@ fn plan_names_mechanisms_and_refusals() {
 }
 
 #[test]
+fn probers_own_traffic_does_not_prove_that_a_service_survives() {
+    let cases = [
+        (
+            "dns.servfail, with: {name: shop.example.com}",
+            "dig +tries=1 @10.0.0.53 shop.example.com",
+        ),
+        ("network.reject, with: {to: '10.0.0.7:5432'}", "curl -m 1 --noproxy '*' 10.0.0.7:5432"),
+    ];
+    on_own_hosts(cases, |(fault, request)| {
+        let mut fleet = Fleet::start("allow: [dns.*, network.reject]", "allow: []");
+        fleet.apply_examples();
+        for (name, request, expected) in [
+            ("idle", "dig +tries=1 @10.0.0.53 other.example.com", "inconclusive"),
+            ("used", request, "passed"),
+        ] {
+            let scenario = format!(
+                "{{apiVersion: probity/v1, kind: Scenario, metadata: {{name: {name}, namespace: \
+                 hosts}}, spec: {{targets: {{a: {{}}}}, expect: [{{probe: shop, verdict: up}}], \
+                 steps: [{{name: s, target: a, fault: {fault}, for: 12s}}]}}}}"
+            );
+            fleet.client.apply(fleet.directory.path(), &scenario);
+
+            fleet.run(&format!("gameday run {name} --yes --detach"));
+            fleet.wait_for_day(name, |day| day["faults"][0]["activeAt"].is_string());
+            fleet.a.inside(|_| crate::host::sh(&format!("{request} || true")));
+
+            let day = fleet.wait_for_day(name, has_ended);
+            assert_eq!(day["result"], expected, "{fault}: {day}");
+            assert_eq!(day["reason"].to_string().contains("prober's own"), name == "idle", "{day}");
+        }
+    });
+}
+
+#[test]
 fn pings_show_latency_and_loss() {
     on_own_host(|| {
         let fleet = Fleet::start("allow: []", "allow: []");

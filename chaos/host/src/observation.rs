@@ -20,6 +20,9 @@ pub enum Observation {
         disturbed: u64,
         /// What the fault did to the disturbed packets.
         deed: Deed,
+        /// Whether all this traffic was that of a prober on this host.
+        #[serde(default, rename = "onlyProbers")]
+        only_probers: bool,
     },
     /// The number of requests that an HTTP or TLS fault has matched and disturbed.
     Requests {
@@ -30,6 +33,9 @@ pub enum Observation {
         /// The connections whose requests the fault cannot see.
         #[serde(default)]
         skipped: Skipped,
+        /// Whether all this traffic was that of a prober on this host.
+        #[serde(default, rename = "onlyProbers")]
+        only_probers: bool,
     },
     /// The number of processes that the fault has paused or killed.
     Processes {
@@ -232,6 +238,12 @@ impl Observation {
         servers.iter().map(contact).collect()
     }
 
+    /// Whether the fault has met only the traffic of a prober on this host.
+    pub fn met_only_probers(&self) -> bool {
+        use Observation::{Packets, Requests};
+        matches!(self, Packets { only_probers: true, .. } | Requests { only_probers: true, .. })
+    }
+
     /// Whether the fault had an effect.
     pub fn effect(&self) -> EffectSeen {
         match self {
@@ -268,6 +280,7 @@ impl Observation {
 
 impl fmt::Display for Observation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let whose = if self.met_only_probers() { ", all of them the prober's own" } else { "" };
         match self {
             Observation::Servers { servers } => {
                 const NAMED_MAX: usize = 10;
@@ -275,14 +288,14 @@ impl fmt::Display for Observation {
                 servers.iter().take(NAMED_MAX).try_for_each(|server| write!(f, ", {server}"))
             }
             Observation::Packets { matched: 0, .. } => write!(f, "0 packets matched"),
-            Observation::Packets { matched, disturbed, deed } => {
-                write!(f, "{disturbed} of {matched} packets {}", deed.word())
+            Observation::Packets { matched, disturbed, deed, .. } => {
+                write!(f, "{disturbed} of {matched} packets {}{whose}", deed.word())
             }
             Observation::Requests { matched: 0, skipped, .. } => {
                 write!(f, "0 requests matched{skipped}")
             }
-            Observation::Requests { matched, disturbed, skipped } => {
-                write!(f, "{disturbed} of {matched} requests disturbed{skipped}")
+            Observation::Requests { matched, disturbed, skipped, .. } => {
+                write!(f, "{disturbed} of {matched} requests disturbed{whose}{skipped}")
             }
             Observation::Processes { number: 1, deed } => write!(f, "1 process {}", deed.word()),
             Observation::Processes { number, deed } => {

@@ -91,6 +91,7 @@ pub(super) async fn undo_leftovers(
             undo,
             ago: begin.elapsed(),
             contacts: Vec::new(),
+            met_only_prober: false,
         });
     }
     Ok(events)

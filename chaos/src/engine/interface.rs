@@ -60,6 +60,8 @@ pub struct FaultEvent {
     pub ago: Duration,
     /// At the end of `network.watch`: the servers that it has found.
     pub contacts: Vec<probity_proto::v1::Contact>,
+    /// Whether the fault has met only the prober's own traffic.
+    pub met_only_prober: bool,
 }
 
 #[derive(Debug)]

@@ -59,6 +59,7 @@ struct Active {
     /// The effect so far, in words.
     effect: Option<String>,
     contacts: Vec<Contact>,
+    met_only_prober: bool,
     /// When the fault was last known to be in force.
     confirmed_at: Instant,
     /// When the fault ended, or `None` while it lasts. If the exact time is unknown, this is the
@@ -101,7 +102,15 @@ fn us(duration: Duration) -> u64 {
 
 fn event(order: &FaultOrder, state: FaultState, detail: String) -> FaultEvent {
     let (fault_id, undo) = (order.fault_id.clone(), undo_class(&order.spec.kind));
-    FaultEvent { fault_id, state, detail, undo, ago: Duration::ZERO, contacts: Vec::new() }
+    FaultEvent {
+        fault_id,
+        state,
+        detail,
+        undo,
+        ago: Duration::ZERO,
+        contacts: Vec::new(),
+        met_only_prober: false,
+    }
 }
 
 impl Task {
@@ -184,6 +193,7 @@ impl Task {
                     state,
                     effect: None,
                     contacts: Vec::new(),
+                    met_only_prober: false,
                     confirmed_at: Instant::now(),
                     undo_at: None,
                 };
@@ -326,6 +336,7 @@ impl Task {
             News::Observed(seen) => {
                 if let Some(active) = self.active.get_mut(id) {
                     active.contacts = seen.contacts();
+                    active.met_only_prober = seen.met_only_probers();
                 }
                 self.on_observed(id, seen.effect(), seen.to_string()).await;
             }
@@ -384,7 +395,12 @@ impl Task {
         };
         let ago = active.undo_at.map(|at| at.elapsed()).unwrap_or_default();
         let contacts = active.contacts.clone();
-        let end = FaultEvent { ago, contacts, ..event(&active.order, state, detail) };
+        let end = FaultEvent {
+            ago,
+            contacts,
+            met_only_prober: active.met_only_prober,
+            ..event(&active.order, state, detail)
+        };
         let _ = self.events.send(end).await;
         self.rules.finish_step(id, result.map(drop), self.now_us());
     }

@@ -74,6 +74,7 @@ async fn ask_by_udp(
         SocketAddr::V6(_) => (Ipv6Addr::UNSPECIFIED, 0).into(),
     };
     let socket = UdpSocket::bind(local).await?;
+    probity_os::own_traffic::tag(&socket);
     socket.connect(server).await?;
     let receive = || async {
         loop {

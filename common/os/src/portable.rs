@@ -18,6 +18,9 @@ use socket2::{Domain, Socket, Type};
 
 /// The most open files to ask for. macOS reports no hard limit, but can refuse more than this.
 pub const OPEN_FILES_MAX: Option<u64> = Some(10_240);
+
+/// Does nothing: only Linux has priorities of sockets.
+pub fn set_priority(_socket: &impl AsFd, _priority: u32) {}
 /// How often files are read again.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -343,6 +343,14 @@ impl FaultBook {
         }
     }
 
+    /// Says in the report that [`Self::on_event`] has just made that the fault has met only the
+    /// prober's own traffic.
+    pub fn mark_own_traffic(&mut self) {
+        for (_, report) in self.unsaved.last_mut().into_iter().chain(self.reports.last_mut()) {
+            report.met_only_prober = true;
+        }
+    }
+
     /// Adds the servers that a fault has found to the report that [`Self::on_event`] has just made.
     pub fn add_contacts(&mut self, contacts: &[Contact]) {
         for (_, report) in self.unsaved.last_mut().into_iter().chain(self.reports.last_mut()) {
@@ -406,6 +414,7 @@ impl FaultBook {
             detail,
             undo: undo as i32,
             contacts: Vec::new(),
+            met_only_prober: false,
         };
         self.unsaved.push((self.next_number, report.clone()));
         self.reports.push((self.next_number, report));

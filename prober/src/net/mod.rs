@@ -382,19 +382,17 @@ fn need_of_lookup(host: &str, net: &NetOptions) -> Need {
 
 /// Opens a TCP connection.
 pub(crate) async fn tcp(net: &NetOptions, address: SocketAddr) -> io::Result<TcpStream> {
-    let stream = if net.source_address.is_empty() && net.source_interface.is_empty() {
-        TcpStream::connect(address).await?
-    } else {
-        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-        bind(&socket2::SockRef::from(&socket), net, address.ip())?;
-        socket.connect(address).await?
-    };
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    bind(&socket2::SockRef::from(&socket), net, address.ip())?;
+    let stream = socket.connect(address).await?;
     let _ = stream.set_nodelay(true);
     Ok(stream)
 }
 
-/// Binds a socket to the source address and interface of the probe, if it names them.
+/// Binds a socket to the source address and interface of the probe, if it names them. Also tags
+/// it as the prober's own.
 pub(crate) fn bind(socket: &socket2::Socket, net: &NetOptions, peer: IpAddr) -> io::Result<()> {
+    probity_os::own_traffic::tag(socket);
     if !net.source_interface.is_empty() {
         probity_os::bind_interface(socket, &net.source_interface, peer)?;
     }

@@ -36,6 +36,7 @@ pub(super) async fn server_answers(server: SocketAddr, timeout: Duration) -> boo
             0,
         );
         let socket = UdpSocket::bind(local).await.ok()?;
+        probity_os::own_traffic::tag(&socket);
         socket.connect(server).await.ok()?;
         socket.send(&question).await.ok()?;
         let mut answer = [0; 512];

@@ -19,6 +19,7 @@ use crate::netfilter::queue::Queue;
 use crate::netfilter::rules::{
     ARRIVED, BYPASSED, EFFECT_CHAINS, Handler, PEER_CHAINS, Queues, Rules,
 };
+use crate::netfilter::senders;
 use crate::netfilter::treatment::Treatment;
 use crate::observation::{Deed, Observation, Skipped};
 use crate::plan::Plan;
@@ -34,6 +35,8 @@ pub(crate) struct NetworkFault {
     netfilter: Netfilter,
     tables: Vec<Table>,
     queues: Vec<Queue>,
+    /// Of a DNS fault: the queue that counts the queries of other programs than probers.
+    queries: Option<Queue>,
     redirect: Option<Redirect>,
     handler: Option<Handler>,
     /// The conntrack mark that tags each connection redirected to the fault's proxy. The undo uses
@@ -89,19 +92,21 @@ impl NetworkFault {
             Effect::Proxy(proxied) => Some(Redirect::start(proxied, &plan.files.test_authority)?),
             _ => None,
         };
-        let (queues, numbers) = match (Treatment::of(effect), plan.queue_form) {
+        let (mut queues, numbers) = match (Treatment::of(effect), plan.queue_form) {
             (Some(treatment), Some(form)) => {
-                let queues = Queue::take(2, &treatment)?;
+                let queues = Queue::take(&treatment.of_both_ways())?;
                 let first = queues[Way::In as usize].number;
                 (queues, Some(Queues { first, form }))
             }
             _ => (Vec::new(), None),
         };
+        let queries = if matches!(effect, Effect::Dns { .. }) { queues.pop() } else { None };
         let mark = connection_mark(&plan.id);
         let handler = redirect.as_ref().map(|r| Handler::Proxy { port: r.port, mark });
         let handler = handler.or(numbers.map(Handler::Queues));
         let surroundings = &plan.surroundings;
-        let tables = Rules { id: &plan.id, effect, traffic, surroundings, handler }.tables();
+        let tables =
+            senders::tables(&Rules { id: &plan.id, effect, traffic, surroundings, handler });
         let open_connections = if redirect.is_some() { count_open_connections(traffic) } else { 0 };
         let mut netfilter = Netfilter::open()?;
         let requests: Vec<Request> = tables.iter().flat_map(|t| t.create(lease_ms)).collect();
@@ -110,6 +115,7 @@ impl NetworkFault {
             netfilter,
             tables,
             queues,
+            queries,
             redirect,
             handler,
             mark,
@@ -125,7 +131,8 @@ impl NetworkFault {
         let Plan { id, fault: Fault::Network { effect, traffic }, surroundings, .. } = plan else {
             return Ok(());
         };
-        let tables = Rules { id, effect, traffic, surroundings, handler: self.handler }.tables();
+        let tables =
+            senders::tables(&Rules { id, effect, traffic, surroundings, handler: self.handler });
         let mut requests = Vec::new();
         for (new, old) in tables.iter().zip(&self.tables) {
             for (chain, before) in new.chains.iter().zip(&old.chains) {
@@ -188,17 +195,25 @@ impl NetworkFault {
 
     /// The effect of the fault so far.
     pub(crate) fn observe(&mut self) -> io::Result<Observation> {
+        let queries = self.queries.as_ref().map_or(0, Queue::disturbed);
+        let of_others = queries + self.count(&[senders::OTHERS])?;
+        let only_probers = of_others == 0 && self.count(&[senders::PROBERS])? > 0;
         if let Some(redirect) = &self.redirect {
             let (matched, disturbed) = redirect.counts.read();
             let attempts = self.count(&[BYPASSED])? + self.count_dropped_attempts()?;
             let skipped = Skipped { open: self.open_connections, attempts };
-            return Ok(Observation::Requests { matched, disturbed, skipped });
+            return Ok(Observation::Requests { matched, disturbed, skipped, only_probers });
         }
         let mut disturbed = self.count(EFFECT_CHAINS)?;
         if self.deed == Deed::Rejected {
             // The other packets that match are the fault's own answers, and acknowledgements.
             disturbed += self.queues.iter().map(Queue::disturbed).sum::<u64>();
-            return Ok(Observation::Packets { matched: disturbed, disturbed, deed: self.deed });
+            return Ok(Observation::Packets {
+                matched: disturbed,
+                disturbed,
+                deed: self.deed,
+                only_probers,
+            });
         }
         // The chains count every queued packet, but some pass unchanged. So use the queues' counts.
         if !self.queues.is_empty() && self.deed != Deed::Lost {
@@ -206,7 +221,7 @@ impl NetworkFault {
         }
         // Packets keep arriving, so `matched` is read last. Then it includes all disturbed ones.
         let matched = self.count(PEER_CHAINS)?;
-        Ok(Observation::Packets { matched, disturbed, deed: self.deed })
+        Ok(Observation::Packets { matched, disturbed, deed: self.deed, only_probers })
     }
 
     /// Undoes the fault, and verifies that its tables are gone.
@@ -214,7 +229,7 @@ impl NetworkFault {
         // Removing a table makes the kernel drop the queued packets, so they are released first.
         self.change(Table::end_lease)?;
         crash_point("worker-ended-lease");
-        self.queues.iter().for_each(Queue::release);
+        self.queues.iter().chain(&self.queries).for_each(Queue::release);
         if let Some(redirect) = self.redirect.take() {
             redirect.end();
             forget_connections(&mut self.netfilter, self.mark)?;

@@ -272,7 +272,12 @@ mod tests {
             socket.send_to(b"x", server).expect("the sender sees no error");
 
             socket.recv(&mut [0]).expect_err("the datagram is lost");
-            let lost = Observation::Packets { matched: 1, disturbed: 1, deed: Deed::Lost };
+            let lost = Observation::Packets {
+                matched: 1,
+                disturbed: 1,
+                deed: Deed::Lost,
+                only_probers: false,
+            };
             assert_eq!(held.observe().expect("the counters"), lost);
             let error = TcpStream::connect_timeout(&server, SHORT).expect_err("it is cut off");
             assert_eq!(error.kind(), io::ErrorKind::TimedOut);

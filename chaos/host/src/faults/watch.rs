@@ -9,7 +9,7 @@ use probity_scenario::host::{Effect, Peer, Traffic};
 
 use super::network::in_scope;
 use crate::crash_point::crash_point;
-use crate::lookup::host::tcp_sockets;
+use crate::lookup::host::{process_ids, sockets_of, tcp_sockets};
 use crate::lookup::process_view::ProcessView;
 use crate::lookup::server_names::{ServerNames, Source};
 use crate::netfilter::netlink::Netfilter;
@@ -31,10 +31,20 @@ pub(crate) struct Watch {
     is_container: bool,
 }
 
+fn is_prober(pid: i32) -> bool {
+    let line = std::fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    let mut words = line.split('\0');
+    words.next().is_some_and(|program| program.ends_with("probity"))
+        && words.any(|word| word == "prober" || word == "up")
+}
+
 fn lasting_servers(traffic: &Traffic) -> BTreeSet<SocketAddr> {
     let sockets = tcp_sockets();
     let served: BTreeSet<u16> = sockets.iter().filter(|s| s.is_listening).map(|s| s.port).collect();
-    let outgoing = in_scope(sockets, traffic).into_iter().filter(|s| !served.contains(&s.port));
+    let own: BTreeSet<String> =
+        process_ids().filter(|pid| is_prober(*pid)).flat_map(sockets_of).collect();
+    let of_others = in_scope(sockets, traffic).into_iter().filter(|s| !own.contains(&s.id));
+    let outgoing = of_others.filter(|s| !served.contains(&s.port));
     let peers = outgoing.filter_map(|socket| socket.connected_to);
     peers.filter_map(|peer| Some(SocketAddr::new(peer.address, peer.port?))).collect()
 }

@@ -86,6 +86,12 @@ fn replace(packet: &[u8], layout: &Layout, message: &[u8]) -> Vec<u8> {
     new
 }
 
+/// Whether a packet asks for one of these names.
+pub(crate) fn asks_for(packet: &[u8], names: &Names) -> bool {
+    let asked = layout(packet).and_then(|layout| question(&packet[layout.payload..]));
+    asked.is_some_and(|(name, ..)| names.contain(&name))
+}
+
 /// Decides what to do with a packet from a name server, or with a query to a local one.
 pub(crate) fn change(packet: &[u8], names: &Names, effect: &DnsEffect) -> Change {
     let Some(layout) = layout(packet).filter(|layout| layout.protocol == UDP) else {

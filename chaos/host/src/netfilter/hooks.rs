@@ -10,9 +10,9 @@ use super::matching::{
 };
 use super::nft::{Family, Hook};
 
-const PREROUTING: u32 = 0;
+pub(crate) const PREROUTING: u32 = 0;
 pub(crate) const INPUT: u32 = 1;
-const FORWARD: u32 = 2;
+pub(crate) const FORWARD: u32 = 2;
 pub(crate) const OUTPUT: u32 = 3;
 pub(crate) const POSTROUTING: u32 = 4;
 /// The hook for outgoing packets in the family `netdev`. Linux has it since 5.16.
@@ -21,7 +21,7 @@ const EGRESS: u32 = 1;
 /// A priority after fragments are reassembled, and before connection tracking.
 pub(crate) const BEFORE_TRACKING: i32 = -350;
 const BEFORE_NAT: i32 = -110;
-const AFTER_NAT: i32 = -90;
+pub(crate) const AFTER_NAT: i32 = -90;
 const FILTER: i32 = 0;
 pub(crate) const LAST: i32 = 300;
 

@@ -73,6 +73,10 @@ pub(crate) fn mark_is(mark: u32) -> Rule {
     vec![Expression::LoadMark, is(&mark.to_ne_bytes())]
 }
 
+pub(crate) fn is_from_prober() -> Rule {
+    vec![Expression::LoadPriority, is(&probity_os::own_traffic::PRIORITY.to_ne_bytes())]
+}
+
 pub(crate) fn interface_is(way: Way, interface: &str) -> Rule {
     let mut name = interface.as_bytes().to_vec();
     name.resize(16, 0);

@@ -13,5 +13,6 @@ pub(crate) mod packet;
 pub(crate) mod queue;
 mod resets;
 pub(crate) mod rules;
+pub(crate) mod senders;
 pub(crate) mod server_sets;
 pub(crate) mod treatment;

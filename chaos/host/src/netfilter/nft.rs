@@ -115,6 +115,8 @@ pub(crate) enum Expression {
     LoadOutputInterface,
     /// Loads the mark of the packet's socket.
     LoadMark,
+    /// Loads the priority of the packet's socket.
+    LoadPriority,
     /// Loads the id of the cgroup that contains the packet's socket. Cgroups are nested, so the
     /// number says at which depth of the cgroup tree to look.
     LoadCgroup(u32),
@@ -235,6 +237,7 @@ impl Expression {
             Expression::LoadEtherType => meta(1),
             Expression::LoadFamily => meta(15),
             Expression::LoadProtocol => meta(16),
+            Expression::LoadPriority => meta(2),
             Expression::LoadMark => meta(3),
             Expression::LoadCgroup(depth) => {
                 ("socket", empty().number(1, 3).number(2, REGISTER).number(3, *depth))

@@ -91,17 +91,18 @@ fn bind(netfilter: &mut Netfilter, number: u16, treatment: &Treatment) -> io::Re
 }
 
 impl Queue {
-    /// Opens `count` unused queues with consecutive numbers, and applies `treatment` to their
-    /// packets.
-    pub(crate) fn take(count: u16, treatment: &Treatment) -> io::Result<Vec<Queue>> {
+    /// Opens an unused queue for each treatment. Their numbers are consecutive.
+    pub(crate) fn take(treatments: &[Treatment]) -> io::Result<Vec<Queue>> {
         let mut last_error = Error::new(ErrorKind::AddrInUse, "all packet queues are in use");
-        for first in NUMBERS.step_by(usize::from(count)) {
-            let numbers = first..first + count;
+        for first in NUMBERS.step_by(treatments.len()) {
+            let numbered = (first..).zip(treatments);
             let queues: io::Result<Vec<Queue>> =
-                numbers.map(|number| Queue::open(number, treatment)).collect();
+                numbered.map(|(number, treatment)| Queue::open(number, treatment)).collect();
             match queues {
                 Ok(queues) => {
-                    queues.iter().for_each(|queue| queue.start(treatment.clone()));
+                    for (queue, treatment) in queues.iter().zip(treatments) {
+                        queue.start(treatment.clone());
+                    }
                     return Ok(queues);
                 }
                 // Another process uses one of these queues.
@@ -238,7 +239,7 @@ impl PacketReceiver {
                 let _ = self.waiting.send(Waiting { id, pass_at_us });
                 None
             }
-            Decision::Pass => Some(verdict(VERDICT, self.number, id, ACCEPT)),
+            Decision::Pass | Decision::Count => Some(verdict(VERDICT, self.number, id, ACCEPT)),
             Decision::Duplicate => {
                 is_disturbed = self.copies.send(packet.bytes).is_ok();
                 Some(verdict(VERDICT, self.number, id, ACCEPT))

@@ -177,7 +177,7 @@ impl Rules<'_> {
         [inet, netdev].into_iter().filter(|table| !table.chains.is_empty()).collect()
     }
 
-    fn matcher(&self, family: Family) -> Matcher {
+    pub(super) fn matcher(&self, family: Family) -> Matcher {
         Matcher { family, has_nat: self.surroundings.has_nat }
     }
 
@@ -248,7 +248,7 @@ impl Rules<'_> {
     }
 
     /// Builds the rules that let those packets pass that this fault must not disturb.
-    fn exempt(&self, way: Way, family: Family) -> Vec<Rule> {
+    pub(super) fn exempt(&self, way: Way, family: Family) -> Vec<Rule> {
         let (surroundings, matcher) = (self.surroundings, self.matcher(family));
         let mut rules = vec![mark_is(TRIAL_MARK)];
         // A server can run on this host, so it can be either end of a packet.
@@ -292,7 +292,7 @@ impl Rules<'_> {
     }
 
     /// The actions that hand a packet to the worker.
-    fn hand_over(&self, way: Way) -> Rule {
+    pub(super) fn hand_over(&self, way: Way) -> Rule {
         match self.handler {
             Some(Handler::Queues(queues)) => {
                 let target = QueueTarget { number: queues.number(way), form: queues.form };

@@ -7,7 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use probity_scenario::host::Way;
 
 use super::hooks::{BEFORE_TRACKING, OUTPUT, hook};
-use super::matching::{Rule, UDP, each_with, is, opens_connection, protocol_is};
+use super::matching::{Rule, UDP, each_with, is, is_from_prober, opens_connection, protocol_is};
 use super::netlink::{Attributes, CREATE, Netfilter, Request, attribute, attributes};
 use super::nft::{Chain, Comparison, Expression, Family, Header, NEW_SET, PREFIX, Table};
 use super::rules::Rules;
@@ -16,7 +16,7 @@ const GET_ELEMENT: u16 = 13;
 const SET_IS_DYNAMIC: u32 = 0x20;
 const SET_SIZE: u32 = 1_024;
 /// Linux gives clients the ports from here on.
-const CLIENT_PORT_MIN: u16 = 32_768;
+pub(super) const CLIENT_PORT_MIN: u16 = 32_768;
 const SERVERS: &str = "servers";
 
 struct Set {
@@ -95,7 +95,8 @@ pub(crate) fn create(
 ) -> io::Result<Table> {
     let mut enter = of.is_in_scope(Way::Out, Family::Inet);
     enter.push(Expression::Goto(SERVERS));
-    let rules = each_with(vec![opens_connection(), is_request_datagram()], &enter);
+    let mut rules = each_with(vec![is_from_prober()], &[Expression::Return]);
+    rules.extend(each_with(vec![opens_connection(), is_request_datagram()], &enter));
     let chains = vec![
         Chain { name: SERVERS, hook: None, rules: SETS.iter().map(Set::rule).collect() },
         Chain { name: "output", hook: Some(hook(OUTPUT, BEFORE_TRACKING)), rules },

@@ -4,7 +4,7 @@
 
 use probity_scenario::host::{DnsEffect, Effect, Names};
 
-use super::dns::{Change, change};
+use super::dns::{Change, asks_for, change};
 use super::local_queries::LocalQueries;
 use super::pace::{Delay, Pace, Rate};
 use super::packet::corrupt;
@@ -15,6 +15,8 @@ use super::resets::{Reset, Resets};
 pub(crate) enum Decision {
     /// The packet passes unchanged.
     Pass,
+    /// The packet passes unchanged, and the queue counts it.
+    Count,
     /// The packet waits until this time.
     PassAt(u64),
     Drop,
@@ -40,6 +42,8 @@ pub(crate) enum Treatment {
     /// Delivers random packets twice. The value is the probability, in parts per million.
     Duplicate(u32),
     Reject(Resets),
+    /// Counts the queries for these names.
+    CountQueries(Names),
 }
 
 fn is_chosen(ppm: u32, random: f64) -> bool {
@@ -69,12 +73,22 @@ impl Treatment {
         }
     }
 
+    /// The treatments of incoming and of outgoing packets.
+    pub(crate) fn of_both_ways(self) -> [Treatment; 2] {
+        if let Treatment::Dns(names, ..) = &self {
+            let outgoing = Treatment::CountQueries(names.clone());
+            return [self, outgoing];
+        }
+        [self.clone(), self]
+    }
+
     /// Returns how many bytes of each packet the kernel must copy to this process. For example,
     /// `network.latency` needs only the first 20 bytes, but corruption needs the whole packet.
     pub(crate) fn needed_bytes(&self) -> u32 {
         match self {
             Treatment::Pace(_) | Treatment::Reorder(..) | Treatment::Drop => 20,
             Treatment::Dns(..) | Treatment::Corrupt(_) | Treatment::Duplicate(_) => 0xffff,
+            Treatment::CountQueries(_) => 512,
             // The longest headers, and a byte that shows whether data follow.
             Treatment::Reject(_) => 121,
         }
@@ -85,7 +99,10 @@ impl Treatment {
     /// checksums before it queues them.
     pub(crate) fn replaces_packets(&self) -> bool {
         match self {
-            Treatment::Pace(_) | Treatment::Reorder(..) | Treatment::Drop => false,
+            Treatment::Pace(_)
+            | Treatment::Reorder(..)
+            | Treatment::Drop
+            | Treatment::CountQueries(_) => false,
             Treatment::Dns(..)
             | Treatment::Corrupt(_)
             | Treatment::Duplicate(_)
@@ -127,6 +144,8 @@ impl Treatment {
             Treatment::Reorder(..) | Treatment::Corrupt(_) | Treatment::Duplicate(_) => {
                 Decision::Pass
             }
+            Treatment::CountQueries(names) if asks_for(packet, names) => Decision::Count,
+            Treatment::CountQueries(_) => Decision::Pass,
             Treatment::Drop => Decision::Drop,
             Treatment::Reject(resets) => match resets.decide(packet) {
                 Reset::Neither => Decision::Pass,

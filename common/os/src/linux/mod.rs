@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
 use nix::fcntl::{self, FcntlArg, OFlag, PosixFadviseAdvice, SpliceFFlags};
-use nix::sys::socket::{MsgFlags, SockFlag};
+use nix::sys::socket::{MsgFlags, SockFlag, setsockopt, sockopt};
 use nix::unistd::{self, AccessFlags};
 pub use precise_timer::Alarm;
 use socket2::{Domain, Socket, Type};
@@ -65,6 +65,11 @@ pub fn reserve_port(port: u16) -> io::Result<OwnedFd> {
 /// Lets a socket that will talk to `_peer` use only one interface.
 pub fn bind_interface(socket: &Socket, name: &str, _peer: IpAddr) -> io::Result<()> {
     socket.bind_device(Some(name.as_bytes()))
+}
+
+/// Sets the priority of a socket's packets. Up to 6, that needs no permission.
+pub fn set_priority(socket: &impl AsFd, priority: u32) {
+    let _ = setsockopt(socket, sockopt::Priority, &(priority as i32));
 }
 
 /// Opens a non-blocking TCP socket for an address, with options that add no delay.

@@ -146,6 +146,8 @@ pub(crate) fn on_reports(state: &mut State, reports: &[ProberFaultReport]) {
         if let Some(mut fault) = known
             && let Some((event, detail)) = update(&mut fault, report)
         {
+            fault.met_only_prober = report.met_only_prober
+                && state.follows(crate::state::Rule::OwnTrafficProvesNothing);
             if fault.ended_at_us != 0 {
                 desired_changes::mark_all_changed(state);
             }

@@ -30,6 +30,7 @@ mod metrics;
 mod names;
 mod observe;
 mod overlap;
+mod own_traffic;
 mod pages;
 mod people;
 pub mod preview;

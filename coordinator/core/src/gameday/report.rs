@@ -110,6 +110,9 @@ pub(crate) fn result(
     if !failed.is_empty() {
         return (GameDayResult::Failed, failed.join("; "));
     }
+    if let Some(doubt) = super::own_traffic::doubt(state, day) {
+        return (GameDayResult::Inconclusive, doubt);
+    }
     let unknown: BTreeSet<&str> =
         day.measured.iter().filter(|m| m.unknown).map(|m| m.note.as_str()).collect();
     if !unknown.is_empty() {

@@ -51,6 +51,8 @@ rules! {
     WitnessesOfFailingTargets = 4;
     /// The second looks of probers are stored, and count for `downFor` and for incidents.
     SecondLooks = 4;
+    /// A prober's own traffic does not prove that a fault has met a service.
+    OwnTrafficProvesNothing = 4;
     /// Late runs are judged by the probers that could see the target at their time.
     WitnessesOfLateRuns = 4;
     /// An alert that a member may have sent after its resolve is resolved again.

@@ -141,6 +141,8 @@ impl Trial<'_> {
             Some(format!("no traffic to {dependency} met the fault"))
         } else if bad > 0 {
             None
+        } else if self.faults.iter().all(|fault| fault.met_only_prober) {
+            Some(format!("only the prober's own traffic to {dependency} met the fault"))
         } else if self.last_bad_us().is_some() {
             Some(format!("{probe} failed only at the edge of the fault on {dependency}"))
         } else if !self.faults.iter().all(lasted) {

@@ -89,6 +89,7 @@ impl IcmpSocket {
             Err(_) => (Socket::new(domain, Type::DGRAM, Some(protocol))?, false),
         };
         socket.set_nonblocking(true)?;
+        probity_os::own_traffic::tag(&socket);
         let id = if raw {
             let id = rand::random();
             socket.attach_filter(&if v6 { filter_v6(id) } else { filter_v4(id) })?;
