@@ -1,12 +1,13 @@
 //! Plans a fault before the host is touched: checks its parameters against this host, and finds all
 //! problems at once.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use probity_proto::units::format_duration;
 use probity_proto::v1::UndoClass;
 use probity_scenario::host::{
-    Container, Effect, Fault, Parsed, Peer, Problem, Protocol, Traffic, kind, parse_peer,
+    Container, Effect, Fault, Names, Parsed, Peer, Problem, Protocol, Traffic, kind, parse_peer,
 };
 use probity_scenario::{Claim, similar_kinds, undo_class, undo_word};
 use serde::{Deserialize, Serialize};
@@ -143,9 +144,29 @@ impl Plan {
 
     /// What the fault does, in one sentence.
     pub fn text(&self) -> String {
-        let Some(container) = &self.container else { return self.fault.to_string() };
+        let mut fault = self.fault.to_string();
+        let spared = self.spared();
+        if !spared.is_empty() {
+            fault = format!("{fault}; spares {}", Vec::from_iter(spared).join(", "));
+        }
+        let Some(container) = &self.container else { return fault };
         let successors = if container.successors.is_some() { " and its successors" } else { "" };
-        format!("in {}{successors}: {}", container.name, self.fault)
+        format!("in {}{successors}: {fault}", container.name)
+    }
+
+    /// The names and peers that the fault covers, but must leave alone.
+    fn spared(&self) -> BTreeSet<String> {
+        let Fault::Network { effect, traffic } = &self.fault else { return BTreeSet::new() };
+        if let Effect::Dns { names, .. } = effect {
+            let all = Names { exempt: Vec::new(), ..names.clone() };
+            let is_name = |name: &&String| !name.is_empty() && name.parse::<IpAddr>().is_err();
+            let exempt = names.exempt.iter().filter(is_name);
+            return exempt.filter(|name| all.contain(name)).cloned().collect();
+        }
+        let Surroundings { coordinators, name_servers, protected, .. } = &self.surroundings;
+        let is_covered = |exempt: &&Peer| traffic.peers.iter().any(|peer| peer.covers(exempt));
+        let exempt = coordinators.iter().chain(name_servers).chain(protected);
+        exempt.filter(is_covered).map(Peer::to_string).collect()
     }
 
     /// The objects on the host that this fault claims, such as the processes that it pauses. No
@@ -413,5 +434,6 @@ mod tests {
         assert_eq!(plan.surroundings.name_servers[0].to_string(), "10.0.0.53:53");
         assert_eq!(plan.surroundings.interfaces, ["eth0", "lo"]);
         assert_eq!(plan.fault.to_string(), "packets to and from 0.0.0.0/0 are lost");
+        assert!(plan.text().ends_with("; spares 10.0.0.1:7601, 10.0.0.53:53, 10.0.1.0/24"));
     }
 }

@@ -101,8 +101,10 @@ pub(crate) fn plan_json(state: &State, of: &GameDayPlan, candidates: &[Vec<Candi
         left_ppm: cost.left_ppm,
         excluded: cost.is_excluded,
     };
+    let mut warnings = gameday::preview::warnings(state, of);
+    warnings.extend(super::spared::warnings(state, of));
     let previewed = wire::Plan {
-        warnings: gameday::preview::warnings(state, of),
+        warnings,
         costs: gameday::preview::costs(state, of).into_iter().map(cost).collect(),
         ..plan(&state.meta().cluster_name, of, candidates)
     };

@@ -41,6 +41,7 @@ mod scenarios;
 mod scope;
 pub(crate) mod slos;
 mod span_exports;
+mod spared;
 pub(crate) mod spending;
 #[cfg(test)]
 mod split_reads_tests;
