@@ -1,6 +1,6 @@
 //! Which PromQL queries are valid, and how each is counted.
 
-use probity_resources::promql::{Counter, Query, Term, over_window};
+use probity_resources::promql::{Counter, Query, Ratio, Term, over_window};
 
 /// The terms of a query with their signs. Computed counters are in angle brackets.
 fn plan(query: &str, is_counter: bool) -> String {
@@ -60,7 +60,28 @@ fn rate_over_a_window_is_per_second_for_each_form() {
         ("a_b{le='0.5'}", true, "sum(rate(a_b{le='0.5'}[1h]))"),
         ("a:rate5m # note", false, "avg_over_time((sum(a:rate5m))[1h:])"),
     ] {
-        assert_eq!(over_window(query, is_counter, "1h").as_deref(), Ok(expected), "{query}");
+        assert_eq!(over_window([query; 2], is_counter, "1h").expect(query), [expected; 2]);
+    }
+}
+
+#[test]
+fn both_queries_of_a_ratio_are_divided_by_one_number() {
+    for (total, part, divisor, was_wrong, is_mixed) in [
+        ("increase(x[5m])", "p / 100 * increase(x[5m])", " / 300)", true, false),
+        ("rate(x[5m])", "increase(e[5m]) / (5 * 60)", "", true, false),
+        ("rate(x[5m]) * 300", "increase(e[5m])", "", true, false),
+        ("rate(x[5m])", "increase(e[5m]) / 300", "", false, false),
+        ("max(increase(x[1m]))", "max(increase(e[60s]))", " / 60)", false, false),
+        ("rate(x[5m])", "max(increase(e[5m]))", "", true, true),
+    ] {
+        let queries = [total, part].map(|text| Query::parse(text).expect(text));
+        let ratio = Ratio { queries: queries.each_ref(), is_counter: true };
+        for (query, text) in queries.iter().zip([total, part]) {
+            let rate = ratio.rate(query, "1h", &[]);
+            assert_eq!(rate.trim_start_matches('('), format!("sum({text}){divisor}"));
+        }
+        assert_eq!(ratio.was_scaled_apart(), was_wrong, "{part}");
+        assert_eq!(ratio.mixes_units(), is_mixed, "{part}");
     }
 }
 

@@ -74,14 +74,15 @@ impl<'s> Measure<'s> {
             }
             Measure::Events(ratio) => {
                 let part = query_of(if ratio.bad.is_some() { &ratio.bad } else { &ratio.good });
-                let rate = over_window(part, ratio.counter, window)?;
+                let [total, rate] =
+                    over_window([query_of(&ratio.total), part], ratio.counter, window)?;
                 let bad = match (ratio.bad.is_some(), may_be_absent(ratio, part)?) {
                     (true, true) => or_none(rate),
                     (true, false) => format!("clamp_min({rate}, 0)"),
                     (false, true) => format!("clamp_min(sum({events}) - ({rate} or vector(0)), 0)"),
                     (false, false) => format!("clamp_min(sum({events}) - ({rate}), 0)"),
                 };
-                [over_window(query_of(&ratio.total), ratio.counter, window)?, bad]
+                [total, bad]
             }
             Measure::Ratio { query, is_failure } => {
                 let ratio = format!("avg({})", query.with_window(window));

@@ -55,7 +55,7 @@ pub(super) enum Form {
     Modified(Box<Expr>),
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Length {
     Window,
     Seconds(f64),

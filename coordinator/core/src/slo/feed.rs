@@ -17,7 +17,7 @@ use prost::Message;
 use super::buckets::{self, QUARTER_US, ceil, floor, index_of, step_us};
 use super::objectives::Lookup;
 use super::retention::Retention;
-use super::{fault_periods, late_counts, overlap, packing, partial, policy, unit};
+use super::{fault_periods, late_counts, overlap, packing, partial, policy, recount, unit};
 use crate::maintenance;
 use crate::state::{State, slos};
 use crate::table::path_key;
@@ -249,6 +249,7 @@ pub(crate) fn put(state: &mut State, key: &str, counts: &ObjectiveCounts) {
     }
     if let Some(ledger) = state.ledgers.get_mut(key) {
         late_counts::note(ledger, counts, &points);
+        recount::note(ledger, counts, time, needed_us);
     }
     replace(state, key, counts.from_us, counts.step_us, &points);
 }

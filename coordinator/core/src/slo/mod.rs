@@ -26,6 +26,7 @@ pub(crate) mod partial;
 pub mod periods;
 pub mod policy;
 pub(crate) mod recency;
+pub(crate) mod recount;
 pub(crate) mod references;
 mod retention;
 pub(crate) mod slices;

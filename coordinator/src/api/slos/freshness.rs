@@ -3,7 +3,7 @@
 
 use probity_core::{State, checks, path_key, slo};
 use probity_proto::times::duration;
-use probity_proto::v1::{SloSpec, Verdict};
+use probity_proto::v1::{Feed, SloSpec, Verdict};
 
 /// How old the newest data of a source may be, in addition to one time slice.
 const DATA_AGE_MAX_US: u64 = 5 * 60 * 1_000_000;
@@ -40,10 +40,26 @@ fn of_objective(
     if let Some(feed) = feed.filter(|feed| feed.partial_time.is_some()) {
         return Some(format!("the source gave partial answers: {}", feed.partial));
     }
+    if let Some(why) = feed.and_then(|feed| why_miscounted(feed, now_us)) {
+        return Some(why);
+    }
     let age_us = u64::try_from(now_us - until_us).unwrap_or(0);
     let slice_us = slo::slice_us(spec).unwrap_or(0);
     (age_us > DATA_AGE_MAX_US + slice_us)
         .then(|| format!("the newest data is {} old", duration(age_us)))
+}
+
+fn why_miscounted(feed: &Feed, now_us: i64) -> Option<String> {
+    if feed.miscounted_until_us != 0 {
+        return Some(format!(
+            "an earlier release has miscounted the events until {} ago, and the source no longer \
+             has them; any edit of a query drops them",
+            duration(now_us.abs_diff(feed.miscounted_until_us))
+        ));
+    }
+    // Until the first read after the upgrade, all ratios have this mark.
+    let is_read_again = (1..feed.read_until_us).contains(&feed.recount_until_us);
+    is_read_again.then(|| "the counts of an earlier release are being read again".to_owned())
 }
 
 /// A check's verdict is unknown when its runs are missing, whatever its interval is.

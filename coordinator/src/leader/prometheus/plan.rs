@@ -6,7 +6,7 @@ use probity_core::slo::feed::{self, Wanted};
 use probity_proto::text::{printable, shorten};
 use probity_proto::v1::indicator_spec::Kind;
 use probity_proto::v1::*;
-use probity_resources::promql::{Counter, Query, Selector};
+use probity_resources::promql::{Counter, Query, Ratio, Selector};
 
 use super::cells::{Meaning, Slices};
 
@@ -73,6 +73,13 @@ impl Objective {
             .flat_map(queries)
             .map(|query| parse(Some(query)))
             .collect()
+    }
+
+    /// Asks a question about the queries of a ratio. `None` if the objective has no usable ones.
+    pub(super) fn ask_ratio<T>(&self, question: impl FnOnce(Ratio<'_>) -> T) -> Option<T> {
+        let Some(Kind::Ratio(ratio)) = &self.indicator else { return None };
+        let [(_, total), (_, part)] = total_and_part(ratio).ok()?;
+        Some(question(Ratio { queries: [&total, &part], is_counter: ratio.counter }))
     }
 
     /// How the bad events are found.
@@ -221,16 +228,15 @@ fn plan_ratio(ratio: &RatioIndicator, window: &str, by: &[String]) -> Result<Pla
     let may_be_absent = |selector: &Selector| {
         !selector.mentions("le") && of_total.iter().any(|own| own.metric() == selector.metric())
     };
-    let (Some(total_terms), Some(part_terms)) =
-        (total.terms(ratio.counter), part.terms(ratio.counter))
-    else {
+    let both = Ratio { queries: [&total, &part], is_counter: ratio.counter };
+    let Some([total_terms, part_terms]) = both.terms() else {
         let is_needed = match ratio.good {
             Some(_) => !part.selectors().iter().all(may_be_absent),
             None => part.selectors().iter().any(|selector| selector.mentions("le")),
         };
         let rate = |source, query: &Query, in_total, in_bad, is_needed| Input {
             source,
-            what: query.rate(ratio.counter, window, by),
+            what: both.rate(query, window, by),
             in_total,
             in_bad,
             is_needed,

@@ -189,6 +189,7 @@ async fn describe(
 ) -> Result<(), Failure> {
     let Reader { client, objective, remarks, .. } = reader;
     counts.set_counting(reader.counting);
+    counts.was_miscounted = objective.ask_ratio(|ratio| ratio.was_scaled_apart()) == Some(true);
     counts.partial.clone_from(&remarks.partial);
     counts.warning.clone_from(&remarks.warning);
     let newest = piece.whole().iter().rposition(|cell| cell.covered_us > 0);

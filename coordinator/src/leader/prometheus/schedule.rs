@@ -32,7 +32,7 @@ pub(super) struct Progress {
     pub(super) data_until_us: i64,
     pub(super) since_us: i64,
     pub(super) fine_since_us: i64,
-    /// The time that was read from partial answers.
+    /// The time that was read from partial answers, or that an earlier release has miscounted.
     pub(super) partial: Option<TimeRange>,
     /// Late samples can still arrive for the time from here on.
     pub(super) open_from_us: Option<i64>,
@@ -41,6 +41,7 @@ pub(super) struct Progress {
 impl Progress {
     pub(super) fn of(wanted: &Wanted<'_>) -> Progress {
         let Wanted { feed, since_us, fine_since_us, .. } = *wanted;
+        let miscounted = TimeRange { from_us: since_us, until_us: feed.recount_until_us };
         Progress {
             revision: feed.revision,
             read_from_us: feed.read_from_us,
@@ -48,7 +49,11 @@ impl Progress {
             data_until_us: feed.data_until_us,
             since_us,
             fine_since_us,
-            partial: feed.partial_time,
+            partial: if feed.recount_until_us > since_us {
+                Some(miscounted)
+            } else {
+                feed.partial_time
+            },
             open_from_us: late_counts::awaited_from_us(feed),
         }
     }

@@ -179,7 +179,7 @@ pub(crate) fn values(bytes: &[u8]) {
 /// Fuzzes the parser of PromQL, and the planning of a query.
 pub(crate) fn promql(bytes: &[u8]) {
     for is_counter in [true, false] {
-        let _ = probity_resources::promql::over_window(&text(bytes), is_counter, "1h");
+        let _ = probity_resources::promql::over_window([&*text(bytes); 2], is_counter, "1h");
     }
 }
 

@@ -95,6 +95,7 @@ pub(crate) fn migrate(state: &mut State, version: u32) {
         alerting::outages::migrate(state);
         alerting::examine_all(state);
         slo::last_release::forget(state);
+        slo::recount::mark_all(state);
     }
     gameday::abort_for_upgrade(state);
 }
