@@ -141,10 +141,14 @@ step_traces() {
 step_alertmanager() { with "prometheus-alertmanager curl" tests/alertmanager/run; }
 step_alert_sources() { with "prometheus-alertmanager amtool python3" tests/alertmanager/sources; }
 step_receivers() { with "prometheus-alertmanager postfix squid python3" tests/receivers/run; }
-step_burn_alerts() { with "prometheus python3" tests/burn_alerts/run --seeds 7; }
+step_burn_alerts() {
+    with "prometheus python3" tests/burn_alerts/run --seeds 7
+    with "prometheus python3" tests/burn_alerts/ratios.py
+}
 step_dashboard() { with "prometheus python3" tests/dashboard/run; }
 step_live_burn_alerts() {
     with "prometheus python3" tests/burn_alerts/run --seeds 200
+    with "prometheus python3" tests/burn_alerts/ratios.py 200
     with "prometheus python3" tests/burn_alerts/run --seeds 35 --live
 }
 step_blackbox() {

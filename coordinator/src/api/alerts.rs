@@ -7,6 +7,7 @@ use probity_core::alerting::holds::{self, Hold};
 use probity_core::alerting::reach::{self, Answers, ReceiverReach, RuleReach};
 use probity_core::alerting::routes::BY_OUTAGE;
 use probity_core::alerting::{AlertSource, hours, incidents, shown_state, words};
+use probity_core::slo;
 use probity_core::{State, pair_prefix};
 use probity_proto::ResourceKind;
 use probity_proto::v1::*;
@@ -269,7 +270,7 @@ impl AlertSum {
                 self.first_held.push(wire::HeldAlert { alert, namespace, held_by });
             }
         }
-        let message = match episode.and_then(|episode| episode.acknowledgement.as_ref()) {
+        let mut message = match episode.and_then(|episode| episode.acknowledgement.as_ref()) {
             _ if episode.is_some_and(Course::is_budget_recovering) => {
                 format!("alert {name} fires for a past outage: budget recovering")
             }
@@ -279,6 +280,12 @@ impl AlertSum {
                 format!("alert {name} fires, and {} has acknowledged it", acknowledgement.actor)
             }
         };
+        let ledger = state.ledgers.get(&probity_core::path_key([&alert.namespace, &alert.slo]));
+        if let Some(seen) = ledger.and_then(slo::impossible::of)
+            && alert.rule == slo::policy::NO_DATA
+        {
+            message = format!("{message}: {seen}");
+        }
         Some(wire::Problem { alert: Some(format!("{}/{name}", alert.namespace)), ..message.into() })
     }
 }

@@ -126,6 +126,33 @@ impl Query {
         self.replaced(rewrite::bounds(&self.text, &self.tokens))
     }
 
+    /// The selectors for all buckets of a histogram, unless a function takes the buckets apart.
+    fn summed_buckets(&self) -> Vec<(Range<usize>, Selector)> {
+        let mut found = Vec::new();
+        for part in self.expr.parts() {
+            match &part.form {
+                Form::Call { name, .. } if name == "max" || name.starts_with("histogram_") => {
+                    return Vec::new();
+                }
+                Form::Selector(all) => found.push((part.span.clone(), Selector(all.clone()))),
+                _ => {}
+            }
+        }
+        found.retain(|(_, selector)| selector.has_all_buckets());
+        found
+    }
+
+    /// The first selector of which the query adds up all buckets.
+    pub fn sums_buckets(&self) -> Option<Selector> {
+        self.summed_buckets().into_iter().next().map(|(_, selector)| selector)
+    }
+
+    /// The query with only the last of such buckets, which has each event once.
+    pub fn with_last_bucket(&self) -> Query {
+        let last = |all: Selector| all.with_any("le", ["+Inf"].into_iter()).to_string();
+        self.replaced(self.summed_buckets().into_iter().map(|(span, all)| (span, last(all))))
+    }
+
     /// Replaces parts of the text, which come from left to right.
     fn replaced(
         &self,

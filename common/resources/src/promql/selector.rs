@@ -27,6 +27,11 @@ impl Selector {
         self.0.iter().any(|matcher| unquote(&matcher.label) == label)
     }
 
+    /// Whether it selects all buckets of a histogram, whose sum has each event many times.
+    pub fn has_all_buckets(&self) -> bool {
+        self.metric().is_some_and(|name| name.ends_with("_bucket")) && !self.mentions("le")
+    }
+
     /// Whether the name of the metric is that of a recorded rate, such as `job:requests:rate5m`.
     pub fn is_recorded_rate(&self) -> bool {
         let Some((_, operations)) = self.metric().and_then(|name| name.rsplit_once(':')) else {

@@ -37,7 +37,7 @@ pub(super) fn texts(op: &mut Op) -> Vec<&mut String> {
         Op::PutCounts(op) => op
             .objectives
             .iter_mut()
-            .flat_map(|c| [&mut c.error, &mut c.partial, &mut c.warning])
+            .flat_map(|c| [&mut c.error, &mut c.partial, &mut c.warning, &mut c.impossible])
             .collect(),
         Op::RecordTrial(op) => op.targets.iter_mut().collect(),
         Op::RecordIssue(op) => vec![&mut op.before, &mut op.after],
@@ -84,9 +84,10 @@ pub(super) fn has_text(op: &Op) -> bool {
     match op {
         Op::FleetChange(op) => !op.sickness.is_empty(),
         Op::TestReceiver(op) => op.answer.is_some(),
-        Op::PutCounts(op) => {
-            op.objectives.iter().any(|c| c.error.len() + c.partial.len() + c.warning.len() > 0)
-        }
+        Op::PutCounts(op) => op
+            .objectives
+            .iter()
+            .any(|c| c.error.len() + c.partial.len() + c.warning.len() + c.impossible.len() > 0),
         Op::SetHalt(_)
         | Op::AnnounceStop(_)
         | Op::AbortGameDay(_)

@@ -64,6 +64,7 @@ impl<'a> Metric<'a> {
     pub(super) fn is_known(&self) -> bool {
         burn::source_error(self.state, self.ledger, self.spec).is_none()
             && !self.sources().iter().any(|(ledger, _)| slo::partial::of_newest(ledger).is_some())
+            && !self.sources().iter().any(|(ledger, _)| slo::impossible::of(ledger).is_some())
             && slo::budget_spent_ppm(self.state, &self.ledger.namespace, self.name()).is_some()
     }
 

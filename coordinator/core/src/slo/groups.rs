@@ -123,6 +123,7 @@ fn progress(feed: &Feed) -> Feed {
         error: feed.error.clone(),
         partial_time: feed.partial_time,
         partial: feed.partial.clone(),
+        impossible: feed.impossible.clone(),
         counting: feed.counting,
         late_us: feed.late_us,
         ..Feed::default()

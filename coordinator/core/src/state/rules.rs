@@ -49,6 +49,8 @@ rules! {
     SampledTraceFirst = 4;
     /// A burn alert needs no more witnesses than its failing targets have probers.
     WitnessesOfFailingTargets = 4;
+    /// An SLO whose data are impossible has an uncertain budget, and opens a ticket.
+    ImpossibleData = 4;
     /// The second looks of probers are stored, and count for `downFor` and for incidents.
     SecondLooks = 4;
     /// A prober's own traffic does not prove that a fault has met a service.

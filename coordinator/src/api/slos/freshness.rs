@@ -33,7 +33,11 @@ fn of_objective(
     if !spec.probe.is_empty() {
         return of_probe(state, namespace, &spec.probe);
     }
-    let feed = state.ledgers.get(&path_key([namespace, name])).and_then(|l| l.feed.as_ref());
+    let ledger = state.ledgers.get(&path_key([namespace, name]));
+    if let Some(seen) = ledger.and_then(slo::impossible::of) {
+        return Some(seen);
+    }
+    let feed = ledger.and_then(|l| l.feed.as_ref());
     let Some(until_us) = feed.map(|feed| feed.data_until_us).filter(|us| *us != 0) else {
         return Some("the source has given no data yet".to_owned());
     };

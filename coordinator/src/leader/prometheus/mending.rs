@@ -42,23 +42,6 @@ pub(super) fn clean(found: Vec<Series>) -> Vec<Series> {
     series.filter(|series| !series.samples.is_empty()).collect()
 }
 
-/// Whether most series that move fall too often to be counters. A process that keeps crashing
-/// falls often too, but far and between whole numbers.
-pub(super) fn are_gauges(found: &[Series]) -> bool {
-    let moves = |series: &&Series| series.samples.windows(2).any(|p| p[0].value != p[1].value);
-    let is_gauge = |series: &&Series| {
-        let values = || series.samples.iter().map(|sample| sample.value);
-        let changes = || values().zip(values().skip(1)).map(|(before, after)| after - before);
-        let falls = changes().filter(|change| *change < 0.0).count();
-        let stays_level = changes().sum::<f64>() < changes().map(f64::abs).sum::<f64>() / 4.0;
-        let is_narrow = values().fold(f64::MAX, f64::min) * 2.0 > values().fold(0.0, f64::max);
-        falls >= 3.max(series.samples.len() / 4)
-            && stays_level
-            && (is_narrow || values().any(|value| value.fract() != 0.0))
-    };
-    2 * found.iter().filter(is_gauge).count() > found.iter().filter(moves).count()
-}
-
 /// Mends the counters of one indicator, target by target.
 pub(super) fn mend(counters: &mut [Vec<Series>]) {
     let mut targets: BTreeMap<_, Vec<(usize, &mut Series)>> = BTreeMap::new();

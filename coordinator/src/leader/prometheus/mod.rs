@@ -14,6 +14,7 @@ pub(crate) mod feeder;
 mod grid;
 mod groups;
 mod hints;
+mod impossible;
 mod mending;
 mod pairs;
 mod pieces;
@@ -23,6 +24,8 @@ pub(crate) mod review;
 mod schedule;
 mod server;
 mod sums;
+mod trial_read;
+mod workers;
 
 #[cfg(test)]
 mod tests;
@@ -36,6 +39,7 @@ pub(crate) fn fuzz(bytes: &[u8]) {
     for status in [reqwest::StatusCode::OK, reqwest::StatusCode::BAD_REQUEST] {
         if let Ok(found) = answer::parse(status, bytes, &|text| text) {
             let mut found = [mending::clean(found.series)];
+            workers::separate(&mut found);
             mending::mend(&mut found);
             counters::growth(&found, range, counters::Rules::default());
         }

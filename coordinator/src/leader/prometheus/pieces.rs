@@ -24,7 +24,7 @@ use super::groups::{self, Group, SharedRoster};
 use super::hints::SeenSamples;
 use super::plan::{Input, Objective, Plan};
 use super::sums::{Piece, Sums};
-use super::{mending, pairs};
+use super::{impossible, mending, pairs};
 use crate::tasks::run_blocking;
 
 pub(super) const COARSE_US: i64 = COARSE_STEP_US as i64;
@@ -42,6 +42,7 @@ pub(super) struct Remarks {
     pub(super) partial: String,
     /// A sign that a query is wrong.
     pub(super) warning: String,
+    pub(super) impossible: Option<String>,
     /// Whether the query for bad events has returned series.
     pub(super) has_bad_series: bool,
     /// In the last piece: the newest sample of the total, and the earliest recent end of a series.
@@ -260,10 +261,14 @@ impl Reader<'_> {
     ) -> Result<Counts, Failure> {
         let sampled = Grid { from_us: floor(grid.from_us - LOOKBACK_US, grid.step_us), ..grid };
         let mut found = self.samples(inputs, sampled).await?;
-        let is_gauge = |&i: &usize| inputs[i].in_total > 0 && mending::are_gauges(&found[i]);
+        if grid.step_us != COARSE_US {
+            self.remarks.impossible = impossible::falls(inputs, &mut found);
+        }
+        let is_gauge = |&i: &usize| inputs[i].in_total > 0 && impossible::are_gauges(&found[i]);
         if let Some(i) = (0..inputs.len()).find(is_gauge) {
             let why = inputs[i]
                 .about("keeps falling, so it is not a counter; for a rate, write counter: false");
+            self.remarks.impossible = Some(why.clone());
             return Ok(Counts { piece: Piece::without_data(grid, why), ..Counts::default() });
         }
         let knows_past = self.add_earlier(inputs, &mut found, grid, sampled.from_us).await?;

@@ -194,8 +194,8 @@ fn total_and_part(ratio: &RatioIndicator) -> Result<[(DataSourceSpec, Query); 2]
     if let Some(mistake) = [&total, &part].iter().find_map(|q| rate_as_counter(q, ratio.counter)) {
         return Err(mistake);
     }
-    let total = total.without_invented_events().unguarded();
-    Ok([(total_source, total), (part_source, part.without_invented_events())])
+    let total = total.with_last_bucket().without_invented_events().unguarded();
+    Ok([(total_source, total), (part_source, part.with_last_bucket().without_invented_events())])
 }
 
 /// Says so if a query would be read as a counter, although its metric has the name of a rate.

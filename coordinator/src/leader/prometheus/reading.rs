@@ -11,6 +11,7 @@ use super::client::{Client, Purpose};
 use super::grid::{Grid, ceil, floor};
 use super::groups::SharedRoster;
 use super::hints::{self, Hints, WINDOW_KEPT_US, WINDOW_S};
+use super::impossible;
 use super::pieces::{COARSE_US, Reader, Remarks};
 use super::plan::{Objective, Plan};
 use super::sums::Piece;
@@ -206,6 +207,13 @@ async fn describe(
         }
     }
     let queries = objective.queries()?;
+    if let [_, (_, total)] = &queries[..] {
+        let mut seen = impossible::summed_buckets(total).or(remarks.impossible.clone());
+        if seen.is_none() && remarks.partial.is_empty() {
+            seen = piece.cells.values().find_map(|cells| impossible::surplus(cells, grid.step_us));
+        }
+        counts.impossible = seen.unwrap_or_default();
+    }
     if let [(_, bad), (_, total)] = &queries[..]
         && !remarks.has_bad_series
         && newest.is_some()

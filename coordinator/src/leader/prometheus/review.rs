@@ -19,8 +19,8 @@ use tokio::time::Instant;
 
 use super::answer::{Failure, FailureKind, Series};
 use super::client::Client;
-use super::groups;
 use super::plan::rate_as_counter;
+use super::{groups, trial_read};
 
 /// The time for all queries of a change.
 const TIME_MAX: Duration = Duration::from_secs(4);
@@ -54,6 +54,8 @@ struct Question {
     /// For a query of events: whether its SLO says that it gives counters.
     is_counter: Option<bool>,
     group_by: Vec<String>,
+    /// For a query of a ratio: the resource and the path of its indicator, and its own field.
+    of_ratio: Option<(String, &'static str)>,
     /// A problem with only the place of the query.
     place: Problem,
 }
@@ -137,6 +139,7 @@ fn questions(parsed: &ParsedResource) -> Vec<Question> {
         query,
         needs_series,
         is_counter: None,
+        of_ratio: None,
         group_by: match &parsed.resource.spec {
             Some(Spec::Slo(slo)) => slo.group_by.clone(),
             _ => Vec::new(),
@@ -167,6 +170,7 @@ fn questions(parsed: &ParsedResource) -> Vec<Question> {
             let mut question = question(&path, query.clone(), field != "ratioMetric.bad");
             if let Some(indicator_spec::Kind::Ratio(ratio)) = &indicator.kind {
                 question.is_counter = Some(ratio.counter);
+                question.of_ratio = Some((format!("{} {prefix}", parsed.resource.key()), field));
             }
             found.push(question);
         }
@@ -185,9 +189,28 @@ enum Finding {
 }
 
 impl Trials {
+    /// The ratios of which both queries are here, each with the index of its total.
+    fn ratios(&self) -> Vec<(usize, String, RatioIndicator)> {
+        let ratio = |(index, pair): (usize, &[Question])| {
+            let [part, total] = pair else { return None };
+            let (indicator, field) = part.of_ratio.as_ref()?;
+            total.of_ratio.as_ref().filter(|(other, _)| other == indicator)?;
+            let mut ratio = RatioIndicator {
+                total: Some(total.query.clone()),
+                counter: total.is_counter?,
+                ..RatioIndicator::default()
+            };
+            let own = if *field == "ratioMetric.good" { &mut ratio.good } else { &mut ratio.bad };
+            *own = Some(part.query.clone());
+            Some((index + 1, total.namespace.clone(), ratio))
+        };
+        self.0.windows(2).enumerate().filter_map(ratio).collect()
+    }
+
     pub(crate) async fn run(self, client: &Client) -> Findings {
         let deadline = Instant::now() + TIME_MAX;
         let places: Vec<Problem> = self.0.iter().map(|question| question.place.clone()).collect();
+        let ratios = self.ratios();
         let (mut waiting, mut running) = (self.0.into_iter().enumerate(), JoinSet::new());
         let mut results = BTreeMap::new();
         loop {
@@ -201,6 +224,13 @@ impl Trials {
                 Ok(Some(result)) => results.extend(result),
                 Ok(None) | Err(_) => break,
             }
+        }
+        // These reads take only the time that is left, because the leader repeats them anyway.
+        for (index, namespace, ratio) in ratios {
+            let Some(finding @ None) = results.get_mut(&index) else { continue };
+            let read = Box::pin(trial_read::warning(client, namespace, ratio));
+            let Ok(warning) = tokio::time::timeout_at(deadline, read).await else { break };
+            *finding = warning.map(Finding::Warning);
         }
         let late = Finding::SourceFails(format!(
             "the sources did not answer within {TIME_MAX:?}; queries that were not tried: {}",

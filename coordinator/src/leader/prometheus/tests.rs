@@ -11,7 +11,7 @@ use super::grid::{Grid, floor};
 use super::groups::Roster;
 use super::hints::SeenSamples;
 use super::schedule::{Pace, Progress};
-use super::{counters, mending, server};
+use super::{counters, impossible, mending, server, workers};
 
 /// Four steps of 30 s.
 const GRID: Grid = Grid { from_us: 0, until_us: 120 * SECOND_US, step_us: 30 * SECOND_US };
@@ -198,8 +198,46 @@ fn gauge_is_told_from_a_counter_that_keeps_crashing() {
         ([50; 8], false),
     ] {
         let samples: Vec<_> = (0..).step_by(15).zip(values).collect();
-        assert_eq!(mending::are_gauges(&[series("a", &samples)]), expected, "{values:?}");
+        assert_eq!(impossible::are_gauges(&[series("a", &samples)]), expected, "{values:?}");
     }
+}
+
+#[test]
+fn gauge_is_found_although_it_repeats_its_values() {
+    let values = [50, 52, 49, 51, 48, 50, 47, 50].into_iter().flat_map(|value| [value; 4]);
+    let samples: Vec<_> = (0..).step_by(15).zip(values).collect();
+    assert!(impossible::are_gauges(&[series("a", &samples)]));
+}
+
+#[test]
+fn workers_are_told_from_restarts_and_dips() {
+    type ValueAt = fn(i32) -> i32;
+    let shapes: [(ValueAt, _); 5] = [
+        (|n| n * 7 % 4 * 50_000 + 10 * n, Some(4.0 * 360.0)),
+        (|n| n % 3 * 100 + n * n % 7, None),
+        (|n| n % 5 * 100, None),
+        (|n| 1_000 + 10 * n - i32::from(n % 6 == 0) * 11, None),
+        (|n| 10 * n, None),
+    ];
+    for (row, (value, expected)) in shapes.into_iter().enumerate() {
+        let samples: Vec<_> = (0..40).map(|n| (i64::from(n) * 15, value(n))).collect();
+        let mut found = [vec![series("a", &samples)]];
+        let grown = workers::separate(&mut found).map(|_| found[0][0].samples[39].value);
+        assert_eq!(grown, expected, "row {row}");
+    }
+}
+
+#[test]
+fn only_a_lasting_surplus_is_impossible() {
+    let cell = |bad| Cell { good: 100.0 - bad, bad, covered_us: 1 };
+    let seen = |bad: &[f64]| {
+        impossible::surplus(&bad.iter().copied().map(cell).collect::<Vec<_>>(), GRID.step_us)
+    };
+    assert!(seen(&[-8.0; 60]).expect("seen").starts_with("good stays above total: 6480 of 6000"));
+    assert!(seen(&[108.0; 60]).expect("seen").starts_with("bad stays above total"));
+    assert_eq!(seen(&[-8.0; 20]), None, "too short");
+    assert_eq!(seen(&[[-8.0; 30], [0.0; 30]].concat()), None, "a queue has drained");
+    assert_eq!(seen(&[-8.0, 8.0].repeat(30)), None, "open requests");
 }
 
 #[test]

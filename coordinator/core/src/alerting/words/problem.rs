@@ -16,6 +16,7 @@ use crate::checks::{assign, looks};
 use crate::slo::{self, bad_runs};
 
 use crate::slo::buckets::scaled;
+use crate::slo::impossible::IMPOSSIBLE;
 use crate::slo::partial::PARTIAL;
 use crate::state::State;
 
@@ -91,6 +92,9 @@ pub(super) fn describe(
         Some(Problem::Burn(b)) => return burn(episode, b, &observed, state),
         Some(Problem::NoData(missing)) if missing.source_error.starts_with(PARTIAL) => {
             format!("SLO {name} may lack data: {}", missing.source_error)
+        }
+        Some(Problem::NoData(missing)) if missing.source_error.starts_with(IMPOSSIBLE) => {
+            format!("SLO {name} has an uncertain budget: {}", missing.source_error)
         }
         Some(Problem::NoData(missing)) if !missing.source_error.is_empty() => {
             format!("SLO {name} has no data: {}", missing.source_error)

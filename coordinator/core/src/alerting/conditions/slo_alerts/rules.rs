@@ -29,7 +29,7 @@ use crate::alerting::last_release::renewal;
 use crate::alerting::{AlertSource, episodes, labels, past_outages};
 use crate::checks::{self, assign};
 use crate::slo::buckets::{self};
-use crate::slo::{self, burn, counts_runs, find, ledger, partial, policy};
+use crate::slo::{self, burn, counts_runs, find, impossible, ledger, partial, policy};
 use crate::state::{Rule, State, events};
 use crate::table::{Key, path_key};
 use crate::{Record, maintenance};
@@ -75,7 +75,7 @@ pub(crate) fn evaluate_slo(state: &mut State, key: &str) {
     let missing_ppm = if paused { 0 } else { missing_ppm(state, &slo.namespace, &slo.spec.probe) };
     if !is_quiet(state, &slo, missing_ppm) {
         ledger::materialize(state, key, &slo.namespace, &slo.spec.probe);
-        evaluate_no_data(state, &slo, missing_ppm, String::new());
+        evaluate_no_data(state, &slo, no_data_rule(&slo), missing_ppm, String::new());
         let no_data = slo.policy.no_data.as_ref();
         let data_missing =
             paused || no_data.is_some_and(|r| r.missing_ppm > 0 && missing_ppm > r.missing_ppm);
@@ -119,12 +119,18 @@ fn evaluate_points(state: &mut State, key: &str, slo: &SloRules) {
         }
         (None, worst) => (worst.map_or(0, |(ppm, _)| ppm), String::new()),
     };
+    let impossible = burn::counted(state, record, &slo.spec).find_map(|(l, _)| impossible::of(l));
     let mut step_us = (buckets::step_us(record) as i64).min(QUIET_US);
     probes.iter().for_each(|(key, probe)| ledger::materialize(state, key, namespace, probe));
     match slo.spec.group {
         // Its objective tells of missing data, and has it evaluated after each read.
         Some(_) => step_us = 6 * QUIET_US,
-        None => evaluate_no_data(state, slo, missing_ppm, error),
+        None if state.follows(Rule::ImpossibleData)
+            && (impossible.is_some() || no_data_rule(slo).is_none()) =>
+        {
+            evaluate_impossible(state, slo, impossible);
+        }
+        None => evaluate_no_data(state, slo, no_data_rule(slo), missing_ppm, error),
     }
     for rule in &slo.policy.rules {
         evaluate_burn_rate(state, slo, rule, paused || missing_ppm > MISSING_PPM);
@@ -209,10 +215,30 @@ fn missing_ppm(state: &State, namespace: &str, probe: &str) -> u32 {
     (missing * 1_000_000).checked_div(pairs).map_or(1_000_000, |ppm| ppm as u32)
 }
 
+fn no_data_rule(slo: &SloRules) -> Option<&NoDataRule> {
+    slo.policy.no_data.as_ref().filter(|rule| rule.missing_ppm > 0)
+}
+
+/// Impossible data fire the no-data rule. A policy without one gets the default, which is a ticket.
+fn evaluate_impossible(state: &mut State, slo: &SloRules, seen: Option<String>) {
+    let is_known = state.alerts.holds(&path_key([&slo.namespace, &slo.name, policy::NO_DATA]));
+    if seen.is_some() || is_known {
+        let rule = no_data_rule(slo).cloned().or(policy::workbook().no_data);
+        let missing_ppm = if seen.is_some() { 1_000_000 } else { 0 };
+        evaluate_no_data(state, slo, rule.as_ref(), missing_ppm, seen.unwrap_or_default());
+    }
+}
+
 /// Evaluates the no-data rule. The rule fires if the share of missing data (`missing_ppm`) stays
 /// above the rule's limit for the duration `for_us`.
-fn evaluate_no_data(state: &mut State, slo: &SloRules, missing_ppm: u32, source_error: String) {
-    let Some(rule) = slo.policy.no_data.as_ref().filter(|r| r.missing_ppm > 0) else { return };
+fn evaluate_no_data(
+    state: &mut State,
+    slo: &SloRules,
+    rule: Option<&NoDataRule>,
+    missing_ppm: u32,
+    source_error: String,
+) {
+    let Some(rule) = rule else { return };
     let now = state.now();
     let mut alert = alert_of(state, slo, policy::NO_DATA, rule.severity_text());
     let missing = missing_ppm > rule.missing_ppm;

@@ -1,0 +1,92 @@
+//! Recognises data that cannot be what the queries of a ratio claim, and says what was seen.
+
+use std::collections::BTreeSet;
+
+use probity_proto::text::printable;
+use probity_proto::times::{HOUR_US, MINUTE_US, duration};
+use probity_resources::promql::{Counter, Query};
+
+use super::answer::Series;
+use super::cells::Cell;
+use super::plan::Input;
+use super::workers;
+
+/// A surplus counts if it lasts for so many steps and minutes. Late samples cause shorter ones.
+const SURPLUS_STEPS_MIN: usize = 50;
+const SURPLUS_US_MIN: i64 = 8 * MINUTE_US;
+/// It must show in each of this many parts of that time.
+const PARTS: usize = 5;
+/// An idle counter takes turns between two or three values if it comes from several replicas.
+const VALUES_MIN: usize = 5;
+
+/// Finds more good or bad events than events in all, throughout the newest hour of these steps.
+pub(super) fn surplus(cells: &[Cell], step_us: i64) -> Option<String> {
+    let cells = &cells[cells.len().saturating_sub((HOUR_US / step_us) as usize)..];
+    let length_us = cells.len() as i64 * step_us;
+    if cells.len() < SURPLUS_STEPS_MIN || length_us < SURPLUS_US_MIN {
+        return None;
+    }
+    let whole = Cell::sum(cells);
+    let is_good = whole.bad < 0.0;
+    let excess = |sum: Cell| if is_good { -sum.bad } else { -sum.good };
+    let mut parts = cells.rchunks_exact(cells.len() / PARTS).map(Cell::sum);
+    if !parts.all(|part| excess(part) >= 1f64.max((part.good + part.bad) * 1e-5)) {
+        return None;
+    }
+    let total = whole.good + whole.bad;
+    Some(format!(
+        "{} stays above total: {:.0} of {total:.0} events in {}; let both select the same requests",
+        if is_good { "good" } else { "bad" },
+        total + excess(whole),
+        duration(length_us as u64)
+    ))
+}
+
+pub(super) fn summed_buckets(query: &Query) -> Option<String> {
+    let selector = query.sums_buckets()?;
+    let metric = printable(selector.metric()?);
+    Some(format!("the buckets of {metric} are added up, and overlap; select le=\"+Inf\""))
+}
+
+/// Finds counters that keep falling, and mends those of several workers.
+pub(super) fn falls(inputs: &[Input<Counter>], found: &mut [Vec<Series>]) -> Option<String> {
+    if let Some(place) = workers::separate(found) {
+        let seen = "takes turns between several counters; let the workers of a target share one";
+        return Some(inputs[place].about(seen));
+    }
+    let mut totals = inputs.iter().zip(&*found).filter(|(input, _)| input.in_total > 0);
+    let (input, _) = totals.find(|(_, all)| are_most(all, keeps_falling))?;
+    Some(input.about("keeps falling, as a gauge, several workers or a crashing process do"))
+}
+
+/// Whether most series that move are not counters. A process that keeps crashing falls often too,
+/// but far and between whole numbers.
+pub(super) fn are_gauges(found: &[Series]) -> bool {
+    are_most(found, |series| {
+        let values = || series.samples.iter().map(|sample| sample.value);
+        let is_narrow = values().fold(f64::MAX, f64::min) * 2.0 > values().fold(0.0, f64::max);
+        (is_narrow || values().any(|value| value.fract() != 0.0)) && keeps_falling(series)
+    })
+}
+
+fn changes(series: &Series) -> impl Iterator<Item = f64> {
+    series.samples.windows(2).map(|p| p[1].value - p[0].value).filter(|change| *change != 0.0)
+}
+
+fn are_most(found: &[Series], test: fn(&Series) -> bool) -> bool {
+    let moving = found.iter().filter(|series| changes(series).next().is_some());
+    2 * found.iter().filter(|series| test(series)).count() > moving.count()
+}
+
+/// A gauge repeats its value if it is scraped more often than it is set, so only changes count.
+fn keeps_falling(series: &Series) -> bool {
+    let falls = changes(series).filter(|change| *change < 0.0).count();
+    if falls < 3 {
+        return false;
+    }
+    let values: BTreeSet<u64> = series.samples.iter().map(|s| s.value.to_bits()).collect();
+    let steps =
+        if values.len() < VALUES_MIN { series.samples.len() } else { changes(series).count() };
+    falls >= steps / 4
+        && changes(series).sum::<f64>() < changes(series).map(f64::abs).sum::<f64>() / 4.0
+}
