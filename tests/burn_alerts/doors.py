@@ -5,6 +5,7 @@ warning of Thanos. `strict` has the demands of a managed service, and notes each
 `forgetful` begins after three minutes to give one empty answer in four, without a warning.
 """
 
+import base64
 import gzip
 import json
 import random
@@ -75,10 +76,12 @@ class Handler(BaseHTTPRequestHandler):
         if door == "pager":
             self.note_alerts(json.loads(body))
         elif door == "token":
-            doors.tokens += 1
+            # This issuer takes the secret only as HTTP Basic.
+            basic = base64.b64decode(self.headers.get("authorization", "")[6:]).decode()
+            doors.tokens += bool(basic)
             token = {"access_token": f"token-{doors.tokens}", "expires_in": 3600}
             self.answer(
-                200 if f"client_secret={SECRET}".encode() in body else 401,
+                200 if basic.endswith(f":{SECRET}") and b"client_secret" not in body else 401,
                 json.dumps(token).encode(),
             )
         elif door == "strict":

@@ -12,7 +12,7 @@ use crate::egress::{Egress, TlsTexts, cause};
 /// Maximum number of bytes of a receiver's answer that an error message quotes.
 const ANSWER_BYTES_MAX: usize = 512;
 /// Limit for an answer that is read as JSON.
-const JSON_BYTES_MAX: usize = 1 << 20;
+pub(super) const JSON_BYTES_MAX: usize = 1 << 20;
 /// Time limit for a request that reads the state of an alert from a receiver.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -148,7 +148,7 @@ pub(crate) async fn json(mut response: reqwest::Response) -> Result<Value, Failu
 }
 
 /// Reads a body until it ends, breaks, or has at least `bytes` bytes.
-async fn start_of(response: &mut reqwest::Response, bytes: usize) -> Vec<u8> {
+pub(super) async fn start_of(response: &mut reqwest::Response, bytes: usize) -> Vec<u8> {
     let mut body = Vec::new();
     while body.len() < bytes
         && let Ok(Some(chunk)) = response.chunk().await

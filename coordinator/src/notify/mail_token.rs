@@ -8,11 +8,14 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use probity_proto::v1::Header;
+use probity_rpc::oauth::{self, Grant};
 use probity_rpc::redact::Redactor;
-use serde_json::Value;
 
 use super::failure::Failure;
-use super::http_endpoint::{self, HttpEndpoint, parse_url};
+use super::http_endpoint::{HttpEndpoint, JSON_BYTES_MAX, execute, parse_url, start_of};
 use super::refresh_token::RefreshToken;
 use crate::egress::encode;
 
@@ -26,8 +29,10 @@ const KEPT_MAX: Duration = Duration::from_secs(3_600);
 /// A request for a token.
 pub(crate) struct TokenRequest {
     pub(crate) endpoint: HttpEndpoint,
-    /// The encoded form, which contains the client's secret.
-    pub(crate) form: String,
+    /// The fields of the form, without credentials.
+    pub(crate) form: Vec<Header>,
+    pub(crate) client_id: String,
+    pub(crate) client_secret: String,
     /// Names the issuer, the client, and the secret with the refresh token.
     pub(crate) account: String,
     /// The content of that secret. Empty: the client asks in its own name.
@@ -35,16 +40,27 @@ pub(crate) struct TokenRequest {
 }
 
 impl TokenRequest {
-    fn form_with(&self, refresh_token: &str) -> String {
-        match refresh_token {
-            "" => self.form.clone(),
-            token => format!("{}&refresh_token={}", self.form, encode(token)),
-        }
+    fn whole_form(&self, refresh_token: &str) -> String {
+        encode_form(
+            &oauth::with_credentials(&self.form, &self.client_id, &self.client_secret),
+            refresh_token,
+        )
     }
 
     fn key(&self) -> String {
-        self.form_with(&self.refresh_token)
+        self.whole_form(&self.refresh_token)
     }
+}
+
+fn encode_form(form: &[Header], refresh_token: &str) -> String {
+    let mut pairs: Vec<String> = form
+        .iter()
+        .map(|field| format!("{}={}", encode(&field.name), encode(&field.value)))
+        .collect();
+    if !refresh_token.is_empty() {
+        pairs.push(format!("refresh_token={}", encode(refresh_token)));
+    }
+    pairs.join("&")
 }
 
 struct Account {
@@ -119,32 +135,48 @@ impl Account {
         let secret = &request.refresh_token;
         let newest = self.refresh.successor_of(secret).await.unwrap_or_else(|| secret.clone());
         hidden.add(&newest);
-        let answer = fetch(request, &newest).await?;
-        let text = |name: &str| answer[name].as_str().filter(|text| !text.is_empty());
-        if let Some(next) = text("refresh_token")
+        let Grant { access_token, refresh_token, lifetime, .. } =
+            fetch(request, &newest, hidden).await?;
+        if let Some(next) = refresh_token
             && !secret.is_empty()
             && next != newest
         {
-            self.refresh.replace(secret, next);
+            self.refresh.replace(secret, &next);
         }
-        let token =
-            text("access_token").ok_or_else(|| "the answer has no access_token".to_owned())?;
-        let seconds = answer["expires_in"].as_u64().or_else(|| text("expires_in")?.parse().ok());
-        let life = Duration::from_secs(seconds.unwrap_or(0));
-        let kept = life.saturating_sub(MARGIN.min(life / 2)).min(KEPT_MAX);
+        let kept = lifetime.saturating_sub(MARGIN.min(lifetime / 2)).min(KEPT_MAX);
         if self.tokens.len() >= TOKENS_MAX {
             self.tokens.clear();
         }
-        self.tokens.insert(request.key(), (token.to_owned(), Instant::now() + kept));
-        Ok(token.to_owned())
+        self.tokens.insert(request.key(), (access_token.clone(), Instant::now() + kept));
+        Ok(access_token)
     }
 }
 
-/// Returns the answer of the issuer.
-async fn fetch(token: &TokenRequest, refresh_token: &str) -> Result<Value, Failure> {
-    let url = parse_url(&token.endpoint.url)?;
-    let request = token.endpoint.request(reqwest::Method::POST, url).await?;
-    let request = request.header("content-type", "application/x-www-form-urlencoded");
-    let response = http_endpoint::execute(request.body(token.form_with(refresh_token))).await?;
-    http_endpoint::json(response).await
+/// Sends the credentials in the form, and after a refusal as HTTP Basic.
+async fn fetch(
+    token: &TokenRequest,
+    refresh_token: &str,
+    hidden: &Redactor,
+) -> Result<Grant, Failure> {
+    let post = async |form: String| {
+        let url = parse_url(&token.endpoint.url)?;
+        let request = token.endpoint.request(reqwest::Method::POST, url).await?;
+        let request = request.header("content-type", "application/x-www-form-urlencoded");
+        Ok::<_, Failure>(request.header("accept", "application/json").body(form))
+    };
+    let mut response = match execute(post(token.whole_form(refresh_token)).await?).await {
+        Err(first)
+            if oauth::asks_for_other_place(first.status) && !token.client_secret.is_empty() =>
+        {
+            let [id, secret] = [&token.client_id, &token.client_secret].map(|text| encode(text));
+            hidden.add(&STANDARD.encode(format!("{id}:{secret}")));
+            let request = post(encode_form(&token.form, refresh_token)).await?;
+            let answer = execute(request.basic_auth(id, Some(secret))).await;
+            // Only an issuer that has recognised the client says what else is wrong.
+            answer.map_err(|second| if first.status == 401 { second } else { first })?
+        }
+        answer => answer?,
+    };
+    let body = start_of(&mut response, JSON_BYTES_MAX).await;
+    Ok(Grant::read(&body).map_err(|error| error.to_string())?)
 }

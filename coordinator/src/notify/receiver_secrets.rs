@@ -15,7 +15,7 @@ use super::mail_token::TokenRequest;
 use super::receivers::{HttpAddress, Key, Url, mailbox};
 use super::signature::SigningKeys;
 use super::smtp::{MailServer, Proof};
-use crate::egress::{Egress, Proxy, TlsTexts, encode, host_of};
+use crate::egress::{Egress, Proxy, TlsTexts, host_of};
 use crate::secrets::Secrets;
 
 /// Limit for a header with its secrets. Servers refuse far smaller ones.
@@ -170,18 +170,19 @@ impl Reader<'_> {
         };
         let refresh_token = secret(&oauth2.refresh_token_secret_ref).await?;
         let grant = if refresh_token.is_empty() { "client_credentials" } else { "refresh_token" };
-        let fields = [
-            ("grant_type", grant),
-            ("client_id", &oauth2.client_id),
-            ("client_secret", &secret(&oauth2.client_secret_ref).await?),
-            ("scope", &oauth2.scopes.join(" ")),
-        ];
-        let fields = fields.iter().filter(|(_, value)| !value.is_empty());
-        let form: Vec<String> = fields.map(|(name, v)| format!("{name}={}", encode(v))).collect();
+        let form = probity_rpc::oauth::form(grant, &oauth2.scopes, &[]);
+        let client_secret = secret(&oauth2.client_secret_ref).await?;
         let endpoint =
             self.http(HttpAddress::new(Url::Open(oauth2.token_url.clone()), None)).await?;
         let EmailOAuth2 { token_url, client_id, refresh_token_secret_ref, .. } = oauth2;
         let account = format!("{token_url}\n{client_id}\n{refresh_token_secret_ref}");
-        Ok(TokenRequest { endpoint, form: form.join("&"), account, refresh_token })
+        Ok(TokenRequest {
+            endpoint,
+            form,
+            client_id: client_id.clone(),
+            client_secret,
+            account,
+            refresh_token,
+        })
     }
 }

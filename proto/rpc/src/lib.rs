@@ -13,6 +13,7 @@ pub mod enrol;
 mod issued_by_probity;
 pub mod kept_secrets;
 mod last_addresses;
+pub mod oauth;
 pub mod pki;
 pub mod redact;
 pub mod refusal;

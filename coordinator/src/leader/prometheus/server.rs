@@ -9,6 +9,7 @@ use probity_core::slo::feed::REPAIR_US;
 use probity_proto::text::printable;
 use probity_proto::times::SECOND_US;
 use probity_proto::v1::{DataSourceSpec, OAuth2ClientCredentials};
+use probity_rpc::oauth;
 use probity_rpc::redact::Redactor;
 use reqwest::StatusCode;
 
@@ -95,13 +96,11 @@ async fn login(
     reader.hidden.add(&encode(&secret));
     let address = HttpAddress::new(Url::Open(oauth2.token_url.clone()), source.proxy.as_ref());
     let endpoint = reader.http(address).await?;
-    let scope = oauth2.scopes.join(" ");
-    let own = [("client_id", &*oauth2.client_id), ("client_secret", &secret), ("scope", &scope)];
-    let more = oauth2.parameters.iter().map(|pair| (&*pair.name, &*pair.value));
-    let fields = own.into_iter().filter(|(_, value)| !value.is_empty()).chain(more);
     Ok(TokenRequest {
         endpoint,
-        form: format!("grant_type=client_credentials{}", form(fields)),
+        form: oauth::form("client_credentials", &oauth2.scopes, &oauth2.parameters),
+        client_id: oauth2.client_id.clone(),
+        client_secret: secret,
         account: format!("{} {}", oauth2.token_url, oauth2.client_id),
         refresh_token: String::new(),
     })

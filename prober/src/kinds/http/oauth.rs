@@ -3,9 +3,6 @@
 //!
 //! The token server is not the target. So its failures have the reason `auth_error`, in the phase
 //! `auth`.
-//!
-//! The crate oauth2 is not used, because it would save little code. Fetching a token takes one
-//! request, which uses the connection code and the limits of HTTP probes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,32 +10,22 @@ use std::time::Duration;
 use probity_proto::v1::{
     Header, HttpCheck, HttpExpect, OAuth2ClientCredentials, Reason, TlsOptions,
 };
-use serde::Deserialize;
+use probity_rpc::oauth::{self, Grant};
 use tokio::time::Instant;
 
 use super::request::{Content, Draft};
 use super::step::{Shared, Step};
 use super::tokens::{Token, Tokens, cache_key};
-use super::{assert, connect, url};
+use super::{connect, url};
 use crate::run::capture::Captures;
 use crate::run::insert::Place;
 use crate::run::{Attempt, Failure};
 
 /// Maximum size of a token response. A real one has a few hundred bytes.
 const ANSWER_BYTES_MAX: u64 = 64 * 1024;
-/// The lifetime of a token if the server does not name it.
-const LIFETIME_DEFAULT: Duration = Duration::from_secs(300);
 /// A token is renewed this long before it expires, so that it does not expire on its way to the
 /// target.
 const RENEWAL_MARGIN: Duration = Duration::from_secs(10);
-
-#[derive(Deserialize)]
-struct Answer {
-    access_token: String,
-    token_type: Option<String>,
-    /// A number of seconds. Microsoft Entra ID writes it as a string.
-    expires_in: Option<serde_json::Value>,
-}
 
 /// Returns a cached or new token for these credentials.
 pub(super) async fn token(
@@ -85,13 +72,7 @@ async fn fetch(
 ) -> Result<Token, Failure> {
     let wrong = |message: String| Failure::new(Reason::AuthError, message);
     let uri = url::parse_http(&credentials.token_url).map_err(wrong)?;
-    let mut form =
-        vec![Header { name: "grant_type".to_owned(), value: "client_credentials".to_owned() }];
-    if !credentials.scopes.is_empty() {
-        form.push(Header { name: "scope".to_owned(), value: credentials.scopes.join(" ") });
-    }
-    form.retain(|default| credentials.parameters.iter().all(|own| own.name != default.name));
-    form.extend(credentials.parameters.iter().cloned());
+    let form = oauth::form("client_credentials", &credentials.scopes, &credentials.parameters);
     let headers = [Header { name: "Accept".to_owned(), value: "application/json".to_owned() }];
     let expect = HttpExpect::default();
     let step = Step {
@@ -117,30 +98,21 @@ async fn fetch(
     draft.authorize(&client_id, secret)?;
     let asked_at = Instant::now();
     let mut answer = connect::exchange(attempt, shared, &uri, &mut draft, None).await?;
-    // Some servers take the credentials only in the body (RFC 6749, section 2.3.1).
-    if matches!(answer.status.as_u16(), 400 | 401 | 403) {
-        let own = [("client_id", credentials.client_id.as_str()), ("client_secret", secret)];
-        let own = own.map(|(name, value)| Header { name: name.into(), value: value.into() });
-        let form = [&form[..], &own].concat();
+    if oauth::asks_for_other_place(answer.status.as_u16()) {
+        let form = oauth::with_credentials(&form, &credentials.client_id, secret);
         draft = build_request(attempt, shared, Step { form: &form, ..step }, host).await?;
         answer = connect::exchange(attempt, shared, &uri, &mut draft, None).await?;
     }
     if !answer.status.is_success() {
         return Err(wrong(format!("status {}", answer.status.as_u16())));
     }
-    let answer = read_answer(assert::without_bom(&answer.body)).ok_or_else(|| {
-        wrong("the answer is not a token response (RFC 6749, section 5.1)".to_owned())
-    })?;
+    let answer = Grant::read(&answer.body).map_err(|error| wrong(error.to_string()))?;
     if answer.token_type.as_ref().is_some_and(|t| !t.eq_ignore_ascii_case("bearer")) {
         return Err(wrong("the token is not a bearer token".to_owned()));
     }
-    let lifetime = answer
-        .expires_in
-        .and_then(|s| s.as_f64().or_else(|| s.as_str()?.parse::<u32>().ok().map(f64::from)))
-        .map_or(LIFETIME_DEFAULT, |s| Duration::from_secs_f64(s.clamp(0.0, 31_536_000.0)));
     Ok(Token {
         secret: answer.access_token,
-        until: asked_at + lifetime.saturating_sub(RENEWAL_MARGIN),
+        until: asked_at + answer.lifetime.saturating_sub(RENEWAL_MARGIN),
     })
 }
 
@@ -154,12 +126,4 @@ async fn build_request(
     let captures = Captures::default();
     let content = Content::new(attempt, shared, step, &captures, host).await?;
     Draft::new(attempt, content, step, &captures, host).await
-}
-
-/// Reads a token response: JSON, or a form as in early drafts of OAuth 2.
-fn read_answer(body: &[u8]) -> Option<Answer> {
-    serde_json::from_slice(body).ok().or_else(|| {
-        let fields = ::url::form_urlencoded::parse(body.trim_ascii());
-        serde_json::from_value(fields.map(|(k, v)| (k.into_owned(), v.into_owned())).collect()).ok()
-    })
 }
