@@ -94,7 +94,7 @@ runner:
     requests: {cpu: 100m, memory: 512Mi}
     limits: {memory: 3Gi}
 
-# Lets coordinators list Services, EndpointSlices, Ingresses, HTTPRoutes and Gateways.
+# Lets coordinators list Services, EndpointSlices, Ingresses, HTTPRoutes, Gateways and ListenerSets.
 discovery:
   enabled: true
   # Empty: in all namespaces.

@@ -21,7 +21,7 @@ use super::http::{client, read_body, send};
 use super::sources::Sources;
 use crate::egress::encode;
 use crate::pods::api_server::{Account, ApiServer, read_account_file};
-use gateways::Routes;
+use gateways::{ParentKind, Routes};
 use ports::Ports;
 
 /// Objects per page. A list has at most `PAGES_MAX` pages.
@@ -83,10 +83,22 @@ async fn query_routes(
     };
     let none = (source.clone(), Routes::default());
     let (_, mut routes) = server.list(ROUTES, &source.selector, none, add).await?;
-    let namespaces = routes.gateway_namespaces();
-    if !namespaces.is_empty() {
-        let server = Lister { namespaces: &namespaces, ..server };
-        routes = server.list(GATEWAYS, "", routes, Routes::add_gateway).await?;
+    let wanted = PARENTS.map(|(kind, collection)| (kind, collection, routes.namespaces_of(kind)));
+    let mut server = server;
+    for (kind, collection, namespaces) in wanted.iter().filter(|(.., all)| !all.is_empty()) {
+        server.namespaces = namespaces;
+        // Earlier releases did not list ListenerSets, so the other routes must not depend on that.
+        if *kind != ParentKind::Gateway
+            && let Err(error) = server.list(*collection, "", (), |(), _| Ok(())).await
+            && error.is_forbidden
+        {
+            tracing::warn!(error = error.message, "skipping the routes of ListenerSets");
+            continue;
+        }
+        let add = |(kind, routes): &mut (ParentKind, Routes), item: &Value| {
+            routes.add_parent(*kind, item)
+        };
+        (_, routes) = server.list(*collection, "", (*kind, routes), add).await?;
     }
     Ok(routes.found)
 }
@@ -100,7 +112,11 @@ type Collection = (&'static str, &'static str);
 const SERVICES: Collection = ("api/v1", "services");
 const INGRESSES: Collection = ("apis/networking.k8s.io/v1", "ingresses");
 const ROUTES: Collection = ("apis/gateway.networking.k8s.io/v1", "httproutes");
-const GATEWAYS: Collection = ("apis/gateway.networking.k8s.io/v1", "gateways");
+const PARENTS: [(ParentKind, Collection); 3] = [
+    (ParentKind::Gateway, ("apis/gateway.networking.k8s.io/v1", "gateways")),
+    (ParentKind::ListenerSet, ("apis/gateway.networking.k8s.io/v1", "listenersets")),
+    (ParentKind::XListenerSet, ("apis/gateway.networking.x-k8s.io/v1alpha1", "xlistenersets")),
+];
 const SLICES: Collection = ("apis/discovery.k8s.io/v1", "endpointslices");
 
 /// Adds one object of a list to a `T`.
@@ -350,7 +366,7 @@ pub(super) fn fuzz(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let _ = read_page(&text, Routes::default(), |routes, item| {
         routes.add(item, Found::new())?;
-        routes.add_gateway(item)
+        routes.add_parent(ParentKind::Gateway, item)
     });
     for role in ["ingress", "service"] {
         let source = KubernetesDiscovery { role: role.to_owned(), ..Default::default() };

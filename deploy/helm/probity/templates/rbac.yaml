@@ -46,7 +46,8 @@ metadata: {{- include "probity.metadata" (list . "coordinator") | nindent 2 }}
 {{- $rules = list
   "{apiGroups: [''], resources: [services], verbs: [list]}"
   "{apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list]}"
-  "{apiGroups: [gateway.networking.k8s.io], resources: [httproutes, gateways], verbs: [list]}"
+  "{apiGroups: [gateway.networking.x-k8s.io], resources: [xlistenersets], verbs: [list]}"
+  "{apiGroups: [gateway.networking.k8s.io], resources: [httproutes, gateways, listenersets], verbs: [list]}"
   "{apiGroups: [networking.k8s.io], resources: [ingresses], verbs: [list]}" }}
 {{- range .Values.discovery.namespaces }}
 {{- include "probity.grant" (dict "root" $ "purpose" "discovery" "rules" $rules "namespace" .) }}

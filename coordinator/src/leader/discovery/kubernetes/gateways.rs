@@ -41,10 +41,19 @@ struct Route {
     parents: Vec<Parent>,
 }
 
+/// The kinds of objects that have listeners.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum ParentKind {
+    Gateway,
+    ListenerSet,
+    /// The name of a ListenerSet before Gateway API 1.5.
+    XListenerSet,
+}
+
 /// Collects routes. Each Gateway then adds the targets of its routes.
 #[derive(Default)]
 pub(super) struct Routes {
-    by_gateway: BTreeMap<(String, String), Vec<Route>>,
+    by_gateway: BTreeMap<(ParentKind, String, String), Vec<Route>>,
     bytes: usize,
     pub(super) found: Inventory,
 }
@@ -67,9 +76,14 @@ impl Routes {
         let mut gateways: BTreeMap<_, Vec<Parent>> = BTreeMap::new();
         for parent in read_all::<Parent>(&spec["parentRefs"]) {
             let namespace = parent.namespace.clone().unwrap_or(metadata(item, "namespace"));
-            let is_gateway = parent.kind.as_ref().is_none_or(|kind| kind == "Gateway");
-            if is_gateway && Name::check(&namespace).is_ok() {
-                gateways.entry((namespace, parent.name.clone())).or_default().push(parent);
+            let kind = match parent.kind.as_deref() {
+                None | Some("Gateway") => ParentKind::Gateway,
+                Some("ListenerSet") => ParentKind::ListenerSet,
+                Some("XListenerSet") => ParentKind::XListenerSet,
+                Some(_) => continue,
+            };
+            if Name::check(&namespace).is_ok() {
+                gateways.entry((kind, namespace, parent.name.clone())).or_default().push(parent);
             }
         }
         let label_bytes: usize = labels.iter().map(|(key, value)| key.len() + value.len()).sum();
@@ -85,14 +99,15 @@ impl Routes {
         Ok(())
     }
 
-    pub(super) fn gateway_namespaces(&self) -> Vec<String> {
-        let mut all: Vec<_> = self.by_gateway.keys().map(|key| key.0.clone()).collect();
+    pub(super) fn namespaces_of(&self, kind: ParentKind) -> Vec<String> {
+        let mut all: Vec<_> =
+            self.by_gateway.keys().filter(|key| key.0 == kind).map(|key| key.1.clone()).collect();
         all.dedup();
         all
     }
 
-    pub(super) fn add_gateway(&mut self, item: &Value) -> Result<(), String> {
-        let key = (metadata(item, "namespace"), metadata(item, "name"));
+    pub(super) fn add_parent(&mut self, kind: ParentKind, item: &Value) -> Result<(), String> {
+        let key = (kind, metadata(item, "namespace"), metadata(item, "name"));
         let mut listeners: Vec<Listener> = read_all(&item["spec"]["listeners"]);
         listeners.retain(|listener| ["HTTP", "HTTPS"].contains(&listener.protocol.as_str()));
         listeners.sort_by_key(|listener| listener.protocol != "HTTPS");
@@ -193,6 +208,22 @@ mod tests {
             let served = route.served(&listeners).into_iter();
             let served: Vec<_> = served.map(|(host, at)| format!("{host}:{}", at.port)).collect();
             assert_eq!(served.join(" "), expected, "{hosts} at {parent}");
+        }
+    }
+
+    #[test]
+    fn route_of_a_listener_set_waits_for_that_set() {
+        let metadata = json!({"namespace": "shop", "name": "web"});
+        let parents = json!([{"kind": "ListenerSet", "name": "web"}]);
+        let listener = json!({"name": "a", "hostname": "a.test", "port": 80, "protocol": "HTTP"});
+        let parent = json!({"metadata": metadata, "spec": {"listeners": [listener]}});
+        let mut routes = Routes::default();
+        let route = json!({"metadata": metadata, "spec": {"parentRefs": parents}});
+        routes.add(&route, Found::new()).expect("room");
+
+        for (kind, is_target) in [(ParentKind::Gateway, false), (ParentKind::ListenerSet, true)] {
+            routes.add_parent(kind, &parent).expect("room");
+            assert_eq!(format!("{:?}", routes.found).contains("a.test"), is_target);
         }
     }
 
