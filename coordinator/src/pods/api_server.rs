@@ -17,6 +17,9 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// Limit for an answer. Kubernetes stores no object that is larger.
 const ANSWER_BYTES_MAX: usize = 3 << 20;
 
+/// Limit for the causes of a refusal that an error quotes.
+const CAUSES_MAX: usize = 3;
+
 /// Where an API server is, and how a client proves its rights. Read it anew for each task, because
 /// the kubelet replaces a pod's token every hour.
 pub(crate) struct Account {
@@ -146,5 +149,38 @@ pub(super) fn accepted((status, object): (StatusCode, Value)) -> Result<Value, S
     if status.is_success() {
         return Ok(object);
     }
-    Err(format!("Kubernetes answered {status}: {}", object["message"].as_str().unwrap_or_default()))
+    let mut text = object["message"].as_str().unwrap_or_default().to_owned();
+    // The cause of a refused eviction names the PodDisruptionBudget.
+    let causes = object["details"]["causes"].as_array().into_iter().flatten().take(CAUSES_MAX);
+    for cause in causes.filter_map(|cause| cause["message"].as_str()) {
+        if !text.contains(cause) {
+            text = format!("{text} {cause}");
+        }
+    }
+    Err(format!("Kubernetes answered {status}: {text}"))
+}
+
+/// Whether the same request may succeed soon, as while a budget is "still being processed".
+pub(super) fn asks_to_retry((status, object): &(StatusCode, Value)) -> bool {
+    *status == StatusCode::TOO_MANY_REQUESTS
+        && object["details"]["retryAfterSeconds"].as_u64().is_some_and(|seconds| seconds > 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn refused_eviction_names_its_budget_and_says_whether_to_retry() {
+        for seconds in [0, 10] {
+            let details =
+                json!({"retryAfterSeconds": seconds, "causes": [{"message": "Budget a."}]});
+            let answer =
+                (StatusCode::TOO_MANY_REQUESTS, json!({"message": "No.", "details": details}));
+            assert_eq!(asks_to_retry(&answer), seconds > 0);
+            assert!(accepted(answer).expect_err("refused").ends_with("No. Budget a."));
+        }
+    }
 }

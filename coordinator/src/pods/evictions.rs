@@ -12,8 +12,11 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::api_server::{ApiServer, accepted, path_in};
+use super::api_server::{ApiServer, accepted, asks_to_retry, path_in};
 use super::present_labels::PresentLabels;
+
+/// How often a trial is repeated if the server asks for that, once a second.
+const RETRIES_MAX: usize = 10;
 
 /// The pods that a scenario may remove, as a host for the planner. `None` if it removes none.
 pub(crate) async fn candidates(scenario: &Resource) -> Result<Option<FleetHost>, String> {
@@ -125,6 +128,15 @@ impl Victim {
                 "deleteOptions": options,
             }))
         };
+        // The real removal does not wait, because the game day could be stopped meanwhile.
+        let retries = if is_dry_run { RETRIES_MAX } else { 0 };
+        for attempt in std::iter::from_fn(|| request.try_clone()).take(retries) {
+            let answer = server.send(attempt).await?;
+            if !asks_to_retry(&answer) {
+                return accepted(answer).map(drop);
+            }
+            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        }
         accepted(server.send(request).await?).map(drop)
     }
 }
