@@ -9,8 +9,8 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use super::{buckets, layout, ledger, packing};
-use crate::state::State;
 use crate::state::slos::{self, GROUP_MARK, SEPARATOR};
+use crate::state::{Rule, State};
 use crate::table::{Key, Record, path_key};
 
 /// Limit for the groups of one objective. Further values share one more group.
@@ -46,7 +46,7 @@ pub(crate) fn admit(
     if !group.labels.is_empty() && room(state, feed) == 0 {
         return None;
     }
-    let plain = format!("{whole}{SEPARATOR}{}", own_name(group));
+    let plain = format!("{whole}{SEPARATOR}{}", own_name(state, group));
     let numbered = (2..GROUPS_MAX + 3).map(|number| format!("{plain}-{number}"));
     let name =
         [plain.clone()].into_iter().chain(numbered).find(|n| !feed.groups.contains_key(n))?;
@@ -64,12 +64,18 @@ pub(crate) fn admit(
     Some(key)
 }
 
-/// `route_api-cart` for `route="/api/cart"`.
-fn own_name(group: &SloGroup) -> String {
+/// `route_api-cart` for `route="/api/cart"`. A letter outside ASCII is written as its code point.
+fn own_name(state: &State, group: &SloGroup) -> String {
     if group.labels.is_empty() {
         return REST.to_owned();
     }
+    let spells_letters = state.follows(Rule::GroupsKeepValues);
+    let spell = |c: char| match c.is_ascii() || !spells_letters {
+        true => c.to_string(),
+        false => format!("u{:04x}", u32::from(c)),
+    };
     let slug = |text: &String| {
+        let text: String = text.chars().map(spell).collect();
         let words = text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|w| !w.is_empty());
         let mut slug = words.collect::<Vec<_>>().join("-").to_ascii_lowercase();
         slug.truncate(NAME_BYTES_MAX - 1);

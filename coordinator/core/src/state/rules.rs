@@ -51,6 +51,8 @@ rules! {
     WitnessesOfFailingTargets = 4;
     /// An SLO whose data are impossible has an uncertain budget, and opens a ticket.
     ImpossibleData = 4;
+    /// The name and the alerts of an SLO's group keep all values of its labels.
+    GroupsKeepValues = 4;
     /// The second looks of probers are stored, and count for `downFor` and for incidents.
     SecondLooks = 4;
     /// A prober's own traffic does not prove that a fault has met a service.

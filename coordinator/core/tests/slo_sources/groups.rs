@@ -88,3 +88,17 @@ fn only_the_shared_group_is_added_above_the_limit() {
 
     assert_eq!((names(&world).len(), names(&world)[1]), (GROUPS_MAX + 2, "web.other_groups"));
 }
+
+#[test]
+fn group_keeps_a_value_whose_label_is_taken_or_that_is_not_ascii() {
+    let mut world = healthy_world(SloSpec { group_by: vec!["service".to_owned()], ..spec() });
+    let whole = next_step(&mut world, &broken);
+    let group = Some(SloGroup { labels: [("service".to_owned(), "支付".to_owned())].into() });
+
+    commit(&mut world, ObjectiveCounts { group, ..whole.clone() });
+    commit(&mut world, whole);
+
+    let pages = open(&world, "page-1h");
+    let page = pages.iter().find(|page| page.slo == "web.service_u652fu4ed8").expect("a page");
+    assert_eq!(["service", "exported_service"].map(|name| &*page.labels[name]), ["shop", "支付"]);
+}

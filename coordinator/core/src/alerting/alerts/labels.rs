@@ -7,7 +7,7 @@ use probity_proto::v1::Resource;
 
 use crate::alerting::AlertSource;
 use crate::slo;
-use crate::state::{State, resource_key};
+use crate::state::{Rule, State, resource_key};
 
 /// The names and values of an alert's labels.
 pub(crate) type Labels = BTreeMap<String, String>;
@@ -32,6 +32,15 @@ pub(crate) fn name_group(labels: &mut Labels) {
     if let Some((whole, own)) = labels.get("slo").and_then(|name| slo::split_group(name)) {
         let split = [("slo", whole), (GROUP, own)].map(|(k, v)| (k.to_owned(), v.to_owned()));
         labels.extend(split);
+    }
+}
+
+/// Adds the labels of a group whose names are taken, under the names that Prometheus would give.
+fn add_exported(labels: &mut Labels, of_group: &Labels) {
+    for (name, value) in of_group {
+        if !value.is_empty() && labels.get(name) != Some(value) {
+            labels.entry(format!("exported_{name}")).or_insert_with(|| value.clone());
+        }
     }
 }
 
@@ -66,7 +75,13 @@ pub(crate) fn add_of_source(
         AlertSource::Slo(name) => match slo::find(state, namespace, name) {
             // An SLO without a probe passes on its own labels.
             Some((slo, spec)) if spec.probe.is_empty() => {
-                return add_of_probe(labels, Some(slo));
+                add_of_probe(labels, Some(slo));
+                if let Some(group) = &spec.group
+                    && state.follows(Rule::GroupsKeepValues)
+                {
+                    add_exported(labels, &group.labels);
+                }
+                return;
             }
             found => found.map(|(_, spec)| spec.probe.as_str()),
         },
