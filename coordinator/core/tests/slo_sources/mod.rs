@@ -3,6 +3,7 @@
 
 mod alerts;
 mod budgets;
+mod doubts;
 mod game_days;
 mod groups;
 mod objectives;

@@ -1,0 +1,62 @@
+//! Counts that cannot be right: impossible data, and those that an earlier release has scaled.
+
+use super::*;
+
+fn marks(world: &World) -> (i64, i64) {
+    let feed = feed::wanted(&world.state).next().expect("an objective").feed;
+    (feed.recount_until_us, feed.miscounted_until_us)
+}
+
+fn upgraded_world() -> World {
+    let mut world = World::at_version(3);
+    world.put(vec![data_source(), named("web", SloSpec { window_us: DAY as u64, ..spec() })]);
+    read_past(&mut world, "web", &|_| (90, 10));
+    live(&mut world, 2 * HOUR, &healthy);
+    world.apply(Op::SetClusterVersion(SetClusterVersion { version: 4 }));
+    world
+}
+
+#[test]
+fn right_counts_lose_their_mark_at_the_first_read() {
+    let mut world = upgraded_world();
+    assert_ne!(marks(&world).0, 0);
+
+    live(&mut world, MINUTE, &healthy);
+
+    assert_eq!(marks(&world), (0, 0));
+}
+
+#[test]
+fn wrong_counts_are_replaced_or_stay_marked() {
+    for lost_hours in [0, 60] {
+        let mut world = upgraded_world();
+        let since_us = feed::wanted(&world.state).next().expect("an objective").since_us;
+        let hour_us = floor(world.time_us - HOUR, HOUR);
+        let present = counts(&world, "web", hour_us, world.time_us, 30 * S, &healthy);
+        let mut past = counts(&world, "web", since_us, hour_us, 15 * MINUTE, &healthy);
+        past.points[..4 * lost_hours].fill(CountPoint::default());
+
+        for counts in [present, past] {
+            commit(&mut world, ObjectiveCounts { was_miscounted: true, ..counts });
+        }
+
+        let lost_until_us = if lost_hours == 0 { 0 } else { since_us + 60 * HOUR };
+        assert_eq!(marks(&world), (0, lost_until_us));
+        assert_eq!(explain(&world, "web").window.bad == 0, lost_hours == 0);
+    }
+}
+
+#[test]
+fn impossible_data_open_a_ticket_without_a_rule_and_errors_still_page() {
+    let rules = BurnRatePolicySpec { no_data: None, ..slo::policy::workbook() };
+    let mut world = healthy_world(SloSpec { rules: Some(rules.into()), ..spec() });
+    let counts = next_step(&mut world, &healthy);
+
+    commit(&mut world, ObjectiveCounts { impossible: "too much".to_owned(), ..counts });
+    live(&mut world, 6 * MINUTE, &broken);
+
+    assert_eq!(open(&world, "no-data")[0].labels["severity"], "ticket");
+    assert_eq!(open(&world, "page-1h").len(), 1);
+    live(&mut world, HOUR, &healthy);
+    assert!(open(&world, "no-data").is_empty());
+}
