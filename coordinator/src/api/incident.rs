@@ -72,6 +72,11 @@ fn find(state: &State, namespace: &str, number: u64, scope: &Scope) -> Option<In
         asked,
         main: alerts::episode(state, main),
         probe: probe.map(str::to_owned),
-        related: [main].into_iter().chain(others).take(RELATED_MAX).cloned().collect(),
+        related: [main]
+            .into_iter()
+            .chain(others)
+            .take(RELATED_MAX)
+            .map(|episode| crate::runbooks::add(state, episode.clone()))
+            .collect(),
     })
 }

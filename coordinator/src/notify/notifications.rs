@@ -99,6 +99,7 @@ pub(super) fn delivery(
         successor = successor.filter(|newer| newer.labels == episode.labels);
         episode = successor.cloned().unwrap_or(episode);
     }
+    let episode = crate::runbooks::add(state, episode);
     let mut words = words::of(state, &episode);
     if row.resolved && row.group != 0 {
         words::add_still_failing(state, &episode, &mut words);

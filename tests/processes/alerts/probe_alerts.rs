@@ -89,7 +89,8 @@ fn probe_alone_notifies_about_an_outage_and_an_old_certificate() {
     let client = &cluster.client;
     let probe = |alerts: &str| {
         format!(
-            "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: shop}}\nspec: {{interval: 1s, \
+            "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: shop, annotations: \
+             {{runbook_url: 'https://wiki.test/shop'}}}}\nspec: {{interval: 1s, \
              target: \"{}\", tcp: {{tls: {{skipVerify: true}}}}{alerts}}}\n",
             shop.address
         )
@@ -118,6 +119,7 @@ fn probe_alone_notifies_about_an_outage_and_an_old_certificate() {
     let down = notified(&pager, "ProbityProbeDown", "firing");
     assert_eq!(down["labels"]["severity"], "critical", "{down}");
     assert_eq!(down["labels"]["probe"], "shop", "{down}");
+    assert_eq!(down["annotations"]["runbook_url"], "https://wiki.test/shop", "{down}");
     let listed = client.run(&["alert", "list"]);
     assert!(listed.out.contains("probe:shop/down"), "{listed:?}");
     for name in ["shop/down", "probe:shop/down"] {
