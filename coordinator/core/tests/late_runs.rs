@@ -130,3 +130,25 @@ fn late_failure_of_one_prober_is_not_an_outage_if_the_others_saw_none() {
 
     assert_eq!(count_tickets(&world), 0);
 }
+
+#[test]
+fn backlog_in_parts_gives_a_ticket_and_fires_only_if_its_rest_is_slow() {
+    for (pause_us, fired) in [(S / 10, 0), (6 * S, 1)] {
+        let mut world = world();
+        world.leave(&["p0", "p1"]);
+        run(&mut world, 90, &["p2"]);
+        world.pass(50 * S);
+
+        for (part, pause_us) in [((6, Reason::ConnectRefused), pause_us), ((1, Reason::Good), 0)] {
+            let a = world.open(CHECK, "p2").expect("an assignment");
+            let row = world.next_row("p2", a.id, a.next_n, &[part]);
+            world.rows(vec![row]);
+            world.pass(pause_us);
+        }
+        world.report(CHECK, "p2", Reason::Good);
+        world.pass(S);
+
+        let alerts = world.state.episodes.iter().filter(|e| e.rule == "down" && !e.reported_late);
+        assert_eq!((alerts.count(), count_tickets(&world)), (fired, 1), "{pause_us} us");
+    }
+}

@@ -93,6 +93,11 @@ fn late_reports_and_scattered_failures_break_no_rule() {
     }
 }
 
+#[test]
+fn prober_that_catches_up_does_not_end_an_alert() {
+    assert_eq!(run_bad_day(500_580, None).violation, None);
+}
+
 /// What must happen with at least one seed. A fault that is never injected tests nothing.
 const WANTED: &[&str] = &[
     "bit rot found, member refuses to start",

@@ -59,6 +59,8 @@ rules! {
     OwnTrafficProvesNothing = 4;
     /// Late runs are judged by the probers that could see the target at their time.
     WitnessesOfLateRuns = 4;
+    /// The first part of a backlog neither fires nor ends `downFor`.
+    BacklogInParts = 4;
     /// An alert that a member may have sent after its resolve is resolved again.
     LateSendsCorrected = 4;
     /// Two long time-outs show a failing receiver, as three failed attempts do.

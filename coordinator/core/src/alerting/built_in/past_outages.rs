@@ -15,10 +15,12 @@ use super::table::BuiltInAlert;
 use crate::alerting::routes::{self, Audience};
 use crate::alerting::{AlertSource, HasSource, episodes, hours};
 use crate::slo;
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::{Record, pair_prefix};
 
 const OPEN_US: i64 = 15 * 60 * 1_000_000;
+/// Alertmanager's usual `group_wait`. It drops an alert that ends within this time.
+const GROUP_WAIT_US: i64 = 30 * 1_000_000;
 const OPEN_MAX_US: i64 = 3 * DAY_US;
 
 fn outage_of(episode: &EpisodeRecord) -> Option<&PastOutage> {
@@ -44,17 +46,23 @@ pub(crate) fn report(state: &mut State, namespace: &str, probe: &str, runs: &Bad
 }
 
 /// Opens a ticket about an alert that ends before an Alertmanager has accepted it. Other receivers
-/// learn of the outage from its resolve, but Alertmanager drops that.
+/// learn of the outage from its resolve, but Alertmanager drops that. The same holds for an alert
+/// that has fired on the first part of a backlog, when its outage was over already.
 pub(crate) fn report_undelivered(state: &mut State, id: &str) {
     let is_lost = |row: &OutboxRecord| {
         is_failing(row)
             && routes::audience(state, &row.namespace, &row.receiver)
                 == Some(Audience::Alertmanager)
     };
-    if !state.outbox.prefix(&pair_prefix(id)).any(is_lost) {
+    let Some(episode) = state.episodes.get(id).filter(|e| e.rehearsal.is_none()) else { return };
+    let was_over = state.follows(Rule::BacklogInParts)
+        && state.now() - episode.fired_at_us < GROUP_WAIT_US
+        && episode.outage.is_some_and(|runs| {
+            runs.first_good_us.saturating_add_unsigned(runs.interval_us) < episode.fired_at_us
+        });
+    if !was_over && !state.outbox.prefix(&pair_prefix(id)).any(is_lost) {
         return;
     }
-    let Some(episode) = state.episodes.get(id).filter(|e| e.rehearsal.is_none()) else { return };
     let probe = match episode.source() {
         AlertSource::Probe { probe, .. } => Some(probe.to_owned()),
         AlertSource::Slo(name) => {

@@ -50,9 +50,17 @@ pub(crate) fn rules_of<'a>(state: &'a State, check: &str) -> &'a [ProbeAlert] {
     }
 }
 
-/// Evaluates a `downFor` alert rule, which fires once the check has been down for `for_us`. If the
-/// caller already knows when the failure began, it passes that time as `since`.
-pub(super) fn down(state: &State, check: &str, for_us: u64, since: Option<i64>) -> Evidence {
+/// Evaluates a `downFor` alert rule, which fires once the check has been down for `for_us`.
+/// `known` is its alert, if that is pending or firing.
+pub(super) fn down(
+    state: &State,
+    check: &str,
+    for_us: u64,
+    known: Option<&AlertRecord>,
+) -> Evidence {
+    let since = known.map(|alert| alert.failing_since_us);
+    let pending_us = known.map_or(state.now(), |alert| alert.since_us);
+    let firing = known.filter(|alert| alert.state() == AlertState::Firing);
     let Some(record) = state.checks.get(check) else { return Evidence::Unknown };
     match record.verdict() {
         Verdict::Down => {
@@ -62,10 +70,16 @@ pub(super) fn down(state: &State, check: &str, for_us: u64, since: Option<i64>) 
                 since_us = since_us.max(relapsed_us.min(failing_since_us(state, check)));
             }
             let due_us = since_us.saturating_add(i64::try_from(for_us).unwrap_or(NEVER));
-            let waits =
-                due_us <= state.now() && !pending::is_confirmed(state, check, for_us, due_us);
+            let waits = due_us <= state.now()
+                && !pending::is_confirmed(state, check, for_us, due_us, pending_us);
             let fires_at_us = if waits { state.now() + CONFIRM_US } else { due_us };
             Evidence::Holds { since_us, fires_at_us }
+        }
+        Verdict::Up
+            if firing
+                .is_some_and(|a| pending::is_up_by_old_votes(state, check, a.failing_since_us)) =>
+        {
+            Evidence::Unknown
         }
         Verdict::Up => Evidence::Absent { until_us: NEVER },
         Verdict::Unknown => Evidence::Unknown,

@@ -72,7 +72,16 @@ fn record(state: &mut State, check: &str, rule: &ProbeAlert, failure: &Failure) 
     let Some(CheckName { namespace, probe, target }) = CheckName::parse(check) else { return };
     let source = AlertSource::Probe { probe, target };
     let key = path_key([namespace, &source.to_string(), &rule.name]);
-    let is_noticed = state.alerts.get(&key).is_some_and(|a| a.failing_since_us < failure.until_us);
+    // An alert that became pending only after the failure does not fire for it.
+    let came_late = |a: &AlertRecord| {
+        state.follows(Rule::BacklogInParts)
+            && a.state() == AlertState::Pending
+            && a.since_us >= failure.until_us
+    };
+    let is_noticed = state
+        .alerts
+        .get(&key)
+        .is_some_and(|a| a.failing_since_us < failure.until_us && !came_late(a));
     // The failure lasted until its first good run at most, and until its last bad run at least.
     let is_shown = failure.runs.last_us.abs_diff(failure.since_us) >= *for_us
         || failure.runs.interval_us > NEXT_RUN_US as u64

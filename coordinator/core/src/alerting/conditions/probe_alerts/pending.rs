@@ -18,6 +18,8 @@ use crate::state::{Rule, State};
 
 /// The time that a prober normally needs to report a bad run.
 const REPORT_US: i64 = 1_000_000;
+/// The time that it normally needs for the rest of a backlog.
+const BACKLOG_US: i64 = 2_000_000;
 /// An alert that is due waits for the next run, if that is due within this time.
 pub(super) const NEXT_RUN_US: i64 = 60 * 1_000_000;
 
@@ -31,7 +33,17 @@ pub(super) fn shown_after_us(state: &State, spec: &ProbeSpec, for_us: u64) -> u6
 
 /// Whether a quorum of the probers that vote "down" has seen the failure last until `until_us`.
 /// New probers uphold a verdict without a vote, so at least one vote is needed.
-pub(super) fn is_confirmed(state: &State, check: &str, for_us: u64, until_us: i64) -> bool {
+///
+/// A backlog arrives in parts, and the next one may have the recovery. So runs that are not a
+/// prober's newest count only once the alert has been pending for a moment, since `pending_us`.
+pub(super) fn is_confirmed(
+    state: &State,
+    check: &str,
+    for_us: u64,
+    until_us: i64,
+    pending_us: i64,
+) -> bool {
+    let has_waited = state.now() - pending_us >= BACKLOG_US || !state.follows(Rule::BacklogInParts);
     let down: Vec<_> = verdict::probers_down(state, check).collect();
     if let Some(job) = state.push_checks.get(check) {
         // The newest run of a job holds until the next one, unless a report may have been lost.
@@ -53,10 +65,21 @@ pub(super) fn is_confirmed(state: &State, check: &str, for_us: u64, until_us: i6
         // The next run may be waiting for its time-out, as the last one did.
         let overdue_us = state.now() - next_us.saturating_add_unsigned(voter.last_duration_us);
         let is_current = voter.bad_streak > 0 && overdue_us < REPORT_US;
-        is_current || next_us >= until_us && overdue_us < LATE_US
+        is_current || has_waited && next_us >= until_us && overdue_us < LATE_US
     };
     let quorum = verdict::rule(state, check).quorum as usize;
     down.iter().filter(confirms).count() >= quorum.min(down.len()).max(1)
+}
+
+/// Whether a check is up only by votes from before the failure that began at `since_us`, while
+/// another prober still sees that failure. Probers with a backlog catch up one after the other.
+pub(super) fn is_up_by_old_votes(state: &State, check: &str, since_us: i64) -> bool {
+    let deciding = verdict::deciding(state, check);
+    let voters = deciding.filter_map(|a| state.voters.get(&pair_key(check, &a.prober)));
+    let mut up = voters.filter(|voter| voter.voice() == Verdict::Up);
+    state.follows(Rule::BacklogInParts)
+        && verdict::probers_down(state, check).any(|(_, voter)| voter.bad_streak > 0)
+        && up.all(|voter| voter.last_at_us < since_us || voter.bad_streak > 0)
 }
 
 /// Whether a prober has just the bad runs that `downFor` needs, and a look doubts one of them or

@@ -61,7 +61,7 @@ fn evaluate_rule(state: &mut State, subject: &Subject<'_>, rule: &ProbeAlert) ->
     let evidence = match condition {
         Condition::DownForUs(for_us) => {
             let since = known.as_ref().map(|alert| alert.failing_since_us);
-            let in_a_row = evidence::down(state, subject.check, *for_us, since);
+            let in_a_row = evidence::down(state, subject.check, *for_us, known.as_ref());
             let awaited = if was == AlertState::Firing { Awaited::Counts } else { Awaited::Waits };
             let fails_now =
                 |runs: &BadRuns| runs.good_after == 0 || looks::fails_partly(state, subject.check);
