@@ -54,7 +54,7 @@ impl Replica {
             let why = if self.is_applying() {
                 "this member is applying a large change: try again in a few seconds"
             } else if self.disk_full() {
-                "the disk of this member is full: ask another one"
+                "the disk of this member is full: free some space, or ask another one"
             } else {
                 "this member belongs to no cluster"
             };

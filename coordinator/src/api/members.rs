@@ -149,8 +149,8 @@ fn silence(live: &Live<'_>, MemberRecord { id, name, address, .. }: &MemberRecor
         Some(condition) => format!("member {name} is silent: {condition}"),
         None => format!(
             "member {name} does not answer; start it, and check that the leader reaches {address}, \
-             also with large packets; if it has moved or lost its data, run `probity cluster \
-             replace {name} ADDRESS`"
+             and back, also with large packets; if it has moved or lost its data, run `probity \
+             cluster replace {name} ADDRESS`"
         ),
     }
 }

@@ -24,6 +24,9 @@ use crate::node::ProposeError;
 /// How often the coordinator retries the commit of a halt.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
+/// A prober sends a heartbeat each second. One that was silent for this long is not counted.
+const HEARD_WITHIN: Duration = Duration::from_secs(3);
+
 /// Whether the refusal is final, so that a retry would change nothing.
 fn is_final_refusal(status: &Status) -> bool {
     use tonic::Code;
@@ -58,7 +61,14 @@ impl OperatorService {
         // Accept it on any coordinator, even without a quorum. The probers hear of it with their
         // next heartbeat.
         let (id, fresh) = self.node.take_halt(&admitted.caller.name, &asked.request_id);
-        let probers_told = self.node.shared.fleet.lock().len() as u32;
+        let probers_told = self
+            .node
+            .shared
+            .fleet
+            .lock()
+            .values()
+            .filter(|last| last.at.elapsed() < HEARD_WITHIN)
+            .count() as u32;
         let all_ended_by_us =
             dates::date_us(self.node.now_us()) + probity_core::gameday::LEASE_US + 5_000_000;
         let op = Op::SetHalt(SetHalt { reason: asked.reason.clone() });
