@@ -11,7 +11,8 @@
 //!   urgent alerts have receivers, it must be one of these.
 //!
 //! A receiver is broken if deliveries to it are stuck, or if no member can read its secrets and
-//! connect to it. A URL that keeps failing raises a warning.
+//! connect to it. A URL that keeps failing raises a warning. If the call fails while other
+//! members send in the leader's place, the leader's own network is the likely cause: it hands over.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -30,6 +31,7 @@ use tokio_util::sync::CancellationToken;
 use crate::api;
 use crate::config::HeartbeatConfig;
 use crate::egress::cause;
+use crate::members::group::Group;
 use crate::node::{Live, Node};
 use crate::notify::endpoints::Endpoints;
 use crate::notify::notifications;
@@ -44,6 +46,9 @@ const STUCK_PAUSES: Duration = Duration::from_secs(15);
 const FAILED_CALLS: u32 = 3;
 /// The time-out of a call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The shortest time between two hand-overs of one member, in case that the switch itself is down.
+const HAND_OVER_EVERY: Duration = Duration::from_secs(600);
 
 /// Why a switch did not get its heartbeat.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -99,6 +104,7 @@ pub(crate) async fn run(
     let mut next = NextCall::Never;
     let mut problem = None;
     let mut failed_calls = 0;
+    let mut handed_over_at: Option<Instant> = None;
     let secret = &config.url_secret_ref;
     let warn = |detail| node.warnings().set(WarningKind::HeartbeatFails, secret, detail);
     loop {
@@ -131,11 +137,31 @@ pub(crate) async fn run(
             Err(Missed::CallFailed(error)) => warn(Some(format!("secret {secret}: {error}"))),
             Err(Missed::Withheld(_)) => {}
         }
+        if matches!(result, Err(Missed::CallFailed(_)))
+            && handed_over_at.is_none_or(|at| at.elapsed() >= HAND_OVER_EVERY)
+            && let Some(to) = better_leader(&node, &config, &urgent).await
+        {
+            handed_over_at = Some(Instant::now());
+            let _ = node.transfer(to).await;
+        }
         let before = std::mem::replace(&mut problem, result.err().map(|why| why.to_string()));
         if before != problem {
             log_change(&config, problem.as_deref());
         }
     }
+}
+
+/// A successor, if other members reach receivers of the switch that this leader does not.
+async fn better_leader(node: &Node, config: &HeartbeatConfig, urgent: &Urgent) -> Option<u64> {
+    let switch = config.clone();
+    let urgent = urgent.borrow().clone();
+    let read = node.query(move |state, live| {
+        covered_receivers(state, &switch, &urgent, live.status.identity.id)
+    });
+    if !read.await.ok()?.ok()?.values().any(|covered| covered.is_relayed) {
+        return None;
+    }
+    Group::of(node).await.ok()?.successor
 }
 
 /// Logs why a heartbeat did not reach a dead man's switch. If `problem` is `None`, logs that the

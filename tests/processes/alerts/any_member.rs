@@ -45,24 +45,51 @@ pub(super) fn transfer(cluster: &Cluster, to: &str) {
     });
 }
 
-#[test]
-fn follower_sends_for_the_leader_and_the_heartbeat_needs_an_urgent_receiver() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let pager = Recorder::start();
-    let switch = Recorder::start();
-    let mut cluster = Cluster::builder(dir.path())
+/// Starts three members. `c1` leads, and reaches only these hosts past its proxy, which is closed.
+fn start_with_confined_leader(
+    dir: &std::path::Path,
+    switch: &Recorder,
+    closed: &str,
+    hosts: &str,
+) -> Cluster {
+    let mut cluster = Cluster::builder(dir)
         .members(3)
         .tls(&["--prober", "e1"])
         .secret("switch", &format!("http://localhost:{}/", switch.address.port()))
         .config("heartbeat: {url: {secretRef: switch}, every: 1s}")
         .prepare();
-    let closed = format!("http://127.0.0.1:{}", free_ports(1)[0]);
     let config = std::fs::read_to_string(cluster.config(0)).expect("a file");
-    let config = format!("{config}proxy: {{url: '{closed}', except: [localhost]}}\n");
+    let config = format!("{config}proxy: {{url: '{closed}', except: [{hosts}]}}\n");
     std::fs::write(cluster.config(0), config).expect("a file");
     (0..3).for_each(|i| cluster.run(i));
     cluster.init();
     transfer(&cluster, "c1");
+    cluster
+}
+
+#[test]
+fn leader_that_reaches_neither_the_pager_nor_the_switch_hands_over() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let pager = Recorder::start();
+    let switch = Recorder::start();
+    let closed = format!("http://127.0.0.1:{}", free_ports(1)[0]);
+    let cluster = start_with_confined_leader(dir.path(), &switch, &closed, "other.test");
+    let _prober = cluster.prober("e1", "");
+
+    apply_outage(&cluster, &pager);
+
+    wait_until_told(&pager, "ProbityProbeDown", "firing");
+    let beats = switch.count("/");
+    wait_for("more heartbeats", || (switch.count("/") > beats + 2).then_some(()));
+}
+
+#[test]
+fn follower_sends_for_the_leader_and_the_heartbeat_needs_an_urgent_receiver() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let pager = Recorder::start();
+    let switch = Recorder::start();
+    let closed = format!("http://127.0.0.1:{}", free_ports(1)[0]);
+    let mut cluster = start_with_confined_leader(dir.path(), &switch, &closed, "localhost");
     let _prober = cluster.prober("e1", "");
 
     apply_outage(&cluster, &pager);
