@@ -62,8 +62,10 @@ pub fn run(commit: Option<&str>) -> ExitCode {
     // All tasks were told to stop and have ended. A blocking task that is stuck must not keep the
     // process running.
     runtime.shutdown_timeout(std::time::Duration::from_secs(3));
-    probity_server::log::finish();
-    match outcome {
+    if probity_server::log::is_started() {
+        output::stop_waiting();
+    }
+    let code = match outcome {
         Ok(code) => code,
         Err(fail) => {
             // Each problem of a file has its own line.
@@ -73,5 +75,7 @@ pub fn run(commit: Option<&str>) -> ExitCode {
             lines.for_each(output::print_error);
             ExitCode::from(fail.code)
         }
-    }
+    };
+    probity_server::log::finish();
+    code
 }

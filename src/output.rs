@@ -5,9 +5,10 @@
 //! which escapes the characters that a terminal would interpret.
 
 use std::io::{ErrorKind, IsTerminal, Write};
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 
 use probity_proto::text::{is_active, json_safe, printable};
+use probity_server::log;
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
@@ -146,14 +147,40 @@ impl Table {
 pub(crate) static OUTPUT_CLOSED: LazyLock<CancellationToken> =
     LazyLock::new(CancellationToken::new);
 
+/// The queue for standard output, once [`stop_waiting`] was called.
+static QUEUE: OnceLock<log::NonBlocking> = OnceLock::new();
+
+/// Standard output, for which a closed pipe cancels [`OUTPUT_CLOSED`].
+struct WatchedOutput;
+
+impl Write for WatchedOutput {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        let mut out = std::io::stdout().lock();
+        let printed = out.write_all(bytes).and_then(|()| out.flush());
+        if printed.as_ref().is_err_and(|e| e.kind() == ErrorKind::BrokenPipe) {
+            OUTPUT_CLOSED.cancel();
+        }
+        printed.map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Queues all further lines, like those of the log. A server whose reader has stalled must still
+/// follow its files, and must be able to exit.
+pub(crate) fn stop_waiting() {
+    QUEUE.get_or_init(|| log::queue(WatchedOutput));
+}
+
 /// Prints lines. A closed pipe is not an error (see [`OUTPUT_CLOSED`]).
 pub(crate) fn print_lines<L: Into<Line> + Clone>(lines: &[L]) {
-    let mut out = std::io::stdout().lock();
-    let mut print = || lines.iter().try_for_each(|line| writeln!(out, "{}", line.clone().into().0));
-    let printed = print().and_then(|()| out.flush());
-    if printed.is_err_and(|e| e.kind() == ErrorKind::BrokenPipe) {
-        OUTPUT_CLOSED.cancel();
-    }
+    let text: String = lines.iter().map(|line| line.clone().into().0 + "\n").collect();
+    let _ = match QUEUE.get() {
+        Some(queue) => queue.clone().write_all(text.as_bytes()),
+        None => WatchedOutput.write_all(text.as_bytes()),
+    };
 }
 
 /// Prints text with several lines, such as a document.
@@ -163,7 +190,11 @@ pub(crate) fn print_text(text: &str) {
 
 /// Prints one line to standard error.
 pub(crate) fn print_error(line: impl Into<Line>) {
-    let _ = writeln!(std::io::stderr(), "{}", line.into().0);
+    let text = line.into().0 + "\n";
+    let _ = match QUEUE.get() {
+        Some(_) => log::writer().write_all(text.as_bytes()),
+        None => std::io::stderr().write_all(text.as_bytes()),
+    };
 }
 
 /// Prints a question. The user types the answer on the same line.

@@ -340,6 +340,7 @@ impl System {
             return Ok(());
         }
         screen::print(&mut api, &hints, self.args.demo, started).await;
+        crate::output::stop_waiting();
         let mut drill_api = Api::new(&self.settings(UpConfig::FILES))?;
         let web = &self.config.coordinator.links.external_url;
         let drill = first_tests::drill(&mut drill_api, &added, &hints, web);
