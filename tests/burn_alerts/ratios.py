@@ -45,6 +45,8 @@ FORMS = [
 # For each SLO: its queries, what it must say, and whether it pages for its budget.
 IMPOSSIBLE = {
     "surplus": ({"good": "more_total", "total": "all_total"}, "above total", False),
+    "surplus-stops": ({"good": "twice_total", "total": "all_total"}, "above total", True),
+    "dead-workers": ({"bad": 'dead_total{code="500"}', "total": "dead_total"}, "several counters", True),
     "gauge": ({"bad": "none_total", "total": "per_minute"}, "keeps falling", False),
     "workers": ({"bad": "old_total", "total": "turns_total"}, "several counters", False),
     "failing-workers": ({"bad": "new_total", "total": "turns_total"}, "several counters", True),
@@ -63,6 +65,9 @@ def samples():
             "errors_total": 2 * age,
             "percent": 50,
             "more_total": 108 * age,
+            "twice_total": 200 * min(age, 99_800),
+            "dead_total,code=200": 2 * min(age, 99_100) + worker * 100_000,
+            "dead_total,code=500": 2 * max(0, age - 99_100) + worker * 40,
             "none_total": 0,
             "per_minute": random.Random(at // 60).randrange(500, 700),
             "turns_total": 2 * age + worker * 300_000,
@@ -171,9 +176,9 @@ def main():
     pairs = {f"pair-{seed}": generate(seed) for seed in range(count)}
     with ExitStack() as stack:
         both = Comparison(stack)
-        for name, (queries, words, _) in IMPOSSIBLE.items():
+        for name, (queries, words, pages) in IMPOSSIBLE.items():
             said = both.apply(slo(name, queries))
-            require(words in said, f"no warning about {name}: {said}")
+            require(pages or words in said, f"no warning about {name}: {said}")
         for name, (_, words, pages) in IMPOSSIBLE.items():
             eventually(name, partial(both.check_impossible, name, words, pages))
         both.apply(*(slo(name, queries) for name, queries in pairs.items()))

@@ -23,6 +23,8 @@ pub(super) struct Hints {
     pub(super) open_from_us: Option<i64>,
     /// Until when `WINDOW_S` is known to be long enough.
     pub(super) usual_window_until_us: i64,
+    /// Until when a surplus of good events is taken for a mistake in the queries.
+    pub(super) surplus_until_us: i64,
     pub(super) seen: SeenSamples,
 }
 

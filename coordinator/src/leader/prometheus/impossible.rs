@@ -7,7 +7,7 @@ use probity_proto::times::{HOUR_US, MINUTE_US, duration};
 use probity_resources::promql::{Counter, Query};
 
 use super::answer::Series;
-use super::cells::Cell;
+use super::cells::{Cell, OFFSET_US};
 use super::plan::Input;
 use super::workers;
 
@@ -19,18 +19,32 @@ const PARTS: usize = 5;
 /// An idle counter takes turns between two or three values if it comes from several replicas.
 const VALUES_MIN: usize = 5;
 
-/// Finds more good or bad events than events in all, throughout the newest hour of these steps.
+/// Finds more good or bad events than events in all, for a long stretch in the newest hour of
+/// these steps. An outage at their end must not hide it.
 pub(super) fn surplus(cells: &[Cell], step_us: i64) -> Option<String> {
     let cells = &cells[cells.len().saturating_sub((HOUR_US / step_us) as usize)..];
+    let steps = SURPLUS_STEPS_MIN.max((SURPLUS_US_MIN / step_us) as usize);
+    cells
+        .windows(steps)
+        .rev()
+        .step_by(steps / PARTS)
+        .find_map(|stretch| throughout(stretch, step_us))
+}
+
+fn throughout(cells: &[Cell], step_us: i64) -> Option<String> {
     let length_us = cells.len() as i64 * step_us;
-    if cells.len() < SURPLUS_STEPS_MIN || length_us < SURPLUS_US_MIN {
-        return None;
-    }
     let whole = Cell::sum(cells);
     let is_good = whole.bad < 0.0;
     let excess = |sum: Cell| if is_good { -sum.bad } else { -sum.good };
     let mut parts = cells.rchunks_exact(cells.len() / PARTS).map(Cell::sum);
     if !parts.all(|part| excess(part) >= 1f64.max((part.good + part.bad) * 1e-5)) {
+        return None;
+    }
+    // Good events that follow their total by a moment are more while the traffic falls.
+    let mean = |part: &[Cell]| part.iter().map(|c| c.good + c.bad).sum::<f64>() / part.len() as f64;
+    let steps = cells.len() / PARTS;
+    let fall = mean(&cells[..steps]) - mean(&cells[cells.len() - steps..]);
+    if excess(whole) <= fall * (OFFSET_US / step_us) as f64 {
         return None;
     }
     let total = whole.good + whole.bad;
@@ -40,6 +54,12 @@ pub(super) fn surplus(cells: &[Cell], step_us: i64) -> Option<String> {
         total + excess(whole),
         duration(length_us as u64)
     ))
+}
+
+/// Takes the surplus of good events from a step, so that it offsets no errors of other steps.
+pub(super) fn drop_surplus(cell: &mut Cell) {
+    cell.good += cell.bad.min(0.0);
+    cell.bad = cell.bad.max(0.0);
 }
 
 pub(super) fn summed_buckets(query: &Query) -> Option<String> {

@@ -1,7 +1,7 @@
 //! Reads one objective for a range of time, and makes the counts for its ledger and its groups.
 
 use probity_core::slo::LATE_US_MAX;
-use probity_proto::times::{MINUTE_US, SECOND_US};
+use probity_proto::times::{HOUR_US, MINUTE_US, SECOND_US};
 use probity_proto::v1::*;
 use probity_resources::promql::Selector;
 
@@ -71,12 +71,13 @@ pub(super) async fn read(
         seen: std::mem::take(&mut hints.seen),
     };
     let grid = grid_for(&reader, range);
-    let piece = reader.pieces(grid).await.map_err(|f| match f.kind {
+    let mut piece = reader.pieces(grid).await.map_err(|f| match f.kind {
         FailureKind::TooLarge => {
             format!("{}; select fewer series, or set aggregate: true in the DataSource", f.text)
         }
         FailureKind::Invalid | FailureKind::Refused | FailureKind::Unavailable => f.text,
     })?;
+    find_surplus(&mut reader.remarks, &mut piece, grid, &mut hints);
     let mut shared = empty_counts(objective, range);
     describe(&reader, &piece, grid, &mut shared).await.map_err(|f| f.text)?;
     // A rate is the mean of its window.
@@ -99,6 +100,20 @@ pub(super) async fn read(
     }
     hints.seen = reader.seen;
     Ok(Reading { counts, hints })
+}
+
+/// Notes a lasting surplus, and drops it, also from the shorter reads of the next hour.
+fn find_surplus(remarks: &mut Remarks, piece: &mut Piece, grid: Grid, hints: &mut Hints) {
+    let seen = piece.cells.values().find_map(|cells| impossible::surplus(cells, grid.step_us));
+    if let Some(seen) = seen
+        && remarks.partial.is_empty()
+    {
+        remarks.impossible.get_or_insert(seen);
+        hints.surplus_until_us = grid.until_us + HOUR_US;
+    }
+    if grid.until_us < hints.surplus_until_us {
+        piece.cells.values_mut().flatten().for_each(impossible::drop_surplus);
+    }
 }
 
 /// The seconds of `{{.window}}`, which must suit the slowest scrapes. 0: no query has a window.
@@ -208,10 +223,7 @@ async fn describe(
     }
     let queries = objective.queries()?;
     if let [_, (_, total)] = &queries[..] {
-        let mut seen = impossible::summed_buckets(total).or(remarks.impossible.clone());
-        if seen.is_none() && remarks.partial.is_empty() {
-            seen = piece.cells.values().find_map(|cells| impossible::surplus(cells, grid.step_us));
-        }
+        let seen = impossible::summed_buckets(total).or(remarks.impossible.clone());
         counts.impossible = seen.unwrap_or_default();
     }
     if let [(_, bad), (_, total)] = &queries[..]

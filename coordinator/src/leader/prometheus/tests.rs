@@ -212,8 +212,11 @@ fn gauge_is_found_although_it_repeats_its_values() {
 #[test]
 fn workers_are_told_from_restarts_and_dips() {
     type ValueAt = fn(i32) -> i32;
-    let shapes: [(ValueAt, _); 5] = [
-        (|n| n * 7 % 4 * 50_000 + 10 * n, Some(4.0 * 360.0)),
+    let shapes: [(ValueAt, _); 8] = [
+        (|n| 1_000 + n * 7 % 4 * 50_000 + 10 * n, Some(1_000.0 + 4.0 * 360.0)),
+        (|n| 1_000 + n / 2 % 3 * 50_000, Some(1_000.0)),
+        (|n| 150 + n % 2 * 150, None),
+        (|n| (1 + n % 2) * if n < 30 { 3_000 + n } else { 180 }, None),
         (|n| n % 3 * 100 + n * n % 7, None),
         (|n| n % 5 * 100, None),
         (|n| 1_000 + 10 * n - i32::from(n % 6 == 0) * 11, None),
@@ -233,11 +236,13 @@ fn only_a_lasting_surplus_is_impossible() {
     let seen = |bad: &[f64]| {
         impossible::surplus(&bad.iter().copied().map(cell).collect::<Vec<_>>(), GRID.step_us)
     };
-    assert!(seen(&[-8.0; 60]).expect("seen").starts_with("good stays above total: 6480 of 6000"));
+    assert!(seen(&[-8.0; 60]).expect("seen").starts_with("good stays above total: 5400 of 5000"));
     assert!(seen(&[108.0; 60]).expect("seen").starts_with("bad stays above total"));
     assert_eq!(seen(&[-8.0; 20]), None, "too short");
     assert_eq!(seen(&[[-8.0; 30], [0.0; 30]].concat()), None, "a queue has drained");
     assert_eq!(seen(&[-8.0, 8.0].repeat(30)), None, "open requests");
+    let evening = (0..60).map(|n| Cell { good: f64::from(2_000 - 2 * n), ..cell(-1.0) });
+    assert_eq!(impossible::surplus(&evening.collect::<Vec<_>>(), GRID.step_us), None, "late good");
 }
 
 #[test]
