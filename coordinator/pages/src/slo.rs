@@ -110,7 +110,7 @@ fn head(view: &SloPage, now: Now<'_>) -> Head {
     let SloPage { slo, alerts, around, .. } = view;
     let (name, status) = (text(&slo.metadata.name), &slo.status);
     let sentence = match (status.left(), status.gone_at(now.at)) {
-        _ if status.no_data => format!("Too much data is missing to evaluate {name}."),
+        _ if status.no_data => format!("Too much data is missing or wrong to evaluate {name}."),
         (None, _) => format!("The budget of {name} is not known."),
         _ if status.is_spent() => format!("The budget of {name} is spent."),
         (Some(left), None) => format!("{} of the budget is left.", percent(left)),

@@ -78,7 +78,7 @@ fn sentence(all: &[(Mark, &Object<Slo>)]) -> String {
         (0, 0, 0) => "Every SLO has some budget left.".to_owned(),
         (0, 0, 1) => format!("The budget of {} is spent.", names(spent)),
         (0, 0, _) => format!("The budgets of {} are spent.", names(spent)),
-        (0, ..) => format!("Too much data is missing to evaluate {}.", names(unknown)),
+        (0, ..) => format!("Too much data is missing or wrong to evaluate {}.", names(unknown)),
         (1, ..) => format!("{} spends its budget too fast.", capitalized(&names(burning))),
         _ => format!("{} spend their budgets too fast.", capitalized(&names(burning))),
     }

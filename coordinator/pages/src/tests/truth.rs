@@ -91,7 +91,7 @@ fn outage_without_runs_is_neither_failing_nor_over() {
     assert_eq!(head(&all[0].1)[2], expected);
     assert_eq!(head(&all[1].1)[2], expected);
     assert!(words(&all[2].1).contains("at least 2 min 35 s"), "{}", all[2].1);
-    assert_eq!(head(&all[4].1)[2], "Too much data is missing to evaluate shop.");
+    assert_eq!(head(&all[4].1)[2], "Too much data is missing or wrong to evaluate shop.");
 }
 
 #[test]
