@@ -42,6 +42,8 @@ probity_server::metrics! {
         "Memory for response bodies, without the first 64 KiB of each.";
     VALUE: Gauge "probity_probe_value" [prober, namespace, probe, target, name, unit]
         "A web vital of a journey, or the performance data of a command, in the last run.";
+    LIMIT: Gauge "probity_probe_value_limit" [prober, namespace, probe, target, name, limit]
+        "A threshold, the minimum or the maximum that a plugin gave with a value.";
     STEP: Gauge "probity_probe_step_duration_seconds" [prober, namespace, probe, target, step]
         "Duration of a step in the last run of a journey.";
     DROPPED_VALUES: Counter "probity_prober_dropped_values_total" [prober]
@@ -238,6 +240,7 @@ pub(crate) fn span_export(report: SpanReport) -> Option<SpanExport> {
 
 fn add_readings(out: &mut Scrape, prober: &str, readings: &Readings) {
     let mut values = Vec::new();
+    let mut limits = Vec::new();
     let mut steps = Vec::new();
     for (check, run) in readings.present(Instant::now()) {
         let Some(CheckName { namespace, probe, target }) = CheckName::parse(check) else {
@@ -246,12 +249,16 @@ fn add_readings(out: &mut Scrape, prober: &str, readings: &Readings) {
         for found in &run.readings {
             values
                 .push(([prober, namespace, probe, target, &found.name, &found.unit], found.value));
+            for (limit, value) in &found.limits {
+                limits.push(([prober, namespace, probe, target, &found.name, limit], *value));
+            }
         }
         for (title, us) in &run.steps_us {
             steps.push(([prober, namespace, probe, target, title], *us as f64 / 1e6));
         }
     }
     out.add(&VALUE, values);
+    out.add(&LIMIT, limits);
     out.add(&STEP, steps);
     out.add(&DROPPED_VALUES, [([prober], readings.dropped)]);
 }

@@ -21,7 +21,8 @@ pub(crate) struct LastRun {
 
 impl LastRun {
     fn series(&self) -> usize {
-        self.readings.len() + self.steps_us.len()
+        self.readings.iter().map(|found| 1 + found.limits.len()).sum::<usize>()
+            + self.steps_us.len()
     }
 }
 

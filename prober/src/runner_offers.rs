@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use probity_proto::runner::{CAPABILITY, COMMAND, JOURNEY};
+use probity_proto::runner::{CAPABILITY, CHOSEN_TESTS, COMMAND, JOURNEY, WARNING_OF, WARNINGS};
 use probity_proto::text::shorten;
 use probity_proto::v1::{Capability, RunnerOffer};
 use probity_runner::{Client, Offers};
@@ -62,6 +62,13 @@ fn capabilities(answer: Result<Offers, String>) -> Vec<Capability> {
         }
     };
     let mut all = vec![capability(CAPABILITY, true, &offers.isolation)];
+    all.push(capability(WARNINGS, true, ""));
+    for name in &offers.plugins {
+        all.push(capability(&format!("{WARNING_OF}{name}"), true, ""));
+    }
+    if offers.can_choose_tests {
+        all.push(capability(CHOSEN_TESTS, true, ""));
+    }
     for (prefix, of_kind, runs_max) in [
         (COMMAND, offers.commands, offers.commands_max),
         (JOURNEY, offers.journeys, offers.journeys_max),

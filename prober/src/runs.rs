@@ -21,7 +21,7 @@ use crate::health::Health;
 use crate::kinds;
 use crate::readings::LastRun;
 use crate::recordings::Recordings;
-use crate::run::{ContextConfig, ProbeContext, RunInfo, RunResult};
+use crate::run::{ContextConfig, Oddity, ProbeContext, RunInfo, RunResult, excerpt};
 use crate::run_metrics;
 use crate::run_threads::{Lanes, Scheduled};
 use crate::second_look::scheduler::Looks;
@@ -410,6 +410,8 @@ pub(crate) fn outcome_of(result: RunResult, started_at_us: i64, lag_us: u64) -> 
     let path = result.facts.iter().find(|(name, _)| *name == "icmp.path");
     RunDone {
         journey: result.journey,
+        output: excerpt::of_lines(&result.output, probity_proto::runner::OUTPUT_BYTES_MAX),
+        is_warning: result.oddities.contains(&Oddity::CommandWarning),
         http_status: result.http_status,
         body_excerpt: result.body_excerpt,
         path: path.map(|(_, hops)| hops.clone()).unwrap_or_default(),

@@ -167,6 +167,10 @@ fn run_attributes(
         attributes.push(KeyValue::new("network.peer.address", result.peer.clone()));
     }
     attributes.extend(result.facts.iter().map(|(name, value)| fact_attribute(name, value)));
+    if !result.output.is_empty() {
+        let output = crate::run::excerpt::of_lines(&result.output, OUTPUT_BYTES_MAX);
+        attributes.push(KeyValue::new("probity.output", output));
+    }
     if let (Some(Kind::Http(_)), resent @ 1..) = (&kind.kind, resend_count(result)) {
         attributes.push(KeyValue::new("http.request.resend_count", resent));
     }
@@ -267,6 +271,9 @@ fn export_steps(otel: &Otel, info: &RunInfo<'_>, run: &RunResult, root: SpanIds)
         exported.push(ids);
     }
 }
+
+/// Limits the output of a command in its span. Many collectors cut longer attributes.
+const OUTPUT_BYTES_MAX: usize = 2_048;
 
 /// A run reports details, such as the TLS cipher, as named values called facts. The facts in this
 /// list already follow OpenTelemetry's semantic conventions, so they keep their names in a span.

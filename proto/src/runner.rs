@@ -7,8 +7,16 @@ use crate::v1::{BrowserCheck, CheckKind, CheckSpec};
 
 /// The capability of a prober that has a runner. Its detail is the isolation, or the error.
 pub const CAPABILITY: &str = "probe/runner";
+/// The capability of a prober whose runner can choose tests by their project and title.
+pub const CHOSEN_TESTS: &str = "probe/chosen-tests";
+/// The capability of a prober that marks the runs in which a plugin reports WARNING.
+pub const WARNINGS: &str = "probe/warnings";
+/// The limit for `RunDetail::output`. The details of a run must stay below 4 KiB.
+pub const OUTPUT_BYTES_MAX: usize = 1_024;
 /// Begins the capability for a command. Its name follows.
 pub const COMMAND: &str = "command/";
+/// Begins the capability for the WARNING of a command, which only `format: nagios` has.
+pub const WARNING_OF: &str = "warning/";
 /// Begins the capability for a Playwright project. Its name follows.
 pub const JOURNEY: &str = "journey/";
 /// A planned run waits for its turn until the next one is due, and at most this long.
@@ -37,6 +45,13 @@ pub fn wait_us(kind: Option<&CheckKind>) -> Option<u64> {
         return Some(check.wait_us);
     }
     browser(kind).map(|check| check.wait_us)
+}
+
+impl BrowserCheck {
+    /// Whether the check runs only some tests of its file.
+    pub fn chooses_tests(&self) -> bool {
+        [&self.project, &self.grep, &self.grep_invert].iter().any(|text| !text.is_empty())
+    }
 }
 
 impl CheckSpec {

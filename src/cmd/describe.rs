@@ -278,6 +278,7 @@ fn sample(check: &Check) -> Vec<String> {
         lines.push(format!("    {}", joined(phases, " + ")));
     }
     lines.extend(run.message.iter().map(|message| format!("    {message}")));
+    lines.extend(run.output.iter().flat_map(|all| all.lines()).map(|line| format!("    {line}")));
     lines
 }
 

@@ -29,6 +29,7 @@ pub(super) fn lines(run: &RunResult) -> Vec<String> {
         lines.push(format!("{kind} {}: {took}{end}", step.title));
     }
     lines.extend(run.readings.iter().map(|r| format!("{}: {}{}", r.name, r.value, r.unit)));
+    lines.extend(run.output.lines().map(|line| format!("output: {line}")));
     if let Some(seen) = &run.recording {
         lines.extend(seen.error.lines().map(str::to_owned));
         lines.extend(seen.console_errors.iter().map(|line| format!("console: {line}")));
@@ -54,6 +55,12 @@ pub(super) fn add_json(item: &mut Value, run: &RunResult) {
     }
     for found in &run.readings {
         item["values"][&found.name] = json!({"value": found.value, "unit": found.unit});
+        for (limit, value) in &found.limits {
+            item["values"][&found.name]["limits"][limit] = json!(value);
+        }
+    }
+    if !run.output.is_empty() {
+        item["output"] = json!(run.output);
     }
     if let Some(seen) = &run.recording {
         item["error"] = json!(seen.error);

@@ -69,6 +69,17 @@ class Case(unittest.TestCase):
         self.write({"runner.yaml": json.dumps(keys)})
         return self.dir / "runner.yaml"
 
+    def probe(self, resources, config):
+        self.write({"probes.yaml": resources, "secrets/buyer": PASSWORD, "secrets/wrong": "coffee"})
+        done = subprocess.run(
+            [PROBITY, "probe", "-f", "probes.yaml", "--runner", config, "--secrets-dir", "secrets",
+             "--recordings", "recordings", "-o", "json"],
+            cwd=self.dir, env=self.env, capture_output=True, text=True, timeout=300, check=False,
+        )
+        self.assertNotIn(PASSWORD, done.stdout + done.stderr)
+        self.assertTrue(done.stdout, done.stderr)
+        return {item["check"].split("/")[1]: item for item in json.loads(done.stdout)["items"]}
+
     def start_runner(self, prefix=(), **keys):
         command = [*prefix, PROBITY, "runner", "--config", self.write_config(**keys)]
         self.runner = self.spawn(*command, env=self.env | {"RUST_LOG": "error"})
@@ -140,8 +151,9 @@ class Connection(socket.socket):
 
     def read_start(self):
         for descriptor in socket.recv_fds(self, 1, 1)[1]:
+            self.asked = set()
             self.proxy = socket.socket(fileno=descriptor)
-            threading.Thread(target=serve_proxy, args=[self.proxy], daemon=True).start()
+            threading.Thread(target=serve_proxy, args=[self.proxy, self.asked], daemon=True).start()
         self.miss = json.loads(self.read_frame()).get("Err")
 
     def finish(self):
@@ -163,19 +175,20 @@ class Connection(socket.socket):
         super().close()
 
 
-def serve_proxy(listener):
+def serve_proxy(listener, asked):
     with contextlib.suppress(OSError):
         listener.settimeout(1)
         while listener.fileno() >= 0:
             with contextlib.suppress(TimeoutError):
-                threading.Thread(target=relay, args=[listener.accept()[0]], daemon=True).start()
+                threading.Thread(target=relay, args=[listener.accept()[0], asked], daemon=True).start()
 
 
-def relay(client):
+def relay(client, asked):
     """Serves one request. It reaches only the test's servers, whose names end in .localhost."""
     with contextlib.suppress(OSError, ValueError), client, socket.socket() as server:
         method, target, rest = client.recv(65536).split(b" ", 2)
         url = urlsplit(b"//" + target if method == b"CONNECT" else target)
+        asked.add(url.hostname)
         if not url.hostname.endswith(b".localhost") or not url.port:
             return
         server.connect(("127.0.0.1", url.port))

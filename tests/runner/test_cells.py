@@ -17,8 +17,8 @@ SCRIPTS = {
     "env": "env; ls -A; mkdir -p a/b; chmod 0 a; echo oops >&2; exit 3",
     "hang": "touch file; (setsid sleep 600 &); exec sleep 600",
     "daemon": "(setsid sleep 600 &); echo done",
-    "loud": 'yes "$PASSWORD" | head -c 5000000',
-    "look": "cat /proc/[0-9]*/comm; find ../.. -type f; grep CapEff /proc/self/status",
+    "loud": 'yes "$PASSWORD" | head -n 400000',
+    "look": "for n in `seq 99`; do cat /proc/$n/comm; done; find ../.. -type f; grep CapEff /proc/self/status",
 }
 
 
@@ -50,6 +50,7 @@ class Isolated(Case):
         self.assertRegex(self.isolation, "^namespaces")
         self.hang()
         seen = self.command("look").finish()["stdout"]
+        self.assertRegex(seen, "^probity-cell\nsh\n")
         self.assertNotRegex(seen, "sleep|file")
         self.assertRegex(seen, r"CapEff:\s0{16}")
 

@@ -26,16 +26,16 @@ class Hook(BaseHTTPRequestHandler):
 
 
 class Example(Case):
-    def start_up(self, shop):
+    def start_up(self, shop, probes=None, runner=None):
         hook = self.enterContext(HTTPServer(("127.0.0.1", 0), Hook))
         self.pages = hook.pages = []
         threading.Thread(target=hook.serve_forever).start()
         self.addCleanup(hook.shutdown)
         shutil.copytree(EXAMPLE / "shop", self.dir / "shop")
-        probes = (EXAMPLE / "probes.yaml").read_text().replace("http://shop.localhost:8300/", shop)
+        probes = probes or (EXAMPLE / "probes.yaml").read_text().replace("http://shop.localhost:8300/", shop)
         self.write({
             "probes.yaml": probes + ROUTE % hook.server_port,
-            "runner.yaml": (EXAMPLE / "runner.yaml").read_text() + f"playwright: {PLAYWRIGHT}",
+            "runner.yaml": runner or (EXAMPLE / "runner.yaml").read_text() + f"playwright: {PLAYWRIGHT}",
             "probity-data/secrets/buyer": PASSWORD,
         })
         self.log = self.dir / "log"
@@ -51,6 +51,27 @@ class Example(Case):
             return json.loads(fetch(f"{self.web}/api/v1/probes/default/{name}"))["status"]["runs"]
         except OSError:
             return {}
+
+    def test_warning_is_a_ticket_and_critical_a_page(self):
+        run = ["sh", "-c", f"echo DISK; echo sdb is full; exit `cat {self.dir}/code`"]
+        commands = [{"name": "disk", "run": run, "format": "nagios"}, {"name": "plain", "run": run}]
+        probe = """{apiVersion: probity/v1, kind: Probe, metadata: {name: disk}, spec: {interval: 5s,
+            command: {name: disk}, alerts: [{downFor: 5s}, {warningFor: 5s}]}}\n"""
+        self.write({"code": "1", "plain.yaml": probe.replace("disk", "plain")})
+        self.start_up("", probe, json.dumps({"commands": commands}))
+
+        wait_for("the ticket", lambda: self.pages)
+        self.write({"code": "2"})
+        wait_for("the page", lambda: len(self.pages) > 1)
+
+        for text, severity in zip(self.pages, ["ticket", "page"]):
+            alert = json.loads(text)["data"]
+            self.assertEqual((alert["status"], alert["labels"]["severity"]), ("firing", severity))
+            self.assertIn("Output: sdb is full", alert["annotations"]["description"])
+        for file, has_effect in [("probes.yaml", True), ("plain.yaml", False)]:
+            apply = [PROBITY, "apply", "--dry-run", "-f", self.dir / file, "--server", "127.0.0.1:27700"]
+            said = subprocess.check_output(apply, stderr=subprocess.STDOUT, text=True)
+            self.assertEqual("warningFor has no effect" not in said, has_effect, said)
 
     def test_broken_script_pages_with_its_step_and_screenshot(self):
         shop = self.start_shop()

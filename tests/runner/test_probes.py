@@ -1,29 +1,19 @@
 """`probity probe -f --runner` with monitoring plugins, real servers, and the example's shop."""
 
 import json
+import os
 import shutil
 import socket
 import subprocess
 import threading
 from pathlib import Path
 
-from harness import EXAMPLE, PASSWORD, PROBITY, Case, fetch, wait_for
+from harness import EXAMPLE, PASSWORD, Case, fetch, wait_for
 
 PLUGINS = "/usr/lib/nagios/plugins"
 
 
 class Probes(Case):
-    def probe(self, resources, config):
-        self.write({"probes.yaml": resources, "secrets/buyer": PASSWORD, "secrets/wrong": "coffee"})
-        done = subprocess.run(
-            [PROBITY, "probe", "-f", "probes.yaml", "--runner", config, "--secrets-dir", "secrets",
-             "--recordings", "recordings", "-o", "json"],
-            cwd=self.dir, env=self.env, capture_output=True, text=True, timeout=300, check=False,
-        )
-        self.assertNotIn(PASSWORD, done.stdout + done.stderr)
-        self.assertTrue(done.stdout, done.stderr)
-        return {item["check"].split("/")[1]: item for item in json.loads(done.stdout)["items"]}
-
     def start_postgres(self):
         """It listens only on a Unix socket in the returned folder, so it needs no free port."""
         programs = max(Path("/usr/lib/postgresql").glob("*/bin/initdb")).parent
@@ -83,6 +73,41 @@ class Probes(Case):
             self.assertEqual(found[name]["outcome"], outcome, found[name])
             self.assertIn(text, str(found[name]))
 
+    def test_command_has_its_verdict_by_hand_or_says_why_not(self):
+        daemon = self.spawn("sleep", "600")
+        procs = [f"{PLUGINS}/check_procs", "-p", str(os.getpid()), "-u", "root", "-C", "sleep", "-c"]
+        icmp = [f"{PLUGINS}/check_icmp", "-H", "127.0.0.1", "-n", "1", "-w", "5s,100%", "-c", "5s,100%"]
+        hidden = "missed", "cannot see those of the host: give it `isolation: none`"
+        # The exit code by hand, and then the outcome and the words in isolation.
+        cases = {
+            "runs": ([*procs, "1:"], 0, *hidden),
+            "too-many": ([*procs, "0"], 2, *hidden),
+            "script": ("ps -e | grep -q sleep", 0, *hidden),
+            "pid": (f"kill -0 {daemon.pid} || exit 2", 0, "bad", "if the command works by hand"),
+            "slow": ("cat /proc/loadavg /proc/self/stat; sleep 0.6", 0, "good", ""),
+            "icmp": (icmp, 0, "missed", "lacks privileges"),
+            "notice": ("echo odd >&2; echo 'Warning|t=21.5°C;20'; exit 1", 1, "good", "'warning_above': 20"),
+            "long": ("seq 200000; echo FAILED; exit 2", 2, "bad", "200000\\nFAILED"),
+        }
+        runs = {name: ["sh", "-c", c[0]] if isinstance(c[0], str) else c[0] for name, c in cases.items()}
+        commands = [
+            {"name": f"{name}-{isolation}", "run": run, "format": "nagios", "isolation": isolation}
+            for name, run in runs.items() for isolation in ["full", "none"]
+        ]
+        resources = "\n---\n".join(json.dumps({
+            "apiVersion": "probity/v1", "kind": "Probe", "metadata": {"name": command["name"]},
+            "spec": {"interval": "5m", "timeout": "1m", "command": {"name": command["name"]}},
+        }) for command in commands)
+
+        found = self.probe(resources, self.write_config(commands=commands, limits={"commands": 1}))
+
+        for name, (_, code, outcome, words) in cases.items():
+            by_hand = subprocess.run(runs[name], capture_output=True, check=False)
+            self.assertEqual(by_hand.returncode, code, by_hand)
+            self.assertEqual(found[f"{name}-none"]["outcome"], ["good", "good", "bad"][code], name)
+            self.assertEqual(found[f"{name}-full"]["outcome"], outcome, name)
+            self.assertIn(words, str(found[f"{name}-full"]))
+
     def test_journey_before_and_after_a_broken_deployment(self):
         url = self.start_shop()
         # Only the failure may depend on a time limit, however busy the host is.
@@ -111,7 +136,8 @@ class Probes(Case):
         closed.bind(("127.0.0.1", 0))
         head = "import { test, expect } from '@playwright/test';"
         self.write({
-            "p/skip.spec.ts": head + """test('opens', () => {}); test('pays', () => test.skip());
+            "p/skip.spec.ts": head + """test('opens', ({ baseURL }) => fetch(baseURL).catch(() => {}));
+                test('pays', () => test.skip());
                 test.fail('refunds', () => expect(1).toBe(2));""",
             "p/fetch.spec.ts": head + """test('a', ({ baseURL }) =>
                 expect(fetch(baseURL)).rejects.toThrow('fetch failed'));""",

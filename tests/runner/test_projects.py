@@ -189,6 +189,26 @@ class Projects(Case):
             "setup.js": "module.exports = () => { throw new Error('no login'); };",
         }), "global setup")
 
+    def test_hanging_global_setup_is_followed_by_the_teardown(self):
+        self.assert_fails(self.begin({
+            "a.spec.ts": IMPORT + OPEN,
+            "playwright.config.cjs": "module.exports = { globalSetup: './a.js', globalTeardown: './z.js' };",
+            "a.js": "module.exports = () => fetch(process.env.BASE_URL + '/hang');",
+            "z.js": "module.exports = () => fetch(process.env.BASE_URL + '/clean');",
+        }, timeout=3), "global setup", True)
+        self.assertIn("shop/clean", self.seen)
+
+    def test_hanging_hook_is_followed_by_the_teardown(self):
+        report = self.assert_fails(self.begin({
+            "a.spec.ts": IMPORT + """const hang = () => new Promise(() => {});
+                test.afterEach(hang); test('a', hang); test('b', ({ request }) => request.get('/late'));""",
+            "z.ts": IMPORT + "test('z', ({ request }) => request.get('/clean'));",
+            "playwright.config.cjs": """module.exports = {
+                projects: [{ name: 'a', teardown: 'z' }, { name: 'z', testMatch: 'z.ts' }] };""",
+        }, timeout=3), "a", True)
+        self.assertEqual(list(self.seen), ["shop/clean"])
+        self.assertIn("a hook or a fixture did not finish cleaning up", report["notes"])
+
     def test_no_test_ran(self):
         for spec in ["", "test(", "import 'absent';", "test.skip('a', () => {});",
                      "test.only('a', () => {});", "test.fail('a', () => expect(1).toBe(2));"]:

@@ -60,12 +60,12 @@ fn alert_of_a_probe_has_one_condition_that_can_occur() {
         (
             "{severity: page}",
             "spec.alerts[0]: expected exactly one condition (one of downFor, \
-             certificateExpiresWithin, slowerThan)",
+             certificateExpiresWithin, slowerThan, warningFor)",
         ),
         (
             "{downFor: 5m, slowerThan: 1s}",
             "spec.alerts[0]: expected exactly one condition (one of downFor, \
-             certificateExpiresWithin, slowerThan)",
+             certificateExpiresWithin, slowerThan, warningFor)",
         ),
         (
             "{downFor: 5m}, {downFor: 1h}",

@@ -29,6 +29,8 @@ const BEYOND_SCHEMA: &[&str] = &[
     "is also set in with",
     "does not fit the values",
     "so failOn has no effect",
+    // Which alerts a probe can have depends on its kind.
+    "only a command reports WARNING",
     // What an objective needs depends on its SLO.
     "either to the SLO, or to each of its objectives",
     "the budgeting method",
@@ -300,7 +302,9 @@ fn schema_and_parser_accept_the_same_documents() {
         let forms = match name {
             "SLO" => slo_forms(),
             "Probe" => {
-                vec![(with(&seed(name), "", "drill", &json!({"accept": {"slow": "a"}})), "/drill")]
+                let drill = with(&seed(name), "", "drill", &json!({"accept": {"slow": "a"}}));
+                let plugin = json!({"command": {"name": "a"}, "alerts": [{"warningFor": "1m"}]});
+                vec![(drill, "/drill"), (plugin, "/alerts/0")]
             }
             "SLI" => indicators().into_iter().skip(1).map(|spec| (spec, "")).collect(),
             _ => Vec::new(),

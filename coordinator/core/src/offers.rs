@@ -27,6 +27,12 @@ pub(crate) fn find<'a>(capabilities: &'a [Capability], need: &str) -> Option<&'a
 pub(crate) fn explain_unmet(probers: &[&ProberRecord], need: &str) -> Option<String> {
     let (name, namespace) = need.split_once('@')?;
     let what = name.replace('/', " ");
+    if let Some(prober) = probers.iter().find(|p| find(&p.capabilities, need).is_some()) {
+        let prober = &prober.name;
+        return Some(format!(
+            "{prober} offers {what}, but lacks an option of the probe: upgrade it and its runner"
+        ));
+    }
     let all = || probers.iter().flat_map(|p| p.capabilities.iter().map(|c| (&p.name, c)));
     let broken = |name: &str| {
         let (prober, broken) = all().find(|(_, c)| !c.available && c.name == name)?;

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::hash::Hasher;
 
+use probity_proto::runner::{self, CHOSEN_TESTS, WARNINGS};
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::*;
 use siphasher::sip::SipHasher13;
@@ -62,7 +63,7 @@ const OLD_TLS: &str = "probe/old-tls";
 const SECRETS: &str = "probe/secrets";
 /// Capabilities that a check may require. A probe option needs a capability here only if an older
 /// prober would silently ignore the option instead of rejecting the check.
-const NEEDED: [&str; 4] = [HTTP3, FAIL_ON, OLD_TLS, SECRETS];
+const NEEDED: [&str; 6] = [HTTP3, FAIL_ON, OLD_TLS, SECRETS, CHOSEN_TESTS, WARNINGS];
 
 /// The capabilities that a prober must have to run a check.
 pub(crate) fn needs(spec: &CheckSpec) -> Vec<String> {
@@ -76,6 +77,7 @@ pub(crate) fn needs(spec: &CheckSpec) -> Vec<String> {
         (FAIL_ON, !spec.fail_on.is_empty()),
         (OLD_TLS, has_old_tls),
         (SECRETS, !spec.secrets.is_empty()),
+        (CHOSEN_TESTS, runner::browser(spec.kind.as_ref()).is_some_and(|b| b.chooses_tests())),
     ]
     .into_iter()
     .filter(|(_, is_needed)| *is_needed)

@@ -281,3 +281,58 @@ fn alert_has_the_trace_of_a_sampled_run_rather_than_of_the_newest() {
         assert_eq!(episode.trace_id, expected, "version {version}");
     }
 }
+
+/// Each minute, the first `count` probers report a plugin's exit code, and the others OK. Returns
+/// the rules that fire afterwards.
+fn exit_for(world: &mut World, minutes: usize, count: usize, code: usize) -> Vec<String> {
+    use Reason::{CommandFailed, CommandUnknown, Good};
+    for _ in 0..minutes {
+        world.pass(MINUTE);
+        for (at, prober) in PROBERS.into_iter().enumerate() {
+            let code = if at < count { code } else { 0 };
+            let reason = [Good, Good, CommandFailed, CommandUnknown][code];
+            let a = world.open("default/disk", prober).expect("assigned");
+            let mut row = world.next_row(prober, a.id, a.next_n, &[(1, reason)]);
+            row.details = vec![RunDetail {
+                n: a.next_n,
+                reason: reason as i32,
+                is_warning: code == 1,
+                message: format!("exit {code}"),
+                output: "sda: ok\nsdb: full".to_owned(),
+                ..RunDetail::default()
+            }];
+            world.rows(vec![row]);
+        }
+    }
+    let firing = world.state.alerts.iter().filter(|alert| alert.state() == AlertState::Firing);
+    firing.filter(|alert| alert.slo == "probe:disk").map(|alert| alert.rule.clone()).collect()
+}
+
+#[test]
+fn lasting_warning_of_a_quorum_has_its_own_alert_until_the_plugin_says_ok() {
+    let warning = alert("warning", Condition::WarningForUs(3 * MINUTE as u64));
+    let mut world = world(with_alerts(probe("disk", MINUTE), vec![down_for(MINUTE), warning]));
+    assert!(world.open("default/disk", "p0").is_none(), "an older prober hides warnings");
+    let name = probity_proto::runner::WARNINGS.to_owned();
+    let able = Capability { name, available: true, ..Capability::default() };
+    let joined = PROBERS.map(|name| {
+        let capabilities = vec![able.clone()];
+        let hello = ProberHello { name: name.into(), capabilities, ..ProberHello::default() };
+        ProberJoined { hello: Some(hello) }
+    });
+    let change = FleetChange { joined: joined.into(), ..FleetChange::default() };
+    world.apply(command::Op::FleetChange(change));
+    world.pass(10 * S);
+
+    assert_eq!(exit_for(&mut world, 6, 1, 1), [""; 0], "one prober is not a quorum");
+    assert_eq!(exit_for(&mut world, 3, 3, 1), [""; 0], "three runs span two minutes");
+    assert_eq!(exit_for(&mut world, 1, 3, 1), ["warning"]);
+    assert_eq!(world.verdict("default/disk"), Verdict::Up);
+    assert_eq!(exit_for(&mut world, 1, 3, 3), ["warning"], "UNKNOWN ends nothing");
+    assert_eq!(exit_for(&mut world, 4, 3, 2), ["down", "warning"]);
+    for episode in world.state.episodes.iter().filter(|episode| episode.slo == "probe:disk") {
+        let text = &world.texts(episode)["description"];
+        assert!(text.contains("Output: sda: ok | sdb: full"), "{text}");
+    }
+    assert_eq!(exit_for(&mut world, 15, 3, 0), [""; 0]);
+}

@@ -238,3 +238,18 @@ fn drill_needs_the_consent_of_the_author() {
     let refusal = start_drill(&mut fleet(journey("buy", 60, false)));
     assert!(format!("{refusal:?}").contains("browser.allowDrills"), "{refusal:?}");
 }
+
+#[test]
+fn journey_that_leaves_tests_out_is_not_given_to_an_older_runner() {
+    let Some(Spec::Probe(mut spec)) = journey("buy", 60, false).spec else { unreachable!() };
+    let all = runner::browser(spec.kind.as_ref()).expect("a journey").clone();
+    let some = BrowserCheck { grep_invert: "@destructive".into(), ..all };
+    spec.kind = Some(CheckKind { kind: Some(check_kind::Kind::Browser(some)) });
+
+    let world = fleet(resource("Probe", "buy", Spec::Probe(spec)));
+
+    let placement = world.state.checks.get(BUY).and_then(|check| check.placement.as_ref());
+    let why = explain_unplaceable(&world.state, placement.expect("a placement"));
+    assert!(world.open(BUY, "a").is_none());
+    assert!(why.as_ref().is_some_and(|why| why.contains("upgrade it and its runner")), "{why:?}");
+}

@@ -190,6 +190,10 @@ fn details(run: &Run, trace_url: &str, now: Now<'_>) -> Markup {
             }
             dl.kv {
                 @if let Some(message) = &run.message { dt { "Error" } dd { (text(message)) } }
+                @if let Some(output) = &run.output {
+                    dt { "Output" }
+                    dd { @for line in output.lines() { div { (text(line)) } } }
+                }
                 @if let Some(peer) = &run.peer { dt { "Peer" } dd { (text(peer)) } }
                 @if let Some(at) = run.certificate_expires_at {
                     dt { "Certificate" }

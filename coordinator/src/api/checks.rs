@@ -305,6 +305,7 @@ pub(crate) fn detail(d: RunDetail) -> wire::Run {
         message: text(&d.message),
         http_status: Some(d.http_status).filter(|status| *status != 0),
         trace_id: text(&d.trace_id),
+        output: text(&d.output),
         step: d.journey.as_ref().and_then(|journey| text(&journey.step)),
         peer: text(&d.peer),
         certificate_expires_at: expires_s.and_then(|s| jiff::Timestamp::from_second(s).ok()),

@@ -117,6 +117,7 @@ fn fact(fact: &Fact) -> wire::Fact {
         FactKind::SeenFrom => wire::FactKind::SeenFrom,
         FactKind::Target => wire::FactKind::Target,
         FactKind::Why => wire::FactKind::Why,
+        FactKind::Output => wire::FactKind::Output,
         FactKind::Meanwhile => wire::FactKind::Meanwhile,
         FactKind::Changed => wire::FactKind::Changed,
         FactKind::Again => wire::FactKind::Again,

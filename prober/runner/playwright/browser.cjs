@@ -2,8 +2,8 @@
 // It wraps the library's functions, because a fixture would miss the browsers and contexts that a
 // global setup or a test opens by itself.
 const path = require("node:path");
-const { settings, emit, isTimeUp } = require("./run.cjs");
-const { watchContext, watchPage, stopLoading } = require("./pages.cjs");
+const { settings, emit } = require("./run.cjs");
+const { watchContext, watchPage, watchRequests } = require("./pages.cjs");
 
 /** @import { APIRequest, Browser, BrowserContext } from "@playwright/test" */
 /** @import { BrowserType, LaunchOptions } from "@playwright/test" */
@@ -11,6 +11,14 @@ const { watchContext, watchPage, stopLoading } = require("./pages.cjs");
 /** @type {typeof import("@playwright/test")} */
 const { chromium, request, test } = require(settings.playwright);
 const proxy = { server: settings.proxy };
+// Chromium's own requests, such as those for updates, use the proxy of the browser and not that of
+// a context. No server can have this port.
+const deadEnd = { server: "http://127.0.0.1:0" };
+const FLAGS = [
+  "--force-webrtc-ip-handling-policy=disable_non_proxied_udp",
+  // Chromium asks this server about each form, but refuses to use port 1.
+  "--autofill-server-url=http://127.0.0.1:1/",
+];
 
 function currentTest() {
   try {
@@ -32,7 +40,7 @@ function launchOptions(own) {
     headless: true,
     chromiumSandbox: settings.hasSandbox,
     proxy,
-    args: [...args, "--force-webrtc-ip-handling-policy=disable_non_proxied_udp"],
+    args: [...args, ...FLAGS],
   };
 }
 
@@ -86,7 +94,8 @@ function wrapBrowser(browser) {
 
 const launch = chromium.launch.bind(chromium);
 /** @type {BrowserType["launch"]} */
-chromium.launch = async (own) => wrapBrowser(await whileStarting(() => launch(launchOptions(own))));
+chromium.launch = async (own) =>
+  wrapBrowser(await whileStarting(() => launch({ ...launchOptions(own), proxy: deadEnd })));
 
 const launchPersistent = chromium.launchPersistentContext.bind(chromium);
 /** @type {BrowserType["launchPersistentContext"]} */
@@ -97,7 +106,7 @@ chromium.launchPersistentContext = async (dir, own) => {
 
 const newRequestContext = request.newContext.bind(request);
 /** @type {APIRequest["newContext"]} */
-request.newContext = (own) => newRequestContext({ ...own, proxy });
+request.newContext = async (own) => watchRequests(await newRequestContext({ ...own, proxy }));
 
 // In newer versions of Node.js, fetch reads the proxy from the environment.
 if (!process.allowedNodeEnvironmentFlags.has("--use-env-proxy")) {
@@ -111,18 +120,4 @@ if (!process.allowedNodeEnvironmentFlags.has("--use-env-proxy")) {
   };
 }
 
-const stoppedTests = new WeakSet();
-
-/** Lets the current test time out when the run does, and prepares a failed one's screenshot. */
-function watchTest() {
-  const info = currentTest();
-  if (!info || stoppedTests.has(info)) return;
-  if (info.status === "passed" && isTimeUp()) {
-    info.setTimeout(1);
-  }
-  if (info.errors.length > 0 && info.status !== info.expectedStatus) {
-    stoppedTests.add(info);
-    stopLoading();
-  }
-}
-setInterval(watchTest, 100).unref();
+module.exports = { currentTest };

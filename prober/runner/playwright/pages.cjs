@@ -3,7 +3,8 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { settings, emit, bareUrl } = require("./run.cjs");
 
-/** @import { BrowserContext, CDPSession, Page, Request } from "@playwright/test" */
+/** @import { APIRequestContext, BrowserContext } from "@playwright/test" */
+/** @import { CDPSession, Page, Request } from "@playwright/test" */
 
 // A page must not fill the file of events.
 const EVENTS_MAX = 1000;
@@ -46,6 +47,25 @@ async function quietly(owner, calls) {
   }
 }
 
+/**
+ * Reports the server errors of API calls. `expect(response.ok()).toBeTruthy()` does not name them.
+ * @param {APIRequestContext} context
+ */
+function watchRequests(context) {
+  for (const name of /** @type {const} */ (["delete", "get", "head", "patch", "post", "put"])) {
+    const send = context[name].bind(context);
+    Reflect.set(context, name, async (/** @type {string} */ url, options = {}) => {
+      const response = await send(url, options);
+      if (response.status() >= 500) {
+        const request = { method: name.toUpperCase(), url: bareUrl(response.url()) };
+        report("failedRequest", { ...request, error: String(response.status()) });
+      }
+      return response;
+    });
+  }
+  return context;
+}
+
 function vitalsScript() {
   const library = path.join(settings.modules, "web-vitals/dist/web-vitals.iife.js");
   return `if (window === top && location.protocol.startsWith("http")) (function () {
@@ -62,6 +82,7 @@ function vitalsScript() {
 async function watchContext(context, baseUrl) {
   const base = baseUrl && URL.canParse(baseUrl) ? [new URL(baseUrl).hostname] : [];
   ownHosts.set(context, [...base, ...settings.ownHosts.map((host) => host.toLowerCase())]);
+  watchRequests(context.request);
   context.on("page", watchPage);
   context.on("console", (message) => {
     if (message.type() === "error") report("consoleError", message.text());
@@ -136,4 +157,4 @@ function stopLoading() {
   }
 }
 
-module.exports = { watchContext, watchPage, stopLoading };
+module.exports = { watchContext, watchPage, watchRequests, stopLoading };

@@ -8,7 +8,9 @@ const { stripVTControlCharacters } = require("node:util");
  * @type {{
  *   project: string, file: string, events: string, timeUp: string, playwright: string,
  *   modules: string, chromium: string, hasSandbox: boolean, proxy: string, baseUrl: string,
- *   ownHosts: string[], traceparent: string, trace: boolean,
+ *   ownHosts: string[], traceparent: string, trace: boolean, root: string,
+ *   unusedConfig: string | null, hasOwnNetwork: boolean, screenshotBytesMax: number,
+ *   choice: { project: string, grep: string, grep_invert: string },
  * }}
  */
 const settings = JSON.parse(fs.readFileSync(path.join(__dirname, "settings.json"), "utf8"));
@@ -20,7 +22,9 @@ const TEXT_LENGTH_MAX = 16_000;
 /** @type {(key: string, value: unknown) => unknown} */
 function cleanText(_key, value) {
   if (typeof value !== "string") return value;
-  const plain = stripVTControlCharacters(value).replaceAll(`${settings.project}/`, "");
+  const plain = stripVTControlCharacters(value)
+    .replaceAll(`${settings.project}/`, "")
+    .replaceAll(settings.root, "");
   // The detour through UTF-8 replaces half surrogate pairs.
   return Buffer.from(plain.slice(0, TEXT_LENGTH_MAX)).toString();
 }
@@ -34,6 +38,9 @@ function emit(event) {
   fs.writeSync(events, `${JSON.stringify([timeUs, event], cleanText)}\n`);
 }
 
+/** @type {(name: string | undefined, projects: { teardown?: string }[]) => boolean} */
+const isTeardown = (name, projects) => projects.some(({ teardown }) => name && teardown === name);
+
 function isTimeUp() {
   return fs.existsSync(settings.timeUp);
 }
@@ -46,4 +53,4 @@ function bareUrl(url) {
   return url.replace(/[?#].*/s, "").replace(/\/\/[^/]*@/, "//");
 }
 
-module.exports = { settings, emit, isTimeUp, bareUrl };
+module.exports = { settings, emit, isTeardown, isTimeUp, bareUrl };

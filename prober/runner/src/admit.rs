@@ -17,7 +17,7 @@ pub(crate) fn admit(config: &RunnerConfig, order: &Order, is_own: bool) -> Resul
     if timeout.is_zero() || timeout > TIMEOUT_MAX {
         return Err(Miss::Refused(format!("invalid timeout {timeout:?}: expected up to 1h")));
     }
-    let (task, env, memory) = match &order.work {
+    let (task, isolation, env, memory) = match &order.work {
         Work::Command { name, with } => {
             let entries = config.commands.iter().map(CommandEntry::access);
             let entry = &config.commands[choose("command", entries, name, order, is_own)?];
@@ -26,9 +26,9 @@ pub(crate) fn admit(config: &RunnerConfig, order: &Order, is_own: bool) -> Resul
             let program = find_program(&entry.run[0]).map_err(Miss::Broken)?;
             let is_nagios = entry.format == Format::Nagios;
             let task = Task::Command { program, arguments, is_nagios };
-            (task, &entry.env, &config.limits.command_memory)
+            (task, entry.isolation, &entry.env, &config.limits.command_memory)
         }
-        Work::Journey { path, base_url, own_hosts, trace } => {
+        Work::Journey { path, base_url, own_hosts, trace, choice } => {
             let (name, file) = path.split_once('/').unwrap_or((path, ""));
             let entries = config.journeys.iter().map(JourneyEntry::access);
             let entry = &config.journeys[choose("project", entries, name, order, is_own)?];
@@ -38,16 +38,26 @@ pub(crate) fn admit(config: &RunnerConfig, order: &Order, is_own: bool) -> Resul
                 project: entry.name.clone(),
                 dir: entry.dir.clone(),
                 file: check_file(&entry.dir, file).map_err(refuse)?,
+                config: entry.config.clone(),
+                exclude: entry.exclude.clone(),
+                target_env: entry.target_env.clone(),
+                choice: choice.clone(),
                 base_url: base_url.clone(),
                 own_hosts: own_hosts.clone(),
                 trace: *trace,
                 tools: Tools::find(config).map_err(Miss::Broken)?,
             };
-            (Task::Journey(journey), &entry.env, &config.limits.journey_memory)
+            (
+                Task::Journey(Box::new(journey)),
+                entry.isolation,
+                &entry.env,
+                &config.limits.journey_memory,
+            )
         }
     };
     Ok(Job {
         task,
+        isolation,
         env: env.clone(),
         secrets: order.secrets.clone(),
         timeout,
@@ -151,6 +161,8 @@ mod tests {
         for (name, value, expected) in [
             ("host", "::1", "::1|--text=none|$(date)"),
             ("text", "a; $(host) $1", "db|--text=a; $(host) $1|$(date)"),
+            ("host", "10%", "10%|"),
+            ("host", "a%2f", "does not match"),
             ("text", "-x", "must not start with -"),
             ("text", "a\nb", "control characters"),
             ("text", "", "has 0 bytes"),

@@ -9,9 +9,9 @@ use std::sync::LazyLock;
 use regex::{Captures, Regex};
 use serde::Deserialize;
 
-/// Names, addresses and numbers. Without `=`, `/` and `,`, a value cannot be a connection string of
-/// libpq, a URL, a path or a list.
-pub(crate) const DEFAULT_PATTERN: &str = "[A-Za-z0-9_:][A-Za-z0-9_.:-]*";
+/// Names, addresses, numbers and shares. Without `=`, `/` and `,`, a value cannot be a connection
+/// string of libpq, a URL, a path or a list.
+pub(crate) const DEFAULT_PATTERN: &str = "[A-Za-z0-9_:][A-Za-z0-9_.:-]*%?";
 const VALUE_BYTES_MAX: usize = 1024;
 
 /// Finds `$(name)`, and `$$(`, which stands for `$(`.

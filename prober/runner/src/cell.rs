@@ -16,11 +16,12 @@ use std::time::{Duration, Instant};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::resource::{Resource, setrlimit};
 
+use crate::config::Isolation;
 use crate::helper::{self, CellPlan, Role};
 use crate::job::{Job, Task};
 use crate::messages::{CommandReport, End, Miss, Report};
 use crate::process::{self, Process, Run};
-use crate::{folder, journey, system, wire};
+use crate::{folder, hindrance, journey, system, wire};
 
 const WRITE_TIME_MAX: Duration = Duration::from_secs(10);
 /// How long a guard lets its cell end by itself.
@@ -47,6 +48,9 @@ fn play(role: fn(&CellPlan, &UnixStream) -> io::Result<()>, plan: &CellPlan) -> 
     let mut control = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     let _lock = folder::hold(&plan.runner_folder)?;
     system::supervise_descendants()?;
+    if plan.isolation != Isolation::None {
+        system::forbid_new_privileges()?;
+    }
     let result = role(plan, &control);
     process::end_descendants();
     folder::remove(&plan.folder())?;
@@ -58,7 +62,7 @@ fn play(role: fn(&CellPlan, &UnixStream) -> io::Result<()>, plan: &CellPlan) -> 
 
 fn guard(plan: &CellPlan, control: &UnixStream) -> io::Result<()> {
     if plan.is_isolated {
-        system::enter_namespaces(plan.is_for_journeys)
+        system::enter_namespaces(plan.has_own_network())
             .map_err(|error| io::Error::other(format!("cannot create user namespaces: {error}")))?;
     }
     system::hide_memory();
@@ -83,15 +87,20 @@ fn serve(plan: &CellPlan, mut control: &UnixStream) -> io::Result<()> {
     // A core dump would contain secrets.
     setrlimit(Resource::RLIMIT_CORE, 0, 0)?;
     control.write_all(&wire::json_frame(&Ok::<(), String>(()))?)?;
-    while serve_job(plan, control).is_ok() {}
+    let watch = hindrance::Watch::start(plan);
+    while serve_job(plan, &watch, control).is_ok() {}
     Ok(())
 }
 
-fn serve_job(plan: &CellPlan, mut control: &UnixStream) -> io::Result<()> {
+fn serve_job(
+    plan: &CellPlan,
+    watch: &hindrance::Watch,
+    mut control: &UnixStream,
+) -> io::Result<()> {
     let client = UnixStream::from(wire::receive_mark(control)?.ok_or(io::ErrorKind::InvalidData)?);
     let job: Job = wire::read_json_blocking(control)?;
     let run = Run { job: &job, folder: plan.folder().join("run"), client: &client, control };
-    let result = carry_out(&run, plan);
+    let result = carry_out(&run, plan).map(|outcome| watch.review(outcome));
     let is_clean = process::end_descendants() && folder::remove(&run.folder).is_ok();
     // The prober may have left, which does no harm to the cell.
     let _ = result.and_then(|result| send_result(&client, &result));
@@ -151,5 +160,12 @@ fn run_command(
     let duration_us = start.elapsed().as_micros() as u64;
     let [stdout, stderr] = process.finish();
     let end = end?.unwrap_or(End::Timeout);
-    Ok(Report::Command(CommandReport { end, is_nagios, stdout, stderr, duration_us }))
+    Ok(Report::Command(CommandReport {
+        end,
+        is_nagios,
+        stdout,
+        stderr,
+        note: String::new(),
+        duration_us,
+    }))
 }

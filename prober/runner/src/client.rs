@@ -37,7 +37,7 @@ impl Client {
     /// Orders a run, and returns when it has left the queue.
     pub async fn start(&self, order: &Order) -> Result<Running, Miss> {
         let talk = async {
-            let mut stream = self.send(&Request::Run(order.clone())).await?;
+            let mut stream = self.send(&Request::from(order.clone())).await?;
             let proxy = stream.async_io(Interest::READABLE, || wire::receive_mark(&stream)).await?;
             let started: Result<(), Miss> = wire::read_json(&mut stream).await?;
             if started.is_ok() && proxy.is_none() && matches!(order.work, Work::Journey { .. }) {

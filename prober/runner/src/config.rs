@@ -2,10 +2,10 @@
 //! `docs.rs` describes the keys.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use probity_input::tree::{self, Remaining};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use crate::arguments::{self, Parameter};
 
@@ -36,6 +36,8 @@ pub(crate) struct CommandEntry {
     pub parameters: BTreeMap<String, Parameter>,
     #[serde(default)]
     pub format: Format,
+    #[serde(default, deserialize_with = "IsolationWord::deserialize")]
+    pub isolation: Isolation,
     #[serde(default)]
     pub env: BTreeMap<String, String>,
     #[serde(default)]
@@ -58,11 +60,40 @@ pub(crate) struct JourneyEntry {
     pub name: String,
     pub dir: PathBuf,
     #[serde(default)]
+    pub config: Option<PathBuf>,
+    #[serde(default)]
+    pub exclude: Vec<String>,
+    #[serde(default, rename = "targetEnv")]
+    pub target_env: Vec<String>,
+    #[serde(default, deserialize_with = "IsolationWord::deserialize")]
+    pub isolation: Isolation,
+    #[serde(default)]
     pub env: BTreeMap<String, String>,
     #[serde(default)]
     secrets: Vec<String>,
     #[serde(default = "default_namespaces")]
     namespaces: Vec<String>,
+}
+
+/// What a cell keeps from its runs, on a host that has namespaces.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Isolation {
+    #[default]
+    Full,
+    /// A journey can connect without the prober, as a command always can.
+    HostNetwork,
+    /// A run is an ordinary process of the runner's user.
+    None,
+}
+
+/// Reads an [`Isolation`] from a plain word.
+#[derive(Deserialize)]
+#[serde(remote = "Isolation", variant_identifier, rename_all = "camelCase")]
+enum IsolationWord {
+    Full,
+    HostNetwork,
+    None,
 }
 
 fn default_namespaces() -> Vec<String> {
@@ -160,6 +191,9 @@ impl RunnerConfig {
         for (at, command) in self.commands.iter_mut().enumerate() {
             command.complete(base).map_err(|(key, why)| (format!("commands[{at}].{key}"), why))?;
         }
+        for (at, journey) in self.journeys.iter().enumerate() {
+            journey.check().map_err(|(key, why)| (format!("journeys[{at}].{key}"), why))?;
+        }
         let dirs = self.journeys.iter_mut().map(|journey| &mut journey.dir);
         for path in dirs.chain(&mut self.socket).chain(&mut self.playwright) {
             *path = resolve(path, base);
@@ -194,6 +228,10 @@ impl CommandEntry {
                 "expected a fixed program and its arguments, such as [check, -H, $(host)]";
             return Err(("run".into(), problem.into()));
         }
+        if self.isolation == Isolation::HostNetwork {
+            let problem = "a command always has the host's network: for raw sockets, write `none`";
+            return Err(("isolation".into(), problem.into()));
+        }
         for (at, word) in self.run.iter_mut().enumerate() {
             if at == 0 || word.starts_with("./") || word.starts_with("../") {
                 *word = resolve_program(Path::new(word), base).display().to_string();
@@ -220,6 +258,24 @@ impl CommandEntry {
 }
 
 impl JourneyEntry {
+    fn check(&self) -> Result<(), Mistake> {
+        let is_inside = |part| matches!(part, Component::Normal(_) | Component::CurDir);
+        if let Some(config) = &self.config
+            && !(config.components().all(is_inside) && config.extension().is_some())
+        {
+            let hint = "expected a file inside `dir`, such as config/playwright.config.ts";
+            return Err(("config".into(), format!("invalid path {config:?}: {hint}")));
+        }
+        for name in &self.target_env {
+            check_variable(name).map_err(|why| ("targetEnv".to_owned(), why))?;
+            if self.env.contains_key(name) || self.secrets.contains(name) {
+                let problem = format!("{name} is also in `env` or `secrets`: remove one");
+                return Err(("targetEnv".into(), problem));
+            }
+        }
+        Ok(())
+    }
+
     pub(crate) fn access(&self) -> Access<'_> {
         let JourneyEntry { name, env, secrets, namespaces, .. } = self;
         Access { name, env, secrets, namespaces }
@@ -288,6 +344,9 @@ mod tests {
             ("name: a, run: [a, $(x)], parameters: {x: {pattern: 'a)|(b'}}", "unopened group"),
             ("name: a, run: a, secrets: A=b", "invalid variable"),
             ("name: a, run: a, namespaces: []", "expected 1 to 32"),
+            ("name: a, run: a, isolation: host", "`full`, `hostNetwork`, `none`"),
+            ("name: a, run: a, isolation: hostNetwork", "always has the host's network"),
+            ("name: a, run: a}\njourneys:\n- {name: a, dir: a, config: ../a.ts", "inside `dir`"),
             ("name: a, run: a, format: icinga", "`plain` or `nagios`"),
             ("name: a, run: a}\nlimits: {journeys: 0", "3:10: limits.journeys: expected 1 to"),
             ("name: a, run: a}\nlimits: {commandMemory: 5", "invalid size"),

@@ -9,6 +9,7 @@ use std::process::{Command, Stdio};
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::Isolation;
 use crate::{system, tools};
 
 /// The first argument of a helper. The second is its [`Role`], as JSON.
@@ -30,12 +31,19 @@ pub(crate) struct CellPlan {
     pub number: u64,
     /// The runner's socket, which an isolated cell hides.
     pub socket: Option<PathBuf>,
+    /// Whether the cell has namespaces.
     pub is_isolated: bool,
+    /// What the entry in `runner.yaml` asks for.
+    pub isolation: Isolation,
     pub is_for_journeys: bool,
     pub files_bytes_max: u64,
 }
 
 impl CellPlan {
+    pub(crate) fn has_own_network(&self) -> bool {
+        self.is_isolated && self.is_for_journeys && self.isolation == Isolation::Full
+    }
+
     pub(crate) fn folder(&self) -> PathBuf {
         self.runner_folder.join(self.number.to_string())
     }

@@ -6,14 +6,17 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::Isolation;
+use crate::messages::Choice;
 use crate::tools::Tools;
 
-/// How much longer than its time limit a run can take, to start Playwright and to save evidence.
+/// How much longer than its time limit a run can take, to start Playwright and to clean up.
 pub const GRACE: Duration = Duration::from_secs(45);
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Job {
     pub task: Task,
+    pub isolation: Isolation,
     pub env: BTreeMap<String, String>,
     pub secrets: BTreeMap<String, String>,
     pub timeout: Duration,
@@ -24,7 +27,7 @@ pub(crate) struct Job {
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Task {
     Command { program: PathBuf, arguments: Vec<String>, is_nagios: bool },
-    Journey(Journey),
+    Journey(Box<Journey>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -33,6 +36,11 @@ pub(crate) struct Journey {
     pub dir: PathBuf,
     /// The test file, relative to `dir`.
     pub file: PathBuf,
+    /// Playwright's configuration, relative to `dir`.
+    pub config: Option<PathBuf>,
+    pub exclude: Vec<String>,
+    pub target_env: Vec<String>,
+    pub choice: Choice,
     pub base_url: String,
     pub own_hosts: Vec<String>,
     pub trace: bool,

@@ -1,8 +1,10 @@
 //! Isolates and finds processes on Linux. `portable.rs` has the same items.
 
+use std::cell::RefCell;
 use std::ffi::CString;
 use std::fs;
 use std::io;
+use std::mem::MaybeUninit;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::process::Child;
@@ -11,6 +13,7 @@ use nix::libc;
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::prctl;
 use nix::unistd::{SysconfVar, getegid, geteuid, getpid, sysconf};
+use rustix::fs::{Dir, inotify};
 use rustix::mount::{MountFlags, mount, mount_bind};
 use rustix::net::{AddressFamily, RecvFlags, SocketType};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
@@ -31,11 +34,15 @@ pub(crate) fn hide_memory() {
     let _ = prctl::set_dumpable(false);
 }
 
-/// Makes this process the parent of its orphaned descendants, which cannot gain privileges.
+/// Makes this process the parent of its orphaned descendants.
 pub(crate) fn supervise_descendants() -> io::Result<()> {
     prctl::set_name(c"probity-cell")?;
-    prctl::set_no_new_privs()?;
     Ok(prctl::set_child_subreaper(true)?)
+}
+
+/// Keeps all descendants from gaining privileges, as `sudo` and `ping` do.
+pub(crate) fn forbid_new_privileges() -> io::Result<()> {
+    Ok(prctl::set_no_new_privs()?)
 }
 
 /// Enters new namespaces. The next child is the first process in them, and must call [`seal`].
@@ -113,11 +120,45 @@ fn parent_of(pid: i32) -> Option<i32> {
     String::from_utf8_lossy(&stat).rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()
 }
 
+thread_local! {
+    /// `/proc` stays open, so that [`ListingWatch`] does not see the cell's own listings.
+    static PROCESSES: RefCell<Option<Dir>> =
+        RefCell::new(fs::File::open("/proc").ok().and_then(|folder| Dir::new(folder).ok()));
+}
+
 /// All visible processes, each with its parent.
 pub(crate) fn list_processes() -> Vec<(i32, i32)> {
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    pids.filter_map(|pid| Some((pid, parent_of(pid)?))).collect()
+    PROCESSES.with_borrow_mut(|folder| {
+        let Some(folder) = folder else { return Vec::new() };
+        folder.rewind();
+        let pids = folder.flatten().filter_map(|e| e.file_name().to_str().ok()?.parse().ok());
+        pids.filter_map(|pid| Some((pid, parent_of(pid)?))).collect()
+    })
+}
+
+/// Notices when a process opens the folder `/proc` that [`seal`] has mounted.
+pub(crate) struct ListingWatch(OwnedFd);
+
+impl ListingWatch {
+    pub(crate) fn start() -> io::Result<ListingWatch> {
+        list_processes();
+        let events = inotify::init(inotify::CreateFlags::CLOEXEC | inotify::CreateFlags::NONBLOCK)?;
+        inotify::add_watch(&events, "/proc", inotify::WatchFlags::OPEN)?;
+        Ok(ListingWatch(events))
+    }
+
+    /// Whether that has happened since the last call.
+    pub(crate) fn take_listing(&self) -> bool {
+        let mut buffer = [MaybeUninit::uninit(); 4096];
+        let mut events = inotify::Reader::new(&self.0, &mut buffer);
+        let mut has_listed = false;
+        while let Ok(event) = events.next() {
+            // An event with a name is about a file, such as /proc/loadavg.
+            let is_of_folder = event.file_name().is_none();
+            has_listed |= is_of_folder && event.events().contains(inotify::ReadFlags::OPEN);
+        }
+        has_listed
+    }
 }
 
 /// Whether a process descends from this one, or has ended and cannot be asked.

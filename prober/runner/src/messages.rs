@@ -21,6 +21,12 @@ pub struct Offers {
     pub commands_max: u32,
     /// How many journeys run at a time.
     pub journeys_max: u32,
+    /// Whether the runner knows [`Choice`].
+    #[serde(default)]
+    pub can_choose_tests: bool,
+    /// The names of the commands that have `format: nagios`.
+    #[serde(default)]
+    pub plugins: Vec<String>,
 }
 
 /// One command or one Playwright project.
@@ -77,7 +83,22 @@ pub enum Work {
         own_hosts: Vec<String>,
         /// Whether a failed run keeps a Playwright trace.
         trace: bool,
+        /// Which tests of the file run.
+        #[serde(default)]
+        choice: Choice,
     },
+}
+
+/// Chooses among the tests of a file. An empty text leaves no test out.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Choice {
+    /// Playwright's `--project`.
+    pub project: String,
+    /// Playwright's `--grep`.
+    pub grep: String,
+    /// Playwright's `--grep-invert`.
+    pub grep_invert: String,
 }
 
 /// Why a run says nothing about its target. Each text says what to do.
@@ -114,10 +135,13 @@ pub struct CommandReport {
     pub end: End,
     /// Whether it follows the conventions of Nagios plugins.
     pub is_nagios: bool,
-    /// The start of its standard output.
+    /// The start and the end of its standard output.
     pub stdout: String,
-    /// The start of its standard error.
+    /// The start and the end of its standard error.
     pub stderr: String,
+    /// How the isolation may have changed its answer. Can be empty.
+    #[serde(default)]
+    pub note: String,
     /// How long it ran.
     pub duration_us: u64,
 }
@@ -159,6 +183,30 @@ pub struct JourneyReport {
     pub trace: Vec<u8>,
     /// What was left out, and why. For example, the trace was too large.
     pub omissions: Vec<String>,
+    /// How the run differed from `npx playwright test` in ways that can fail a test.
+    #[serde(default)]
+    pub differences: Vec<String>,
+    /// What else people should know. For example, the teardown did not finish.
+    #[serde(default)]
+    pub notes: Vec<String>,
+    /// The hosts that were asked without the proxy.
+    #[serde(default)]
+    pub direct_hosts: Vec<DirectHost>,
+    /// When the tests of the file ran, without setup and teardown, in milliseconds since 1970.
+    #[serde(default)]
+    pub file_period_ms: Option<(u64, u64)>,
+}
+
+/// A host that a journey has asked without the proxy.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DirectHost {
+    /// As in a URL.
+    pub host: String,
+    /// Its port.
+    pub port: u16,
+    /// Whether a test of the journey's file has asked it, and not a setup or a teardown.
+    pub is_of_file: bool,
 }
 
 /// A test, a `test.step`, or an action of a test that has no `test.step`.
@@ -179,6 +227,12 @@ pub struct Step {
 /// Why a test failed.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct TestFailure {
+    /// The name of Playwright's project. Can be empty.
+    #[serde(default)]
+    pub project: String,
+    /// The title of the test. Empty for a failure outside of tests.
+    #[serde(default)]
+    pub test: String,
     /// The innermost `test.step` that failed. Without one: the action, or else the test.
     pub step: String,
     /// Playwright's error, without colours.

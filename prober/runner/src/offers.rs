@@ -7,8 +7,8 @@ use std::path::Path;
 
 use siphasher::sip::SipHasher13;
 
-use crate::config::{Access, CommandEntry, JourneyEntry, RunnerConfig};
-use crate::journey::project::{self, Entry};
+use crate::config::{Access, CommandEntry, Format, JourneyEntry, RunnerConfig};
+use crate::journey::listing::{Entry, Listing};
 use crate::messages::{Offer, Offers};
 use crate::tools::{Tools, check_node_version, find_program};
 
@@ -19,14 +19,17 @@ pub(crate) fn survey(config: &RunnerConfig, isolation: String) -> Offers {
     let tools = std::cell::LazyCell::new(|| check_node_version(&Tools::find(config)?.node));
     let command = |entry: &CommandEntry| offer(entry.access(), hash_command(entry));
     let journey = |entry: &JourneyEntry| {
-        offer(entry.access(), tools.clone().and_then(|()| hash_project(&entry.dir)))
+        offer(entry.access(), tools.clone().and_then(|()| hash_project(entry)))
     };
+    let plugins = config.commands.iter().filter(|entry| entry.format == Format::Nagios);
     Offers {
         isolation,
         commands: config.commands.iter().map(command).collect(),
         journeys: config.journeys.iter().map(journey).collect(),
         commands_max: config.limits.commands,
         journeys_max: config.limits.journeys,
+        can_choose_tests: true,
+        plugins: plugins.map(|entry| entry.name.clone()).collect(),
     }
 }
 
@@ -53,9 +56,19 @@ fn hash_command(entry: &CommandEntry) -> Result<u64, String> {
     Ok(hasher.finish())
 }
 
-fn hash_project(dir: &Path) -> Result<u64, String> {
+/// Leaves out the ignored files, which differ between hosts.
+fn hash_project(project: &JourneyEntry) -> Result<u64, String> {
     let mut hasher = SipHasher13::new();
-    for (path, entry) in project::list(dir)? {
+    let dir = &project.dir;
+    let listing = Listing::tracked(dir, &project.exclude).map_err(|error| error.to_string())?;
+    if let Some(config) = &project.config {
+        if !dir.join(config).is_file() {
+            let file = dir.join(config);
+            return Err(format!("{} is missing: correct `config` in runner.yaml", file.display()));
+        }
+        config.hash(&mut hasher);
+    }
+    for (path, entry) in listing.entries {
         if entry == Entry::File {
             let file = dir.join(&path);
             let data = read_start(&file, HASHED_BYTES_MAX)

@@ -14,6 +14,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
 
+use crate::config::Isolation;
 use crate::folder::Folder;
 use crate::helper::{CellPlan, Role};
 use crate::job::{GRACE, Job};
@@ -35,6 +36,7 @@ pub(crate) struct Pool {
 pub(crate) struct Cell {
     control: UnixStream,
     project: Option<String>,
+    isolation: Isolation,
     last_use: Instant,
 }
 
@@ -43,7 +45,7 @@ impl Pool {
     pub(crate) async fn new(folder: Folder, socket: Option<PathBuf>) -> io::Result<Pool> {
         let mut pool =
             Pool { folder, socket, obstacle: None, started: 0.into(), idle: Mutex::default() };
-        pool.obstacle = pool.start_cell(Some(""), 1 << 20).await?.err();
+        pool.obstacle = pool.start_cell(Some(""), Isolation::Full, 1 << 20).await?.err();
         Ok(pool)
     }
 
@@ -62,13 +64,15 @@ impl Pool {
     async fn start_cell(
         &self,
         project: Option<&str>,
+        isolation: Isolation,
         files_bytes_max: u64,
     ) -> io::Result<Result<Cell, String>> {
         let plan = CellPlan {
             runner_folder: self.folder.path.clone(),
             number: self.started.fetch_add(1, Ordering::Relaxed),
             socket: self.socket.clone(),
-            is_isolated: self.obstacle.is_none(),
+            is_isolated: self.obstacle.is_none() && isolation != Isolation::None,
+            isolation,
             is_for_journeys: project.is_some(),
             files_bytes_max,
         };
@@ -80,19 +84,19 @@ impl Pool {
         let ready: Result<(), String> =
             timeout(START_TIME_MAX, wire::read_json(&mut control)).await??;
         let project = project.map(str::to_owned);
-        Ok(ready.map(|()| Cell { control, project, last_use: Instant::now() }))
+        Ok(ready.map(|()| Cell { control, project, isolation, last_use: Instant::now() }))
     }
 
     /// Gives a job and the prober's connection to a cell.
     pub(crate) async fn hand_over(&self, job: &Job, client: &UnixStream) -> io::Result<Cell> {
         let frame = wire::json_frame(job)?;
-        while let Some(mut cell) = self.take_idle(job.project()) {
+        while let Some(mut cell) = self.take_idle(job) {
             // An idle cell may have been killed.
             if cell.send(&frame, client).await.is_ok() {
                 return Ok(cell);
             }
         }
-        let started = self.start_cell(job.project(), job.memory_bytes_max).await?;
+        let started = self.start_cell(job.project(), job.isolation, job.memory_bytes_max).await?;
         let mut cell = started.map_err(io::Error::other)?;
         cell.send(&frame, client).await?;
         Ok(cell)
@@ -114,9 +118,11 @@ impl Pool {
         self.idle().retain(|cell| cell.last_use.elapsed() < IDLE_TIME_MAX);
     }
 
-    fn take_idle(&self, project: Option<&str>) -> Option<Cell> {
+    fn take_idle(&self, job: &Job) -> Option<Cell> {
         let mut idle = self.idle();
-        let at = idle.iter().rposition(|cell| cell.project.as_deref() == project)?;
+        let at = idle.iter().rposition(|cell| {
+            cell.project.as_deref() == job.project() && cell.isolation == job.isolation
+        })?;
         Some(idle.remove(at))
     }
 

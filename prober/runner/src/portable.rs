@@ -22,6 +22,22 @@ pub(crate) fn supervise_descendants() -> io::Result<()> {
     Ok(())
 }
 
+pub(crate) fn forbid_new_privileges() -> io::Result<()> {
+    Ok(())
+}
+
+pub(crate) enum ListingWatch {}
+
+impl ListingWatch {
+    pub(crate) fn start() -> io::Result<ListingWatch> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    pub(crate) fn take_listing(&self) -> bool {
+        match *self {}
+    }
+}
+
 pub(crate) fn enter_namespaces(_has_own_network: bool) -> io::Result<()> {
     Err(io::Error::other("only Linux has them"))
 }

@@ -4,7 +4,7 @@
 //! do not start under a limit on their address space.
 
 use std::collections::BTreeSet;
-use std::io::{self, PipeReader, Read};
+use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
@@ -20,9 +20,9 @@ use nix::unistd::{Pid, getpid};
 
 use crate::job::{Job, Task};
 use crate::messages::End;
-use crate::{system, text, tools};
+use crate::output::Output;
+use crate::{system, tools};
 
-const OUTPUT_BYTES_MAX: usize = 16 << 10;
 const PROCESSES_MAX: usize = 256;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 const KILL_TIME_MAX: Duration = Duration::from_secs(2);
@@ -128,39 +128,11 @@ impl<'c> Process<'c> {
     }
 
     /// Ends all processes of the run. Returns the standard output and the standard error.
-    pub(crate) fn finish(mut self) -> [String; 2] {
+    pub(crate) fn finish(self) -> [String; 2] {
         end_descendants();
         // Outside Linux, orphans can only be found by their group.
         let _ = killpg(self.pid(), Signal::SIGKILL);
-        self.outputs.each_mut().map(|output| {
-            output.read();
-            let whole = String::from_utf8_lossy(&output.start);
-            text::cut(&whole, OUTPUT_BYTES_MAX, &self.run.job.secrets)
-        })
-    }
-}
-
-/// Keeps the start of what a program writes, and discards the rest.
-struct Output {
-    pipe: Option<PipeReader>,
-    start: Vec<u8>,
-}
-
-impl Output {
-    fn new(pipe: Option<impl Into<OwnedFd>>) -> io::Result<Output> {
-        let pipe = PipeReader::from(pipe.ok_or(io::ErrorKind::BrokenPipe)?.into());
-        rustix::io::ioctl_fionbio(&pipe, true)?;
-        Ok(Output { pipe: Some(pipe), start: Vec::new() })
-    }
-
-    fn read(&mut self) {
-        let Some(pipe) = &mut self.pipe else { return };
-        let mut buffer = [0; 2 * OUTPUT_BYTES_MAX];
-        match pipe.read(&mut buffer) {
-            Ok(0) => self.pipe = None,
-            Ok(length) if self.start.len() < buffer.len() => self.start.extend(&buffer[..length]),
-            Ok(_) | Err(_) => {}
-        }
+        self.outputs.map(|output| output.finish(&self.run.job.secrets))
     }
 }
 

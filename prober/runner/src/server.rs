@@ -143,24 +143,26 @@ impl Shared {
         }
         let answer = match timeout(TALK_TIME_MAX, wire::read_json(&mut client)).await?? {
             Request::Offers => wire::json_frame(&self.offers().await?)?,
-            Request::Run(order) => match self.start(&order, &mut client).await {
-                Ok((job, cell, _ticket)) => {
-                    drop(client);
-                    if let Err(error) = self.pool.take_back(cell, &job).await {
-                        tracing::warn!(%error, "lost the process that watches a run");
-                    }
-                    return Ok(());
-                }
-                Err(mut miss) => {
-                    let (Miss::Refused(why) | Miss::Busy(why) | Miss::Broken(why)) = &mut miss;
-                    *why = text::cut(why, REFUSAL_BYTES_MAX, &order.secrets);
-                    if wire::send_mark(&client, None).is_err() {
-                        // The prober has withdrawn the order.
+            Request::Run(order) | Request::RunChosen(order) => {
+                match self.start(&order, &mut client).await {
+                    Ok((job, cell, _ticket)) => {
+                        drop(client);
+                        if let Err(error) = self.pool.take_back(cell, &job).await {
+                            tracing::warn!(%error, "lost the process that watches a run");
+                        }
                         return Ok(());
                     }
-                    wire::json_frame(&Err::<(), _>(miss))?
+                    Err(mut miss) => {
+                        let (Miss::Refused(why) | Miss::Busy(why) | Miss::Broken(why)) = &mut miss;
+                        *why = text::cut(why, REFUSAL_BYTES_MAX, &order.secrets);
+                        if wire::send_mark(&client, None).is_err() {
+                            // The prober has withdrawn the order.
+                            return Ok(());
+                        }
+                        wire::json_frame(&Err::<(), _>(miss))?
+                    }
                 }
-            },
+            }
         };
         timeout(TALK_TIME_MAX, client.write_all(&answer)).await?
     }

@@ -1,4 +1,4 @@
-//! Shortens texts. The prober hides only whole secrets, so a cut must not leave the start of one.
+//! Shortens texts. The prober hides only whole secrets, so a cut must not leave a part of one.
 
 use std::collections::BTreeMap;
 
@@ -17,6 +17,25 @@ pub(crate) fn cut(text: &str, bytes_max: usize, secrets: &BTreeMap<String, Strin
         kept = words;
     }
     format!("{}…", trim_secret(kept, 1, secrets))
+}
+
+/// Returns at most the last `bytes_max` bytes of a longer text.
+pub(crate) fn keep_end<'t>(
+    text: &'t str,
+    bytes_max: usize,
+    secrets: &BTreeMap<String, String>,
+) -> &'t str {
+    let mut starts = text.len().saturating_sub(bytes_max)..text.len();
+    let mut kept = starts.find_map(|at| text.get(at..)).unwrap_or_default();
+    let words = kept.trim_start_matches(|c: char| c.is_ascii_graphic());
+    if kept.len() - words.len() <= WORD_BYTES_MAX {
+        kept = words;
+    }
+    let ends = || secrets.values().flat_map(|s| s.char_indices().map(|(at, _)| &s[at..]));
+    while let Some(length) = ends().filter(|end| kept.starts_with(end)).map(str::len).max() {
+        kept = &kept[length..];
+    }
+    kept
 }
 
 /// Like [`cut`], for a text in which Playwright has already shortened some values.
@@ -55,6 +74,16 @@ fn trim_secret<'t>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn kept_end_has_no_end_of_a_secret() {
+        let secrets = BTreeMap::from([("A".to_owned(), "Zwölf grüne Äpfel".to_owned())]);
+        for text in ["Zwölf grüne Äpfel sent", "Zw%C3%B6lf%20gr%C3%BCne%20%C3%84pfel sent"] {
+            for bytes_max in 5..text.len() {
+                assert_eq!(keep_end(text, bytes_max, &secrets), " sent", "{bytes_max}");
+            }
+        }
+    }
 
     #[test]
     fn cut_leaves_no_start_of_a_secret() {

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use tokio::io::AsyncReadExt;
 use tokio::net::UnixStream;
 
-use crate::messages::Order;
+use crate::messages::{Choice, Order, Work};
 use crate::system;
 
 const JSON_BYTES_MAX: usize = 1 << 20;
@@ -30,6 +30,17 @@ pub(crate) const TRACE_BYTES_MAX: usize = 2 << 20;
 pub(crate) enum Request {
     Offers,
     Run(Order),
+    /// An order with a [`Choice`]. An older runner must refuse it, and not run all tests.
+    RunChosen(Order),
+}
+
+impl From<Order> for Request {
+    fn from(order: Order) -> Request {
+        if matches!(&order.work, Work::Journey { choice, .. } if *choice != Choice::default()) {
+            return Request::RunChosen(order);
+        }
+        Request::Run(order)
+    }
 }
 
 pub(crate) fn frame(data: &[u8]) -> Vec<u8> {

@@ -76,8 +76,10 @@ impl OpenRow {
         let Open { row, newest_good, is_urgent, .. } = open_at(&mut self.open, n, now_us);
         match run.reason.class() {
             Class::Good => {
-                *is_urgent |= self.unsteady_runs > 0 || slower_than > 0;
-                self.unsteady_runs = self.unsteady_runs.saturating_sub(1);
+                *is_urgent |= self.unsteady_runs > 0 || slower_than > 0 || run.is_warning;
+                // The run after a warning can end an alert.
+                self.unsteady_runs =
+                    self.unsteady_runs.saturating_sub(1).max(run.is_warning.into());
             }
             Class::Bad => (*is_urgent, self.unsteady_runs) = (true, STEADY_AFTER),
             Class::Missed => self.unsteady_runs = self.unsteady_runs.max(NEW_STEADY_AFTER),
@@ -185,6 +187,8 @@ pub fn detail(n: u64, run: RunDone) -> RunDetail {
         http_status: run.http_status.into(),
         body_excerpt: truncate(run.body_excerpt),
         journey: run.journey,
+        output: run.output,
+        is_warning: run.is_warning,
         is_looked_at: run.is_looked_at,
         path: if run.reason == Reason::Good {
             String::new()

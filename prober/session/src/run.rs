@@ -70,6 +70,10 @@ pub struct RunDone {
     pub http_status: u16,
     /// The start of the body that came with an error status, as one line.
     pub body_excerpt: String,
+    /// Further lines of a command or a journey.
+    pub output: String,
+    /// Whether a Nagios plugin has reported WARNING.
+    pub is_warning: bool,
     /// The failed step or the hosts of a journey.
     pub journey: Option<Box<JourneyDetail>>,
     /// Whether a look has begun that an alert should wait for.

@@ -5,7 +5,7 @@ mod attempt;
 pub(crate) mod body_budget;
 pub(crate) mod capture;
 mod context;
-mod excerpt;
+pub(crate) mod excerpt;
 pub(crate) mod failure;
 mod hop;
 pub(crate) mod insert;

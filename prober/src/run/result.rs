@@ -87,6 +87,8 @@ pub struct RunResult {
     pub path: Vec<Hop>,
     /// The web vitals of a journey, or the performance data of a command.
     pub readings: Vec<Reading>,
+    /// The lines of a command or a journey that `message` has no room for.
+    pub output: String,
     /// The tests of a journey and their steps.
     pub steps: Vec<JourneyStep>,
     /// What the coordinators learn about a journey.

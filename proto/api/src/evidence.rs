@@ -150,6 +150,8 @@ words! {
         Target = "target",
         /// Why the runs fail.
         Why = "why",
+        /// What a command or a journey has said beyond its message.
+        Output = "output",
         /// A game day or a maintenance.
         Meanwhile = "meanwhile",
         /// An announced change, such as a deploy.

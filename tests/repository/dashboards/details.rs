@@ -17,7 +17,7 @@ const ROWS: [(&str, &[&str]); 6] = [
 ];
 
 /// The titles of the metrics whose names do not make a clear one.
-const TITLES: [(&str, &str); 33] = [
+const TITLES: [(&str, &str); 34] = [
     ("alert_firing", "Firing alerts"),
     ("backup_failing", "Failing backups"),
     ("build_info", "Versions"),
@@ -33,6 +33,7 @@ const TITLES: [(&str, &str); 33] = [
     ("probe_runs_total", "Runs by outcome"),
     ("probe_step_duration_seconds", "Duration of the steps of journeys"),
     ("probe_value", "Web vitals and performance data"),
+    ("probe_value_limit", "Thresholds of performance data"),
     ("prober_alive", "Probers that send heartbeats"),
     ("prober_assignments", "Checks of each prober"),
     ("prober_body_bytes", "Memory for response bodies"),

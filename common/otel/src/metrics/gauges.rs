@@ -34,10 +34,26 @@ pub struct Reading {
     pub unit: String,
     /// A finite number.
     pub value: f64,
+    /// The thresholds and the range that came with it, such as `warning_above`.
+    pub limits: Vec<(&'static str, f64)>,
 }
 
 pub(super) fn seconds(us: u64) -> f64 {
     us as f64 / 1e6
+}
+
+/// Splits a run with many values, so that no request grows far beyond [`POINTS_MAX`].
+pub(super) fn split(
+    (labels, mut run): (Vec<KeyValue>, Measured),
+) -> Vec<(Vec<KeyValue>, Measured)> {
+    const READINGS_MAX: usize = 32;
+    let mut parts = Vec::new();
+    while run.readings.len() > READINGS_MAX {
+        let readings = run.readings.split_off(run.readings.len() - READINGS_MAX);
+        parts.push((labels.clone(), Measured { readings, ..Measured::default() }));
+    }
+    parts.push((labels, run));
+    parts
 }
 
 /// Takes the gauges of one request from `runs`, which has the labels of each check and its last
@@ -69,6 +85,11 @@ pub(super) fn next_request(
         .with_unit("{value}")
         .with_description("A web vital or a command's value in the last run, in probity.unit.")
         .build();
+    let limit = meter
+        .f64_gauge("probity.check.value.limit")
+        .with_unit("{value}")
+        .with_description("A threshold, the minimum or the maximum of a command's value.")
+        .build();
     let step = meter
         .f64_gauge("probity.journey.step.duration")
         .with_unit("s")
@@ -87,9 +108,14 @@ pub(super) fn next_request(
             expiry.record(time, &labels);
         }
         points += run.phases_us.len() + run.readings.len() + run.steps_us.len() + 2;
-        for Reading { name, unit, value: number } in run.readings {
+        for Reading { name, unit, value: number, limits } in run.readings {
             let own = [KeyValue::new("probity.name", name), KeyValue::new("probity.unit", unit)];
             value.record(number, &[&labels[..], &own].concat());
+            points += limits.len();
+            for (kind, number) in limits {
+                let kind = [KeyValue::new("probity.limit", kind)];
+                limit.record(number, &[&labels[..], &own, &kind].concat());
+            }
         }
         for (title, us) in run.steps_us {
             let title = [KeyValue::new("probity.step", title)];

@@ -123,7 +123,8 @@ impl<E: PushMetricExporter> Reader<E> {
         let _removed = if ends_removed_checks { store.take_removed() } else { Vec::new() };
         drop(store);
         // The lock is held for one check at a time, so that an export does not delay runs.
-        let mut last_runs = names.iter().filter_map(|name| lock(&self.store).last_run(name));
+        let last_runs = names.iter().filter_map(|name| lock(&self.store).last_run(name));
+        let mut last_runs = last_runs.flat_map(gauges::split);
         let gauges = std::iter::from_fn(|| gauges::next_request(&self.origin, &mut last_runs));
         let providers = providers.into_iter().chain([self.lag_provider.clone()]).chain(gauges);
         let (mut failures, mut last_error) = (0, None);

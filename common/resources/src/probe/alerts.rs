@@ -21,6 +21,8 @@ fields! {
         certificate_expires_within: Option<u64> = duration(),
         /// Alerts when too many good runs take longer than this. It must be below the timeout.
         slower_than: Option<u64> = duration(),
+        /// Alerts when a command with `format: nagios` has reported WARNING for this time.
+        warning_for: Option<u64> = duration(),
         /// For slowerThan: the share of runs, in percent, that must not take longer.
         percentile: u32 = positive_number(percentile, "99.9", Some(100)).or("95"),
         /// For slowerThan: the time over which the runs are counted; at least two intervals.
@@ -33,10 +35,13 @@ fields! {
             severity().by_default(format!("{PAGE} for downFor, otherwise {TICKET}")),
         /// Name of the alert: `probity alert explain PROBE/NAME`. Required if two alerts have the
         /// same kind of condition.
-        name: Option<String> = name().by_default("down, certificate or slow"),
+        name: Option<String> = name().by_default("down, certificate, slow or warning"),
     }
     rules [
-        Rule::one_of("condition", &["downFor", "certificateExpiresWithin", "slowerThan"]),
+        Rule::one_of(
+            "condition",
+            &["downFor", "certificateExpiresWithin", "slowerThan", "warningFor"],
+        ),
         Rule::need(&["percentile", "for"], "slowerThan"),
     ]
 }
@@ -55,6 +60,13 @@ pub(super) fn alerts(
             (Condition::CertificateExpiresWithinUs(us), "certificate", TICKET)
         } else if let Some(us) = f.slower_than {
             (Condition::SlowerThan(slower_than(f, us, spec, mistakes)), "slow", TICKET)
+        } else if let Some(us) = f.warning_for {
+            let kind = spec.kind.as_ref().and_then(|kind| kind.kind.as_ref());
+            if kind.is_some_and(|kind| !matches!(kind, check_kind::Kind::Command(_))) {
+                let hint = "use downFor with `severity: ticket`";
+                f.here.mistake(mistakes, "warningFor", "only a command reports WARNING", hint);
+            }
+            (Condition::WarningForUs(us), "warning", TICKET)
         } else {
             continue;
         };

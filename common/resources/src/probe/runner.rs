@@ -20,6 +20,7 @@ pub(super) const ATTEMPT_KEYS: [&str; 3] = ["retries", "attemptTimeout", "invert
 pub(super) const NET_KEYS: [&str; 5] = ["family", "attemptDelay", "source", "resolver", "hosts"];
 const ENTRIES_MAX: usize = 32;
 const PATH_BYTES_MAX: usize = 255;
+const CHOICE_BYTES_MAX: usize = 1_024;
 const TARGET: &str = "$(target.address)";
 
 fields! {
@@ -37,6 +38,12 @@ fields! {
     pub(super) struct BrowserFields {
         /// A project in the runner's configuration, and a test file in its directory.
         journey: String = parsed(journey, "shop/buy.spec.ts").required(),
+        /// The project of Playwright's configuration that runs. Without it, each for Chromium does.
+        project: Option<String> = choice("chromium"),
+        /// Run only the tests whose title or tags match this regular expression, as with --grep.
+        grep: Option<String> = choice("smoke"),
+        /// Leave out the tests that match this regular expression, as with --grep-invert.
+        grep_invert: Option<String> = choice("destructive"),
         /// Secrets, by the names of their environment variables. The runner must allow each name.
         secrets: BTreeMap<String, String> = variables(),
         /// The hosts that get the header traceparent, besides that of the target.
@@ -86,6 +93,20 @@ fn journey(text: &str) -> Result<String, String> {
     }
 }
 
+/// A text that chooses tests. Only Playwright can tell whether it does.
+fn choice(example: &'static str) -> Type<String> {
+    let parse = |text: &str| {
+        if !(1..=CHOICE_BYTES_MAX).contains(&text.len()) || text.contains(char::is_control) {
+            return Err(format!("expected one line of 1 to {CHOICE_BYTES_MAX} bytes"));
+        }
+        if text.contains("$(") {
+            return Err(format!("invalid text {text:?}: references are not filled in here"));
+        }
+        Ok(text.to_owned())
+    };
+    parsed(parse, example)
+}
+
 fn host(text: &str) -> Result<String, String> {
     if text.is_empty() || text.contains(['/', '*', ' ']) {
         return Err(format!("invalid host {text:?}: expected a name such as api.example.com"));
@@ -112,6 +133,9 @@ pub(super) fn command(f: CommandFields, _: &mut Mistakes) -> CommandCheck {
 pub(super) fn browser(f: BrowserFields, _: &mut Mistakes) -> BrowserCheck {
     BrowserCheck {
         journey: f.journey,
+        project: f.project.unwrap_or_default(),
+        grep: f.grep.unwrap_or_default(),
+        grep_invert: f.grep_invert.unwrap_or_default(),
         secrets: f.secrets,
         own_hosts: f.own_hosts,
         trace: f.trace,

@@ -133,6 +133,9 @@ pub fn placement_of(
 ) -> Result<Placement, String> {
     let placement = lower::placement(&probe.placement.clone().unwrap_or_default(), target)?;
     let mut needs = ranking::needs(check);
+    if probe.alerts.iter().any(|rule| matches!(rule.condition, Some(Condition::WarningForUs(_)))) {
+        needs.push(probity_proto::runner::WARNINGS.to_owned());
+    }
     needs.extend(crate::offers::need(check.kind.as_ref(), namespace));
     Ok(Placement { needs, ..placement })
 }
@@ -144,7 +147,12 @@ fn thresholds(state: &State, namespace: &str, probe: &str, spec: &ProbeSpec) -> 
     let of_slos = slos::of_probe(state, namespace, probe).map(|(_, slo)| slo.max_duration_us);
     let of_alerts = spec.alerts.iter().map(|alert| match &alert.condition {
         Some(Condition::SlowerThan(slow)) => slow.limit_us,
-        Some(Condition::DownForUs(_) | Condition::CertificateExpiresWithinUs(_)) | None => 0,
+        Some(
+            Condition::DownForUs(_)
+            | Condition::CertificateExpiresWithinUs(_)
+            | Condition::WarningForUs(_),
+        )
+        | None => 0,
     });
     let mut thresholds: Vec<u64> = of_slos.chain(of_alerts).filter(|limit| *limit > 0).collect();
     thresholds.sort_unstable();

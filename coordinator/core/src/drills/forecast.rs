@@ -32,7 +32,8 @@ pub(super) fn horizon_us(Sandbox(state): &Sandbox) -> u64 {
             windows.extend(probe.alerts.iter().map(|alert| match alert.condition {
                 Some(Condition::DownForUs(for_us)) => for_us,
                 Some(Condition::SlowerThan(slow)) => slow.window_us,
-                Some(Condition::CertificateExpiresWithinUs(_)) | None => 0,
+                Some(Condition::CertificateExpiresWithinUs(_) | Condition::WarningForUs(_))
+                | None => 0,
             }));
         } else if let Some(Spec::Slo(slo)) = &resource.spec {
             let rules = policy::of(state, &resource.namespace, slo).unwrap_or_default().rules;

@@ -10,6 +10,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key, lower, runner};
 
+use crate::alerting::probe_alerts::warnings;
 use crate::notes::Note;
 use crate::ranking::{Candidate, prober_count};
 use crate::state::State;
@@ -59,6 +60,13 @@ pub fn of_change(state: &State, change: &Change<'_>) -> Vec<Note> {
             );
             notes.push(Note::new("", "probe", &probe.name, text));
         }
+        if let Some((prober, _)) = offers.iter().find(|(p, _)| cannot_warn(state, p, probe)) {
+            let text = format!(
+                ": warningFor has no effect unless the command has `format: nagios` in the \
+                 runner.yaml of {prober}"
+            );
+            notes.push(Note::new("", "probe", &probe.name, text));
+        }
         let digests: BTreeSet<_> = offers.iter().map(|(_, offer)| &offer.digest).collect();
         if digests.len() > 1 {
             let text = ": the files differ between the runners; `probity describe prober NAME` \
@@ -67,6 +75,16 @@ pub fn of_change(state: &State, change: &Change<'_>) -> Vec<Note> {
         }
     }
     notes
+}
+
+/// Whether a probe waits for a WARNING that its command does not have on this prober.
+fn cannot_warn(state: &State, prober: &str, probe: &Resource) -> bool {
+    let Some(Spec::Probe(spec)) = &probe.spec else { return false };
+    let kind = spec.kind.as_ref().and_then(|kind| kind.kind.as_ref());
+    let Some(check_kind::Kind::Command(command)) = kind else { return false };
+    let name = format!("{}{}", runner::WARNING_OF, command.name);
+    warnings::are_watched(&spec.alerts)
+        && state.probers.get(prober).is_some_and(|p| p.capabilities.iter().all(|c| c.name != name))
 }
 
 fn need(resource: &Resource) -> Option<(&ProbeSpec, String)> {

@@ -47,6 +47,8 @@ rules! {
     OneBlindPageForOwnNetwork = 4;
     /// An alert prefers the trace of a bad run that its target was told to record.
     SampledTraceFirst = 4;
+    /// Checks are placed again when a prober learns to choose tests, or to report warnings.
+    RunnerCapabilities = 4;
     /// A burn alert needs no more witnesses than its failing targets have probers.
     WitnessesOfFailingTargets = 4;
     /// An SLO whose data are impossible has an uncertain budget, and opens a ticket.

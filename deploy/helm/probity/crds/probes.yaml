@@ -62,7 +62,7 @@ spec:
             nullable: true
             properties:
               alerts:
-                description: "Alerts that need no SLO. Each target has alerts of its own. Items: at most 20. Exactly one of downFor, certificateExpiresWithin, slowerThan."
+                description: "Alerts that need no SLO. Each target has alerts of its own. Items: at most 20. Exactly one of downFor, certificateExpiresWithin, slowerThan, warningFor."
                 items:
                   nullable: true
                   properties:
@@ -83,7 +83,7 @@ spec:
                       nullable: true
                       type: string
                     name:
-                      description: "Name of the alert: `probity alert explain PROBE/NAME`. Required if two alerts have the same kind of condition. Default: down, certificate or slow."
+                      description: "Name of the alert: `probity alert explain PROBE/NAME`. Required if two alerts have the same kind of condition. Default: down, certificate, slow or warning."
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     percentile:
@@ -98,6 +98,10 @@ spec:
                       description: >-
                         Alerts when too many good runs take longer than this. It must be below the
                         timeout.
+                      nullable: true
+                      type: string
+                    warningFor:
+                      description: "Alerts when a command with `format: nagios` has reported WARNING for this time."
                       nullable: true
                       type: string
                   type: object
@@ -120,6 +124,16 @@ spec:
                     description: "Let drills run the journey against the real site, up to four times for each host. Default: false."
                     nullable: true
                     type: boolean
+                  grep:
+                    description: >-
+                      Run only the tests whose title or tags match this regular expression, as with
+                      --grep.
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  grepInvert:
+                    description: Leave out the tests that match this regular expression, as with --grep-invert.
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
                   journey:
                     description: >-
                       A project in the runner's configuration, and a test file in its directory.
@@ -131,6 +145,12 @@ spec:
                     items:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  project:
+                    description: >-
+                      The project of Playwright's configuration that runs. Without it, each for
+                      Chromium does.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   secrets:

@@ -2,9 +2,10 @@
 //!
 //! The scripts in `playwright/` append events to a file while the tests run. So the cell knows the
 //! current step even if Playwright hangs and must be killed. When the time is up, the scripts first
-//! get some seconds to end the test, which keeps its screenshot and its trace.
+//! end the test, which keeps its screenshot and its trace, and then run only the teardown.
 
-pub(crate) mod project;
+pub(crate) mod listing;
+mod project;
 mod setup;
 mod timeline;
 
@@ -25,6 +26,8 @@ const TICK: Duration = Duration::from_millis(100);
 /// The time for starting Playwright and browsers. With the next constant, it fits into `GRACE`.
 const START_TIME_MAX: Duration = Duration::from_secs(30);
 const EVIDENCE_TIME_MAX: Duration = Duration::from_secs(10);
+/// The time for evidence and teardown, as far as the start has left that much of `GRACE`.
+const TEARDOWN_TIME_MAX: Duration = Duration::from_secs(30);
 const EVENTS_BYTES_MAX: u64 = 64 << 20;
 
 /// An error says why the run tells nothing about its target.
@@ -51,6 +54,7 @@ pub(crate) fn run(
     let [_, stderr] = process.finish();
 
     let stderr = text::cut(stderr.trim(), 2048, &run.job.secrets);
+    let was_stopped = end == Ok(End::Timeout);
     let early_end = match end {
         Ok(End::Exit(code)) => format!("Playwright has ended with code {code}: {stderr}"),
         Ok(End::Signal(signal)) => format!("Playwright was killed by signal {signal}"),
@@ -61,6 +65,9 @@ pub(crate) fn run(
         Err(problem) => problem,
     };
     let (mut report, files) = watch.timeline.conclude(early_end)?;
+    if was_stopped {
+        report.notes.insert(0, "Playwright did not end, so its teardown may not have run".into());
+    }
     if let Some(failure) = &report.failure {
         if failure.error.contains(" crashed") && system::count_memory_kills() != memory_kills {
             return Err("the page has crashed: give the runner's host more memory".to_owned());
@@ -103,7 +110,8 @@ impl Watch<'_> {
             }
             if self.timeline.expire(self.last_event.elapsed()) {
                 fs::write(folder.join(setup::TIME_UP), "").map_err(|error| error.to_string())?;
-                last_moment = Instant::now() + EVIDENCE_TIME_MAX;
+                last_moment =
+                    (last_moment + EVIDENCE_TIME_MAX).min(Instant::now() + TEARDOWN_TIME_MAX);
             }
         }
         Ok(End::Timeout)

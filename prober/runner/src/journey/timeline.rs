@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::messages::{FailedRequest, JourneyReport, Step, TestFailure};
+use crate::messages::{DirectHost, FailedRequest, JourneyReport, Step, TestFailure};
 use crate::text::cut_again;
 
 const STEPS_MAX: usize = 200;
-/// The limit for console errors, and for failed requests.
+/// The limit for console errors, for failed requests, and for each kind of remark.
 const ERRORS_MAX: usize = 20;
 const TITLE_BYTES_MAX: usize = 200;
 const LINE_BYTES_MAX: usize = 1000;
@@ -42,11 +42,17 @@ pub(super) enum Event {
     /// The title of a test that was skipped, or has failed as expected.
     Excused(String),
     Failed {
+        project: String,
+        test: String,
         step: String,
         error: String,
         is_timeout: bool,
         files: Files,
     },
+    Difference(String),
+    Note(String),
+    DirectHost(DirectHost),
+    FilePeriod(u64, u64),
     Broken(String),
     Starting(bool),
     Vital(String, f64),
@@ -99,6 +105,12 @@ pub(super) struct Timeline<'j> {
     outcome: Outcome,
 }
 
+fn add_once<T: PartialEq>(item: T, list: &mut Vec<T>) {
+    if list.len() < ERRORS_MAX && !list.contains(&item) {
+        list.push(item);
+    }
+}
+
 impl<'j> Timeline<'j> {
     pub(super) fn new(secrets: &'j BTreeMap<String, String>, timeout: Duration) -> Timeline<'j> {
         Timeline {
@@ -142,16 +154,29 @@ impl<'j> Timeline<'j> {
                     self.report.excused.push(self.cut(&title, TITLE_BYTES_MAX));
                 }
             }
-            Event::Failed { step, error, is_timeout, files } => {
-                let step = self.cut(&step, TITLE_BYTES_MAX);
+            Event::Failed { project, test, step, error, is_timeout, files } => {
+                let [project, test, step] =
+                    [project, test, step].map(|title| self.cut(&title, TITLE_BYTES_MAX));
                 let error = self.cut(&error, ERROR_BYTES_MAX);
-                self.fail(TestFailure { step, error, is_timeout }, files);
+                self.fail(TestFailure { project, test, step, error, is_timeout }, files);
             }
             Event::Broken(problem) => {
                 if let Outcome::Undecided = self.outcome {
                     self.outcome = Outcome::Broken(self.cut(&problem, ERROR_BYTES_MAX));
                 }
             }
+            Event::Difference(text) => {
+                // What differs after a failure has not caused it.
+                if !matches!(self.outcome, Outcome::Failed(..)) {
+                    add_once(self.cut(&text, LINE_BYTES_MAX), &mut self.report.differences);
+                }
+            }
+            Event::Note(text) => add_once(self.cut(&text, LINE_BYTES_MAX), &mut self.report.notes),
+            Event::DirectHost(mut asked) => {
+                asked.host = self.cut(&asked.host, LINE_BYTES_MAX);
+                add_once(asked, &mut self.report.direct_hosts);
+            }
+            Event::FilePeriod(from, until) => self.report.file_period_ms = Some((from, until)),
             Event::Starting(is_starting) => self.is_starting = is_starting,
             Event::Vital(name, value) => {
                 if VITALS.contains(&name.as_str()) {
@@ -166,24 +191,24 @@ impl<'j> Timeline<'j> {
                     self.omit(format!("only the last {ERRORS_MAX} console errors are kept"));
                 }
             }
-            Event::FailedRequest(request) => {
-                self.report.failed_requests.push(FailedRequest {
-                    method: self.cut(&request.method, 32),
-                    url: self.cut(&request.url, LINE_BYTES_MAX),
-                    error: self.cut(&request.error, TITLE_BYTES_MAX),
-                });
-                if self.report.failed_requests.len() > ERRORS_MAX {
-                    self.report.failed_requests.remove(0);
-                    self.omit(format!("only the last {ERRORS_MAX} failed requests are kept"));
-                }
-            }
+            Event::FailedRequest(request) => self.add_request(&request),
+        }
+    }
+
+    fn add_request(&mut self, request: &FailedRequest) {
+        self.report.failed_requests.push(FailedRequest {
+            method: self.cut(&request.method, 32),
+            url: self.cut(&request.url, LINE_BYTES_MAX),
+            error: self.cut(&request.error, TITLE_BYTES_MAX),
+        });
+        if self.report.failed_requests.len() > ERRORS_MAX {
+            self.report.failed_requests.remove(0);
+            self.omit(format!("only the last {ERRORS_MAX} failed requests are kept"));
         }
     }
 
     fn omit(&mut self, omission: String) {
-        if !self.report.omissions.contains(&omission) {
-            self.report.omissions.push(omission);
-        }
+        add_once(omission, &mut self.report.omissions);
     }
 
     fn begin(&mut self, id: u64, parent: Option<u64>, title: &str, kind: Kind) {
@@ -229,7 +254,7 @@ impl<'j> Timeline<'j> {
         match &self.outcome {
             Outcome::Expired(expiry) if failure.is_timeout => {
                 let error = format!("{}\n{}", expiry.error, failure.error).trim_end().to_owned();
-                failure = TestFailure { error, ..expiry.clone() };
+                failure = TestFailure { error, project: failure.project, ..expiry.clone() };
             }
             // The time can run out while a test that has already failed saves its evidence.
             Outcome::Undecided | Outcome::Expired(_) => {}
@@ -246,7 +271,10 @@ impl<'j> Timeline<'j> {
         }
         if let Outcome::Undecided = self.outcome {
             let innermost = self.open.values().max_by_key(|step| step.kind);
+            let test = self.open.values().find(|step| step.kind == Kind::Test);
             self.outcome = Outcome::Expired(TestFailure {
+                project: String::new(),
+                test: test.map(|step| step.title.clone()).unwrap_or_default(),
                 step: innermost.map(|step| step.title.clone()).unwrap_or_default(),
                 error: format!("The journey has exceeded its timeout of {:?}.", self.timeout),
                 is_timeout: true,
@@ -263,10 +291,14 @@ impl<'j> Timeline<'j> {
         self.end_all(true);
         self.drop_actions_beside_steps();
         let (failure, files) = match self.outcome {
-            Outcome::Broken(problem) => return Err(problem),
+            Outcome::Broken(problem) => {
+                self.report.differences.push(problem);
+                return Err(self.report.differences.join("; "));
+            }
             Outcome::Undecided if self.tests_left != Some(0) => return Err(early_end),
             Outcome::Undecided if !self.has_counted_test => {
-                return Err("no test ran: each is skipped, or expected to fail".to_owned());
+                let titles = self.cut(&self.report.excused.join(", "), LINE_BYTES_MAX);
+                return Err(format!("no test ran: each is skipped, or expected to fail: {titles}"));
             }
             Outcome::Undecided => (None, Files::default()),
             Outcome::Expired(failure) => (Some(failure), Files::default()),

@@ -24,8 +24,8 @@ pub(super) fn result(spec: &CheckSpec, report: CommandReport, hidden: &Redactor)
         End::Exit(0) => Reason::Good,
         End::Timeout => Reason::CommandTimeout,
         End::Exit(_) | End::Signal(_) if !report.is_nagios => Reason::CommandFailed,
-        // A script that crashes also exits with 1, but writes its error to stderr.
-        End::Exit(1) if is_warning(summary, &stderr) => {
+        // A script that crashes also exits with 1, but writes only to standard error.
+        End::Exit(1) if !stdout.trim().is_empty() => {
             result.oddities.insert(Oddity::CommandWarning);
             oddities::set_fact(&mut result.facts, &result.oddities);
             let refused = oddities::apply_fail_on(&spec.fail_on, &result.oddities);
@@ -48,6 +48,10 @@ pub(super) fn result(spec: &CheckSpec, report: CommandReport, hidden: &Redactor)
         Some(line) => format!("{} ({end})", shorten(line, LINE_BYTES_MAX)),
         None => end,
     };
+    if report.is_nagios || report.end != End::Exit(0) {
+        let text = if report.is_nagios { nagios::further_text(&stdout) } else { &stdout };
+        result.output = further_lines(&[summary, text, &stderr, &report.note], &result.message);
+    }
     if report.is_nagios {
         let (readings, left_out) = nagios::readings(&stdout);
         result.readings = readings;
@@ -58,8 +62,12 @@ pub(super) fn result(spec: &CheckSpec, report: CommandReport, hidden: &Redactor)
     result
 }
 
-fn is_warning(summary: &str, stderr: &str) -> bool {
-    summary.contains("WARNING") || !summary.is_empty() && stderr.trim().is_empty()
+/// All lines of the texts, without the first one if the message has it.
+fn further_lines(texts: &[&str], message: &str) -> String {
+    let lines = texts.iter().flat_map(|text| text.lines()).map(str::trim_end);
+    let mut lines = lines.filter(|line| !line.is_empty()).peekable();
+    lines.next_if(|first| message.starts_with(first.trim_start()));
+    lines.collect::<Vec<_>>().join("\n")
 }
 
 fn last_line(text: &str) -> &str {
@@ -77,6 +85,7 @@ mod tests {
             stdout: stdout.into(),
             stderr: stderr.into(),
             duration_us: 1,
+            note: String::new(),
         }
     }
 
@@ -90,7 +99,7 @@ mod tests {
             (report(false, Signal(11), "", ""), Reason::CommandFailed),
             (report(true, Exit(1), "DISK WARNING", ""), Reason::Good),
             (report(true, Exit(1), "", "ImportError"), Reason::CommandUnknown),
-            (report(true, Exit(1), "connecting", "Traceback"), Reason::CommandUnknown),
+            (report(true, Exit(1), "Warning: 85%", "a notice"), Reason::Good),
             (report(true, Exit(2), "CRITICAL", ""), Reason::CommandFailed),
             (report(true, Exit(3), "Usage", ""), Reason::CommandUnknown),
             (report(true, Exit(127), "", "no libpq"), Reason::CommandUnknown),
@@ -98,6 +107,20 @@ mod tests {
         ] {
             let found = result(&CheckSpec::default(), report.clone(), &Redactor::default());
             assert_eq!(found.reason, reason, "{report:?}");
+        }
+    }
+
+    #[test]
+    fn lines_beyond_the_message_are_kept() {
+        for (is_nagios, stdout, stderr, expected) in [
+            (true, "CRITICAL|a=1\nsda: ok\nsdb: gone|b=2\nc=3", "", "sda: ok\nsdb: gone"),
+            (true, "CRITICAL\nsda | ok\nsdb | gone", "notice", "sda | ok\nsdb | gone\nnotice"),
+            (true, "CRITICAL|a=1", "", ""),
+            (false, "checking\nFAILED", "notice", "checking\nFAILED\nnotice"),
+        ] {
+            let report = report(is_nagios, End::Exit(2), stdout, stderr);
+            let found = result(&CheckSpec::default(), report, &Redactor::default());
+            assert_eq!(found.output, expected);
         }
     }
 

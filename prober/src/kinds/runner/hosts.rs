@@ -1,12 +1,13 @@
 //! Opens the connections of a journey, as for any probe: with its resolver, its source address and
 //! the prober's address policy. It notes how each host fared, and fails one host for a drill.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use probity_proto::runner::DRILLED_HOSTS_MAX;
 use probity_proto::v1::{BrowserCheck, DrillMode, JourneyDetail, Reason, TlsOptions};
+use probity_runner::JourneyReport;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
@@ -16,6 +17,8 @@ use crate::run::{Attempt, Failure};
 
 /// Limits the hosts that are remembered. Further ones are still connected.
 const HOSTS_MAX: usize = 1_000;
+/// Limits the connections whose time is remembered. With more, each host counts as asked.
+const DIALS_MAX: usize = 10_000;
 /// The list of hosts must fit into the details of a row.
 const LIST_BYTES_MAX: usize = 2_048;
 /// The time for a lookup, a connection and its handshake.
@@ -36,6 +39,10 @@ pub(super) struct Hosts<'a> {
     /// For the requests for which the proxy speaks TLS itself.
     tls: TlsOptions,
     contacts: Vec<(String, Contact)>,
+    /// The index in `contacts` of each connection, and its time in milliseconds since 1970.
+    dials: Vec<(usize, u64)>,
+    /// The hosts that count as asked, also those without the proxy.
+    asked: Vec<String>,
 }
 
 /// The name of a host, with its port unless that is a usual one.
@@ -43,9 +50,21 @@ fn name(host: &str, port: u16) -> String {
     if matches!(port, 80 | 443) { host.to_owned() } else { format!("{host}:{port}") }
 }
 
+fn name_in(url: &str) -> Option<String> {
+    let url = url::Url::parse(url).ok()?;
+    Some(name(url.host_str()?, url.port_or_known_default()?))
+}
+
 impl<'a> Hosts<'a> {
     pub(super) fn new(check: &'a BrowserCheck, mode: DrillMode) -> Hosts<'a> {
-        Hosts { check, mode, tls: TlsOptions::default(), contacts: Vec::new() }
+        Hosts {
+            check,
+            mode,
+            tls: TlsOptions::default(),
+            contacts: Vec::new(),
+            dials: Vec::new(),
+            asked: Vec::new(),
+        }
     }
 
     /// Serves the browser until the future is dropped. It ends only if this host fails.
@@ -67,7 +86,7 @@ impl<'a> Hosts<'a> {
                     let name = name(&dial.host, dial.port);
                     let is_failing = name == self.check.failing_host;
                     let mode = if is_failing { self.mode } else { DrillMode::None };
-                    self.note(&name, Contact::Asked);
+                    self.note_dial(&name);
                     opening.push(async move { (name, open(run, dial, mode, tls).await) });
                 }
                 Some((name, contact)) = opening.next() => self.note(&name, contact),
@@ -87,10 +106,57 @@ impl<'a> Hosts<'a> {
 
     /// The host of the target, or else the first one.
     pub(super) fn own(&self) -> Option<String> {
-        match url::Url::parse(&self.check.base_url) {
-            Ok(url) => Some(name(url.host_str()?, url.port_or_known_default()?)),
-            Err(_) => self.contacts.first().map(|(name, _)| name.clone()),
+        name_in(&self.check.base_url).or_else(|| Some(self.contacts.first()?.0.clone()))
+    }
+
+    fn note_dial(&mut self, name: &str) {
+        self.note(name, Contact::Asked);
+        if let Some(at) = self.contacts.iter().position(|(known, _)| known == name)
+            && self.dials.len() < DIALS_MAX
+        {
+            self.dials.push((at, UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64));
         }
+    }
+
+    /// Decides which hosts count as asked. If all tests pass, only those of the file count: a login
+    /// at the target does not show that a purchase works there. Each project has its own worker, so
+    /// those tests use no connection of their setup.
+    pub(super) fn note_report(&mut self, report: &JourneyReport) {
+        let all_count = report.failure.is_some() || self.dials.len() == DIALS_MAX;
+        let (from, until) = report.file_period_ms.unwrap_or((0, u64::MAX));
+        self.dials.retain(|(_, time)| (from..=until).contains(time));
+        for (at, (name, _)) in self.contacts.iter().enumerate() {
+            if all_count || self.dials.iter().any(|(dialed, _)| *dialed == at) {
+                self.asked.push(name.clone());
+            }
+        }
+        let direct = report.direct_hosts.iter().filter(|asked| all_count || asked.is_of_file);
+        self.asked.extend(direct.map(|asked| name(&asked.host, asked.port)));
+    }
+
+    pub(super) fn asked(&self) -> impl Iterator<Item = &str> {
+        self.asked.iter().map(String::as_str)
+    }
+
+    /// The host of the probe's target, if the tests never asked for it.
+    pub(super) fn unasked_target(&self) -> Option<String> {
+        name_in(&self.check.base_url).filter(|own| self.asked().all(|name| name != own))
+    }
+
+    /// Whether the tests have asked for one of `ownHosts`.
+    pub(super) fn has_asked_own_host(&self) -> bool {
+        let mut hosts = self.asked().flat_map(|name| name.split(':').next());
+        hosts.any(|host| self.check.own_hosts.iter().any(|own| own.eq_ignore_ascii_case(host)))
+    }
+
+    /// Whether a URL is on the host of the target.
+    pub(super) fn is_of_target(&self, url: &str) -> bool {
+        name_in(url).is_some_and(|name| Some(name) == self.own())
+    }
+
+    /// Whether a drill fails one of the hosts.
+    pub(super) fn has_fault(&self) -> bool {
+        !self.check.failing_host.is_empty()
     }
 
     /// The hosts that could never be reached, and why.

@@ -4,6 +4,7 @@
 //! The prober reads the secrets, carries the browser's traffic, and decides the outcome.
 
 mod command;
+mod failure_words;
 mod hosts;
 mod journey;
 mod nagios;
@@ -19,7 +20,7 @@ use probity_proto::reason::Class;
 use probity_proto::runner::{GRACE_US, WAIT_US_MAX};
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::{BrowserCheck, CheckSpec, CommandCheck, DrillMode, Reason};
-use probity_runner::{Miss, Order, Report, Work};
+use probity_runner::{Choice, Miss, Order, Report, Work};
 use tokio::time::Instant;
 
 use crate::run::{Attempt, Failure, ProbeContext, RunInfo, RunResult, oddities, outcome_rules};
@@ -117,6 +118,7 @@ async fn carry_out(
         failure = hosts.serve(attempt, listener) => return Err(failure),
     };
     let Report::Journey(report) = report else { return Err(confused()) };
+    hosts.note_report(&report);
     hosts.check_fault_was_met(report.failure.is_some())?;
     let excused = report.excused.clone();
     let mut result = journey::result(check, *report, &hosts, &attempt.hidden);
@@ -141,6 +143,11 @@ async fn order(
                 base_url: check.base_url.clone(),
                 own_hosts: check.own_hosts.clone(),
                 trace: check.trace && spec.drill_mode() == DrillMode::None,
+                choice: Choice {
+                    project: check.project.clone(),
+                    grep: check.grep.clone(),
+                    grep_invert: check.grep_invert.clone(),
+                },
             };
             (work, &check.secrets, check.wait_us)
         }

@@ -16,7 +16,7 @@ use prost::Message;
 use super::findings;
 use crate::alerting::outages::subjects;
 use crate::alerting::probe_alerts::evidence::{certificate_expires_us, count_slow, runs_of};
-use crate::alerting::probe_alerts::returning;
+use crate::alerting::probe_alerts::{returning, warnings};
 use crate::alerting::{HasSource, context, course, outage};
 use crate::checks::looks;
 use crate::checks::{assign, verdict};
@@ -85,6 +85,10 @@ pub(crate) fn of_probe_alert(
         }
         Condition::CertificateExpiresWithinUs(_) => {
             (Problem::Certificate(Certificate::default()), None)
+        }
+        Condition::WarningForUs(_) => {
+            let runs = warnings::newest(state, check).cloned().unwrap_or_default();
+            (Problem::CommandWarning(runs), None)
         }
         Condition::SlowerThan(rule) => {
             let runs = state.check_alerts.get(check).and_then(|record| runs_of(record, rule));
@@ -216,6 +220,12 @@ fn measure(
         }
         Some(Problem::Certificate(Certificate { expires_at_us })) => {
             *expires_at_us = certificate_expires_us(state, check).unwrap_or(*expires_at_us);
+            return;
+        }
+        Some(Problem::CommandWarning(runs)) => {
+            if let Some(newest) = warnings::newest(state, check) {
+                *runs = WarningRuns { first_us: runs.first_us, ..newest.clone() };
+            }
             return;
         }
         // The other problems have no runs to look at.

@@ -73,7 +73,8 @@ fn still_matters(state: &State, episode: &EpisodeRecord) -> bool {
             match condition(state, namespace, probe, &episode.rule) {
                 Some(Condition::DownForUs(_)) => fails_now(state, &check, 0),
                 Some(Condition::SlowerThan(slow)) => fails_now(state, &check, slow.limit_us),
-                Some(Condition::CertificateExpiresWithinUs(_)) | None => true,
+                Some(Condition::CertificateExpiresWithinUs(_) | Condition::WarningForUs(_))
+                | None => true,
             }
         }
         AlertSource::Prober(_)

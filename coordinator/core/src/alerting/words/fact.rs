@@ -21,6 +21,8 @@ pub enum FactKind {
     Target,
     /// Why the runs fail.
     Why,
+    /// What a command or a journey has said beyond its message.
+    Output,
     /// A game day or a maintenance.
     Meanwhile,
     /// An announced change, such as a deploy.
@@ -41,6 +43,7 @@ impl FactKind {
             FactKind::SeenFrom => "Seen from",
             FactKind::Target => "Target",
             FactKind::Why => "Why",
+            FactKind::Output => "Output",
             FactKind::Meanwhile => "Meanwhile",
             FactKind::Changed => "Changed",
             FactKind::Again => "Again",

@@ -211,6 +211,9 @@ fn from_evidence(
         facts.push(FactKind::Target.with(observed.target.clone()));
     }
     facts.push(FactKind::Why.with(parts.why.clone()));
+    if !is_outdated {
+        facts.push(FactKind::Output.with(problem::output(evidence)));
+    }
     let finding = observed.filter(|_| is_present).and_then(finding::sentence);
     facts.extend(finding.clone().map(|text| FactKind::Finding.with(text)));
     let headline = match (is_present, parts.past.is_empty()) {

@@ -1,6 +1,7 @@
 //! Words for each kind of problem: what is broken, how badly, why, and what to do.
 
 use probity_proto::check::CheckName;
+use probity_proto::text::printable;
 use probity_proto::times::{duration, exact, moment};
 use probity_proto::units;
 use probity_proto::v1::alert_evidence::{
@@ -89,6 +90,7 @@ pub(super) fn describe(
         Some(Problem::Down(_)) => return down(episode, state, &subject, &observed, show_runs),
         Some(Problem::Slow(counted)) => return slow(&subject, counted, show_runs),
         Some(Problem::Certificate(c)) => return certificate(&subject, c.expires_at_us, now),
+        Some(Problem::CommandWarning(runs)) => return command_warning(&subject, runs, show_runs),
         Some(Problem::Burn(b)) => return burn(episode, b, &observed, state),
         Some(Problem::NoData(missing)) if missing.source_error.starts_with(PARTIAL) => {
             format!("SLO {name} may lack data: {}", missing.source_error)
@@ -147,6 +149,7 @@ pub(super) fn describe(
 /// When a problem began that is not about runs, if the alert waited before it fired.
 pub fn since_us(episode: &EpisodeRecord) -> Option<i64> {
     if let Problem::Blind(Blind { since_us, .. })
+    | Problem::CommandWarning(WarningRuns { first_us: since_us, .. })
     | Problem::MemberSilent(MemberSilent { since_us }) =
         episode.evidence.as_ref()?.problem.as_ref()?
     {
@@ -216,6 +219,26 @@ fn slow(subject: &str, counted: &Slow, next_step: String) -> Parts {
         next_step,
         ..Parts::of_state(subject, "slow")
     }
+}
+
+fn command_warning(subject: &str, runs: &WarningRuns, next_step: String) -> Parts {
+    Parts {
+        present: format!("{subject} warns"),
+        past: format!("{subject} warned"),
+        extent: printable(&runs.message).into_owned(),
+        next_step,
+        ..Parts::default()
+    }
+}
+
+/// The further lines of a command or a journey. They become one, so none can pose as another fact.
+pub(super) fn output(evidence: &AlertEvidence) -> String {
+    let run = evidence.observed.as_ref().and_then(|observed| observed.run.as_ref());
+    let mut text = run.map_or("", |run| &run.output);
+    if let Some(Problem::CommandWarning(runs)) = &evidence.problem {
+        text = &runs.output;
+    }
+    text.lines().map(|line| printable(line.trim())).collect::<Vec<_>>().join(" | ")
 }
 
 fn certificate(subject: &str, expires_at_us: i64, now: i64) -> Parts {

@@ -1,4 +1,5 @@
-//! Alerts of probes, which need no SLO: a target is down, it is slow, or its certificate expires.
+//! Alerts of probes, which need no SLO: a target is down, it is slow, its certificate expires, or
+//! its plugin warns.
 //!
 //! Each target has its own alerts, so an alert about one target does not hide a problem with
 //! another.
@@ -13,6 +14,7 @@ pub(crate) mod late;
 mod pending;
 pub(crate) mod returning;
 mod rules;
+pub(crate) mod warnings;
 
 use probity_proto::check::CheckName;
 use probity_proto::reason::Class;
@@ -60,6 +62,7 @@ pub(crate) fn follow_check(state: &mut State, check: &str) {
         evaluate_at_us: state.now(),
         slow_runs,
         certificates: old.certificates,
+        warnings: if warnings::are_watched(&rules) { old.warnings } else { Default::default() },
     };
     state.index.add_check_alerts(&record);
     state.check_alerts.put(record);
@@ -171,9 +174,21 @@ fn change_counts(state: &mut State, span: &SlotSpan<'_>, change: impl Fn(&mut u6
     });
 }
 
+/// Stores what the alert rules need from the details of `row`.
+pub(crate) fn on_details(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
+    keep_certificate(state, a, row);
+    if let Some(warnings) = warnings::after_row(state, a, row) {
+        let now = state.now();
+        update(state, &a.check, |record| {
+            record.warnings = warnings;
+            record.evaluate_at_us = now;
+        });
+    }
+}
+
 /// Stores the expiry date of the last certificate that the prober saw in `row`. If this date has
 /// changed, schedules an evaluation of the check's alert rules.
-pub(crate) fn on_details(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
+fn keep_certificate(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
     let newest = row.details.iter().rev().find(|detail| detail.certificate_expires_s != 0);
     let (Some(newest), Some(record)) = (newest, state.check_alerts.get(&a.check)) else { return };
     let expires_s = newest.certificate_expires_s;

@@ -14,8 +14,8 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use super::evidence::{self, Evidence, Subject, rules_of};
-use super::pending;
 use super::returning::{self, Awaited};
+use super::{pending, warnings};
 use crate::Record;
 use crate::alerting::evidence as found;
 use crate::alerting::last_release::closing;
@@ -78,6 +78,7 @@ fn evaluate_rule(state: &mut State, subject: &Subject<'_>, rule: &ProbeAlert) ->
         Condition::SlowerThan(slow) => {
             evidence::slower(state, subject.check, slow, was == AlertState::Firing)
         }
+        Condition::WarningForUs(for_us) => warnings::evaluate(state, subject.check, *for_us, was),
     };
     let (next, since_us, again_at) = match evidence {
         Evidence::Unknown => return NEVER,
@@ -166,7 +167,9 @@ pub(super) fn follow_outages(state: &mut State, span: &SlotSpan<'_>) {
             Condition::SlowerThan(slow) if span.reason.class() == Class::Good => {
                 Some(ledger::class_for(span, slow.limit_us))
             }
-            Condition::SlowerThan(_) | Condition::CertificateExpiresWithinUs(_) => None,
+            Condition::SlowerThan(_)
+            | Condition::CertificateExpiresWithinUs(_)
+            | Condition::WarningForUs(_) => None,
         };
         Some((alert.episode.clone(), class?))
     };
@@ -230,6 +233,7 @@ pub(crate) fn labels_of(
         Condition::DownForUs(_) => labels::PROBE_DOWN,
         Condition::CertificateExpiresWithinUs(_) => "ProbityCertificateExpires",
         Condition::SlowerThan(_) => labels::PROBE_SLOW,
+        Condition::WarningForUs(_) => "ProbityCommandWarning",
     };
     let mut labels = vec![("alertname", alert_name), ("probe", probe), ("rule", rule)];
     // A probe with one unnamed target has no label for it.
@@ -276,6 +280,8 @@ pub fn predicted_us(state: &State, namespace: &str, probe: &str, rule: &str) -> 
                     + verdict_us.max(pending::shown_after_us(state, spec, *for_us)),
             )
         }
-        Condition::CertificateExpiresWithinUs(_) | Condition::SlowerThan(_) => None,
+        Condition::CertificateExpiresWithinUs(_)
+        | Condition::SlowerThan(_)
+        | Condition::WarningForUs(_) => None,
     }
 }
