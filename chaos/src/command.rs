@@ -17,7 +17,7 @@ use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 /// The time between SIGTERM and SIGKILL for a command that must stop.
-const STOP_GRACE: Duration = Duration::from_secs(3);
+pub(crate) const STOP_GRACE: Duration = Duration::from_secs(3);
 /// The log gets this much of each output stream of a command, and the size of the rest.
 const LOGGED_BYTES_MAX: u64 = 8 << 10;
 

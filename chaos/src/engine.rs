@@ -8,8 +8,10 @@ mod announcement;
 mod command_fault;
 #[cfg(test)]
 mod command_tests;
+mod helper;
 mod host_fault;
 mod interface;
+mod last_lines;
 mod proxy_fault;
 mod task;
 #[cfg(test)]
@@ -136,6 +138,7 @@ impl Engine {
             let _ = events_tx.try_send(FaultEvent {
                 contacts: Vec::new(),
                 met_only_prober: false,
+                helper_end: None,
                 fault_id: entry.fault.clone(),
                 state,
                 detail,

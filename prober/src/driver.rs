@@ -233,6 +233,7 @@ impl Services {
             proxies: config.proxies.clone(),
             allow: config.faults_allow.clone(),
             commands: config.faults_commands.clone(),
+            secrets_dir: config.secrets_dir.clone(),
             injector: config.injector.clone(),
             control_path: config.control_path(|name| std::env::var(name).ok()),
             toxic_age_max: config.toxiproxy.map_or(Duration::ZERO, |toxiproxy| toxiproxy.age_max),
@@ -431,10 +432,10 @@ impl Driver {
         tracing::info!(prober, fault, state = ?event.state, detail, "fault changed its state");
         self.fault_orders.on_event(&event);
         self.session.faults.on_event(&event.fault_id, event.state, event.detail, event.undo, at);
-        self.session.faults.add_contacts(&event.contacts);
         if event.met_only_prober {
             self.session.faults.mark_own_traffic();
         }
+        self.session.faults.add_findings(&event.contacts, event.helper_end.as_ref());
         self.session.save_faults();
     }
 }

@@ -13,6 +13,12 @@ pub const KIND: &str = "command";
 pub const PERMANENT_KIND: &str = "command.permanent";
 /// The kind of a fault whose commands `probity gameday observe` runs on the user's machine.
 pub const OBSERVED_KIND: &str = "command.observed";
+/// The kind of a command whose exit code judges a game day.
+pub const CHECK_KIND: &str = "command.check";
+/// The kind of a command that runs beside the steps.
+pub const LOAD_KIND: &str = "command.load";
+/// The capability of a prober that runs checks and load.
+pub const HELPER_CAPABILITY: &str = "fault/command.check";
 /// Stands for the prober of a pod's removal. The name of a prober has no blank, so none gets it.
 pub const API_SERVER: &str = "the API server";
 /// Limit for the words of one command.
@@ -26,7 +32,13 @@ const ALLOWED_BYTES_MAX: usize = 1_024;
 
 /// Whether faults of this kind consist of commands.
 pub fn is_command(kind: &str) -> bool {
-    [KIND, PERMANENT_KIND, OBSERVED_KIND].contains(&kind)
+    [KIND, PERMANENT_KIND, OBSERVED_KIND].contains(&kind) || is_helper(kind)
+}
+
+/// Whether this is the kind of a check or a load. Such a helper has the lease and the allow list
+/// of a fault, but explains no failure.
+pub fn is_helper(kind: &str) -> bool {
+    [CHECK_KIND, LOAD_KIND].contains(&kind)
 }
 
 /// The commands of one fault. Each is a program with its arguments.

@@ -41,6 +41,22 @@ pub fn failing<'a>(
     })
 }
 
+/// Returns the expectation if it allows an outage of a limited length, as in a failover.
+pub fn failover(expectation: &Expectation) -> Option<&VerdictExpectation> {
+    let Some(Expect::Verdict(e)) = &expectation.expect else { return None };
+    (e.verdict() == Verdict::Up && (e.outage_max_us > 0 || e.within_us > 0)).then_some(e)
+}
+
+/// The name in a plan for one turn of a repeated step, such as `cut #2`.
+pub fn turn_name(step: &str, turn: u32) -> String {
+    format!("{step} #{turn}")
+}
+
+/// The name that the scenario has for a step of a plan.
+pub fn written_name(step: &str) -> &str {
+    step.split_once(" #").map_or(step, |(name, _)| name)
+}
+
 /// Returns the expectations with `verdict: any`, which make a scenario an exploration.
 pub fn explored(expect: &[Expectation]) -> impl Iterator<Item = &VerdictExpectation> + Clone {
     expect.iter().filter_map(|expectation| match expectation.expect.as_ref()? {

@@ -21,7 +21,8 @@ pub(crate) enum GameDayCommand {
     /// Run a command on this machine, and measure its fault, deploy or failover as a game day
     #[command(after_help = "Examples:\n  probity gameday observe checkout --undo 'kubectl delete \
             -f slow.yaml' -- kubectl apply -f slow.yaml\n  probity gameday observe checkout cart \
-            --for 2m -- ./deploy v42\n\nExit codes: 0 passed, 1 failed, 4 aborted, 5 inconclusive")]
+            --for 2m --max-errors 1% -- ./deploy v42\n\nExit codes: 0 passed, 1 failed, 4 \
+            aborted, 5 inconclusive")]
     Observe(ObserveArgs),
     /// Find what a service connects to, and what happens when each of those is cut or slow
     #[command(after_help = "Without --pods, --hosts, --unit or --container, it explores the \
@@ -31,7 +32,7 @@ pub(crate) enum GameDayCommand {
             refused")]
     Explore(Box<super::ExploreArgs>),
     /// Compare the newest game day of a scenario with earlier ones
-    #[command(after_help = "Exit codes: 0 not slower, 1 detection or paging got slower, 5 unknown")]
+    #[command(after_help = "Exit codes: 0 not slower, 1 a measured time got longer, 5 unknown")]
     Trend {
         /// Name of the scenario, or observe-PROBE
         scenario: String,

@@ -9,7 +9,7 @@ use super::approval_request::{decide, status};
 use super::gameday::confirm;
 use crate::api::Api;
 use crate::args::{ApproveArgs, Format};
-use crate::cells::{cell, date_time, seconds};
+use crate::cells::{cell, date_time, duration};
 use crate::kind::Kind;
 use crate::output::{Column, Table, print_json, print_lines, print_out};
 use crate::{Fail, Outcome};
@@ -17,7 +17,7 @@ use crate::{Fail, Outcome};
 const STEP_COLUMNS: &[Column<PlannedStep>] = &[
     ("STEP", words::step_name),
     ("ACTION", words::action),
-    ("FOR", |step| seconds(step.hold_seconds)),
+    ("FOR", |step| duration(words::hold_seconds(step))),
     ("UNDO", |step| cell(&step.undo)),
     ("HOSTS", |step| cell(step.hosts.join(", "))),
 ];
@@ -33,7 +33,7 @@ pub(super) async fn approve(api: &mut Api, args: ApproveArgs, format: Format) ->
         let by = if scheduled { "the schedule of " } else { "" };
         let until = date_time(expires_at);
         print_out!("{}: request {number} of {by}{actor}, valid until {until} UTC", plan.cluster);
-        print_lines(&Table::of(STEP_COLUMNS, &plan.steps).lines());
+        print_lines(&Table::of(STEP_COLUMNS, &[plan.load, plan.steps].concat()).lines());
     }
     if !args.yes && !confirm("start this plan now?")? {
         return Err(Fail::no("not approved"));

@@ -197,19 +197,13 @@ fn notes(drills: &[Object<Drill>]) -> Vec<Line> {
             any(|drill| drill.target.is_some()),
             "One target stands for all: its own alerts count, and SLOs as if all targets failed.",
         ),
-        (
-            any(|drill| drill.deliver != "marked"),
-            "Not proved: that the real receivers accept the pages; --deliver marked sends them.",
-        ),
-        (true, "Not proved: that a phone rings, or that the probe tests what your users need."),
     ];
     let notes = notes.into_iter().filter(|(applies, _)| *applies).map(|(_, note)| note.to_owned());
     let next = drills.iter().filter_map(|drill| drill.status.next_at).min();
     let next = next.map(|at| format!("A schedule repeats the drill in {}.", remaining(at)));
-    let told = drills.iter().flat_map(|drill| &drill.status.modes).flat_map(|mode| &mode.told);
-    let unread = told.filter_map(|told| Some((&told.receiver, told.routes_error.as_ref()?)));
-    let unread = BTreeMap::from_iter(unread).into_iter().map(|(name, why)| {
-        format!("Not proved: that {name} passes the pages on; its routes are unknown: {why}.")
-    });
-    notes.chain(unread).chain(next).map(Line::from).collect()
+    notes
+        .chain(probity_api::drill_caveats(drills.iter().map(|drill| &drill.status)))
+        .chain(next)
+        .map(Line::from)
+        .collect()
 }

@@ -12,7 +12,7 @@ pub(super) mod trend;
 use std::io::{BufRead, IsTerminal};
 use std::process::ExitCode;
 
-use probity_api::{GameDay, GameDayPhase, GameDayResult, Object, Plan, Status};
+use probity_api::{GameDay, GameDayPhase, GameDayResult, List, Object, Plan, Status};
 use probity_proto::commands::{self, Commands};
 use probity_rpc::v1::{Observation, StartGameDayReply, StartGameDayRequest};
 use serde_json::Value;
@@ -180,7 +180,7 @@ async fn conclude(
     day: &Value,
     output: Output,
 ) -> Outcome {
-    print_report(output, day, |day| terminal::result_lines(&day.status))?;
+    print_report(output, day, &others(api).await, |day| terminal::result_lines(&day.status))?;
     let status = parse::<Object<GameDay>>(day)?.status;
     if let Some(url) = &status.trace_url {
         print_progress(output, vec![format!("trace   {url}").into()]);
@@ -207,16 +207,29 @@ async fn home_url(api: &mut Api, external_url: &str) -> Option<String> {
     Some(format!("{}://{}", api.web_scheme, member.http_address))
 }
 
+/// The game days of the namespace, newest first. A report can do without them.
+async fn others(api: &mut Api) -> List<GameDay> {
+    let mut all: List<GameDay> = api.get(&api.list_path(Kind::GameDay)).await.unwrap_or_default();
+    all.items.sort_by_key(|day| std::cmp::Reverse(day.status.started_at));
+    all
+}
+
 fn print_report(
     output: Output,
     day: &Value,
+    others: &List<GameDay>,
     lines: fn(&Object<GameDay>) -> Vec<Line>,
 ) -> Result<(), Fail> {
+    let trend = tables::trend(&parse::<Object<GameDay>>(day)?.status, &others.items);
     match output {
         Output::Junit => print_text(&junit::report(&parse(day)?)),
-        Output::Markdown => print_text(&markdown::report(&parse(day)?)),
+        Output::Markdown => print_text(&markdown::report(&parse(day)?, trend)),
         Output::Table | Output::Wide | Output::Json | Output::Yaml | Output::Csv => {
-            print_answer(output.format(), day, lines)?;
+            print_answer(output.format(), day, |day| {
+                let mut lines = lines(day);
+                lines.extend(trend.clone().map(|trend| Line::from(trend).indented()));
+                lines
+            })?;
         }
     }
     Ok(())
@@ -238,12 +251,16 @@ pub(super) async fn report(
     output: Output,
 ) -> Outcome {
     let day = api.read(&api.item_path(Kind::GameDay, name)).await?;
+    let others = others(api).await;
     if let Some(path) = html {
         let view = crate::api::parse(&day)?;
-        std::fs::write(&path, probity_pages::gameday_report(&view, jiff::Timestamp::now()))
-            .map_err(|e| Fail::no(format!("cannot write {}: {e}", path.display())))?;
+        std::fs::write(
+            &path,
+            probity_pages::gameday_report(&view, &others, jiff::Timestamp::now()),
+        )
+        .map_err(|e| Fail::no(format!("cannot write {}: {e}", path.display())))?;
     }
-    print_report(output, &day, report_lines)?;
+    print_report(output, &day, &others, report_lines)?;
     let day = parse::<Object<GameDay>>(&day)?.status;
     Ok(if day.phase == GameDayPhase::Ended { exit_code(&day) } else { ExitCode::SUCCESS })
 }

@@ -288,7 +288,7 @@ const GAME_DAYS: Layout<GameDay> = Layout::of(&[
     ("PHASE", |d| cell(&d.status.phase)),
     ("RESULT", |d| optional(&d.status.result)),
     ("STARTED", |d| ago(d.status.started_at)),
-    ("REASON", |d| optional(&d.status.reason)),
+    ("REASON", |d| optional(&d.status.summary())),
 ]);
 
 const FAULTS: Layout<Fault> = Layout::of(&[

@@ -40,6 +40,8 @@ fn of_step(spec: &ScenarioSpec, step: &ScenarioStep, explores: bool) -> Option<F
         flaw("dependency needs an expectation with verdict: any", "remove it")
     } else if !KINDS.contains(&step.fault.as_str()) || !step.ramp.is_empty() {
         flaw("with verdict: any, a step is one fault without a ramp", &KINDS.join(", "))
+    } else if step.repeat > 1 {
+        flaw("with verdict: any, a step does not repeat", "remove repeat")
     } else if step.dependency.is_empty() {
         flaw("with verdict: any, a step names its dependency", "dependency: redis.shop:6379")
     } else {

@@ -6,6 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use probity_proto::commands::{CHECK_KIND, LOAD_KIND};
+use probity_proto::footprint::{turn_name, written_name};
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{key, lower, units};
@@ -13,7 +15,7 @@ use probity_proto::{key, lower, units};
 use crate::any_kind::AnyKind;
 use crate::fault::undo_word;
 use crate::steps;
-use crate::targets::{Candidate, FleetHost, Need, check_parameters, choose_targets};
+use crate::targets::{self, Candidate, FleetHost, Need, check_parameters, choose_targets};
 
 /// A reason why a scenario cannot be planned with the given parameters and fleet.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -45,12 +47,16 @@ pub fn plan(
     };
     let mut problems = Vec::new();
     let values = fill_parameters(spec, parameters, &mut problems);
+    let spec = &fill_targets(spec, &values, &mut problems);
     let (mut steps, candidates): (Vec<_>, _) = spec
         .steps
         .iter()
-        .flat_map(|s| plan_round(spec, s, &values, fleet, seed, &mut problems))
+        .flat_map(|s| repeated(plan_round(spec, s, &values, fleet, seed, &mut problems), s.repeat))
         .collect();
     make_ids_unique(&mut steps);
+    let plan_load =
+        |load| plan_step(spec, load, Some(LOAD_KIND), &values, fleet, seed, &mut problems);
+    let load = spec.load.iter().filter_map(plan_load).map(|(planned, _)| planned).collect();
     if !problems.is_empty() {
         return Err(problems);
     }
@@ -67,12 +73,68 @@ pub fn plan(
         alert_sources: spec.alert_sources.clone(),
         steady_state: spec.steady_state.clone(),
         steps,
+        load,
         abort_if: spec.abort_if.clone(),
         expect: spec.expect.clone(),
         unconfirmed_labels: String::new(),
         owner: String::new(),
     };
     Ok(Planned { plan, candidates })
+}
+
+/// A scenario with the values of its parameters in its target groups. [`plan`] reports problems.
+pub fn with_filled_targets(scenario: &Resource, parameters: &BTreeMap<String, String>) -> Resource {
+    let mut filled = scenario.clone();
+    if let Some(Spec::Scenario(spec)) = &mut filled.spec {
+        let values = fill_parameters(spec, parameters, &mut Vec::new());
+        *spec = fill_targets(spec, &values, &mut Vec::new());
+    }
+    filled
+}
+
+fn fill_targets(
+    spec: &ScenarioSpec,
+    values: &BTreeMap<String, String>,
+    problems: &mut Vec<PlanProblem>,
+) -> ScenarioSpec {
+    let mut spec = spec.clone();
+    for group in &mut spec.targets {
+        let name = group.name.clone();
+        for (field, text) in targets::templates(group) {
+            let mut report =
+                |why| problems.push(PlanProblem(format!("targets.{name}.{field}: {why}")));
+            match lower::with_parameters(text, values) {
+                // An empty namespace would stand for all.
+                Ok(value) if value.is_empty() && !text.is_empty() => {
+                    report(format!("{text} is empty: give it a value with --set"))
+                }
+                Ok(value) => *text = value,
+                Err(why) => report(why),
+            }
+        }
+    }
+    spec
+}
+
+/// The entries of the plan for one step of the scenario, each with its candidates.
+type Round = Vec<(PlannedStep, Vec<Candidate>)>;
+
+/// One copy of a round for each turn.
+fn repeated(round: Round, turns: u32) -> Round {
+    if turns <= 1 {
+        return round;
+    }
+    let mut all = Vec::new();
+    for turn in 1..=turns {
+        for (mut step, candidates) in round.iter().cloned() {
+            step.name = turn_name(&step.name, turn);
+            if !step.group.is_empty() {
+                step.group = turn_name(&step.group, turn);
+            }
+            all.push((step, candidates));
+        }
+    }
+    all
 }
 
 /// Maximum number of parameters of a game day. A scenario cannot define more.
@@ -136,7 +198,7 @@ fn plan_round(
     fleet: &[FleetHost],
     seed: u64,
     problems: &mut Vec<PlanProblem>,
-) -> Vec<(PlannedStep, Vec<Candidate>)> {
+) -> Round {
     let pause = lower::with_parameters(&step.after, values).and_then(|t| units::parse_duration(&t));
     let after_us = match pause {
         Ok(after_us) => after_us,
@@ -149,11 +211,22 @@ fn plan_round(
         let (name, gate) = (step.name.clone(), step.gate.clone());
         return vec![(PlannedStep { name, gate, after_us, ..PlannedStep::default() }, Vec::new())];
     }
+    if step.check_timeout_us > 0 {
+        return Vec::from_iter(plan_step(
+            spec,
+            step,
+            Some(CHECK_KIND),
+            values,
+            fleet,
+            seed,
+            problems,
+        ));
+    }
     let (mut round, mut whole) = (Vec::new(), Vec::new());
     for member in steps::members(step) {
         let levels = steps::levels(member);
         for (number, level) in (1..).zip(&levels) {
-            let planned = plan_step(spec, level, values, fleet, seed, problems);
+            let planned = plan_step(spec, level, None, values, fleet, seed, problems);
             let Some((mut planned, candidates)) = planned else { break };
             if !step.parallel.is_empty() {
                 planned.group.clone_from(&step.name);
@@ -178,6 +251,10 @@ fn shared_proxy(a: &PlannedStep, b: &PlannedStep) -> Option<PlanProblem> {
     let proxy = |s: &PlannedStep| s.faults.first()?.spec.as_ref()?.params.get("proxy").cloned();
     let overlaps = a.after_us <= b.after_us + b.hold_us && b.after_us <= a.after_us + a.hold_us;
     let name = proxy(a).filter(|_| overlaps && proxy(a) == proxy(b))?;
+    // Two roles can be on different hosts by then.
+    if a.role != b.role {
+        return None;
+    }
     let shared = a.faults.iter().find(|f| b.faults.iter().any(|other| other.prober == f.prober))?;
     Some(PlanProblem(format!(
         "steps {} and {} both disturb fault proxy {name:?} on {}, which takes one fault at a time",
@@ -189,7 +266,7 @@ fn shared_proxy(a: &PlannedStep, b: &PlannedStep) -> Option<PlanProblem> {
 fn make_ids_unique(steps: &mut [PlannedStep]) {
     let mut names = std::collections::BTreeSet::new();
     for (index, step) in steps.iter_mut().enumerate() {
-        if !names.insert(step.name.clone()) {
+        if !names.insert(written_name(&step.name).to_owned()) {
             for fault in &mut step.faults {
                 fault.fault_id.push_str(&format!("/step-{}", index + 1));
             }
@@ -197,16 +274,19 @@ fn make_ids_unique(steps: &mut [PlannedStep]) {
     }
 }
 
+/// `helper` is the kind of the command, if that is a check or a load.
 fn plan_step(
     spec: &ScenarioSpec,
     step: &ScenarioStep,
+    helper: Option<&str>,
     values: &BTreeMap<String, String>,
     fleet: &[FleetHost],
     seed: u64,
     problems: &mut Vec<PlanProblem>,
 ) -> Option<(PlannedStep, Vec<Candidate>)> {
+    let noun = if helper == Some(LOAD_KIND) { "load" } else { "step" };
     let mut report =
-        |message: String| problems.push(PlanProblem(format!("step {}: {message}", step.name)));
+        |message: String| problems.push(PlanProblem(format!("{noun} {}: {message}", step.name)));
     let mut params = BTreeMap::new();
     for (key, text) in &step.with {
         match lower::with_parameters(text, values) {
@@ -231,7 +311,7 @@ fn plan_step(
     if (kind.undo() as i32) < step.undo {
         report(format!("the undo class of {} is only {}", kind.name(), undo_word(kind.undo())));
     }
-    let need = Need { kind, params: &params, hold_us };
+    let need = Need { kind, params: &params, hold_us, is_helper: helper.is_some() };
     let candidates = choose_targets(group, &need, fleet, seed).map_err(report).ok()?;
     let plan_fault = |(number, target): (usize, &Candidate)| {
         let mut params = params.clone();
@@ -240,12 +320,22 @@ fn plan_step(
             params.insert("pod".to_owned(), pod.to_string());
             fault_id = key::joined(&[&step.name, &target.prober, &number.to_string()]);
         }
-        let spec = FaultSpec { kind: step.fault.clone(), params, undo: kind.undo() as i32 };
+        let spec = FaultSpec {
+            kind: helper.unwrap_or(&step.fault).to_owned(),
+            params,
+            undo: kind.undo() as i32,
+        };
         PlannedFault { fault_id, prober: target.prober.clone(), spec: Some(spec) }
     };
     let faults = candidates.iter().filter(|c| c.is_chosen).enumerate().map(plan_fault).collect();
     let (name, dependency) = (step.name.clone(), step.dependency.clone());
-    let planned = PlannedStep { name, dependency, after_us, hold_us, faults, ..Default::default() };
+    let role = targets::role_choice(group, &candidates);
+    let step_of =
+        |hold_us| PlannedStep { name, dependency, after_us, hold_us, role, ..Default::default() };
+    let planned = match helper {
+        Some(_) => PlannedStep { helpers: faults, ..step_of(step.check_timeout_us) },
+        None => PlannedStep { faults, ..step_of(hold_us) },
+    };
     Some((planned, candidates))
 }
 
@@ -283,6 +373,7 @@ mod tests {
                 pods: None,
                 percent: 50,
                 max: 2,
+                where_up: String::new(),
             }],
             steps: vec![ScenarioStep {
                 name: "slow".to_owned(),
@@ -326,6 +417,20 @@ mod tests {
             .map(|p| p.plan.steps[0].faults[0].prober.clone())
             .collect();
         assert!(picks.len() > 1, "20 seeds all picked the same prober");
+    }
+
+    #[test]
+    fn selector_takes_the_value_of_a_parameter() {
+        let mut scenario = scenario();
+        let Some(Spec::Scenario(spec)) = &mut scenario.spec else { unreachable!() };
+        let labels = |value: &str| BTreeMap::from([("delay".to_owned(), value.to_owned())]);
+        spec.targets[0].selector = Some(Selector { match_labels: labels("$(params.delay)") });
+        let mut fleet = [prober("a"), prober("b")];
+        fleet[1].prober.labels = labels("1s");
+
+        let planned = plan(&scenario, &labels("1s"), &fleet, 1).expect("plans");
+
+        assert_eq!(planned.plan.steps[0].faults[0].prober, "b");
     }
 
     #[test]

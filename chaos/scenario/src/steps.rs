@@ -30,5 +30,5 @@ pub(crate) fn duration_us(step: &ScenarioStep, time: &impl Fn(&str) -> Option<u6
     } else {
         step.parallel.iter().filter_map(|member| duration_us(member, time)).max().unwrap_or(0)
     };
-    Some(time(&step.after)?.saturating_add(own_us))
+    Some(time(&step.after)?.saturating_add(own_us).saturating_mul(step.repeat.max(1).into()))
 }

@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 use std::hash::Hasher;
 use std::sync::Arc;
 
-use probity_proto::commands::API_SERVER;
-use probity_proto::commands::Commands;
+use probity_proto::commands::{API_SERVER, Commands, HELPER_CAPABILITY};
 use probity_proto::units::format_duration;
 use probity_proto::v1::*;
 use siphasher::sip::SipHasher13;
@@ -62,6 +61,8 @@ pub(crate) struct Need<'s> {
     pub(crate) kind: AnyKind,
     pub(crate) params: &'s BTreeMap<String, String>,
     pub(crate) hold_us: u64,
+    /// Whether the command is a check or a load.
+    pub(crate) is_helper: bool,
 }
 
 /// Validates the fault parameters of a scenario step. If the step targets pods, also checks that
@@ -101,6 +102,9 @@ fn find_mechanism(prober: &ProberRecord, need: &Need<'_>) -> Result<String, Stri
         let announced = prober.capabilities.iter().filter(|c| c.name == COMMAND_CAPABILITY);
         let allowed: Vec<_> = announced.filter_map(|c| c.detail.parse().ok()).collect();
         Commands::from_params(need.params).check_allowed(&allowed)?;
+        if need.is_helper && !prober.capabilities.iter().any(|c| c.name == HELPER_CAPABILITY) {
+            return Err("its release runs neither checks nor load: upgrade it".to_owned());
+        }
         return Ok("an allowed command".to_owned());
     }
     if let AnyKind::Removal(_) = need.kind {
@@ -177,11 +181,44 @@ pub(crate) fn choose_targets(
     }
     able.sort_by_cached_key(|candidate| shuffle_key(seed, &candidate.name()));
     let mut count = (able.len() * group.percent as usize).div_ceil(100).max(1);
-    if group.max > 0 {
+    // With `whereUp`, the game day chooses among all of them when the step begins.
+    if group.max > 0 && group.where_up.is_empty() {
         count = count.min(group.max as usize);
     }
     able.into_iter().take(count).for_each(|candidate| candidate.is_chosen = true);
     Ok(candidates)
+}
+
+/// What the game day needs to choose by `whereUp`, if the group has that.
+pub(crate) fn role_choice(group: &TargetGroup, candidates: &[Candidate]) -> Option<RoleChoice> {
+    if group.where_up.is_empty() {
+        return None;
+    }
+    let refusal = |c: &Candidate| {
+        let pod = c.pod.as_ref().and_then(|pod| pod.name.as_ref());
+        Some((pod.unwrap_or(&c.prober).clone(), c.mechanism.clone().err()?))
+    };
+    Some(RoleChoice {
+        probe: group.where_up.clone(),
+        max: group.max,
+        match_labels: group.selector.clone().unwrap_or_default().match_labels,
+        refusals: candidates.iter().filter_map(refusal).collect(),
+        is_made: false,
+    })
+}
+
+/// The texts of a group that can refer to parameters, each with its field.
+pub(crate) fn templates(group: &mut TargetGroup) -> Vec<(String, &mut String)> {
+    let hosts = group.selector.iter_mut().flat_map(|selector| &mut selector.match_labels);
+    let mut all =
+        Vec::from_iter(hosts.map(|(key, text)| (format!("selector.matchLabels.{key}"), text)));
+    if let Some(PodTargets { match_labels, namespace, .. }) = &mut group.pods {
+        all.extend(
+            match_labels.iter_mut().map(|(key, text)| (format!("pods.matchLabels.{key}"), text)),
+        );
+        all.push(("pods.namespace".to_owned(), namespace));
+    }
+    all
 }
 
 fn explain_no_target(group: &TargetGroup, need: &Need<'_>, candidates: &[Candidate]) -> String {
@@ -199,6 +236,9 @@ fn explain_no_target(group: &TargetGroup, need: &Need<'_>, candidates: &[Candida
             "no pod matches target group {name:?} (`probity describe prober NAME` shows whether a \
              host can list its pods)"
         ),
+        (n, None) if need.is_helper => {
+            format!("none of {n} probers in target group {name:?} can run it: {why}")
+        }
         (n, None) => {
             format!("none of {n} probers in target group {name:?} can inject {kind}: {why}")
         }
@@ -260,13 +300,30 @@ mod tests {
     #[test]
     fn percentage_and_count_apply_to_the_pods_that_would_not_refuse() {
         let fleet = [host("a", 60), host("b", 60), host("short", 59)];
-        let need = Need { kind: kind("cpu.load"), params: &BTreeMap::new(), hold_us: 60 };
+        let need = Need {
+            kind: kind("cpu.load"),
+            params: &BTreeMap::new(),
+            hold_us: 60,
+            is_helper: false,
+        };
         for (percent, max, expected) in [(100, 0, 4), (50, 0, 2), (1, 0, 1), (100, 3, 3)] {
             let all = choose_targets(&web_pods(percent, max), &need, &fleet, 7).expect("targets");
             assert_eq!(all.iter().filter(|c| c.is_chosen).count(), expected, "{percent} %, {max}");
             let refusing = all.iter().filter(|c| c.mechanism.is_err() && !c.is_chosen);
             assert_eq!(refusing.count(), 5, "{all:?}");
         }
+    }
+
+    #[test]
+    fn prober_of_an_older_release_gets_no_check() {
+        let params = pairs(&[("run[0]", "true")]);
+        let need =
+            Need { kind: kind("command.permanent"), params: &params, hold_us: 0, is_helper: true };
+        let mut old = host("a", 0).prober;
+        old.capabilities[0].name = COMMAND_CAPABILITY.to_owned();
+        old.capabilities[0].detail = "true".to_owned();
+        let refusal = find_mechanism(&old, &need).expect_err("too old");
+        assert!(refusal.ends_with("upgrade it"), "{refusal}");
     }
 
     #[test]

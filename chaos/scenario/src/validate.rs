@@ -10,7 +10,7 @@ use probity_proto::v1::*;
 use crate::any_kind::{AnyKind, similar_kinds};
 use crate::fault::undo_word;
 use crate::steps;
-use crate::targets::check_parameters;
+use crate::targets::{check_parameters, templates};
 
 /// A problem in a scenario, and its place in the document.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,6 +26,8 @@ pub struct SpecProblem {
 /// Validation stops after this many problems. A problem's text can be long, because it lists all
 /// valid alternatives.
 const PROBLEMS_MAX: usize = 100;
+/// Repeats must not make a plan longer than a scenario without them can be.
+const TURNS_MAX: u32 = 100;
 
 /// Returns the problems of a scenario. Stops checking further steps once it has found
 /// `PROBLEMS_MAX`.
@@ -46,10 +48,17 @@ pub fn validate(spec: &ScenarioSpec) -> Vec<SpecProblem> {
         }
     }
     check_names(spec, &mut found);
+    check_helpers(spec, &mut found);
+    check_groups(spec, &mut found);
+    check_turns(spec, &mut found);
     let flaws = crate::exploration::flaws(spec).into_iter().take(PROBLEMS_MAX);
     found.extend(flaws.map(|(path, (message, hint))| SpecProblem { path, message, hint }));
     let time = |text: &str| units::parse_duration(text).ok();
-    let total: u64 = spec.steps.iter().filter_map(|step| steps::duration_us(step, &time)).sum();
+    let total: u64 = spec
+        .steps
+        .iter()
+        .filter_map(|step| steps::duration_us(step, &time))
+        .fold(0, u64::saturating_add);
     if total > spec.max_duration_us {
         found.push(SpecProblem {
             path: "spec.maxDuration".to_owned(),
@@ -63,13 +72,57 @@ pub fn validate(spec: &ScenarioSpec) -> Vec<SpecProblem> {
     found
 }
 
+fn check_turns(spec: &ScenarioSpec, found: &mut Vec<SpecProblem>) {
+    let turns: u32 = spec.steps.iter().map(|step| step.repeat.max(1)).sum();
+    if turns > TURNS_MAX {
+        found.push(SpecProblem {
+            path: "spec.steps".to_owned(),
+            message: format!("has {turns} steps with their repeats"),
+            hint: format!("at most {TURNS_MAX}"),
+        });
+    }
+}
+
+/// Checks the load, and that each check and each load has its own name.
+fn check_helpers(spec: &ScenarioSpec, found: &mut Vec<SpecProblem>) {
+    let load = spec.load.iter().enumerate().map(|(i, load)| (format!("spec.load[{i}]"), load));
+    load.clone().for_each(|(path, load)| check_levels(spec, load, &path, found));
+    let checks = spec.steps.iter().enumerate().filter(|(_, step)| step.check_timeout_us > 0);
+    let all = spec.steps.iter().flat_map(|step| std::iter::once(step).chain(&step.parallel));
+    for (path, helper) in load.chain(checks.map(|(i, step)| (format!("spec.steps[{i}]"), step))) {
+        if all.clone().chain(&spec.load).filter(|other| other.name == helper.name).count() > 1 {
+            found.push(SpecProblem {
+                path: format!("{path}.name"),
+                message: format!("another step or load is named {:?}", helper.name),
+                hint: "give each its own name".to_owned(),
+            });
+        }
+    }
+}
+
+fn check_groups(spec: &ScenarioSpec, found: &mut Vec<SpecProblem>) {
+    for mut group in spec.targets.iter().cloned() {
+        let path = format!("spec.targets.{}", group.name);
+        for (field, text) in templates(&mut group) {
+            let path = format!("{path}.{field}");
+            check_text(spec, text, &path, found);
+            if field.contains("$(") && found.len() < PROBLEMS_MAX {
+                let message = "a parameter cannot be the name of a label".to_owned();
+                found.push(SpecProblem { path, message, hint: "use it in the value".to_owned() });
+            }
+        }
+    }
+}
+
 /// Checks that each name of a step that the scenario relies on means exactly one step.
 fn check_names(spec: &ScenarioSpec, found: &mut Vec<SpecProblem>) {
-    let with_faults = spec.steps.iter().filter(|step| step.gate.is_empty());
+    let with_faults =
+        spec.steps.iter().filter(|step| step.gate.is_empty() && step.check_timeout_us == 0);
     let all = with_faults.flat_map(|step| std::iter::once(step).chain(&step.parallel));
     let names: Vec<&str> = all.map(|step| step.name.as_str()).collect();
     if names.is_empty() && !spec.steps.is_empty() {
-        let (message, hint) = ("has only gates".to_owned(), "add a step with a fault".to_owned());
+        let (message, hint) =
+            ("has only gates and checks".to_owned(), "add a step with a fault".to_owned());
         found.push(SpecProblem { path: "spec.steps".to_owned(), message, hint });
     }
     let groups = spec.steps.iter().enumerate().filter(|(_, step)| !step.parallel.is_empty());
@@ -116,27 +169,31 @@ fn check_references(
     path: &str,
     found: &mut Vec<SpecProblem>,
 ) {
-    let mut add = |field: &str, message: String, hint: String| {
-        found.push(SpecProblem { path: format!("{path}.{field}"), message, hint })
-    };
-    let texts = step
-        .with
-        .iter()
-        .map(|(k, v)| (if is_command(&step.fault) { k.clone() } else { format!("with.{k}") }, v))
-        .chain([("after".to_owned(), &step.after), ("for".to_owned(), &step.r#for)]);
-    for (field, text) in texts {
-        for name in references(text).into_iter().take(PROBLEMS_MAX) {
-            let known = name
-                .strip_prefix("params.")
-                .is_some_and(|p| spec.parameters.iter().any(|known| known.name == p));
-            if !known {
-                let all: Vec<&str> = spec.parameters.iter().map(|p| p.name.as_str()).collect();
-                add(
-                    &field,
-                    format!("$({name}) refers to nothing"),
-                    format!("parameters: {}", all.join(", ")),
-                );
-            }
+    for (key, text) in &step.with {
+        let field = if step.check_timeout_us > 0 {
+            key.replace("run", "check")
+        } else if is_command(&step.fault) {
+            key.clone()
+        } else {
+            format!("with.{key}")
+        };
+        check_text(spec, text, &format!("{path}.{field}"), found);
+    }
+    check_text(spec, &step.after, &format!("{path}.after"), found);
+    check_text(spec, &step.r#for, &format!("{path}.for"), found);
+}
+
+/// Checks that each reference in a text names a parameter.
+fn check_text(spec: &ScenarioSpec, text: &str, path: &str, found: &mut Vec<SpecProblem>) {
+    let known: Vec<&str> = spec.parameters.iter().map(|p| p.name.as_str()).collect();
+    for name in references(text) {
+        let is_known = name.strip_prefix("params.").is_some_and(|name| known.contains(&name));
+        if !is_known && found.len() < PROBLEMS_MAX {
+            found.push(SpecProblem {
+                path: path.to_owned(),
+                message: format!("$({name}) refers to nothing"),
+                hint: format!("parameters: {}", known.join(", ")),
+            });
         }
     }
 }

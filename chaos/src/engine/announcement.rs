@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use probity_host_faults::{Offer, OfferedPod, ask_offer};
+use probity_proto::commands::HELPER_CAPABILITY;
 use probity_proto::v1::{Capability, Pod, UndoClass};
 use probity_scenario::{AnyKind, COMMAND_CAPABILITY, allows, allows_host_faults};
 use tokio::sync::watch;
@@ -59,6 +60,10 @@ fn announce(config: &EngineConfig, offer: Option<Result<Offer, String>>) -> Anno
     for command in &config.commands {
         let named = capability(COMMAND_CAPABILITY.to_owned(), Ok(command.to_string()));
         announcement.capabilities.push(Capability { undo: UndoClass::Supervised.into(), ..named });
+    }
+    if !config.commands.is_empty() {
+        let detail = Ok("the allowed commands, as checks and load".to_owned());
+        announcement.capabilities.push(capability(HELPER_CAPABILITY.to_owned(), detail));
     }
     if let Some(Ok(Offer { pods, .. })) = offer {
         let detail = pods.as_ref().map(|_| String::new()).map_err(String::clone);

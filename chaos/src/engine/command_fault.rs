@@ -92,6 +92,7 @@ pub(super) async fn undo_leftovers(
             ago: begin.elapsed(),
             contacts: Vec::new(),
             met_only_prober: false,
+            helper_end: None,
         });
     }
     Ok(events)

@@ -91,3 +91,29 @@ async fn next_process_finds_the_undo_that_was_written_ahead() {
     assert!(next.path().join("undone").exists());
     assert!(open(next.path(), &[]).await.1.is_empty(), "the undo runs once");
 }
+
+#[tokio::test]
+async fn check_reports_its_exit_code_and_last_lines() {
+    for (script, exit_code, lines) in [
+        ("echo one; echo two >&2; exit 3", Some(3), "one\ntwo"),
+        ("sleep 600 & seq 100000", Some(0), "99996\n99997\n99998\n99999\n100000"),
+        ("kill -9 $$", Some(137), ""),
+        ("exec sleep 600", None, ""),
+    ] {
+        let dir = tempfile::tempdir().expect("a directory");
+        let run = format!("sh -c '{script}'");
+        let (engine, mut events) = open(dir.path(), &[&run]).await;
+        let mut check = order(&run, "unused");
+        check.spec.kind = probity_proto::commands::CHECK_KIND.to_owned();
+        check.spec.params.remove("undoBy[0]");
+
+        engine.start(check).await;
+        expect(&mut events, &[Active]).await;
+        if exit_code.is_none() {
+            engine.renew("f", Duration::ZERO).await;
+        }
+
+        let end = events.recv().await.and_then(|event| event.helper_end).expect("an end");
+        assert_eq!((end.exit_code, &*end.last_lines), (exit_code, lines));
+    }
+}

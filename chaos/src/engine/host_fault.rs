@@ -43,6 +43,8 @@ pub(super) enum News {
     CommandExited(Result<String, String>),
     /// Like `Undone`, for such a step.
     CommandUndone(Result<String, String>),
+    /// The command of a check or a load has ended.
+    HelperEnded(probity_proto::v1::HelperEnd),
 }
 
 /// The engine's handle on one host fault, which runs in its own thread. Dropping the handle undoes

@@ -21,6 +21,8 @@ pub struct EngineConfig {
     pub allow: Vec<String>,
     /// The commands that the owner of the host allows.
     pub commands: Vec<AllowedCommand>,
+    /// The secrets in this directory are hidden in the output of checks and load.
+    pub secrets_dir: Option<PathBuf>,
     /// The lifetime of a toxic that was added through Toxiproxy's API. Each change to the toxic
     /// restarts its timer.
     pub toxic_age_max: Duration,
@@ -62,6 +64,8 @@ pub struct FaultEvent {
     pub contacts: Vec<probity_proto::v1::Contact>,
     /// Whether the fault has met only the prober's own traffic.
     pub met_only_prober: bool,
+    /// At the end of a check or a load: its exit code and its last lines.
+    pub helper_end: Option<probity_proto::v1::HelperEnd>,
 }
 
 #[derive(Debug)]

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use probity_host_faults::{EffectSeen, LEASE, Wish};
-use probity_proto::commands::{Commands, join};
-use probity_proto::v1::{Contact, FaultState, UndoClass};
+use probity_proto::commands::{Commands, is_helper, join};
+use probity_proto::v1::{Contact, FaultState, HelperEnd, UndoClass};
 use probity_scenario::{AnyKind, Claim, Fault, Lease, Lifecycle, Step, allows, undo_class};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::command_fault::CommandFault;
+use super::helper::Helper;
 use super::host_fault::{HostFault, News};
 use super::interface::{EngineConfig, FaultEvent, FaultOrder, Order};
 use super::proxy_fault::ProxyFault;
@@ -47,6 +48,7 @@ enum Applied {
     Proxy(ProxyFault),
     Host(HostFault),
     Command { _handle: CommandFault },
+    Helper { _handle: oneshot::Sender<()> },
 }
 
 struct Active {
@@ -60,6 +62,7 @@ struct Active {
     effect: Option<String>,
     contacts: Vec<Contact>,
     met_only_prober: bool,
+    helper_end: Option<HelperEnd>,
     /// When the fault was last known to be in force.
     confirmed_at: Instant,
     /// When the fault ended, or `None` while it lasts. If the exact time is unknown, this is the
@@ -110,6 +113,7 @@ fn event(order: &FaultOrder, state: FaultState, detail: String) -> FaultEvent {
         ago: Duration::ZERO,
         contacts: Vec::new(),
         met_only_prober: false,
+        helper_end: None,
     }
 }
 
@@ -194,6 +198,7 @@ impl Task {
                     effect: None,
                     contacts: Vec::new(),
                     met_only_prober: false,
+                    helper_end: None,
                     confirmed_at: Instant::now(),
                     undo_at: None,
                 };
@@ -211,6 +216,9 @@ impl Task {
         let means = match AnyKind::find(&order.spec.kind) {
             Some(AnyKind::Host(_)) => Means::Host,
             Some(AnyKind::Command { .. }) => {
+                Means::Command(Commands::from_params(&order.spec.params))
+            }
+            None if is_helper(&order.spec.kind) => {
                 Means::Command(Commands::from_params(&order.spec.params))
             }
             Some(AnyKind::Proxy(_) | AnyKind::Removal(_)) | None => {
@@ -261,6 +269,9 @@ impl Task {
         let spec = &active.order.spec;
         if let Means::Command(commands) = &active.means {
             let commands = commands.clone();
+            if is_helper(&spec.kind) {
+                return self.start_helper(id, commands).await;
+            }
             return self.start_command(id, commands).await;
         }
         if let Means::Proxy(fault) = &active.means {
@@ -301,6 +312,21 @@ impl Task {
         }
     }
 
+    async fn start_helper(&mut self, id: &str, commands: Commands) {
+        let line = join(&commands.run);
+        let helper = match Helper::start(&commands.run) {
+            Ok(helper) => helper,
+            Err(e) => return self.on_applied(id, Err(format!("cannot start `{line}`: {e}"))).await,
+        };
+        let _ = self.journal.write_command(id, &commands, Some(helper.group.as_raw()));
+        self.on_applied(id, Ok(format!("started `{line}`"))).await;
+        let _handle =
+            helper.follow(id.to_owned(), self.config.secrets_dir.clone(), self.news.clone());
+        if let Some(active) = self.active.get_mut(id) {
+            active.applied = Some(Applied::Helper { _handle });
+        }
+    }
+
     /// Only a command that succeeds has injected its fault. Any other is undone at once.
     async fn on_command_exited(&mut self, id: &str, result: Result<String, String>) {
         let Some(active) = self.active.get_mut(id) else { return };
@@ -325,7 +351,7 @@ impl Task {
             None => Ok(String::new()),
             Some(Applied::Proxy(fault)) => fault.undo(&mut self.proxies).await,
             // Dropping the handle starts the undo. The fault's thread reports the result.
-            Some(Applied::Host(_) | Applied::Command { .. }) => return,
+            Some(Applied::Host(_) | Applied::Command { .. } | Applied::Helper { .. }) => return,
         };
         self.on_undone(id, result).await;
     }
@@ -343,6 +369,12 @@ impl Task {
             News::Lost(reason) => self.rules.end(id, &reason, self.now_us()),
             News::CommandExited(result) => self.on_command_exited(id, result).await,
             News::CommandUndone(result) => self.on_undone(id, result).await,
+            News::HelperEnded(end) => {
+                if let Some(active) = self.active.get_mut(id) {
+                    active.helper_end = Some(end);
+                }
+                self.rules.end(id, "its command has ended", self.now_us());
+            }
             News::Undone(result) => {
                 let is_permanent =
                     |active: &Active| active.order.spec.undo() == UndoClass::Permanent;
@@ -385,7 +417,10 @@ impl Task {
         let effect = active.effect.as_ref().map(|met| format!("; {met}")).unwrap_or_default();
         let is_failed_command =
             matches!(active.means, Means::Command(_)) && active.state == FaultState::Wanted;
+        let helper_end = active.helper_end.clone();
+        let has_exited = helper_end.as_ref().is_some_and(|end| end.exit_code.is_some());
         let (state, detail) = match &result {
+            Ok(finding) if has_exited => (FaultState::Undone, finding.clone()),
             Ok(finding) if is_failed_command && !finding.is_empty() => {
                 (FaultState::Refused, format!("{reason}; {finding}"))
             }
@@ -398,6 +433,7 @@ impl Task {
         let end = FaultEvent {
             ago,
             contacts,
+            helper_end,
             met_only_prober: active.met_only_prober,
             ..event(&active.order, state, detail)
         };

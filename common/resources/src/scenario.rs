@@ -26,7 +26,8 @@ const EXPECTED_VERDICTS: &[(&str, Option<Verdict>)] = &[
 
 fields! {
     struct ScenarioFields {
-        /// Parameters, by name. Other fields refer to them as $(params.NAME).
+        /// Parameters, by name. Steps, load and matchLabels of targets refer to them as
+        /// $(params.NAME).
         parameters: BTreeMap<String, ParameterFields> = map_of(LIST_MAX, None, object(as_written)),
         /// A game day whose steps and gates take longer is aborted.
         max_duration: u64 = duration().or("15m"),
@@ -44,6 +45,9 @@ fields! {
         /// Conditions that must hold before the first step. All but those about a budget must hold
         /// again after the last.
         steady_state: Vec<Condition> = list_of(0..=LIST_MAX, "conditions", object(steady)),
+        /// Commands that run from before the first fault until the last one is judged. The end of
+        /// one stops nothing else.
+        load: Vec<ScenarioStep> = scenario_steps::load(),
         /// Steps that run in order.
         steps: Vec<ScenarioStep> =
             list_of(1..=LIST_MAX, "steps", scenario_steps::step()).required(),
@@ -69,6 +73,7 @@ fn scenario(f: ScenarioFields, mistakes: &mut Mistakes) -> ScenarioSpec {
         alert_sources: f.alert_sources,
         targets: f.targets.into_iter().map(target).collect(),
         steady_state: f.steady_state,
+        load: f.load,
         steps: f.steps,
         abort_if: f.abort_if,
         expect: f.expect,
@@ -104,11 +109,15 @@ fields! {
             match_expressions: f.match_expressions,
             namespace: f.namespace,
         }),
+        /// Name of a probe. Chooses the hosts or pods whose target of this probe is up when the
+        /// step begins. With no match, or more than max, the step injects nothing.
+        where_up: String = name(),
         /// The share of the selected hosts or pods that get the faults.
         percent: u32 = int(1..=100).or("100"),
         /// The maximum number of hosts or pods that get the faults.
         max: u32 = int(1..=10_000),
     }
+    rules [Rule::requires("whereUp", "max"), Rule::excludes("whereUp", &["percent"])]
 }
 
 fields! {
@@ -160,7 +169,14 @@ fn expression(f: ExpressionFields, mistakes: &mut Mistakes) -> LabelExpression {
 }
 
 fn target((name, f): (String, TargetFields)) -> TargetGroup {
-    TargetGroup { name, selector: Some(f.selector), percent: f.percent, max: f.max, pods: f.pods }
+    TargetGroup {
+        name,
+        selector: Some(f.selector),
+        percent: f.percent,
+        max: f.max,
+        pods: f.pods,
+        where_up: f.where_up,
+    }
 }
 
 const BUDGET_KEYS: &[&str] = &["budgetLeft", "budgetSpent", "budgetBelow"];
@@ -299,6 +315,9 @@ fields! {
         within: u64 = duration(),
         /// The probe must be up again within this time of the undo.
         recovers_within: u64 = duration(),
+        /// Instead of verdict: the probe may be down for this long in a step, and must be back
+        /// while the fault is in force. After this time, its pages are real.
+        outage_at_most: u64 = duration_in("100ms", "1d"),
         /// For a probe that must stay up: the highest share of bad runs during a fault.
         max_errors: Option<u32> = percent(),
         /// Name of an SLO.
@@ -310,7 +329,9 @@ fields! {
         Rule::one_of("subject", &["alert", "probe", "slo"]),
         Rule::any_of(ALERT_KEYS, ALERT_HAS_NO_GOAL).with("alert").hint(ALERT_GOALS),
         Rule::need(ALERT_KEYS, "alert"),
-        Rule::requires("probe", "verdict"),
+        Rule::requires("probe", "verdict").without("outageAtMost"),
+        Rule::need(&["outageAtMost"], "probe"),
+        Rule::excludes("outageAtMost", &["verdict", "within", "recoversWithin", "maxErrors"]),
         Rule::need(&["verdict", "within", "recoversWithin", "maxErrors", "survives"], "probe"),
         Rule::excludes("maxErrors", &["within", "recoversWithin"]),
         Rule::need(&["receiver"], "firesWithin"),
@@ -349,10 +370,22 @@ fn expectation(f: ExpectationFields, mistakes: &mut Mistakes) -> Expectation {
             let message = "is only for a probe that stays up";
             f.here.mistake(mistakes, "maxErrors", message, "expected verdict: up");
         }
+        if f.verdict == Some(Verdict::Up) && f.within > 0 && f.recovers_within > 0 {
+            let (path, place) = f.here.at().locate("within");
+            let limit = probity_proto::units::format_duration(f.within);
+            let hint = format!(
+                "for a failover, write {{probe: {probe}, outageAtMost: {limit}}}; for an outage \
+                 that lasts until the undo, write verdict: down"
+            );
+            let message = "means up again in this time, also beside recoversWithin";
+            mistakes.warn(&path, place, message, &hint);
+        }
+        let verdict = if f.here.has("outageAtMost") { Some(Verdict::Up) } else { f.verdict };
         Expect::Verdict(VerdictExpectation {
             probe,
-            verdict: f.verdict.unwrap_or(Verdict::Down).into(),
-            explores: f.verdict.is_none(),
+            verdict: verdict.unwrap_or(Verdict::Down).into(),
+            explores: verdict.is_none(),
+            outage_max_us: f.outage_at_most,
             survives: f.survives,
             within_us: f.within,
             recovers_within_us: f.recovers_within,

@@ -73,12 +73,22 @@ pub(super) fn check(spec: &ScenarioSpec, here: &Here, mistakes: &mut Mistakes) {
             here.mistake(mistakes, &key, "is only for the alerts of Probity", "remove it");
         }
     }
+    let only_watches = spec.steps.iter().all(|step| step.fault == "network.watch");
+    let has_check = spec.steps.iter().any(|step| step.check_timeout_us > 0);
+    if spec.expect.is_empty() && !has_check && !only_watches {
+        let (path, place) = here.at().locate("steps");
+        let message = "no expectation judges these steps, so an outage does not fail them";
+        let hint = "add expect: [{probe: NAME, verdict: up, maxErrors: 1%}]";
+        mistakes.warn(&path, place, message, hint);
+    }
     let mut warn = |key: &str| {
         let (path, place) = here.at().locate(key);
         let message = "applies to nothing, because the scenario expects no probe to fail";
         mistakes.warn(&path, place, message, "add {probe: NAME, verdict: down} to expect");
     };
-    if footprint::failing(&spec.expect, &spec.alert_sources).next().is_some() {
+    if footprint::failing(&spec.expect, &spec.alert_sources).next().is_some()
+        || spec.expect.iter().any(|e| footprint::failover(e).is_some())
+    {
         return;
     }
     if spec.notifications.is_some() {

@@ -1,4 +1,5 @@
-//! Defines the steps of a scenario: a fault, a gate, or several faults side by side.
+//! Defines the steps of a scenario: a fault, a check, a gate, or several faults side by side.
+//! A load is stored as a step too.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use crate::define::*;
 
 /// Limit for the parameters of a fault.
 const PARAMETERS_MAX: usize = 100;
-/// Limit for the members of a parallel step, and for the levels of a ramp.
+/// Limit for the members of a parallel step, the levels of a ramp, repeats, and commands of load.
 const PARTS_MAX: usize = 20;
 /// The question of a gate must fit in a line or two.
 const QUESTION_BYTES_MAX: usize = 300;
@@ -69,16 +70,30 @@ fields! {
     ]
 }
 
+fn check_words(here: &Here, key: &str, words: &[String], mistakes: &mut Mistakes) {
+    let is_line = here.written(key).and_then(|node| node.text()).is_some_and(|t| t.contains(' '));
+    if is_line || !words.is_empty() && commands::check(words).is_err() {
+        let hint = "expected for example [kubectl, drain, node-7]";
+        here.mistake(mistakes, key, "is not a list of a program and its arguments", hint);
+    }
+}
+
+/// Gives a step the command of a check or a load, which has neither an undo nor a duration.
+fn with_helper(step: ScenarioStep, run: Vec<String>) -> ScenarioStep {
+    let commands = Commands { run, undo_by: Vec::new() };
+    ScenarioStep {
+        fault: commands.kind().to_owned(),
+        with: commands.to_params(),
+        r#for: "0s".to_owned(),
+        undo: UndoClass::Permanent.into(),
+        ..step
+    }
+}
+
 /// Turns `run` and `undoBy` into a kind of fault and its parameters.
 fn lower_commands(f: &mut FaultFields, mistakes: &mut Mistakes) {
-    for (key, words) in [("run", &f.run), ("undoBy", &f.undo_by)] {
-        let is_line =
-            f.here.written(key).and_then(|node| node.text()).is_some_and(|t| t.contains(' '));
-        if is_line || !words.is_empty() && commands::check(words).is_err() {
-            let hint = "expected for example [kubectl, drain, node-7]";
-            f.here.mistake(mistakes, key, "is not a list of a program and its arguments", hint);
-        }
-    }
+    check_words(&f.here, "run", &f.run, mistakes);
+    check_words(&f.here, "undoBy", &f.undo_by, mistakes);
     let commands = Commands { run: f.run.clone(), undo_by: f.undo_by.clone() };
     f.fault = commands.kind().to_owned();
     f.with = commands.to_params();
@@ -125,9 +140,20 @@ fields! {
         /// Steps that run side by side. The next step follows the last of them.
         parallel: Vec<ScenarioStep> =
             list_of(1..=PARTS_MAX, "steps", object(|f: MemberFields, _| f.step)),
+        /// A program and its arguments, allowed like those of run. Any exit code but 0 fails the
+        /// game day, and the report shows the last lines of the output.
+        check: Vec<String> = list_of(1..=WORDS_MAX, "words", text_like("./count-rows")),
+        /// A check that takes longer is stopped, and is unknown.
+        timeout: u64 = duration_in("1s", "1d").or("1m"),
+        /// How often the step runs. Each turn is judged by itself.
+        repeat: u32 = int(1..=PARTS_MAX as u32),
     }
     rules [
-        Rule::one_of("action", &["fault", "run", "gate", "parallel"]),
+        Rule::one_of("action", &["fault", "run", "gate", "parallel", "check"]),
+        Rule::requires("check", "target"),
+        Rule::excludes("check", &["with", "ramp", "for", "undo", "dependency"]),
+        Rule::need(&["timeout"], "check"),
+        Rule::excludes("repeat", &["gate", "check"]),
         Rule::excludes("gate", FAULT_KEYS),
         Rule::excludes("parallel", FAULT_KEYS),
     ]
@@ -135,7 +161,35 @@ fields! {
 
 /// An item of `steps`.
 pub(super) fn step() -> Type<ScenarioStep> {
-    object(|f: StepFields, _| ScenarioStep { gate: f.gate, parallel: f.parallel, ..f.step })
+    object(|f: StepFields, mistakes| {
+        if f.check.is_empty() {
+            return ScenarioStep { gate: f.gate, parallel: f.parallel, repeat: f.repeat, ..f.step };
+        }
+        check_words(&f.here, "check", &f.check, mistakes);
+        ScenarioStep { check_timeout_us: f.timeout, ..with_helper(f.step, f.check) }
+    })
+}
+
+fields! {
+    struct LoadFields {
+        /// Name of the load.
+        name: String = name().required(),
+        /// A program and its arguments, allowed like those of a step. It gets SIGTERM at the end.
+        run: Vec<String> = list_of(1..=WORDS_MAX, "words", text_like("./write-rows")).required(),
+        /// One of the names in targets.
+        target: String = text().required(),
+    }
+}
+
+/// The field `load`.
+pub(super) fn load() -> Type<Vec<ScenarioStep>> {
+    let one = object(|f: LoadFields, mistakes| {
+        check_words(&f.here, "run", &f.run, mistakes);
+        let after = "0s".to_owned();
+        let step = ScenarioStep { name: f.name, target: f.target, after, ..Default::default() };
+        with_helper(step, f.run)
+    });
+    list_of(0..=PARTS_MAX, "commands", one)
 }
 
 fn question(text: &str) -> Result<String, String> {

@@ -319,9 +319,11 @@ fn schema_and_parser_accept_the_same_documents() {
         // One key more or less does not turn one form of a step or an expectation into another.
         if let Some(expect) = fields["spec"]["properties"].get("expect") {
             let fault = &document["spec"]["steps"][0];
-            for form in
-                [json!({"name": "b", "gate": "Ready?"}), json!({"name": "b", "parallel": [fault]})]
-            {
+            for form in [
+                json!({"name": "b", "gate": "Ready?"}),
+                json!({"name": "b", "parallel": [fault]}),
+                json!({"name": "b", "check": ["a"], "target": "a"}),
+            ] {
                 let document = with(&document, "/spec", "steps", &json!([form]));
                 let step = &fields["spec"]["properties"]["steps"]["items"];
                 comparison.visit(&document, "/spec/steps/0", step);

@@ -64,15 +64,24 @@ fn fields_of_openslo() {
 
 #[test]
 fn fields_of_scenarios() {
-    let with = |more| format!("steps: [{{name: a, fault: a, target: a, for: 1s}}], {more}");
+    let steps = "steps: [{name: a, fault: a, target: a, for: 1s}]";
+    let with = |more| format!("{steps}, expect: [{{probe: a, verdict: up}}], {more}");
+    let expect = |line| format!("{steps}, expect: [{line}]");
     check(
         "Scenario",
         &[
+            (&expect("@"), "{probe: a, outageAtMost: 5s}", "", "no expectation judges these steps"),
+            (
+                &expect("{probe: a, verdict: @, within: 5s, recoversWithin: 9s}"),
+                "down",
+                "up",
+                "within: means up again",
+            ),
             (&with("budget: @"), "count", "exclude", "the scenario expects no probe to fail"),
             (&with("notifications: @"), "deliver", "mark", "the scenario expects no probe to fail"),
             (&with("abortIf: [{alert: a/b, @}]"), "", "verdict: up", "verdict: does not belong"),
             (
-                &with("expect: [{alert: a/b, firesWithin: 1m, @}]"),
+                &expect("{alert: a/b, firesWithin: 1m, @}"),
                 "",
                 "fires: never",
                 "firesWithin: has no effect",

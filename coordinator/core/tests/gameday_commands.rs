@@ -1,6 +1,6 @@
 //! Game days whose fault is a command. The tests play the prober or the observer that runs it.
 
-use probity_proto::commands::{API_SERVER, KIND, OBSERVED_KIND};
+use probity_proto::commands::{API_SERVER, KIND, OBSERVED_KIND, PERMANENT_KIND};
 use probity_proto::v1::FaultState::{Active, Refused, Seen, Undone, Unknown, Unspecified};
 use probity_proto::v1::GameDayResult::{Failed, Inconclusive, Passed};
 use probity_proto::v1::command::Op;
@@ -133,5 +133,30 @@ fn outage_after_the_grace_period_of_a_pod_fails_the_game_day() {
 
     assert!(!fault(&stage).wanted);
     report(&mut stage, Undone);
-    assert_result(&stage.finish(), Failed, "shop stays up");
+    assert_result(&stage.finish(), Failed, "shop did not stay up");
+}
+
+#[test]
+fn command_without_an_undo_outlasts_the_failure_of_another_but_not_a_halt() {
+    for is_halted in [false, true] {
+        let mut steps = vec![step("a", "other", 10), step("b", "forbidden", 10)];
+        steps.iter_mut().for_each(|step| step.group = "both".to_owned());
+        steps[0].faults[0].prober = "p0".to_owned();
+        steps[0].faults[0].spec.get_or_insert_default().kind = PERMANENT_KIND.to_owned();
+        let mut stage = Stage::new();
+        stage.start(plan(steps, vec![stays_up("shop")]));
+        report(&mut stage, Active);
+        stage.play(30);
+        assert!(stage.day().abort_asked && fault(&stage).wanted);
+
+        if is_halted {
+            stage.world.apply(Op::SetHalt(SetHalt::default()));
+        } else {
+            report(&mut stage, Seen);
+        }
+
+        assert!(!fault(&stage).wanted);
+        report(&mut stage, Undone);
+        assert_eq!(stage.finish().result(), Inconclusive);
+    }
 }

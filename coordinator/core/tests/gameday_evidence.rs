@@ -86,7 +86,7 @@ fn harmless_fault_passes() {
 #[test]
 fn probe_stays_up_only_with_good_runs() {
     for (interval_us, hold_s, result, reason) in [
-        (S, 3, Failed, "shop stays up"),
+        (S, 3, Failed, "shop did not stay up"),
         (30 * S, 1, Inconclusive, "shop had no run during step a"),
     ] {
         let mut stage = Stage::new();
@@ -138,7 +138,7 @@ fn recovery_counts_from_the_undo_of_its_own_step() {
         let steps = [step("a", "shop", 6), step("b", "other", 12)];
         let steps = steps.map(|step| PlannedStep { group: group.to_owned(), ..step }).into();
         let day = Stage::new().run(plan(steps, vec![goes_down("shop", S / 5)]));
-        assert_result(&day, Failed, "recovered after undo");
+        assert_result(&day, Failed, "shop did not recover within 200 ms");
         assert!((S..3 * S).contains(&day.measured[1].measured_us), "{:?}", day.measured);
     }
 }
@@ -146,7 +146,7 @@ fn recovery_counts_from_the_undo_of_its_own_step() {
 #[test]
 fn each_outage_must_page() {
     for (receiver_works, result, reason) in
-        [(true, Passed, ""), (false, Failed, "step b: paged after injection")]
+        [(true, Passed, ""), (false, Failed, "step b: shop/down did not page within 15 s")]
     {
         let mut stage = Stage::new();
         let steps = vec![step("a", "shop", 8), step("b", "shop", 8)];
@@ -164,10 +164,10 @@ fn expectation_without_a_step_is_for_the_steps_that_disturb_its_probe() {
     assert_result(&Stage::new().run(both.clone()), Passed, "");
 
     both.expect[1].step = "a".to_owned();
-    assert_result(&Stage::new().run(both), Failed, "cart detected after injection");
+    assert_result(&Stage::new().run(both), Failed, "cart was not down within 5 s");
 
     let none = plan(vec![step("a", "other", 6)], vec![goes_down("shop", 0)]);
-    assert_result(&Stage::new().run(none), Failed, "detected after injection");
+    assert_result(&Stage::new().run(none), Failed, "shop was not down within 5 s");
 }
 
 #[test]

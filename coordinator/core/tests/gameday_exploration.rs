@@ -59,7 +59,7 @@ fn each_fault_ends_with_its_answer_and_pages_nobody() {
 fn optional_dependency_that_has_become_required_fails() {
     let day = Stage::new().run(exploration(&["cart"]));
 
-    assert_result(&day, GameDayResult::Failed, "cart must survive");
+    assert_result(&day, GameDayResult::Failed, "cart did not survive");
 }
 
 #[test]
@@ -159,4 +159,20 @@ fn nothing_survives_a_fault_that_no_traffic_meets() {
 
     assert_eq!(day.result(), GameDayResult::Inconclusive);
     assert_eq!(fates(&day), [Fate::Unknown; 4]);
+}
+
+#[test]
+fn first_try_that_failed_is_a_caveat_of_the_pass() {
+    let mut stage = Stage::new();
+    stage.start(exploration(&["shop"]));
+    for second in 0..60 {
+        stage.broken = (second == 3).then_some("cart");
+        stage.play(1);
+    }
+
+    let day = stage.finish();
+
+    let first = impacts(&day).iter().filter_map(|one| probity_core::gameday::first_try(&day, one));
+    assert!(first.filter(|one| one.probe == "cart").any(|one| one.failed_us >= S as u64));
+    assert_eq!(day.measured[0].bad_runs, 2, "{:?}", day.measured);
 }

@@ -145,7 +145,7 @@ fn observed_command_fails_on_an_unexpected_page() {
     deploy.faults[0].spec.as_mut().expect("a spec").kind =
         probity_proto::commands::OBSERVED_KIND.to_owned();
     let day = Stage::new().run(plan(vec![deploy], vec![stays_up("shop")]));
-    assert_result(&day, Failed, "cart/down never fires");
+    assert_result(&day, Failed, "cart/down fired");
 }
 
 #[test]

@@ -23,6 +23,7 @@ mod gameday;
 mod gameday_commands;
 mod gameday_evidence;
 mod gameday_exploration;
+mod gameday_failover;
 mod gameday_strict;
 mod history;
 mod holds;

@@ -11,15 +11,20 @@ use probity_api::{
     Fault, FaultState, GameDay, GameDayPhase, GameDayResult, Happening, HappeningKind, List,
     Object, UndoClass,
 };
+use probity_proto::commands::is_command;
+use probity_proto::text::shorten;
 
 use crate::charts::bar;
 use crate::controls::end_faults_buttons;
 use crate::gameday_words::{
-    Judgement, actors, beginning, is_alike, is_observed, seconds_to_page, sentence,
+    self as words, actors, beginning, is_observed, seconds_to_page, sentence,
 };
 use crate::shell::{Head, Section, Site, Tone, document, game_day_path, skeleton};
 use crate::times::{Now, Zone, moment};
-use crate::words::{capitalized, count, duration, names, optional, text};
+use crate::words::{duration, names, optional, text};
+
+/// A longer result stands below the heading in full.
+const LEAD_CHARS_MAX: usize = 160;
 
 /// When the first event of this kind happened, in seconds since the game day began.
 fn at(day: &GameDay, what: HappeningKind) -> Option<f64> {
@@ -58,8 +63,11 @@ pub fn gameday(site: &Site, day: &Object<GameDay>, all: &List<GameDay>) -> Strin
             @if let Some(url) = &status.trace_url { a.btn href=(url) { "Trace" } }
         }
     };
+    let link = |Object { metadata, status, .. }: &Object<GameDay>| {
+        html! { a href=(game_day_path(metadata)) data-row { (moment(status.started_at, now)) } }
+    };
     let main = html! {
-        (body(status, &trend(status, all, now), now))
+        (body(status, &trend(status, all, link), now))
         @if status.phase == GameDayPhase::Ended && has_scenario(status) { (again(day)) }
     };
     document(site, &head, &main)
@@ -89,10 +97,11 @@ fn again(day: &Object<GameDay>) -> Markup {
 
 /// Builds the report of a game day as of the time `at`. The report is one HTML file without
 /// scripts, and shows times in UTC. Its only link leads to the trace.
-pub fn gameday_report(day: &Object<GameDay>, at: jiff::Timestamp) -> String {
+pub fn gameday_report(day: &Object<GameDay>, all: &List<GameDay>, at: jiff::Timestamp) -> String {
     const STYLE: &str = concat!(include_str!("style.css"), include_str!("charts.css"));
     let now = Now { at, zone: &Zone::default() };
     let head = head(day, now);
+    let trend = trend(&day.status, all, |other| html! { (text(&other.metadata.name)) });
     let page = html! {
         body.(head.tone.class()) {
             header {
@@ -102,7 +111,7 @@ pub fn gameday_report(day: &Object<GameDay>, at: jiff::Timestamp) -> String {
                     @if let Some(url) = &day.status.trace_url { " " a href=(url) { "Trace" } }
                 }
             }
-            main { (body(&day.status, &html! {}, now)) }
+            main { (body(&day.status, &trend, now)) }
             footer { span { "Probity, " (now.format(at, "%F %T")) ". Times are UTC." } }
         }
     };
@@ -115,24 +124,15 @@ fn head(day: &Object<GameDay>, now: Now<'_>) -> Head {
         Some(GameDayResult::Passed) | None => Tone::Fine,
         _ => Tone::Finding,
     };
-    let (mut sentence, has_failed) =
-        (sentence(status), status.result == Some(GameDayResult::Failed));
-    if has_failed {
-        let failed = status
-            .measured
-            .iter()
-            .filter(|m| Judgement::of(status, m) == Judgement::Missed)
-            .count();
-        let all = count(status.measured.len() as u64, "expectation");
-        sentence = format!("{sentence} {failed} of {all} failed.");
-    }
+    let lead = words::lead(status).unwrap_or_default();
+    let short = shorten(&lead, LEAD_CHARS_MAX);
+    let sentence = format!("{} {}", text(&short), sentence(status)).trim_start().to_owned();
     let mut head = Head::new(Section::GameDays, tone, &name, sentence);
     head.more = html! {
         "Game day " (name) ", " (now.format(status.started_at, "%-d %b, %R")) ", by "
-        (text(&actors(status))) ". "
-        b { (capitalized(result(status))) } "."
-        @if has_failed { " Expected, but not seen: " (optional(&status.reason)) "." }
-        @else if let Some(reason) = &status.reason { " " (capitalized(&text(reason))) "." }
+        (text(&actors(status))) "."
+        @if status.result.is_none() { " " b { "Running" } "." }
+        @if short != lead { " " (text(&lead)) }
     };
     head
 }
@@ -145,9 +145,11 @@ fn body(day: &GameDay, trend: &Markup, now: Now<'_>) -> Markup {
     let is_undone = |f: &Fault| f.state == FaultState::Undone && f.undo != UndoClass::Permanent;
     html! {
         @if crate::exploration_words::explores(day) { (tables::dependencies(day)) }
-        @else { (went(day)) }
+        @else if !words::limits_outage(day) { (went(day)) }
         (chart::chart(day, now))
         @if !day.measured.is_empty() { (tables::expected(day)) }
+        (tables::commands(day))
+        (tables::responses(day))
         (tables::pages(day))
         (tables::steps(day))
         div.half {
@@ -164,7 +166,7 @@ fn body(day: &GameDay, trend: &Markup, now: Now<'_>) -> Markup {
                     @if seconds_to_page(day).is_some() {
                         "A receiver accepted the alert; whether it woke a person is not known. "
                     }
-                    @if day.plan.steps.iter().all(|step| step.run.is_empty()) {
+                    @if !day.faults.iter().any(|fault| is_command(&fault.kind)) {
                         "Only " (names(hosts)) " had the fault."
                     } @else {
                         "Probity sees the exit code of a command, but not what the command did."
@@ -175,27 +177,28 @@ fn body(day: &GameDay, trend: &Markup, now: Now<'_>) -> Markup {
     }
 }
 
-/// A table of the newest game days with the same faults. For each one, it shows the time from the
-/// fault to the notification.
-fn trend(day: &GameDay, all: &List<GameDay>, now: Now<'_>) -> Markup {
-    const SHOWN: usize = 8;
-    let same = all.items.iter().filter(|other| is_alike(&other.status, day));
-    let same: Vec<_> =
-        same.filter(|other| other.status.phase == GameDayPhase::Ended).take(SHOWN).collect();
-    let took = seconds_to_page;
+/// A table of the game days with the same faults. For each one, it shows the outage of a failover,
+/// or else the time from the fault to the notification. `name` draws the first cell.
+fn trend(day: &GameDay, all: &List<GameDay>, name: impl Fn(&Object<GameDay>) -> Markup) -> Markup {
+    let same = words::series(day, &all.items);
+    let is_failover = same.iter().any(|other| words::limits_outage(&other.status));
+    let took = if is_failover { words::outage_seconds } else { seconds_to_page };
     let longest = same.iter().filter_map(|other| took(&other.status)).fold(1e-3, f64::max);
     html! {
         @if same.len() > 1 {
             section {
-                h2 { "Time to the notification, run by run" }
+                h2 { @if is_failover { "Outage" } @else { "Time to the notification" }
+                    ", run by run" }
                 table.t.trend { tbody {
-                    @for Object { metadata, status, .. } in same {
+                    @for other in same {
+                        @let status = &other.status;
                         tr {
-                            td { a href=(game_day_path(metadata)) data-row {
-                                (moment(status.started_at, now))
-                            } }
+                            td { (name(other)) }
                             td { @if let Some(time) = took(status) { (bar(time / longest, "")) } }
-                            td.top { b { (took(status).map_or("none".to_owned(), duration)) } }
+                            td.top { b {
+                                @if is_failover { (text(&words::outage(status))) }
+                                @else { (took(status).map_or("none".to_owned(), duration)) }
+                            } }
                             td { (optional(&status.result)) }
                         }
                     }

@@ -1,21 +1,20 @@
 //! What a report says about a game day. The web page and all formats of the command take their
 //! words from here. The texts are plain, and the caller escapes them.
 
-use std::collections::BTreeSet;
-
 use probity_api::HappeningKind::{CommandStarted, Delivered, EffectSeen, Injected};
 use probity_api::{
-    FaultState, GameDay, GameDayNotifications, GameDayPage, GameDayPhase, GameDayResult, Happening,
-    Measured, MeasuredKind, PlannedStep,
+    FaultState, FirstError, GameDay, GameDayNotifications, GameDayPage, GameDayPhase,
+    GameDayResult, Happening, Measured, MeasuredKind, Object, PlannedStep, ResponseTimes,
 };
-use probity_proto::commands::{OBSERVED_KIND, join};
+use probity_proto::commands::{CHECK_KIND, LOAD_KIND, OBSERVED_KIND, is_helper, join};
 use probity_proto::severity::is_urgent;
+use probity_proto::times::measured;
 
 use crate::exploration_words;
 use crate::words::{capitalized, count, duration, text};
 
-/// How many alerts or probes the first line of a result names.
-const NAMED_MAX: usize = 3;
+/// How many game days a report compares.
+const SERIES_MAX: usize = 8;
 
 /// The result of one expectation, from the worst to the best.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -75,7 +74,7 @@ pub fn is_alike(one: &GameDay, other: &GameDay) -> bool {
             let hold = Some(step.hold_seconds).filter(|_| step.fault != OBSERVED_KIND);
             (step_name(step), step.fault.clone(), params, step.run.clone(), hold, step.hosts.len())
         };
-        day.plan.steps.iter().map(essence).collect()
+        day.plan.steps.iter().chain(&day.plan.load).map(essence).collect()
     };
     one.plan.scenario == other.plan.scenario && steps(one) == steps(other)
 }
@@ -125,26 +124,82 @@ pub fn sentence(day: &GameDay) -> String {
     };
     let explores = exploration_words::explores(day);
     let main = if explores { exploration_words::sentence(day) } else { paging(day) };
-    let caveats = caveats(day).into_iter().map(|caveat| format!(" {}.", capitalized(&caveat)));
+    let caveats =
+        day.caveats().into_iter().map(|caveat| format!(" {}.", capitalized(&text(&caveat))));
     format!("{state}{main}{}", caveats.collect::<String>())
 }
 
-/// What a reader must know even if the game day has passed: unexpected pages, and bad runs.
-pub fn caveats(day: &GameDay) -> Vec<String> {
-    let pages = day.pages.iter().flatten().filter(|page| page.outside_footprint);
-    let pages = pages.map(|page| text(page.alert.as_deref().unwrap_or("in another namespace")));
-    let errors = day.measured.iter().filter_map(|m| {
-        Some(format!("{} of {} for {}", m.bad_runs?, m.runs?, text(m.subject.as_ref()?)))
-    });
-    let lists = [("unexpected pages", BTreeSet::from_iter(pages)), ("bad runs", errors.collect())];
-    let describe = |(what, all): (&str, BTreeSet<String>)| {
-        let more = match all.len().saturating_sub(NAMED_MAX) {
-            0 => String::new(),
-            more => format!(" and {more} more"),
-        };
-        format!("{what}: {}{more}", Vec::from_iter(all.into_iter().take(NAMED_MAX)).join(", "))
+/// The result with the outage and the reason, such as `FAILED: orders was down for 26 s.`
+pub fn lead(day: &GameDay) -> Option<String> {
+    let result = day.result.as_ref()?.as_str().to_uppercase();
+    let outcome = day.outcome().map(|outcome| format!(": {outcome}")).unwrap_or_default();
+    Some(format!("{result}{}.", outcome.trim_end_matches('.')))
+}
+
+/// The longest outage of a game day. `None` if it measured none to its end.
+pub fn outage_seconds(day: &GameDay) -> Option<f64> {
+    if day.outages.iter().any(|outage| !outage.over) {
+        return None;
+    }
+    day.outages.iter().map(|outage| outage.down_seconds).reduce(f64::max)
+}
+
+/// The ended game days with the faults of `day`, up to `day` itself. `all` has the newest first.
+pub fn series<'a>(day: &GameDay, all: &'a [Object<GameDay>]) -> Vec<&'a Object<GameDay>> {
+    let belongs = |other: &GameDay| {
+        other.phase == GameDayPhase::Ended
+            && other.started_at <= day.started_at
+            && is_alike(other, day)
     };
-    lists.into_iter().filter(|(_, all)| !all.is_empty()).map(describe).collect()
+    all.iter().filter(|other| belongs(&other.status)).take(SERIES_MAX).collect()
+}
+
+/// Whether the length of its outage is what a game day is about.
+pub fn limits_outage(day: &GameDay) -> bool {
+    day.measured.iter().any(|m| m.kind == Some(MeasuredKind::Outage))
+}
+
+/// The longest outage of a game day, in words.
+pub fn outage(day: &GameDay) -> String {
+    match outage_seconds(day) {
+        Some(0.0) => "none".to_owned(),
+        Some(seconds) => measured(seconds),
+        None => "unknown".to_owned(),
+    }
+}
+
+/// The median and the slowest of some runs.
+pub fn response_times(times: Option<&ResponseTimes>) -> String {
+    let words = |t: &ResponseTimes| {
+        format!("{}, up to {}", measured(t.median_seconds), measured(t.slowest_seconds))
+    };
+    times.map_or("-".to_owned(), words)
+}
+
+/// The error of a run, with what the server has said.
+pub fn error(error: &FirstError) -> String {
+    let body = error.body_excerpt.as_ref().map(|body| format!("; the server said: {body}"));
+    format!("{}: {}{}", error.reason, error.message, body.unwrap_or_default())
+}
+
+/// Each load and each check: how it has ended, and its last lines.
+pub fn commands(day: &GameDay) -> Vec<(String, &[String])> {
+    let load = day.load_runs.iter().map(|one| ("load", one));
+    let mut all = Vec::new();
+    for (noun, one) in load.chain(day.checks.iter().map(|one| ("check", one))) {
+        let how = match (one.ended_after_seconds, one.exit_code) {
+            (None, _) => "is running".to_owned(),
+            (Some(at), Some(code)) => format!("exited with {code} at +{at:.1} s"),
+            (Some(at), None) => format!("was stopped at +{at:.1} s"),
+        };
+        all.push((format!("{noun} {} on {} {how}", one.name, one.prober), &one.last_lines[..]));
+    }
+    all
+}
+
+/// How long the fault of a step lasts. A gate, a check and a load have no such time.
+pub fn hold_seconds(step: &PlannedStep) -> Option<f64> {
+    if step.gate.is_some() || is_helper(&step.fault) { None } else { Some(step.hold_seconds) }
 }
 
 /// Whether an alert was sent, but did not get to each person who should have it.
@@ -211,11 +266,20 @@ pub fn step_name(step: &PlannedStep) -> String {
 
 /// What a step does, with its parameters.
 pub fn action(step: &PlannedStep) -> String {
+    let Some((probe, max)) = step.where_up.as_ref().zip(step.max) else { return deed(step) };
+    format!("{}, only where {probe} is up when it begins (at most {max})", deed(step))
+}
+
+fn deed(step: &PlannedStep) -> String {
     if let Some(question) = &step.gate {
         format!("asks: {question}")
     } else if step.run.is_empty() {
         let params = step.params.iter().map(|(name, value)| format!(" {name}={value}"));
         step.fault.clone() + &params.collect::<String>()
+    } else if step.fault == CHECK_KIND {
+        format!("check `{}`, timeout {}", join(&step.run), measured(step.hold_seconds))
+    } else if step.fault == LOAD_KIND {
+        format!("load `{}`", join(&step.run))
     } else if step.undo_by.is_empty() {
         format!("`{}`, without an undo", join(&step.run))
     } else {
@@ -226,16 +290,30 @@ pub fn action(step: &PlannedStep) -> String {
 /// The name of an alert that fired, with its severity.
 pub fn alert(page: &GameDayPage) -> String {
     let Some(name) = &page.alert else { return "alerts of other namespaces".to_owned() };
-    let expected = if page.expected { "expected" } else { "not expected" };
+    // The guard on unexpected pages leaves out a probe that may fail, even if it fails too long.
+    let has_paged = page.told_at.is_some() && page.severity.as_deref().is_some_and(is_urgent);
+    let expected = if page.expected {
+        "expected"
+    } else if has_paged && !page.outside_footprint {
+        "real"
+    } else {
+        "not expected"
+    };
     let traits: Vec<&str> = page.severity.as_deref().into_iter().chain([expected]).collect();
     format!("{name} ({})", traits.join(", "))
 }
 
 /// The receivers that accepted an alert.
-pub fn told(page: &GameDayPage) -> String {
+pub fn told(day: &GameDay, page: &GameDayPage) -> String {
     match page.told_at {
         None if !page.receivers.is_empty() => {
             format!("{} had it already", page.receivers.join(", "))
+        }
+        None if page.expected
+            && page.severity.is_some()
+            && day.plan.notifications == Some(GameDayNotifications::Suppress) =>
+        {
+            "suppressed".to_owned()
         }
         None => "nobody".to_owned(),
         Some(_) if page.receivers.is_empty() => "a receiver".to_owned(),

@@ -95,19 +95,18 @@ fn head_names_the_probe_that_is_down_before_older_alerts() {
 #[test]
 fn failed_game_day_says_what_it_missed_and_how_to_page_sooner() {
     let mut day = samples::game_day();
-    day["status"]["reason"] = json!("cart stays up");
+    day["status"]["reason"] = json!("cart did not stay up");
     let events = [(0, "injected"), (5, "down"), (52, "firing"), (53, "delivered")];
     day["status"]["timeline"] =
         events.map(|(at, what)| json!({"offsetSeconds": at, "what": what})).into();
 
     let page = gameday(&site(), &of(day), &List::default());
 
-    let [_, _, sentence, more] = head(&page);
+    let [_, _, sentence, _] = head(&page);
     assert_eq!(
         sentence,
-        "On-call was paged 53 s after the fault began. 1 of 1 expectation failed."
+        "FAILED: cart did not stay up. On-call was paged 53 s after the fault began."
     );
-    assert!(more.ends_with("Failed. Expected, but not seen: cart stays up."), "{more}");
     assert!(page.contains("37\u{a0}s less if the probe pages too"), "{page}");
 }
 

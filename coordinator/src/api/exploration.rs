@@ -17,7 +17,8 @@ pub(super) fn contact(contact: &Contact) -> wire::Contact {
 pub(super) fn impacts(day: &GameDayRecord) -> Vec<wire::Impact> {
     let convert = |impact: &Impact| {
         let step = day.plan.as_ref()?.steps.get(impact.step as usize)?;
-        // Only the second try of a step counts.
+        let first = probity_core::gameday::first_try(day, impact).filter(|first| first.bad > 0);
+        // The second try of a step stands for both.
         (!step.dependency.is_empty()).then(|| wire::Impact {
             step: step.name.clone(),
             probe: impact.probe.clone(),
@@ -29,6 +30,7 @@ pub(super) fn impacts(day: &GameDayRecord) -> Vec<wire::Impact> {
             },
             good: impact.good,
             bad: impact.bad,
+            first_try_failed_seconds: first.map(|first| seconds_u(first.failed_us)),
             back_after_seconds: impact.back_us.map(seconds_u),
             stuck: impact.stuck,
             would_page: impact.receivers.clone(),

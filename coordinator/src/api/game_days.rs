@@ -7,14 +7,14 @@ use std::collections::BTreeSet;
 
 use probity_api::{self as wire, Object};
 use probity_core::{State, gameday, lanes, path_key};
-use probity_proto::commands::{Commands, is_command};
+use probity_proto::commands::{Commands, is_command, is_helper};
 use probity_proto::v1::*;
 use probity_scenario::Candidate;
 use serde_json::Value;
 
 use super::convert::{milli, seconds, seconds_u, text, time, timestamp, undo};
-use super::exploration;
 use super::item::named;
+use super::{exploration, game_day_findings as findings};
 
 /// A game day's plan lists, for each step, all targets that get the fault. It also lists candidates
 /// that were not chosen, up to this many.
@@ -32,7 +32,8 @@ fn target(candidate: &Candidate) -> wire::PlannedTarget {
 }
 
 fn step(step: &PlannedStep, candidates: &[Candidate]) -> wire::PlannedStep {
-    let mut spec = step.faults.first().and_then(|f| f.spec.clone()).unwrap_or_default();
+    let faults = if step.helpers.is_empty() { &step.faults } else { &step.helpers };
+    let mut spec = faults.first().and_then(|f| f.spec.clone()).unwrap_or_default();
     let Commands { run, undo_by } = Commands::from_params(&spec.params);
     if is_command(&spec.kind) {
         spec.params.clear();
@@ -45,8 +46,8 @@ fn step(step: &PlannedStep, candidates: &[Candidate]) -> wire::PlannedStep {
     }
     let mut listed: Vec<&Candidate> = candidates.iter().collect();
     listed.sort_by_key(|candidate| (!candidate.is_chosen, candidate.mechanism.is_ok()));
-    listed.truncate(step.faults.len() + UNCHOSEN_MAX);
-    let hosts: BTreeSet<&String> = step.faults.iter().map(|f| &f.prober).collect();
+    listed.truncate(faults.len() + UNCHOSEN_MAX);
+    let hosts: BTreeSet<&String> = faults.iter().map(|f| &f.prober).collect();
     wire::PlannedStep {
         name: step.name.clone(),
         group: text(&step.group),
@@ -62,6 +63,8 @@ fn step(step: &PlannedStep, candidates: &[Candidate]) -> wire::PlannedStep {
         after_seconds: seconds_u(step.after_us),
         hold_seconds: seconds_u(step.hold_us),
         hosts: hosts.into_iter().cloned().collect(),
+        where_up: step.role.as_ref().map(|role| role.probe.clone()),
+        max: step.role.as_ref().map(|role| role.max),
         targets_omitted: candidates.len() - listed.len(),
         targets: listed.into_iter().map(target).collect(),
     }
@@ -88,8 +91,34 @@ pub(super) fn plan(cluster: &str, plan: &GameDayPlan, candidates: &[Vec<Candidat
         diverted_to: plan.notifications.as_ref().and_then(|n| text(&n.receiver)),
         max_duration_seconds: seconds_u(plan.max_duration_us),
         steps: plan.steps.iter().enumerate().map(explain).collect(),
+        load: plan.load.iter().map(|load| step(load, &[])).collect(),
         ..wire::Plan::default()
     }
+}
+
+/// A plan with the targets that `whereUp` would choose now.
+fn with_present_roles(
+    state: &State,
+    of: &GameDayPlan,
+    candidates: &[Vec<Candidate>],
+) -> wire::Plan {
+    let mut shown = plan(&state.meta().cluster_name, of, candidates);
+    let all = of.steps.iter().chain(&of.load).zip(shown.steps.iter_mut().chain(&mut shown.load));
+    for (index, (planned, shown)) in all.enumerate() {
+        let Some(role) = &planned.role else { continue };
+        let chosen = gameday::roles::choose(state, of, planned).unwrap_or_default();
+        let mut candidates = candidates.get(index).cloned().unwrap_or_default();
+        for (position, able) in candidates.iter_mut().filter(|c| c.is_chosen).enumerate() {
+            able.is_chosen = chosen.contains(&position);
+        }
+        let hosts = gameday::roles::hosts_of(state, &of.namespace, &role.probe);
+        candidates.retain(|c| c.mechanism.is_ok() || c.pod.is_some() || hosts.contains(&c.prober));
+        let mut narrowed = planned.clone();
+        gameday::roles::narrow(&mut narrowed, &chosen);
+        *shown =
+            wire::PlannedStep { hosts: step(&narrowed, &[]).hosts, ..step(planned, &candidates) };
+    }
+    shown
 }
 
 /// The JSON of a plan, for `gameday plan`. Unlike in a game day's status, a step without an object
@@ -106,7 +135,7 @@ pub(crate) fn plan_json(state: &State, of: &GameDayPlan, candidates: &[Vec<Candi
     let previewed = wire::Plan {
         warnings,
         costs: gameday::preview::costs(state, of).into_iter().map(cost).collect(),
-        ..plan(&state.meta().cluster_name, of, candidates)
+        ..with_present_roles(state, of, candidates)
     };
     let mut json = serde_json::to_value(previewed).unwrap_or_default();
     for step in json["steps"].as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut)
@@ -152,6 +181,17 @@ pub(super) fn fault(f: &FaultRecord) -> Object<wire::Fault> {
     named("Fault", f.game_day.split('/').next().unwrap_or_default(), &f.id).with(fault_status(f))
 }
 
+fn phase(d: &GameDayRecord) -> wire::GameDayPhase {
+    match d.phase() {
+        GameDayPhase::Steady => wire::GameDayPhase::Steady,
+        GameDayPhase::Steps => wire::GameDayPhase::Steps,
+        GameDayPhase::Undoing => wire::GameDayPhase::Undoing,
+        GameDayPhase::Settling => wire::GameDayPhase::Settling,
+        GameDayPhase::Ended => wire::GameDayPhase::Ended,
+        GameDayPhase::Unspecified => "unspecified".into(),
+    }
+}
+
 /// A game day without its lanes.
 pub(crate) fn game_day(state: &State, d: &GameDayRecord) -> Object<wire::GameDay> {
     let stored = d.plan.clone().unwrap_or_default();
@@ -169,7 +209,8 @@ pub(crate) fn game_day(state: &State, d: &GameDayRecord) -> Object<wire::GameDay
         end_ppm: b.end_ppm,
         bad: b.bad_end.saturating_sub(b.bad_start),
     });
-    let faults = || state.faults.iter().filter(|f| f.game_day == key);
+    let is_fault = |f: &&FaultRecord| !f.spec.as_ref().is_some_and(|spec| is_helper(&spec.kind));
+    let faults = || state.faults.iter().filter(|f| f.game_day == key).filter(is_fault);
     let with_level = |f: &FaultRecord| wire::Fault {
         level: gameday::ramps::of_fault(&stored, &f.id),
         ..fault_status(f)
@@ -179,14 +220,7 @@ pub(crate) fn game_day(state: &State, d: &GameDayRecord) -> Object<wire::GameDay
     let is_left = faults().any(|f| by_command(f) && f.state() == FaultState::Unknown);
     named("GameDay", &stored.namespace, &stored.name).with(wire::GameDay {
         plan: plan(&state.meta().cluster_name, &stored, &[]),
-        phase: match d.phase() {
-            GameDayPhase::Steady => wire::GameDayPhase::Steady,
-            GameDayPhase::Steps => wire::GameDayPhase::Steps,
-            GameDayPhase::Undoing => wire::GameDayPhase::Undoing,
-            GameDayPhase::Settling => wire::GameDayPhase::Settling,
-            GameDayPhase::Ended => wire::GameDayPhase::Ended,
-            GameDayPhase::Unspecified => "unspecified".into(),
-        },
+        phase: phase(d),
         step: d.step,
         at_gate: d.at_gate,
         result: match d.result() {
@@ -212,6 +246,10 @@ pub(crate) fn game_day(state: &State, d: &GameDayRecord) -> Object<wire::GameDay
             .evidence
             .as_ref()
             .map(|_| d.pages.iter().map(|p| page(state, &stored, p)).collect()),
+        outages: findings::outages(d),
+        responses: findings::responses(d),
+        checks: findings::commands(state, d, &stored.steps),
+        load_runs: findings::commands(state, d, &stored.load),
         impacts: exploration::impacts(d),
         pages_omitted: d.pages_dropped,
         accounts: d.accounts.iter().filter_map(account).collect(),
@@ -260,6 +298,8 @@ fn measured(m: &Measured) -> wire::Measured {
             MeasuredKind::Undisturbed => Some(wire::MeasuredKind::Undisturbed),
             MeasuredKind::Verdict => Some(wire::MeasuredKind::Verdict),
             MeasuredKind::NeverFires => Some(wire::MeasuredKind::NeverFires),
+            MeasuredKind::Outage => Some(wire::MeasuredKind::Outage),
+            MeasuredKind::Check => Some(wire::MeasuredKind::Check),
             MeasuredKind::Budget => Some(wire::MeasuredKind::Budget),
             MeasuredKind::SteadyState => Some(wire::MeasuredKind::SteadyState),
         },

@@ -15,6 +15,7 @@ mod evidence;
 mod exploration;
 #[cfg(any(test, feature = "fuzz"))]
 mod fixed_state;
+mod game_day_findings;
 mod game_days;
 pub(crate) mod history;
 mod incident;

@@ -172,6 +172,8 @@ pub(super) struct Seen {
     pub(super) after: Key,
     pub(super) up: usize,
     pub(super) down: usize,
+    /// The checks in `down` that only lack a role, which is not a problem.
+    pub(super) standby: usize,
     pub(super) unknown: usize,
     /// The number of checks that are paused by maintenance.
     pub(super) paused: usize,
@@ -201,6 +203,7 @@ impl Seen {
             after: Key::default(),
             up: 0,
             down: 0,
+            standby: 0,
             unknown: 0,
             paused: 0,
             broken: 0,
@@ -309,7 +312,8 @@ pub(super) fn combine(head: Head, overview: Overview, seen: Seen, survey: Survey
     found.first(o.failing, "discoveries fail");
     found.first(o.held, "probes have targets that are held");
     found.first(o.alerts, "alerts fire");
-    let (broken, down) = (seen.broken - seen.first_broken.len(), seen.down - seen.first_down.len());
+    let broken = seen.broken - seen.first_broken.len();
+    let down = seen.down - seen.standby - seen.first_down.len();
     found.counted(seen.first_broken, broken, "checks cannot be reached from some probers");
     found.counted(seen.first_down, down, "checks are down");
     found.first(o.untold, "receivers cannot be notified");

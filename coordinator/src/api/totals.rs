@@ -113,7 +113,9 @@ impl Seen {
             }
             Verdict::Down => {
                 self.down += 1;
-                if self.first_down.len() < TOLD {
+                if alerting::is_standby(state, check) {
+                    self.standby += 1;
+                } else if self.first_down.len() < TOLD {
                     self.first_down.push(down(state, check));
                 }
             }

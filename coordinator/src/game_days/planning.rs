@@ -43,11 +43,12 @@ pub(crate) async fn plan(
     };
     let probers =
         api::fold(node, |state| &state.probers, Vec::new(), take).await.map_err(Status::from)?;
-    let (mut present, error) = match labels::relabel(&scenario, &probers).await {
+    let filled = probity_scenario::with_filled_targets(&scenario, &parameters);
+    let (mut present, error) = match labels::relabel(&filled, &probers).await {
         Ok(present) => (present, None),
         Err(error) => (probers.clone(), Some(error)),
     };
-    present.extend(evictions::candidates(&scenario).await.map_err(Status::failed_precondition)?);
+    present.extend(evictions::candidates(&filled).await.map_err(Status::failed_precondition)?);
     let planned = run_blocking(move || {
         let plan = probity_scenario::plan(&scenario, &parameters, &present, seed);
         plan.map_err(|problems| {

@@ -68,10 +68,22 @@ fn mistakes_in_steps_are_named() {
         ("{name: a, gate: Ready, for: 1s}".to_owned(), "", "spec.steps[0].gate: "),
         ("{name: a, gate: Ready}".to_owned(), "", "spec.steps: has only gates"),
         (format!("{{name: b, parallel: [{a}, {a}]}}"), "", "steps a and a both disturb"),
+        ("{name: c, check: [x], target: t}".to_owned(), "", "spec.steps: has only gates and"),
+        ("{name: c, check: [x], target: t, for: 1s}".to_owned(), "", "spec.steps[0].check: "),
+        (format!("{a}, {{name: a, check: [x], target: t}}"), "", "spec.steps[1].name: another"),
+        (a.to_owned(), "{probe: w, verdict: up, outageAtMost: 1s}", "spec.expect[0].outageAtMost"),
         (a.to_owned(), "{step: b, probe: w, verdict: up}", "spec.expect[0].step: no step \"b\""),
         (format!("{a}, {a}"), "{step: a, probe: w, verdict: up}", "spec.expect[0].step: 2 steps"),
     ] {
         let said = plan(&steps, expect).expect_err(&steps);
         assert!(said.starts_with(problem), "{steps}: {said}");
     }
+}
+
+#[test]
+fn each_turn_of_a_step_has_its_own_name_and_id() {
+    let steps =
+        plan("{name: a, SLOW, with: {proxy: x, delay: 1s}, repeat: 2}", "").expect("a plan");
+    let names = Vec::from_iter(steps.iter().map(|s| (&*s.name, &*s.faults[0].fault_id)));
+    assert_eq!(names, [("a #1", "a/p"), ("a #2", "a/p/step-2")]);
 }

@@ -236,9 +236,9 @@ struct ReportQuery {
 page!(game_day(reader, Path(name) => Path<String>, Query(asked) => Query<ReportQuery>) {
     let (namespace, name) = name.split_once('/').unwrap_or(("default", &name));
     let day = reader.one(namespace, name, "").await?;
-    if asked.report {
-        return Ok(probity_pages::gameday_report(&day, reader.site.as_of.time));
-    }
     let all = reader.list(&format!("namespace={namespace}&limit=50")).await?;
+    if asked.report {
+        return Ok(probity_pages::gameday_report(&day, &all, reader.site.as_of.time));
+    }
     Ok(probity_pages::gameday(&reader.site, &day, &all))
 });

@@ -351,10 +351,11 @@ impl FaultBook {
         }
     }
 
-    /// Adds the servers that a fault has found to the report that [`Self::on_event`] has just made.
-    pub fn add_contacts(&mut self, contacts: &[Contact]) {
+    /// Adds what a fault or a check has found to the report that [`Self::on_event`] has just made.
+    pub fn add_findings(&mut self, contacts: &[Contact], helper_end: Option<&HelperEnd>) {
         for (_, report) in self.unsaved.last_mut().into_iter().chain(self.reports.last_mut()) {
             report.contacts = contacts.to_vec();
+            report.helper_end = helper_end.cloned();
         }
     }
 
@@ -415,6 +416,7 @@ impl FaultBook {
             undo: undo as i32,
             contacts: Vec::new(),
             met_only_prober: false,
+            helper_end: None,
         };
         self.unsaved.push((self.next_number, report.clone()));
         self.reports.push((self.next_number, report));

@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::alerts::Hold;
-use crate::game_days::UndoClass;
+use crate::game_day_plans::UndoClass;
 use crate::probes::Runs;
 use crate::time::{OptionalTime, Time};
 use crate::words::words;

@@ -190,3 +190,23 @@ pub struct DrillFix {
     /// One line of YAML, or a command. Words in capitals stand for the user's own values.
     pub line: String,
 }
+
+/// What drills do not prove, even if they pass. The command and the operator both say this.
+pub fn drill_caveats<'a>(drills: impl Iterator<Item = &'a Drill> + Clone) -> Vec<String> {
+    let mut doubts = std::collections::BTreeSet::new();
+    for told in drills.clone().flat_map(|drill| &drill.modes).flat_map(|mode| &mode.told) {
+        let name = &told.receiver;
+        if told.state == DrillReceiverState::Untested {
+            doubts.insert(format!("{name} works; it was never tested"));
+        }
+        if let Some(why) = &told.routes_error {
+            doubts.insert(format!("{name} passes the pages on; its routes are unknown: {why}"));
+        }
+    }
+    let mut all = Vec::from_iter(doubts);
+    if drills.into_iter().any(|drill| drill.deliver != "marked") {
+        all.push("the real receivers accept the pages; --deliver marked sends them".to_owned());
+    }
+    all.push("a phone rings, or that the probe tests what your users need".to_owned());
+    all.iter().map(|claim| format!("Not proved: that {claim}.")).collect()
+}

@@ -48,6 +48,9 @@ pub struct Impact {
     pub good: u64,
     /// The bad runs during the fault.
     pub bad: u64,
+    /// If the step was tried twice: for how long the runs failed in the first try.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_try_failed_seconds: Option<f64>,
     /// The time from the undo until the runs were good again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub back_after_seconds: Option<f64>,

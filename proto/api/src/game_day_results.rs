@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::probes::Outcome;
 use crate::time::{OptionalTime, Time};
 use crate::words::words;
 
@@ -17,7 +18,7 @@ pub struct GameDayPage {
     /// Its severity.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub severity: Option<String>,
-    /// Whether the scenario expects this alert to fire.
+    /// Whether the scenario expects this alert, or the outage behind it.
     pub expected: bool,
     /// The newest step at that time. Absent before the first fault.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -74,6 +75,10 @@ words! {
         Budget = "budget",
         /// A condition of the steady state, after the last step.
         SteadyState = "steady_state",
+        /// How long a probe was down in a step.
+        Outage = "outage",
+        /// The exit code of a check.
+        Check = "check",
     }
 }
 
@@ -127,4 +132,99 @@ pub struct Measured {
     /// With `badRuns`: all runs during that fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub runs: Option<u64>,
+}
+
+impl Measured {
+    /// The result in words. `duration` formats seconds.
+    pub fn value(&self, duration: impl Fn(f64) -> String) -> Option<String> {
+        let Some(seconds) = self.measured_seconds else { return self.text.clone() };
+        let ends = [Some(MeasuredKind::Recovery), Some(MeasuredKind::Resolution)];
+        Some(if seconds == 0.0 && self.kind == Some(MeasuredKind::Outage) {
+            "no outage".to_owned()
+        } else if seconds == 0.0 && ends.contains(&self.kind) {
+            "before the undo".to_owned()
+        } else {
+            duration(seconds)
+        })
+    }
+}
+
+/// How long a probe was down in one step.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct GameDayOutage {
+    /// The name of the probe.
+    pub probe: String,
+    /// The name of the step.
+    pub step: String,
+    /// The length of the outage, or 0 if there was none.
+    pub down_seconds: f64,
+    /// Whether the game day has seen the end of the outage.
+    pub over: bool,
+}
+
+/// What the targets of a probe answered during a game day.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Responses {
+    /// The name of the probe.
+    pub probe: String,
+    /// The good runs before the first fault.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub before: Option<ResponseTimes>,
+    /// The good runs while a fault was in force.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub during: Option<ResponseTimes>,
+    /// The good runs after a fault.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub after: Option<ResponseTimes>,
+    /// Up to 8 different errors, oldest first.
+    pub errors: Vec<FirstError>,
+}
+
+/// The durations of good runs.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ResponseTimes {
+    /// The median.
+    pub median_seconds: f64,
+    /// The longest one.
+    pub slowest_seconds: f64,
+}
+
+/// The first bad run with one error.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FirstError {
+    /// When the run began, counted from the start of the game day.
+    pub offset_seconds: f64,
+    /// The name of the prober.
+    pub prober: String,
+    /// Why the run was bad.
+    pub reason: Outcome,
+    /// The error, without secrets.
+    pub message: String,
+    /// The start of the server's response.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub body_excerpt: Option<String>,
+}
+
+/// A check or a load on one host.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct GameDayCommand {
+    /// Its name in the scenario.
+    pub name: String,
+    /// The prober that runs it.
+    pub prober: String,
+    /// When it ended, counted from the start of the game day.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ended_after_seconds: Option<f64>,
+    /// Whether it ended before the game day asked for that.
+    pub ended_unasked: bool,
+    /// Absent if it still runs, did not start, or was stopped.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exit_code: Option<i32>,
+    /// The end of its output, without secrets.
+    pub last_lines: Vec<String>,
 }

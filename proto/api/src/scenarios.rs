@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::game_days::Plan;
+use crate::game_day_plans::Plan;
 use crate::time::{OptionalTime, Time};
 use crate::words::words;
 

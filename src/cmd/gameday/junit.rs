@@ -36,7 +36,7 @@ fn of_result(class: &str, day: &GameDay) -> Case {
         Some(Aborted | Inconclusive | Other(_)) | None => CaseResult::Unknown,
     };
     let mut message = day.result.as_ref().map_or("still running", |r| r.as_str()).to_owned();
-    message.extend(day.reason.iter().map(|reason| format!(": {reason}")));
+    message.extend(day.summary().map(|reason| format!(": {reason}")));
     let (class, name) = (class.to_owned(), "result".to_owned());
     Case { class, name, seconds: 0.0, result, message, details: Vec::new() }
 }
@@ -64,10 +64,15 @@ fn log(day: &GameDay) -> Vec<String> {
             columns.iter().map(|(name, of)| format!("{}: {}", name.to_lowercase(), of(item)));
         cells.collect::<Vec<_>>().join("; ")
     }
-    let mut lines = vec![words::sentence(day)];
-    lines.extend(day.plan.steps.iter().map(|step| line(tables::STEPS, step)));
-    lines.extend(day.pages.iter().flatten().map(|page| line(tables::PAGES, page)));
+    let mut lines = Vec::from_iter(words::lead(day).into_iter().chain([words::sentence(day)]));
+    lines.extend(tables::steps(day).iter().map(|step| line(tables::STEPS, step)));
+    lines.extend(tables::pages(day).iter().map(|page| line(tables::PAGES, page)));
     lines.extend(tables::remarks(day));
+    lines.extend(day.responses.iter().map(|one| line(tables::RESPONSES, one)));
+    for (heading, quoted) in tables::quotations(day) {
+        lines.push(heading);
+        lines.extend(quoted.iter().map(|line| format!("  {line}")));
+    }
     for event in &day.timeline {
         lines.push(format!("+{:.1} s {} {}", event.offset_seconds, event.what, event.detail));
     }

@@ -13,14 +13,22 @@ const TIMELINE: &[Column<Happening>] = &[
     ("DETAIL", |event| event.detail.clone()),
 ];
 
-pub(super) fn report(Object { metadata, status: day, .. }: &Object<GameDay>) -> String {
+pub(super) fn report(
+    Object { metadata, status: day, .. }: &Object<GameDay>,
+    trend: Option<String>,
+) -> String {
     let result = day.result.as_ref().map_or("running", |result| result.as_str()).to_uppercase();
     let mut out = format!("# Game day {}: {}\n\n", escape(&metadata.name), escape(&result));
+    out.extend(words::lead(day).map(|lead| format!("**{}** ", escape(&lead))));
     out += &format!("{}\n\n", escape(&words::sentence(day)));
     let reason = day.reason.clone().map(|reason| ("reason", reason));
     let facts = reason.into_iter().chain(tables::facts(day));
     let facts = facts.filter(|(name, _)| *name != tables::TRACE);
-    for line in facts.map(|(name, value)| format!("{name}: {value}")).chain(tables::remarks(day)) {
+    for line in facts
+        .map(|(name, value)| format!("{name}: {value}"))
+        .chain(tables::remarks(day))
+        .chain(trend)
+    {
         out += &format!("- {}\n", escape(&line));
     }
     if let Some(url) = &day.trace_url {
@@ -32,8 +40,13 @@ pub(super) fn report(Object { metadata, status: day, .. }: &Object<GameDay>) -> 
     timeline.sort_by_key(|event| event.at);
     out += &table("Dependencies", tables::DEPENDENCIES, &exploration_words::rows(day));
     out += &table("Expected and measured", tables::EXPECTATIONS, &tables::rows(day));
-    out += &table("Alerts that fired", tables::PAGES, day.pages.as_deref().unwrap_or_default());
-    out += &table("Steps", tables::STEPS, &day.plan.steps);
+    out += &table("Response times", tables::RESPONSES, &day.responses);
+    for (heading, lines) in tables::quotations(day) {
+        out += &format!("\n{}\n\n", escape(&heading));
+        out.extend(lines.iter().map(|line| format!("    {}\n", printable(line))));
+    }
+    out += &table("Alerts that fired", tables::PAGES, &tables::pages(day));
+    out += &table("Steps", tables::STEPS, &tables::steps(day));
     out + &table("Timeline", TIMELINE, &timeline)
 }
 

@@ -1,7 +1,7 @@
 //! The content of a game day's report, as facts and tables of plain text. The terminal, Markdown
 //! and JUnit all take it from here, so that they say the same.
 
-use probity_api::{FaultState, GameDay, GameDayPage, Measured, PlannedStep};
+use probity_api::{FaultState, GameDay, GameDayPage, Measured, Object, PlannedStep, Responses};
 use probity_pages::exploration_words;
 use probity_pages::gameday_words::{self as words, Judgement};
 
@@ -10,17 +10,22 @@ use crate::output::Column;
 
 pub(super) const STEPS: &[Column<PlannedStep>] = &[
     ("STEP", words::step_name),
-    ("FOR", |step| duration(Some(step.hold_seconds).filter(|_| step.gate.is_none()))),
+    ("FOR", |step| duration(words::hold_seconds(step))),
     ("HOSTS", |step| cell(step.hosts.join(", "))),
     ("ACTION", words::action),
 ];
 
-pub(super) const PAGES: &[Column<GameDayPage>] = &[
-    ("ALERT", words::alert),
-    ("STEP", |page| optional(&page.step)),
-    ("FIRED AFTER", |page| duration(page.fired_after_seconds)),
-    ("TOLD AFTER", |page| duration(page.told_after_seconds)),
-    ("TOLD", words::told),
+/// The alerts that fired, each with its receivers in words.
+pub(super) fn pages(day: &GameDay) -> Vec<(GameDayPage, String)> {
+    day.pages.iter().flatten().map(|page| (page.clone(), words::told(day, page))).collect()
+}
+
+pub(super) const PAGES: &[Column<(GameDayPage, String)>] = &[
+    ("ALERT", |(page, _)| words::alert(page)),
+    ("STEP", |(page, _)| optional(&page.step)),
+    ("FIRED AFTER", |(page, _)| duration(page.fired_after_seconds)),
+    ("TOLD AFTER", |(page, _)| duration(page.told_after_seconds)),
+    ("TOLD", |(_, told)| told.clone()),
 ];
 
 pub(super) const DEPENDENCIES: &[Column<exploration_words::Row>] = &[
@@ -30,6 +35,40 @@ pub(super) const DEPENDENCIES: &[Column<exploration_words::Row>] = &[
     ("BACK AFTER", |row| row.back_after.clone()),
     ("WOULD PAGE", |row| row.would_page.clone()),
 ];
+
+pub(super) const RESPONSES: &[Column<Responses>] = &[
+    ("RESPONSE TIME", |one| one.probe.clone()),
+    ("BEFORE", |one| words::response_times(one.before.as_ref())),
+    ("DURING", |one| words::response_times(one.during.as_ref())),
+    ("AFTER", |one| words::response_times(one.after.as_ref())),
+];
+
+/// The load and the steps.
+pub(super) fn steps(day: &GameDay) -> Vec<PlannedStep> {
+    [&day.plan.load[..], &day.plan.steps].concat()
+}
+
+/// The errors of each probe, and the end of each load and check: a heading with its lines.
+pub(super) fn quotations(day: &GameDay) -> Vec<(String, Vec<String>)> {
+    let mut all = Vec::new();
+    for Responses { probe, errors, .. } in day.responses.iter().filter(|r| !r.errors.is_empty()) {
+        let lines =
+            errors.iter().map(|e| format!("+{:.1} s {}", e.offset_seconds, words::error(e)));
+        all.push((format!("errors of {probe}"), lines.collect()));
+    }
+    all.extend(words::commands(day).into_iter().map(|(how, lines)| (how, lines.to_vec())));
+    all
+}
+
+/// The outages of the game days with the same faults, if this one limits its outage.
+pub(super) fn trend(day: &GameDay, all: &[Object<GameDay>]) -> Option<String> {
+    let series = words::series(day, all);
+    if series.len() < 2 || !words::limits_outage(day) {
+        return None;
+    }
+    let lengths = Vec::from_iter(series.iter().rev().map(|other| words::outage(&other.status)));
+    Some(format!("outage, run by run: {} (this one)", lengths.join(", ")))
+}
 
 /// The name of the fact whose value is the link to the trace.
 pub(super) const TRACE: &str = "trace";
@@ -57,9 +96,11 @@ pub(super) fn limit(m: &Measured) -> String {
 
 /// A duration with its uncertainty, if that is at least 0.05 s, or a text such as "did not fire".
 pub(super) fn measured(m: &Measured) -> String {
-    let Some(time) = m.measured_seconds.map(seconds) else { return optional(&m.text) };
+    let time = optional(&m.value(seconds));
     match m.error_seconds {
-        Some(error) if error >= 0.05 => format!("{time} \u{b1}{error:.1}"),
+        Some(error) if error >= 0.05 && m.measured_seconds > Some(0.0) => {
+            format!("{time} \u{b1}{error:.1}")
+        }
         Some(_) | None => time,
     }
 }

@@ -2,6 +2,7 @@
 
 use probity_api::{GameDay, GameDayPhase, Happening, HappeningKind, Object, Plan, PlannedStep};
 use probity_pages::{exploration_words, gameday_words as words};
+use probity_proto::commands::is_helper;
 
 use super::tables;
 use crate::cells::{cell, optional, seconds};
@@ -11,7 +12,12 @@ use crate::output::{Column, Line, Table, paint};
 /// automatic", and a line for each of its targets.
 pub(crate) fn plan_lines(plan: &Plan) -> Vec<Line> {
     let mut lines = Vec::new();
-    for step in &plan.steps {
+    for step in plan.load.iter().chain(&plan.steps) {
+        if is_helper(&step.fault) {
+            let hosts = cell(step.hosts.join(", "));
+            lines.push(format!("{}: {}, on {hosts}", step.name, words::action(step)).into());
+            continue;
+        }
         let action =
             Line::from(format!("step {}: {}", words::step_name(step), words::action(step)));
         if step.targets.is_empty() {
@@ -30,7 +36,7 @@ pub(crate) fn plan_lines(plan: &Plan) -> Vec<Line> {
             seconds(step.hold_seconds),
             step.hosts.len(),
             if step.hosts.len() == 1 { "" } else { "s" },
-            step.hosts.join(", "),
+            if step.hosts.is_empty() { "no choice now".to_owned() } else { step.hosts.join(", ") },
             step.undo,
         )));
         lines.push(action.indented());
@@ -39,6 +45,8 @@ pub(crate) fn plan_lines(plan: &Plan) -> Vec<Line> {
             let by = format!("by {}, undo {}", optional(&target.mechanism), step.undo);
             let (fault, how) = match &target.refusal {
                 Some(refusal) => ("would refuse", refusal.clone()),
+                None if target.chosen && step.where_up.is_some() => ("gets it now", by),
+                None if step.where_up.is_some() => ("if it is up then", by),
                 None if target.chosen => ("gets it", by),
                 None => ("not chosen", by),
             };
@@ -118,33 +126,45 @@ pub(crate) fn report_lines(Object { metadata, status: day, .. }: &Object<GameDay
     };
     let result = day.result.as_ref().map_or("running", |result| result.as_str());
     let sentence = words::sentence(day).replace('\u{a0}', " ");
-    let mut lines = vec![format!("{}{of}: {result}. {sentence}", metadata.name).into()];
+    let outcome = day.outcome().map(|outcome| format!(": {outcome}")).unwrap_or_default();
+    let mut lines = vec![format!("{}{of}: {result}{outcome}. {sentence}", metadata.name).into()];
     lines.extend(tables::facts(day).iter().map(|(name, is)| format!("  {name:<15}{is}").into()));
-    lines.extend(table(tables::STEPS, &day.plan.steps));
+    lines.extend(table(tables::STEPS, &tables::steps(day)));
     lines.push(Line::default());
     lines.extend(day.timeline.iter().map(timeline_line));
     lines.extend(result_lines(day));
     lines
 }
 
+fn evidence_lines(day: &GameDay) -> Vec<Line> {
+    if exploration_words::explores(day) || day.faults.is_empty() && day.checks.is_empty() {
+        return Vec::new();
+    }
+    let mut lines = table(tables::RESPONSES, &day.responses);
+    for (heading, quoted) in tables::quotations(day) {
+        lines.extend([Line::default(), heading.into()]);
+        lines.extend(quoted.into_iter().map(|line| Line::from(line).indented()));
+    }
+    lines
+}
+
 /// The end of the report, which follows the timeline.
 pub(super) fn result_lines(day: &GameDay) -> Vec<Line> {
-    let (mut pages, mut rows) = (day.pages.clone().unwrap_or_default(), tables::rows(day));
+    let (mut pages, mut rows) = (tables::pages(day), tables::rows(day));
     if exploration_words::explores(day) {
         // Its own table has the rest.
-        pages.retain(|page| page.told_at.is_some());
+        pages.retain(|(page, _)| page.told_at.is_some());
         rows.retain(|(measured, _)| !measured.ok && !measured.unknown);
     }
-    let mut lines = table(tables::PAGES, &pages);
+    let mut lines = evidence_lines(day);
+    lines.extend(table(tables::PAGES, &pages));
     lines.extend(table(tables::DEPENDENCIES, &exploration_words::rows(day)));
     lines.extend(table(tables::EXPECTATIONS, &rows));
     if rows.is_empty() {
         lines.push(Line::default());
     }
     if day.phase == GameDayPhase::Ended {
-        let parts: Vec<String> = day.reason.iter().cloned().chain(words::caveats(day)).collect();
-        let reason =
-            if parts.is_empty() { String::new() } else { format!("  {}", parts.join("; ")) };
+        let reason = day.summary().map(|summary| format!("  {summary}")).unwrap_or_default();
         lines.push(paint(&optional(&day.result).to_uppercase()).then(reason));
     } else {
         lines.push(format!("{}: still running", day.phase).into());

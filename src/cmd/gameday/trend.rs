@@ -1,4 +1,5 @@
-//! The command `gameday trend`: did the newest game day of a scenario detect its faults later?
+//! The command `gameday trend`: did the newest game day of a scenario detect its faults later,
+//! or have a longer outage?
 //!
 //! A fault begins anywhere between two runs of a probe, so equal game days differ by up to one
 //! interval. Only a delay beyond that counts. The interval is that of the earlier game days,
@@ -61,8 +62,10 @@ const COLUMNS: &[Column<Comparison>] = &[
     ("STEP", |c| optional(&c.newest.step)),
     ("OF", |c| optional(&c.newest.subject)),
     ("MEASURED", |c| c.newest.what.clone()),
-    ("BEFORE", |c| duration(c.before_seconds)),
-    ("NOW", |c| c.newest.measured_seconds.map_or_else(|| optional(&c.newest.text), seconds)),
+    ("BEFORE", |c| {
+        if c.before_seconds == Some(0.0) { "none".to_owned() } else { duration(c.before_seconds) }
+    }),
+    ("NOW", |c| optional(&c.newest.value(seconds))),
     ("TOLERANCE", |c| duration(c.tolerance_seconds)),
     ("", |c| format!("{:?}", c.change).to_lowercase()),
 ];
@@ -92,13 +95,23 @@ pub(crate) async fn show(api: &mut Api, scenario: &str, format: Format) -> Outco
 
 fn sentence(trend: &Trend<'_>, newest: &GameDay) -> String {
     let (name, others) = (trend.newest, trend.compared_with.join(", "));
+    let is_outage = |c: &&Comparison| c.newest.kind == Some(MeasuredKind::Outage);
+    let mut outages = trend.comparisons.iter().filter(is_outage);
     let why = match trend.change {
+        Change::Slower if outages.clone().any(|c| c.change == Change::Slower) => {
+            return format!("The outage got longer: {name} against {others}.");
+        }
+        Change::Faster | Change::Same if outages.next().is_some() => {
+            return format!("The outage did not get longer: {name} against {others}.");
+        }
         Change::Slower => return format!("Detection got slower: {name} against {others}."),
         Change::Faster | Change::Same => {
             return format!("Detection did not get slower: {name} against {others}.");
         }
         _ if !is_judged(newest) => format!("was {}", optional(&newest.result)),
-        _ if trend.comparisons.is_empty() => "measured no within or firesWithin".to_owned(),
+        _ if trend.comparisons.is_empty() => {
+            "measured no within, firesWithin or outageAtMost".to_owned()
+        }
         Change::New => "is the first to measure this with these steps and parameters".to_owned(),
         Change::Unknown => "lacks a time to compare".to_owned(),
     };
@@ -109,11 +122,14 @@ fn trend<'d>(newest: &'d Object<GameDay>, earlier: &'d [Object<GameDay>]) -> Tre
     let day = &newest.status;
     let alike = earlier.iter().filter(|d| is_judged(&d.status) && is_alike(day, &d.status));
     let alike: Vec<_> = alike.take(EARLIER_MAX).collect();
-    let is_onset =
-        |m: &Measured| matches!(m.kind, Some(MeasuredKind::Detection | MeasuredKind::Paged));
+    let is_onset = |m: &Measured| {
+        matches!(m.kind, Some(MeasuredKind::Detection | MeasuredKind::Paged | MeasuredKind::Outage))
+    };
     let comparison = |m: &Measured| {
         let all = alike.iter().flat_map(|day| &day.status.measured);
         let same = all.filter(|o| is_onset(o) && (&o.step, &o.subject) == (&m.step, &m.subject));
+        let is_outage = |m: &Measured| m.kind == Some(MeasuredKind::Outage);
+        let same = same.filter(|other| is_outage(other) == is_outage(m));
         let before: Vec<&Measured> = same.collect();
         // A step that was detected before, and now disturbs nothing, has lost its detection.
         let is_lost = m.kind == Some(MeasuredKind::Undisturbed) && !before.is_empty();
@@ -138,7 +154,9 @@ fn compare(newest: &Measured, before: Vec<&Measured>) -> Comparison {
     let tolerance_seconds = median.map(|(_, m)| {
         let jitter = if m.kind == Some(MeasuredKind::Paged) { PAGE_JITTER_S } else { RUN_JITTER_S };
         let clocks = m.error_seconds.unwrap_or(0.0) + newest.error_seconds.unwrap_or(0.0);
-        m.interval_seconds.unwrap_or(RULE_INTERVAL_S) + jitter + clocks
+        // Both ends of an outage fall between two runs.
+        let intervals = if m.kind == Some(MeasuredKind::Outage) { 2.0 } else { 1.0 };
+        intervals * m.interval_seconds.unwrap_or(RULE_INTERVAL_S) + jitter + clocks
     });
     let before_seconds = median.map(|(time, _)| *time);
     let change = match (before_seconds, newest.measured_seconds, tolerance_seconds) {
@@ -177,6 +195,18 @@ mod tests {
         let earlier = [day(90.0), day(20.0), day(19.0)];
         for (now, change) in [(31.0, Change::Same), (31.2, Change::Slower), (8.0, Change::Faster)] {
             assert_eq!(trend(&day(now), &earlier).change, change, "{now}");
+        }
+    }
+
+    #[test]
+    fn outage_may_vary_by_two_intervals() {
+        let outage = |seconds| {
+            let mut day = day(seconds);
+            day.status.measured[0].kind = Some(MeasuredKind::Outage);
+            day
+        };
+        for (now, change) in [(41.0, Change::Same), (42.0, Change::Slower)] {
+            assert_eq!(trend(&outage(now), &[outage(20.0), day(1.0)]).change, change, "{now}");
         }
     }
 

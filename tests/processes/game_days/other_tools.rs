@@ -110,7 +110,7 @@ fn sigterm_undoes_a_step_and_each_format_reports_the_page() {
     let text = |event| if let Event::Text(text) = event { text.to_string() } else { "\n".into() };
     let markdown = Parser::new_ext(&markdown, Options::ENABLE_TABLES).map(text).collect();
     for report in [terminal, xml, markdown] {
-        for part in [MARKUP, "shop/down (page, not expected)", "signal=STOP", "p1", "kill -CONT"] {
+        for part in [MARKUP, "shop/down (page, expected)", "signal=STOP", "p1", "kill -CONT"] {
             assert!(report.contains(part), "{part} in {report}");
         }
     }

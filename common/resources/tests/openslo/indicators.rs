@@ -193,7 +193,9 @@ fn mistake_in_a_data_source_gets_one_message() {
 }
 
 fn scenario(condition: &str) -> String {
-    format!("steps: [{{name: a, fault: a, target: a, for: 1s}}], abortIf: [{{{condition}}}]")
+    let expect = "expect: [{probe: a, verdict: up}]";
+    let steps = "steps: [{name: a, fault: a, target: a, for: 1s}]";
+    format!("{steps}, {expect}, abortIf: [{{{condition}}}]")
 }
 
 #[test]

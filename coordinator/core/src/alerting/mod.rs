@@ -59,7 +59,7 @@ pub use outbox::{senders, stage, undelivered};
 pub(crate) use recipients::unnotified;
 pub use recipients::{matchable, onward, reach, routes, urgent};
 pub use slo_alerts::labels_of as slo_labels;
-pub use unnotified::{ADD_ALERT, Unnotified, is_unnotified};
+pub use unnotified::{ADD_ALERT, Unnotified, is_standby, is_unnotified};
 
 /// Runs the stages that follow the alerts. Each reads the records of those before it.
 pub(crate) fn advance(state: &mut State) {

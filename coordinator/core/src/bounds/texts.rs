@@ -21,7 +21,7 @@ pub(super) fn texts(op: &mut Op) -> Vec<&mut String> {
         Op::Acknowledge(op) => vec![&mut op.reason],
         Op::FleetChange(op) => op.sickness.iter_mut().map(|s| &mut s.reason).collect(),
         Op::FaultReports(op) => {
-            op.reports.iter_mut().filter_map(|r| Some(&mut r.report.as_mut()?.detail)).collect()
+            op.reports.iter_mut().flat_map(|r| &mut r.report).flat_map(report_texts).collect()
         }
         Op::EffectsDone(op) => op.done.iter_mut().map(|done| &mut done.error).collect(),
         Op::TestReceiver(op) => op.answer.iter_mut().map(|answer| &mut answer.error).collect(),
@@ -76,6 +76,10 @@ pub(super) fn texts(op: &mut Op) -> Vec<&mut String> {
         | Op::SentLate(_)
         | Op::Annotate(_) => Vec::new(),
     }
+}
+
+fn report_texts(report: &mut FaultReport) -> impl Iterator<Item = &mut String> {
+    report.helper_end.iter_mut().map(|end| &mut end.last_lines).chain([&mut report.detail])
 }
 
 /// Whether `op` has text fields that may be cut, such as a reason or an error message. [`texts`]

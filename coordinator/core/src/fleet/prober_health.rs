@@ -28,6 +28,7 @@ use crate::alerting::built_in::{self, BuiltInAlert};
 use crate::alerting::probe_alerts;
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::verdict;
+use crate::gameday::run_evidence;
 use crate::state::{State, events};
 use crate::{history, pair_key, slo};
 
@@ -307,6 +308,7 @@ fn recount_since_onset(state: &mut State, check: &str, prober: &str, onset: i64)
         let span = SlotSpan { assignment: &a, first_n, count: moved, reason, slower_than };
         slo::ledger::recount_as_missed(state, &span);
         history::recount_as_missed(state, &span);
+        run_evidence::recount_as_missed(state, &span);
         probe_alerts::take_back(state, &span);
         assign::record_late_slots(state, &span, true);
     }

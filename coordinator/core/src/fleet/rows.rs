@@ -18,7 +18,7 @@ use crate::alerting::{outages, probe_alerts};
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::looks;
 use crate::checks::{recency, votes};
-use crate::gameday::{lanes, step_runs};
+use crate::gameday::run_evidence;
 use crate::state::State;
 use crate::state::facts::{Fact, Moment};
 use crate::{history, number_key, slo};
@@ -295,8 +295,7 @@ fn count_as(
     recency::on_slots(state, &span);
     slo::ledger::on_slots(state, &span);
     history::on_slots(state, &span, reported.row);
-    lanes::on_slots(state, &span);
-    step_runs::on_slots(state, &span);
+    run_evidence::on_slots(state, &span, reported.row);
     probe_alerts::on_slots(state, &span);
     outages::results::on_slots(state, &span);
     assign::record_late_slots(state, &span, false);

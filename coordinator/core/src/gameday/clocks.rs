@@ -5,6 +5,7 @@
 
 use std::ops::Range;
 
+use probity_proto::footprint::written_name;
 use probity_proto::v1::*;
 
 use crate::state::State;
@@ -25,6 +26,11 @@ pub(super) fn rounds(plan: &GameDayPlan) -> impl Iterator<Item = Range<usize>> {
         .filter(|round| !plan.steps[round.start].faults.is_empty())
 }
 
+/// The pause before the first fault of a round.
+pub(super) fn pause_us(round: &[PlannedStep]) -> u64 {
+    round.iter().filter(|step| step.level <= 1).map(|step| step.after_us).min().unwrap_or(0)
+}
+
 /// The name of the round that an entry belongs to.
 pub(super) fn round_name(step: &PlannedStep) -> &str {
     if step.group.is_empty() { &step.name } else { &step.group }
@@ -38,12 +44,13 @@ pub(super) fn select<'p>(
     step: &'p str,
 ) -> Option<(&'p str, Range<usize>)> {
     let name = round_name(plan.steps.get(round.start)?);
-    if step.is_empty() || step == name {
+    if step.is_empty() || step == name || step == written_name(name) {
         return Some((name, round.clone()));
     }
-    let mut named = round.clone().filter(|i| plan.steps[*i].name == step);
+    let is_meant = |name: &str| name == step || written_name(name) == step;
+    let mut named = round.clone().filter(|i| is_meant(&plan.steps[*i].name));
     let first = named.next()?;
-    Some((step, first..named.next_back().unwrap_or(first) + 1))
+    Some((&plan.steps[first].name, first..named.next_back().unwrap_or(first) + 1))
 }
 
 /// The faults of these entries that have been ordered.

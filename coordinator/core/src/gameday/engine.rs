@@ -9,8 +9,9 @@ use super::observe::observe;
 use super::readiness::{self, Obstacle};
 use super::timeline::{self, Event, note};
 use super::{
-    KEPT, RUNNING_MAX, clocks, conditions, end_of_steps_us, failure_ticket, faults, judge, key,
-    lanes, overlap, report, steps, traces, undo, version_1,
+    KEPT, RUNNING_MAX, clocks, commands, conditions, down_time, end_of_steps_us, failure_ticket,
+    faults, helper_steps, helpers, judge, key, lanes, overlap, report, responses, steps, traces,
+    undo, version_1,
 };
 use crate::alerting::watched;
 use crate::refusal::refused;
@@ -30,15 +31,17 @@ pub(crate) fn start(state: &mut State, op: &StartGameDay, actor: &str) -> Result
     name_plan(state, &mut plan);
     let now = state.now();
     let name = plan.name.clone();
+    let accounts = report::accounts_at_start(state, &plan);
+    let responses = responses::at_start(state, &plan, &accounts);
     let mut day = GameDayRecord {
         phase: GameDayPhase::Steady as i32,
         actor: actor.to_owned(),
         started_at_us: now,
         trace_id: op.trace_id.clone(),
-        accounts: report::accounts_at_start(state, &plan),
+        accounts,
         budgets: report::budgets_at_start(state, &plan),
         plan: Some(plan.clone()),
-        evidence: Some(GameDayEvidence::default()),
+        evidence: Some(GameDayEvidence { responses, ..GameDayEvidence::default() }),
         ..GameDayRecord::default()
     };
     let subject = format!("GameDay/{name}");
@@ -92,7 +95,8 @@ fn name_plan(state: &State, plan: &mut GameDayPlan) {
         .unwrap_or(0);
     plan.name = format!("{}-{}", plan.scenario, newest + 1);
     let prefix = probity_proto::key::prefix(&[&plan.namespace, &plan.name]);
-    for fault in plan.steps.iter_mut().flat_map(|s| &mut s.faults) {
+    let steps = plan.steps.iter_mut().chain(&mut plan.load);
+    for fault in steps.flat_map(|s| s.faults.iter_mut().chain(&mut s.helpers)) {
         fault.fault_id.insert_str(0, &prefix);
     }
 }
@@ -108,7 +112,7 @@ fn await_steady_state(state: &mut State, day: &mut GameDayRecord, plan: &GameDay
         readiness::stop_waiting(day, now);
         note(day, now, Event::SteadyStateMet, Moment::exact(now), "steady state met".to_owned());
         day.phase = GameDayPhase::Steps as i32;
-        day.deadline_us = now + steps::pause_us(&plan.steps[clocks::round_at(plan, 0)]) as i64;
+        day.deadline_us = now + clocks::pause_us(&plan.steps[clocks::round_at(plan, 0)]) as i64;
         return;
     }
     let obstacle = Obstacle {
@@ -157,7 +161,7 @@ pub(crate) fn abort(state: &mut State, op: &AbortGameDay) -> Result<(), Refused>
     if day.phase() == GameDayPhase::Ended {
         return Err(refused(RefusalCode::Conflict, format!("{} has ended already", op.name)));
     }
-    undo::abort(state, &mut day, Event::Aborted, &op.reason);
+    undo::abort(state, &mut day, &op.reason);
     state.game_days.put(day);
     Ok(())
 }
@@ -171,7 +175,7 @@ pub(crate) fn on_halt(state: &mut State) {
 fn abort_all(state: &mut State, reason: &str) {
     for key in super::running(state) {
         if let Some(mut day) = state.game_days.get(&key).cloned() {
-            undo::abort(state, &mut day, Event::Aborted, reason);
+            undo::abort(state, &mut day, reason);
             state.game_days.put(day);
         }
     }
@@ -222,8 +226,11 @@ fn advance_one(state: &mut State, day: &mut GameDayRecord) {
     if day.plan.as_ref().is_some_and(|grown| grown.steps.len() > plan.steps.len()) {
         return;
     }
+    if day.phase() != GameDayPhase::Ended {
+        down_time::note_overruns(state, day, &plan);
+    }
     if let Some(reason) = reason_to_abort(state, day, &plan) {
-        undo::abort(state, day, Event::Aborted, &reason);
+        undo::abort(state, day, &reason);
     }
     match day.phase() {
         GameDayPhase::Steps => steps::advance(state, day, &plan),
@@ -233,7 +240,7 @@ fn advance_one(state: &mut State, day: &mut GameDayRecord) {
                 Some(_) => judge::is_settled(state, day, &plan),
                 None => version_1::settled(state, day, &plan, now),
             };
-            if is_settled {
+            if is_settled && helper_steps::stop_load(state, &plan) {
                 let (result, reason) = report::result(state, day, &plan);
                 end(state, day, result, reason);
             }
@@ -249,6 +256,11 @@ fn reason_to_abort(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Op
     let may_last_longer = match day.phase() {
         GameDayPhase::Steps => day.waiting_since_us != 0 || state.now() < end_of_steps_us(day),
         GameDayPhase::Settling => true,
+        GameDayPhase::Undoing
+            if clocks::faults_of(state, &plan.steps).any(|f| commands::must_finish(state, f)) =>
+        {
+            state.now() < end_of_steps_us(day)
+        }
         GameDayPhase::Unspecified
         | GameDayPhase::Steady
         | GameDayPhase::Undoing
@@ -268,11 +280,16 @@ fn reason_to_abort(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Op
 /// Finishes the undo phase once all faults have ended. An aborted game day then ends. Any other
 /// game day begins to wait for the expected recovery.
 fn finish_undo(state: &mut State, day: &mut GameDayRecord, plan: &GameDayPlan) {
-    let faults: Vec<FaultRecord> = faults::of_game_day(state, &key(day)).cloned().collect();
+    let mut faults: Vec<FaultRecord> = faults::of_game_day(state, &key(day)).cloned().collect();
+    faults.retain(|fault| day.abort_asked || !helpers::is_load(fault));
+    if day.abort_asked && faults.iter().any(|fault| fault.wanted) {
+        faults::withdraw_finished(state, &faults);
+    }
     if faults.iter().any(|f| f.ended_at_us == 0) {
         faults::end_unreported(state, &faults);
         return;
     }
+    faults.retain(|fault| !helpers::is_helper(fault));
     if let Some(last) = faults.iter().max_by_key(|f| f.ended_at_us)
         && day.undone_at_us == 0
     {

@@ -5,9 +5,9 @@ use probity_proto::v1::*;
 
 use super::commands::{self, OBSERVER_LEASE_US};
 use super::timeline::{Event, note};
-use super::{LEASE_US, key, ramps};
+use super::{LEASE_US, helpers, key, ramps};
 use crate::state::facts::Moment;
-use crate::state::{State, desired_changes, events};
+use crate::state::{Rule, State, desired_changes, events};
 
 /// A prober must confirm a fault within this time after the order.
 pub(super) const CONFIRM_US: i64 = 15 * 1_000_000;
@@ -17,6 +17,9 @@ const MARGIN_US: i64 = 5 * 1_000_000;
 /// A fault may end this much earlier than planned and still count as complete. The prober's clock
 /// error is allowed on top, because the prober's clock may differ from the leader's.
 const EARLY_TOLERANCE_US: u64 = 500_000;
+
+/// A load also runs while its game day waits, which does not count towards `maxDuration`.
+const LOAD_WAITS_US: i64 = 3_600 * 1_000_000;
 
 /// Returns the faults of a game day.
 pub(super) fn of_game_day<'a>(
@@ -45,7 +48,7 @@ pub(super) fn request(state: &mut State, day: &GameDayRecord, step: &PlannedStep
     let not_after_us =
         (now + CONFIRM_US + step.hold_us as i64 + MARGIN_US).min(end_of_day + MARGIN_US);
     let fence = state.meta().fence;
-    for fault in &step.faults {
+    for fault in step.faults.iter().chain(&step.helpers) {
         let mut record = FaultRecord {
             id: fault.fault_id.clone(),
             game_day: key(day),
@@ -61,6 +64,8 @@ pub(super) fn request(state: &mut State, day: &GameDayRecord, step: &PlannedStep
         };
         if commands::is_observed(&record) {
             record.not_after_us = now + OBSERVER_LEASE_US;
+        } else if helpers::is_load(&record) {
+            record.not_after_us = end_of_day + LOAD_WAITS_US;
         } else if commands::takes_time(&record) {
             record.not_after_us = end_of_day + MARGIN_US;
         }
@@ -71,12 +76,25 @@ pub(super) fn request(state: &mut State, day: &GameDayRecord, step: &PlannedStep
 
 /// Marks faults as unwanted, so that their probers undo them.
 pub(super) fn withdraw<'f>(state: &mut State, faults: impl IntoIterator<Item = &'f FaultRecord>) {
+    let now = state.now();
     for fault in faults.into_iter().filter(|f| f.wanted) {
         if let Some(fault) = state.faults.get_mut(&fault.id) {
             fault.wanted = false;
+            if helpers::is_helper(fault) {
+                fault.not_after_us = fault.not_after_us.min(now + MARGIN_US);
+            }
         }
     }
     desired_changes::mark_all_changed(state);
+}
+
+/// Like [`withdraw`], but lets each command without an undo finish first.
+pub(super) fn withdraw_finished(state: &mut State, faults: &[FaultRecord]) {
+    let due =
+        Vec::from_iter(faults.iter().filter(|f| f.wanted && !commands::must_finish(state, f)));
+    if !due.is_empty() || !state.follows(Rule::CommandsFinish) {
+        withdraw(state, due);
+    }
 }
 
 /// Ends the overdue faults whose end was never reported. Their leases have expired by now, but no
@@ -97,6 +115,7 @@ pub(super) fn end_unreported(state: &mut State, faults: &[FaultRecord]) {
             fault.wanted = false;
             fault.state = FaultState::Unknown as i32;
             fault.ended_at_us = now;
+            fault.ended_unasked = helpers::is_helper(fault);
             fault.in_force_us = in_force_us(fault, heard_until_us);
             fault.detail =
                 "the prober did not report how the fault ended; its lease has expired, but the \
@@ -185,6 +204,10 @@ fn update(fault: &mut FaultRecord, report: &FaultReport) -> Option<(Event, Strin
     if has_ended(report.state()) {
         fault.ended_at_us = report.at_us.max(1);
         fault.contacts.clone_from(&report.contacts);
+        if helpers::is_helper(fault) {
+            fault.helper_end.clone_from(&report.helper_end);
+            fault.ended_unasked = fault.wanted;
+        }
         fault.wanted = false;
         fault.in_force_us = in_force_us(fault, fault.ended_at_us);
     }
@@ -208,7 +231,9 @@ fn tell_game_day(state: &mut State, fault: &FaultRecord, event: Event, at_us: i6
         Some(level) => format!("{level}: {detail}"),
         None => detail,
     };
-    note(&mut day, state.now(), event, at, detail);
+    let of_helper = day.plan.as_ref().and_then(|plan| helpers::entry(plan, fault));
+    let (shown, detail) = of_helper.unwrap_or((event, detail));
+    note(&mut day, state.now(), shown, at, detail);
     let namespace = day.plan.as_ref().map(|p| p.namespace.clone()).unwrap_or_default();
     state.game_days.put(day);
     let name = fault.game_day.rsplit('/').next().unwrap_or(&fault.game_day);

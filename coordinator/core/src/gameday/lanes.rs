@@ -109,6 +109,33 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     }
 }
 
+/// Draws the runs of an assignment as missed, from the first slot of `span` on.
+pub(super) fn recount_as_missed(state: &mut State, name: &CheckName<'_>, span: &SlotSpan<'_>) {
+    let schedule = assign::schedule(span.assignment);
+    let kept =
+        |runs: &LaneRuns| span.first_n.saturating_sub(schedule.first_at_or_after(runs.from_us));
+    let is_hit = |runs: &LaneRuns| runs.assignment == span.assignment.id && kept(runs) < runs.count;
+    let lanes = state.game_day_lanes.prefix(&key::prefix(&[name.namespace, name.probe]));
+    for key in
+        lanes.filter(|lane| lane.runs.iter().any(is_hit)).map(Record::key).collect::<Vec<Key>>()
+    {
+        let Some(lane) = state.game_day_lanes.get_mut(&key) else { continue };
+        let mut missed: Option<LaneRuns> = None;
+        for runs in lane.runs.iter_mut().filter(|runs| is_hit(runs)) {
+            let from_us = runs.from_us.max(schedule.due(span.first_n));
+            let empty =
+                LaneRuns { from_us, count: 0, reason: Reason::ProberSick.into(), ..runs.clone() };
+            missed.get_or_insert(empty).count += runs.count - kept(runs);
+            runs.count = kept(runs);
+        }
+        lane.runs.retain(|runs| runs.count > 0);
+        match missed {
+            Some(missed) if lane.runs.len() >= ENTRIES_MAX => lane.dropped_slots += missed.count,
+            missed => lane.runs.extend(missed),
+        }
+    }
+}
+
 /// Samples the burn rates of the alerts that a running game day expects.
 pub(crate) fn sample_burn_rates(state: &mut State, game_day: &str) {
     let at_us = state.now();

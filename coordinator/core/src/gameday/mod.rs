@@ -4,7 +4,7 @@
 //! The phases are: steady -> steps -> undoing -> settling -> ended. Each step waits, injects its
 //! faults, keeps them in force for a while, and withdraws them.
 //!
-//! `sightings` and `step_runs` collect the evidence, and `judge` makes the report from it.
+//! `sightings` and `run_evidence` collect the evidence, and `judge` makes the report from it.
 //!
 //! An abort or a halt moves a game day from any phase to undoing. Reaching `maxDuration` during the
 //! steps counts as an abort. After an abort or a halt, the game day skips settling.
@@ -16,12 +16,16 @@ mod clocks;
 mod commands;
 mod conditions;
 mod deliveries;
+mod down_time;
 mod engine;
 mod explore;
 mod external;
 mod external_answers;
 mod failure_ticket;
+mod failure_words;
 mod faults;
+mod helper_steps;
+mod helpers;
 mod judge;
 pub mod lanes;
 mod late;
@@ -38,9 +42,13 @@ pub mod ramps;
 mod readiness;
 mod readings;
 mod report;
+mod responses;
+pub mod roles;
+pub(crate) mod run_evidence;
 mod sightings;
-pub(crate) mod step_runs;
+mod step_runs;
 mod steps;
+mod streaks;
 mod timeline;
 mod traces;
 mod undo;
@@ -50,6 +58,7 @@ pub use commands::OBSERVER_LEASE_US;
 pub(crate) use engine::{
     abort, abort_for_upgrade, advance, mark_cut_by_upgrade, next_deadline, on_halt,
 };
+pub use explore::first_try;
 pub use external::{pod_labels_source, promql_conditions};
 pub(crate) use external_answers::on_external_alerts;
 pub(crate) use faults::on_reports;

@@ -47,7 +47,7 @@ pub(super) fn record(state: &mut State, fact: &Fact, is_meant: &dyn Fn(&GameDayP
     };
     let found: Vec<(String, GameDayPage)> = (state.game_days.iter().filter(ran))
         .filter_map(|day| {
-            Some((key(day), page(state, day.plan.as_ref()?, namespace, alert, fired_at_us)))
+            Some((key(day), page(state, day, day.plan.as_ref()?, namespace, alert, fired_at_us)))
         })
         .collect();
     for (day, new) in found {
@@ -61,7 +61,13 @@ pub(super) fn record(state: &mut State, fact: &Fact, is_meant: &dyn Fn(&GameDayP
             continue;
         }
         match known {
-            Some(index) => day.pages[index].outside_footprint |= new.outside_footprint,
+            Some(index) => {
+                day.pages[index].outside_footprint |= new.outside_footprint;
+                // A real alert can replace that of the game day.
+                if new.fired_at_us > day.pages[index].fired_at_us {
+                    day.pages[index].expected &= new.expected;
+                }
+            }
             None => day.pages.push(new),
         }
         let (page, Some((receiver, at_us))) = (&mut day.pages[index], told) else { continue };
@@ -142,6 +148,7 @@ fn is_aftermath(
 
 fn page(
     state: &State,
+    day: &GameDayRecord,
     plan: &GameDayPlan,
     namespace: &str,
     alert: &str,
@@ -166,12 +173,12 @@ fn page(
         Some(Expect::Alert(e)) => e.alert == alert && !e.never,
         Some(Expect::Verdict(_) | Expect::Budget(_)) | None => false,
     };
-    let is_explored = probity_proto::footprint::explored(&plan.expect).next().is_some()
-        && fired_at(state, namespace, alert, fired_at_us).any(|e| e.rehearsal.is_some());
+    let is_explained =
+        episodes().any(|e| e.rehearsal.is_some() || rehearsals::explains(state, day, e));
     GameDayPage {
         alert: alert.to_owned(),
         severity: records.first().map_or("", |record| record.severity_text()).to_owned(),
-        expected: plan.expect.iter().any(expects) || is_explored,
+        expected: plan.expect.iter().any(expects) || is_explained,
         ..page
     }
 }

@@ -1,14 +1,16 @@
 //! Looks at a plan before it runs: which expectations cannot be measured or met, and what the game
 //! day can cost. Only `gameday plan` and `gameday run` show this; it decides nothing.
 
-use probity_proto::percent;
+use std::collections::{BTreeMap, BTreeSet};
+
 use probity_proto::units::format_duration;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
+use probity_proto::{footprint, percent};
 
-use super::{clocks, conditions, external, judge, metrics, overlap, readiness, report};
+use super::{clocks, conditions, external, judge, metrics, overlap, readiness, report, roles};
 use crate::alerting::{reach, watched};
-use crate::checks::{self, verdict};
+use crate::checks::{self, assign, verdict};
 use crate::slo;
 use crate::state::{State, slos};
 
@@ -67,8 +69,12 @@ fn in_force_us(steps: &[PlannedStep]) -> u64 {
 pub fn warnings(state: &State, plan: &GameDayPlan) -> Vec<String> {
     let mut found = of_guards(plan);
     found.extend(of_present(state, plan));
+    found.extend(of_roles(state, plan));
+    found.extend(of_probers_inside(state, plan));
+    found.extend(of_meanings(plan));
+    let has_check = plan.steps.iter().any(|step| !step.helpers.is_empty());
     let has_probes = !watched::probes(state, plan).is_empty();
-    if plan.expect.is_empty() && plan.steady_state.is_empty() && !has_probes {
+    if plan.expect.is_empty() && plan.steady_state.is_empty() && !has_probes && !has_check {
         found.push("the scenario measures nothing, so it cannot pass".into());
     } else if plan.expect.is_empty() {
         found.push("the scenario has no expect, so it measures neither probes nor alerts".into());
@@ -83,6 +89,7 @@ pub fn warnings(state: &State, plan: &GameDayPlan) -> Vec<String> {
     for expectation in &plan.expect {
         for round in clocks::rounds(plan) {
             if let Some((name, entries)) = clocks::select(plan, &round, &expectation.step) {
+                let name = footprint::written_name(name);
                 let problems = of_step(state, plan, expectation, &plan.steps[entries]);
                 found.extend(problems.into_iter().map(|problem| format!("step {name}: {problem}")));
             }
@@ -90,17 +97,77 @@ pub fn warnings(state: &State, plan: &GameDayPlan) -> Vec<String> {
         if let Some(Expect::Alert(e)) = &expectation.expect
             && !e.never
             && e.fires_within_us > 0
-            && probity_proto::footprint::external(&plan.alert_sources, &e.alert).is_none()
+            && footprint::external(&plan.alert_sources, &e.alert).is_none()
         {
             found.extend(of_receivers(state, plan, e));
         }
     }
     found.extend(of_budgets(state, plan));
-    let mut seen = std::collections::BTreeSet::new();
+    let mut seen = BTreeSet::new();
     found.retain(|warning| seen.insert(warning.clone()));
     if let more @ 1.. = found.len().saturating_sub(WARNINGS_MAX) {
         found.truncate(WARNINGS_MAX);
         found.push(format!("{more} more warnings"));
+    }
+    found
+}
+
+/// The steps after the first for which `whereUp` would find no targets now.
+fn of_roles(state: &State, plan: &GameDayPlan) -> Vec<String> {
+    let first = plan.steps.first().map(|step| footprint::written_name(&step.name));
+    let warning = |step: &PlannedStep| {
+        let name = Some(footprint::written_name(&step.name)).filter(|name| Some(*name) != first)?;
+        Some(format!("{name} could not begin now: {}", roles::choose(state, plan, step).err()?))
+    };
+    plan.steps.iter().chain(&plan.load).filter_map(warning).collect()
+}
+
+/// The probers whose own runs go through a fault on the network of their host.
+fn of_probers_inside(state: &State, plan: &GameDayPlan) -> Vec<String> {
+    let covers_host = |spec: &FaultSpec| {
+        ["network.", "dns.", "http.", "tls."].iter().any(|family| spec.kind.starts_with(family))
+            && spec.kind != "network.watch"
+            && !["pod", "container", "process"].iter().any(|key| spec.params.contains_key(*key))
+    };
+    let faults = plan.steps.iter().flat_map(|step| &step.faults);
+    let hosts =
+        BTreeSet::from_iter(faults.filter(|f| f.spec.iter().any(covers_host)).map(|f| &f.prober));
+    let mut inside: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    let probes = watched::probes(state, plan);
+    for probe in &probes {
+        for a in assign::of_probe(state, &plan.namespace, probe) {
+            if a.until_us == 0 && hosts.contains(&a.prober) {
+                inside.entry(&a.prober).or_default().insert(probe);
+            }
+        }
+    }
+    let warning = |(prober, probes): (&str, BTreeSet<&str>)| {
+        let probes = Vec::from_iter(probes).join(", ");
+        format!(
+            "prober {prober} stands inside a fault while it runs {probes}, so it may not see what \
+             users see: placement can choose other probers"
+        )
+    };
+    inside.into_iter().map(warning).collect()
+}
+
+/// The fields that may not do what their author means. `apply` says so too, but the scenario can be
+/// older than that warning.
+fn of_meanings(plan: &GameDayPlan) -> Vec<String> {
+    let failovers = plan.expect.iter().filter_map(footprint::failover);
+    let ambiguous = failovers.clone().filter(|e| e.recovers_within_us > 0).map(|e| {
+        format!(
+            "within means up again, also beside recoversWithin: write {{probe: {}, outageAtMost: \
+             {}}} for a failover, or else verdict: down",
+            e.probe,
+            format_duration(e.within_us)
+        )
+    });
+    let mut found = Vec::from_iter(ambiguous);
+    let failing = footprint::failing(&plan.expect, &plan.alert_sources);
+    if plan.notifications.is_some() && failovers.count() + failing.count() == 0 {
+        found
+            .push("notifications applies to nothing: the scenario expects no probe to fail".into());
     }
     found
 }
@@ -184,6 +251,14 @@ fn of_step(
     let ends = steps.iter().flat_map(|step| &step.faults).all(is_undone);
     let outage_us = if ends { in_force_us(steps) } else { 0 };
     match &expectation.expect {
+        Some(Expect::Verdict(e)) if footprint::failover(expectation).is_some() => {
+            let field = if e.outage_max_us > 0 { "outageAtMost" } else { "within" };
+            let need = format!("{probe} must be back before the undo, and {field} allows");
+            compare("the fault lasts", outage_us, &need, e.outage_max_us.max(e.within_us));
+            let need = format!("{probe} runs only every");
+            compare("outageAtMost is", e.outage_max_us, &need, interval_us);
+            compare("the fault lasts", in_force_us(steps), &need, interval_us);
+        }
         Some(Expect::Verdict(e)) if judge::expects_outage(expectation) => {
             let down_us = u64::from(rule.down_after) * interval_us;
             let need = format!("the verdict down of {probe} can take");
@@ -218,7 +293,7 @@ fn of_budgets(state: &State, plan: &GameDayPlan) -> Vec<String> {
     });
     let costs = costs(state, plan);
     // Its faults end long before their time.
-    let explores = probity_proto::footprint::explored(&plan.expect).next().is_some();
+    let explores = footprint::explored(&plan.expect).next().is_some();
     let warning = |(list, name, limit_ppm): (&str, &String, u32)| {
         let (_, spec) = slo::find(state, &plan.namespace, name)?;
         let mut outages = plan.expect.iter().filter(|e| judge::expects_outage(e) && !explores);

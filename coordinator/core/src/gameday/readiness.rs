@@ -5,8 +5,9 @@ use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
 use super::timeline::{self, Event};
-use super::{clocks, conditions, external, judge, readings, sightings, undo};
+use super::{clocks, conditions, external, judge, readings, roles, sightings, undo};
 use crate::alerting;
+use crate::slo::fault_periods::REJOIN_US_MAX;
 use crate::state::State;
 use crate::state::facts::Moment;
 
@@ -22,9 +23,46 @@ pub(super) struct Obstacle {
 
 /// Whether the current round may begin now. If not, the game day waits, or gives up.
 pub(super) fn await_round(state: &mut State, day: &mut GameDayRecord, plan: &GameDayPlan) -> bool {
+    await_step(state, day, plan, |state, day| obstacle(state, day, plan))
+}
+
+/// Like [`await_round`], for a check or the load. These also run while a probe is down.
+pub(super) fn await_helpers(
+    state: &mut State,
+    day: &mut GameDayRecord,
+    plan: &GameDayPlan,
+    steps: &[PlannedStep],
+) -> bool {
+    await_step(state, day, plan, |state, day| {
+        steps.iter().find_map(|s| of_role(state, day, plan, s))
+    })
+}
+
+fn of_role(
+    state: &State,
+    day: &GameDayRecord,
+    plan: &GameDayPlan,
+    step: &PlannedStep,
+) -> Option<Obstacle> {
+    let lag_us = readings::lag_us(state, &plan.namespace, &roles::open_choice(step)?.probe);
+    let what = roles::choose(state, plan, step).err()?.to_string();
+    // The wait for the previous step is a part of the same wait.
+    let previous_us = if day.injected_at_us == 0 { 0 } else { REJOIN_US_MAX as i64 };
+    let patience_us = judge::patience_us(state, day, plan)
+        + previous_us
+        + lag_us.min(plan.max_duration_us as i64);
+    Some(Obstacle { what, patience_us })
+}
+
+fn await_step(
+    state: &mut State,
+    day: &mut GameDayRecord,
+    plan: &GameDayPlan,
+    find_obstacle: impl Fn(&State, &GameDayRecord) -> Option<Obstacle>,
+) -> bool {
     let now = state.now();
     let found = if judge::is_settled(state, day, plan) {
-        obstacle(state, day, plan)
+        find_obstacle(state, day)
     } else {
         let what = "the previous step is still being measured".to_owned();
         Some(Obstacle { what, patience_us: i64::MAX })
@@ -36,7 +74,7 @@ pub(super) fn await_round(state: &mut State, day: &mut GameDayRecord, plan: &Gam
     if !wait(day, now, &obstacle) {
         let name = clocks::round_name(&plan.steps[day.step as usize]);
         let reason = format!("step {name} was not injected: {}", obstacle.what);
-        undo::abort(state, day, Event::FaultMissing, &reason);
+        undo::give_up(state, day, &reason);
     }
     false
 }
@@ -76,7 +114,10 @@ pub(super) fn obstacle(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -
     let expected = expected.filter_map(|e| of_expectation(state, day, plan, e));
     let explored = super::explore::obstacle(state, plan)
         .map(|what| Obstacle { what, patience_us: judge::patience_us(state, day, plan) });
-    guards.chain(expected).chain(explored).min_by_key(|obstacle| obstacle.patience_us)
+    let steps = &plan.steps[round.clone()];
+    let first = steps.iter().filter(|s| s.level <= 1 && s.after_us == clocks::pause_us(steps));
+    let roles = first.filter_map(|step| of_role(state, day, plan, step));
+    guards.chain(expected).chain(explored).chain(roles).min_by_key(|obstacle| obstacle.patience_us)
 }
 
 fn of_expectation(

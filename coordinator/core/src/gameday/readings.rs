@@ -10,12 +10,12 @@ use probity_proto::v1::*;
 use super::metrics::Metric;
 use super::{external, names};
 use crate::checks::{self, assign, verdict};
-use crate::state::{State, slos};
+use crate::state::{Rule, State, slos};
 use crate::{alerting, pair_key};
 
 /// How long after its time-out a run may stay unreported. This covers the election of a leader, and
 /// probers of older releases, which report good runs every 10 s.
-const REPORT_US: i64 = 12 * 1_000_000;
+pub(super) const REPORT_US: i64 = 12 * 1_000_000;
 
 /// The namespace of a game day.
 pub(super) fn namespace_of(day: &GameDayRecord) -> &str {
@@ -74,6 +74,16 @@ pub(super) fn is_known(state: &State, namespace: &str, probe: &str) -> bool {
 
 /// Reads a probe from the newest run of each prober, if that run was due at `since_us` or later.
 pub(super) fn newest_runs(state: &State, namespace: &str, probe: &str, since_us: i64) -> Reading {
+    worst(checks::records_of_probe(state, namespace, probe).map(|c| newest_of(state, c, since_us)))
+}
+
+/// Reads a check, if runs since `since_us` agree with its verdict.
+pub(super) fn settled(state: &State, check: &CheckRecord, since_us: i64) -> Reading {
+    let reading = of_check(state, check);
+    if reading == newest_of(state, check, since_us) { reading } else { Reading::Unknown }
+}
+
+fn newest_of(state: &State, check: &CheckRecord, since_us: i64) -> Reading {
     let newest = |a: &AssignmentRecord| {
         let voter = state.voters.get(&pair_key(&a.check, &a.prober));
         match voter.filter(|v| v.last_at_us >= since_us).map(|v| v.last_reason().class()) {
@@ -82,7 +92,7 @@ pub(super) fn newest_runs(state: &State, namespace: &str, probe: &str, since_us:
             Some(Class::Missed) | None => Verdict::Unknown,
         }
     };
-    worst(checks::records_of_probe(state, namespace, probe).map(|c| combine(state, c, newest)))
+    combine(state, check, newest)
 }
 
 /// Whether the working probers have reported all runs of a probe that were due before `until_us`.
@@ -142,9 +152,15 @@ fn combine(
     }
     let votes: Vec<Verdict> = assign::of_check(state, &check.check)
         .filter(|a| a.until_us == 0)
+        // As for the verdict, the others decide without a sick prober.
+        .filter(|a| !(state.follows(Rule::StepRunsRecounted) && is_sick(state, &a.prober)))
         .map(|a| if verdict::is_trusted(state, &a.prober) { vote(a) } else { Verdict::Unknown })
         .collect();
     of_verdict(verdict::from_votes(verdict::rule(state, &check.check).quorum, &votes))
+}
+
+fn is_sick(state: &State, prober: &str) -> bool {
+    state.probers.get(prober).is_some_and(|prober| prober.sick)
 }
 
 fn worst(readings: impl Iterator<Item = Reading>) -> Reading {

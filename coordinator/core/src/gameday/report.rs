@@ -6,9 +6,10 @@ use std::collections::BTreeSet;
 use probity_proto::units::SECOND_US;
 use probity_proto::v1::*;
 
+use super::failure_words::describe_failures;
 use super::faults::ended_early;
 use super::sightings::SIGHTINGS_MAX;
-use super::{faults, judge, version_1};
+use super::{down_time, faults, helpers, judge, version_1};
 use crate::alerting::watched;
 use crate::checks::account;
 use crate::slo;
@@ -126,11 +127,12 @@ pub(crate) fn result(
 
 /// The reasons why a game day has tested less than planned.
 fn doubts(state: &State, day: &GameDayRecord) -> Vec<String> {
-    let faults: Vec<&FaultRecord> = faults::of_game_day(state, &super::key(day)).collect();
-    let mut doubts = Vec::new();
+    let mut faults: Vec<&FaultRecord> = faults::of_game_day(state, &super::key(day)).collect();
+    let mut doubts = Vec::from_iter(day.plan.as_ref().and_then(|p| helpers::load_doubt(state, p)));
     if faults.iter().any(|f| f.state() == FaultState::Unknown) {
         doubts.push("an undo was not verified: check the host".to_owned());
     }
+    faults.retain(|fault| !helpers::is_helper(fault));
     let early: Vec<&&FaultRecord> = faults.iter().filter(|f| ended_early(f)).collect();
     doubts.extend(early.iter().take(EARLY_NAMED_MAX).map(|f| describe_early_end(f)));
     if early.len() > EARLY_NAMED_MAX {
@@ -154,9 +156,11 @@ fn doubts(state: &State, day: &GameDayRecord) -> Vec<String> {
 pub(crate) fn close(state: &State, day: &mut GameDayRecord) {
     let Some(plan) = day.plan.clone() else { return };
     compare_accounts(state, day, &plan);
-    if day.measured.is_empty() && day.injected_at_us != 0 {
+    let has_checked = plan.steps.iter().any(|step| helpers::of_step(state, step).next().is_some());
+    if day.measured.is_empty() && (day.injected_at_us != 0 || has_checked) {
         day.measured = measure(state, day, &plan);
     }
+    down_time::close(state, day, &plan);
     // An earlier step has missed an expectation, whatever kept a later step from beginning.
     let was_blocked = day.waiting_since_us != 0 && day.result() == GameDayResult::Inconclusive;
     let is_beyond_doubt = was_blocked && doubts(state, day).is_empty();
@@ -189,24 +193,4 @@ fn measure(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Vec<Measur
 
 fn is_missed(line: &Measured) -> bool {
     !line.ok && !line.unknown
-}
-
-/// Names the lines of a report that failed. A name has the step and the subject if another line has
-/// the same words.
-fn describe_failures(lines: &[Measured], has_failed: impl Fn(&Measured) -> bool) -> Vec<String> {
-    let describe = |m: &Measured| {
-        let mut twins = lines.iter().filter(|other| other.what == m.what);
-        let mut text = m.what.clone();
-        if m.kind() == MeasuredKind::SteadyState {
-            return format!("not steady at the end: {}", m.note);
-        }
-        if twins.clone().any(|other| other.subject != m.subject) {
-            text = format!("{} {text}", m.subject);
-        }
-        if twins.any(|other| other.step != m.step) {
-            text = format!("step {}: {text}", m.step);
-        }
-        text
-    };
-    lines.iter().filter(|m| has_failed(m)).map(describe).collect()
 }

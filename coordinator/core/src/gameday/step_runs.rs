@@ -4,7 +4,6 @@
 use std::ops::Range;
 
 use probity_proto::bugs::{self, Bug};
-use probity_proto::check::CheckName;
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
@@ -16,37 +15,52 @@ use crate::state::State;
 /// How many pairs of a step and a check are counted separately. Each report writes them again.
 const ENTRIES_MAX: usize = 1_000;
 
-/// Adds the outcomes in `span` to each running game day that watches their probe.
-pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
-    if state.faults.is_empty() {
-        return;
-    }
-    let check = &span.assignment.check;
-    let Some(name) = CheckName::parse(check) else { return };
+/// The slots of `span` that count for each entry of a game day's plan.
+fn by_step(state: &State, key: &str, span: &SlotSpan<'_>) -> Vec<(u32, Range<u64>)> {
     let schedule = assign::schedule(span.assignment);
-    let mut found = Vec::new();
-    for day in state.game_days.iter().filter(|day| day.ended_at_us == 0) {
-        let Some(plan) = day.plan.as_ref().filter(|p| p.namespace == name.namespace) else {
-            continue;
+    let plan = state.game_days.get(key).and_then(|day| day.plan.as_ref());
+    let slots = |(index, step)| {
+        let time = in_force(state, step, span.reason.class())?;
+        let first = span.first_n.max(schedule.first_at_or_after(time.start));
+        let end = (span.first_n + span.count).min(schedule.first_at_or_after(time.end));
+        (first < end).then_some((index, first..end))
+    };
+    (0..).zip(plan.into_iter().flat_map(|plan| &plan.steps)).filter_map(slots).collect()
+}
+
+/// Moves the outcomes in `span`, which the game day `key` has counted, to its missed runs.
+pub(super) fn recount_as_missed(state: &mut State, key: &str, probe: &str, span: &SlotSpan<'_>) {
+    for (step, slots) in by_step(state, key, span) {
+        let evidence = state.game_days.get_mut(key).and_then(|day| day.evidence.as_mut());
+        let Some(evidence) = evidence else { continue };
+        let runs = entry(&mut evidence.runs, step, probe, &span.assignment.check);
+        let counted = match span.reason.class() {
+            Class::Good => &mut runs.good,
+            Class::Bad => &mut runs.bad,
+            Class::Missed => continue,
         };
-        if day.evidence.is_none() || !day.accounts.iter().any(|a| a.probe == name.probe) {
-            continue;
+        let moved = (slots.end - slots.start).min(*counted);
+        *counted -= moved;
+        runs.missed += moved;
+        if span.slower_than > 0 {
+            runs.slow = runs.slow.saturating_sub(moved);
         }
-        for (index, step) in plan.steps.iter().enumerate() {
-            let Some(time) = in_force(state, step, span.reason.class()) else { continue };
-            let first = span.first_n.max(schedule.first_at_or_after(time.start));
-            let end = (span.first_n + span.count).min(schedule.first_at_or_after(time.end));
-            if first < end {
-                found.push((super::key(day), index as u32, first..end));
-            }
+        if runs.bad + runs.slow == 0 {
+            runs.first_bad_us = 0;
+            runs.last_bad_us = 0;
         }
     }
+}
+
+/// Adds the outcomes in `span` to the game day `key`.
+pub(super) fn add(state: &mut State, key: &str, probe: &str, span: &SlotSpan<'_>) {
+    let schedule = assign::schedule(span.assignment);
     let is_bad = span.reason.class() == Class::Bad || span.slower_than > 0;
-    for (day, step, slots) in found {
+    for (step, slots) in by_step(state, key, span) {
         let count = slots.end - slots.start;
-        let evidence = state.game_days.get_mut(&day).and_then(|day| day.evidence.as_mut());
+        let evidence = state.game_days.get_mut(key).and_then(|day| day.evidence.as_mut());
         let Some(evidence) = evidence else { continue };
-        let runs = entry(&mut evidence.runs, step, name.probe, check);
+        let runs = entry(&mut evidence.runs, step, probe, &span.assignment.check);
         match span.reason.class() {
             Class::Good => runs.good += count,
             Class::Bad => runs.bad += count,

@@ -3,8 +3,9 @@
 
 use probity_proto::v1::*;
 
+use super::clocks::pause_us;
 use super::timeline::{Event, note};
-use super::{clocks, commands, explore, faults, readiness, undo};
+use super::{clocks, commands, explore, faults, helper_steps, helpers, readiness, undo};
 use crate::state::State;
 use crate::state::facts::Moment;
 
@@ -71,6 +72,21 @@ pub(super) fn advance(state: &mut State, day: &mut GameDayRecord, plan: &GameDay
         undo::begin(state, day);
         return;
     };
+    if !first.helpers.is_empty() {
+        if helper_steps::run_check(state, day, plan) {
+            begin_next_round(day, now);
+        }
+        return;
+    }
+    if let Some(check) = helpers::unpassed_check(state, plan) {
+        let name = clocks::round_name(first);
+        let reason =
+            format!("step {name} did not begin, because check {} did not pass", check.name);
+        return undo::give_up(state, day, &reason);
+    }
+    if !helper_steps::start_load(state, day, plan) {
+        return;
+    }
     let round = &plan.steps[clocks::round_at(plan, day.step as usize)];
     let began_us = match clocks::ordered_at_us(state, round) {
         Some(at_us) => at_us,
@@ -124,26 +140,21 @@ fn advance_step(
     match stage {
         Stage::Waiting if now < due_us => return Some(due_us),
         Stage::Waiting => {
-            faults::request(state, day, step);
+            helper_steps::order(state, day, step);
             return Some(confirm_by_us);
         }
-        Stage::Refused { reason } => undo::abort(state, day, Event::FaultMissing, &reason),
+        Stage::Refused { reason } => undo::give_up(state, day, &reason),
         Stage::Confirming if now < confirm_by_us => return Some(confirm_by_us),
         Stage::Confirming => {
             let reason = format!("a fault of step {:?} was not confirmed in time", step.name);
-            undo::abort(state, day, Event::FaultMissing, &reason);
+            undo::give_up(state, day, &reason);
         }
         Stage::Holding { until_us } => return Some(until_us),
-        Stage::Held => faults::withdraw(state, faults),
+        Stage::Held => faults::withdraw_finished(state, faults),
         Stage::Undoing => faults::end_unreported(state, faults),
         Stage::Done => {}
     }
     None
-}
-
-/// The pause before the first fault of a round.
-pub(super) fn pause_us(round: &[PlannedStep]) -> u64 {
-    round.iter().filter(|step| step.level <= 1).map(|step| step.after_us).min().unwrap_or(0)
 }
 
 /// Ends the current round. After the last one, the game day undoes any remaining faults.

@@ -53,6 +53,12 @@ pub(super) enum Event {
     Continued,
     /// A person's note.
     Note,
+    /// A step has chosen its targets by `whereUp`.
+    Chosen,
+    /// A check has started or ended.
+    Check,
+    /// A load has started or ended.
+    Load,
 }
 
 impl Event {
@@ -82,6 +88,9 @@ impl Event {
             Event::Gate => "gate",
             Event::Continued => "continued",
             Event::Note => "note",
+            Event::Chosen => "chosen",
+            Event::Check => "check",
+            Event::Load => "load",
         }
     }
 }

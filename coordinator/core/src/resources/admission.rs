@@ -293,6 +293,9 @@ fn scenario_references(scenario: &ScenarioSpec) -> Vec<(String, &'static str, St
             found.push((path, kind, name.to_owned()));
         }
     };
+    for TargetGroup { name, where_up, .. } in &scenario.targets {
+        add(format!("spec.targets.{name}.whereUp"), ResourceKind::Probe.name(), where_up);
+    }
     if let Some(ScenarioNotifications { receiver, .. }) = &scenario.notifications {
         let path = "spec.notifications.divert.receiver".to_owned();
         add(path, ResourceKind::Receiver.name(), receiver);

@@ -2,25 +2,33 @@
 //!
 //! A period lasts from the order of a fault to its undo, plus the time that the scenario allows for
 //! the recovery. It never outlasts the game day. A run belongs to it by the time of its slot, so a
-//! late report changes nothing.
+//! late report changes nothing. The period of a failover ends when its outage exceeds the limit.
 
 use std::ops::Range;
 
-use probity_proto::footprint::{self, Failing};
-use probity_proto::key;
+use probity_proto::footprint::{self, Failing, written_name};
 use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
 
 use super::buckets::{ceil, floor, step_us};
 use crate::checks::assign::{self, SlotSpan};
-use crate::state::{State, slos};
+use crate::state::{Rule, State, slos};
 use crate::table::path_key;
 
 /// A run that was due this long before a fault can still be under way when the fault begins.
 const UNDER_WAY_US: i64 = 1_000_000;
 
+/// The longest time for which a failover is watched after its undo.
+pub(crate) const REJOIN_US_MAX: u64 = 60_000_000;
+
+/// For how long a failover with this limit is watched after its undo. The return of the old primary
+/// can cause a second outage.
+pub(crate) fn rejoin_us(limit_us: u64) -> u64 {
+    limit_us.min(REJOIN_US_MAX)
+}
+
 /// How long `probe` may still fail after an undo. `None` if the plan does not expect it to fail.
-pub(crate) fn recovery_us(state: &State, plan: &GameDayPlan, probe: &str) -> Option<u64> {
+fn recovery_us(state: &State, plan: &GameDayPlan, probe: &str) -> Option<u64> {
     let of_probe = |failing| match failing {
         Failing::Probe { name, recovers_within_us } => {
             (name == probe).then_some(recovers_within_us)
@@ -57,17 +65,62 @@ pub(crate) fn widen(state: &State, slo: &Resource, periods: &mut [Range<i64>]) {
     }
 }
 
-/// Returns one period for each fault of a game day. The periods can overlap.
-pub(crate) fn of(state: &State, day: &GameDayRecord, recovery_us: u64) -> Vec<Range<i64>> {
+/// The expectations that allow `probe` an outage of a limited length, each with its step.
+fn failovers<'a>(
+    state: &State,
+    plan: &'a GameDayPlan,
+    probe: &str,
+) -> Vec<(&'a str, &'a VerdictExpectation)> {
+    if !state.follows(Rule::UpWithinIsFailover) {
+        return Vec::new();
+    }
+    let all = plan.expect.iter().filter_map(|e| Some((e.step.as_str(), footprint::failover(e)?)));
+    all.filter(|(_, e)| e.probe == probe).collect()
+}
+
+/// Whether a plan expects or allows that `probe` fails.
+pub(crate) fn may_fail(state: &State, plan: &GameDayPlan, probe: &str) -> bool {
+    recovery_us(state, plan, probe).is_some() || !failovers(state, plan, probe).is_empty()
+}
+
+/// Returns the periods in which a game day explains the bad runs of `probe`. They can overlap.
+pub(crate) fn of(state: &State, day: &GameDayRecord, probe: &str) -> Vec<Range<i64>> {
+    let recovery_us = day.plan.as_ref().and_then(|plan| recovery_us(state, plan, probe));
+    with_recovery(state, day, probe, recovery_us)
+}
+
+fn with_recovery(
+    state: &State,
+    day: &GameDayRecord,
+    probe: &str,
+    recovery_us: Option<u64>,
+) -> Vec<Range<i64>> {
     let Some(plan) = &day.plan else { return Vec::new() };
     let or_never = |at_us: i64| if at_us == 0 { i64::MAX } else { at_us };
-    let period = |fault: &FaultRecord| {
-        let undone_us = or_never(fault.ended_at_us).min(fault.not_after_us);
-        let until_us = undone_us.saturating_add_unsigned(recovery_us.max(fault.clock_error_us));
-        fault.created_at_us - UNDER_WAY_US..until_us.min(or_never(day.ended_at_us))
-    };
-    let faults = state.faults.prefix(&key::prefix(&[&plan.namespace, &plan.name]));
-    faults.filter(|fault| fault.active_at_us != 0 || fault.wanted).map(period).collect()
+    let failovers = failovers(state, plan, probe);
+    let mut periods = Vec::new();
+    for (index, step) in (0..).zip(&plan.steps) {
+        let overruns = day.evidence.iter().flat_map(|evidence| &evidence.overruns);
+        let overruns = overruns.filter(|one| one.probe == probe && index < one.steps_end);
+        let latest_us = overruns.map(|one| one.at_us).fold(or_never(day.ended_at_us), i64::min);
+        let names = ["", written_name(&step.name), written_name(&step.group)];
+        let faults = step.faults.iter().filter_map(|fault| state.faults.get(&fault.fault_id));
+        for fault in faults.filter(|fault| fault.active_at_us != 0 || fault.wanted) {
+            let undone_us = or_never(fault.ended_at_us).min(fault.not_after_us);
+            let after_undo =
+                |us: u64| undone_us.saturating_add_unsigned(us.max(fault.clock_error_us));
+            let injected_us = fault.active_at_us.max(fault.created_at_us);
+            let own = failovers.iter().filter(|(step, _)| names.contains(step));
+            let limits = own.map(|(_, e)| match e.outage_max_us {
+                0 => injected_us.saturating_add_unsigned(e.within_us),
+                limit_us => after_undo(limit_us + rejoin_us(limit_us)),
+            });
+            if let Some(until_us) = limits.chain(recovery_us.map(after_undo)).max() {
+                periods.push(fault.created_at_us - UNDER_WAY_US..until_us.min(latest_us));
+            }
+        }
+    }
+    periods
 }
 
 /// Like [`recovery_us`], for the probes that `budget: exclude` covers.
@@ -79,8 +132,9 @@ fn excluded_recovery_us(state: &State, plan: &GameDayPlan, probe: &str) -> Optio
 
 /// Whether a plan excludes its faults from the budget of an SLO.
 pub(crate) fn spares(state: &State, plan: &GameDayPlan, slo: &str) -> bool {
+    let probe = probe_behind(state, plan, slo);
     plan.exclude_budget
-        && excluded_recovery_us(state, plan, probe_behind(state, plan, slo)).is_some()
+        && (excluded_recovery_us(state, plan, probe).is_some() || may_fail(state, plan, probe))
 }
 
 /// Returns the periods that game days exclude from the budgets of `probe`, if they have not ended
@@ -90,9 +144,7 @@ fn excluded(state: &State, namespace: &str, probe: &str, from_us: i64) -> Vec<Ra
     for day in state.game_days.iter().filter(|d| d.ended_at_us == 0 || d.ended_at_us > from_us) {
         let plan = day.plan.as_ref().filter(|p| p.exclude_budget && p.namespace == namespace);
         let Some(plan) = plan else { continue };
-        if let Some(recovery_us) = excluded_recovery_us(state, plan, probe) {
-            periods.extend(of(state, day, recovery_us));
-        }
+        periods.extend(with_recovery(state, day, probe, excluded_recovery_us(state, plan, probe)));
     }
     periods
 }

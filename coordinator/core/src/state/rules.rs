@@ -67,4 +67,12 @@ rules! {
     LateSendsCorrected = 4;
     /// Two long time-outs show a failing receiver, as three failed attempts do.
     LongTimeoutsCount = 4;
+    /// `{verdict: up, within}` always means up again while the fault is in force, and its outage
+    /// belongs to the game day.
+    UpWithinIsFailover = 4;
+    /// The runs of a step follow the recount for a sick prober, and the others decide without it.
+    StepRunsRecounted = 4;
+    /// A command without an undo may finish when another fault fails, and an outage shows that a
+    /// command has lasted long enough.
+    CommandsFinish = 4;
 }

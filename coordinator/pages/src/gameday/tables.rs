@@ -1,8 +1,8 @@
 //! The tables of a game day's page: expectations, alerts, steps and runs.
 
 use maud::{Markup, html};
-use probity_api::{GameDay, Measured};
-use probity_proto::text::printable;
+use probity_api::{GameDay, Measured, ResponseTimes};
+use probity_proto::text::{printable, printable_lines};
 
 use crate::exploration_words;
 use crate::gameday_words::{self as words, Judgement};
@@ -11,7 +11,7 @@ use crate::words::{count, duration, optional, text, thousands};
 
 pub(super) fn expected(day: &GameDay) -> Markup {
     let limit = |m: &Measured| m.within_seconds.map_or_else(|| optional(&m.limit), duration);
-    let value = |m: &Measured| m.measured_seconds.map_or_else(|| optional(&m.text), duration);
+    let value = |m: &Measured| optional(&m.value(duration));
     let mut failed_first: Vec<&Measured> = day.measured.iter().collect();
     failed_first.sort_by_key(|measured| Judgement::of(day, measured));
     html! {
@@ -38,6 +38,50 @@ pub(super) fn expected(day: &GameDay) -> Markup {
                             td data-l="within" { (limit(measured)) }
                             td.dim { (optional(&measured.note)) }
                         }
+                    }
+                }
+            }
+        }
+    }
+}
+
+pub(super) fn commands(day: &GameDay) -> Markup {
+    let all = words::commands(day);
+    html! {
+        @if !all.is_empty() {
+            section {
+                h2 { "Load and checks" small { "times count from the start of the game day" } }
+                @for (how, lines) in all {
+                    p.note { (printable(&how)) }
+                    @if !lines.is_empty() { pre { code { (printable_lines(&lines.join("\n"))) } } }
+                }
+            }
+        }
+    }
+}
+
+pub(super) fn responses(day: &GameDay) -> Markup {
+    let times = |times: &Option<ResponseTimes>| text(&words::response_times(times.as_ref()));
+    html! {
+        @if !day.responses.is_empty() {
+            section {
+                h2 { "Response times and errors" small { "the median and the slowest good run" } }
+                table.t {
+                    thead { tr { th { "Probe" } th { "Before" } th { "During" } th { "After" } } }
+                    tbody {
+                        @for one in &day.responses {
+                            tr {
+                                td { (text(&one.probe)) }
+                                td data-l="before" { (times(&one.before)) }
+                                td data-l="during" { (times(&one.during)) }
+                                td data-l="after" { (times(&one.after)) }
+                            }
+                        }
+                    }
+                }
+                @for one in &day.responses {
+                    @for error in &one.errors {
+                        p.note { b { (text(&one.probe)) } " " (printable(&words::error(error))) }
                     }
                 }
             }
@@ -88,7 +132,8 @@ pub(super) fn pages(day: &GameDay) -> Markup {
                                 td data-l="step" { (optional(&page.step)) }
                                 td data-l="fired" { (after(page.fired_after_seconds)) }
                                 td data-l="told" {
-                                    (text(&words::told(page))) " " (after(page.told_after_seconds))
+                                    (text(&words::told(day, page))) " "
+                                    (after(page.told_after_seconds))
                                 }
                             }
                         }
@@ -110,14 +155,14 @@ pub(super) fn steps(day: &GameDay) -> Markup {
             table.t {
                 thead { tr { th { "Step" } th { "Action" } th { "For" } th { "Hosts" } } }
                 tbody {
-                    @for step in &day.plan.steps {
+                    @for step in day.plan.load.iter().chain(&day.plan.steps) {
                         tr {
                             td { (text(&words::step_name(step))) }
                             td.wide { (printable(&words::action(step))) }
                             @if step.gate.is_none() {
                                 td data-l="for" {
                                     @if exploration_words::explores(day) { "up to " }
-                                    (duration(step.hold_seconds))
+                                    (words::hold_seconds(step).map(duration).unwrap_or_default())
                                 }
                                 td.wide data-l="on" { (text(&step.hosts.join(", "))) }
                             } @else { td {} td {} }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use probity_api::{GameDay, GameDayPhase, GameDayResult, List, Object};
+use probity_proto::text::shorten;
 
 use super::table::{Columns, contains_words, filter};
 use crate::gameday::result;
@@ -81,7 +82,10 @@ fn row(day: &Object<GameDay>, now: Now<'_>) -> Markup {
             td.top.warn-t[status.result == Some(GameDayResult::Failed)] {
                 (text(result(status)))
             }
-            td.wide { (sentence(status)) }
+            td.wide {
+                @if let Some(outcome) = status.outcome() { (text(&shorten(&outcome, 120))) ". " }
+                (sentence(status))
+            }
             td data-l="began" { (moment(status.started_at, now)) }
             td data-l="by" { (text(&status.actor)) }
         }

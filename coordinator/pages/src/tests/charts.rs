@@ -55,7 +55,7 @@ fn incident_offers_the_rollback_of_the_last_deploy_before_it_and_then_the_steps(
 #[test]
 fn report_has_the_chart_of_the_page_and_needs_no_other_file() {
     let day = of(samples::game_day());
-    let report = gameday_report(&day, site().now().at);
+    let report = gameday_report(&day, &List::default(), site().now().at);
     for page in [&report, &gameday(&site(), &day, &List::default())] {
         assert_has(page, &["d=\"M0 9v-8M50 9v-8M100 9v-8\"", "limit 14.4x", "up to 50x"]);
     }
@@ -71,7 +71,10 @@ fn page_and_report_of_a_game_day_link_to_its_trace() {
     day["status"]["traceUrl"] = "https://traces.example.com/4bf9".into();
     let day = of(day);
 
-    for page in [gameday_report(&day, site().now().at), gameday(&site(), &day, &List::default())] {
+    for page in [
+        gameday_report(&day, &List::default(), site().now().at),
+        gameday(&site(), &day, &List::default()),
+    ] {
         assert_has(&page, &["href=\"https://traces.example.com/4bf9\">Trace</a>"]);
     }
 }

@@ -270,6 +270,10 @@ spec:
                       description: "For a probe that must stay up: the highest share of bad runs during a fault."
                       nullable: true
                       type: string
+                    outageAtMost:
+                      description: "Instead of verdict: the probe may be down for this long in a step, and must be back while the fault is in force. After this time, its pages are real. Range: 100ms to 1d."
+                      nullable: true
+                      type: string
                     probe:
                       description: Name of a probe.
                       nullable: true
@@ -313,6 +317,30 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
+              load:
+                description: "Commands that run from before the first fault until the last one is judged. The end of one stops nothing else. Items: at most 20."
+                items:
+                  nullable: true
+                  properties:
+                    name:
+                      description: Name of the load. Required.
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    run:
+                      description: "A program and its arguments, allowed like those of a step. It gets SIGTERM at the end. Items: 1 to 100. Required."
+                      items:
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    target:
+                      description: One of the names in targets. Required.
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
               maxDuration:
                 description: "A game day whose steps and gates take longer is aborted. Default: 15m."
                 nullable: true
@@ -352,7 +380,7 @@ spec:
                       type: string
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
-                description: "Parameters, by name. Other fields refer to them as $(params.NAME). Entries: at most 100."
+                description: "Parameters, by name. Steps, load and matchLabels of targets refer to them as $(params.NAME). Entries: at most 100."
                 nullable: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
@@ -440,7 +468,7 @@ spec:
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               steps:
-                description: "Steps that run in order. Items: 1 to 100. Exactly one of fault, run, gate, parallel. Required."
+                description: "Steps that run in order. Items: 1 to 100. Exactly one of fault, run, gate, parallel, check. Required."
                 items:
                   nullable: true
                   properties:
@@ -448,6 +476,13 @@ spec:
                       description: "How long to wait before the step: a duration or a parameter. Default: 0s."
                       nullable: true
                       type: string
+                    check:
+                      description: "A program and its arguments, allowed like those of run. Any exit code but 0 fails the game day, and the report shows the last lines of the output. Items: 1 to 100."
+                      items:
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
                     dependency:
                       description: "With verdict: any, the name that the report gives to what the step disturbs."
                       nullable: true
@@ -549,6 +584,10 @@ spec:
                       nullable: true
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    repeat:
+                      description: "How often the step runs. Each turn is judged by itself. Range: 1 to 20."
+                      nullable: true
+                      type: integer
                     run:
                       description: "Instead of fault: a program and its arguments, which run without a shell. The prober must allow them in faults.commands. Items: 1 to 100."
                       items:
@@ -560,6 +599,10 @@ spec:
                       description: One of the names in targets.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
+                    timeout:
+                      description: "A check that takes longer is stopped, and is unknown. Range: 1s to 1d. Default: 1m."
+                      nullable: true
+                      type: string
                     undo:
                       description: "The least reliable undo class that the step accepts. Values: automatic, supervised, permanent. Default: supervised."
                       nullable: true
@@ -650,6 +693,12 @@ spec:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                       type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    whereUp:
+                      description: >-
+                        Name of a probe. Chooses the hosts or pods whose target of this probe is up
+                        when the step begins. With no match, or more than max, the step injects nothing.
+                      nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                   type: object
                   x-kubernetes-preserve-unknown-fields: true

@@ -45,32 +45,34 @@ pub(crate) fn explains(state: &State, day: &GameDayRecord, episode: &EpisodeReco
     }
     let is_of_slo = matches!(episode.source(), AlertSource::Slo(_));
     let slo = slos::find(state, &plan.namespace, &episode.slo).filter(|_| is_of_slo);
-    let probe = slo.map(|(slo, _)| fault_periods::subject(slo)).or(news::probe_of(state, episode));
-    let Some(recovery_us) = probe.and_then(|probe| fault_periods::recovery_us(state, plan, probe))
-    else {
-        return false;
-    };
-    let mut periods = fault_periods::of(state, day, recovery_us);
+    let Some(probe) = probe_of(state, episode) else { return false };
+    let mut periods = fault_periods::of(state, day, probe);
     slo.into_iter().for_each(|(slo, _)| fault_periods::widen(state, slo, &mut periods));
     [runs.first_us, runs.last_us].iter().all(|at| periods.iter().any(|period| period.contains(at)))
         && !lacks_recovery(state, day, episode)
 }
 
-/// Whether a plan expects the probe of an alert to fail, and does not forbid that alert.
-pub(crate) fn is_in_footprint(state: &State, plan: &GameDayPlan, episode: &EpisodeRecord) -> bool {
+/// What the faults of a game day must disturb to cause an episode.
+fn probe_of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Option<&'a str> {
     let is_of_slo = matches!(episode.source(), AlertSource::Slo(_));
-    let slo = slos::find(state, &plan.namespace, &episode.slo).filter(|_| is_of_slo);
-    let probe = slo.map(|(slo, _)| fault_periods::subject(slo)).or(news::probe_of(state, episode));
-    plan.namespace == episode.namespace
-        && !is_forbidden(plan, episode)
-        && probe.is_some_and(|probe| fault_periods::recovery_us(state, plan, probe).is_some())
+    let slo = slos::find(state, &episode.namespace, &episode.slo).filter(|_| is_of_slo);
+    slo.map(|(slo, _)| fault_periods::subject(slo)).or(news::probe_of(state, episode))
 }
 
-/// Whether a game day is over, and runs are missing where the service should have recovered.
+/// Whether a plan expects the probe of an alert to fail, and does not forbid that alert.
+pub(crate) fn is_in_footprint(state: &State, plan: &GameDayPlan, episode: &EpisodeRecord) -> bool {
+    plan.namespace == episode.namespace
+        && !is_forbidden(plan, episode)
+        && probe_of(state, episode).is_some_and(|probe| fault_periods::may_fail(state, plan, probe))
+}
+
+/// Whether no run shows a recovery, although the game day or the limit of its outage is over.
 pub(crate) fn lacks_recovery(state: &State, day: &GameDayRecord, episode: &EpisodeRecord) -> bool {
-    day.phase() == GameDayPhase::Ended
-        && episode.outage.is_some_and(|runs| runs.good_after == 0)
-        && outage::of(state, episode).is_some_and(|outage| outage.status == Status::Unknown)
+    let Some(runs) = episode.outage.filter(|runs| runs.good_after == 0) else { return false };
+    let mut overruns = day.evidence.iter().flat_map(|evidence| &evidence.overruns);
+    overruns.any(|one| one.at_us >= runs.first_us && probe_of(state, episode) == Some(&one.probe))
+        || day.phase() == GameDayPhase::Ended
+            && outage::of(state, episode).is_some_and(|outage| outage.status == Status::Unknown)
 }
 
 /// Whether the plan says that this alert must not fire. One step can forbid an alert that another

@@ -7,9 +7,9 @@ use probity_proto::ResourceKind;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use crate::slo;
 use crate::state::resource_change::{After, Change};
 use crate::state::{State, slos};
+use crate::{checks, slo};
 
 /// The fix for a probe whose outages notify nobody.
 pub const ADD_ALERT: &str = "add `alerts: [{downFor: 5m}]` to the probe";
@@ -18,8 +18,28 @@ pub const ADD_ALERT: &str = "add `alerts: [{downFor: 5m}]` to the probe";
 const NAMED_MAX: usize = 2;
 
 /// Whether an outage of this probe would go unannounced. That is the case if neither the probe nor
-/// any of its SLOs has alerts configured.
+/// any of its SLOs has alerts configured. A probe that only tells roles needs none.
 pub fn is_unnotified(state: &State, namespace: &str, probe: &str) -> bool {
+    lacks_alerts(state, namespace, probe) && !tells_roles(state, namespace, probe)
+}
+
+/// Whether a check is down only because another target of its probe has the role, such as primary.
+pub fn is_standby(state: &State, CheckRecord { namespace, probe, .. }: &CheckRecord) -> bool {
+    tells_roles(state, namespace, probe)
+        && lacks_alerts(state, namespace, probe)
+        && checks::records_of_probe(state, namespace, probe).any(|c| c.verdict() == Verdict::Up)
+}
+
+/// Whether a scenario names the probe in `whereUp`. An alert would fire for each replica.
+fn tells_roles(state: &State, namespace: &str, probe: &str) -> bool {
+    let prefix = probity_proto::key::prefix(&[ResourceKind::Scenario.name(), namespace]);
+    state.resources.prefix(&prefix).any(|scenario| {
+        let Some(Spec::Scenario(spec)) = &scenario.spec else { return false };
+        spec.targets.iter().any(|group| group.where_up == probe)
+    })
+}
+
+fn lacks_alerts(state: &State, namespace: &str, probe: &str) -> bool {
     let resource =
         state.resources.get(&crate::resource_key(ResourceKind::Probe.name(), namespace, probe));
     let has_alerts = match resource.and_then(|resource| resource.spec.as_ref()) {
@@ -40,7 +60,8 @@ pub struct Unnotified {
     /// candidates for a warning, because the change may also contain an SLO that provides the
     /// rules.
     probes: BTreeSet<(String, String)>,
-    /// The probes that get alert rules from an SLO in this change, as (namespace, name) pairs.
+    /// The probes that get alert rules from an SLO in this change, or that need none, as
+    /// (namespace, name) pairs.
     covered: BTreeSet<(String, String)>,
 }
 
@@ -59,7 +80,7 @@ impl Unnotified {
                 };
                 let covered = slo::of_probe(state, namespace, name)
                     .any(|(resource, slo)| !slo.no_alerts && stays(resource));
-                if !covered {
+                if !covered && !tells_roles(state, namespace, name) {
                     self.probes.insert((namespace.clone(), name.clone()));
                 }
             }
@@ -68,6 +89,10 @@ impl Unnotified {
                 let objectives = slo::objectives::resolve(resource, &after.lookup(namespace));
                 let alerting = objectives.iter().filter_map(slos::spec_of).filter(|s| !s.no_alerts);
                 self.covered.extend(alerting.map(|slo| (namespace.clone(), slo.probe.clone())));
+            }
+            Some(Spec::Scenario(spec)) => {
+                let roles = spec.targets.iter().map(|group| group.where_up.clone());
+                self.covered.extend(roles.map(|probe| (namespace.clone(), probe)));
             }
             _ => {}
         }

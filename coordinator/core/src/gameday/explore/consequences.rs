@@ -10,6 +10,7 @@ use probity_proto::{ResourceKind, lower, severity};
 
 use crate::alerting::incidents::dependencies;
 use crate::alerting::reach::{self, Answers};
+use crate::gameday::names::host_and_port;
 use crate::state::{State, resource_key};
 use crate::{checks, slo};
 
@@ -67,17 +68,6 @@ pub(super) fn is_declared(state: &State, namespace: &str, probe: &str, step: &Pl
         let mut targets = kinds.map(|kind| lower::describe(kind).1).chain([name.to_owned()]);
         targets.any(|target| servers.iter().any(|server| is_same_server(server, &target)))
     })
-}
-
-fn host_and_port(target: &str) -> (&str, Option<&str>) {
-    let (scheme, rest) = target.trim().split_once("://").unwrap_or(("", target.trim()));
-    let authority = rest.split(['/', '?']).next().unwrap_or_default();
-    match (authority.rsplit_once(':'), scheme) {
-        (Some((host, port)), _) if !port.ends_with(']') => (host, Some(port)),
-        (_, "http") => (authority, Some("80")),
-        (_, "https") => (authority, Some("443")),
-        _ => (authority, None),
-    }
 }
 
 /// A name can lack its search domain, and a ping has no port.

@@ -12,9 +12,9 @@ use probity_proto::footprint::explored;
 use probity_proto::units::{format_duration, parse_duration};
 use probity_proto::v1::*;
 
-use super::timeline::Event;
 use super::{clocks, faults, undo};
 use crate::state::State;
+pub use second_try::first_try;
 use trial::{Recovery, Trial, last_bad_us};
 
 /// The impacts of the finished steps.
@@ -71,7 +71,7 @@ pub(super) fn advance(
     let name = &plan.steps[step].name;
     if let Some(early) = trials.iter().find(|trial| trial.failed_before()) {
         let reason = format!("{} began to fail before step {name}", early.expected.probe);
-        return undo::abort(state, day, Event::Aborted, &reason);
+        return undo::abort(state, day, &reason);
     }
     if faults.iter().all(|fault| fault.wanted) && trials.iter().all(Trial::has_answer) {
         return end_early(state, &faults);
@@ -90,7 +90,7 @@ pub(super) fn advance(
     });
     let found: Vec<Impact> = trials.iter().map(Trial::impact).collect();
     match reason.or_else(|| second_try::real_outage(plan, step, impacts(day), &found)) {
-        Some(reason) => undo::abort(state, day, Event::Aborted, &reason),
+        Some(reason) => undo::abort(state, day, &reason),
         None => second_try::add_if_needed(day, step, &found),
     }
     day.evidence.get_or_insert_default().impacts.extend(found);

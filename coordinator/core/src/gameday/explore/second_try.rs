@@ -10,6 +10,15 @@ fn is_second(plan: &GameDayPlan, step: usize) -> bool {
     step > 0 && plan.steps[step - 1].dependency.is_empty()
 }
 
+/// What the first try has done to the probe of `impact`, if that is the result of a second try.
+pub fn first_try<'a>(day: &'a GameDayRecord, impact: &Impact) -> Option<&'a Impact> {
+    if !is_second(day.plan.as_ref()?, impact.step as usize) {
+        return None;
+    }
+    let mut all = day.evidence.as_ref()?.impacts.iter();
+    all.find(|first| first.step + 1 == impact.step && first.probe == impact.probe)
+}
+
 fn is_slow(plan: &GameDayPlan, impact: &Impact) -> bool {
     explored(&plan.expect).any(|e| e.probe == impact.probe && impact.back_us > Some(e.within_us))
 }

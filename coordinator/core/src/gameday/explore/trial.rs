@@ -167,7 +167,10 @@ impl Trial<'_> {
         let interval_us = self.checks().next().map_or(0, |check| check.interval_us);
         let back_us = |at_us: i64| (at_us + interval_us as i64 - self.undone_us()).max(0) as u64;
         let step = &self.plan.steps[self.step];
+        let runs = step_runs::of_probe(self.day, probe, self.step..self.step + 1);
+        let failed = runs.filter(|r| r.bad > 0).map(|r| r.last_bad_us.abs_diff(r.first_bad_us));
         let mut impact = Impact {
+            failed_us: failed.max().map_or(0, |span_us| span_us + interval_us),
             step: self.step as u32,
             probe: probe.clone(),
             fate: fate as i32,

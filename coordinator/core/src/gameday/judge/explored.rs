@@ -8,10 +8,10 @@ use super::case::Line;
 use crate::gameday::explore;
 
 pub(super) fn lines(day: &GameDayRecord, plan: &GameDayPlan) -> Vec<Line> {
-    explore::impacts(day).iter().filter_map(|impact| line(plan, impact)).collect()
+    explore::impacts(day).iter().filter_map(|impact| line(day, plan, impact)).collect()
 }
 
-fn line(plan: &GameDayPlan, impact: &Impact) -> Option<Line> {
+fn line(day: &GameDayRecord, plan: &GameDayPlan, impact: &Impact) -> Option<Line> {
     let Impact { probe, good, bad, .. } = impact;
     let step = plan.steps.get(impact.step as usize).filter(|step| !step.dependency.is_empty())?;
     let expected = footprint::explored(&plan.expect).find(|e| e.probe == *probe)?;
@@ -25,6 +25,10 @@ fn line(plan: &GameDayPlan, impact: &Impact) -> Option<Line> {
     line.measured.step.clone_from(&step.name);
     line.stands_alone = true;
     line.position = impact.step as usize;
+    if let Some(first) = explore::first_try(day, impact) {
+        line.measured.bad_runs = first.bad;
+        line.measured.runs = first.bad + first.good;
+    }
     let counts = format!("runs during the fault: {good} good, {bad} bad");
     Some(match impact.fate() {
         _ if impact.stuck => line.judged(false, "no", counts),

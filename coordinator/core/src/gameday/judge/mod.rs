@@ -4,8 +4,10 @@
 //! is also *open*: the next step and the end of the game day wait for it, up to a deadline.
 
 mod case;
+mod checks;
 mod ending;
 mod explored;
+mod failover;
 mod receivers;
 mod rehearsed;
 mod siblings;
@@ -18,6 +20,7 @@ use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
 use super::{clocks, commands, external, metrics, names, readings, sightings};
+use crate::slo::fault_periods::rejoin_us;
 use crate::state::State;
 use case::{Case, Line, MARGIN_US};
 pub(super) use timed::{predicted_note, predicted_us};
@@ -63,6 +66,10 @@ pub(super) fn is_settled(state: &State, day: &GameDayRecord, plan: &GameDayPlan)
     }
     let limit_us = |e: &Expectation| match &e.expect {
         Some(Expect::Alert(e)) => e.fires_within_us.max(e.resolves_within_us),
+        // The outage can begin after the undo, and its runs take time to arrive.
+        Some(Expect::Verdict(e)) if e.outage_max_us > 0 => {
+            rejoin_us(e.outage_max_us) + e.outage_max_us + patience_us(state, day, plan) as u64
+        }
         Some(Expect::Verdict(e)) => e.within_us.max(e.recovers_within_us),
         Some(Expect::Budget(_)) | None => 0,
     };
@@ -86,7 +93,9 @@ pub(super) fn measure(state: &State, day: &GameDayRecord, plan: &GameDayPlan) ->
     let is_complete = day.evidence.as_ref().is_some_and(|evidence| evidence.sightings_dropped == 0);
     if is_complete && !day.cut_by_upgrade {
         for Line { measured, stands_alone, is_open, .. } in &mut lines {
-            measured.proved = *stands_alone && !*is_open && !measured.ok && !measured.unknown;
+            // An outage can only get longer.
+            let is_final = !*is_open || measured.kind() == MeasuredKind::Outage;
+            measured.proved = *stands_alone && is_final && !measured.ok && !measured.unknown;
         }
     }
     lines.into_iter().map(|line| line.measured).collect()
@@ -95,6 +104,7 @@ pub(super) fn measure(state: &State, day: &GameDayRecord, plan: &GameDayPlan) ->
 fn lines(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Vec<Line> {
     let of_each = plan.expect.iter().flat_map(|e| of_expectation(state, day, plan, e));
     let mut lines: Vec<Line> = of_each.chain(explored::lines(day, plan)).collect();
+    lines.extend(checks::lines(state, plan));
     if clocks::faults_of(state, &plan.steps).any(commands::is_observed) {
         for page in steady::unexpected_pages(day) {
             if !lines.iter().any(|line| line.measured.subject == page.measured.subject) {
@@ -129,6 +139,9 @@ fn of_expectation(
         && (!is_over || !cases.iter().all(Case::is_undisturbed));
     match &expectation.expect {
         Some(Expect::Verdict(e)) if e.explores => {}
+        Some(Expect::Verdict(e)) if e.outage_max_us > 0 => {
+            lines.extend(cases.iter().map(|case| failover::outage(case, e.outage_max_us)));
+        }
         Some(Expect::Budget(e)) => lines.extend(steady::budget(&cases, e)),
         Some(Expect::Verdict(e)) if e.within_us == 0 && e.recovers_within_us == 0 => {
             match (e.verdict(), cases.last()) {

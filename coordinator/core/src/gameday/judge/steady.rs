@@ -51,12 +51,18 @@ pub(super) fn stays_up(case: &Case<'_>, errors_max_ppm: Option<u32>) -> Line {
             );
         }
     } else {
-        // The members of a parallel step count the same runs, so the worst fault stands for all.
-        let (bad, all) = entries.map(|(_, errors)| errors).max().unwrap_or_default();
-        line.measured.bad_runs = bad;
-        line.measured.runs = all;
+        note_bad_runs(case, &mut line);
     }
     line.judged(true, "up", counts(case))
+}
+
+/// Notes the bad runs that a met expectation has allowed, as a caveat of the result.
+pub(super) fn note_bad_runs(case: &Case<'_>, line: &mut Line) {
+    // The members of a parallel step count the same runs, so the worst fault stands for all.
+    let (bad, all) =
+        case.clock.entries.clone().map(|i| case.errors_in(i)).max().unwrap_or_default();
+    line.measured.bad_runs = bad;
+    line.measured.runs = all;
 }
 
 fn errors_text(ppm: u64) -> String {

@@ -7,14 +7,14 @@ use probity_proto::v1::*;
 
 use super::case::{Case, Line, MARGIN_US};
 use super::receivers::Receivers;
-use super::{rehearsed, siblings, steady};
+use super::{failover, rehearsed, siblings, steady};
 use crate::alerting::{HasSource, holds, probe_alerts, reach};
 use crate::gameday::clocks::{self, Clock};
 use crate::gameday::sightings::reading_of;
 use crate::gameday::{external, readings};
 use crate::slo;
-use crate::state::State;
 use crate::state::facts::Moment;
+use crate::state::{Rule, State};
 
 pub(super) fn lines(case: &Case<'_>, expect: &Expect) -> Vec<Line> {
     let mut lines = Vec::new();
@@ -22,6 +22,9 @@ pub(super) fn lines(case: &Case<'_>, expect: &Expect) -> Vec<Line> {
         Expect::Verdict(e) => {
             if e.within_us > 0 {
                 lines.push(reaches(case, e));
+                if is_failover(case, e) && !case.was(Reading::Bad) {
+                    return lines;
+                }
             }
             (MeasuredKind::Recovery, "recovered after undo", e.recovers_within_us)
         }
@@ -122,6 +125,20 @@ fn onset(case: &Case<'_>, line: Line, event: Option<&Sighting>, within_us: u64) 
     line
 }
 
+fn is_failover(case: &Case<'_>, e: &VerdictExpectation) -> bool {
+    e.verdict() == Verdict::Up && case.state.follows(Rule::UpWithinIsFailover)
+}
+
+/// Measures how soon after the injection a probe is up again, without the help of the undo.
+fn fails_over(case: &Case<'_>, line: Line, within_us: u64) -> Line {
+    if !case.was(Reading::Bad) {
+        return steady::stays_up(case, None);
+    }
+    let line = recovered(case, line, case.clock.injected, within_us);
+    let outage = case.recovery().map(|back| case.clock.ordered_us..back.at_us);
+    failover::unless_undone(case, line, outage.as_slice())
+}
+
 /// Measures how soon after the injection a probe has the expected verdict.
 fn reaches(case: &Case<'_>, e: &VerdictExpectation) -> Line {
     let reading = readings::of_verdict(e.verdict());
@@ -129,7 +146,8 @@ fn reaches(case: &Case<'_>, e: &VerdictExpectation) -> Line {
     let line = case.line(MeasuredKind::Verdict, what);
     match reading {
         Reading::Unknown => time(case, line, case.clock.injected, case.first(reading), e.within_us),
-        // With `recoversWithin`, "up" is the verdict after the recovery.
+        Reading::Good if is_failover(case, e) => fails_over(case, line, e.within_us),
+        // In the last release, "up" beside `recoversWithin` is the verdict after the recovery.
         Reading::Good if e.recovers_within_us == 0 => match case.was(Reading::Bad) {
             true => recovered(case, line, case.clock.injected, e.within_us),
             false => steady::stays_up(case, None),

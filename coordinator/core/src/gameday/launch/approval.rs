@@ -29,7 +29,8 @@ fn approve_within_us(state: &State, namespace: &str) -> Option<u64> {
 
 /// Whether a plan only measures a command that the caller runs, and could run without Probity.
 fn only_observes(plan: &GameDayPlan) -> bool {
-    let mut faults = plan.steps.iter().flat_map(|step| &step.faults).flat_map(|fault| &fault.spec);
+    let steps = plan.steps.iter().chain(&plan.load);
+    let mut faults = steps.flat_map(|s| s.faults.iter().chain(&s.helpers)).flat_map(|f| &f.spec);
     faults.all(|fault| fault.kind == commands::OBSERVED_KIND)
 }
 

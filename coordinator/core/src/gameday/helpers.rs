@@ -1,0 +1,52 @@
+//! Reads the records of checks and load. These *helpers* are ordered, leased and halted like
+//! faults, but they have no clock, and explain no failure.
+
+use probity_proto::commands::{self, LOAD_KIND};
+use probity_proto::v1::*;
+
+use super::clocks;
+use super::timeline::Event;
+use crate::state::State;
+
+pub(super) fn is_helper(fault: &FaultRecord) -> bool {
+    fault.spec.as_ref().is_some_and(|spec| commands::is_helper(&spec.kind))
+}
+
+pub(super) fn is_load(fault: &FaultRecord) -> bool {
+    fault.spec.as_ref().is_some_and(|spec| spec.kind == LOAD_KIND)
+}
+
+/// The helpers of a check or a load that have been ordered.
+pub(super) fn of_step<'a>(
+    state: &'a State,
+    step: &'a PlannedStep,
+) -> impl Iterator<Item = &'a FaultRecord> {
+    step.helpers.iter().filter_map(|helper| state.faults.get(&helper.fault_id))
+}
+
+pub(super) fn exit_code(helper: &FaultRecord) -> Option<i32> {
+    helper.helper_end.as_ref()?.exit_code
+}
+
+/// The first check that has ended without the exit code 0.
+pub(super) fn unpassed_check<'a>(state: &State, plan: &'a GameDayPlan) -> Option<&'a PlannedStep> {
+    plan.steps.iter().find(|step| of_step(state, step).any(|check| exit_code(check) != Some(0)))
+}
+
+/// Describes a load that failed before the first fault. A check then finds nothing lost.
+pub(super) fn load_doubt(state: &State, plan: &GameDayPlan) -> Option<String> {
+    let ordered_us = clocks::ordered_at_us(state, &plan.steps)?;
+    let has_failed = |one: &FaultRecord| {
+        one.ended_unasked && one.ended_at_us <= ordered_us && exit_code(one) != Some(0)
+    };
+    let load = plan.load.iter().find(|load| of_step(state, load).any(has_failed))?;
+    Some(format!("load {} failed before the first fault, so it tested nothing", load.name))
+}
+
+/// The entry in the timeline for a report about a helper.
+pub(super) fn entry(plan: &GameDayPlan, helper: &FaultRecord) -> Option<(Event, String)> {
+    let mut all = plan.steps.iter().chain(&plan.load);
+    let step = all.find(|step| step.helpers.iter().any(|one| one.fault_id == helper.id))?;
+    let event = if is_load(helper) { Event::Load } else { Event::Check };
+    Some((event, format!("{} on {}: {}", step.name, helper.prober, helper.detail)))
+}

@@ -1,0 +1,35 @@
+//! Judges the checks of a game day by their exit codes.
+
+use probity_proto::times::exact;
+use probity_proto::v1::*;
+
+use super::case::Line;
+use crate::gameday::helpers;
+use crate::state::State;
+
+/// One line for each host on which a check has ended.
+pub(super) fn lines(state: &State, plan: &GameDayPlan) -> Vec<Line> {
+    let mut lines = Vec::new();
+    for (position, step) in plan.steps.iter().enumerate() {
+        let ended = helpers::of_step(state, step).filter(|check| check.ended_at_us != 0);
+        lines.extend(ended.map(|check| Line { position, stands_alone: true, ..line(step, check) }));
+    }
+    lines
+}
+
+fn line(step: &PlannedStep, check: &FaultRecord) -> Line {
+    let mut line = Line::new(MeasuredKind::Check, &check.prober, "check passes".to_owned());
+    line.measured.step.clone_from(&step.name);
+    if let Some(HelperEnd { exit_code: Some(code), last_lines }) = &check.helper_end {
+        let last = last_lines.lines().next_back().unwrap_or_default();
+        return line.judged(*code == 0, &format!("exit code {code}"), last.to_owned());
+    }
+    let ran_us =
+        check.ended_at_us.abs_diff(check.active_at_us).saturating_add(check.clock_error_us);
+    let why = if check.helper_end.is_some() && ran_us >= check.hold_us {
+        format!("did not exit within its timeout of {}", exact(check.hold_us))
+    } else {
+        check.detail.clone()
+    };
+    line.unknown(format!("check {} on {}: {why}", step.name, check.prober))
+}

@@ -1,0 +1,133 @@
+//! What follows the result of a game day: the outage, the reason, and the caveats of a pass.
+//!
+//! The command, the pages and the operator all take these words from here, so that none shows a
+//! cleaner pass than the others. The texts are plain, and the caller escapes them.
+
+use std::collections::BTreeSet;
+
+use probity_proto::times::measured;
+
+use crate::game_day_results::{GameDayOutage, Measured, MeasuredKind};
+use crate::game_days::{GameDay, GameDayResult};
+
+/// How many alerts, probes or commands a list names.
+const NAMED_MAX: usize = 3;
+
+fn listed(all: impl Iterator<Item = String>) -> Option<String> {
+    let all = BTreeSet::from_iter(all);
+    let more = match all.len() {
+        0 => return None,
+        1..=NAMED_MAX => String::new(),
+        count => format!(" and {} more", count - NAMED_MAX),
+    };
+    Some(Vec::from_iter(all.into_iter().take(NAMED_MAX)).join(", ") + &more)
+}
+
+impl GameDay {
+    /// The outcome and the caveats, in one line.
+    pub fn summary(&self) -> Option<String> {
+        let parts = Vec::from_iter(self.outcome().into_iter().chain(self.caveats()));
+        (!parts.is_empty()).then(|| parts.join("; "))
+    }
+
+    /// The outage and the reason, such as `orders was down for 26 s, and 15 writes were lost`.
+    pub fn outcome(&self) -> Option<String> {
+        let has_failed = self.result == Some(GameDayResult::Failed);
+        let is_missed = |m: &&Measured| m.kind == Some(MeasuredKind::Outage) && !m.ok && !m.unknown;
+        let mut probes = BTreeSet::from_iter(self.outages.iter().map(|outage| &outage.probe));
+        if has_failed {
+            // The reason names these outages already.
+            for probe in self.measured.iter().filter(is_missed).flat_map(|m| &m.subject) {
+                probes.remove(probe);
+            }
+        }
+        let outages = listed(probes.into_iter().filter_map(|probe| self.describe_outage(probe)));
+        match (outages, self.reason.clone()) {
+            (Some(outages), Some(why)) if has_failed => Some(format!("{outages}, and {why}")),
+            (Some(outages), Some(why)) => Some(format!("{why}; {outages}")),
+            (outages, why) => outages.or(why),
+        }
+    }
+
+    fn describe_outage(&self, probe: &str) -> Option<String> {
+        let own = self.outages.iter().filter(|one| one.probe == probe && one.down_seconds > 0.0);
+        let longest: &GameDayOutage =
+            own.clone().max_by(|a, b| a.down_seconds.total_cmp(&b.down_seconds))?;
+        let time = measured(longest.down_seconds);
+        Some(match own.clone().count() {
+            _ if own.into_iter().any(|one| !one.over) => {
+                format!("{probe} was down for at least {time}")
+            }
+            1 => format!("{probe} was down for {time}"),
+            steps => format!("{probe} was down in {steps} steps, for up to {time}"),
+        })
+    }
+
+    /// What a reader must know even if the game day has passed.
+    pub fn caveats(&self) -> Vec<String> {
+        let pages = self.pages.iter().flatten().filter(|page| page.outside_footprint);
+        let pages = pages.map(|page| page.alert.clone().unwrap_or("in another namespace".into()));
+        let errors = self.measured.iter().filter_map(|m| {
+            Some(format!("{} of {} for {}", m.bad_runs?, m.runs?, m.subject.as_ref()?))
+        });
+        let load = self.load_runs.iter().filter(|load| load.ended_unasked).filter_map(|load| {
+            let code = load.exit_code.map(|code| format!(" (exit code {code})"));
+            let time = measured(load.ended_after_seconds?);
+            Some(format!("{} after {time}{}", load.name, code.unwrap_or_default()))
+        });
+        let lists = [
+            ("unexpected pages", listed(pages)),
+            ("bad runs", listed(errors)),
+            ("load ended early", listed(load)),
+        ];
+        let mut caveats: Vec<String> =
+            lists.into_iter().filter_map(|(what, all)| Some(format!("{what}: {}", all?))).collect();
+        if self.result == Some(GameDayResult::Passed)
+            && self.impacts.is_empty()
+            && self.measured.iter().all(|m| m.kind == Some(MeasuredKind::SteadyState))
+        {
+            caveats.push("it judged nothing during the faults: the scenario has no expect".into());
+        }
+        caveats
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::GameDayCommand;
+
+    #[test]
+    fn summary_has_the_outage_the_reason_and_the_caveats() {
+        let outage = GameDayOutage {
+            probe: "orders".into(),
+            down_seconds: 26.0,
+            over: true,
+            ..Default::default()
+        };
+        let mut day = GameDay {
+            result: Some(GameDayResult::Failed),
+            reason: Some("15 writes were lost".to_owned()),
+            outages: vec![outage],
+            ..GameDay::default()
+        };
+        let expected = "orders was down for 26 s, and 15 writes were lost";
+        assert_eq!(day.summary().as_deref(), Some(expected));
+
+        day.result = Some(GameDayResult::Passed);
+        day.load_runs.push(GameDayCommand {
+            name: "writes".to_owned(),
+            ended_after_seconds: Some(3.0),
+            ended_unasked: true,
+            exit_code: Some(2),
+            ..GameDayCommand::default()
+        });
+        assert_eq!(
+            day.caveats(),
+            [
+                "load ended early: writes after 3 s (exit code 2)",
+                "it judged nothing during the faults: the scenario has no expect"
+            ]
+        );
+    }
+}
