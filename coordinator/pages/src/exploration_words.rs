@@ -76,6 +76,11 @@ pub fn outcome(day: &GameDay, steps: &[&PlannedStep]) -> String {
         parts.extend(with(Fate::Failing).map(|Impact { probe, good, bad, .. }| {
             format!("{probe} fails {bad} of {} runs{at}", good + bad)
         }));
+        parts.extend(with(Fate::Survives).filter_map(|impact| {
+            let time =
+                duration(impact.first_try_failed_seconds?.round().max(1.0) as u64 * 1_000_000);
+            Some(format!("{} failed for {time}{at}, then survived", impact.probe))
+        }));
         down.extend(with(Fate::Down).map(|impact| &impact.probe));
         if all > 0 {
             survived = Some(delay(step).map_or("survives".to_owned(), |d| format!("survives {d}")));
@@ -173,6 +178,12 @@ pub(crate) fn sentence(day: &GameDay) -> String {
         0 => String::new(),
         _ if day.phase == GameDayPhase::Ended => format!("; {open} unknown"),
         _ => format!("; {open} to go"),
+    };
+    let first_tries = day.impacts.iter().filter(|impact| !is_hit(impact));
+    let rest = match first_tries.filter_map(|impact| impact.first_try_failed_seconds).count() {
+        0 => rest,
+        1 => format!("{rest}; 1 first try failed"),
+        failed => format!("{rest}; {failed} first tries failed"),
     };
     let noun = if all.len() == 1 { "dependency" } else { "dependencies" };
     format!("{harmful} of {} {noun} broke the service{rest}.", all.len())

@@ -153,7 +153,12 @@ async fn watch(
     let is_aborted = day.result == Some(GameDayResult::Aborted);
     if is_aborted || !is_whole {
         let code = if is_aborted { exit::ABORTED } else { exit::INCONCLUSIVE };
-        let reason = day.reason.unwrap_or_default();
+        let mut reason = day.reason.unwrap_or_default();
+        let is_refused = day.faults.iter().any(|fault| fault.state == FaultState::Refused);
+        if is_refused && day.faults.len() > 1 && args.pods.is_none() {
+            reason +=
+                "; if the service runs only on some hosts, choose them with --hosts LABEL=VALUE";
+        }
         return Err(Fail::new(code, format!("{} ended early: {reason}", reply.name)));
     }
     if day.faults.iter().any(|fault| fault.contacts.len() >= CONTACTS_MAX) {

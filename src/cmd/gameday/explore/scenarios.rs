@@ -65,6 +65,10 @@ fn own(verb: &str, args: &ExploreArgs, spec: &Value) -> Value {
     document(&json!({"name": name, "annotations": {OWN: "true"}}), spec)
 }
 
+fn has_survived(impact: &Impact) -> bool {
+    impact.fate == Fate::Survives && impact.first_try_failed_seconds.is_none()
+}
+
 fn steady_state(service: &Service) -> Vec<Value> {
     service.probes.iter().map(|probe| json!({"probe": probe.name, "verdict": "up"})).collect()
 }
@@ -144,7 +148,7 @@ impl Exploration<'_> {
 
     fn spec(&self, steps: &[Value], impacts: &[Impact]) -> Result<Value, Fail> {
         let expectation = |probe: &Watched| {
-            let own = impacts.iter().filter(|i| i.probe == probe.name && i.fate == Fate::Survives);
+            let own = impacts.iter().filter(|i| i.probe == probe.name && has_survived(i));
             json!({
                 "probe": probe.name,
                 "verdict": "any",
@@ -196,9 +200,7 @@ impl Exploration<'_> {
         impacts: &[Impact],
     ) -> Result<Option<Value>, Fail> {
         let mut steps = self.steps(true);
-        steps.retain(|step| {
-            impacts.iter().any(|i| step["name"] == i.step && i.fate == Fate::Survives)
-        });
+        steps.retain(|step| impacts.iter().any(|i| step["name"] == i.step && has_survived(i)));
         let name = format!("{}-dependencies", slug(&self.args.service));
         let metadata = json!({"name": name, "namespace": namespace});
         Ok(Some(document(&metadata, &self.spec(&steps, impacts)?)).filter(|_| !steps.is_empty()))
