@@ -78,7 +78,7 @@ test_guides() {
         team apply -f -
     expect_condition probe/pod Up True
     example game-day.yaml | sed 's/probe: web/probe: pod/; s/for: 1m/for: 10s/; s/release-42/last-pod/' | team apply -f -
-    expect_condition gameday/last-pod Passed 'False Failed not met: pod stays up'
+    expect_condition gameday/last-pod Passed 'False Failed .*pod did not stay up'
     team delete probity,cronjobs --all
     team delete service,deployment web
 }

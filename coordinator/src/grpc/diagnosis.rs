@@ -194,12 +194,15 @@ impl Judge<'_> {
         let Some(stored) = self.state.resources.get(&key) else {
             return (Reach::ReceiverFails, format!("receiver {name} does not exist"));
         };
-        if let Some(error) = ReceiverReach::of(self.state, stored, self.answers).failure() {
+        let reach = ReceiverReach::of(self.state, stored, self.answers);
+        if let Some(error) = reach.failure() {
             (Reach::ReceiverFails, format!("receiver {name}: {error}"))
         } else if self.now_us < stored.updated_at_us + CHECKED_AFTER_US {
             (Reach::Unknown, format!("receiver {name} is being checked"))
         } else if self.are_reports_full() {
             (Reach::Unknown, format!("receiver {name} is not checked: too many others fail"))
+        } else if reach.last.is_none() {
+            (Reach::Routed, format!("alerts go to receiver {name}, which was never tested"))
         } else {
             (Reach::Routed, format!("alerts reach receiver {name}"))
         }

@@ -1,12 +1,13 @@
 //! Starts, follows and aborts the drills of a Drill. The result is that of `probity drill`.
 
-use probity_api::{Drill, DrillOutcome, DrilledMode, Object};
+use probity_api::{Drill, DrillOutcome, DrilledMode, Object, drill_caveats};
 use probity_rpc::client::{Operator, request_id};
 use probity_rpc::v1::{AbortDrillRequest, StartDrillRequest};
 use tonic::Status;
 
 use super::progress::{Case, Phase, Progress, first_lines};
 use crate::coordinators::read_pages;
+use crate::model::TEST;
 
 /// `options` has the fields of the object's `spec`.
 pub(super) async fn advance(
@@ -68,17 +69,29 @@ fn show(progress: &mut Progress, drills: &[Object<Drill>]) {
         return progress.enter(Phase::Inconclusive, message);
     }
     let paged = modes.iter().filter(|(_, mode)| mode.outcome == DrillOutcome::Paged).count();
-    let summary = format!("{paged} of {} failures would page", modes.len());
+    let caveats = drill_caveats(drills.iter().map(|drill| &drill.status)).join(" ");
+    let caveats = caveats.replace("--deliver marked", "deliver: marked");
+    let summary = format!("{paged} of {} failures would page. {caveats}", modes.len());
     let reason = drills.iter().find_map(|drill| drill.status.reason.as_ref());
     let worst = [Phase::Aborted, Phase::Failed, Phase::Inconclusive];
     let phase = worst.into_iter().find(|phase| results.contains(phase)).unwrap_or(Phase::Passed);
     progress.enter(phase, reason.unwrap_or(&summary));
 }
 
+/// A team that has only kubectl tests a receiver with an annotation.
+fn for_kubectl(command: &str) -> String {
+    match command.strip_prefix("probity receiver test ") {
+        Some(receiver) => {
+            format!("kubectl annotate --overwrite pbreceiver {receiver} {TEST}=$RANDOM")
+        }
+        None => command.to_owned(),
+    }
+}
+
 fn describe(probe: &str, mode: &DrilledMode) -> String {
     let mut line = format!("{}: {probe}, {}", mode.outcome, mode.title);
     line.extend(mode.paged_seconds.map(|seconds| format!(", after {seconds:.0}s")));
     line.extend(mode.why.iter().map(|why| format!(", {why}")));
-    line.extend(mode.fix.iter().map(|fix| format!("; {}: {}", fix.action, fix.line)));
+    line.extend(mode.fix.iter().map(|fix| format!("; {}: {}", fix.action, for_kubectl(&fix.line))));
     line
 }

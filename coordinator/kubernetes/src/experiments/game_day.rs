@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use probity_api::{GameDay, GameDayPhase, Happening, Measured, Object, Scenario};
+use probity_proto::text::printable;
 use probity_rpc::client::{Operator, request_id};
 use probity_rpc::v1::*;
 use tonic::Status;
@@ -121,11 +122,9 @@ fn show(progress: &mut Progress, day: &GameDay) {
     progress.timeline = first_lines(day.timeline.iter().map(happening));
     if let (GameDayPhase::Ended, Some(result)) = (&day.phase, &day.result) {
         progress.report = first_lines(day.measured.iter().map(describe));
-        let reason = day.reason.as_deref().unwrap_or("all expectations were met");
-        // The reason of a failure lists expectations, such as "web stays up".
-        let phase = Phase::of(result);
-        let lead = if phase == Phase::Failed { "not met: " } else { "" };
-        return progress.enter(phase, format!("{lead}{reason}"));
+        let summary = day.summary();
+        let message = summary.as_deref().unwrap_or("all expectations were met");
+        return progress.enter(Phase::of(result), printable(message));
     }
     let message = match (&day.phase, day.plan.steps.get(day.step as usize)) {
         (GameDayPhase::Steady, _) => "waiting for the steady state".to_owned(),
@@ -150,9 +149,44 @@ fn describe(m: &Measured) -> String {
         m.step.as_ref().map(|step| format!("step {step}")),
         m.subject.clone(),
         Some(m.what.clone()),
-        m.measured_seconds.map(seconds).or(m.text.clone()),
+        m.value(seconds),
         limit.map(|limit| format!("limit {limit}")),
-        m.note.clone(),
+        m.note.as_deref().map(|note| printable(note).into_owned()),
     ];
     format!("{result}: {}", Vec::from_iter(parts.into_iter().flatten()).join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use probity_api::{GameDayPage, GameDayResult};
+
+    use super::*;
+
+    #[test]
+    fn message_of_a_pass_has_its_caveats() {
+        let page = GameDayPage {
+            alert: Some("out/down".into()),
+            outside_footprint: true,
+            ..Default::default()
+        };
+        let line = Measured {
+            subject: Some("slow".into()),
+            ok: true,
+            bad_runs: Some(1),
+            runs: Some(4),
+            ..Default::default()
+        };
+        let day = GameDay {
+            phase: GameDayPhase::Ended,
+            result: Some(GameDayResult::Passed),
+            pages: Some(vec![page]),
+            measured: vec![line],
+            ..Default::default()
+        };
+        let mut progress = Progress::default();
+
+        show(&mut progress, &day);
+
+        assert_eq!(progress.message, "unexpected pages: out/down; bad runs: 1 of 4 for slow");
+    }
 }

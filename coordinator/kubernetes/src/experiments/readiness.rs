@@ -43,7 +43,7 @@ impl Readiness {
         experiment: &Experiment,
         seen: Instant,
     ) -> Option<String> {
-        let mut near = self.objects.iter().filter(|(key, _)| key.namespace == namespace);
+        let near = self.objects.iter().filter(|(key, _)| key.namespace == namespace);
         let is_fresh = self.began.is_some_and(|began| began >= seen + SETTLE);
         if !is_fresh || near.clone().any(|(_, is_ready)| is_ready.is_none()) {
             return Some("the objects of the namespace are not applied yet".to_owned());
@@ -54,8 +54,11 @@ impl Readiness {
             }
             Experiment::Drill { probes, .. } => (ResourceKind::Probe, probes.as_slice()),
         };
-        if names.is_empty() && near.any(|(key, ready)| key.kind == kind && *ready != Some(true)) {
-            return Some(format!("a {kind} of the namespace is not ready"));
+        let unready = near.filter(|(key, ready)| key.kind == kind && **ready != Some(true));
+        if names.is_empty()
+            && let Some((key, _)) = unready.min_by_key(|(key, _)| &key.name)
+        {
+            return Some(format!("{key} is not ready"));
         }
         names.iter().find_map(|name| {
             let key = Key { namespace: namespace.to_owned(), kind, name: name.clone() };
