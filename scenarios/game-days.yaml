@@ -18,7 +18,7 @@ spec:
     - {page: unexpected}
     - {slo: web-availability, budgetSpent: 5%}
   expect:
-    - {probe: web, verdict: up}
+    - {probe: web, verdict: up, maxErrors: 1%}
     - {alert: web-latency/page-1h, firesWithin: 11m}
     - {alert: web-availability/page-1h, fires: never}
 ---

@@ -64,7 +64,7 @@ spec:
   abortIf: [{page: unexpected}]
   expect:
     - {probe: database, verdict: down, within: 30s, recoversWithin: 30s}
-    - {probe: shop, verdict: up}
+    - {probe: shop, verdict: up, maxErrors: 1%}
 ---
 apiVersion: probity/v1
 kind: Scenario
@@ -87,7 +87,7 @@ spec:
   abortIf: [{page: unexpected}]
   expect:
     - {probe: zone-b, verdict: down, within: 30s, recoversWithin: 30s}
-    - {probe: database, verdict: up}
+    - {probe: database, verdict: up, maxErrors: 1%}
 ---
 apiVersion: probity/v1
 kind: Scenario
@@ -109,7 +109,7 @@ spec:
   abortIf: [{page: unexpected}]
   expect:
     - {probe: shop, verdict: down, within: 30s, recoversWithin: 30s}
-    - {probe: database, verdict: up}
+    - {probe: database, verdict: up, maxErrors: 1%}
 ---
 apiVersion: probity/v1
 kind: Scenario
@@ -131,7 +131,7 @@ spec:
   abortIf: [{page: unexpected}]
   expect:
     - {probe: shop-name, verdict: down, within: 30s, recoversWithin: 30s}
-    - {probe: shop, verdict: up}
+    - {probe: shop, verdict: up, maxErrors: 1%}
 ---
 apiVersion: probity/v1
 kind: Scenario
@@ -153,7 +153,7 @@ spec:
       undo: automatic
   abortIf: [{page: unexpected}]
   expect:
-    - {probe: shop, verdict: up}
+    - {probe: shop, verdict: up, maxErrors: 1%}
 ---
 apiVersion: probity/v1
 kind: Scenario

@@ -11,7 +11,7 @@ full_waiting=(traces alertmanager alert-sources receivers blackbox toxiproxy odd
     burn-alerts operator)
 system_alone=(deny put-back-bugs new-seeds fuzz upgrade bad-days game-day-kills differences vm
     drills explore tutorial packages crates cross kubernetes live-burn-alerts journeys second-look
-    dashboard playwright)
+    dashboard playwright failover)
 declare -A steps_of=(
     [basic]="build ${basic_computing[*]} ${basic_waiting[*]}"
     [full]="install full-build ${full_alone[*]} ${full_computing[*]} ${full_waiting[*]}"
@@ -196,6 +196,7 @@ step_bad_days() { with "prometheus-alertmanager python3" tests/bad_days/run; }
 step_game_day_kills() { with python3 tests/game_day_kills.py "${PROBITY:-$built_program}"; }
 step_drills() { with "prometheus-alertmanager openssl python3" tests/drills/run; }
 step_explore() { with "python3 nginx dnsmasq redis-server" tests/explore/run; }
+step_failover() { with "python3 ip redis-server redis-cli" tests/failover/run; }
 step_journeys() { with "npm chromium" tests/runner/run test_cells test_projects test_example; }
 step_playwright() { with "npm chromium openssl" tests/runner/run test_comparison; }
 step_tutorial() { with "python3 ip" tests/tutorial; }
