@@ -11,6 +11,12 @@ const OUTAGE: &[(u32, Reason)] = &[(10, Reason::Good), (12, Reason::ConnectRefus
 
 /// Three probers see that `web` is up.
 fn world() -> World {
+    let mut world = world_without_runs();
+    run(&mut world, 40, &["p0", "p1", "p2"]);
+    world
+}
+
+fn world_without_runs() -> World {
     let mut world = World::new();
     ["p0", "p1", "p2"].iter().for_each(|name| world.join(name, name));
     let mut probe = probe("web", 5 * S);
@@ -19,7 +25,6 @@ fn world() -> World {
         spec.alerts = vec![ProbeAlert { name: "down".into(), severity: "page".into(), condition }];
     }
     world.put(vec![probe]);
-    run(&mut world, 40, &["p0", "p1", "p2"]);
     world
 }
 
@@ -151,4 +156,18 @@ fn backlog_in_parts_gives_a_ticket_and_fires_only_if_its_rest_is_slow() {
         let alerts = world.state.episodes.iter().filter(|e| e.rule == "down" && !e.reported_late);
         assert_eq!((alerts.count(), count_tickets(&world)), (fired, 1), "{pause_us} us");
     }
+}
+
+#[test]
+fn runs_that_alternate_from_the_start_are_not_called_late() {
+    let mut world = world_without_runs();
+
+    for reason in [Reason::Good, Reason::ConnectRefused].repeat(10) {
+        world.pass(5 * S);
+        world.runners(CHECK).iter().for_each(|prober| world.report(CHECK, prober, reason));
+    }
+
+    let page = world.state.episodes.iter().find(|e| e.rule == "down").expect("a page");
+    let summary = &world.texts(page)["summary"];
+    assert!(summary.starts_with("web is failing"), "{summary}");
 }

@@ -111,6 +111,17 @@ fn is_newcomer(state: &State, a: &AssignmentRecord, rule: &VerdictRule) -> bool 
         && a.good + a.bad < runs_max
 }
 
+/// Whether all probers of a check have results but no vote, because good and bad runs alternate.
+pub(crate) fn is_undecided(state: &State, check: &str) -> bool {
+    let alternates = |a: &AssignmentRecord| {
+        let voter = state.voters.get(&pair_key(check, &a.prober));
+        is_trusted(state, &a.prober)
+            && a.good.min(a.bad) > 1
+            && voter.is_some_and(|v| v.voice() == Verdict::Unknown && v.missed_streak == 0)
+    };
+    deciding(state, check).next().is_some() && deciding(state, check).all(alternates)
+}
+
 /// A verdict as a word for people.
 pub(crate) fn verdict_label(verdict: Verdict) -> &'static str {
     match verdict {

@@ -156,7 +156,9 @@ pub(crate) fn lacks_results(state: &State, outage: &OutageRecord) -> bool {
             }
             let timeout_us = check.spec.as_ref().map_or(0, CheckSpec::longest_us);
             let is_edited = check.verdict_before_edit() != Verdict::Unknown;
-            check.verdict() == Verdict::Unknown && !is_edited
+            check.verdict() == Verdict::Unknown
+                && !is_edited
+                && !checks::verdict::is_undecided(state, &check.check)
                 || outage.runs.is_some_and(|r| bad_runs::is_stale(&r, timeout_us, state.now()))
         }),
         SubjectKind::Objective => {
