@@ -253,7 +253,7 @@ fn lookup_behind_a_local_resolver_is_delayed_once() {
 #[test]
 fn spared_port_works_in_both_directions() {
     on_site(|site| {
-        site.during("network.partition --to 10.1.0.2 --spare 8081", || {
+        site.during("network.partition --spare 8081", || {
             assert_eq!(curl("10.1.0.2:8081"), "200");
             assert_eq!(site.on_server(|| curl("10.1.0.1:8081")), "200");
             assert_eq!(curl_briefly("10.1.0.2:8080"), TIMED_OUT);

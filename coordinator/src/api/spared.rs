@@ -41,7 +41,8 @@ fn spared_part<'a>(spec: &FaultSpec, address: &'a str) -> Option<&'a str> {
         Some(own) => peer.covers(&Peer::host(own.ip(), Some(own.port()))),
         None => peer.prefix == 0 && peer.port.is_none(),
     };
-    let is_named = spec.params.get("to")?.split(',').any(|peer| peer.trim() == host);
+    let is_named =
+        spec.params.get("to").iter().flat_map(|to| to.split(',')).any(|peer| peer.trim() == host);
     (traffic.ports.is_empty() && (is_named || traffic.peers.iter().any(is_chosen)))
         .then_some(address)
 }

@@ -98,6 +98,11 @@ fn parse_ports(text: &str) -> Result<Vec<u16>, String> {
     Ok(ports)
 }
 
+fn all_peers(port: Option<u16>) -> Vec<Peer> {
+    let families = [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()];
+    families.map(|address| Peer { address, prefix: 0, port }).to_vec()
+}
+
 fn parse_flag(text: &str) -> Result<bool, String> {
     text.parse().map_err(|_| format!("invalid value {text:?}: expected true or false"))
 }
@@ -337,12 +342,8 @@ impl<'g> Reader<'g> {
 
     pub(crate) fn dns(&mut self, effect: DnsEffect) -> Fault {
         let patterns = self.parsed("name", |text| text.split(',').map(parse_name).collect());
-        let any_server = |address| Peer { address, prefix: 0, port: Some(DNS_PORT) };
         let traffic = Traffic {
-            peers: vec![
-                any_server(Ipv4Addr::UNSPECIFIED.into()),
-                any_server(Ipv6Addr::UNSPECIFIED.into()),
-            ],
+            peers: all_peers(Some(DNS_PORT)),
             ports: Vec::new(),
             spared_ports: Vec::new(),
             direction: Direction::In,
@@ -401,9 +402,16 @@ impl<'g> Reader<'g> {
     pub(crate) fn network(&mut self, effect: Effect, direction: Direction) -> Fault {
         let has_ports = self.given.contains_key("port");
         let spares = self.given.contains_key("spare");
-        let is_for_all = has_ports && !self.given.contains_key("to");
+        let has_peers = self.given.contains_key("to");
+        let peers = if has_ports && !has_peers {
+            Vec::new()
+        } else if effect == Effect::Partition && !has_peers {
+            all_peers(None)
+        } else {
+            self.peers()
+        };
         let traffic = Traffic {
-            peers: if is_for_all { Vec::new() } else { self.peers() },
+            peers,
             ports: if has_ports { self.parsed("port", parse_ports) } else { Vec::new() },
             spared_ports: if spares { self.parsed("spare", parse_ports) } else { Vec::new() },
             direction,
