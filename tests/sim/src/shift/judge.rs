@@ -145,6 +145,20 @@ fn noise(script: &Script, log: &Log, page: &Page) -> Option<&'static str> {
     let is_edited =
         |f: &Failure| log.has(Act::Edit, "db", f.from_s.saturating_sub(10), f.from_s + 20);
     let unseen = causes.filter(|f| has_acted(f.from_s, f.from_s + 40) || is_edited(f)).count();
+    // A further target of a list renews the alert of its SLO. If a person has dealt with the
+    // target's own alert by then, that needs a new key.
+    let has_two_alerts = page.family == "pages" && script.list_has_down_for && script.list_has_slo;
+    let is_renewal = |new: &&Failure| {
+        has_two_alerts
+            && own().any(|old| (old.from_s + 1..old.until_s).contains(&new.from_s))
+            && log.pages_of(&page.family).any(|other| {
+                (new.from_s..=page.opened_s).contains(&other.opened_s)
+                    && other.opened_s < new.until_s + 20
+                    && other.named.iter().all(|(_, target)| target.is_empty())
+                    && has_acted(new.from_s, other.opened_s)
+            })
+    };
+    let renewals = own().filter(is_renewal).count();
     let woken = log.pages_of(&page.family).filter(|other| other.opened_s <= page.opened_s).count();
-    (woken > reasons.len() + unseen).then_some("a person is woken twice for one outage")
+    (woken > reasons.len() + unseen + renewals).then_some("a person is woken twice for one outage")
 }
