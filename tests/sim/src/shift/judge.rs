@@ -159,6 +159,13 @@ fn noise(script: &Script, log: &Log, page: &Page) -> Option<&'static str> {
             })
     };
     let renewals = own().filter(is_renewal).count();
-    let woken = log.pages_of(&page.family).filter(|other| other.opened_s <= page.opened_s).count();
+    // A muted outage that still fails is told when its silence ends.
+    let ends_silence = |at_s: u64| {
+        let silenced_s = at_s.saturating_sub(SILENCE_S);
+        log.has(Act::Silence, &page.family, silenced_s.saturating_sub(1), silenced_s)
+            && own().any(|failure| (failure.from_s..failure.until_s).contains(&at_s))
+    };
+    let times = log.pages_of(&page.family).map(|other| other.opened_s);
+    let woken = times.filter(|at_s| *at_s <= page.opened_s && !ends_silence(*at_s)).count();
     (woken > reasons.len() + unseen + renewals).then_some("a person is woken twice for one outage")
 }

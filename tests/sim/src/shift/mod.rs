@@ -185,6 +185,11 @@ impl Shift {
             return self.log.chat.push(Message { at_s, named, is_resolved: row.resolved });
         }
         let key = if row.group == 0 { episode.number } else { row.group };
+        // A pager gets an outage that is over with its lowest priority, which wakes nobody.
+        let is_past = row.resolve_follows && episode.ending() == Ending::Recovered;
+        if (is_past || row.resolved) && !self.log.pages.contains_key(&key) {
+            return;
+        }
         let page = self.log.pages.entry(key).or_insert_with(|| {
             self.counts.add("shift: a person was woken");
             let family = family(&named.0).to_owned();
