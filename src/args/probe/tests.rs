@@ -9,11 +9,9 @@ use probity_resources::{SourceFile, explain, parse};
 use crate::args::{Cli, Command};
 
 /// Pages in docs/ whose commands and YAML the tests parse.
-const PROBE_PAGES: [&str; 8] = [
+const PROBE_PAGES: [&str; 6] = [
     "how-to/probes.md",
-    "how-to/probes-dns.md",
     "how-to/probes-http.md",
-    "how-to/probes-ping.md",
     "how-to/probes-protocols.md",
     "how-to/probes-targets.md",
     "how-to/probes-tls.md",

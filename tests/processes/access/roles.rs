@@ -109,7 +109,7 @@ fn check_audit(cluster: &Secured) -> String {
     credential.and_then(|c| c.strip_prefix("certificate ")).expect("a serial").to_owned()
 }
 
-/// Creates a certificate with openssl, as docs/reference/certificates.md describes, signed by the
+/// Creates a certificate with openssl, as docs/how-to/certificates.md describes, signed by the
 /// cluster's root.
 fn by_openssl(cluster: &Secured, dir: &str, subject: &str, extensions: &str) -> Client {
     let dir = cluster.path(dir);
