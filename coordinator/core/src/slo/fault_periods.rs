@@ -1,8 +1,9 @@
 //! The periods in which the faults of a game day explain the bad runs of a probe.
 //!
 //! A period lasts from the order of a fault to its undo, plus the time that the scenario allows for
-//! the recovery. It never outlasts the game day. A run belongs to it by the time of its slot, so a
-//! late report changes nothing. The period of a failover ends when its outage exceeds the limit.
+//! the recovery. It ends with the game day. A run belongs to it by the time of its slot, so a
+//! late report changes nothing. The period of a failover ends when its outage exceeds the limit,
+//! even if an abort has ended the game day.
 
 use std::ops::Range;
 
@@ -89,6 +90,19 @@ pub(crate) fn of(state: &State, day: &GameDayRecord, probe: &str) -> Vec<Range<i
     with_recovery(state, day, probe, recovery_us)
 }
 
+/// The part of `outageAtMost` that the last step had not used when an abort ended the game day.
+fn unused_us(day: &GameDayRecord, failovers: &[(&str, &VerdictExpectation)]) -> u64 {
+    if !day.abort_asked {
+        return 0;
+    }
+    let unused = |(step, e): &(&str, &VerdictExpectation)| {
+        let last = day.evidence.as_ref()?.outages.iter().rfind(|one| one.probe == e.probe)?;
+        let applies = step.is_empty() || *step == written_name(&last.step);
+        applies.then(|| e.outage_max_us.saturating_sub(last.down_us))
+    };
+    failovers.iter().filter_map(unused).min().unwrap_or(0)
+}
+
 fn with_recovery(
     state: &State,
     day: &GameDayRecord,
@@ -98,11 +112,12 @@ fn with_recovery(
     let Some(plan) = &day.plan else { return Vec::new() };
     let or_never = |at_us: i64| if at_us == 0 { i64::MAX } else { at_us };
     let failovers = failovers(state, plan, probe);
+    let end_us = or_never(day.ended_at_us).saturating_add_unsigned(unused_us(day, &failovers));
     let mut periods = Vec::new();
     for (index, step) in (0..).zip(&plan.steps) {
         let overruns = day.evidence.iter().flat_map(|evidence| &evidence.overruns);
         let overruns = overruns.filter(|one| one.probe == probe && index < one.steps_end);
-        let latest_us = overruns.map(|one| one.at_us).fold(or_never(day.ended_at_us), i64::min);
+        let latest_us = overruns.map(|one| one.at_us).fold(end_us, i64::min);
         let names = ["", written_name(&step.name), written_name(&step.group)];
         let faults = step.faults.iter().filter_map(|fault| state.faults.get(&fault.fault_id));
         for fault in faults.filter(|fault| fault.active_at_us != 0 || fault.wanted) {
@@ -141,7 +156,11 @@ pub(crate) fn spares(state: &State, plan: &GameDayPlan, slo: &str) -> bool {
 /// before `from_us`. The periods can overlap.
 fn excluded(state: &State, namespace: &str, probe: &str, from_us: i64) -> Vec<Range<i64>> {
     let mut periods = Vec::new();
-    for day in state.game_days.iter().filter(|d| d.ended_at_us == 0 || d.ended_at_us > from_us) {
+    let may_last = |day: &&GameDayRecord| {
+        let outages = day.evidence.iter().flat_map(|evidence| &evidence.outages);
+        day.ended_at_us == 0 || day.ended_at_us > from_us || day.abort_asked && outages.count() > 0
+    };
+    for day in state.game_days.iter().filter(may_last) {
         let plan = day.plan.as_ref().filter(|p| p.exclude_budget && p.namespace == namespace);
         let Some(plan) = plan else { continue };
         periods.extend(with_recovery(state, day, probe, excluded_recovery_us(state, plan, probe)));
