@@ -13,6 +13,7 @@ mod host_fault;
 mod interface;
 mod last_lines;
 mod proxy_fault;
+mod senders;
 mod task;
 #[cfg(test)]
 mod tests;

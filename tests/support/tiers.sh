@@ -11,7 +11,7 @@ full_waiting=(traces alertmanager alert-sources receivers blackbox toxiproxy odd
     burn-alerts operator)
 system_alone=(deny put-back-bugs new-seeds fuzz upgrade bad-days game-day-kills differences vm
     drills explore tutorial packages crates cross kubernetes live-burn-alerts journeys second-look
-    dashboard playwright failover)
+    dashboard playwright failover own-traffic)
 declare -A steps_of=(
     [basic]="build ${basic_computing[*]} ${basic_waiting[*]}"
     [full]="install full-build ${full_alone[*]} ${full_computing[*]} ${full_waiting[*]}"
@@ -197,6 +197,7 @@ step_game_day_kills() { with python3 tests/game_day_kills.py "${PROBITY:-$built_
 step_drills() { with "prometheus-alertmanager openssl python3" tests/drills/run; }
 step_explore() { with "python3 nginx dnsmasq redis-server" tests/explore/run; }
 step_failover() { with "python3 ip redis-server redis-cli" tests/failover/run; }
+step_own_traffic() { with "python3 ip dnsmasq dig" tests/failover/own-traffic; }
 step_journeys() { with "npm chromium" tests/runner/run test_cells test_projects test_example; }
 step_playwright() { with "npm chromium openssl" tests/runner/run test_comparison; }
 step_tutorial() { with "python3 ip" tests/tutorial; }

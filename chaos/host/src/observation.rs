@@ -23,6 +23,9 @@ pub enum Observation {
         /// Whether all this traffic was that of a prober on this host.
         #[serde(default, rename = "onlyProbers")]
         only_probers: bool,
+        /// The packets that have no tag of a prober. 0 if the fault names the service itself.
+        #[serde(default)]
+        untagged: u64,
     },
     /// The number of requests that an HTTP or TLS fault has matched and disturbed.
     Requests {
@@ -36,6 +39,9 @@ pub enum Observation {
         /// Whether all this traffic was that of a prober on this host.
         #[serde(default, rename = "onlyProbers")]
         only_probers: bool,
+        /// The packets that have no tag of a prober. 0 if the fault names the service itself.
+        #[serde(default)]
+        untagged: u64,
     },
     /// The number of processes that the fault has paused or killed.
     Processes {
@@ -242,6 +248,13 @@ impl Observation {
     pub fn met_only_probers(&self) -> bool {
         use Observation::{Packets, Requests};
         matches!(self, Packets { only_probers: true, .. } | Requests { only_probers: true, .. })
+    }
+
+    /// The packets that have no tag of a prober.
+    pub fn untagged(&self) -> u64 {
+        use Observation::{Packets, Requests};
+        let (Packets { untagged, .. } | Requests { untagged, .. }) = self else { return 0 };
+        *untagged
     }
 
     /// Whether the fault had an effect.

@@ -95,6 +95,9 @@ impl Plan {
                     peers.chain(&wish.resolved_names).map(|name| host_of(name)).collect();
                 // A prober's self-check queries the DNS root, whose name is empty.
                 names.exempt.push(String::new());
+                let is_local = |ip: &IpAddr| ip.is_loopback() || host.addresses.contains(ip);
+                surroundings.has_local_resolver =
+                    container.is_none() && host.name_servers.first().is_some_and(is_local);
             } else if container.is_none() && !wish.coordinators.is_empty() {
                 surroundings.name_servers = host.name_servers.iter().map(name_server).collect();
             }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use probity_host_faults::{EffectSeen, LEASE, Wish};
+use probity_os::own_traffic::UntaggedRun;
 use probity_proto::commands::{Commands, is_helper, join};
 use probity_proto::v1::{Contact, FaultState, HelperEnd, UndoClass};
 use probity_scenario::{AnyKind, Claim, Fault, Lease, Lifecycle, Step, allows, undo_class};
@@ -16,6 +17,7 @@ use super::helper::Helper;
 use super::host_fault::{HostFault, News};
 use super::interface::{EngineConfig, FaultEvent, FaultOrder, Order};
 use super::proxy_fault::ProxyFault;
+use super::senders::Senders;
 use crate::command::{Output, Started};
 use crate::journal::{self, Journal};
 use crate::toxiproxy::{Question, Registry, reached};
@@ -61,6 +63,7 @@ struct Active {
     /// The effect so far, in words.
     effect: Option<String>,
     contacts: Vec<Contact>,
+    senders: Senders,
     met_only_prober: bool,
     helper_end: Option<HelperEnd>,
     /// When the fault was last known to be in force.
@@ -197,6 +200,7 @@ impl Task {
                     state,
                     effect: None,
                     contacts: Vec::new(),
+                    senders: Senders::new(Instant::now().into_std()),
                     met_only_prober: false,
                     helper_end: None,
                     confirmed_at: Instant::now(),
@@ -360,11 +364,18 @@ impl Task {
         match news {
             News::Applied(result) => self.on_applied(id, result).await,
             News::Observed(seen) => {
+                let mut effect = seen.to_string();
                 if let Some(active) = self.active.get_mut(id) {
                     active.contacts = seen.contacts();
                     active.met_only_prober = seen.met_only_probers();
+                    let now = Instant::now().into_std();
+                    active.senders.count(seen.untagged(), UntaggedRun::last_seen(), now);
+                    if active.senders.may_be_commands() {
+                        active.met_only_prober = true;
+                        effect.push_str(", only while a command or journey of the prober ran");
+                    }
                 }
-                self.on_observed(id, seen.effect(), seen.to_string()).await;
+                self.on_observed(id, seen.effect(), effect).await;
             }
             News::Lost(reason) => self.rules.end(id, &reason, self.now_us()),
             News::CommandExited(result) => self.on_command_exited(id, result).await,

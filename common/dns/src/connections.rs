@@ -11,10 +11,11 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{BoxStream, TryStreamExt};
 use hickory_resolver::config::ConnectionConfig;
 use hickory_resolver::net::NetError;
-use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::net::xfer::{DnsExchange, DnsHandle};
 use hickory_resolver::proto::op::{DnsRequest, DnsResponse};
 use hickory_resolver::{ConnectionProvider, PoolContext};
+
+use crate::sockets::TaggedSockets;
 
 /// The last I/O error with one server. Clones share it.
 #[derive(Debug, Clone, Default)]
@@ -43,10 +44,10 @@ pub(crate) struct Watched<T> {
     pub(crate) last_error: LastError,
 }
 
-impl ConnectionProvider for Watched<TokioRuntimeProvider> {
-    type Conn = Watched<DnsExchange<TokioRuntimeProvider>>;
+impl ConnectionProvider for Watched<TaggedSockets> {
+    type Conn = Watched<DnsExchange<TaggedSockets>>;
     type FutureConn = BoxFuture<'static, Result<Self::Conn, NetError>>;
-    type RuntimeProvider = TokioRuntimeProvider;
+    type RuntimeProvider = TaggedSockets;
 
     fn new_connection(
         &self,
@@ -62,14 +63,14 @@ impl ConnectionProvider for Watched<TokioRuntimeProvider> {
         }))
     }
 
-    fn runtime_provider(&self) -> &TokioRuntimeProvider {
+    fn runtime_provider(&self) -> &TaggedSockets {
         &self.inner
     }
 }
 
-impl DnsHandle for Watched<DnsExchange<TokioRuntimeProvider>> {
+impl DnsHandle for Watched<DnsExchange<TaggedSockets>> {
     type Response = BoxStream<'static, Result<DnsResponse, NetError>>;
-    type Runtime = TokioRuntimeProvider;
+    type Runtime = TaggedSockets;
 
     fn send(&self, request: DnsRequest) -> Self::Response {
         let last_error = self.last_error.clone();

@@ -10,7 +10,7 @@ use hickory_resolver::proto::op::{Edns, Header, Message, MessageType, Query, Res
 use hickory_resolver::proto::rr::{RData, Record};
 use hickory_resolver::proto::serialize::binary::{BinDecodable, BinDecoder};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpStream, UdpSocket};
+use tokio::net::UdpSocket;
 
 use crate::error::Error;
 use crate::resolv_conf::Options;
@@ -53,7 +53,7 @@ pub(crate) async fn ask(server: SocketAddr, question: &Query, options: &Options)
     {
         return answer;
     }
-    let mut stream = TcpStream::connect(server).await?;
+    let mut stream = probity_os::own_traffic::connect(server).await?;
     stream.write_all(&[&(query.len() as u16).to_be_bytes(), query.as_slice()].concat()).await?;
     let mut bytes = vec![0; stream.read_u16().await?.into()];
     stream.read_exact(&mut bytes).await?;

@@ -14,6 +14,7 @@ mod hosts_file;
 mod lookup;
 mod named_server;
 mod resolv_conf;
+mod sockets;
 #[cfg(test)]
 mod tests;
 mod watched_file;

@@ -8,7 +8,6 @@ use hickory_resolver::Resolver;
 use hickory_resolver::config::{
     ConnectionConfig, NameServerConfig, ProtocolConfig, ResolveHosts, ResolverConfig,
 };
-use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::net::{DnsError, NetError};
 use hickory_resolver::proto::op::Query;
 use probity_proto::v1::{ResolverServer, ResolverTransport};
@@ -16,11 +15,12 @@ use probity_proto::v1::{ResolverServer, ResolverTransport};
 use crate::connections::{LastError, Watched};
 use crate::error::Error;
 use crate::exchange::Answer;
+use crate::sockets::TaggedSockets;
 
 /// The client of one server.
 #[derive(Debug)]
 pub(crate) struct NamedServer {
-    client: Resolver<Watched<TokioRuntimeProvider>>,
+    client: Resolver<Watched<TaggedSockets>>,
     last_error: LastError,
 }
 
@@ -30,7 +30,7 @@ impl NamedServer {
         tls: Option<&rustls::ClientConfig>,
     ) -> Result<NamedServer, String> {
         let config = ResolverConfig::from_name_servers(vec![name_server(server)?]);
-        let connections = Watched::<TokioRuntimeProvider>::default();
+        let connections = Watched::<TaggedSockets>::default();
         let last_error = connections.last_error.clone();
         let mut builder = Resolver::builder_with_config(config, connections);
         let settings = builder.options_mut();

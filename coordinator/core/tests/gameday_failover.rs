@@ -328,3 +328,41 @@ fn silent_probers_do_not_prolong_the_hold_on_a_page() {
         "{pages:?}"
     );
 }
+
+#[test]
+fn abort_leaves_an_outage_the_rest_of_its_limit() {
+    for (down_s, pages) in [(12, false), (19, true)] {
+        let mut stage = Stage::new();
+        stage.start(quiet(vec![step("cut", "db", 40)], up(15, 0, 0)));
+        fail_for(&mut stage, 7);
+        let GameDayPlan { namespace, name, .. } = stage.day().plan.expect("a plan");
+
+        stage.world.apply(Op::AbortGameDay(AbortGameDay { namespace, name, ..Default::default() }));
+        fail_for(&mut stage, down_s - 7);
+        stage.play(10);
+
+        assert_eq!((stage.day().result(), has_paged(&stage)), (GameDayResult::Aborted, pages));
+    }
+}
+
+#[test]
+fn other_probe_through_a_proxy_does_not_prove_that_the_service_uses_it() {
+    for (listen, result) in [
+        ("127.0.0.1:6379", Inconclusive),
+        ("0.0.0.0:6379", Inconclusive),
+        ("10.0.0.7:6379", Passed),
+        ("127.0.0.1:6380", Passed),
+        // The judged probe itself goes through this one.
+        ("127.0.0.1:1", Passed),
+    ] {
+        let mut stage = Stage::new();
+        let targets = [("", "localhost:6379")];
+        stage.world.put(vec![probe_with("db", 600 * S, Placement::default(), &targets)]);
+        let proxy = ProxyInfo { name: "db".into(), listen: listen.into(), upstream: "db:1".into() };
+        stage.world.state.probers.get_mut("injector").expect("a prober").proxies = vec![proxy];
+
+        let day = stage.run(plan(vec![step("cut", "db", 10)], vec![up(0, 0, 0)]));
+
+        assert_eq!(day.result(), result, "{listen}: {}", day.result_reason);
+    }
+}

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use tokio::net::{TcpStream, UdpSocket};
+use tokio::net::UdpSocket;
 
 /// How many attempts must fail before a self-check fails. One lost packet must not be enough.
 pub(super) const ATTEMPTS_MAX: u32 = 3;
@@ -53,9 +53,14 @@ pub(super) async fn server_answers(server: SocketAddr, timeout: Duration) -> boo
 
 /// Whether a host answers at this address. A refused connection is an answer too.
 pub(super) async fn is_reachable(address: &str, timeout: Duration) -> bool {
-    match tokio::time::timeout(timeout, TcpStream::connect(address)).await {
-        Ok(Ok(_)) => true,
-        Ok(Err(e)) => e.kind() == std::io::ErrorKind::ConnectionRefused,
-        Err(_) => false,
-    }
+    let any_answers = async {
+        for address in tokio::net::lookup_host(address).await.into_iter().flatten() {
+            let error = probity_os::own_traffic::connect(address).await.err();
+            if error.is_none_or(|error| error.kind() == std::io::ErrorKind::ConnectionRefused) {
+                return true;
+            }
+        }
+        false
+    };
+    tokio::time::timeout(timeout, any_answers).await.unwrap_or(false)
 }

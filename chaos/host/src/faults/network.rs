@@ -196,13 +196,19 @@ impl NetworkFault {
     /// The effect of the fault so far.
     pub(crate) fn observe(&mut self) -> io::Result<Observation> {
         let queries = self.queries.as_ref().map_or(0, Queue::disturbed);
-        let of_others = queries + self.count(&[senders::OTHERS])?;
-        let only_probers = of_others == 0 && self.count(&[senders::PROBERS])? > 0;
+        let untagged = queries + self.count(&[senders::OTHERS])?;
+        let only_probers = untagged == 0 && self.count(&[senders::PROBERS])? > 0;
         if let Some(redirect) = &self.redirect {
             let (matched, disturbed) = redirect.counts.read();
             let attempts = self.count(&[BYPASSED])? + self.count_dropped_attempts()?;
             let skipped = Skipped { open: self.open_connections, attempts };
-            return Ok(Observation::Requests { matched, disturbed, skipped, only_probers });
+            return Ok(Observation::Requests {
+                matched,
+                disturbed,
+                skipped,
+                only_probers,
+                untagged,
+            });
         }
         let mut disturbed = self.count(EFFECT_CHAINS)?;
         if self.deed == Deed::Rejected {
@@ -213,6 +219,7 @@ impl NetworkFault {
                 disturbed,
                 deed: self.deed,
                 only_probers,
+                untagged,
             });
         }
         // The chains count every queued packet, but some pass unchanged. So use the queues' counts.
@@ -221,7 +228,7 @@ impl NetworkFault {
         }
         // Packets keep arriving, so `matched` is read last. Then it includes all disturbed ones.
         let matched = self.count(PEER_CHAINS)?;
-        Ok(Observation::Packets { matched, disturbed, deed: self.deed, only_probers })
+        Ok(Observation::Packets { matched, disturbed, deed: self.deed, only_probers, untagged })
     }
 
     /// Undoes the fault, and verifies that its tables are gone.

@@ -60,6 +60,9 @@ pub(crate) struct Surroundings {
     /// Whether the host translates addresses.
     #[serde(default)]
     pub(crate) has_nat: bool,
+    /// Of a DNS fault: whether the prober asks a resolver on this host.
+    #[serde(default)]
+    pub(crate) has_local_resolver: bool,
 }
 
 impl Surroundings {

@@ -8,8 +8,8 @@ use probity_scenario::host::{Effect, Way};
 
 use super::hooks::{AFTER_NAT, BEFORE_TRACKING, FORWARD, OUTPUT, PREROUTING, hook};
 use super::matching::{
-    End, Rule, TCP, UDP, each_with, echo_requests, is_from_prober, opens_connection, protocol_is,
-    resets_connection,
+    End, Rule, TCP, UDP, each_with, echo_requests, interface_is, is_from_prober, opens_connection,
+    protocol_is, resets_connection,
 };
 use super::nft::{Chain, Comparison, Expression, Family, Header, PREFIX, Table};
 use super::rules::Rules;
@@ -77,7 +77,13 @@ fn chains(of: &Rules<'_>) -> Vec<Chain> {
         return chains;
     }
     let sent = [vec![protocol_is(TCP), protocol_is(UDP)], echo_requests()].concat();
-    chains.push(entrance("sent", OUTPUT, Way::Out, sent.clone()));
+    // A local resolver passes on the queries of all its clients, so only those to it have a sender.
+    let own = match of.surroundings.has_local_resolver {
+        true => each_with(sent.clone(), &interface_is(Way::Out, "lo")),
+        false => sent.clone(),
+    };
+    let own = [own, vec![is_from_prober()]].concat();
+    chains.push(entrance("sent", OUTPUT, Way::Out, own));
     chains.push(entrance("passed_on", FORWARD, Way::Out, sent));
     if !is_dns {
         let requests = vec![opens_connection(), goes_to_server(TCP), goes_to_server(UDP)];

@@ -45,6 +45,7 @@ mod report;
 mod responses;
 pub mod roles;
 pub(crate) mod run_evidence;
+mod senders;
 mod sightings;
 mod step_runs;
 mod steps;

@@ -3,7 +3,7 @@
 
 use probity_proto::v1::*;
 
-use super::{clocks, faults, judge, step_runs};
+use super::{clocks, judge, senders, step_runs};
 use crate::state::State;
 
 /// Describes the first such step in which no expected failure began.
@@ -11,21 +11,15 @@ pub(super) fn doubt(state: &State, day: &GameDayRecord) -> Option<String> {
     let plan = day.plan.as_ref()?;
     let failing = plan.expect.iter().filter(|expectation| judge::expects_outage(expectation));
     let probes: Vec<&str> = failing.filter_map(|e| judge::probe_of(state, plan, e)).collect();
+    let judged = Vec::from_iter(plan.expect.iter().filter_map(|e| judge::probe_of(state, plan, e)));
     clocks::rounds(plan).find_map(|round| {
         let mut runs =
             probes.iter().flat_map(|probe| step_runs::of_probe(day, probe, round.clone()));
         if runs.any(|runs| runs.bad + runs.slow > 0) {
             return None;
         }
-        let step = plan.steps[round.clone()].chunks(1).find(|step| {
-            let mut faults = clocks::faults_of(state, step).peekable();
-            faults.peek().is_some() && faults.all(|fault| fault.met_only_prober)
-        })?;
-        let fault = clocks::faults_of(state, step).next()?;
-        Some(format!(
-            "{} on {} met only the prober's own traffic, so it did not test the service",
-            faults::kind_of(fault),
-            fault.prober
-        ))
+        plan.steps[round]
+            .chunks(1)
+            .find_map(|step| senders::doubt(state, plan, &judged, clocks::faults_of(state, step)))
     })
 }

@@ -105,6 +105,7 @@ async fn carry_out(
         let why = "this probe needs a runner: use --runner FILE, or set runner in prober.yaml";
         return Err(Failure::new(Reason::RunnerError, why));
     };
+    let _untagged = probity_os::own_traffic::UntaggedRun::begin();
     let mut running = runner.start(&order(attempt, spec, task, info).await?).await?;
     let confused = || Failure::new(Reason::RunnerError, "the runner's answer is of another kind");
     let Task::Journey(check) = task else {

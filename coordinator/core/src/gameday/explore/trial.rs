@@ -4,7 +4,7 @@ use probity_proto::v1::*;
 
 use super::consequences;
 use crate::checks::{self, assign};
-use crate::gameday::{readings, sightings, step_runs};
+use crate::gameday::{readings, senders, sightings, step_runs};
 use crate::pair_key;
 use crate::state::State;
 
@@ -141,8 +141,10 @@ impl Trial<'_> {
             Some(format!("no traffic to {dependency} met the fault"))
         } else if bad > 0 {
             None
-        } else if self.faults.iter().all(|fault| fault.met_only_prober) {
-            Some(format!("only the prober's own traffic to {dependency} met the fault"))
+        } else if let Some(doubt) =
+            senders::doubt(self.state, self.plan, &[probe], self.faults.iter())
+        {
+            Some(format!("{dependency}: {doubt}"))
         } else if self.last_bad_us().is_some() {
             Some(format!("{probe} failed only at the edge of the fault on {dependency}"))
         } else if !self.faults.iter().all(lasted) {
