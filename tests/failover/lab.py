@@ -61,8 +61,8 @@ def start(host, *command):
     return child
 
 
-def probity(words):
-    env = os.environ | {"PROBITY_SERVER": f"{OPS}:7601", "PROBITY_TLS_DIR": "tls/me"}
+def probity(words, person="me"):
+    env = os.environ | {"PROBITY_SERVER": f"{OPS}:7601", "PROBITY_TLS_DIR": f"tls/{person}"}
     command = [PROBITY, *words.split()]
     return subprocess.run(command, env=env, capture_output=True, text=True, check=False)
 
@@ -127,7 +127,7 @@ def start_ops():
 def start_probity(database):
     """Starts all but the prober ops, and applies the example of this database unchanged."""
     probers = " ".join(f"--prober {name}" for name in [*HOSTS, "ops"])
-    must(f"ca init --dir tls --admin me --coordinator c1={OPS} {probers}")
+    must(f"ca init --dir tls --admin me --admin second --coordinator c1={OPS} {probers}")
     listen = {"http": f"{OPS}:7600", "grpc": f"{OPS}:7601"}
     config = {"cluster": "lab", "listen": listen, "initialMembers": {"c1": listen["grpc"]}}
     start_server("coordinator", "c1", config)
