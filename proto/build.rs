@@ -22,6 +22,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".probity.v1.VoterRecord.looks")
         .boxed(".probity.v1.CheckRecord.late_runs")
         .boxed(".probity.v1.DrillAssignment.journey")
+        // Each probe and each check takes the room of the largest kind of probe.
+        .boxed(".probity.v1.DnsCheck.expect")
+        .boxed(".probity.v1.HttpCheck.auth")
+        .boxed(".probity.v1.HttpStep.auth")
+        .boxed(".probity.v1.HttpCheck.proxy")
+        .boxed(".probity.v1.ProbeSpec.discovery")
         // Most SLOs are plain, and a cluster can have 10,000.
         .boxed(".probity.v1.SloSpec.indicator")
         .boxed(".probity.v1.SloSpec.rules")

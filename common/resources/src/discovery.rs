@@ -176,7 +176,7 @@ mod tests {
                     ..TcpCheck::default()
                 })),
             }),
-            discovery: Some(discovery),
+            discovery: Some(Box::new(discovery)),
             ..ProbeSpec::default()
         }
     }

@@ -191,7 +191,7 @@ fn size_of_discovered_targets_is_limited() {
         Discovery { key: "$(target.address)".to_owned(), max: 1_000, ..Discovery::default() };
     let spec = ProbeSpec {
         kind: Some(CheckKind { kind: Some(check_kind::Kind::Http(http)) }),
-        discovery: Some(discovery),
+        discovery: Some(Box::new(discovery)),
         ..ProbeSpec::default()
     };
     let targets: String = (0..500).map(|i| format!("- targets: ['a:{}']\n", i + 1)).collect();

@@ -16,13 +16,13 @@ use crate::common::*;
 fn discovering(name: &str, max: u32) -> Resource {
     let mut resource = probe_with(name, S, Placement { count: 1, ..Placement::default() }, &[]);
     let Some(Spec::Probe(spec)) = &mut resource.spec else { unreachable!("a probe") };
-    spec.discovery = Some(Discovery {
+    spec.discovery = Some(Box::new(Discovery {
         max,
         plain_labels: true,
         key: "$(target.address)".to_owned(),
         refresh_us: 60_000_000,
         ..Discovery::default()
-    });
+    }));
     spec.verdict = Some(VerdictRule { quorum: 1, down_after: 1, recover_after: 1 });
     resource
 }

@@ -2,17 +2,16 @@
 
 use probity_proto::v1::resource::Spec;
 #[cfg(not(feature = "kubernetes"))]
-use probity_proto::v1::{Discovery, ProbeSpec, discovery};
+use probity_proto::v1::{Discovery, discovery};
 use probity_resources::{ParsedResource, Problem};
 
 /// Validates a resource on its own, without reading the cluster's state. Adds a problem for each
 /// feature that this build lacks, and for each error within a scenario.
 pub(super) fn problems_of_file(resource: &ParsedResource, problems: &mut Vec<Problem>) {
     #[cfg(not(feature = "kubernetes"))]
-    if let Some(Spec::Probe(ProbeSpec {
-        discovery: Some(Discovery { source: Some(discovery::Source::Kubernetes(_)), .. }),
-        ..
-    })) = &resource.resource.spec
+    if let Some(Spec::Probe(spec)) = &resource.resource.spec
+        && let Some(Discovery { source: Some(discovery::Source::Kubernetes(_)), .. }) =
+            spec.discovery.as_deref()
     {
         problems.push(resource.problem(
             "spec.targets.kubernetes",

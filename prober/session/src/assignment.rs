@@ -266,6 +266,10 @@ impl Assignment {
             let piece = next.remove();
             self.add_to_row(piece, now_us);
         }
+        if self.finished.is_empty() {
+            // An emptied map keeps room for eleven outcomes.
+            self.finished = BTreeMap::new();
+        }
     }
 
     fn add_to_row(&mut self, piece: PendingOutcome, now_us: i64) {

@@ -207,9 +207,9 @@ async fn http(
         max_body_bytes: max_body_bytes.unwrap_or(BODY_BYTES_DEFAULT),
         max_decompressed_bytes: max_body_bytes.unwrap_or(BODY_BYTES_MAX),
         auth: match &module.authorization {
-            Some(Authorization::OAuth2(oauth2)) => Some(HttpAuth {
+            Some(Authorization::OAuth2(oauth2)) => Some(Box::new(HttpAuth {
                 auth: Some(http_auth::Auth::Oauth2(credentials(secrets, oauth2).await?)),
-            }),
+            })),
             // `http_headers` sends these credentials.
             Some(Authorization::Basic { .. } | Authorization::Scheme { .. }) | None => None,
         },
@@ -374,13 +374,13 @@ async fn dns(
         } else {
             None
         },
-        expect: Some(DnsExpect {
+        expect: Some(Box::new(DnsExpect {
             rcodes: module.valid_rcodes.clone(),
             answer: section(&module.answer),
             authority: section(&module.authority),
             additional: section(&module.additional),
             ..DnsExpect::default()
-        }),
+        })),
         ..DnsCheck::default()
     })
 }

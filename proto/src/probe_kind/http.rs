@@ -45,11 +45,11 @@ impl Description for HttpCheck {
     fn sent_texts(&self) -> Vec<&str> {
         let mut texts = vec![&*self.url, &self.body, &self.json_body];
         texts.extend(values(&self.headers).chain(values(&self.form)));
-        texts.extend(self.auth.iter().flat_map(auth_texts));
+        texts.extend(self.auth.as_deref().into_iter().flat_map(auth_texts));
         for step in &self.steps {
             texts.extend([&*step.url, &step.body, &step.json_body]);
             texts.extend(values(&step.headers).chain(values(&step.form)));
-            texts.extend(step.auth.iter().flat_map(auth_texts));
+            texts.extend(step.auth.as_deref().into_iter().flat_map(auth_texts));
         }
         texts
     }
@@ -61,7 +61,7 @@ impl Description for HttpCheck {
         let mut all = Vec::new();
         for (prefix, url, auth) in only.into_iter().chain(steps) {
             all.push(Address::new(format!("{prefix}url"), Form::Url, url));
-            if let Some(HttpAuth { auth: Some(http_auth::Auth::Oauth2(oauth)) }) = auth {
+            if let Some(HttpAuth { auth: Some(http_auth::Auth::Oauth2(oauth)) }) = auth.as_deref() {
                 let field = format!("{prefix}auth.oauth2.tokenUrl");
                 all.push(Address::new(field, Form::Url, &oauth.token_url));
             }
@@ -101,9 +101,9 @@ impl Description for HttpCheck {
 
     fn drill(&self) -> Drill<'_> {
         let changes_target = if self.steps.is_empty() {
-            changes(&self.method, &self.auth)
+            changes(&self.method, self.auth.as_deref())
         } else {
-            self.steps.iter().any(|step| changes(&step.method, &step.auth))
+            self.steps.iter().any(|step| changes(&step.method, step.auth.as_deref()))
         };
         let line = "expect: {body: [{contains: TEXT OF A GOOD PAGE}]}";
         Drill {
@@ -143,7 +143,7 @@ impl HttpCheck {
 }
 
 /// Whether a request may change something. A new OAuth token can revoke that of the real check.
-fn changes(method: &str, auth: &Option<HttpAuth>) -> bool {
+fn changes(method: &str, auth: Option<&HttpAuth>) -> bool {
     !matches!(method, "GET" | "HEAD" | "OPTIONS")
         || matches!(auth, Some(HttpAuth { auth: Some(http_auth::Auth::Oauth2(_)) }))
 }

@@ -365,7 +365,7 @@ impl HttpArgs {
             body,
             json_body,
             form: self.form.clone(),
-            auth,
+            auth: auth.map(Box::new),
             follow_redirects: if self.location { self.max_redirs } else { 0 },
             version: self.http.unwrap_or_default() as i32,
             compression: if self.compressed {
@@ -373,7 +373,7 @@ impl HttpArgs {
             } else {
                 Vec::new()
             },
-            proxy,
+            proxy: proxy.map(Box::new),
             reuse: self.reuse,
             ..HttpCheck::default()
         })

@@ -172,7 +172,7 @@ pub(crate) fn found(rng: &mut Rng) -> Resource {
     let interval = *rng.pick(&[SECOND_US, 2 * SECOND_US]);
     let mut probe = probe_of(PROBE, interval, 1, 0);
     if let Some(Spec::Probe(spec)) = &mut probe.spec {
-        spec.discovery = Some(discovery());
+        spec.discovery = Some(Box::new(discovery()));
     }
     probe.document_json = format!("{:?}", probe.spec);
     probe

@@ -73,7 +73,7 @@ pub(super) fn dns(f: DnsFields, mistakes: &mut Mistakes) -> DnsCheck {
         name: f.name,
         record_type: f.r#type,
         tcp: false,
-        expect: f.expect,
+        expect: f.expect.map(Box::new),
         transport: f.transport.into(),
         class: f.class,
         no_recursion: !f.recursion,

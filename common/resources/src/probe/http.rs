@@ -91,7 +91,7 @@ pub(super) fn http(f: HttpFields, mistakes: &mut Mistakes) -> HttpCheck {
         tls: f.tls,
         version: f.version.into(),
         reuse: f.reuse,
-        proxy: f.proxy,
+        proxy: f.proxy.map(Box::new),
         no_excerpt: !f.excerpt,
         compression: f.compression,
         max_body_bytes: f.max_body_bytes,

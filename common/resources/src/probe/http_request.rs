@@ -61,7 +61,7 @@ pub(super) fn request(f: RequestFields, _: &mut Mistakes) -> HttpStep {
         form: f.form,
         json_body: f.json,
         body_secret_ref: f.body_file,
-        auth: f.auth,
+        auth: f.auth.map(Box::new),
         expect: f.expect,
         follow_redirects: f.follow_redirects,
         ..HttpStep::default()

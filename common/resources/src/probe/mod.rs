@@ -274,7 +274,7 @@ fn probe(mut f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
         invert: f.invert,
         attempt_timeout_us: f.attempt_timeout,
         limits: f.max_duration,
-        discovery,
+        discovery: discovery.map(Box::new),
         alerts: Vec::new(),
         fail_on: f.fail_on,
         second_look: f.second_look as i32,

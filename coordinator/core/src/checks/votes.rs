@@ -252,6 +252,8 @@ pub(crate) fn keep_details(state: &mut State, a: &AssignmentRecord, row: &Report
         return;
     }
     let Some(voter) = state.voters.get_mut(&pair_key(&a.check, &a.prober)) else { return };
+    // A list that doubles would stay half empty.
+    voter.details.reserve_exact(row.details.len());
     voter.details.extend(row.details.iter().map(|d| d.encode_to_vec().into()));
     drop_old_details(voter);
     if let Some(newest) = row.details.last() {

@@ -29,7 +29,7 @@ async fn run(attempt: &mut Attempt<'_>, check: &DnsCheck) -> Result<(), Failure>
     let query = query(check, server.transport)?;
     let answer = attempt.query(&server, check, &query).await?;
     let default = DnsExpect::default();
-    let expect = check.expect.as_ref().unwrap_or(&default);
+    let expect = check.expect.as_deref().unwrap_or(&default);
     attempt.facts_of(&answer);
     expect::check_answer(&attempt.context.patterns, &answer, &query, expect)?;
     if let Some(validation) = &check.validate {

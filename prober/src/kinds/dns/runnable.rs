@@ -56,17 +56,19 @@ impl Runnable for DnsCheck {
             self.expect.take().filter(|_| mode.changes_answer() || mode == DrillMode::DnsFailure);
         // The wrong address stands for as many records as the probe wants.
         let at_least = |count: u32| count.min(1);
-        self.expect = real.map(|real| DnsExpect {
-            rcodes: real.rcodes,
-            min_answers: at_least(real.min_answers),
-            answers: real.answers,
-            answer: real.answer.map(|section| DnsSectionExpect {
-                min_count: at_least(section.min_count),
-                ttl_min_s: 0,
-                ttl_max_s: 0,
-                ..section
-            }),
-            ..DnsExpect::default()
+        self.expect = real.map(|real| {
+            Box::new(DnsExpect {
+                rcodes: real.rcodes,
+                min_answers: at_least(real.min_answers),
+                answers: real.answers,
+                answer: real.answer.map(|section| DnsSectionExpect {
+                    min_count: at_least(section.min_count),
+                    ttl_min_s: 0,
+                    ttl_max_s: 0,
+                    ..section
+                }),
+                ..DnsExpect::default()
+            })
         });
         Some(&mut self.tls)
     }

@@ -30,7 +30,7 @@ impl Route {
         if self.proxy.is_none() {
             return Cow::Borrowed(check);
         }
-        Cow::Owned(HttpCheck { proxy: self.proxy.clone(), ..check.clone() })
+        Cow::Owned(HttpCheck { proxy: self.proxy.clone().map(Box::new), ..check.clone() })
     }
 }
 

@@ -74,7 +74,7 @@ async fn try_exchange(
 ) -> Result<Answer, Failure> {
     let endpoint = Endpoint::of(uri);
     attempt.fact("url.scheme", if endpoint.secure { "https" } else { "http" });
-    let proxy = shared.check.proxy.as_ref();
+    let proxy = shared.check.proxy.as_deref();
     let to_proxy = !endpoint.secure && proxy.is_some_and(|p| p.url.starts_with("http://"));
     if let Some(proxy) = proxy.filter(|p| to_proxy && !p.username.is_empty()) {
         draft.proxy_authorization = Some(basic(

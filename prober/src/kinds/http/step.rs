@@ -73,7 +73,7 @@ macro_rules! step_of {
             form: &$request.form,
             json_body: &$request.json_body,
             body_secret_ref: &$request.body_secret_ref,
-            auth: $request.auth.as_ref(),
+            auth: $request.auth.as_deref(),
             expect: $request.expect.as_ref(),
             follow_redirects: $request.follow_redirects,
             observer: None,

@@ -231,7 +231,7 @@ pub(crate) fn discovery(bytes: &[u8]) {
     let tcp = TcpCheck { address: "$(target.address)".to_owned(), ..TcpCheck::default() };
     let spec = ProbeSpec {
         kind: Some(CheckKind { kind: Some(Kind::Tcp(tcp)) }),
-        discovery: Some(discovery),
+        discovery: Some(Box::new(discovery)),
         ..ProbeSpec::default()
     };
     let is_list_empty = found.is_empty();
