@@ -10,6 +10,7 @@ mod files;
 mod load;
 mod log_files;
 mod migrate;
+mod packing;
 mod raft_storage;
 pub(crate) mod tables;
 
@@ -360,7 +361,7 @@ impl Store {
         self.transaction(end.is_some(), |txn| {
             let mut table = txn.open_table(PIECES).map_err(error)?;
             if length > 0 {
-                let mut sealed = piece;
+                let mut sealed = packing::pack(piece);
                 seal(&mut sealed);
                 table.insert(number, sealed.as_slice()).map_err(error)?;
             }
@@ -431,7 +432,7 @@ impl Store {
         self.commit(|txn| {
             txn.delete_table(PIECES).map_err(error)?;
             let mut table = txn.open_table(PIECES).map_err(error)?;
-            for (number, mut piece) in (0..).zip(pieces) {
+            for (number, mut piece) in (0..).zip(pieces.into_iter().map(packing::pack)) {
                 seal(&mut piece);
                 table.insert(number, piece.as_slice()).map_err(error)?;
             }

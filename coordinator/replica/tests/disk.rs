@@ -75,6 +75,10 @@ fn single_member_with_a_full_disk_answers_reads_and_recovers() {
     assert!(net.change(Op::SetHalt(SetHalt { reason: "refused".to_owned() })).is_err());
     net.disks[&1].limit(0);
     net.until("it leads again", |net| net.leader() == Some(1));
+    net.until("it has replayed its log", |net| {
+        let status = net.member(1).status();
+        status.applied == status.commit
+    });
     // Acknowledged writes must be there. The write in progress when the disk became full may be
     // there or not.
     let number =
@@ -185,7 +189,9 @@ fn fill_and_empty(net: &mut Net) {
     for i in 0..40 {
         let leader = net.leader().expect("a leader");
         let base_revision = net.member(leader).state().meta().resource_revision;
-        let document_json = "x".repeat(100_000);
+        // The store cannot compress this text.
+        let document_json =
+            (0..12_500_u32).map(|n| format!("{:08x}", n.wrapping_mul(2_654_435_761))).collect();
         let resource = Resource {
             kind: "Scenario".to_owned(),
             namespace: "default".to_owned(),
@@ -202,10 +208,10 @@ fn fill_and_empty(net: &mut Net) {
         // Write each change separately, as in a group in which time passes between changes.
         net.tick();
     }
-    // Remove the data: first the resources, then their audit records.
+    // Remove most data: first the resources, then their audit records.
     let leader = net.leader().expect("a leader");
     let base_revision = net.member(leader).state().meta().resource_revision;
-    let delete = (0..40)
+    let delete = (0..37)
         .map(|i| ResourceKey {
             kind: "Scenario".to_owned(),
             namespace: "default".to_owned(),

@@ -19,7 +19,10 @@ fn cluster_keeps_working_when_the_leaders_disk_is_full() {
     let mut turn = 0;
     wait_for("another leader", || {
         turn += 1;
-        let url = format!("http://127.0.0.1:9/{turn}{}", "x".repeat(100_000));
+        // The store cannot compress this text.
+        let path: String =
+            (0..12_500_u32).map(|n| format!("{:08x}", n.wrapping_mul(2_654_435_761))).collect();
+        let url = format!("http://127.0.0.1:9/{turn}{path}");
         let text = format!(
             "apiVersion: probity/v1\nkind: Receiver\nmetadata: {{name: large}}\nspec: {{webhook: \
              {{url: \"{url}\"}}}}\n"

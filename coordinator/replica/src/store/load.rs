@@ -7,7 +7,9 @@ use redb::{ReadableDatabase, ReadableTable};
 
 use super::Store;
 use super::errors::OpenError;
-use super::tables::{LOG, LogPlace, META, PIECES, STATE, decode, error, existing, unseal};
+use super::tables::{
+    LOG, LogPlace, META, PIECES, STATE, decode, error, existing, open_piece, unseal,
+};
 use crate::convert;
 use crate::interface::Identity;
 use crate::log::Log;
@@ -121,7 +123,7 @@ impl Store {
             let piece = table.get(number).map_err(error)?.ok_or_else(|| {
                 OpenError::Inconsistent(format!("piece {number} of the state is missing"))
             })?;
-            let piece = unseal(&|| format!("piece {number} of the state"), piece.value())?;
+            let piece = &open_piece(number, piece.value())?;
             self.crcs.push_front(crc32c::crc32c(piece));
             loader.piece(piece).map_err(|e| match e {
                 PieceError::Load(e) => OpenError::State(e),

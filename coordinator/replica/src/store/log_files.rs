@@ -27,6 +27,7 @@ use prost::Message;
 use redb::StorageBackend;
 
 use super::errors::OpenError;
+use super::packing;
 
 /// A file that holds part of the Raft log. The log alternates between two files, so that it can
 /// overwrite old entries in one while the other keeps the recent entries.
@@ -260,8 +261,9 @@ impl Turn {
                 }
                 break;
             };
-            let mut record =
-                RaftEntries::decode(payload).map_err(|_| OpenError::Decode(place(offset)))?;
+            let mut record = packing::unpack(payload)
+                .and_then(|bytes| RaftEntries::decode(&*bytes).ok())
+                .ok_or_else(|| OpenError::Decode(place(offset)))?;
             if (offset as u64) < known {
                 record.hard_state = None;
             }
@@ -288,14 +290,13 @@ fn checksum(offset: u64, payload: &[u8]) -> u32 {
 }
 
 fn encode(record: &RaftEntries, tag: u64, offset: u64) -> io::Result<Vec<u8>> {
-    let length = record.encoded_len();
+    let payload = packing::pack(record.encode_to_vec());
+    let length = payload.len();
     let mut bytes = Vec::with_capacity(record_bytes(length));
     bytes.extend(tag.to_le_bytes());
     bytes.extend(u32::try_from(length).map_err(io::Error::other)?.to_le_bytes());
-    bytes.resize(HEADER_BYTES, 0);
-    record.encode_raw(&mut bytes);
-    let (header, payload) = bytes.split_at_mut(HEADER_BYTES);
-    header[HEADER_BYTES - 4..].copy_from_slice(&checksum(offset, payload).to_le_bytes());
+    bytes.extend(checksum(offset, &payload).to_le_bytes());
+    bytes.extend(payload);
     bytes.resize(record_bytes(length), 0);
     Ok(bytes)
 }

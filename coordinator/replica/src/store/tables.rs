@@ -1,9 +1,12 @@
 //! The tables of the store's file, and the checksum of each value in them.
 
+use std::borrow::Cow;
+
 use prost::Message;
 use redb::TableDefinition;
 
 use super::errors::OpenError;
+use super::packing;
 
 pub(super) const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
 /// The table in which earlier builds kept the log.
@@ -58,6 +61,12 @@ pub(super) fn decode<M: Message + Default>(what: &str, bytes: &[u8]) -> Result<M
     M::decode(bytes).map_err(|_| OpenError::Decode(what.to_owned()))
 }
 
+/// Verifies and unpacks a value of the table [`PIECES`].
+pub(super) fn open_piece(number: u64, value: &[u8]) -> Result<Cow<'_, [u8]>, OpenError> {
+    let what = || format!("piece {number} of the state");
+    packing::unpack(unseal(&what, value)?).ok_or_else(|| OpenError::Decode(what()))
+}
+
 /// Reads one piece (up to about 512 KiB) of the stored state, as it was when the transaction `read`
 /// began.
 pub(crate) fn read_piece(
@@ -70,5 +79,6 @@ pub(crate) fn read_piece(
         .get(number)
         .map_err(error)?
         .ok_or_else(|| crate::Fatal::Damaged(format!("{} is missing", what())))?;
-    Ok(unseal(&what, piece.value()).map_err(|e| crate::Fatal::Damaged(e.to_string()))?.to_vec())
+    let opened = open_piece(number, piece.value()).map(Cow::into_owned);
+    opened.map_err(|e| crate::Fatal::Damaged(e.to_string()))
 }
