@@ -99,6 +99,9 @@ pub struct Replica {
     whole_due: bool,
     /// Whether a scheduled save could not begin, because another one was unfinished.
     missed_save: bool,
+    /// If the log was far too long at the start: the index up to which the state must be saved
+    /// before this member takes new entries.
+    must_save_to: Option<u64>,
     saves: SaveSchedule,
     pub(crate) comparer: Comparer,
     pub(crate) repair: Option<Repair>,
@@ -186,6 +189,7 @@ impl Replica {
             write_due: false,
             whole_due: false,
             missed_save: false,
+            must_save_to: None,
             saves: SaveSchedule::default(),
             comparer: Comparer::default(),
             repair: None,
@@ -265,6 +269,7 @@ impl Replica {
         }
         self.raft = Some(raft);
         self.on_state_loaded();
+        self.require_save_of_long_log();
         Ok(())
     }
 
@@ -313,6 +318,10 @@ impl Replica {
         self.choose_commit_messages();
         for input in inputs {
             match input {
+                Input::Peer(_) if self.must_save_to.is_some() => {}
+                Input::Propose { tag, .. } if self.must_save_to.is_some() => {
+                    out.replies.push((tag, Reply::Busy));
+                }
                 Input::Propose { tag, command } => proposals.push((tag, command)),
                 input => {
                     if self.may_win_alone() {
@@ -329,6 +338,7 @@ impl Replica {
         if self.ticks > ticks || self.log_is_long() {
             self.maybe_flush()?;
         }
+        self.pursue_required_save(out)?;
         self.pull(out);
         Ok(())
     }

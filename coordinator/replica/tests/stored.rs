@@ -128,3 +128,26 @@ fn log_of_an_earlier_build_moves_to_the_log_files_even_after_a_failed_write() {
         assert!(table.is_err(), "the old table is left after write {failing_write} failed");
     }
 }
+
+#[test]
+fn log_stays_bounded_if_a_member_never_lives_until_its_next_save() {
+    let config = probity_replica::Config {
+        log_bytes_max: 1_000,
+        compare_every_us: i64::MAX,
+        flush_ticks: 1_000_000,
+        ..Default::default()
+    };
+    let mut net = Net::with(config, &[1, 2, 3]);
+    let follower = (1..=3).find(|id| net.leader() != Some(*id)).expect("a follower");
+
+    for _ in 0..100 {
+        net.fill(5);
+        net.ticks(4);
+        let bytes = net.member(follower).log_bytes();
+        assert!(bytes < 4_000, "{bytes}");
+        net.crash(follower);
+        net.start(follower).expect("it starts");
+    }
+
+    net.assert_equal();
+}

@@ -8,7 +8,7 @@ use raft::RawNode;
 
 use super::{Replica, Round};
 use crate::entry_load::EntryLoad;
-use crate::interface::Config;
+use crate::interface::{Config, Outputs};
 use crate::save_schedule::SaveSchedule;
 use crate::segments::Segments;
 use crate::snapshot::SnapshotSource;
@@ -33,6 +33,28 @@ impl Replica {
                 .log
                 .is_longer(LONG * self.config.log_entries_max, LONG * self.config.log_bytes_max)
         })
+    }
+
+    /// A member that is restarted again and again may never finish a save. So if it starts with a
+    /// log that is far too long, it stays out of its group until it has shortened that log.
+    pub(super) fn require_save_of_long_log(&mut self) {
+        self.must_save_to = None;
+        if self.log_is_long() {
+            let committed = self.raft.as_ref().map(|raft| raft.store().hard_state().commit);
+            self.must_save_to = committed.filter(|index| *index > self.applied);
+        }
+    }
+
+    /// Continues that save, without waiting for ticks.
+    pub(super) fn pursue_required_save(&mut self, out: &mut Outputs) -> Result<(), Fatal> {
+        let Some(index) = self.must_save_to else { return Ok(()) };
+        self.write_due |= self.applied >= index && self.round.is_none();
+        self.maybe_flush()?;
+        if self.raft.as_ref().is_none_or(|raft| raft.store().flushed >= index) {
+            self.must_save_to = None;
+        }
+        out.more |= self.round.is_some() && !self.is_applying();
+        Ok(())
     }
 
     /// Starts saving the state to disk, if a save is due. Then writes the next part of the save in
