@@ -48,7 +48,7 @@ const EVENTS: usize = 256;
 const HEARTBEAT: Duration = Duration::from_secs(1);
 /// The driver's longest sleep while no run is active. Messages, such as a new desired set, wake the
 /// driver earlier.
-const SLEEP_MAX: Duration = Duration::from_millis(500);
+const SLEEP_MAX: Duration = Duration::from_secs(1);
 /// The driver's longest sleep while runs are active. A good outcome waits at most this long to be
 /// collected. The wait counts towards the 200 ms for which an urgent row stays open.
 const OUTCOME_WAIT_MAX: Duration = Duration::from_millis(150);

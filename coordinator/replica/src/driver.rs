@@ -205,6 +205,19 @@ impl<C> Driver<C> {
         u64::try_from(until_us.saturating_sub(now_us)).ok()
     }
 
+    /// How many ticks a follower without work may take late. The leader's next heartbeat wakes it
+    /// anyway, and no election can be due that soon after the last one.
+    pub fn ticks_to_spare(&self) -> u32 {
+        let is_idle = self.phase == Phase::Following
+            && self.waiting.is_empty()
+            && !self.disk_full
+            && !self.replica.is_saving();
+        match self.replica.silent_ticks() {
+            Some(0) if is_idle => self.replica.config.heartbeat_ticks as u32 + 1,
+            Some(_) | None => 0,
+        }
+    }
+
     fn leadership(&self) -> Leadership {
         let leading = matches!(self.phase, Phase::Leading(_));
         Leadership { leading, term: self.term, leader: self.leader }

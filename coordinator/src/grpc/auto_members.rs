@@ -34,7 +34,7 @@ impl OperatorService {
                     tracing::info!(reason, "waiting for the other members");
                 }
                 last_reason = reason;
-                tokio::time::sleep(LOOK_EVERY).await;
+                probity_server::beat::wait(LOOK_EVERY).await;
             }
         };
         self.stop.run_until_cancelled(work).await;

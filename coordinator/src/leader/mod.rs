@@ -67,14 +67,17 @@ pub(crate) async fn run(
     stop: CancellationToken,
 ) {
     let mut changed = node.changed();
+    let mut leadership = node.leadership();
     let mut fleet = FleetDuties::default();
     let mut fleet_seen_at: Option<Instant> = None;
     loop {
         let rested_at = tokio::time::Instant::now() + REST;
-        let is_calm = fleet.is_calm && !node.agenda().has_notifications;
+        let follows = !leadership.borrow_and_update().leading;
+        let is_calm = follows || fleet.is_calm && !node.agenda().has_notifications;
         tokio::select! {
             () = stop.cancelled() => break,
             _ = changed.changed() => tokio::time::sleep_until(rested_at).await,
+            Ok(()) = leadership.changed() => {}
             () = node.shared.fleet.sickness_changed.notified(), if is_calm => fleet.is_calm = false,
             () = beat::wait(if is_calm { CALM_LOOK_EVERY } else { LOOK_EVERY }) => {}
         }

@@ -103,7 +103,7 @@ pub(crate) async fn keep_own_record(
         tokio::select! {
             () = stop.cancelled() => return,
             end = leadership.changed() => if end.is_err() { return },
-            () = tokio::time::sleep(pause) => {}
+            () = probity_server::beat::wait(pause) => {}
         }
     }
 }

@@ -33,7 +33,7 @@ pub(crate) async fn look_after(node: Node, tls: Option<TlsFiles>, stop: Cancella
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
-            () = tokio::time::sleep(CHECK_INTERVAL) => {}
+            () = probity_server::beat::wait(CHECK_INTERVAL) => {}
         }
         if !node.leadership.borrow().leading {
             unheard.clear();

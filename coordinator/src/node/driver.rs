@@ -178,16 +178,17 @@ impl ReplicaThread {
 
     /// Runs until `stop`, or until the store fails.
     pub(crate) async fn run(mut self, stop: CancellationToken) -> Result<(), Fatal> {
-        let mut ticks = Ticker::new();
+        let mut ticks = Ticker::new(Instant::now().into());
         // Whether the last step left work to do.
         let mut more = false;
         self.learn_addresses();
         while let Some(events) = self.gather(&stop, &mut ticks, more).await? {
             let has_ticked = matches!(events.first(), Some(Event::Tick));
-            if more || !events.is_empty() || !self.backups.is_empty() {
-                ticks.end_rest();
-            }
+            let has_work = more || !events.is_empty() || !self.backups.is_empty();
             more = self.step(events)?;
+            if has_work {
+                ticks.put_off(self.driver.ticks_to_spare());
+            }
             if has_ticked && let Some(us) = self.driver.rest_us(self.node.now_us()) {
                 ticks.rest(Duration::from_micros(us));
             }
@@ -217,10 +218,9 @@ impl ReplicaThread {
         let mut events = Vec::new();
         let mut requests = self.queries.len();
         tokio::select! {
-            // `biased` polls the tick before messages and requests, so they cannot delay it.
             biased;
             () = stop.cancelled() => return Ok(None),
-            count = ticks.next() => (0..count).for_each(|_| self.tick(&mut events)),
+            () = tokio::time::sleep_until(ticks.wake_at()) => {}
             Some(message) = self.channels.messages.recv() => events.push(message),
             request = self.channels.requests.recv(), if !applying => match request {
                 Some(request) => {
@@ -231,6 +231,7 @@ impl ReplicaThread {
             },
             () = std::future::ready(()), if more => {}
         }
+        (0..ticks.take_due(Instant::now().into())).for_each(|_| self.tick(&mut events));
         for _ in events.len()..EVENTS_MAX {
             let Ok(message) = self.channels.messages.try_recv() else { break };
             events.push(message);
@@ -244,7 +245,7 @@ impl ReplicaThread {
     }
 
     fn tick(&mut self, events: &mut Vec<Event>) {
-        events.push(Event::Tick);
+        events.insert(0, Event::Tick);
         self.driver.forget_callers(Caller::still_waits);
         self.check_rules();
         if self.reported_at.elapsed() >= REPORT_EVERY {

@@ -25,10 +25,10 @@ impl LookTimer {
         LookTimer { period, agenda, leadership: node.leadership() }
     }
 
-    /// Waits for the next beat. A leader's task without work first waits for a change since its
-    /// last look.
+    /// Waits for the next beat. A task without work, which is each task of a follower, first waits
+    /// for a change since its last look.
     pub(crate) async fn wait(&mut self, has_work: bool) {
-        if !has_work && self.leadership.borrow().leading {
+        if !has_work || !self.leadership.borrow().leading {
             tokio::select! {
                 () = beat::wait(IDLE_LOOK_EVERY) => return,
                 _ = self.agenda.changed() => {}

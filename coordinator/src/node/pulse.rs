@@ -4,7 +4,7 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The thread turns at least twice a second. Even a slow disk does not hold it up for this long.
+/// The thread turns at least once a second. Even a slow disk does not hold it up for this long.
 const STUCK_AFTER: Duration = Duration::from_secs(30);
 
 /// What a member says while its replica hangs.

@@ -1,58 +1,60 @@
 //! The timer of Raft's ticks.
 //!
-//! The only member of a cluster sends no heartbeats, so it may rest while nothing is due. It then
-//! gets the ticks of its rest together, and whatever counts ticks keeps its pace.
+//! The only member of a cluster may rest while nothing is due, and a follower between two
+//! heartbeats. It then gets the ticks of its rest together, before the event that has woken it. So
+//! whatever counts ticks keeps its pace.
 
 use std::time::Duration;
 
 use probity_server::beat;
-use tokio::time::{Instant, Interval, MissedTickBehavior};
+use tokio::time::Instant;
 
 /// Interval between Raft ticks.
 pub(super) const TICK: Duration = Duration::from_millis(50);
 /// The longest rest. A step of the wall clock is noticed after it.
-const REST_TICKS_MAX: u32 = 10;
+const REST_MAX: Duration = Duration::from_secs(1);
 
 pub(super) struct Ticker {
-    interval: Interval,
-    rest_until: Option<Instant>,
+    due_at: Instant,
+    /// Later than `due_at` during a rest.
+    wake_at: Instant,
 }
 
 impl Ticker {
-    pub(super) fn new() -> Ticker {
-        let mut interval = tokio::time::interval(TICK);
-        interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Ticker { interval, rest_until: None }
+    pub(super) fn new(now: Instant) -> Ticker {
+        Ticker { due_at: now, wake_at: now }
     }
 
     /// Puts off the next tick for at most `length`.
     pub(super) fn rest(&mut self, length: Duration) {
-        let longest = TICK * REST_TICKS_MAX;
-        self.rest_until = Some(beat::next(longest).min(Instant::now() + length.min(longest)));
+        let until = beat::next(REST_MAX).min(Instant::now() + length.min(REST_MAX));
+        self.wake_at = until.max(self.due_at);
     }
 
-    pub(super) fn end_rest(&mut self) {
-        self.rest_until = self.rest_until.map(|until| until.min(Instant::now()));
+    /// Replaces any rest by one of this many ticks.
+    pub(super) fn put_off(&mut self, ticks: u32) {
+        self.wake_at = self.due_at + TICK * ticks;
     }
 
-    /// Waits for the next ticks, and returns their number. The caller may cancel the wait.
-    pub(super) async fn next(&mut self) -> u32 {
-        let Some(until) = self.rest_until else {
-            self.interval.tick().await;
-            return 1;
-        };
-        tokio::time::sleep_until(until).await;
-        let first = self.interval.tick().await;
-        let count = count_ticks(first.elapsed());
-        self.interval.reset_at(first + TICK * count);
-        self.rest_until = None;
+    pub(super) fn wake_at(&self) -> Instant {
+        self.wake_at
+    }
+
+    /// Takes the ticks that are due, and returns their number. Those that a stopped or busy thread
+    /// has missed are dropped.
+    pub(super) fn take_due(&mut self, now: Instant) -> u32 {
+        if now < self.due_at {
+            return 0;
+        }
+        let rested = now.min(self.wake_at) - self.due_at;
+        let count = 1 + (rested.as_millis() / TICK.as_millis()) as u32;
+        self.due_at += TICK * count;
+        if now >= self.wake_at + TICK {
+            self.due_at = now + TICK;
+        }
+        self.wake_at = self.due_at;
         count
     }
-}
-
-/// The ticks of a rest whose first tick is this late. Those of a stopped process are dropped.
-fn count_ticks(late: Duration) -> u32 {
-    1 + (late.as_millis() / TICK.as_millis()).min(REST_TICKS_MAX.into()) as u32
 }
 
 #[cfg(test)]
@@ -61,8 +63,14 @@ mod tests {
 
     #[test]
     fn rest_loses_no_tick_but_a_stop_causes_no_burst() {
-        for (late_ms, ticks) in [(0, 1), (49, 1), (50, 2), (450, 10), (3_600_000, 11)] {
-            assert_eq!(count_ticks(Duration::from_millis(late_ms)), ticks, "{late_ms} ms");
+        for (put_off, late_ms, ticks) in
+            [(0, 0, 1), (0, 60_000, 1), (3, 49, 1), (3, 50, 2), (3, 151, 4), (3, 60_000, 4)]
+        {
+            let start = Instant::now();
+            let now = start + Duration::from_millis(late_ms);
+            let mut ticker = Ticker::new(start);
+            ticker.put_off(put_off);
+            assert_eq!([ticker.take_due(now), ticker.take_due(now)], [ticks, 0], "{late_ms} ms");
         }
     }
 }

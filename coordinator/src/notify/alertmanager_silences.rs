@@ -51,7 +51,7 @@ pub(crate) async fn run(node: Node, endpoints: Endpoints, stop: CancellationToke
     let rounds = async {
         let mut done = 0;
         loop {
-            tokio::time::sleep(ROUND_INTERVAL).await;
+            probity_server::beat::wait(ROUND_INTERVAL).await;
             if !node.leadership.borrow().leading {
                 continue;
             }

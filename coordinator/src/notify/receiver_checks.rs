@@ -31,7 +31,7 @@ pub(crate) async fn watch_receivers(node: Node, endpoints: Endpoints, stop: Canc
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
-            () = tokio::time::sleep(ROUND_INTERVAL) => {}
+            () = probity_server::beat::wait(ROUND_INTERVAL) => {}
         }
         let Ok(receivers) = receivers(&node).await else { continue };
         let names: HashSet<&ReceiverName> = receivers.iter().map(|(name, _)| name).collect();
