@@ -16,6 +16,8 @@ pub const STATUS_PAGE_PROBES_MAX: usize = 100;
 pub const STATUS_PAGE_ORIGINS_MAX: usize = 20;
 /// Limit for the bytes of a title, a name or a headline.
 const LINE_BYTES_MAX: usize = 253;
+/// Each reader of the page loads its logo's URL once a minute.
+const LOGO_BYTES_MAX: usize = 32 << 10;
 
 fields! {
     struct StatusPageFields {
@@ -23,6 +25,11 @@ fields! {
         title: String = parsed(line, "Example Shop").required(),
         /// URL to which the title links.
         home_url: String = parsed(http_url, "https://shop.example.com"),
+        /// Image beside the title: an `https://` URL, or a `data:image/` URL of up to 32 KiB.
+        logo: String =
+            parsed(|text| Ok(logo_url(text)?), "https://shop.example.com/logo.svg"),
+        /// Colour of the band at the top, such as '#0a66c2'. States keep their own colours.
+        color: String = parsed(|text| Ok(web_color(text)?), "#0a66c2"),
         /// Time zone of the page, such as Europe/Berlin.
         time_zone: String = text().or("UTC"),
         /// Public names of zones, as ZONE: NAME. The page does not name other zones.
@@ -80,6 +87,8 @@ fn status_page(f: StatusPageFields, mistakes: &mut Mistakes) -> StatusPageSpec {
         show_uptime,
         frame_origins: f.frame_origins,
         cors_origins: f.cors_origins,
+        logo: f.logo,
+        color: f.color,
     }
 }
 
@@ -105,6 +114,35 @@ pub fn web_origin(text: &str) -> Result<String, String> {
         return Ok(origin);
     }
     Err(format!("invalid origin {text:?}: expected https://HOST[:PORT] without a path, or '*'"))
+}
+
+/// Reads the address of a logo. Its origin, if it has one, is safe in a header.
+pub fn logo_url(text: &str) -> Result<String, &'static str> {
+    if text.len() > LOGO_BYTES_MAX {
+        return Err("the logo is too large: expected at most 32 KiB, or an https:// URL");
+    }
+    let is_usable = |url: &url::Url| match url.scheme() {
+        "data" => url.path().starts_with("image/") && url.path().contains(','),
+        "https" => {
+            !url.authority().contains('@')
+                && web_origin(&url.origin().ascii_serialization()).is_ok()
+        }
+        _ => false,
+    };
+    url::Url::parse(text)
+        .ok()
+        .filter(is_usable)
+        .map(String::from)
+        .ok_or("invalid logo: expected https://HOST/PATH, or data:image/png;base64,DATA")
+}
+
+/// Reads a colour such as `#0a66c2` or `#06c`.
+pub fn web_color(text: &str) -> Result<String, &'static str> {
+    let digits = text.strip_prefix('#').unwrap_or_default();
+    if matches!(digits.len(), 3 | 6) && digits.chars().all(|c| c.is_ascii_hexdigit()) {
+        return Ok(text.to_ascii_lowercase());
+    }
+    Err("invalid colour: expected for example '#0a66c2', in quotes")
 }
 
 fn line(text: &str) -> Result<String, String> {

@@ -9,7 +9,9 @@ use probity_proto::ResourceKind;
 use probity_proto::names::Name;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{PublicService, StatusPageSpec};
-use probity_resources::{Parsed, STATUS_PAGE_ORIGINS_MAX, STATUS_PAGE_PROBES_MAX, web_origin};
+use probity_resources::{
+    Parsed, STATUS_PAGE_ORIGINS_MAX, STATUS_PAGE_PROBES_MAX, logo_url, web_color, web_origin,
+};
 use probity_rpc::config::{ListenAddress, WebUrl};
 use probity_rpc::config_object;
 
@@ -45,6 +47,10 @@ config_object! {
         title: Option<String>,
         /// URL to which the title links.
         home_url: Option<WebUrl>,
+        /// Image beside the title: an `https://` URL, or a `data:image/` URL of up to 32 KiB.
+        logo: Option<String>,
+        /// Colour of the band at the top, such as `'#0a66c2'`.
+        color: Option<String>,
         /// Time zone of the page.
         time_zone: String = "UTC",
         /// Public names of zones, as `ZONE: NAME`.
@@ -125,7 +131,20 @@ impl StatusPageFile {
             when_down: when_down.unwrap_or_default(),
         };
         let has_title = self.title.is_some();
+        let looks = [
+            ("logo", self.logo.as_deref().map(logo_url)),
+            ("color", self.color.as_deref().map(web_color)),
+        ];
+        let [logo, color] = looks.map(|(key, read)| match read.transpose() {
+            Ok(value) => value.unwrap_or_default(),
+            Err(why) => {
+                problems.push(format!("statusPage.{key}: {why}"));
+                String::new()
+            }
+        });
         let spec = StatusPageSpec {
+            logo,
+            color,
             title: self.title.unwrap_or_default(),
             home_url: self.home_url.map(|url| url.0).unwrap_or_default(),
             time_zone: self.time_zone,
@@ -242,6 +261,7 @@ mod tests {
             ("resource: public, title: Shop", &["only listen", "NAMESPACE/NAME"]),
             ("showUptime: true", &["expected resource, or title"]),
             ("resource: shop/public", &[]),
+            ("logo: logo.png, color: red", &["invalid logo", "invalid colour", "or title"]),
             ("corsOrigins: [shop.example]", &["corsOrigins: invalid origin", "or title"]),
         ] {
             let (_, problems) = checked(keys);
@@ -262,6 +282,9 @@ mod tests {
             (format!("frameOrigins: ['https://a/b'], services: [{service}]"), "invalid origin"),
             (format!("frameOrigins: ['https://a;b'], services: [{service}]"), "invalid origin"),
             (format!("corsOrigins: ['https://*.a'], services: [{service}]"), "invalid origin"),
+            (format!("logo: 'https://a;b/c', services: [{service}]"), "invalid logo"),
+            (format!("logo: 'data:text/html,a', services: [{service}]"), "invalid logo"),
+            (format!("color: '#12;', services: [{service}]"), "invalid colour"),
             ("services: [{name: A, probes: [other/web]}]".to_owned(), "other/web"),
         ] {
             let problems = parsed(&spec).problems;

@@ -75,6 +75,8 @@ pub(crate) async fn read(
         status: PublicStatus {
             title,
             home_url,
+            logo: page.0.logo.clone(),
+            color: page.0.color.clone(),
             as_of,
             is_live,
             services,

@@ -39,8 +39,8 @@ const REST_FACTOR: u32 = 20;
 /// The `Cache-Control` header of the status page. A cache, such as a CDN, may also serve a stale
 /// copy while no coordinator answers.
 const CACHE_CONTROL: &str = "public, max-age=15, stale-if-error=86400";
-const CONTENT_POLICY: &str = "default-src 'none'; style-src 'self'; img-src data:; \
-                              form-action 'none'; base-uri 'none'";
+const CONTENT_POLICY: &str =
+    "default-src 'none'; style-src 'self'; form-action 'none'; base-uri 'none'";
 /// Divide the limit on file descriptors by this number to get the connection limit of the public
 /// status page. The result is capped at `CONNECTIONS_MAX`.
 const DESCRIPTORS_PART: u64 = 16;
@@ -155,7 +155,12 @@ impl Public {
         }
         let ancestors =
             if frame_origins.is_empty() { "'none'".to_owned() } else { frame_origins.join(" ") };
-        let content_policy = format!("{CONTENT_POLICY}; frame-ancestors {ancestors}");
+        let logo = url::Url::parse(&status.logo).ok().filter(url::Url::has_host);
+        let logo = logo.map(|url| format!(" {}", url.origin().ascii_serialization()));
+        let content_policy = format!(
+            "{CONTENT_POLICY}; img-src data:{}; frame-ancestors {ancestors}",
+            logo.unwrap_or_default()
+        );
         Some(Arc::new(Files { all, content_policy, cors_origins }))
     }
 }

@@ -7,6 +7,7 @@ mod badges;
 mod desks;
 mod editor;
 mod model;
+mod news_text;
 mod page;
 
 pub use badges::badges;

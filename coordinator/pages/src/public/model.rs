@@ -11,6 +11,12 @@ pub struct PublicStatus {
     pub title: String,
     /// The URL of the product's home page. Empty if not configured.
     pub home_url: String,
+    /// The URL of the image beside the title. Empty if not configured.
+    #[serde(skip)]
+    pub logo: String,
+    /// The colour of the band at the top, such as `#0a66c2`. Empty if not configured.
+    #[serde(skip)]
+    pub color: String,
     /// The time that this status describes, to the minute.
     pub as_of: Timestamp,
     /// Whether a quorum of coordinators has confirmed this status.

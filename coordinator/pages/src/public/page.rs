@@ -6,6 +6,7 @@ use maud::{Markup, html};
 use probity_proto::text::printable_lines;
 
 use super::model::{Day, News, PublicStatus, Service, ServiceState};
+use super::news_text::with_links;
 use crate::downtime::Downtime;
 use crate::shell::{Tone, skeleton};
 use crate::times::{Now, Zone, date, moment};
@@ -27,9 +28,19 @@ pub fn status_page(status: &PublicStatus, zone: &Zone, style: &str) -> String {
     let home = if status.home_url.is_empty() { "." } else { &status.home_url };
     let body = html! {
         body.(tone.class()).public.old[!status.is_live] {
+            @if !status.color.is_empty() {
+                svg height="10" aria-hidden="true" {
+                    rect width="100%" height="10" fill=(text(&status.color)) {}
+                }
+            }
             header {
                 nav {
-                    a.brand href=(home) target="_top" { (text(&status.title)) }
+                    a.brand href=(home) target="_top" {
+                        @if !status.logo.is_empty() {
+                            img src=(status.logo) alt="" referrerpolicy="no-referrer";
+                        }
+                        (text(&status.title))
+                    }
                     span.live { (now.format(now.at, "%R %Z, %-d %B")) }
                 }
                 @if !status.is_live {
@@ -120,7 +131,7 @@ fn sections(services: &[Service]) -> Markup {
 }
 
 fn entry(headline: &str, more: &str) -> Markup {
-    html! { div { b { (text(headline)) } " " (text(more)) } }
+    html! { div { b { (text(headline)) } " " (with_links(more)) } }
 }
 
 /// The text of a past update may be in the present tense, so it is shown as a quotation.
@@ -129,7 +140,7 @@ fn past_entry(news: &News, now: Now<'_>) -> Markup {
         div {
             @if news.until.is_none() { "This is over. " }
             "At " (now.format(news.at, "%R")) " we wrote: "
-            q { (text(&news.headline)) @if !news.text.is_empty() { " " (text(&news.text)) } }
+            q { (text(&news.headline)) @if !news.text.is_empty() { " " (with_links(&news.text)) } }
         }
     }
 }
@@ -270,7 +281,7 @@ pub fn status_feed(status: &PublicStatus) -> String {
                     id { "urn:probity:" (name) ":" (news.at.as_microsecond()) }
                     title { (text(&news.service)) ": " (text(&news.headline)) }
                     updated { (news.at) }
-                    content { (text(&news.text)) }
+                    content { (news.text.lines().map(text).collect::<Vec<_>>().join("\n")) }
                 }
             }
         }

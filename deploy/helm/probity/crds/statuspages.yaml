@@ -40,6 +40,10 @@ spec:
           spec:
             nullable: true
             properties:
+              color:
+                description: Colour of the band at the top, such as '#0a66c2'. States keep their own colours.
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
               corsOrigins:
                 description: "Sites whose scripts may read the page and its JSON (CORS), or '*'. Items: at most 20."
                 items:
@@ -56,6 +60,10 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               homeUrl:
                 description: URL to which the title links.
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              logo:
+                description: "Image beside the title: an `https://` URL, or a `data:image/` URL of up to 32 KiB."
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               regions:
