@@ -19,6 +19,14 @@ def selected_seconds(browser):
     return wait_for("the selected range", lambda: browser.run(script))
 
 
+def shown_seconds(browser):
+    """The length of the chart's axis. Updates would change it, so they end."""
+    return browser.run("""
+        window.show = () => { shownAt = Date.now(); };
+        const {from, to} = document.querySelector('#chart .axis').dataset;
+        return to - from""")
+
+
 def test_history(test, cluster):
     """Call it after a game day that broke shop-http."""
     bad = lambda: cluster.json("get", "probe", "shop-http")["status"]["runs"]["bad"]
@@ -36,20 +44,22 @@ def test_pointer(test, cluster):
     test.expect("the newest latency is shown", browser.text(".outs b").endswith("s"))
     act(browser, "pointer", [move_to(browser, 0.25)])
     test.expect("the pointer shows its time", ":" in browser.text("#pointer"))
-    test.expect("the cluster had no latency two hours ago", browser.text(".outs b") == "–")
+    test.expect("the chart begins with the probe", browser.text("#chart h2").startswith("Since"))
+    length = shown_seconds(browser)
 
     press, release = ({"type": kind, "button": 0} for kind in ("pointerDown", "pointerUp"))
     act(browser, "pointer", [press, move_to(browser, 0.75), release])
-    test.expect("a drag selects half of 3 hours", abs(selected_seconds(browser) - 5400) < 60)
+    test.expect("a drag selects half", abs(selected_seconds(browser) - length / 2) < 2 + length / 50)
     wait_for("the chart of the range", lambda: " from " in browser.text("#chart h2"))
 
     act(browser, "pointer", [{"type": "pointerMove", "x": 0, "y": 0}])
     browser.open(page)
     browser.run("document.querySelector('#chart .axis').focus()")
+    length = shown_seconds(browser)
     keys = [("keyDown", SHIFT), *[("keyDown", LEFT), ("keyUp", LEFT)] * 8, ("keyUp", SHIFT)]
     act(browser, "key", [{"type": kind, "value": key} for kind, key in keys])
     browser.press(ENTER)
-    test.expect("eight keys select 15 minutes", selected_seconds(browser) == 900)
+    test.expect("eight keys select a twelfth", abs(selected_seconds(browser) - length / 12) < 2)
 
 
 def test_updates(test, cluster):

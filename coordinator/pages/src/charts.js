@@ -46,10 +46,11 @@
     });
     label.style.translate = `${-100 * first}%`;
     label.textContent = [...new Set([first, last].map(end => timeText(axis, end)))].join(" to ");
+    const [left, right] = (axis.dataset.shown ?? "0 1").split(" ").map(Number);
     for (const value of axis.querySelectorAll("[data-values]")) {
       const texts = value.dataset.values.split("|");
       usual.set(value, value.textContent);
-      value.textContent = texts[Math.floor(place * texts.length)] || "–";
+      value.textContent = texts[Math.floor((left + place * (right - left)) * texts.length)] || "–";
     }
   };
 

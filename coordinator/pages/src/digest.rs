@@ -82,7 +82,9 @@ fn subject(firing: &Firing<'_>) -> String {
 
 fn not_paging(found: &Findings<'_>, now: Now<'_>) -> Rows {
     let mut rows = Rows::new();
-    for Object { metadata: Metadata { namespace, name, .. }, status, .. } in &found.probes {
+    for Object { metadata: Metadata { namespace, name, .. }, status, .. } in
+        found.probes.iter().chain(&found.paused)
+    {
         let name = format!("{namespace}/{name}");
         let age = age(status.outage.as_ref(), status.since, now).unwrap_or_else(|| "-".to_owned());
         rows.push(vec![name, status.verdict.to_string(), age, what(status, now)]);

@@ -12,7 +12,7 @@ use probity_api::{
 use probity_proto::alert_source::AlertSource;
 use probity_proto::severity::is_urgent;
 
-use crate::attention::{Handling, knows, outage, source, subject, summary};
+use crate::attention::{Handling, knows, outage, pause, source, subject, summary};
 use crate::healthy::Group;
 use crate::outages::{aftermath, age, began};
 use crate::search::Search;
@@ -277,6 +277,8 @@ pub(crate) struct Findings<'a> {
     pub(crate) probes: Vec<&'a Object<Probe>>,
     /// The number of further such probes, which the overview has not read.
     pub(crate) probes_more: usize,
+    /// The probes that a maintenance pauses.
+    pub(crate) paused: Vec<&'a Object<Probe>>,
 }
 
 impl<'a> Findings<'a> {
@@ -292,14 +294,15 @@ impl<'a> Findings<'a> {
         let paged = || urgent.iter().flat_map(Firing::all).filter(is_troubled);
         let is_paged =
             |probe| paged().any(|firing| firing.probe.is_some_and(|p| std::ptr::eq(p, probe)));
-        let probes = view.troubled.iter().filter(|probe| !is_paged(*probe)).collect();
+        let unpaged = view.troubled.iter().filter(|probe| !is_paged(*probe));
+        let (paused, probes) = unpaged.partition(|probe| pause(&probe.status).is_some());
         let unread = paged().filter(|f| f.probe.is_none() && f.condition() != Condition::Other);
         let unread = unread.filter(|firing| firing.slo.is_none() || firing.probe_name.is_some());
         let unread: BTreeSet<_> =
             unread.map(|firing| (&firing.alert.metadata.namespace, firing.probe_name)).collect();
         let probes_more = view.troubled_more.saturating_sub(unread.len());
         let elsewhere = others.iter().filter(is_troubled).filter(|f| f.is_urgent()).count();
-        Findings { urgent, tickets, elsewhere, probes, probes_more }
+        Findings { urgent, tickets, elsewhere, probes, probes_more, paused }
     }
 
     /// Returns the tickets that need their own entry on the page. A ticket is a firing alert that

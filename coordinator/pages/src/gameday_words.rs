@@ -294,10 +294,12 @@ pub fn alert(page: &GameDayPage) -> String {
     let has_paged = page.told_at.is_some() && page.severity.as_deref().is_some_and(is_urgent);
     let expected = if page.expected {
         "expected"
-    } else if has_paged && !page.outside_footprint {
+    } else if page.outside_footprint {
+        "not expected"
+    } else if has_paged {
         "real"
     } else {
-        "not expected"
+        "tolerated"
     };
     let traits: Vec<&str> = page.severity.as_deref().into_iter().chain([expected]).collect();
     format!("{name} ({})", traits.join(", "))

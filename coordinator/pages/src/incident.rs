@@ -18,7 +18,7 @@ use self::looks::looks;
 use self::timeline::timeline;
 pub use self::view::{Incident, Link};
 use crate::attention::{Handling, acknowledge_button, fact, is_job, place};
-use crate::charts::{Axis, lane, readout, strip};
+use crate::charts::{Axis, lane, readout, start_of_data, strip};
 use crate::controls::{note_form, silence_form};
 use crate::marks::{Mark, mark, runs_by_prober};
 use crate::outages::length;
@@ -70,14 +70,15 @@ pub fn incident(site: &Site, view: &Incident) -> String {
 fn for_whom(site: &Site, view: &Incident) -> Markup {
     let now = site.now();
     let title = if site.is_one_host { "Runs" } else { "For whom" };
-    let mut axis = Axis::of(&view.history);
+    let created = view.probe.as_ref().and_then(|probe| probe.metadata.created_at);
+    let mut axis = Axis::of(&view.history, start_of_data(&view.history, created), now);
     axis.add_events(&view.around.events, now);
     let zones = html! {
         @for zone in &view.history.zones {
             @let shares = zone.bad_shares();
             @let value = html! { (readout("share of", &shares, percent)) " bad runs" };
             @let name = if site.is_one_host { "All runs".to_owned() } else { zone_name(zone) };
-            (lane(&html! { (name) }, &strip(&shares, 0.01, 20, &name), &value))
+            (lane(&html! { (name) }, &strip(&shares, axis.shown, 0.01, 20, &name), &value))
         }
     };
     html! {

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use probity_api::{Metadata, Object, Problem, Status, Verdict};
 
-use crate::attention::{down_word, is_job, outage, pause};
+use crate::attention::{down_word, is_job, outage};
 use crate::controls::add_probe_link;
 use crate::findings::{Condition, Findings, Firing, Overview};
 use crate::healthy::{TRENDS_MAX, healthy};
@@ -13,7 +13,7 @@ use crate::recent::{last_hours, what_changed};
 use crate::shell::{Head, Section, Site, Tone, document};
 use crate::times::{Now, moment};
 use crate::trends::{FEW_PROBES, coverage};
-use crate::troubled::not_paging;
+use crate::troubled::{not_paging, paused};
 use crate::urgent::{actions, needs_you};
 use crate::words::{capitalized, count, names, names_of, text, thousands};
 
@@ -26,6 +26,7 @@ pub fn overview(site: &Site, view: &Overview) -> String {
         (last_hours(now, view))
         (needs_you(site, &found))
         (not_paging(site, view, &found))
+        (paused(now, &found))
         @if !remarks.is_empty() {
             section {
                 h2 { "To be repaired" }
@@ -81,7 +82,7 @@ pub(crate) fn head(site: &Site, view: &Overview, found: &Findings<'_>) -> Head {
     };
     if let Some(first) = named.first() {
         head.actions = actions(&site.may, first, found.urgent.len() > 1);
-    } else if view.total == 0 {
+    } else if view.total <= FEW_PROBES {
         head.actions = add_probe_link(&site.may);
     }
     head
@@ -158,7 +159,7 @@ fn calm(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> (Tone, String, S
     let words = text(&view.search.words);
     let named = |verdict: Verdict| -> Vec<&str> {
         let of = found.probes.iter().filter(|p| p.status.verdict == verdict);
-        of.filter(|p| pause(&p.status).is_none()).map(|p| p.metadata.name.as_str()).collect()
+        of.map(|p| p.metadata.name.as_str()).collect()
     };
     let (down, unknown) = (named(Verdict::Down), named(Verdict::Unknown));
     let tickets: Vec<_> = found.other_tickets().collect();
@@ -251,13 +252,16 @@ fn more(site: &Site, view: &Overview, found: &Findings<'_>) -> Markup {
             @if healthy == 1 { " is " } @else { " are " }
             @if site.status.checks.blind > 0 { "known to be " } "up. "
         }
+        @if healthy > 0 && !found.paused.is_empty() {
+            "Paused: " (names(found.paused.iter().map(|probe| probe.metadata.name.as_str()))) ". "
+        }
         @if found.elsewhere > 0 {
             a href="/" { (count(found.elsewhere as u64, "urgent alert")) } " outside this search."
         }
         @if view.total == 0 && !view.slos.items.is_empty() {
             a href="/slos" { "See the budgets" } "."
         } @else if view.total == 0 && view.search.words.is_empty() {
-            "Apply some: " code { "probity apply -f probes.yaml" } ". "
+            "Probes can also come from files: " code { "probity apply -f probes.yaml" } ". "
             code { "probity explain probe" } " shows what they can contain."
         }
     }

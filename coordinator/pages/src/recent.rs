@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use maud::{Markup, html};
-use probity_api::{Annotation, Incident, Object, Verdict};
+use probity_api::{Annotation, Incident, Object, OutageState, Verdict};
 use probity_proto::severity::is_urgent;
 
 use crate::attention::incident_subject;
@@ -64,6 +64,7 @@ fn outages(now: Now<'_>, view: &Overview) -> Vec<Bar> {
     });
     let bar = |incident: &Incident| {
         let (from, to) = match &incident.outage {
+            Some(outage) if outage.state == OutageState::Failing => (outage.started_at, now.at),
             Some(outage) => (outage.started_at, outage.ended_at),
             None => (began(incident), incident.resolved_at.unwrap_or(now.at)),
         };
@@ -78,7 +79,7 @@ fn outages(now: Now<'_>, view: &Overview) -> Vec<Bar> {
 }
 
 /// Renders the section "What changed" of the overview page, newest entry first. The section lists
-/// maintenances, game days, and the changes that were announced with `probity annotate`.
+/// maintenances, game days, edits of probes, and the announcements of `probity annotate`.
 pub(crate) fn what_changed(now: Now<'_>, view: &Overview) -> Markup {
     const SHOWN: usize = 8;
     let mut all: Vec<(Timestamp, Markup)> = Vec::new();

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use maud::{Markup, html};
 use probity_api::{GameDay, GameDayPhase, List, Series};
 
-use crate::charts::strip;
+use crate::charts::{Shown, strip};
 use crate::downtime::Timing;
 use crate::marks::{Mark, mark};
 use crate::search::Grouping;
@@ -43,6 +43,8 @@ pub struct Trend {
     pub can_page: bool,
     /// The last 24 hours.
     pub day: Series,
+    /// Whether `day` is shorter, because it begins with the oldest probe of the page.
+    pub is_first_day: bool,
     /// The overview page groups healthy probes by namespace, service, team or zone. This list has
     /// one entry for each of this probe's groups: the group's name, and the probe's runs in the
     /// last 24 hours.
@@ -57,7 +59,13 @@ pub(crate) fn day_strip<'a>(days: impl Iterator<Item = &'a Series>) -> Markup {
     let worse = |a: Vec<Option<f64>>, b: Vec<Option<f64>>| {
         a.into_iter().zip(b).map(|(a, b)| if a > b { a } else { b }).collect()
     };
-    strip(&days.map(Series::bad_shares).reduce(worse).unwrap_or_default(), 0.1, 20, "Last 24 h")
+    let shares = days.map(Series::bad_shares).reduce(worse).unwrap_or_default();
+    strip(&shares, Shown::default(), 0.1, 20, "Last 24 h")
+}
+
+/// The heading above such charts.
+pub(crate) fn strip_heading(trends: &[Trend]) -> &'static str {
+    if trends.iter().any(|probe| probe.is_first_day) { "So far" } else { "Last 24 h" }
 }
 
 /// Draws a summary of several probes: a strip of the last 24 hours, the newest p95 latency, the
@@ -69,13 +77,13 @@ fn numbers(probes: &[(&Trend, &Series)]) -> Markup {
     let left = probes.iter().filter_map(|(probe, _)| probe.budget_left).reduce(f64::min);
     html! {
         (day_strip(days()))
-        span.num.wideonly { (newest.reduce(f64::max).map(duration).unwrap_or_default()) }
+        span.num { (newest.reduce(f64::max).map(duration).unwrap_or_default()) }
         @if let Some(uptime) = uptime { span.num.wideonly.month { (percent(uptime)) } }
         @else { span.wideonly.month {} }
         @match left {
-            Some(left) if left > 0.0 => span.num { (percent(left)) },
-            Some(_) => b.num.warn-t { "spent" },
-            None => span.num.dim { "no SLO" },
+            Some(left) if left > 0.0 => span.num.budget { (percent(left)) },
+            Some(_) => b.num.warn-t.budget { "spent" },
+            None => span.num.dim.if-budgets { "no SLO" },
         }
     }
 }
@@ -106,8 +114,8 @@ pub(crate) fn folded(trends: &[Trend], by: Grouping) -> Markup {
     }
     html! {
         div.gr.head aria-hidden="true" {
-            span {} span.wideonly {} span { "Last 24 h" } span.num.wideonly { "p95" }
-            span.num.wideonly.month { "Up in 30 days" } span.num { "Budget left" }
+            span {} span.wideonly {} span { (strip_heading(trends)) } span.num { "p95" }
+            span.num.wideonly.month { "Up in 30 days" } span.num.if-budgets { "Budget left" }
         }
         @for (name, probes) in &groups {
             @let names: Vec<String> = probes.iter().take(12).map(|(p, _)| text(&p.name)).collect();
@@ -138,12 +146,15 @@ pub(crate) fn coverage(trends: &[Trend], game_days: &List<GameDay>, site: &Site)
                 @if !site.is_live { "Not known: this coordinator reaches no majority. " }
                 @else if !with.is_empty() { "Yes for " b { (named(&with)) } ". " }
                 @if !without.is_empty() { "Not for " b { (named(&without)) } ". " }
+                @if with.is_empty() && !site.may.edit.is_empty() {
+                    a href="/alerting/receiver" { "Add a receiver" } ". "
+                }
                 @if let Some(day) = newest {
                     "The newest " a href=(game_day_path(&day.metadata)) { "game day" } ", "
                     (ago(day.status.started_at, now)) ": " (optional(&day.status.result)) "."
                 } @else {
-                    "A game day shows whether the page arrives: "
-                    code { "probity gameday run --help" }
+                    "A " a href="/drills" { "drill" } " shows which failures would page, and a "
+                    a href="/gamedays" { "game day" } " whether the page arrives."
                 }
             }
         }

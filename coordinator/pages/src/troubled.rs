@@ -12,7 +12,7 @@ use crate::outages::age;
 use crate::runs::{failure, newest_bad};
 use crate::shell::{Site, incident_path, probe_path};
 use crate::times::{Now, moment};
-use crate::trends::day_strip;
+use crate::trends::{day_strip, strip_heading};
 use crate::words::{names, optional, text, thousands};
 
 /// Maximum number of alerts in the table. The probes have a limit of their own.
@@ -42,7 +42,7 @@ pub(crate) fn not_paging(site: &Site, view: &Overview, found: &Findings<'_>) -> 
                     table.t.wait {
                         thead { tr {
                             th { "Problem" } th { "What" } th { "Where" } th { "For" }
-                            th { "Notified" } th { "Last 24 h" }
+                            th { "Notified" } th { (strip_heading(&view.trends)) }
                         } }
                         tbody {
                             @for p in &found.probes { (troubled_probe(site, view, found, p)) }
@@ -55,6 +55,27 @@ pub(crate) fn not_paging(site: &Site, view: &Overview, found: &Findings<'_>) -> 
                         "Not shown: " (thousands(more as u64)) ". See all "
                         a href="/probes" { "probes" } " and "
                         a href="/incidents" { "incidents" } "."
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Lists the paused probes. A pause is on purpose, so it is not a problem.
+pub(crate) fn paused(now: Now<'_>, found: &Findings<'_>) -> Markup {
+    html! {
+        @if !found.paused.is_empty() {
+            section #paused {
+                h2 { "Paused" }
+                ul.ev {
+                    @for Object { metadata, status, .. } in &found.paused {
+                        li {
+                            a href=(probe_path(&metadata.namespace, &metadata.name)) data-row {
+                                (text(&metadata.name))
+                            }
+                            " is " (what(status, now)) "."
+                        }
                     }
                 }
             }
@@ -135,6 +156,9 @@ pub(crate) fn what(probe: &Probe, now: Now<'_>) -> String {
         }
         None if probe.last_reason.is_none() && is_job(probe) => "no report yet".to_owned(),
         None if probe.last_reason.is_none() => "no run yet".to_owned(),
+        None if probe.last_reason == Some(Outcome::GOOD) && probe.since.is_none() => {
+            "good so far, and waits for more runs".to_owned()
+        }
         None if probe.last_reason == Some(Outcome::GOOD) => "too few probers report".to_owned(),
         None => optional(&probe.last_reason),
     }

@@ -105,9 +105,9 @@ fn of_event(episode: &EpisodeRecord, event: &EpisodeEvent) -> IncidentEvent {
         EpisodeEventKind::Unacknowledged => {
             (Kind::Unacknowledged, format!("{actor} withdrew the acknowledgement{place}"))
         }
-        EpisodeEventKind::Notified => (Kind::Notified, format!("{receiver} was notified")),
+        EpisodeEventKind::Notified => (Kind::Notified, format!("{receiver} accepted the alert")),
         EpisodeEventKind::NotifiedResolved => {
-            (Kind::Notified, format!("{receiver} was notified of a resolved alert"))
+            (Kind::Notified, format!("{receiver} accepted the end of an alert"))
         }
         EpisodeEventKind::Reminded => (Kind::Reminded, format!("a reminder for {receiver}")),
         EpisodeEventKind::Escalated => (Kind::Escalated, format!("escalated to {receiver}")),

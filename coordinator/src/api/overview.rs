@@ -152,6 +152,7 @@ impl Reading {
                         && self.doubted.contains(&check.check)
                         && has_broken_path(state, &check.check);
                 }
+                Verdict::Down if alerting::is_standby(state, check) => {}
                 Verdict::Down => {
                     let since = check.verdict_since_us;
                     down_since = Some(down_since.map_or(since, |first: i64| first.min(since)));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use probity_api::Metadata;
-use probity_core::{State, checks, maintenance, pair_prefix};
+use probity_core::{State, alerting, checks, maintenance, pair_prefix};
 use probity_pages::{PROBES_PER_PAGE, ProbeList, ProbeRow, ProbeState, contains_words};
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, lower};
@@ -62,7 +62,9 @@ fn rank_probe(state: &State, probe: &Resource) -> Found {
     let Resource { namespace, name, .. } = probe;
     let mut targets = 0;
     let checks = checks::records_of_probe(state, namespace, name).inspect(|_| targets += 1);
-    let worst = checks.min_by_key(|check| {
+    let is_standby =
+        |c: &CheckRecord| c.verdict() == Verdict::Down && alerting::is_standby(state, c);
+    let worst = checks.filter(|check| !is_standby(check)).min_by_key(|check| {
         (
             rank_check(check),
             std::cmp::Reverse(super::checks::severity(&(check.verdict(), check.verdict_since_us))),

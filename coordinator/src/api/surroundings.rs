@@ -15,7 +15,7 @@ use probity_proto::{ResourceKind, key};
 use prost::Message;
 
 use super::convert::{time, timestamp};
-use super::evidence;
+use super::{evidence, probe_edits};
 
 /// Maximum number of events of each kind. The newest ones are read.
 const EVENTS_MAX: usize = 100;
@@ -178,9 +178,13 @@ pub(crate) fn windows(
 
 pub(super) fn changes(state: &State, namespace: &str, subjects: &[String]) -> Vec<Event> {
     let of_namespace = state.annotations.iter().rev().filter(|a| a.namespace == namespace);
+    let edits = probe_edits::newest(state, |edit| {
+        edit.namespace == namespace && subjects.contains(&edit.subject)
+    });
     of_namespace
         .filter(|a| a.subject.is_empty() || subjects.contains(&a.subject))
         .take(EVENTS_MAX)
+        .chain(&edits)
         .map(|a| Event {
             kind: if a.subject.is_empty() { EventKind::NamespaceChange } else { EventKind::Deploy },
             from: timestamp(a.at_us),

@@ -71,8 +71,12 @@ page!(overview(reader, Query(asked) => Query<SearchQuery>) {
     }
     let api::Wall { total, down, troubled_more, groups, trends, windows, watched_since, .. } =
         found;
+    let mut changes = reader.list("limit=50").await?;
+    let scope = reader.scope.clone();
+    let edits = reader.shared.node.query(move |state, _| api::probe_edits(state, &scope));
+    changes.items.extend(edits.await?);
     Ok(probity_pages::overview(&reader.site, &Overview {
-        trends: reader.trends(trends, search.by).await?,
+        trends: reader.trends(trends, search.by, watched_since).await?,
         windows,
         watched_since,
         search,
@@ -86,7 +90,7 @@ page!(overview(reader, Query(asked) => Query<SearchQuery>) {
         slos: reader.list("").await?,
         incidents: reader.list("limit=50").await?,
         game_days: reader.list("limit=20").await?,
-        changes: reader.list("limit=50").await?,
+        changes,
         maintenances: reader.list("").await?,
     }))
 });
@@ -97,8 +101,10 @@ page!(probe(
     let probe: Object<Probe> = reader.one(&namespace, &name, "").await?;
     let definition = serde_saphyr::to_string(&probe.spec).unwrap_or_default();
     let mut view = ProbePage {
+        source: reader.source_of(&probe.metadata),
         probe,
         definition,
+        version: reader.stored_probe(&namespace, &name).await?.1,
         slos: reader.shared_list(&format!("namespace={namespace}")).await?,
         alerts: reader.shared_list(&format!("namespace={namespace}")).await?,
         around: reader.surroundings(&namespace, &name).await?,
@@ -108,8 +114,8 @@ page!(probe(
     if !view.keeps_history {
         let all = Period::newest(90 * 24 * HOUR_S, HOUR_S);
         view.hours = reader.history(&namespace, &name, all).await?;
-        let created = view.probe.metadata.created_at.unwrap_or_default();
-        let age_s = reader.site.as_of.time.as_second() - created.as_second();
+        let began = probity_pages::start_of_data(&view.hours, view.probe.metadata.created_at);
+        let age_s = reader.site.as_of.time.as_second() - began.as_second();
         let (range, period) = asked.period(age_s);
         view.range = range;
         view.uptimes = reader.target_uptimes(&view.probe.status).await?;

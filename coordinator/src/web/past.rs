@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use jiff::Timestamp;
 use probity_api::{History, Probe};
 use probity_core::admission::Change;
 use probity_core::alerting::reach::{self, Answers};
@@ -49,11 +50,13 @@ impl RangeQuery {
             return ("", period_between(from.into(), to.into()));
         }
         // The last step of a chart can be nearly empty.
-        let wanted_s = (age_s + BUCKET_S).min(24 * HOUR_S);
+        let known_s = age_s.max(0) + BUCKET_S;
+        let wanted_s = known_s.min(24 * HOUR_S);
         let chosen = RANGES.into_iter().find(|(word, ..)| *word == self.range);
         let usual = RANGES.into_iter().find(|(.., minutes)| minutes * 60 >= wanted_s);
         let (word, _, minutes) = chosen.or(usual).unwrap_or(RANGES[0]);
-        (word, Period { step_us: None, ..Period::newest(minutes * 60, 0) })
+        // A range that is far longer than the probe's life would have needlessly long steps.
+        (word, Period { step_us: None, ..Period::newest((minutes * 60).min(2 * known_s), 0) })
     }
 }
 
@@ -166,6 +169,7 @@ impl Reader {
         &self,
         mut probes: Vec<Trend>,
         by: Grouping,
+        watched_since: Option<Timestamp>,
     ) -> Result<Vec<Trend>, Problem> {
         if probes.is_empty() {
             return Ok(probes);
@@ -184,7 +188,15 @@ impl Reader {
         let (mut probes, checks) = described.await?;
         // In a large cluster, each probe's history is in different segment files. So use hourly
         // steps there, whose tier has 1/24 as many files per day.
-        let period = Period::newest(24 * HOUR_S, if checks > 64 { HOUR_S } else { HOUR_S / 4 });
+        let [since_s, now_s] =
+            [watched_since.unwrap_or_default(), self.site.as_of.time].map(Timestamp::as_second);
+        let step_s = match checks {
+            65.. => HOUR_S,
+            _ if now_s - since_s < 8 * HOUR_S => BUCKET_S,
+            _ => HOUR_S / 4,
+        };
+        let length_s = (now_s / step_s - since_s / step_s + 1) * step_s;
+        let period = Period::newest(length_s.min(24 * HOUR_S), step_s);
         let of = |p: &Trend| HistoryOf {
             namespace: p.namespace.clone(),
             probe: p.name.clone(),
@@ -197,6 +209,7 @@ impl Reader {
                 day.clone_from(zone.unwrap_or(&history.total));
             }
             probe.day = history.total;
+            probe.is_first_day = length_s < 24 * HOUR_S;
         }
         if probes.len() <= FEW_PROBES && probes.iter().any(|probe| !probe.groups.is_empty()) {
             let period = Period::newest(30 * 24 * HOUR_S, 24 * HOUR_S);

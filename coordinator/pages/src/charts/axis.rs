@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use probity_api::History;
 
 use super::labels::{Label, labels};
-use super::plot::pc;
+use super::plot::{Shown, pc};
 use crate::surroundings::{Event, EventKind};
 use crate::times::{Now, date};
 use crate::words::{duration, text};
@@ -26,6 +26,15 @@ pub(crate) fn seconds(at: Timestamp) -> f64 {
     at.as_microsecond() as f64 / 1e6
 }
 
+/// When the data of a probe begin. A probe that was deleted and added again can have older runs.
+pub fn start_of_data(history: &History, created: Option<Timestamp>) -> Timestamp {
+    let created = created.unwrap_or_default();
+    let step = history.total.bad_shares().iter().position(Option::is_some);
+    let start_s = step.map(|step| history.from.as_second() + step as i64 * history.step_seconds);
+    let older = start_s.filter(|start_s| start_s + history.step_seconds <= created.as_second());
+    older.and_then(|start_s| Timestamp::from_second(start_s).ok()).unwrap_or(created)
+}
+
 /// An axis between two times, in seconds since 1970.
 #[derive(Default)]
 pub(crate) struct Axis {
@@ -33,6 +42,7 @@ pub(crate) struct Axis {
     pub(crate) to: f64,
     /// If set, ticks are labelled with the time elapsed since this moment.
     pub(crate) zero: Option<f64>,
+    pub(crate) shown: Shown,
     behind: Vec<Markup>,
     words: Vec<Label>,
 }
@@ -42,9 +52,16 @@ impl Axis {
         Axis { from, to: to.max(from + 1.0), ..Axis::default() }
     }
 
-    pub(crate) fn of(history: &History) -> Axis {
-        let from = seconds(history.from);
-        Axis::new(from, from + history.step_seconds as f64 * history.total.good.len() as f64)
+    /// The axis of a history, without the time before its probe `began` and after `now`.
+    pub(crate) fn of(history: &History, began: Timestamp, now: Now<'_>) -> Axis {
+        let first = seconds(history.from);
+        let length = history.step_seconds as f64 * history.total.good.len() as f64;
+        let (from, to) = (first.max(seconds(began)), (first + length).min(seconds(now.at)));
+        if to < from || length == 0.0 {
+            return Axis::new(first, first + length);
+        }
+        let axis = Axis::new(from, to);
+        Axis { shown: Shown((from - first) / length, (axis.to - first) / length), ..axis }
     }
 
     /// The position of a time on the axis, from 0 to 1.
@@ -125,12 +142,14 @@ impl Axis {
     /// Draws a whole chart: the chart rows in `lanes`, with this time axis below them. If `class`
     /// is `zoom`, the viewer can drag to select a time range.
     pub(crate) fn draw(&self, now: Now<'_>, class: &str, lanes: &Markup) -> Markup {
+        let is_cut = self.shown != Shown::default();
         let line = |words: &[Label]| {
             let words = html! { svg.words height="16" aria-hidden="true" { (labels(words)) } };
             lane(&html! {}, &words, &html! {})
         };
         html! {
             div.axis.(class) data-from=(self.from) data-to=(self.to) data-zero=[self.zero]
+                data-shown=[is_cut.then(|| format!("{} {}", self.shown.0, self.shown.1))]
                 tabindex="0" role="group" aria-label="Chart; the arrow keys move through its time" {
                 svg.bands aria-hidden="true" { @for mark in &self.behind { (mark) } }
                 @if !self.words.is_empty() { (line(&self.words)) }
@@ -157,6 +176,17 @@ pub(crate) fn lane(name: &Markup, drawing: &Markup, value: &Markup) -> Markup {
 mod tests {
     use super::*;
     use crate::times::Zone;
+
+    #[test]
+    fn axis_begins_with_the_probe_and_ends_now() {
+        let at = |second| Timestamp::from_second(second).expect("a time");
+        let total = probity_api::Series { good: vec![0; 4], ..Default::default() };
+        let history = History { step_seconds: 300, total, ..History::default() };
+
+        let axis = Axis::of(&history, at(450), Now { at: at(1_050), zone: &Zone::default() });
+
+        assert_eq!((axis.from, axis.to, axis.shown), (450.0, 1_050.0, Shown(0.375, 0.875)));
+    }
 
     #[test]
     fn ticks_are_few_if_zero_is_long_before_the_axis() {

@@ -7,6 +7,7 @@ mod axis;
 mod labels;
 mod plot;
 
+pub use axis::start_of_data;
 pub(crate) use axis::{Axis, lane, seconds};
 pub(crate) use labels::{Label, labels};
-pub(crate) use plot::{Plot, bar, pc, readout, round_top, strip};
+pub(crate) use plot::{Plot, Shown, bar, pc, readout, round_top, strip};

@@ -9,6 +9,24 @@ pub(crate) fn pc(share: f64) -> String {
     format!("{:.2}%", share * 100.0)
 }
 
+/// The part of all steps that a chart shows, from 0 to 1. A step can begin before its probe, and
+/// end in the future.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Shown(pub(crate) f64, pub(crate) f64);
+
+impl Default for Shown {
+    fn default() -> Shown {
+        Shown(0.0, 1.0)
+    }
+}
+
+impl Shown {
+    fn view_box(self, width: usize, height: u32) -> String {
+        let [x, width] = [self.0, self.1 - self.0].map(|share| (share * width as f64) as f32);
+        format!("{x} 0 {width} {height}")
+    }
+}
+
 /// If `has_value` is true, returns the index range of each stretch of `Some` values. Otherwise
 /// returns the index range of each stretch of `None` values.
 fn stretches(values: &[Option<f64>], has_value: bool) -> impl Iterator<Item = Range<usize>> {
@@ -25,7 +43,13 @@ fn stretches(values: &[Option<f64>], has_value: bool) -> impl Iterator<Item = Ra
 /// The line is flat where no run is bad, and dotted where data is missing. A fraction below
 /// `loud_from` gets a low grey bar. Any other fraction gets a red bar, which is taller for larger
 /// fractions.
-pub(crate) fn strip(shares: &[Option<f64>], loud_from: f64, height: u32, name: &str) -> Markup {
+pub(crate) fn strip(
+    shares: &[Option<f64>],
+    shown: Shown,
+    loud_from: f64,
+    height: u32,
+    name: &str,
+) -> Markup {
     let base = |has_value| -> String {
         stretches(shares, has_value).map(|r| format!("M{} 19h{}", r.start, r.len())).collect()
     };
@@ -42,7 +66,7 @@ pub(crate) fn strip(shares: &[Option<f64>], loud_from: f64, height: u32, name: &
     }
     let known = shares.iter().flatten().count();
     html! {
-        svg.strip viewBox={ "0 0 " (shares.len().max(1)) " 20" } preserveAspectRatio="none"
+        svg.strip viewBox=(shown.view_box(shares.len().max(1), 20)) preserveAspectRatio="none"
             height=(height) role="img"
             aria-label={ (name) ": bad runs in " (bad_steps) " of " (known) " steps" } {
             @for (class, d) in [("g", base(true)), ("m", base(false)), ("f", faint), ("b", loud)] {
@@ -73,6 +97,7 @@ pub(crate) fn round_top(values: &[Option<f64>]) -> f64 {
 /// axis. The vertical axis goes from 0 to `top`.
 pub(crate) struct Plot {
     pub(crate) steps: usize,
+    pub(crate) shown: Shown,
     pub(crate) top: f64,
     /// The height in pixels.
     pub(crate) height: u32,
@@ -121,8 +146,8 @@ impl Plot {
                 @for y in grid.iter().map(|(value, _)| pc(self.y(*value))) {
                     line.grid x2="100%" y1=(y) y2=(y) {}
                 }
-                svg viewBox={ "0 0 " (2 * self.steps.max(1)) " 200" } preserveAspectRatio="none"
-                    width="100%" height="100%" { (paths) }
+                svg viewBox=(self.shown.view_box(2 * self.steps.max(1), 200))
+                    preserveAspectRatio="none" width="100%" height="100%" { (paths) }
                 @for (value, text) in grid.iter().filter(|(_, text)| !text.is_empty()) {
                     @let y = self.y(*value);
                     text.y y=(pc(y)) dy=(if y < 0.05 { 13 } else { -3 }) { (text) }
@@ -150,14 +175,15 @@ mod tests {
 
     #[test]
     fn line_stops_where_there_is_no_value() {
-        let plot = Plot { steps: 4, top: 10.0, height: 50 };
+        let plot = Plot { steps: 4, shown: Shown::default(), top: 10.0, height: 50 };
         let drawn = plot.line(&[Some(0.0), Some(5.0), None, Some(99.0)], "l1").0;
         assert!(drawn.contains("d=\"M0 200h1l2 -100h1M6 0h1h1\""), "{drawn}");
     }
 
     #[test]
     fn strip_tells_no_data_from_good_and_few_bad_runs_from_many() {
-        let drawn = strip(&[None, Some(0.0), Some(0.05), Some(1.0)], 0.1, 20, "web").0;
+        let drawn =
+            strip(&[None, Some(0.0), Some(0.05), Some(1.0)], Shown::default(), 0.1, 20, "web").0;
         for part in ["m\" d=\"M0 19h1", "g\" d=\"M1 19h3", "f\" d=\"M2 ", "b\" d=\"M3 20v-20"] {
             assert!(drawn.contains(part), "{part} is not in {drawn}");
         }

@@ -189,7 +189,7 @@ fn burn_rate(axis: &Axis, alert: &Lane) -> Markup {
         ends.map(|x| alert.burns.iter().rfind(|b| axis.x(seconds(b.at)) <= x).map(of)).collect()
     };
     let (long, short) = (sampled(|burn| burn.long), sampled(|burn| burn.short));
-    let plot = Plot { steps: BURN_STEPS, top: 4.0, height: 84 };
+    let plot = Plot { steps: BURN_STEPS, shown: Default::default(), top: 4.0, height: 84 };
     let line = |rates: &[Option<f64>], class| {
         let height = |rate: &Option<f64>| Some(((*rate)? / alert.limit).max(0.01).log10() + 2.0);
         plot.line(&rates.iter().map(height).collect::<Vec<_>>(), class)

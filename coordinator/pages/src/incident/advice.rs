@@ -7,6 +7,7 @@ use probity_proto::text::printable;
 
 use super::view::Incident;
 use crate::marks::with_commands;
+use crate::shell::probe_path;
 use crate::surroundings::EventKind;
 use crate::words::{between, capitalized, text};
 
@@ -24,6 +25,10 @@ pub(super) fn advice(view: &Incident) -> Markup {
     // An alert that is left over from an earlier incident names the changes before that one.
     let began_here = view.episode.status.incident == view.number();
     let next_step = words.and_then(|words| words.next_step.as_deref());
+    // The page shows the runs itself, so it needs no command for them.
+    let shows_runs = next_step.is_some_and(|step| step.starts_with("`probity describe probe "));
+    let probe = view.probe.as_ref().filter(|_| shows_runs).map(|probe| &probe.metadata);
+    let next_step = next_step.filter(|_| probe.is_none());
     html! {
         section.first {
             h2 { "What to do" }
@@ -37,6 +42,12 @@ pub(super) fn advice(view: &Incident) -> Markup {
                 @if let Some(words) = words.filter(|_| began_here) { (rollback(view, words)) }
                 @for line in lines.iter().copied().chain(next_step.unwrap_or_default().lines()) {
                     li { (with_commands(&capitalized(line))) }
+                }
+                @if let Some(probe) = probe {
+                    li {
+                        "Read on this page why the runs fail. If the service is fine, check "
+                        a href=(probe_path(&probe.namespace, &probe.name)) { "the probe" } "."
+                    }
                 }
                 @if let Some(link) = runbook {
                     li { "Follow the " a href=(link.url) { "runbook" } "." }

@@ -2,11 +2,12 @@
 //! runs, the latency, the time spent in each phase of a run (such as connecting), and the results
 //! from each zone.
 
+use jiff::Timestamp;
 use maud::{Markup, html};
 use probity_api::{Durations, History, Series};
 use probity_proto::run_steps::PHASES;
 
-use crate::charts::{Axis, Plot, lane, readout, round_top, strip};
+use crate::charts::{Axis, Plot, Shown, lane, readout, round_top, strip};
 use crate::downtime::{Downtime, Timing};
 use crate::surroundings::Event;
 use crate::times::{Now, moment};
@@ -29,13 +30,16 @@ const BAD_DAY: f64 = 0.002;
 
 /// Draws the uptime over four periods, and a strip with one cell per day. `hours` covers 90 days in
 /// steps of an hour.
-pub(super) fn uptime(hours: &History, timing: &Timing, now: Now<'_>) -> Markup {
+pub(super) fn uptime(hours: &History, timing: &Timing, began: Timestamp, now: Now<'_>) -> Markup {
     let total = &hours.total;
     let by_day = |counts: &[u64]| counts.chunks(24).map(|day| day.iter().sum()).collect();
     let days = Series { good: by_day(&total.good), bad: by_day(&total.bad), ..Series::default() };
     let shares = days.bad_shares();
     let value = readout("each day", &shares, |bad| format!("{} up", percent(1.0 - bad)));
-    let lanes = lane(&html! { "90 days" }, &strip(&shares, BAD_DAY, 28, "90 days"), &value);
+    let axis = Axis::of(hours, began, now);
+    let day_count = ((axis.to - axis.from) / 86_400.0).ceil() as u64;
+    let name = count(day_count, "day");
+    let lanes = lane(&html! { (name) }, &strip(&shares, axis.shown, BAD_DAY, 28, &name), &value);
     let known_hours = total.bad_shares().iter().skip_while(|share| share.is_none()).count();
     let downtimes = timing.downtimes(hours);
     let periods = RANGES.into_iter().filter(|(.., minutes)| *minutes >= UPTIME_MINUTES_MIN);
@@ -61,15 +65,22 @@ pub(super) fn uptime(hours: &History, timing: &Timing, now: Now<'_>) -> Markup {
                 } }
             }
         }
-        (Axis::of(hours).draw(now, "zoom", &lanes))
+        @if day_count > 1 { (axis.draw(now, "zoom", &lanes)) }
     }
 }
 
 /// Draws the chart of a probe's history. `range` names the period shown, and is a key of [`RANGES`]
 /// such as `24h`. An empty `range` means that the viewer selected a custom period by dragging over
 /// a chart.
-pub(super) fn chart(history: &History, range: &str, events: &[Event], now: Now<'_>) -> Markup {
-    let mut axis = Axis::of(history);
+pub(super) fn chart(
+    history: &History,
+    range: &str,
+    events: &[Event],
+    began: Timestamp,
+    now: Now<'_>,
+) -> Markup {
+    let mut axis = Axis::of(history, began, now);
+    let shown = axis.shown;
     axis.add_events(events, now);
     let timed = history.zones.iter().filter_map(|zone| Some((median(&zone.p50_seconds)?, zone)));
     // A zone that ran the probe only for a short time would leave most of the chart empty.
@@ -79,18 +90,22 @@ pub(super) fn chart(history: &History, range: &str, events: &[Event], now: Now<'
     let nearest = steady.min_by(|a, b| a.0.total_cmp(&b.0));
     let has_zones = history.zones.len() > 1;
     let lanes = html! {
-        (bad_runs(history))
-        @if let Some((_, zone)) = nearest { (latency(zone, has_zones)) (phases(zone)) }
-        @if has_zones { @for zone in &history.zones { (of_zone(zone)) } }
+        (bad_runs(history, shown))
+        @if let Some((_, zone)) = nearest {
+            (latency(zone, shown, has_zones)) (phases(zone, shown))
+        }
+        @if has_zones { @for zone in &history.zones { (of_zone(zone, shown)) } }
     };
     html! {
         section #chart {
             div.hh {
                 h2 {
                     @match RANGES.iter().find(|(word, ..)| *word == range) {
+                        Some(_) if began > history.from => { "Since " (moment(began, now)) }
                         Some((_, name, _)) => { "Last " (name) }
                         None => {
-                            (duration(axis.to - axis.from)) " from " (moment(history.from, now))
+                            (duration(axis.to - axis.from)) " from "
+                            (moment(if shown.0 > 0.0 { began } else { history.from }, now))
                         }
                     }
                 }
@@ -136,14 +151,14 @@ fn newest(values: &Durations) -> Markup {
     readout(&last.map_or("–".to_owned(), |last| duration(*last)), values, duration)
 }
 
-fn bad_runs(history: &History) -> Markup {
+fn bad_runs(history: &History, shown: Shown) -> Markup {
     let (total, step_s) = (&history.total, history.step_seconds as f64);
     let [good, bad] = [&total.good, &total.bad].map(|counts| counts.iter().sum::<u64>());
     let (shares, sum) =
         (total.bad_shares(), format!("{} of {}", thousands(bad), thousands(good + bad)));
     // A step is red from 30 s of outage on, which is a tenth of a 5-minute step. For long steps,
     // the threshold does not fall below `BAD_DAY`.
-    let drawing = strip(&shares, (30.0 / step_s).max(BAD_DAY), 28, "Bad runs");
+    let drawing = strip(&shares, shown, (30.0 / step_s).max(BAD_DAY), 28, "Bad runs");
     let name = html! { "Bad runs " small { "share in " (duration(step_s)) } };
     lane(&name, &drawing, &readout(&sum, &shares, percent))
 }
@@ -152,8 +167,9 @@ fn grid(top: f64) -> [(f64, String); 3] {
     [(0.0, String::new()), (top / 2.0, duration(top / 2.0)), (top, duration(top))]
 }
 
-fn latency(zone: &Series, has_zones: bool) -> Markup {
-    let plot = Plot { steps: zone.good.len(), top: round_top(&zone.p99_seconds), height: 110 };
+fn latency(zone: &Series, shown: Shown, has_zones: bool) -> Markup {
+    let plot =
+        Plot { steps: zone.good.len(), shown, top: round_top(&zone.p99_seconds), height: 110 };
     let all = [
         ("p99", "l3", &zone.p99_seconds),
         ("p95", "l2", &zone.p95_seconds),
@@ -170,7 +186,7 @@ fn latency(zone: &Series, has_zones: bool) -> Markup {
     lane(&name, &plot.draw("Latency by percentile", &grid(plot.top), &lines, &html! {}), &values)
 }
 
-fn phases(zone: &Series) -> Markup {
+fn phases(zone: &Series, shown: Shown) -> Markup {
     let mut sum: Durations = vec![Some(0.0); zone.good.len()];
     let mut stack = Vec::new();
     for (place, name) in PHASES.into_iter().enumerate() {
@@ -179,7 +195,7 @@ fn phases(zone: &Series) -> Markup {
         // The highest area is drawn first, and the lower ones cover it.
         stack.insert(0, (format!("ph{place}"), name, values, sum.clone()));
     }
-    let plot = Plot { steps: sum.len(), top: round_top(&sum), height: 78 };
+    let plot = Plot { steps: sum.len(), shown, top: round_top(&sum), height: 78 };
     let areas = html! { @for (class, _, _, top) in &stack { (plot.area(top, class)) } };
     let values = html! {
         span.outs {
@@ -197,9 +213,9 @@ fn phases(zone: &Series) -> Markup {
 ///
 /// Each zone gets its own vertical scale, from 0 to twice its usual latency. A zone far from the
 /// target is always slower, and this should not look like a problem.
-fn of_zone(zone: &Series) -> Markup {
+fn of_zone(zone: &Series, shown: Shown) -> Markup {
     let usual = median(&zone.p95_seconds);
-    let plot = Plot { steps: zone.good.len(), top: 2.0 * usual.unwrap_or(1.0), height: 26 };
+    let plot = Plot { steps: zone.good.len(), shown, top: 2.0 * usual.unwrap_or(1.0), height: 26 };
     let height = |share: Option<f64>| Some(share.filter(|bad| *bad > 0.0)?.sqrt() * plot.top);
     let bad: Vec<Option<f64>> = zone.bad_shares().into_iter().map(height).collect();
     let paths = html! { (plot.area(&bad, "failed")) (plot.line(&zone.p95_seconds, "l1")) };

@@ -100,7 +100,8 @@ pub(super) fn budget(
 
 fn chart(slo: &Slo, spending: &Spending, spenders: &[Spender<'_>], now: Now<'_>) -> Markup {
     let (now_s, window_s) = (seconds(now.at), spending.window_hours as f64 * 3_600.0);
-    let plot = Plot { steps: 2 * STEPS + STEPS / 10, top: 1.0, height: 230 };
+    let plot =
+        Plot { steps: 2 * STEPS + STEPS / 10, shown: Default::default(), top: 1.0, height: 230 };
     let (from_s, until_s) = match &slo.period {
         Some(period) => (seconds(period.start), seconds(period.end)),
         None => (now_s - window_s, now_s + 1.1 * window_s),

@@ -77,6 +77,10 @@ pub(super) fn of_slo(slo: &Metadata, all: &List<Compliance>) -> Markup {
                     }))
                 }
             }))
+            p.note {
+                "Each period has a budget of its own, which is small if the SLO began late in it. "
+                "So its share can differ from that of a rolling window."
+            }
         }
     }
 }
@@ -86,7 +90,7 @@ fn table(first: &str, rows: &Markup) -> Markup {
         table.t.list.of-periods {
             thead { tr {
                 th { (first) } th { "Result" } th { "Objective" } th { "Achieved" }
-                th { "Budget spent" } th { "Note" }
+                th { "Spent of the period’s budget" } th { "Note" }
             } }
             tbody { (rows) }
         }
@@ -108,7 +112,7 @@ fn row(result: &PeriodResult, first: &Markup) -> Markup {
             td.top { (mark(state)) (text(&result.verdict())) }
             td data-l="objective" { (target.map(exact_percent).unwrap_or_default()) }
             td data-l="achieved" { (result.achieved_ppm.map(exact_percent).unwrap_or_default()) }
-            td data-l="spent" { (spent.unwrap_or_default()) }
+            td data-l="spent of the period’s budget" { (spent.unwrap_or_default()) }
             td { (text(&result.remarks())) }
         }
     }

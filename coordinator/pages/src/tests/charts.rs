@@ -24,8 +24,8 @@ fn probe_shows_its_uptime_its_events_and_the_details_of_bad_runs() {
     };
     let expected = [
         "<b>96 %</b><small>down about 8 min, data of 4 h",
-        "class=\"band maintenance\" x=\"50.00%\" width=\"12.50%\"",
-        "class=\"band gameday\" x=\"25.00%\" width=\"2.50%\"",
+        "class=\"band maintenance\" x=\"62.50%\" width=\"15.6",
+        "class=\"band gameday\" x=\"31.25%\" width=\"3.1",
         "<b data-values=\"20 ms||30 ms|40 ms\">40 ms</b> p50",
         "16 Feb 2027",
         "<div>1 10.0.0.1 2ms</div><div>2 *</div>",
