@@ -6,7 +6,7 @@ basic_computing=(units "${pure[@]}" weather)
 basic_waiting=(main-job stored-data)
 full_alone=(processes host-faults prober all-units stored-data)
 full_computing=("${pure[@]}" weather more-seeds parsers repository examples pages logins
-    behind-nginx daily-work runner)
+    behind-nginx daily-work first-hour runner)
 full_waiting=(traces alertmanager alert-sources receivers blackbox toxiproxy odd-servers
     burn-alerts operator)
 system_alone=(deny put-back-bugs new-seeds fuzz upgrade bad-days game-day-kills differences vm
@@ -125,6 +125,7 @@ step_examples() {
 }
 step_pages() { with chromedriver tests/pages/run; }
 step_daily_work() { with chromedriver tests/pages/daily_work; }
+step_first_hour() { with chromedriver tests/pages/first_hour; }
 step_logins() { with chromedriver tests/pages/secure; }
 step_behind_nginx() { with "chromedriver nginx" tests/pages/behind_nginx; }
 step_traces() {

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use probity_api::{List, Maintenance, MaintenancePhase, Metadata, Object, ReceiverReach, Silence};
 
-use crate::controls::object_button;
+use crate::controls::{object_button, removal_button};
 use crate::fields::result_area;
 use crate::lists::table::{Columns, contains_words, filter};
 use crate::marks::{Mark, mark};
@@ -24,8 +24,8 @@ pub struct Alerting {
     pub maintenances: List<Maintenance>,
     /// The silences in force.
     pub silences: List<Silence>,
-    /// The receivers, each with its namespace.
-    pub receivers: Vec<(String, ReceiverReach)>,
+    /// The receivers, each with its namespace and origin.
+    pub receivers: Vec<(Metadata, ReceiverReach)>,
 }
 
 /// Builds the page.
@@ -40,8 +40,7 @@ pub fn alerting(site: &Site, view: &Alerting) -> String {
     let silences: Vec<_> =
         view.silences.items.iter().filter(|s| matches(&s.metadata, silenced(&s.status))).collect();
     let mut receivers: Vec<_> = view.receivers.iter().collect();
-    receivers
-        .retain(|(namespace, receiver)| contains_words(&[namespace, &receiver.name], &view.words));
+    receivers.retain(|(of, _)| matches(of, String::new()));
     receivers.sort_by_key(|(_, receiver)| receiver.last_error.is_none());
     let main = html! {
         (result_area("result"))
@@ -76,8 +75,12 @@ fn head(site: &Site, view: &Alerting) -> Head {
     let mut head = Head::new(Section::Alerting, tone, "alerting", sentence);
     head.more = html! { (more) };
     if !site.may.edit.is_empty() {
-        head.actions =
-            html! { p.act { a.btn href="/alerting/maintenance" { "Start a maintenance" } } };
+        head.actions = html! {
+            p.act {
+                a.btn href="/alerting/receiver" { "Add a receiver" }
+                a.btn href="/alerting/maintenance" { "Start or plan a maintenance" }
+            }
+        };
     }
     head
 }
@@ -102,7 +105,7 @@ fn button_cell(site: &Site, path: &str, namespace: &str, name: &str, words: &str
     html! {
         td.top {
             @if site.may.publish.contains(namespace) {
-                (object_button(path, namespace, name, words))
+                div.buttons { (object_button(path, namespace, name, words)) }
             }
         }
     }
@@ -111,6 +114,7 @@ fn button_cell(site: &Site, path: &str, namespace: &str, name: &str, words: &str
 fn maintenance(site: &Site, one: &Object<Maintenance>) -> Markup {
     let Metadata { namespace, name, created_by, .. } = &one.metadata;
     let field = |key: &str| one.spec.as_ref().and_then(|spec| spec[key].as_str());
+    let end = if field("probing") == Some("pause") { "Resume" } else { "End" };
     let is_running = one.status.phase == MaintenancePhase::Running;
     html! {
         tr {
@@ -127,7 +131,12 @@ fn maintenance(site: &Site, one: &Object<Maintenance>) -> Markup {
                 @if let Some(person) = created_by { " " small { "by " (text(person)) } }
             }
             @if is_running {
-                (button_cell(site, "/api/v1/maintenance-ends", namespace, name, "End"))
+                (button_cell(site, "/api/v1/maintenance-ends", namespace, name, end))
+            } @else if one.metadata.from_browser && site.may.edit.contains(namespace) {
+                @let ask = format!("Delete the planned maintenance {name}?");
+                td.top { div.buttons {
+                    (removal_button("/api/v1/maintenance-cancellations", namespace, name, &ask))
+                } }
             } @else { td {} }
         }
     }
@@ -145,7 +154,8 @@ fn silence(site: &Site, Object { metadata, status, .. }: &Object<Silence>) -> Ma
     }
 }
 
-fn receiver(site: &Site, namespace: &str, receiver: &ReceiverReach) -> Markup {
+fn receiver(site: &Site, of: &Metadata, receiver: &ReceiverReach) -> Markup {
+    let Metadata { namespace, name, .. } = of;
     let (state, answer) = match (&receiver.last_error, receiver.last_attempt_at) {
         (Some(error), _) => (Mark::Down, error.as_str()),
         (None, Some(_)) => (Mark::Up, "accepted"),
@@ -156,7 +166,15 @@ fn receiver(site: &Site, namespace: &str, receiver: &ReceiverReach) -> Markup {
             td { (mark(state)) (text(&receiver.name)) " " small { (text(namespace)) } }
             td.wide { @if let Some(at) = receiver.last_attempt_at { (ago(at, site.now())) } }
             td.wide { (text(answer)) }
-            (button_cell(site, "/api/v1/receiver-tests", namespace, &receiver.name, "Test"))
+            td.top { div.buttons {
+                @if site.may.publish.contains(namespace) {
+                    (object_button("/api/v1/receiver-tests", namespace, name, "Test"))
+                }
+                @if of.from_browser && site.may.edit.contains(namespace) {
+                    @let ask = format!("Delete {name} and its route? It gets no more alerts.");
+                    (removal_button("/api/v1/receiver-removals", namespace, name, &ask))
+                }
+            } }
         }
     }
 }

@@ -47,6 +47,8 @@ pub struct Permissions {
     pub end_faults: Namespaces,
     /// Where the viewer may start drills.
     pub drill: Namespaces,
+    /// Where the viewer may start game days.
+    pub start_faults: Namespaces,
 }
 
 /// A button that sends the name of an object to `path`. Its id keeps a live update from turning it
@@ -58,6 +60,18 @@ pub(crate) fn object_button(path: &str, namespace: &str, name: &str, words: &str
             input type="hidden" name="namespace" value=(namespace);
             input type="hidden" name="name" value=(name);
             button.btn { (words) }
+        }
+    }
+}
+
+/// Like [`object_button`], for a deletion. The viewer must first confirm the `question`.
+pub(crate) fn removal_button(path: &str, namespace: &str, name: &str, question: &str) -> Markup {
+    html! {
+        form id={ (path) "/" (namespace) "/" (name) } data-post=(path) data-result="result"
+            data-ask=(question) method="post" {
+            input type="hidden" name="namespace" value=(namespace);
+            input type="hidden" name="name" value=(name);
+            button.btn { "Delete" }
         }
     }
 }

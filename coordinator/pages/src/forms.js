@@ -9,6 +9,8 @@
    * @property {string[]} [notes]
    * @property {string} [definition]
    * @property {string} [page]
+   * @property {Fields} [settings]
+   * @property {string} [confirmation]
    */
   /** @typedef {Record<string, unknown>} Fields */
 
@@ -33,6 +35,11 @@
     const fields = {};
     new FormData(form).forEach((value, name) => { fields[name] = value; });
     form.querySelectorAll("input").forEach(field => {
+      if (!field.name) return;
+      // The field has the time of the browser's zone.
+      if (field.type === "datetime-local" && field.value) {
+        fields[field.name] = new Date(field.value).toISOString();
+      }
       if (field.type === "number") fields[field.name] = field.valueAsNumber;
       if (field.type === "checkbox") fields[field.name] = field.checked;
     });
@@ -51,13 +58,79 @@
     }
   };
 
-  /** @type {(values: Fields) => void} */
-  const openEditor = values => {
-    for (const [name, value] of Object.entries(values)) {
-      Object.assign(document.querySelector(`#editor [name=${name}]`) ?? {}, { value });
-    }
+  // The editor of a probe saves only its YAML. The server writes the short form into that.
+  const shortForm = document.getElementById("settings");
+  const settings = Array.from(shortForm?.querySelectorAll("input") ?? []);
+  const yaml = /** @type {HTMLTextAreaElement} */ (document.getElementById("definition"));
+  /** @type {(field: HTMLInputElement) => string | boolean} */
+  const valueOf = field => (field.type === "checkbox" ? field.checked : field.value);
+  // The value of each field according to the YAML.
+  const written = new Map(settings.map(field => [field, valueOf(field)]));
+  /** @type {(field: HTMLInputElement) => string | boolean} */
+  const writtenOf = field => written.get(field) ?? "";
+
+  /** @type {(field: HTMLInputElement, values: Fields) => void} */
+  const showSetting = (field, values) => {
+    const value = values[field.dataset.setting ?? ""];
+    field.parentElement?.toggleAttribute("hidden", value === undefined);
+    if (field.type === "checkbox") field.checked = Boolean(value);
+    else field.value = String(value ?? "");
+    written.set(field, valueOf(field));
+  };
+
+  // Makes the short form and the YAML agree. It overwrites nothing that is typed meanwhile.
+  /** @type {() => Promise<Answer>} */
+  const reconcile = async () => {
+    const definition = yaml.value;
+    /** @type {(field: HTMLInputElement) => boolean} */
+    const isBeingTyped = field => field.type === "text" && field === document.activeElement;
+    const done = settings.filter(field => yaml.form?.ariaBusy || !isBeingTyped(field));
+    const sent = settings.map(field => (done.includes(field) ? valueOf : writtenOf)(field));
+    const changed = done.filter(field => valueOf(field) !== writtenOf(field));
+    const changes = changed.map(field => [field.dataset.setting, valueOf(field)]);
+    const draft = { definition, settings: Object.fromEntries(changes) };
+    const answer = await send(shortForm?.dataset.post ?? "", draft);
+    if (!answer.definition || yaml.value !== definition) return answer;
+    yaml.value = answer.definition;
+    settings.forEach((field, i) => {
+      if (valueOf(field) === sent[i]) showSetting(field, answer.settings ?? {});
+      else written.set(field, sent[i] ?? "");
+    });
+    return answer;
+  };
+
+  /** @type {Promise<Answer>} */
+  let reconciled = Promise.resolve({});
+  const reconcileInTurn = () => (reconciled = reconciled.then(reconcile));
+
+  document.getElementById("editor")?.addEventListener("change", async () => {
+    const answer = await reconcileInTurn();
+    const place = document.getElementById("tried");
+    if (!place || yaml.form?.ariaBusy) return;
+    if (answer.error) showAnswer(place, answer);
+    else place.replaceChildren();
+  });
+
+  /** @type {(proposal: Answer, namespace: unknown) => void} */
+  const openEditor = (proposal, namespace) => {
+    Object.assign(document.querySelector("#editor [name=namespace]") ?? {}, { value: namespace });
+    yaml.value = proposal.definition ?? "";
+    settings.forEach(field => showSetting(field, proposal.settings ?? {}));
     document.getElementById("tried")?.replaceChildren();
     document.getElementById("proposal")?.removeAttribute("hidden");
+  };
+
+  // A form that sends the same fields again, with the confirmation of their plan.
+  /** @type {(form: HTMLFormElement, fields: Fields) => HTMLFormElement} */
+  const confirmationForm = (form, fields) => {
+    const next = document.createElement("form");
+    Object.assign(next.dataset, form.dataset);
+    for (const [name, value] of Object.entries(fields)) {
+      next.append(Object.assign(document.createElement("input"), { type: "hidden", name, value }));
+    }
+    const button = { className: "btn main", textContent: "Run this plan" };
+    next.append(Object.assign(document.createElement("button"), button));
+    return next;
   };
 
   addEventListener("submit", async event => {
@@ -67,17 +140,21 @@
     if (!path || !place) return;
     event.preventDefault();
     if (form.ariaBusy || (ask && !confirm(ask))) return;
-    const fields = fieldsOf(form, only?.split(" "));
     form.ariaBusy = "true";
     showAnswer(place, { message: "One moment…" });
-    const answer = await send(path, fields);
+    const draft = form.contains(shortForm) ? await reconcileInTurn() : {};
+    const fields = fieldsOf(form, only?.split(" "));
+    const answer = draft.error ? draft : await send(path, fields);
     form.ariaBusy = null;
     showAnswer(place, answer);
     if (answer.error) return;
-    const { definition, page = form.getAttribute("action") } = answer;
-    if (definition) openEditor({ definition, namespace: fields.namespace });
+    const { definition, confirmation, page = form.getAttribute("action") } = answer;
+    if (definition) openEditor(answer, fields.namespace);
+    if (confirmation) place.append(confirmationForm(form, { ...fields, confirmation }));
+    // The browser's history must not bring a secret back.
+    if (form.autocomplete === "off") form.reset();
     if (page) {
-      sessionStorage.setItem(CARRIED, JSON.stringify(answer));
+      if (answer.message ?? answer.warning) sessionStorage.setItem(CARRIED, JSON.stringify(answer));
       location.assign(page);
       return;
     }

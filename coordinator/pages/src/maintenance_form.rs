@@ -32,12 +32,17 @@ pub fn new_maintenance(site: &Site, choices: &Choices, selector: &str) -> String
             }
             datalist #probes { @for name in &choices.probes { option value=(name) {} } }
             (namespace_field(choices))
+            label {
+                "From"
+                input name="start" type="datetime-local" max="9999-12-31T00:00";
+                small { "In your time zone. Empty: now" }
+            }
             (duration_field("For", "30m"))
             label { "Reason" input name="reason"; }
             @for (name, words) in OPTIONS {
                 label.check { input type="checkbox" name=(name); (words) }
             }
-            button.btn.main { "Start now" }
+            button.btn.main { "Start or plan it" }
         }
         (result_area("refused"))
     };

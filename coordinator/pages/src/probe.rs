@@ -13,10 +13,11 @@ use probity_proto::alert_source::AlertSource;
 use probity_proto::text::printable_lines;
 
 use crate::attention::{Handling, down_word, is_job, outage, pause, place, source};
+use crate::charts::start_of_data;
 use crate::failures::failures;
 use crate::fields::result_area;
 use crate::marks::{runs_by_prober, ticks};
-use crate::probe_editor::origin_sentence;
+use crate::probe_editor::ProbeSource;
 use crate::runs::{failure, newest_bad, newest_bad_runs};
 use crate::shell::{Head, Section, Site, Tone, document, incident_path, slo_path};
 use crate::slo::outlook;
@@ -35,6 +36,10 @@ pub struct ProbePage {
     pub probe: Object<Probe>,
     /// Its definition, as YAML.
     pub definition: String,
+    /// Where it is changed.
+    pub source: ProbeSource,
+    /// Identifies its version, for a deletion.
+    pub version: i64,
     /// The SLOs of its namespace.
     pub slos: List<Slo>,
     /// All active alerts in the probe's namespace. The page picks out the alerts that are about
@@ -87,13 +92,14 @@ impl ProbePage {
 /// Builds the page of a probe.
 pub fn probe(site: &Site, view: &ProbePage) -> String {
     let (probe, now) = (&view.probe.status, site.now());
+    let began = start_of_data(&view.hours, view.probe.metadata.created_at);
     let main = html! {
         (result_area("result"))
         (buttons::pause_dialog(&site.may, &view.probe.metadata))
         (of_history(view, "history", || html! {
-            (past::uptime(&view.hours, &view.around.timing, now))
+            (past::uptime(&view.hours, &view.around.timing, began, now))
             (past::gaps(if view.chosen.missing_files > 0 { &view.chosen } else { &view.hours }))
-            (past::chart(&view.chosen, view.range, &view.around.events, now))
+            (past::chart(&view.chosen, view.range, &view.around.events, began, now))
         }))
         @if probe.check_count > 1 { (targets::table(probe, &view.uptimes, now)) }
         div.half {
@@ -104,7 +110,7 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
                 section {
                     h2 { "Definition" }
                     pre { code { (printable_lines(&view.definition)) } }
-                    p.note #origin { (origin_sentence(view.probe.metadata.origin())) }
+                    p.note #origin { (view.source.sentence()) }
                 }
             }
             div {
@@ -175,7 +181,10 @@ fn head(site: &Site, view: &ProbePage) -> Head {
             @if alert.has_recovered() { "An alert about its last failure still fires. " }
             @else { (alert.sentence(now)) " " }
         }
-        @if let Some(why) = &probe.nobody { "No prober runs it: " (text(why)) ". " }
+        @if let (Some(why), None) = (&probe.nobody, pause(probe)) {
+            "No prober runs it: " (text(why)) ". "
+        }
+        @if view.source == ProbeSource::LostFile { b { (view.source.sentence()) } " " }
         @if is_job(probe) { (job::schedule(probe)) } @else {
             @if !probe.target.contains("://") { (text(&probe.kind)) " " }
             (text(&probe.target)) ", every " (duration(view.around.timing.interval_seconds))
@@ -195,7 +204,7 @@ fn head(site: &Site, view: &ProbePage) -> Head {
             @if let Some(slo) = view.slos().next() {
                 a.btn href=(slo_path(&slo.metadata)) { "SLO" }
             }
-            (buttons::buttons(&site.may, &view.probe))
+            (buttons::buttons(&site.may, &view.probe, view.source, view.version))
         }
     };
     head

@@ -2,9 +2,10 @@
 //!
 //! A new probe needs only an address: a prober looks at it, and proposes the definition. That is
 //! the same document as in a file, so each option works here, and a probe can move into a file.
+//! A short form above the document shows and changes its usual settings.
 
 use maud::{Markup, html};
-use probity_api::{Metadata, ResourceOrigin};
+use probity_api::{Metadata, ProbeSettings};
 
 use crate::fields::{Choices, missing_right, namespace_field, result_area};
 use crate::shell::{Head, Section, Site, Tone, document, probe_path};
@@ -13,20 +14,51 @@ use crate::words::text;
 /// What the editor of a stored probe shows.
 #[derive(Debug, Clone, Default)]
 pub struct ProbeEditor {
-    /// The name and the origin of the probe.
+    /// The name of the probe.
     pub metadata: Metadata,
+    /// Where it is changed.
+    pub source: ProbeSource,
+    /// The values of the short form.
+    pub settings: ProbeSettings,
     /// Its whole document.
     pub definition: String,
     /// Identifies this version, so that saving cannot overwrite a later one.
     pub version: i64,
 }
 
-/// Says where a probe comes from, and so where to change it.
-pub(crate) fn origin_sentence(origin: ResourceOrigin) -> &'static str {
-    match origin {
-        ResourceOrigin::Files => "This probe comes from a file. Edit or delete it there.",
-        ResourceOrigin::Kubernetes => "This probe comes from Kubernetes. Edit or delete it there.",
-        ResourceOrigin::Browser => "This probe was made in the browser.",
+/// Where a probe comes from, and so where people change it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum ProbeSource {
+    /// A file that only its owner changes.
+    #[default]
+    File,
+    /// A file that `add` has written, and that `up` follows.
+    AddedFile,
+    /// The files of `up` no longer have it.
+    LostFile,
+    /// An object of Kubernetes.
+    Kubernetes,
+    /// A form.
+    Browser,
+}
+
+impl ProbeSource {
+    pub(crate) fn sentence(self) -> &'static str {
+        match self {
+            ProbeSource::File => "This probe comes from a file. Edit or delete it there.",
+            ProbeSource::AddedFile => {
+                "Probity wrote this probe into a file. Editing or deleting it changes that file."
+            }
+            ProbeSource::LostFile => {
+                "The files that Probity reads no longer have this probe. It runs until deleted."
+            }
+            ProbeSource::Kubernetes => "This probe comes from Kubernetes. Edit or delete it there.",
+            ProbeSource::Browser => "This probe was made in the browser.",
+        }
+    }
+
+    pub(crate) fn is_editable(self) -> bool {
+        matches!(self, ProbeSource::AddedFile | ProbeSource::Browser)
     }
 }
 
@@ -66,42 +98,50 @@ pub fn edit_probe(site: &Site, editor: &ProbeEditor) -> String {
         format!("Edit {}.", text(name)),
     );
     head.is_still = true;
-    head.more = html! { a href=(probe_path(namespace, name)) { "Back to the probe" } };
-    let origin = editor.metadata.origin();
+    head.more = html! {
+        @if editor.source == ProbeSource::AddedFile { (editor.source.sentence()) " " }
+        a href=(probe_path(namespace, name)) { "Back to the probe" }
+    };
     let main = html! {
-        @if origin != ResourceOrigin::Browser { p { (origin_sentence(origin)) } }
+        @if !editor.source.is_editable() { p { (editor.source.sentence()) } }
         @else if !site.may.edit.contains(namespace) { (missing_right(&site.may)) }
         @else {
             (editor_form(editor))
-            section {
-                form #delete data-post="/api/v1/probe-deletions" data-result="kept" method="post"
-                    data-ask={ "Delete " (name) "? You will no longer hear when it fails." } {
-                    (identity(editor))
-                    button.btn.bad-t { "Delete this probe" }
-                }
-                (result_area("kept"))
-            }
+            section { (delete_form(&editor.metadata, editor.version)) (result_area("result")) }
         }
     };
     document(site, &head, &main)
 }
 
-fn identity(editor: &ProbeEditor) -> Markup {
+pub(crate) fn delete_form(probe: &Metadata, version: i64) -> Markup {
     html! {
-        input type="hidden" name="namespace" value=(editor.metadata.namespace);
-        input type="hidden" name="name" value=(editor.metadata.name);
-        input type="number" hidden name="version" value=(editor.version);
+        form #delete data-post="/api/v1/probe-deletions" data-result="result" method="post"
+            data-ask={ "Delete " (probe.name) "? You will no longer hear when it fails." } {
+            (identity(probe, version))
+            button.btn { "Delete this probe" }
+        }
+    }
+}
+
+fn identity(probe: &Metadata, version: i64) -> Markup {
+    html! {
+        input type="hidden" name="namespace" value=(probe.namespace);
+        input type="hidden" name="name" value=(probe.name);
+        input type="number" hidden name="version" value=(version);
     }
 }
 
 fn editor_form(editor: &ProbeEditor) -> Markup {
     html! {
         form #editor .fields data-post="/api/v1/probe-edits" data-result="tried" method="post" {
-            (identity(editor))
-            label {
-                "Definition"
-                textarea #definition name="definition" rows="18" required autocapitalize="off"
-                    autocorrect="off" autocomplete="off" spellcheck="false" { (editor.definition) }
+            (identity(&editor.metadata, editor.version))
+            (settings(editor))
+            details #yaml {
+                summary { "All settings, as YAML" }
+                textarea #definition name="definition" rows="18" aria-label="Definition"
+                    autocapitalize="off" autocorrect="off" autocomplete="off" spellcheck="false" {
+                    (editor.definition)
+                }
             }
             p {
                 button #save .btn.main { "Save" } " "
@@ -111,5 +151,37 @@ fn editor_form(editor: &ProbeEditor) -> Markup {
             }
         }
         (result_area("tried"))
+    }
+}
+
+/// These fields have no `name`, so they are not saved: the script has them written into the YAML.
+fn settings(editor: &ProbeEditor) -> Markup {
+    let ProbeSettings { name, target, interval, text, down_for, any_certificate, slo } =
+        &editor.settings;
+    let field = |key: &str, label: &str, value: &Option<String>, help: &str| {
+        html! {
+            label hidden[value.is_none()] {
+                (label)
+                input data-setting=(key) value=[value] autocapitalize="off" autocomplete="off"
+                    spellcheck="false";
+                @if !help.is_empty() { small { (help) } }
+            }
+        }
+    };
+    html! {
+        div #settings .fields data-post="/api/v1/probe-drafts" {
+            @if editor.version == 0 {
+                (field("name", "Name", name, "It cannot change later: the history belongs to it."))
+            } @else { (field("target", "Address", target, "")) }
+            (field("interval", "Check every", interval, "Such as 30s or 5m"))
+            (field("text", "The answer must contain", text, "Empty: no text is required"))
+            (field("downFor", "Alert when down for", down_for, "Such as 1m. Empty: no such alert"))
+            (field("slo", "SLO", slo, "Good runs in 30 days, such as 99.9%. Empty: none"))
+            label.check hidden[any_certificate.is_none()] {
+                input type="checkbox" data-setting="anyCertificate" autocomplete="off"
+                    checked[*any_certificate == Some(true)];
+                "Accept any certificate, even a self-signed or expired one"
+            }
+        }
     }
 }

@@ -52,8 +52,8 @@ const DOWN: (usize, &str) = (1, "down");
 
 #[test]
 fn overview_is_calm_while_nobody_is_needed() {
-    let apply = "There are no probes yet. Apply some: probity apply -f probes.yaml. probity \
-                 explain probe shows what they can contain.";
+    let apply = "There are no probes yet. Probes can also come from files: probity apply -f \
+                 probes.yaml. probity explain probe shows what they can contain.";
     check(&[], &[], ["ok", "no probes", apply]);
     check(&[UP], &[], ["ok", "all up", "All 4 probes are up."]);
     check(&[(1, "up")], &[], ["ok", "all up", "Web-0 is up."]);
@@ -274,6 +274,8 @@ fn pages_for(site: Site, change: impl Fn(&mut Value)) -> Vec<(&'static str, Stri
         ..Overview::default()
     };
     let one = ProbePage {
+        source: ProbeSource::LostFile,
+        version: 1,
         keeps_history: false,
         probe: of(troubled.clone()),
         definition: text.to_owned(),
@@ -301,7 +303,7 @@ fn pages_for(site: Site, change: impl Fn(&mut Value)) -> Vec<(&'static str, Stri
         ("incident", incident(&site, &case)),
         ("incidents", incidents(&site, &of(list(&whole)), "")),
         ("gameday", gameday(&site, &of(day.clone()), &of(json!({"items": [day, day]})))),
-        ("gamedays", gamedays(&site, &of(list(&day)), "")),
+        ("gamedays", gamedays(&site, &of(list(&day)), &Default::default(), "")),
         ("message", message(&site, text)),
     ]
 }
@@ -325,8 +327,8 @@ fn viewer_gets_no_control_that_would_be_refused() {
     assert_eq!(controls(other), 0);
     assert_eq!(
         controls(site().may),
-        10,
-        "three to acknowledge; note, silence, abort, halt, run, pause, end"
+        11,
+        "three to acknowledge; note, silence, abort, halt, run, pause, end, delete"
     );
 }
 
@@ -334,7 +336,7 @@ fn viewer_gets_no_control_that_would_be_refused() {
 fn new_system_shows_no_good_hours_before_its_first_probe() {
     let watched_since = Some("2026-12-23T03:00:00Z".parse().expect("a time"));
     let page = overview(&site(), &Overview { watched_since, ..view(&[UP], &[]) });
-    assert!(page.contains("<line class=\"g\" x1=\"98.33%\""), "{page}");
+    assert!(page.contains("<line class=\"g\" x1=\"0.00%\""), "{page}");
     assert!(page.contains("aria-label=\"Since 03:00: nothing happened\""), "{page}");
 }
 

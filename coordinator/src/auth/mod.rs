@@ -55,12 +55,16 @@ const PAGE_METHODS: [&str; 11] = [
 
 /// The methods of the web pages that write resources, or contact a target of the caller's choice.
 /// They are like [`PAGE_METHODS`] only with `openid.login.changeResources`.
-const EDIT_METHODS: [&str; 5] = [
+const EDIT_METHODS: [&str; 9] = [
     "Operator/SaveProbe",
     "Operator/DeleteProbe",
     "Operator/ProposeProbe",
     "Operator/TryProbe",
     "Operator/StartMaintenance",
+    "Operator/PlanMaintenance",
+    "Operator/CancelMaintenance",
+    "Operator/AddReceiver",
+    "Operator/RemoveReceiver",
 ];
 
 /// Leaves an OpenID Connect user with at most two rights: to read data, and to add annotations such
@@ -352,7 +356,7 @@ pub(crate) struct LastingAccess {
 impl LastingAccess {
     /// Waits until the credential is revoked or expires. Returns the reason, for the client.
     pub(crate) async fn wait_until_lost(mut self) -> String {
-        let mut look = tokio::time::interval(LOOK_EVERY);
+        let mut look = tokio::time::interval_at(probity_server::beat::next(LOOK_EVERY), LOOK_EVERY);
         loop {
             tokio::select! {
                 end = self.gate.list.changed() => {

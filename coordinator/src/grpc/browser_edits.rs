@@ -1,21 +1,16 @@
-//! Handles the forms that save and delete a probe. They take the path of `apply` and `delete`, so
-//! the review and the audit record are the same. The core refuses what a form may not change.
+//! What the forms that write resources share. They take the path of `apply` and `delete`, so the
+//! review and the audit record are the same. The core refuses what a form may not change.
 
+use probity_core::resource_key;
 use probity_proto::ResourceKind;
-use probity_proto::v1::{BrowserEdit, Resource, ResourceKey};
-use probity_resources::owned_slo;
+use probity_proto::v1::{BrowserEdit, Resource};
 use probity_rpc::v1::*;
 use tonic::{Request, Status};
 
-use super::change_report::{key_of, problem_message};
+use super::change_report::key_of;
 use super::service::OperatorService;
 use crate::auth::Admitted;
-
-/// The name of the file in warnings.
-const FILE: &str = "definition";
-/// An error lists only the first problems, because it must fit into a header of gRPC.
-const PROBLEMS_MAX: usize = 5;
-const PROBLEM_CHARS_MAX: usize = 400;
+use crate::drafts::parse::{self, FILE, refuse_problems};
 
 impl OperatorService {
     /// Returns the caller, if this member leads and the caller has the role in `namespace`.
@@ -30,52 +25,66 @@ impl OperatorService {
         Ok(admitted)
     }
 
-    pub(super) async fn save_from_browser(
+    pub(super) async fn find(
         &self,
-        request: Request<SaveProbeRequest>,
-    ) -> Result<ApplyReply, Status> {
-        let admitted = self.admit_to(&request, &request.get_ref().namespace).await?;
-        let asked = request.into_inner();
-        let probe = self
-            .parse_one(&admitted, ResourceKind::Probe, &asked.namespace, &asked.definition)
-            .await?;
-        if !asked.name.is_empty() && asked.name != probe.name {
-            return Err(Status::invalid_argument(format!(
-                "metadata.name: expected {:?}: to rename a probe, add a new one and delete this",
-                asked.name
-            )));
-        }
-        let edit = BrowserEdit { key: Some(key_of(&probe)), updated_at_us: asked.updated_at_us };
-        self.apply_edit(admitted, edit, asked.request_id, asked.definition).await
+        kind: ResourceKind,
+        namespace: &str,
+        name: &str,
+    ) -> Result<Option<Resource>, Status> {
+        let key = resource_key(kind.name(), namespace, name);
+        Ok(self.node.query(move |state, _| state.resources.get(&key).cloned()).await?)
+    }
+
+    pub(super) async fn must_find(
+        &self,
+        kind: ResourceKind,
+        namespace: &str,
+        name: &str,
+    ) -> Result<Resource, Status> {
+        let missing =
+            || Status::not_found(format!("no {kind} {name:?} in namespace {namespace:?}"));
+        self.find(kind, namespace, name).await?.ok_or_else(missing)
     }
 
     pub(super) async fn apply_edit(
         &self,
-        admitted: Admitted,
+        mut admitted: Admitted,
         edit: BrowserEdit,
         request_id: String,
         text: String,
     ) -> Result<ApplyReply, Status> {
-        let apply = ApplyRequest {
-            request_id,
-            files: vec![SourceFile { name: FILE.to_owned(), text }],
-            default_namespace: edit.key.clone().unwrap_or_default().namespace,
-            ..ApplyRequest::default()
-        };
-        accepted(self.apply_files(as_edit(apply, admitted, edit)).await?)
+        let namespace = edit.key.clone().unwrap_or_default().namespace;
+        admitted.browser_edit = Some(Box::new(edit));
+        self.apply_text(admitted, namespace, request_id, text).await
     }
 
-    pub(super) async fn delete_from_browser(
+    pub(super) async fn apply_text(
         &self,
-        request: Request<DeleteProbeRequest>,
+        admitted: Admitted,
+        default_namespace: String,
+        request_id: String,
+        text: String,
     ) -> Result<ApplyReply, Status> {
-        let admitted = Admitted::of(&request)?;
-        let DeleteProbeRequest { request_id, namespace, name, updated_at_us } =
-            request.into_inner();
-        let key = Some(ResourceKey { kind: ResourceKind::Probe.into(), namespace, name });
-        let delete = DeleteRequest { request_id, key: key.clone(), ..DeleteRequest::default() };
-        let edit = BrowserEdit { key, updated_at_us };
-        accepted(self.delete_resource(as_edit(delete, admitted, edit)).await?)
+        let files = vec![SourceFile { name: FILE.to_owned(), text }];
+        let apply = ApplyRequest { request_id, files, default_namespace, ..Default::default() };
+        accepted(self.apply_files(request_of(admitted, apply)).await?)
+    }
+
+    /// Deletes a resource, and in the same change a `companion` that was made for it.
+    pub(super) async fn delete_with(
+        &self,
+        admitted: Admitted,
+        request_id: &str,
+        resource: &Resource,
+        companion: Option<&Resource>,
+    ) -> Result<ApplyReply, Status> {
+        let delete = DeleteRequest {
+            request_id: request_id.to_owned(),
+            key: Some(key_of(resource)),
+            more: companion.into_iter().map(key_of).collect(),
+            purge: false,
+        };
+        accepted(self.delete_resource(request_of(admitted, delete)).await?)
     }
 
     /// Parses a text that must define one resource of this kind in `namespace`, and nothing else.
@@ -86,35 +95,26 @@ impl OperatorService {
         namespace: &str,
         text: &str,
     ) -> Result<Resource, Status> {
-        let file = probity_resources::SourceFile { name: FILE.to_owned(), text: text.to_owned() };
-        let default_namespace = namespace.to_owned();
-        let parse = move || probity_resources::parse(&[file], &default_namespace);
-        let parsed =
-            self.parsing.run(&admitted.caller.name, parse).await.map_err(Status::internal)?;
-        refuse_problems(&parsed.problems.iter().map(problem_message).collect::<Vec<_>>())?;
-        let mut written = parsed.resources.into_iter().map(|one| one.resource);
-        let first = written.next().filter(|one| one.kind == kind && one.namespace == namespace);
-        match first {
-            // The parser adds the SLO of a probe that has `slo`.
-            Some(one) if written.all(|slo| is_made_for(&slo, &one)) => Ok(one),
-            _ => Err(Status::invalid_argument(format!(
-                "expected exactly one document, of the kind {} and in namespace {namespace:?}",
-                kind.name()
-            ))),
+        let [default_namespace, text] = [namespace, text].map(str::to_owned);
+        let parse = move || parse::one(kind, &default_namespace, &text);
+        let one =
+            self.parsing.run(&admitted.caller.name, parse).await.map_err(Status::internal)??;
+        if one.namespace != namespace {
+            let why = format!("expected exactly one document, in namespace {namespace:?}");
+            return Err(Status::invalid_argument(why));
         }
+        Ok(one)
     }
 }
 
-/// The parser refuses two SLOs of one name, so no written SLO can pass for the one that it makes.
-fn is_made_for(slo: &Resource, probe: &Resource) -> bool {
-    let document: serde_json::Value =
-        serde_json::from_str(&probe.document_json).unwrap_or_default();
-    let has_objective = !document["spec"]["slo"].is_null();
-    has_objective && slo.namespace == probe.namespace && owned_slo::owner(slo) == Some(&probe.name)
+/// Limits a caller to this version of a resource, and to resources that a form has written.
+pub(super) fn editing(mut admitted: Admitted, shown: &Resource) -> Admitted {
+    let edit = BrowserEdit { key: Some(key_of(shown)), updated_at_us: shown.updated_at_us };
+    admitted.browser_edit = Some(Box::new(edit));
+    admitted
 }
 
-fn as_edit<T>(asked: T, mut admitted: Admitted, edit: BrowserEdit) -> Request<T> {
-    admitted.browser_edit = Some(Box::new(edit));
+pub(super) fn request_of<T>(admitted: Admitted, asked: T) -> Request<T> {
     let mut request = Request::new(asked);
     request.extensions_mut().insert(admitted);
     request
@@ -123,29 +123,4 @@ fn as_edit<T>(asked: T, mut admitted: Admitted, edit: BrowserEdit) -> Request<T>
 fn accepted(reply: ApplyReply) -> Result<ApplyReply, Status> {
     refuse_problems(&reply.problems)?;
     Ok(reply)
-}
-
-/// Fails with one line for each problem, if there are any.
-fn refuse_problems(problems: &[ProblemMessage]) -> Result<(), Status> {
-    if problems.is_empty() {
-        return Ok(());
-    }
-    let mut lines: Vec<String> = problems.iter().take(PROBLEMS_MAX).map(describe).collect();
-    if problems.len() > PROBLEMS_MAX {
-        lines.push(format!("and {} more problems", problems.len() - PROBLEMS_MAX));
-    }
-    Err(Status::invalid_argument(lines.join("\n")))
-}
-
-fn describe(problem: &ProblemMessage) -> String {
-    let ProblemMessage { line, column, path, message, hint, .. } = problem;
-    let place = match (line, path.as_str()) {
-        _ if problem.referrer.is_some() => String::new(),
-        (_, "") => format!("line {line}, column {column}: "),
-        // A document that is made from the fields of a form has only one line.
-        (0 | 1, _) => format!("{path}: "),
-        _ => format!("line {line}, {path}: "),
-    };
-    let hint = if hint.is_empty() { String::new() } else { format!(" ({hint})") };
-    probity_proto::text::shorten(&format!("{place}{message}{hint}"), PROBLEM_CHARS_MAX)
 }

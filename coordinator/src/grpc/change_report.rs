@@ -54,7 +54,7 @@ pub(super) fn placed(
     ProblemMessage { referrer: found.referrer, ..problem_message(&problem) }
 }
 
-pub(super) fn problem_message(p: &Problem) -> ProblemMessage {
+pub(crate) fn problem_message(p: &Problem) -> ProblemMessage {
     ProblemMessage {
         file: p.file.clone(),
         line: p.line,

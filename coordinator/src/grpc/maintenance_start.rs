@@ -1,29 +1,64 @@
-//! Starts a maintenance for a form of the web pages. The pause of a probe is such a maintenance, so
-//! it always has an end, and it leaves the probe's definition alone.
+//! Starts, plans and cancels a maintenance for a form of the web pages. The pause of a probe is
+//! such a maintenance, so it always has an end, and it leaves the probe's definition alone.
 
 use std::collections::BTreeMap;
 
+use jiff::Timestamp;
 use probity_core::{State, maintenance, resource_key};
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{BrowserEdit, Resource, ResourceKey};
 use probity_proto::{ResourceKind, key};
-use probity_rpc::v1::{ApplyReply, StartMaintenanceRequest};
+use probity_rpc::v1::{
+    ApplyReply, PlanMaintenanceRequest, RemovalRequest, StartMaintenanceRequest,
+};
 use serde_json::{Value, json};
 use tonic::{Request, Status};
 
+use super::browser_edits::editing;
 use super::change_report::key_of;
 use super::service::OperatorService;
 
 const KIND: ResourceKind = ResourceKind::Maintenance;
 
 impl OperatorService {
+    pub(super) async fn apply_planned_maintenance(
+        &self,
+        request: Request<PlanMaintenanceRequest>,
+    ) -> Result<ApplyReply, Status> {
+        let start: Timestamp = request.get_ref().start.parse().map_err(|_| {
+            Status::invalid_argument("invalid start: expected for example 2027-01-31T22:00:00Z")
+        })?;
+        // A form has no seconds, so the present minute has always begun.
+        if Timestamp::now().duration_since(start).as_mins() > 1 {
+            return Err(Status::invalid_argument(
+                "the start has passed: choose a later one, or leave it empty to start now",
+            ));
+        }
+        let request = request.map(|asked| asked.maintenance.unwrap_or_default());
+        self.apply_maintenance(request, Some(start)).await
+    }
+
+    pub(super) async fn delete_maintenance(
+        &self,
+        request: Request<RemovalRequest>,
+    ) -> Result<ApplyReply, Status> {
+        let admitted = self.admit_to(&request, &request.get_ref().namespace).await?;
+        let RemovalRequest { request_id, namespace, name } = request.into_inner();
+        let stored = self.must_find(KIND, &namespace, &name).await?;
+        self.delete_with(editing(admitted, &stored), &request_id, &stored, None).await
+    }
+
     pub(super) async fn apply_maintenance(
         &self,
         request: Request<StartMaintenanceRequest>,
+        start: Option<Timestamp>,
     ) -> Result<ApplyReply, Status> {
         let admitted = self.admit_to(&request, &request.get_ref().namespace).await?;
         let asked = request.into_inner();
         let mut document = document(&asked)?;
+        if let Some(start) = start {
+            document["spec"]["schedule"]["start"] = json!(start.to_string());
+        }
         let draft =
             self.parse_one(&admitted, KIND, &asked.namespace, &document.to_string()).await?;
         let found =
@@ -58,7 +93,8 @@ fn document(asked: &StartMaintenanceRequest) -> Result<Value, Status> {
 
 fn selector(text: &str) -> Result<Value, Status> {
     if !text.contains('=') {
-        return Ok(json!({"names": [text]}));
+        // Pages begin a sentence with "Shop", but names have only small letters.
+        return Ok(json!({"names": [text.to_lowercase()]}));
     }
     let labels: Option<BTreeMap<_, _>> =
         text.split(',').map(|label| label.trim().split_once('=')).collect();

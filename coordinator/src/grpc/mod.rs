@@ -8,7 +8,7 @@ mod annotate;
 mod approvals;
 mod auto_members;
 mod browser_edits;
-mod change_report;
+pub(crate) mod change_report;
 mod changes;
 mod diagnosis;
 mod drills;
@@ -23,7 +23,9 @@ mod maintenance_start;
 mod members;
 mod observed;
 mod owned_slos;
+mod probe_forms;
 mod reads;
+mod receiver_forms;
 mod receiver_test;
 mod recordings;
 pub(crate) mod review;
@@ -47,6 +49,13 @@ use crate::auth::Admitted;
 pub(crate) use access_service::AccessService;
 use reads::WatchStream;
 pub(crate) use service::OperatorService;
+
+/// Finishes a change of both files and resources, even if its caller does not wait.
+async fn to_the_end<T: Send + 'static>(
+    change: impl Future<Output = Result<T, Status>> + Send + 'static,
+) -> Result<Response<T>, Status> {
+    tokio::spawn(change).await.map_err(|e| Status::internal(e.to_string()))?.map(Response::new)
+}
 
 #[tonic::async_trait]
 impl Operator for OperatorService {
@@ -251,7 +260,7 @@ impl Operator for OperatorService {
             incident: asked.incident,
             number: asked.number,
             headline: annotate::one_line(&asked.headline),
-            text: annotate::one_line(&asked.text),
+            text: asked.text.trim().lines().map(annotate::one_line).collect::<Vec<_>>().join("\n"),
             probe: asked.probe,
             current_for_us: asked.current_for_us,
         });
@@ -297,21 +306,53 @@ impl Operator for OperatorService {
         &self,
         request: Request<StartMaintenanceRequest>,
     ) -> Result<Response<ApplyReply>, Status> {
-        self.apply_maintenance(request).await.map(Response::new)
+        self.apply_maintenance(request, None).await.map(Response::new)
+    }
+
+    async fn plan_maintenance(
+        &self,
+        request: Request<PlanMaintenanceRequest>,
+    ) -> Result<Response<ApplyReply>, Status> {
+        self.apply_planned_maintenance(request).await.map(Response::new)
+    }
+
+    async fn cancel_maintenance(
+        &self,
+        request: Request<RemovalRequest>,
+    ) -> Result<Response<ApplyReply>, Status> {
+        self.delete_maintenance(request).await.map(Response::new)
+    }
+
+    async fn add_receiver(
+        &self,
+        request: Request<AddReceiverRequest>,
+    ) -> Result<Response<AddReceiverReply>, Status> {
+        let this = self.clone();
+        to_the_end(async move { this.add_chat(request).await }).await
+    }
+
+    async fn remove_receiver(
+        &self,
+        request: Request<RemovalRequest>,
+    ) -> Result<Response<ApplyReply>, Status> {
+        let this = self.clone();
+        to_the_end(async move { this.remove_chat(request).await }).await
     }
 
     async fn save_probe(
         &self,
         request: Request<SaveProbeRequest>,
     ) -> Result<Response<ApplyReply>, Status> {
-        self.save_from_browser(request).await.map(Response::new)
+        let this = self.clone();
+        to_the_end(async move { this.save_from_browser(request).await }).await
     }
 
     async fn delete_probe(
         &self,
         request: Request<DeleteProbeRequest>,
     ) -> Result<Response<ApplyReply>, Status> {
-        self.delete_from_browser(request).await.map(Response::new)
+        let this = self.clone();
+        to_the_end(async move { this.delete_from_browser(request).await }).await
     }
 
     async fn propose_probe(

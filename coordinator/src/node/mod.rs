@@ -24,6 +24,7 @@ pub(crate) mod leader_signs;
 pub(crate) mod look_timer;
 mod outcome;
 pub(crate) mod overdue;
+pub(crate) mod own_resources;
 mod peer_connections;
 pub(crate) mod peer_runtime;
 pub(crate) mod peers;
@@ -43,6 +44,7 @@ use std::time::Duration;
 
 use commit_trace::Committing;
 use outcome::{applied, outcome_in_time};
+pub use own_resources::OwnResources;
 pub(crate) use peers::Peers;
 use probity_core::{Revisions, State, bounds};
 use probity_otel::work::WORK;
@@ -401,6 +403,11 @@ impl Node {
     /// The warnings of this member.
     pub fn warnings(&self) -> &Warnings {
         &self.shared.warnings
+    }
+
+    /// What `up` knows about its files.
+    pub fn own_resources(&self) -> &OwnResources {
+        &self.shared.own_resources
     }
 
     /// Call this before a failure ends the process. If the disk is full, it pages the receivers of

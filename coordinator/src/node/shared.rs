@@ -10,6 +10,7 @@ use super::clock::ClusterClock;
 use super::commit_trace::ApplyTimes;
 use super::fleet_memory::FleetMemory;
 use super::halt_latch::HaltLatch;
+use super::own_resources::OwnResources;
 use super::query_times::QueryTimes;
 use super::warnings::Warnings;
 use super::{
@@ -40,6 +41,7 @@ pub(crate) struct Shared {
     /// the member's id. The leader fills this map by asking the inactive members.
     pub(crate) conditions: Mutex<BTreeMap<u64, String>>,
     pub(crate) warnings: Warnings,
+    pub(crate) own_resources: OwnResources,
     pub(crate) span_exports: span_exports::SpanExports,
     pub(crate) leader_signs: leader_signs::LeaderSigns,
     pub(crate) late_sends: late_sends::LateSends,

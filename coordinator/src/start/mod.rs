@@ -297,6 +297,7 @@ impl Member {
             stranger: Default::default(),
             conditions: Default::default(),
             warnings: Default::default(),
+            own_resources: Default::default(),
             span_exports: crate::node::span_exports::SpanExports::new(&config.otel),
             leader_signs: Default::default(),
             late_sends: Default::default(),

@@ -1,8 +1,11 @@
-//! The routes that start and end a maintenance, end a silence, and test a receiver.
+//! The routes that change maintenances, silences and receivers.
 
 use std::time::Duration;
 
-use probity_api::{Changed, MaintenanceEnd, MaintenanceStart, ReceiverTest, SilenceEnd};
+use probity_api::{
+    Changed, MaintenanceCancellation, MaintenanceEnd, MaintenanceStart, ReceiverAddition,
+    ReceiverRemoval, ReceiverTest, SilenceEnd,
+};
 use probity_rpc::client::request_id;
 use probity_rpc::v1::operator_server::Operator;
 use probity_rpc::v1::*;
@@ -11,10 +14,16 @@ use tonic::Status;
 use super::change_route::{Author, Change, Post, on_leader, route};
 use super::shared::Shared;
 
-pub(super) fn all() -> [Post; 4] {
+pub(super) fn all() -> [Post; 7] {
     [
         route::<MaintenanceStart>("/api/v1/maintenance-starts", "Start a maintenance or a pause"),
         route::<MaintenanceEnd>("/api/v1/maintenance-ends", "End a maintenance or a pause"),
+        route::<MaintenanceCancellation>(
+            "/api/v1/maintenance-cancellations",
+            "Delete a planned maintenance",
+        ),
+        route::<ReceiverAddition>("/api/v1/receiver-additions", "Add a receiver from its URL"),
+        route::<ReceiverRemoval>("/api/v1/receiver-removals", "Delete a receiver of the web pages"),
         route::<SilenceEnd>("/api/v1/silence-ends", "End a silence"),
         route::<ReceiverTest>("/api/v1/receiver-tests", "Send a test notification"),
     ]
@@ -37,9 +46,20 @@ impl Change for MaintenanceStart {
             exclude_budget: self.exclude_budget,
             suppress_dependents: self.dependents,
         };
-        let reply = on_leader!(on.start_maintenance(asked, by)).await?;
+        let (reply, message) = if self.start.is_empty() {
+            (on_leader!(on.start_maintenance(asked, by)).await?, message)
+        } else {
+            let asked = PlanMaintenanceRequest { maintenance: Some(asked), start: self.start };
+            (on_leader!(on.plan_maintenance(asked, by)).await?, Some("It is planned.".to_owned()))
+        };
         let name = reply.changes.into_iter().find_map(|change| change.key).map(|key| key.name);
-        Ok(Changed { name, message, notes: reply.notes, ..Changed::default() })
+        // The note has its times in UTC, and the page shows them in the viewer's zone.
+        let without_times = |note: String| match note.split_once("; selects ") {
+            Some((_, selected)) => format!("It selects {selected}"),
+            None => note,
+        };
+        let notes = reply.notes.into_iter().map(without_times).collect();
+        Ok(Changed { name, message, notes, ..Changed::default() })
     }
 }
 
@@ -53,6 +73,54 @@ impl Change for MaintenanceEnd {
         let asked = EndMaintenanceRequest { request_id: request_id(), namespace, name };
         on_leader!(on.end_maintenance(asked, by)).await?;
         Ok(Changed { message, ..Changed::default() })
+    }
+}
+
+impl Change for MaintenanceCancellation {
+    const METHOD: &str = "CancelMaintenance";
+    const EXAMPLE: (&str, &str) = ("maintenance", r#"{"namespace": "shop", "name": "work-1"}"#);
+
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        let MaintenanceCancellation { namespace, name } = self;
+        let message = Some(format!("Deleted {name}."));
+        let asked = RemovalRequest { request_id: request_id(), namespace, name };
+        on_leader!(on.cancel_maintenance(asked, by)).await?;
+        Ok(Changed { message, ..Changed::default() })
+    }
+}
+
+impl Change for ReceiverAddition {
+    const METHOD: &str = "AddReceiver";
+    const EXAMPLE: (&str, &str) =
+        ("receiver", r#"{"namespace": "shop", "url": "https://ntfy.sh/TOPIC"}"#);
+    const TIMEOUT: Duration = Duration::from_secs(60);
+
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        let ReceiverAddition { namespace, url, format, name } = self;
+        let asked = AddReceiverRequest { request_id: request_id(), namespace, name, url, format };
+        let AddReceiverReply { name, steps } = on_leader!(on.add_receiver(asked, by)).await?;
+        let mut answer = Changed { name: Some(name.clone()), notes: steps, ..Changed::default() };
+        if answer.notes.is_empty() {
+            answer.message = Some(format!(
+                "Added {name} and its route. It accepted a test message: check that it has arrived."
+            ));
+        } else {
+            answer.warning = Some(format!("Added {name} and its route, but it lacks its secret."));
+        }
+        Ok(answer)
+    }
+}
+
+impl Change for ReceiverRemoval {
+    const METHOD: &str = "RemoveReceiver";
+    const EXAMPLE: (&str, &str) = ("receiver", r#"{"namespace": "shop", "name": "chat"}"#);
+
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        let ReceiverRemoval { namespace, name } = self;
+        let message = Some(format!("Deleted {name}."));
+        let asked = RemovalRequest { request_id: request_id(), namespace, name };
+        let notes = on_leader!(on.remove_receiver(asked, by)).await?.notes;
+        Ok(Changed { message, notes, ..Changed::default() })
     }
 }
 

@@ -11,8 +11,8 @@ use axum::http::Method;
 use axum::middleware::Next;
 use axum::response::Response;
 use probity_api::{
-    Changed, ErrorCode, NewAbort, NewAcknowledgement, NewAnnotation, NewDrill, NewHalt, NewNews,
-    NewSilence,
+    Changed, ErrorCode, GameDayStart, NewAbort, NewAcknowledgement, NewAnnotation, NewDrill,
+    NewHalt, NewNews, NewSilence,
 };
 use probity_proto::units::parse_duration;
 use probity_rpc::client::request_id;
@@ -39,6 +39,7 @@ pub(super) fn all() -> impl Iterator<Item = Post> {
         route::<NewAnnotation>(ANNOTATIONS, "Announce a change, or add a note to an incident"),
         route::<NewAcknowledgement>("/api/v1/acknowledgements", "Acknowledge an alert"),
         route::<NewSilence>(SILENCES, "Silence alerts"),
+        route::<GameDayStart>("/api/v1/gameday-starts", "Plan a game day, or confirm its plan"),
         route::<NewAbort>("/api/v1/aborts", "Abort a game day"),
         route::<NewHalt>("/api/v1/halts", "Halt all faults"),
         route::<NewDrill>(DRILLS, "Start a quick drill of all probes of a namespace"),

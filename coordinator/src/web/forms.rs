@@ -6,20 +6,20 @@ use std::collections::BTreeSet;
 use axum::Router;
 use axum::extract::{Path, Query};
 use axum::routing::get;
-use probity_api::{Object, Probe};
+use probity_api::{Metadata, Object, Probe};
+use probity_core::State;
 use probity_core::alerting::reach::{Answers, ReceiverReach};
-use probity_core::{State, resource_key};
-use probity_pages::{Alerting, Choices, ProbeEditor};
+use probity_pages::{Alerting, Choices, Namespaces, ProbeEditor};
 use probity_proto::ResourceKind;
-use probity_proto::text::json_safe;
 use probity_proto::v1::Resource;
+use probity_resources::chat::FORMATS;
 use serde::Deserialize;
 
 use super::reader::{Reader, page};
 use super::shared::Shared;
 use super::viewers::Problem;
 use crate::node::Live;
-use crate::{api, status_page};
+use crate::{api, drafts, status_page};
 
 /// How many names a field suggests. A person can type any other.
 const CHOICES_MAX: usize = 200;
@@ -30,6 +30,7 @@ pub(super) fn router() -> Router<Shared> {
         .route("/probes/{namespace}/{name}/edit", get(edit_probe))
         .route("/alerting", get(alerting))
         .route("/alerting/maintenance", get(new_maintenance))
+        .route("/alerting/receiver", get(new_receiver))
         .route("/incidents/news", get(news))
 }
 
@@ -42,9 +43,13 @@ struct Asked {
     probe: String,
 }
 
-/// Reads the names of the probes that the viewer may change, and their namespaces.
-async fn choices(reader: &Reader, namespace: String) -> Result<Choices, Problem> {
-    let may = reader.site.may.edit.clone();
+/// Reads the names of the probes and the namespaces in `may`.
+pub(super) async fn choices(
+    reader: &Reader,
+    may: &Namespaces,
+    namespace: String,
+) -> Result<Choices, Problem> {
+    let may = may.clone();
     let first = Choices {
         namespace,
         namespaces: may.0.clone().unwrap_or_default(),
@@ -64,34 +69,34 @@ async fn choices(reader: &Reader, namespace: String) -> Result<Choices, Problem>
 }
 
 page!(new_probe(reader, Query(asked) => Query<Asked>) {
-    Ok(probity_pages::new_probe(&reader.site, &choices(&reader, asked.namespace).await?))
+    let choices = choices(&reader, &reader.site.may.edit, asked.namespace).await?;
+    Ok(probity_pages::new_probe(&reader.site, &choices))
 });
 
 page!(new_maintenance(reader, Query(asked) => Query<Asked>) {
-    let choices = choices(&reader, asked.namespace).await?;
+    let choices = choices(&reader, &reader.site.may.edit, asked.namespace).await?;
     Ok(probity_pages::new_maintenance(&reader.site, &choices, &asked.probe))
 });
 
 page!(edit_probe(reader, Path((namespace, name)) => Path<(String, String)>) {
     let probe: Object<Probe> = reader.one(&namespace, &name, "checks=false").await?;
-    let key = resource_key(ResourceKind::Probe.name(), &namespace, &name);
-    let stored = reader.shared.node.query(move |state, _| {
-        state.resources.get(&key).map(|probe| (probe.document_json.clone(), probe.updated_at_us))
-    });
-    let (document, version) = stored.await?.unwrap_or_default();
-    let editor = ProbeEditor { metadata: probe.metadata, definition: editable(&document), version };
-    Ok(probity_pages::edit_probe(&reader.site, &editor))
+    let (document, version) = reader.stored_probe(&namespace, &name).await?;
+    let document = serde_json::from_str(&document).unwrap_or_default();
+    Ok(probity_pages::edit_probe(&reader.site, &ProbeEditor {
+        source: reader.source_of(&probe.metadata),
+        metadata: probe.metadata,
+        settings: drafts::settings::read(&document),
+        definition: drafts::yaml::write(&document),
+        version,
+    }))
 });
 
-/// Writes a stored document as YAML. If it has characters that a page must escape, it stays JSON,
-/// whose escapes keep their meaning.
-fn editable(document: &str) -> String {
-    let value: serde_json::Value = serde_json::from_str(document).unwrap_or_default();
-    match serde_saphyr::to_string(&value) {
-        Ok(yaml) if json_safe(&yaml) == yaml => yaml,
-        Ok(_) | Err(_) => json_safe(&format!("{value:#}")),
-    }
-}
+page!(new_receiver(reader, Query(asked) => Query<Asked>) {
+    let choices = choices(&reader, &reader.site.may.edit, asked.namespace).await?;
+    let mut formats: Vec<_> = FORMATS.iter().map(|format| (format.name, format.title)).collect();
+    formats.sort_unstable();
+    Ok(probity_pages::new_receiver(&reader.site, &choices, &formats))
+});
 
 page!(alerting(reader, Query(asked) => Query<Asked>) {
     let maintenances = reader.all().await?;
@@ -103,7 +108,13 @@ page!(alerting(reader, Query(asked) => Query<Asked>) {
     let see = move |all: &mut Vec<_>, state: &State, _: &Live<'_>, receiver: &Resource| {
         if scope.may_read(&receiver.namespace) {
             let reach = ReceiverReach::of(state, receiver, &answers);
-            all.push((receiver.namespace.clone(), api::receiver(&reach)));
+            let of = Metadata {
+                namespace: receiver.namespace.clone(),
+                name: receiver.name.clone(),
+                from_browser: receiver.from_browser,
+                ..Metadata::default()
+            };
+            all.push((of, api::receiver(&reach)));
         }
     };
     let receivers = api::fold_kind(node, ResourceKind::Receiver, Vec::new(), see).await?;

@@ -8,6 +8,7 @@ use probity_api::ErrorCode;
 use probity_pages::{Fleet, ProbeList};
 use serde::Deserialize;
 
+use super::forms::choices;
 use super::reader::page;
 use super::shared::Shared;
 use crate::{api, status_page};
@@ -48,11 +49,13 @@ page!(incidents(reader, Query(filter) => Query<Filter>) {
 });
 
 page!(game_days(reader, Query(filter) => Query<Filter>) {
-    Ok(probity_pages::gamedays(&reader.site, &reader.all().await?, &filter.q))
+    let scenarios = reader.all().await?;
+    Ok(probity_pages::gamedays(&reader.site, &reader.all().await?, &scenarios, &filter.q))
 });
 
 page!(drills(reader, Query(filter) => Query<Filter>) {
-    Ok(probity_pages::drills(&reader.site, &reader.all().await?, &filter.q))
+    let namespaces = choices(&reader, &reader.site.may.drill, String::new()).await?.namespaces;
+    Ok(probity_pages::drills(&reader.site, &reader.all().await?, &namespaces, &filter.q))
 });
 
 page!(fleet(reader, Query(filter) => Query<Filter>) {

@@ -22,6 +22,7 @@ mod changes;
 mod cookies;
 mod errors;
 mod forms;
+mod game_day_start;
 mod lists;
 mod live;
 mod login;

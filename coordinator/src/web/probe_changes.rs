@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use probity_api::{Changed, ProbeDeletion, ProbeEdit, ProbeRun, ProbeTrial, TargetLook, TriedRun};
+use probity_api::{
+    Changed, ProbeDeletion, ProbeDraft, ProbeEdit, ProbeRun, ProbeTrial, TargetLook, TriedRun,
+};
 use probity_proto::ResourceKind;
 use probity_proto::text::printable;
 use probity_proto::v1::trial_result::Outcome;
@@ -14,11 +16,12 @@ use tonic::Status;
 use super::change_route::{Author, Change, Post, on_leader, route};
 use super::reader::is_one_host;
 use super::shared::Shared;
-use crate::api;
+use crate::{api, drafts};
 
-pub(super) fn all() -> [Post; 5] {
+pub(super) fn all() -> [Post; 6] {
     [
         route::<TargetLook>("/api/v1/looks", "Look at a target, and propose a probe"),
+        route::<ProbeDraft>("/api/v1/probe-drafts", "Read or change settings in a definition"),
         route::<ProbeTrial>("/api/v1/probe-trials", "Run a probe once without storing it"),
         route::<ProbeRun>("/api/v1/probe-runs", "Run a stored probe now"),
         route::<ProbeEdit>("/api/v1/probe-edits", "Save a probe of the web pages"),
@@ -34,13 +37,26 @@ impl Change for TargetLook {
 
     async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
         let asked = ProposeProbeRequest { namespace: self.namespace, target: self.target };
-        let proposed = on_leader!(on.propose_probe(asked, by)).await?;
+        let proposed = on_leader!(on.propose_probe(asked, by.clone())).await?;
         // The first comment is about the file that `probity add` writes.
         let lines = proposed.definition.split_inclusive('\n');
-        let definition = Some(lines.skip_while(|line| line.starts_with('#')).collect());
+        let definition = lines.skip_while(|line| line.starts_with('#')).collect();
+        let draft = ProbeDraft { definition, ..ProbeDraft::default() }.make(on, by).await?;
         let notes = proposed.note.lines().map(|line| printable(line).into_owned()).collect();
         let message = Some(printable(&proposed.summary).into_owned());
-        Ok(Changed { message, notes, definition, ..Changed::default() })
+        Ok(Changed { message, notes, ..draft })
+    }
+}
+
+impl Change for ProbeDraft {
+    const METHOD: &str = "TryProbe";
+    const EXAMPLE: (&str, &str) =
+        ("draft", r#"{"definition": "YAML", "settings": {"interval": "1m"}}"#);
+
+    async fn make(self, on: &Shared, (by, _): Author) -> Result<Changed, Status> {
+        let changed = on.operator.parsing.run(&by.caller.name, move || drafts::change(self));
+        let ProbeDraft { definition, settings } = changed.await.map_err(Status::internal)??;
+        Ok(Changed { definition: Some(definition), settings: Some(settings), ..Changed::default() })
     }
 }
 

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use probity_api::{Answer, List, Object, Page, Status};
-use probity_pages::{Link, Site};
+use probity_api::{Answer, List, Metadata, Object, Page, ResourceOrigin, Status};
+use probity_pages::{Link, ProbeSource, Site};
+use probity_proto::ResourceKind;
 use probity_proto::v1::EpisodeRecord;
 use tokio::time::Instant;
 
@@ -18,6 +19,7 @@ use super::viewers::{Problem, Viewer};
 use crate::api::{self, Item, Listed, PREFIX, Scope};
 use crate::egress::encode;
 use crate::node::Node;
+use crate::node::own_resources::Place;
 use crate::status_page;
 
 /// How long a page waits for a quorum to confirm the newest state. After that, the page shows this
@@ -172,6 +174,33 @@ impl Reader {
             name: "Tell users".to_owned(),
             url: format!("/incidents/{}/{}/news", editor.namespace, editor.incident),
         }))
+    }
+
+    /// The document and the version of a probe. This does not check the viewer's roles.
+    pub(super) async fn stored_probe(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<(String, i64), Problem> {
+        let key = probity_core::resource_key(ResourceKind::Probe.name(), namespace, name);
+        let stored = self.shared.node.query(move |state, _| {
+            state.resources.get(&key).map(|one| (one.document_json.clone(), one.updated_at_us))
+        });
+        Ok(stored.await?.unwrap_or_default())
+    }
+
+    /// Where a probe is changed. Only the leader handles forms, so only its own files count.
+    pub(super) fn source_of(&self, probe: &Metadata) -> ProbeSource {
+        let node = &self.shared.node;
+        let place = node.own_resources().place_of(&probe.namespace, &probe.name);
+        match (probe.origin(), place) {
+            (ResourceOrigin::Browser, _) => ProbeSource::Browser,
+            (ResourceOrigin::Kubernetes, _) => ProbeSource::Kubernetes,
+            (ResourceOrigin::Files, None) => ProbeSource::File,
+            (ResourceOrigin::Files, _) if !node.leadership.borrow().leading => ProbeSource::File,
+            (ResourceOrigin::Files, Some(Place::Added(_))) => ProbeSource::AddedFile,
+            (ResourceOrigin::Files, Some(Place::Gone)) => ProbeSource::LostFile,
+        }
     }
 
     fn refuse(&self, problem: &Problem) -> Response {

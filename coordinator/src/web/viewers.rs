@@ -63,6 +63,7 @@ impl Viewer {
             annotate: Namespaces(reader.namespaces(ANNOTATE)),
             end_faults: Namespaces(actor.namespaces(END_FAULTS)),
             drill: Namespaces(actor.namespaces(START_FAULTS)),
+            start_faults: Namespaces(reader.namespaces(START_FAULTS)),
         };
         Viewer {
             scope: Scope::of(reader).nameless(),

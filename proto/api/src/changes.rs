@@ -4,7 +4,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::daily_work::TriedRun;
+use crate::daily_work::{ProbeSettings, TriedRun};
 
 /// Announces a change such as a deploy, or adds a note to an incident.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
@@ -138,6 +138,12 @@ pub struct Changed {
     /// The proposed probe, as YAML.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub definition: Option<String>,
+    /// The usual settings in `definition`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub settings: Option<ProbeSettings>,
+    /// Present if nothing has started yet: send it back to confirm the plan in `notes`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub confirmation: Option<String>,
     /// The path of the web page that shows the result.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub page: Option<String>,

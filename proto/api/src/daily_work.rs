@@ -45,7 +45,7 @@ pub struct ProbeRun {
     pub name: String,
 }
 
-/// Starts a maintenance now, like `probity maintenance start`.
+/// Starts or plans a maintenance, like `probity maintenance start`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct MaintenanceStart {
@@ -68,6 +68,9 @@ pub struct MaintenanceStart {
     /// Whether it also covers the probes that depend on a selected one.
     #[serde(default)]
     pub dependents: bool,
+    /// When it starts, as in RFC 3339. Default: now.
+    #[serde(default)]
+    pub start: String,
 }
 
 /// Lets a prober look at a target, and proposes a probe for it. Stores nothing.
@@ -116,6 +119,99 @@ pub struct ProbeDeletion {
     pub name: String,
     /// The version that the probe's editor has shown.
     pub version: i64,
+}
+
+/// Reads the usual settings of a probe from its definition, or writes them into it. Stores nothing.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct ProbeDraft {
+    /// One document of the kind `Probe`, as YAML.
+    pub definition: String,
+    /// The settings to change. All else stays as it is.
+    #[serde(default)]
+    pub settings: ProbeSettings,
+}
+
+/// The usual settings of a probe. An answer lacks those that the probe's kind does not have.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct ProbeSettings {
+    /// The name of the probe.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The target, if the probe has only one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub target: Option<String>,
+    /// The time between runs, such as `30s`. Empty: the default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub interval: Option<String>,
+    /// A text that the body must contain. Empty: none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub text: Option<String>,
+    /// The `downFor` of its alert. Empty: no such alert.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub down_for: Option<String>,
+    /// Whether the probe accepts any certificate.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub any_certificate: Option<bool>,
+    /// The objective, such as `99.9%`. Empty: none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub slo: Option<String>,
+}
+
+/// Deletes a maintenance that was planned on the web pages.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct MaintenanceCancellation {
+    /// The namespace.
+    pub namespace: String,
+    /// The name of the maintenance.
+    pub name: String,
+}
+
+/// Adds a receiver and its route, like `probity add --notify`.
+#[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct ReceiverAddition {
+    /// The namespace.
+    pub namespace: String,
+    /// The URL of the chat. No answer repeats it.
+    pub url: String,
+    /// The format of a self-hosted server, such as `ntfy`. Default: the URL shows it.
+    #[serde(default)]
+    pub format: String,
+    /// The name of the receiver. Default: a free one, after the service.
+    #[serde(default)]
+    pub name: String,
+}
+
+impl std::fmt::Debug for ReceiverAddition {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ReceiverAddition").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
+/// Deletes a receiver that was added on the web pages, with its route and its secret.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct ReceiverRemoval {
+    /// The namespace.
+    pub namespace: String,
+    /// The name of the receiver.
+    pub name: String,
+}
+
+/// Plans a game day, or starts it once its plan is confirmed.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct GameDayStart {
+    /// The namespace.
+    pub namespace: String,
+    /// The name of the scenario.
+    pub scenario: String,
+    /// The `confirmation` of the answer that has shown the plan. Default: only show the plan.
+    #[serde(default)]
+    pub confirmation: String,
 }
 
 /// One run outside the schedule.

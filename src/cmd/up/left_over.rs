@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
 use probity_api::List;
+use probity_coordinator::node::OwnResources;
 use probity_proto::ResourceKind;
 use probity_proto::v1::ResourceKey;
 use probity_resources::owned_slo;
@@ -27,11 +28,15 @@ type Key = [String; 3];
 type Entries = BTreeMap<Key, Option<Timestamp>>;
 
 /// A file with one line `KIND NAMESPACE NAME [CREATED]` for each resource.
-pub(super) struct AppliedList(PathBuf);
+pub(super) struct AppliedList {
+    path: PathBuf,
+    /// Informs the web pages, once the coordinator runs.
+    pub(super) shared: OwnResources,
+}
 
 impl AppliedList {
     pub(super) fn new(data_dir: &Path) -> AppliedList {
-        AppliedList(data_dir.join("applied-resources"))
+        AppliedList { path: data_dir.join("applied-resources"), shared: OwnResources::default() }
     }
 
     /// Stores the resources of `reply`. Deletes the earlier ones, or prints the commands for that.
@@ -42,7 +47,7 @@ impl AppliedList {
         prunes: bool,
         hints: &CommandHints,
     ) -> Result<(), Fail> {
-        let stored = std::fs::read_to_string(&self.0).unwrap_or_default();
+        let stored = std::fs::read_to_string(&self.path).unwrap_or_default();
         let mut left: Entries = stored.lines().filter_map(parse_line).collect();
         let mut entries = Entries::new();
         let mut created = Vec::new();
@@ -62,14 +67,25 @@ impl AppliedList {
             print_err!("warning: --prune deleted nothing: {}", fail.message);
         }
         print_kept(&left, hints);
+        self.shared.set_gone(left.keys().cloned().collect());
         entries.extend(left);
         let text: String = entries.iter().map(format_line).collect();
-        if text == stored { Ok(()) } else { write(&self.0, &text, 0o600) }
+        if text == stored { Ok(()) } else { write(&self.path, &text, 0o600) }
+    }
+
+    /// Without any folder to read, only the web pages learn which resources `reply` lacks.
+    pub(super) fn share_missing(&self, reply: &ApplyReply) {
+        let stored = std::fs::read_to_string(&self.path).unwrap_or_default();
+        let mut left: Entries = stored.lines().filter_map(parse_line).collect();
+        for key in reply.changes.iter().filter_map(|change| change.key.clone()) {
+            left.remove(&[key.kind, key.namespace, key.name]);
+        }
+        self.shared.set_gone(left.into_keys().collect());
     }
 
     /// Whether files were applied to this data before.
     pub(super) fn exists(&self) -> bool {
-        self.0.exists()
+        self.path.exists()
     }
 }
 

@@ -17,8 +17,14 @@ use crate::words::{capitalized, count, duration, names, text};
 /// How many changes the page suggests above the map.
 const CHANGES_MAX: usize = 3;
 
-/// Builds the page from the newest drill of each probe. `words` filters the map.
-pub fn drills(site: &Site, all: &List<Drill>, words: &str) -> String {
+/// Builds the page from the newest drill of each probe. `words` filters the map. `namespaces` are
+/// those that have probes.
+pub fn drills(
+    site: &Site,
+    all: &List<Drill>,
+    namespaces: &BTreeSet<String>,
+    words: &str,
+) -> String {
     let is_found = |drill: &&Object<Drill>| {
         contains_words(&[&drill.metadata.namespace, &drill.metadata.name], words)
     };
@@ -45,7 +51,11 @@ pub fn drills(site: &Site, all: &List<Drill>, words: &str) -> String {
             }
         }
     };
-    document(site, &head(site, &all.items), &main)
+    let mut head = head(site, &all.items);
+    if all.items.iter().all(|drill| drill.status.result.is_some()) {
+        head.actions = buttons(site, &all.items, namespaces);
+    }
+    document(site, &head, &main)
 }
 
 fn head(site: &Site, all: &[Object<Drill>]) -> Head {
@@ -90,18 +100,17 @@ fn head(site: &Site, all: &[Object<Drill>]) -> Head {
                 "Next drill: " (ago(next, site.now())) "."
             }
         } @else {
-            "Find out which failures would wake somebody: " code { "probity drill --all --quick" }
+            "A drill shows which failures would wake somebody. It breaks nothing, and sends no "
+            "message: " code { "probity drill --all --quick" }
         }
     };
-    if !is_running {
-        head.actions = buttons(site, all);
-    }
     head
 }
 
 /// Starts quick drills of a namespace. They send no notification.
-fn buttons(site: &Site, all: &[Object<Drill>]) -> Markup {
+fn buttons(site: &Site, all: &[Object<Drill>], with_probes: &BTreeSet<String>) -> Markup {
     let namespaces = all.iter().map(|drill| drill.metadata.namespace.as_str());
+    let namespaces = namespaces.chain(with_probes.iter().map(String::as_str));
     let namespaces: BTreeSet<&str> = namespaces.filter(|n| site.may.drill.contains(n)).collect();
     html! {
         @if let Some(first) = namespaces.first() {
@@ -113,7 +122,7 @@ fn buttons(site: &Site, all: &[Object<Drill>]) -> Markup {
                         @for namespace in &namespaces { option { (namespace) } }
                     }
                 }
-                button.btn.one { "Drill all again" }
+                button.btn.one { "Drill all " @if all.is_empty() { "probes" } @else { "again" } }
                 @if all.iter().any(|drill| drill.status.next_at.is_none()) {
                     button.btn name="every" value="7d" { "Drill every week" }
                 }

@@ -4,11 +4,12 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
-use probity_api::{GameDay, GameDayPhase, GameDayResult, List, Object};
+use probity_api::{GameDay, GameDayPhase, GameDayResult, List, Object, Scenario};
 use probity_proto::text::shorten;
 
 use super::table::{Columns, contains_words, filter};
 use crate::gameday::result;
+use crate::gameday_start::scenario_forms;
 use crate::gameday_words::{is_judged, sentence};
 use crate::marks::{Mark, mark};
 use crate::shell::{Head, Section, Site, Tone, document, game_day_path};
@@ -21,7 +22,12 @@ const COLUMNS: Columns = Columns("of-game-days", &["Game day", "Result", "Answer
 ///
 /// `words` is the viewer's search text. A game day is listed only if every word matches. The search
 /// looks at the namespace, the name, the result and the person who started the game day.
-pub fn gamedays(site: &Site, days: &List<GameDay>, words: &str) -> String {
+pub fn gamedays(
+    site: &Site,
+    days: &List<GameDay>,
+    scenarios: &List<Scenario>,
+    words: &str,
+) -> String {
     let (mut running, mut failed, mut others) = (Vec::new(), Vec::new(), Vec::new());
     let mut judged = BTreeSet::new();
     for day in &days.items {
@@ -63,6 +69,7 @@ pub fn gamedays(site: &Site, days: &List<GameDay>, words: &str) -> String {
         });
     }
     let main = html! {
+        (scenario_forms(&site.may, scenarios, words))
         (filter("game days", words, sections.iter().map(|(_, days)| days.len()).sum()))
         @for (title, days) in &sections { (COLUMNS.section(title, days, |d| row(d, site.now()))) }
     };

@@ -1,14 +1,20 @@
 //! The buttons on the page of a probe.
 
 use maud::{Markup, html};
-use probity_api::{Metadata, Object, Probe, ResourceOrigin};
+use probity_api::{MaintenanceProbing, Metadata, Object, Probe};
 
 use crate::attention::{is_job, pause};
 use crate::controls::Permissions;
 use crate::fields::{duration_field, result_area};
+use crate::probe_editor::{ProbeSource, delete_form};
 use crate::shell::probe_path;
 
-pub(super) fn buttons(may: &Permissions, probe: &Object<Probe>) -> Markup {
+pub(super) fn buttons(
+    may: &Permissions,
+    probe: &Object<Probe>,
+    source: ProbeSource,
+    version: i64,
+) -> Markup {
     let Metadata { namespace, name, .. } = &probe.metadata;
     html! {
         @if may.publish.contains(namespace) && !is_job(&probe.status) {
@@ -19,7 +25,8 @@ pub(super) fn buttons(may: &Permissions, probe: &Object<Probe>) -> Markup {
             }
         }
         @if may.edit.contains(namespace) {
-            @if probe.metadata.origin() == ResourceOrigin::Browser {
+            @if source == ProbeSource::LostFile { (delete_form(&probe.metadata, version)) }
+            @if source.is_editable() {
                 a.btn href={ (probe_path(namespace, name)) "/edit" } { "Edit" }
             }
             @if pause(&probe.status).is_none() { button.btn popovertarget="pause" { "Pause" } }
@@ -33,7 +40,10 @@ pub(super) fn buttons(may: &Permissions, probe: &Object<Probe>) -> Markup {
                     data-ask={ "End " (work.name) " for all probes that it covers?" } {
                     input type="hidden" name="namespace" value=(namespace);
                     input type="hidden" name="name" value=(work.name);
-                    button.btn { "End " (work.name) }
+                    button.btn {
+                        @if work.probing == MaintenanceProbing::Pause { "Resume" }
+                        @else { "End " (work.name) }
+                    }
                 }
             }
         }

@@ -14,7 +14,7 @@ fn drill(name: &str, outcomes: [&str; 2]) -> Value {
 }
 
 fn page(site: &Site, items: &[Value]) -> String {
-    drills(site, &of(json!({"items": items})), "").replace('\u{a0}', " ")
+    drills(site, &of(json!({"items": items})), &Default::default(), "").replace('\u{a0}', " ")
 }
 
 #[test]

@@ -100,6 +100,7 @@ pub(super) fn site() -> Site {
             annotate: Namespaces(None),
             end_faults: Namespaces(None),
             drill: Namespaces(None),
+            start_faults: Namespaces(None),
         },
         ..Site::default()
     }

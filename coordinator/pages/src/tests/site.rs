@@ -46,7 +46,7 @@ fn failed_scenario_is_a_finding_until_it_passes() {
             day["status"]["result"] = result.into();
             day
         });
-        sentence(&gamedays(&site(), &of(json!({"items": days})), ""))
+        sentence(&gamedays(&site(), &of(json!({"items": days})), &Default::default(), ""))
     };
     assert_eq!(head(["aborted", "failed"]), "Outage failed the last time.");
     assert_eq!(head(["passed", "failed"]), "The newest game day passed.");

@@ -58,8 +58,7 @@ probity_rpc::config_object! {
         client_secret: Option<SecretRef>,
         /// Scopes to ask for, besides `openid`.
         pub(super) scopes: Vec<String> = "[profile, email]",
-        /// Lets operators add, try, edit, pause and delete probes on the web pages, and start a
-        /// maintenance.
+        /// Lets operators change probes, receivers and maintenances on the web pages.
         pub(super) change_resources: bool = "false",
     }
 }

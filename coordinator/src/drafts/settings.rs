@@ -1,0 +1,142 @@
+//! Maps the fields of the short form to their places in the document of a probe.
+
+use probity_api::ProbeSettings;
+use probity_proto::text::is_active;
+use probity_resources::{DEFAULT_INTERVAL, owned_slo, proposal};
+use serde_json::{Value, json};
+use tonic::Status;
+
+const BODY: &[&str] = &["http", "expect", "body"];
+
+/// Reads the settings that a probe of this kind has.
+pub(crate) fn read(document: &Value) -> ProbeSettings {
+    let spec = &document["spec"];
+    let is_http = spec["http"].is_object() || matches!(scheme(spec).as_str(), "http" | "https");
+    let has_one_body = is_http && spec["http"]["requests"].is_null();
+    let text = list(spec, BODY).iter().find_map(required_text).unwrap_or_default();
+    let down_for = list(spec, &["alerts"]).iter().find_map(|alert| shown(&alert["downFor"]));
+    let interval = shown(&spec["interval"]).unwrap_or_else(|| DEFAULT_INTERVAL.to_owned());
+    ProbeSettings {
+        name: shown(&document["metadata"]["name"]),
+        target: shown(&spec["target"]),
+        interval: spec["push"].is_null().then_some(interval),
+        text: has_one_body.then_some(text),
+        down_for: Some(down_for.unwrap_or_default()),
+        any_certificate: trust_path(spec).map(|path| *get(spec, &path) == true),
+        slo: Some(shown(&spec["slo"]).unwrap_or_default()),
+    }
+}
+
+/// Writes the given settings, and leaves all else alone. The parser then checks their values.
+pub(super) fn write(document: &mut Value, settings: ProbeSettings) -> Result<(), Status> {
+    let ProbeSettings { name, target, interval, text, down_for, any_certificate, slo } = settings;
+    let before = read(document);
+    let lacks = |key| Status::invalid_argument(format!("this kind of probe has no setting {key}"));
+    let old_name = before.name.unwrap_or_default();
+    let name = name.map_or(old_name.clone(), |name| name.trim().to_lowercase().replace(' ', "-"));
+    document["metadata"]["name"] = json!(name);
+    let spec = &mut document["spec"];
+    // The default rules would page for two bad runs, so a new SLO gets those of `add --slo`.
+    let has_own_policy =
+        spec["slo"].is_null() || spec["sloPolicy"] == owned_slo::name_for(&old_name);
+    for (key, value) in [("target", target), ("interval", interval), ("slo", slo)] {
+        if let Some(value) = value {
+            set(spec, &[key], filled(value.trim()));
+        }
+    }
+    if spec["slo"].is_null() {
+        set(spec, &["sloPolicy"], None);
+    } else if has_own_policy {
+        spec["sloPolicy"] = json!(owned_slo::name_for(&name));
+    }
+    if let Some(text) = text {
+        before.text.ok_or_else(|| lacks("text"))?;
+        let at = list(spec, BODY).iter().position(|item| required_text(item).is_some());
+        set_item(spec, BODY, at, filled(&text).map(|text| json!({"contains": text})));
+    }
+    if let Some(down_for) = down_for {
+        let at = list(spec, &["alerts"]).iter().position(|alert| !alert["downFor"].is_null());
+        let alert = filled(down_for.trim()).map(|down_for| {
+            let mut alert = at.map(|at| spec["alerts"][at].clone()).unwrap_or_default();
+            alert["downFor"] = down_for;
+            alert
+        });
+        set_item(spec, &["alerts"], at, alert);
+    }
+    if let Some(accepts) = any_certificate {
+        let path = trust_path(spec).ok_or_else(|| lacks("anyCertificate"))?;
+        set(spec, &path, accepts.then_some(json!(true)));
+    }
+    Ok(())
+}
+
+/// A value as a field of one line can show it.
+fn shown(value: &Value) -> Option<String> {
+    let text = value.as_str().map(str::to_owned).or(value.as_number().map(ToString::to_string));
+    text.filter(|text| !text.contains(is_active))
+}
+
+fn filled(text: &str) -> Option<Value> {
+    (!text.is_empty()).then(|| json!(text))
+}
+
+/// The text that an assertion looks for in the whole body.
+fn required_text(assertion: &Value) -> Option<String> {
+    assertion.as_object().filter(|keys| keys.len() == 1)?;
+    let proposed = || Some(proposal::names_in(&shown(&assertion["matches"])?)?.join(" or "));
+    shown(&assertion["contains"]).or_else(proposed)
+}
+
+fn scheme(spec: &Value) -> String {
+    let urls = [&spec["target"], &spec["targets"][0], &spec["http"]["url"]];
+    let found = urls.into_iter().find_map(|url| url.as_str()?.split_once("://"));
+    found.map(|(scheme, _)| scheme.to_ascii_lowercase()).unwrap_or_default()
+}
+
+/// The place of `skipVerify`, if the probe can meet a certificate.
+fn trust_path(spec: &Value) -> Option<Vec<&'static str>> {
+    let kind = match scheme(spec).as_str() {
+        scheme if scheme == "tls" || !spec["tls"].is_null() => {
+            return Some(vec!["tls", "skipVerify"]);
+        }
+        // A plain URL can redirect to TLS.
+        "https" | "http" => "http",
+        "wss" => "websocket",
+        "grpcs" => "grpc",
+        _ if spec["http"].is_object() => "http",
+        _ => {
+            ["tcp", "dns", "grpc", "websocket"].into_iter().find(|k| spec[k]["tls"].is_object())?
+        }
+    };
+    Some(vec![kind, "tls", "skipVerify"])
+}
+
+fn get<'a>(value: &'a Value, path: &[&str]) -> &'a Value {
+    path.iter().fold(value, |value, key| &value[key])
+}
+
+fn list<'a>(spec: &'a Value, path: &[&str]) -> &'a [Value] {
+    get(spec, path).as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Sets or removes a value. An emptied object stays, because `tls: {}` has a meaning.
+fn set(value: &mut Value, path: &[&str], new: Option<Value>) {
+    if new.is_some() && !value.is_object() {
+        *value = json!({});
+    }
+    let Some(keys) = value.as_object_mut() else { return };
+    match (path, new) {
+        ([], _) => {}
+        ([key], Some(new)) => value[key] = new,
+        ([key], None) => keys.retain(|other, _| other != key),
+        ([key, ..], None) if !keys.contains_key(*key) => {}
+        ([key, rest @ ..], new) => set(&mut value[key], rest, new),
+    }
+}
+
+/// Replaces or removes the item `at` of a list. Without `at`, the item is new.
+fn set_item(spec: &mut Value, path: &[&str], at: Option<usize>, new: Option<Value>) {
+    let mut items = list(spec, path).to_vec();
+    items.splice(at.map_or(items.len()..items.len(), |at| at..at + 1), new);
+    set(spec, path, (!items.is_empty()).then(|| items.into()));
+}

@@ -1,0 +1,132 @@
+//! Handles the forms that save and delete a probe.
+//!
+//! A probe of the browser lives only in the store. If `add` has written the probe for this `up`,
+//! the form also changes its file, so that the two never disagree.
+
+use probity_proto::ResourceKind;
+use probity_proto::v1::{BrowserEdit, Resource};
+use probity_resources::{owned_slo, proposal};
+use probity_rpc::v1::*;
+use tonic::{Code, Request, Status};
+
+use super::browser_edits::editing;
+use super::change_report::key_of;
+use super::service::{OperatorService, run_blocking};
+use crate::drafts::added_file::AddedFile;
+use crate::drafts::parse::document_of;
+use crate::node::own_resources::Place;
+
+const KIND: ResourceKind = ResourceKind::Probe;
+
+impl OperatorService {
+    pub(super) async fn save_from_browser(
+        &self,
+        request: Request<SaveProbeRequest>,
+    ) -> Result<ApplyReply, Status> {
+        let admitted = self.admit_to(&request, &request.get_ref().namespace).await?;
+        let SaveProbeRequest { request_id, namespace, definition, name, updated_at_us } =
+            request.into_inner();
+        let probe = self.parse_one(&admitted, KIND, &namespace, &definition).await?;
+        if !name.is_empty() && name != probe.name {
+            return Err(Status::invalid_argument(format!(
+                "metadata.name: expected {name:?}: to rename a probe, add a new one and delete this"
+            )));
+        }
+        let _turn = self.node.own_resources().take_turn().await;
+        let policy = self.missing_policy(&probe).await?;
+        let ends_line = policy.is_empty() || definition.ends_with('\n');
+        let text = [definition.as_str(), if ends_line { "" } else { "\n" }, &policy].concat();
+        if let Some(stored) = self.find(KIND, &namespace, &name).await?
+            && let Some(Place::Added(path)) = self.place_of(&stored, updated_at_us)?
+        {
+            let stage = move || AddedFile::read(&path, &stored)?.stage_edit(&probe, &policy);
+            let staged = run_blocking(stage).await??;
+            let reply = self.apply_text(admitted, namespace, request_id, text).await?;
+            run_blocking(move || staged.commit()).await??;
+            return Ok(reply);
+        }
+        let edit = BrowserEdit { key: Some(key_of(&probe)), updated_at_us };
+        self.apply_edit(admitted, edit, request_id, text).await
+    }
+
+    pub(super) async fn delete_from_browser(
+        &self,
+        request: Request<DeleteProbeRequest>,
+    ) -> Result<ApplyReply, Status> {
+        let mut admitted = self.admit_to(&request, &request.get_ref().namespace).await?;
+        let DeleteProbeRequest { request_id, namespace, name, updated_at_us } =
+            request.into_inner();
+        let own = self.node.own_resources();
+        let _turn = own.take_turn().await;
+        let probe = self.must_find(KIND, &namespace, &name).await?;
+        let mut policy = self.own_policy(&probe).await?;
+        let mut file = None;
+        match self.place_of(&probe, updated_at_us)? {
+            Some(Place::Added(path)) => {
+                let stored = probe.clone();
+                let read = run_blocking(move || AddedFile::read(&path, &stored)).await??;
+                policy.take_if(|_| !read.has_policy());
+                file = Some(read);
+            }
+            Some(Place::Gone) => policy = policy.filter(|policy| own.is_gone(&key_of(policy))),
+            None => {
+                policy = policy.filter(|policy| policy.from_browser);
+                admitted = editing(admitted, &Resource { updated_at_us, ..probe.clone() });
+            }
+        }
+        loop {
+            let stage = {
+                let file = file.clone();
+                let file =
+                    if policy.is_some() { file.map(AddedFile::without_policy) } else { file };
+                move || file.map(AddedFile::stage_deletion).transpose()
+            };
+            let staged = run_blocking(stage).await??;
+            match self.delete_with(admitted.clone(), &request_id, &probe, policy.as_ref()).await {
+                // Another SLO uses the policy, so that stays.
+                Err(why) if why.code() == Code::InvalidArgument && policy.is_some() => {
+                    policy = None
+                }
+                Err(why) => return Err(why),
+                Ok(reply) => {
+                    run_blocking(move || staged.map_or(Ok(()), |file| file.commit())).await??;
+                    return Ok(reply);
+                }
+            }
+        }
+    }
+
+    /// The place of a probe among the files of `up`. Fails if the form has shown another version.
+    fn place_of(&self, stored: &Resource, shown_at_us: i64) -> Result<Option<Place>, Status> {
+        let Resource { namespace, name, .. } = stored;
+        let has_owner =
+            document_of(stored)["metadata"]["annotations"][probity_api::OWNER].is_string();
+        if stored.from_browser || has_owner {
+            return Ok(None);
+        }
+        let place = self.node.own_resources().place_of(namespace, name);
+        if place.is_some() && stored.updated_at_us != shown_at_us {
+            return Err(Status::failed_precondition(format!(
+                "Probe {name:?} has changed since you opened it: load the page again"
+            )));
+        }
+        Ok(place)
+    }
+
+    async fn own_policy(&self, probe: &Resource) -> Result<Option<Resource>, Status> {
+        let name = owned_slo::name_for(&probe.name);
+        self.find(ResourceKind::BurnRatePolicy, &probe.namespace, &name).await
+    }
+
+    /// The alert rules that `add --slo` writes, if the probe names them and they do not exist yet.
+    async fn missing_policy(&self, probe: &Resource) -> Result<String, Status> {
+        const PROBERS_USUAL: u32 = 3;
+        let spec = &document_of(probe)["spec"];
+        let is_named = spec["sloPolicy"] == owned_slo::name_for(&probe.name);
+        if !is_named || self.own_policy(probe).await?.is_some() {
+            return Ok(String::new());
+        }
+        let probers = spec["placement"]["count"].as_u64().map_or(PROBERS_USUAL, |n| n as u32);
+        Ok(proposal::slo_policy_yaml(&probe.name, probers))
+    }
+}
