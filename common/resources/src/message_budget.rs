@@ -2,6 +2,7 @@
 
 use probity_proto::v1::MessageBudget;
 
+use crate::chat::{FORMATS, Format};
 use crate::define::*;
 
 /// The longest average time between messages. Once a budget is spent, a page waits twice as long.
@@ -25,4 +26,14 @@ pub(super) fn budget() -> Type<MessageBudget> {
         }
         MessageBudget { messages: f.messages, per_us: f.per }
     })
+}
+
+/// The values of `webhook.format`. Each has a budget of its own.
+pub(super) fn chat_formats() -> Vec<&'static str> {
+    FORMATS.iter().filter(|format| format.request().is_some()).map(|format| format.name).collect()
+}
+
+pub(super) fn of_chat(format: &str) -> Option<MessageBudget> {
+    let messages = Format::named(format)?.request()?.messages_per_minute;
+    Some(MessageBudget { messages, per_us: 60_000_000 })
 }

@@ -8,7 +8,7 @@ use crate::credentials::{self, basic, secret};
 use crate::define::*;
 use crate::message_budget::budget;
 use crate::urls::{http_url, service_url};
-use crate::{template, webhook_headers};
+use crate::{message_budget, template, webhook_headers};
 
 /// Limit for the length of an e-mail address (RFC 5321).
 const ADDRESS_BYTES_MAX: usize = 254;
@@ -44,7 +44,7 @@ fields! {
         /// Custom notification texts, in Jinja syntax (values, if blocks and for loops). The values
         /// are status, summary, description, next_step, severity, alertname, namespace, service,
         /// slo, rule, labels, annotations, starts_at, ends_at, cluster, receiver, heading, text,
-        /// target, http_status, response, url and trace_url.
+        /// target, http_status, response, url, trace_url and tone.
         template: Option<MessageTemplate> =
             object(|f: TemplateFields, _| MessageTemplate { title: f.title, text: f.text }),
     }
@@ -309,6 +309,8 @@ fields! {
         headers: Vec<Header> = webhook_headers::headers(),
         /// Signs each request as in Standard Webhooks.
         hmac: String = secret(),
+        /// A chat service. Its own body and budget replace the CloudEvent.
+        format: String = word(&message_budget::chat_formats()),
         /// A request body of your own, instead of the CloudEvent.
         body: Option<WebhookBody> = object(body),
         /// Limits the messages. The webhook then counts as a chat, and gets digests and groups.
@@ -318,7 +320,11 @@ fields! {
         /// An HTTP proxy for this receiver, instead of the one in coordinator.yaml.
         proxy: Option<HttpProxy> = proxy(),
     }
-    rules [Rule::excludes("auth", &["token"]).at("token"), Rule::need(&["budget"], "body")]
+    rules [
+        Rule::excludes("auth", &["token"]).at("token"),
+        Rule::excludes("format", &["body"]),
+        Rule::need(&["budget"], "body").without("format"),
+    ]
 }
 
 fn webhook(f: WebhookFields, mistakes: &mut Mistakes) -> Receiver {
@@ -334,7 +340,8 @@ fn webhook(f: WebhookFields, mistakes: &mut Mistakes) -> Receiver {
         tls: f.tls,
         proxy: f.proxy,
         body: f.body,
-        budget: f.budget,
+        budget: f.budget.or_else(|| message_budget::of_chat(&f.format)),
+        format: f.format,
     })
 }
 

@@ -58,9 +58,10 @@ pub const VARIABLES: &[(&str, &str)] = &[
     ("response", "the start of the body of the bad response; may be empty"),
     ("url", "the page of the incident; empty without externalUrl"),
     ("trace_url", "the trace of a failed run; empty without traceUrl, and in a resolve"),
+    ("tone", "page for any urgent alert, or else ticket, resolved or test"),
 ];
-const FILTERS: [&str; 8] =
-    ["upper", "lower", "trim", "default", "truncate", "items", "html", "markdown"];
+const FILTERS: [&str; 9] =
+    ["upper", "lower", "trim", "default", "truncate", "items", "html", "markdown", "no_mentions"];
 
 /// A mistake in a template.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -335,6 +336,7 @@ fn environment() -> Environment<'static> {
     });
     environment.add_filter("html", |value: Value| escaped(&value, escaping::html));
     environment.add_filter("markdown", |value: Value| escaped(&value, escaping::markdown));
+    environment.add_filter("no_mentions", |value: Value| escaped(&value, escaping::no_mentions));
     environment.add_filter(
         "default",
         |value: Value, other: Value| {

@@ -3,6 +3,7 @@
 mod alert_mistakes;
 mod bounds;
 mod chaostoolkit;
+mod chats;
 mod import_prometheus;
 mod import_slos;
 mod maintenance_mistakes;

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use probity_resources::chat::Call;
 use serde_json::Value;
 
 use super::failure::{Failure, Fate};
@@ -36,6 +37,7 @@ pub(crate) enum Credential {
 /// One URL of a receiver, with everything that a request to it needs.
 pub(crate) struct HttpEndpoint {
     pub(crate) url: String,
+    pub(super) call: Call,
     pub(crate) credential: Credential,
     pub(super) headers: reqwest::header::HeaderMap,
     pub(super) keys: SigningKeys,
@@ -79,14 +81,33 @@ impl HttpEndpoint {
         json(execute(request.timeout(READ_TIMEOUT)).await?).await
     }
 
+    /// Begins the request for a message, with its method and its URL.
+    async fn request_for(&self, message: &Message) -> Result<reqwest::RequestBuilder, Failure> {
+        let url = match message.path.strip_prefix('?') {
+            Some(query) if self.url.contains('?') => format!("{}&{query}", self.url),
+            Some(_) | None => format!("{}{}", self.url, message.path),
+        };
+        let mut url = parse_url(&url).map_err(Failure::not_taken)?;
+        let (method, token) = match self.call {
+            Call::Post => (reqwest::Method::POST, None),
+            Call::PutWithId => {
+                url.set_path(&format!("{}/{}", url.path().trim_end_matches('/'), message.id));
+                (reqwest::Method::PUT, take_parameter(&mut url, "access_token"))
+            }
+        };
+        let request = self.request(method, url).await.map_err(Failure::not_taken)?;
+        Ok(match token {
+            Some(token) => request.bearer_auth(token),
+            None => request,
+        })
+    }
+
     /// Posts a message, and returns the successful response.
     pub(crate) async fn post(
         &self,
         message: &Message,
         timeout: Duration,
     ) -> Result<reqwest::Response, Failure> {
-        let url = parse_url(&format!("{}{}", self.url, message.path));
-        let url = url.map_err(Failure::not_taken)?;
         let body = match (&message.body, &self.credential) {
             (Body::Json(body), Credential::Field { name, value }) => {
                 let mut body = body.clone();
@@ -96,14 +117,24 @@ impl HttpEndpoint {
             (Body::Json(body), _) => body.to_string(),
             (Body::Text(body), _) => body.clone(),
         };
-        let request = self.request(reqwest::Method::POST, url).await;
-        let mut request = request.map_err(Failure::not_taken)?;
+        let mut request = self.request_for(message).await?;
         for (name, value) in self.keys.headers(&message.id, since_1970().as_secs(), &body) {
             request = request.header(name, value);
         }
         execute(request.header("content-type", &message.content_type).body(body).timeout(timeout))
             .await
     }
+}
+
+/// Removes a parameter from a URL, and returns its value.
+fn take_parameter(url: &mut reqwest::Url, name: &str) -> Option<String> {
+    let (mut taken, kept): (Vec<_>, Vec<_>) =
+        url.query_pairs().into_owned().partition(|(key, _)| key == name);
+    url.set_query(None);
+    if !kept.is_empty() {
+        url.query_pairs_mut().extend_pairs(kept);
+    }
+    taken.pop().map(|(_, value)| value)
 }
 
 fn since_1970() -> Duration {

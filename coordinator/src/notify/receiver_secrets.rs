@@ -20,6 +20,8 @@ use crate::secrets::Secrets;
 
 /// Limit for a header with its secrets. Servers refuse far smaller ones.
 const HEADER_BYTES_MAX: usize = 64 << 10;
+/// A shorter part of a URL is a word such as `sendMessage`. The tokens of Gotify have this length.
+const KEY_BYTES_MIN: usize = 15;
 
 /// Reads the secrets of one receiver, and adds them to `hidden`.
 pub(crate) struct Reader<'a> {
@@ -101,10 +103,22 @@ impl Reader<'_> {
         Ok(Egress { policy: self.egress.policy, proxy: Some(Arc::new(proxy)) })
     }
 
+    /// An error page can quote the path or a parameter of a secret URL without the rest.
+    fn hide_keys_in(&self, url: &str) {
+        let parts = url.splitn(4, '/').nth(3).unwrap_or_default().split(['/', '?', '&', '=']);
+        for part in parts.filter(|part| part.len() >= KEY_BYTES_MIN) {
+            self.hidden.add(part);
+        }
+    }
+
     pub(crate) async fn http(&self, address: HttpAddress<'_>) -> Result<HttpEndpoint, String> {
         let url = match address.url {
             Url::Open(url) => url,
-            Url::Secret(name) => self.token(name, None).await?,
+            Url::Secret(name) => {
+                let url = self.token(name, None).await?;
+                self.hide_keys_in(&url);
+                url
+            }
         };
         let host = host_of(&url);
         let credential = self.credential(address.key, &host).await?;
@@ -124,6 +138,7 @@ impl Reader<'_> {
         Ok(HttpEndpoint {
             url,
             credential,
+            call: address.call,
             headers,
             keys,
             tls,

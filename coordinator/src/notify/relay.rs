@@ -124,8 +124,8 @@ pub(crate) async fn serve(
     let receiver = find_receiver(&node, caller, &request).await?;
     let RelayRequest { namespace, id, path, content_type, body, settled, .. } = request;
     // The path is appended to the URL, where any other text could change the host.
-    if !path.is_empty() && !path.starts_with('/') {
-        return Err(Status::invalid_argument("invalid path: expected a slash at its start"));
+    if !path.is_empty() && !path.starts_with(['/', '?']) {
+        return Err(Status::invalid_argument("invalid path: expected / or ? at its start"));
     }
     let body = if request.is_json {
         let json: serde_json::Value = serde_json::from_str(&body).unwrap_or_default();

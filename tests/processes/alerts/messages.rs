@@ -1,9 +1,8 @@
 //! What people and programs really get: groups, reminders, escalation, digests, the response of a
-//! target, and the bodies of the documented recipes.
+//! target, and the bodies of the chats.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::path::Path;
 
 use serde_json::{Value, json};
 
@@ -142,12 +141,8 @@ fn storm_reaches_people_as_digests() {
     assert_eq!(keys.len(), 1, "{keys:?}");
 }
 
-/// The receivers of docs/how-to/receivers-chat.md.
-fn recipes() -> String {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/how-to/receivers-chat.md");
-    let page = std::fs::read_to_string(page).expect("the page");
-    let examples = page.split("```yaml\n").skip(1).filter_map(|rest| rest.split_once("```"));
-    examples.map(|(example, _)| format!("{example}---\n")).collect()
+fn chat_receiver(format: &str) -> String {
+    receiver(format, &format!("webhook: {{url: {{secretRef: {format}-url}}, format: {format}}}"))
 }
 
 #[test]
@@ -155,7 +150,7 @@ fn response_of_a_target_arrives_as_text_without_secrets() {
     let dir = tempfile::tempdir().expect("a directory");
     let (server, inbox) = strict_server("", None);
     let mut secrets = secrets_of_services(server);
-    let chats = ["discord", "telegram", "ntfy", "mattermost", "google-chat"];
+    let chats = ["discord", "telegram", "gotify", "mattermost", "google-chat"];
     let names = chats.map(|chat| format!("{chat}-url"));
     for (chat, name) in chats.iter().zip(&names) {
         inbox.answer(&format!("/{chat}"), &json!({}));
@@ -168,7 +163,7 @@ fn response_of_a_target_arrives_as_text_without_secrets() {
     let route = format!("receivers: [slack, pd, {}]", chats.join(", "));
     let resources = [
         services(server),
-        recipes(),
+        chats.map(chat_receiver).concat(),
         document("Route", "name: all", &route),
         probe("name: shop", &http),
     ];
@@ -193,7 +188,7 @@ fn response_of_a_target_arrives_as_text_without_secrets() {
     for (path, pointer, response) in [
         ("/discord", "/embeds/0/description", markdown),
         ("/telegram", "/text", html),
-        ("/ntfy", "/message", plain),
+        ("/gotify", "/message", plain),
         ("/mattermost", "/text", markdown),
         ("/google-chat", "/cardsV2/0/card/sections/0/widgets/0/textParagraph/text", html),
     ] {

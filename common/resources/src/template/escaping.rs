@@ -74,20 +74,40 @@ pub fn html(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
-/// Escapes a text for the Markdown of chat services. A backslash does not stop a mention such as
-/// `@all`, so an invisible space follows each `@`.
+/// Puts an invisible space after each `@`, which stops a mention such as `@all`.
+pub(super) fn no_mentions(text: &str) -> String {
+    text.replace('@', "@\u{200b}")
+}
+
+/// Escapes a text for the Markdown of chat services. Discord takes a backslash in a URL as a part
+/// of the link, so a URL stands between `<` and `>` instead, where it shows its own address.
 pub(super) fn markdown(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
-    for c in text.chars() {
+    let mut rest = text;
+    while let Some(c) = rest.chars().next() {
+        if let Some(url) = leading_url(rest) {
+            let encoded = url.replace('@', "%40").replace('(', "%28").replace(')', "%29");
+            escaped.extend(["<", &encoded, ">"]);
+            rest = &rest[url.len()..];
+            continue;
+        }
         if r"\`*_~|[]()<>#-!$".contains(c) {
             escaped.push('\\');
         }
         escaped.push(c);
-        if c == '@' {
-            escaped.push('\u{200b}');
-        }
+        rest = &rest[c.len_utf8()..];
     }
-    escaped
+    no_mentions(&escaped)
+}
+
+/// The URL at the start of a text, without the punctuation of its sentence.
+fn leading_url(text: &str) -> Option<&str> {
+    if !text.starts_with("http://") && !text.starts_with("https://") {
+        return None;
+    }
+    let word = text.split(|c: char| c.is_whitespace() || "<>|`\"\\".contains(c)).next()?;
+    let marks = if word.contains('(') { ".,:;!?" } else { ".,:;!?)" };
+    Some(word.trim_end_matches(|c| marks.contains(c)))
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! One alert that a receiver must learn of, with its ids and its key.
 
-use probity_core::alerting::words::Words;
+use probity_core::alerting::words::{Words, firing_word};
 use probity_proto::severity;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::*;
@@ -37,6 +37,17 @@ pub(super) enum Event {
     Resolved,
 }
 
+/// How loud a message is, and which colour it has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Tone {
+    Page,
+    Ticket,
+    Resolved,
+    /// It rings like a page, but does not look like one.
+    Test,
+}
+
 impl Event {
     /// The machine-readable name of the event.
     pub(super) fn word(self) -> &'static str {
@@ -63,6 +74,18 @@ impl Delivery {
     /// Whether the alert needs a person at once.
     pub(super) fn is_urgent(&self) -> bool {
         severity::is_urgent(self.episode.severity_text())
+    }
+
+    pub(super) fn tone(&self) -> Tone {
+        if self.row.resolved {
+            Tone::Resolved
+        } else if firing_word(&self.episode).is_none() {
+            Tone::Test
+        } else if self.is_urgent() {
+            Tone::Page
+        } else {
+            Tone::Ticket
+        }
     }
 
     /// Whether a pager gets the alert only for its records, because the outage is over.

@@ -12,6 +12,7 @@ use probity_proto::v1::receiver_auth::Auth;
 use probity_proto::v1::{
     EmailReceiver, HttpProxy, MessageBudget, ReceiverAuth, ReceiverEventKind, ReceiverTls,
 };
+use probity_resources::chat::Call;
 use serde_json::Value;
 
 use super::delivery::Delivery;
@@ -99,12 +100,21 @@ pub(crate) struct HttpAddress<'a> {
     pub(crate) headers: &'a [probity_proto::v1::Header],
     pub(crate) tls: Option<&'a ReceiverTls>,
     pub(crate) proxy: Option<&'a HttpProxy>,
+    pub(crate) call: Call,
 }
 
 impl<'a> HttpAddress<'a> {
     /// An address without credentials.
     pub(crate) fn new(url: Url<'a>, proxy: Option<&'a HttpProxy>) -> HttpAddress<'a> {
-        HttpAddress { url, key: Key::None, hmac_secret: "", headers: &[], tls: None, proxy }
+        HttpAddress {
+            url,
+            key: Key::None,
+            hmac_secret: "",
+            headers: &[],
+            tls: None,
+            proxy,
+            call: Call::Post,
+        }
     }
 }
 
@@ -143,7 +153,7 @@ impl<'a> Key<'a> {
 pub(crate) struct Message {
     /// Identifies the notification. A repeat has the same id.
     pub(crate) id: String,
-    /// The path that is added to the URL of the receiver.
+    /// The path or the query that is added to the URL of the receiver.
     pub(crate) path: String,
     pub(crate) content_type: String,
     pub(crate) body: Body,

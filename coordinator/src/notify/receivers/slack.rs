@@ -10,7 +10,7 @@ use probity_proto::text::shorten;
 use probity_proto::v1::SlackReceiver;
 use serde_json::{Value, json};
 
-use super::delivery::Delivery;
+use super::delivery::{Delivery, Tone};
 use super::kind::*;
 use super::texts::{Texts, join_lines};
 use crate::notify::failure::Failure;
@@ -30,10 +30,11 @@ impl Kind for SlackReceiver {
     }
 
     fn message(&self, delivery: &Delivery, texts: &Texts, _: i64) -> Result<Message, String> {
-        let color = match (delivery.row.resolved, delivery.is_urgent()) {
-            (true, _) => "#2eb67d",
-            (false, true) => "#e01e5a",
-            (false, false) => "#ecb22e",
+        let color = match delivery.tone() {
+            Tone::Test => "#36c5f0",
+            Tone::Resolved => "#2eb67d",
+            Tone::Page => "#e01e5a",
+            Tone::Ticket => "#ecb22e",
         };
         let heading = shorten(&texts.heading, HEADING_MAX);
         // Slack shows `text` only in notifications. Services that imitate Slack show nothing else,

@@ -6,7 +6,7 @@ use probity_proto::text::shorten;
 use probity_proto::v1::TeamsReceiver;
 use serde_json::{Value, json};
 
-use super::delivery::Delivery;
+use super::delivery::{Delivery, Tone};
 use super::kind::*;
 use super::texts::Texts;
 use crate::notify::failure::Failure;
@@ -48,10 +48,11 @@ impl Kind for TeamsReceiver {
 /// Builds the Adaptive Card. It uses `TextRun`s, which show text literally. A `TextBlock` would
 /// interpret Markdown, so a text from a target could hide where a link leads.
 fn card(delivery: &Delivery, texts: &Texts) -> Value {
-    let color = match (delivery.row.resolved, delivery.is_urgent()) {
-        (true, _) => "good",
-        (false, true) => "attention",
-        (false, false) => "warning",
+    let color = match delivery.tone() {
+        Tone::Test => "accent",
+        Tone::Resolved => "good",
+        Tone::Page => "attention",
+        Tone::Ticket => "warning",
     };
     let block = |run: Value| json!({"type": "RichTextBlock", "spacing": "small", "inlines": [run]});
     let line = |text: &str| block(json!({"type": "TextRun", "text": text}));

@@ -240,5 +240,6 @@ pub(super) fn template_values(delivery: &Delivery, texts: &Texts) -> serde_json:
         "response": texts.response,
         "url": delivery.links.incident,
         "trace_url": delivery.links.trace,
+        "tone": delivery.tone(),
     })
 }

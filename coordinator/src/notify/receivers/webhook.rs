@@ -1,8 +1,10 @@
-//! A webhook. The body is a CloudEvent 1.0 in structured mode, or comes from the user's template.
+//! A webhook. The body is a CloudEvent 1.0 in structured mode, or comes from a template: the
+//! user's own, or that of a chat's format.
 
 use std::time::Duration;
 
 use probity_proto::v1::WebhookReceiver;
+use probity_resources::chat::{Call, FORM, Format, Request};
 use probity_resources::template::render_body;
 use serde_json::{Value, json};
 
@@ -30,10 +32,21 @@ impl Kind for WebhookReceiver {
             headers: &self.headers,
             tls,
             proxy,
+            call: chat_request(self).map_or(Call::Post, |request| request.call),
         })]
     }
 
     fn message(&self, delivery: &Delivery, texts: &Texts, _: i64) -> Result<Message, String> {
+        if !self.format.is_empty() {
+            let request = chat_request(self).ok_or("this release does not know webhook.format")?;
+            let values = template_values(delivery, texts);
+            let body = Body::Text(render_body(request.body, request.content_type, &values)?);
+            let mut message = Message::new(texts, request.content_type, body);
+            if !request.query.is_empty() {
+                message.path = format!("?{}", render_body(request.query, FORM, &values)?);
+            }
+            return Ok(message);
+        }
         let Some(own) = &self.body else {
             let event = Body::Json(cloud_event(delivery, texts));
             return Ok(Message::new(texts, "application/cloudevents+json", event));
@@ -50,8 +63,13 @@ impl Kind for WebhookReceiver {
 
     fn habits(&self) -> Habits {
         let pause = Duration::from_secs(self.budget.is_some().into());
-        Habits { pause, budget: self.budget, shows_slo: self.body.is_none(), ..Habits::USUAL }
+        let shows_slo = self.body.is_none() && self.format.is_empty();
+        Habits { pause, budget: self.budget, shows_slo, ..Habits::USUAL }
     }
+}
+
+fn chat_request(webhook: &WebhookReceiver) -> Option<&'static Request> {
+    Format::named(&webhook.format)?.request()
 }
 
 /// Builds the CloudEvent for a notification. Its id is derived from the episode and the episode's

@@ -564,7 +564,7 @@ spec:
                   Custom notification texts, in Jinja syntax (values, if blocks and for loops).
                   The values are status, summary, description, next_step, severity, alertname,
                   namespace, service, slo, rule, labels, annotations, starts_at, ends_at, cluster,
-                  receiver, heading, text, target, http_status, response, url and trace_url.
+                  receiver, heading, text, target, http_status, response, url, trace_url and tone.
                 nullable: true
                 properties:
                   text:
@@ -653,6 +653,10 @@ spec:
                         type: string
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  format:
+                    description: "A chat service. Its own body and budget replace the CloudEvent. Values: slack-workflow, discord, google-chat, telegram, ntfy, pushover, gotify, mattermost, matrix."
+                    nullable: true
+                    type: string
                   headers:
                     additionalProperties:
                       nullable: true

@@ -1,0 +1,158 @@
+//! Recognises the service behind a URL, and writes a receiver, a route and a secret for it.
+//!
+//! `--notify` and the form for receivers share this. The URL is a secret, so no message quotes it.
+
+mod formats;
+
+use regex::Regex;
+use url::Url;
+
+use formats::Via;
+pub use formats::{Call, FORM, FORMATS, Format, Request};
+
+/// Limit for the length of a URL. Those of Teams have about 300 bytes.
+const URL_BYTES_MAX: usize = 4_096;
+
+/// Why a text does not lead to a receiver.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ChatError {
+    /// The text is not an HTTP URL.
+    #[error("invalid URL: expected https://host/path, of at most {URL_BYTES_MAX} bytes")]
+    InvalidUrl,
+    /// The text is a mail address.
+    #[error("a mail needs a mail server: see `probity explain receiver.spec.email`")]
+    Mail,
+    /// The URL lacks a part that its service needs.
+    #[error("the URL is incomplete for {}: expected {}", .0.title, .0.example)]
+    Incomplete(&'static Format),
+    /// No service has the given name.
+    #[error("unknown format: expected one of {}", format_names())]
+    UnknownFormat,
+}
+
+fn format_names() -> String {
+    let mut names: Vec<&str> = FORMATS.iter().map(|format| format.name).collect();
+    names.sort_unstable();
+    names.join(", ")
+}
+
+/// Where alerts go. The type has no `Debug`, so that logs cannot show it.
+pub struct Chat {
+    format: &'static Format,
+    url: Url,
+}
+
+impl Chat {
+    /// Reads a URL. Without the name of a format, its host or its path chooses one.
+    pub fn parse(text: &str, format: Option<&str>) -> Result<Chat, ChatError> {
+        let chosen = format.map(|name| Format::named(name).ok_or(ChatError::UnknownFormat));
+        let mut url = match Url::parse(text) {
+            _ if text.len() > URL_BYTES_MAX => return Err(ChatError::InvalidUrl),
+            Ok(url) if matches!(url.scheme(), "http" | "https") => url,
+            _ if text.contains('@') && !text.contains('/') => return Err(ChatError::Mail),
+            Ok(url) => {
+                return Err(Format::named(url.scheme())
+                    .map_or(ChatError::InvalidUrl, ChatError::Incomplete));
+            }
+            Err(_) => return Err(ChatError::InvalidUrl),
+        };
+        let host = url.host_str().unwrap_or_default().trim_end_matches('.');
+        let place = format!("{host}{}?{}", url.path(), url.query().unwrap_or_default());
+        let matches = |pattern: &str| Regex::new(pattern).is_ok_and(|p| p.is_match(&place));
+        let recognised = || FORMATS.iter().find(|format| matches(format.recognised));
+        let format = chosen.transpose()?.or_else(recognised).ok_or(ChatError::InvalidUrl)?;
+        if !format.complete.iter().all(|part| matches(part)) || url.path().ends_with("...") {
+            return Err(ChatError::Incomplete(format));
+        }
+        if format.name == "discord" {
+            // Older versions of the API ask for pauses in milliseconds.
+            let path = url.path().replacen("/api/webhooks/", "/api/v10/webhooks/", 1);
+            url.set_path(path.trim_end_matches("/slack"));
+        }
+        Ok(Chat { format, url })
+    }
+
+    /// The service.
+    pub fn format(&self) -> &'static Format {
+        self.format
+    }
+
+    /// The service in a sentence.
+    pub fn title(&self) -> &'static str {
+        self.format.title
+    }
+
+    /// A receiver and a route, both called `name`. The caller has checked both names.
+    pub fn yaml(&self, name: &str, secret: &str) -> String {
+        let secret = format!("{{secretRef: {secret}}}  # a file in the folder for secrets");
+        let kind = match self.format.via {
+            Via::Slack => format!("slack:\n    url: {secret}"),
+            Via::Teams => format!("teams:\n    url: {secret}"),
+            Via::CloudEvent => format!("webhook:\n    url: {secret}"),
+            Via::Webhook(_) => {
+                format!("webhook:\n    url: {secret}\n    format: {}", self.format.name)
+            }
+            Via::PagerDuty => {
+                let url = self.url.origin().ascii_serialization() + "/v2/enqueue";
+                format!("pagerduty:\n    routingKey: {secret}\n    url: {url:?}")
+            }
+        };
+        let mut yaml = format!(
+            "# Sends all alerts to {title}. `probity receiver test {name}` tries it.
+apiVersion: probity/v1
+kind: Receiver
+metadata: {{name: {name}}}
+spec:
+  {kind}
+---
+apiVersion: probity/v1
+kind: Route
+metadata: {{name: {name}}}
+spec:
+  receivers: [{name}]
+",
+            title = self.title()
+        );
+        if self.format.via != Via::CloudEvent {
+            yaml += "  groupBy: [incident]  # one message for each outage\n  groupWait: 5s\n";
+        }
+        yaml
+    }
+
+    /// The text of the secret's file: the URL, or PagerDuty's key.
+    pub fn secret(&self) -> String {
+        if self.format.via == Via::PagerDuty {
+            return format!("{}\n", self.url.path().split('/').nth(2).unwrap_or_default());
+        }
+        format!("{}\n", self.url)
+    }
+
+    /// The `.allow` file of the secret. It keeps a probe from sending the secret to another host.
+    pub fn allow(&self) -> String {
+        format!("hosts: [{:?}]\n", self.url.host_str().unwrap_or_default())
+    }
+}
+
+impl Format {
+    /// What to do after a test message has failed with this HTTP status. 0 stands for no answer.
+    pub fn advice(&self, status: u32) -> String {
+        match status {
+            0 => "Check the host and the port of the URL.".to_owned(),
+            429 | 502..=504 => "The service is busy or down: try again later.".to_owned(),
+            _ if self.via == Via::CloudEvent => format!(
+                "The service is not known, so it got a CloudEvent. If the URL is right, name its \
+                 format: {}.",
+                format_names()
+            ),
+            _ => format!("Check each part of the URL: {}", self.example),
+        }
+    }
+
+    /// The service of a file that is still as [`Chat::yaml`] wrote it.
+    pub fn of_unedited(yaml: &str, name: &str, secret: &str) -> Option<&'static Format> {
+        FORMATS.iter().find(|format| {
+            Url::parse(format.example)
+                .is_ok_and(|url| Chat { format, url }.yaml(name, secret) == yaml)
+        })
+    }
+}
