@@ -411,7 +411,9 @@ pub(crate) fn outcome_of(result: RunResult, started_at_us: i64, lag_us: u64) -> 
     RunDone {
         journey: result.journey,
         output: excerpt::of_lines(&result.output, probity_proto::runner::OUTPUT_BYTES_MAX),
-        is_warning: result.oddities.contains(&Oddity::CommandWarning),
+        is_warning: [Oddity::CommandWarning, Oddity::DomainEndsSoon]
+            .iter()
+            .any(|oddity| result.oddities.contains(oddity)),
         http_status: result.http_status,
         body_excerpt: result.body_excerpt,
         path: path.map(|(_, hops)| hops.clone()).unwrap_or_default(),

@@ -12,8 +12,7 @@ use serde_json::{Map, Value, json};
 
 use crate::probe_options::ProbeOptions;
 
-/// Parses a `dns`, `ping`, `icmp`, `trace`, `udp`, `grpc`, `grpcs`, `ws` or `wss` target. `rest` is
-/// the text after `://`.
+/// Parses a target that is not `http`, `https`, `tcp` or `tls`. `rest` is the text after `://`.
 pub(crate) fn parse_kind(scheme: &str, rest: &str, options: &ProbeOptions) -> Result<Kind, String> {
     let target = format!("{scheme}://{rest}");
     let url = TargetUrl::parse(&target)?;
@@ -31,6 +30,17 @@ pub(crate) fn parse_kind(scheme: &str, rest: &str, options: &ProbeOptions) -> Re
     for (key, text) in [("send", &options.exchange.0), ("expect", &options.exchange.1)] {
         if url.kind.facts().has_send_and_expect && !text.is_empty() {
             flags.insert(key.to_owned(), json!(text));
+        }
+    }
+    if url.kind == ProbeKind::Tcp {
+        if !flags.is_empty() {
+            return Err(format!("{scheme}:// has its own dialogue: use tcp:// for another one"));
+        }
+        if options.tcp_tls || !options.starttls.is_empty() {
+            flags.insert("tls".to_owned(), json!({}));
+        }
+        if !options.starttls.is_empty() {
+            flags.insert("starttls".to_owned(), json!(options.starttls));
         }
     }
     // An option of the target overrides a flag.
@@ -52,6 +62,7 @@ pub(crate) fn parse_kind(scheme: &str, rest: &str, options: &ProbeOptions) -> Re
 /// The TLS options of a kind, if it uses TLS.
 fn tls_options<'k>(kind: &'k mut Kind, scheme: &str) -> Option<&'k mut TlsOptions> {
     match kind {
+        Kind::Tcp(tcp) => tcp.tls.as_mut(),
         Kind::Grpc(grpc) => grpc.tls.as_mut(),
         Kind::Websocket(websocket) if scheme == "wss" => {
             Some(websocket.tls.get_or_insert_default())

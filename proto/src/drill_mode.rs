@@ -206,6 +206,7 @@ impl DrillObstacle {
             DrillObstacle::NoBody => "the answer to HEAD has no body",
             DrillObstacle::NoAnswerRead => "the probe waits for no answer",
             DrillObstacle::Inverted => "the probe expects an unreachable target",
+            DrillObstacle::Registry => "the probe asks only a registry",
             DrillObstacle::Job => "no prober runs a push probe",
             DrillObstacle::NeedsRealRecords => "the probe checks signatures or whole records",
             DrillObstacle::NeedsNetwork => "the mode needs a fault of the real network",

@@ -38,6 +38,8 @@ pub enum RunStep {
     Journey,
     /// The command of a runner.
     Command,
+    /// The registration of a domain.
+    Registration,
 }
 
 impl Reason {
@@ -63,6 +65,9 @@ impl Reason {
             WebsocketRefused => Some(RunStep::WebSocket),
             JourneyFailed | JourneyTimeout => Some(RunStep::Journey),
             CommandFailed | CommandTimeout | CommandUnknown => Some(RunStep::Command),
+            DomainExpired | DomainOnHold | DomainNotRegistered | RegistrationUnknown => {
+                Some(RunStep::Registration)
+            }
             RequestTimeout => Some(RunStep::Request),
             ResponseTimeout => Some(RunStep::Response),
             TransferTimeout | BodyMismatch | BodyTooLarge => Some(RunStep::Body),

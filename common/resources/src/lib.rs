@@ -11,10 +11,12 @@
 mod alert_sources;
 mod alerting;
 pub mod blackbox;
+pub mod chat;
 mod credentials;
 mod define;
 pub mod discovery;
 mod docs;
+mod greetings;
 pub mod import;
 mod inventory;
 pub mod json;
@@ -57,13 +59,15 @@ pub use probe::{
     BODY_BYTES_DEFAULT, BODY_BYTES_MAX, CODINGS, DECOMPRESSED_BYTES_DEFAULT, DEFAULT_INTERVAL,
     DEFAULT_TIMEOUT, FAMILIES, HTTP_VERSIONS, LOOK_MODES, MIN_DAYS_MAX, REDIRECTS_MAX, RETRIES_MAX,
     STARTTLS, TLS_VERSIONS, interface, json_path, pin, proxy_url, rcode_name, record_type_name,
-    record_type_number, regex, resolver_server, status_range, target_check,
+    record_type_number, regex, registered_name, resolver_server, status_range, target_check,
 };
 pub use problem::Problem;
 pub use read::choose;
 pub use receivers::http_proxy_url;
 pub use secret_name::{kubernetes_secret, secret_name};
-pub use status_page::{STATUS_PAGE_ORIGINS_MAX, STATUS_PAGE_PROBES_MAX, web_origin};
+pub use status_page::{
+    STATUS_PAGE_ORIGINS_MAX, STATUS_PAGE_PROBES_MAX, logo_url, web_color, web_origin,
+};
 pub use stored_document::current_form;
 
 use probity_input::{Node, Value, tree};

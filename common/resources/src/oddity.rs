@@ -77,6 +77,7 @@ oddities! {
 
     // Commands and journeys.
     CommandWarning, "command-warning", "a Nagios plugin reports WARNING";
+    DomainEndsSoon, "domain-ends-soon", "the registration of the domain ends soon";
     JourneySkip, "journey-skip", "a test of a journey is skipped, or fails as its file expects";
 }
 

@@ -7,8 +7,13 @@
 use percent_encoding::percent_decode_str;
 use probity_proto::probe_kind::ProbeKind;
 
+use crate::greetings;
+use crate::read::suggest;
+
 /// Limit for the options of a target, and for the parts of an option's name.
 const OPTIONS_MAX: usize = 64;
+/// A shell removes only straight quotes, and a word processor writes the others.
+const QUOTES: [char; 10] = ['"', '\'', '`', '“', '”', '„', '‘', '’', '«', '<'];
 
 /// A target, taken apart.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,6 +33,12 @@ pub struct TargetUrl {
 /// Splits a typed target into its scheme and the rest. If the scheme is missing, assumes `tcp` for
 /// a target of the form `host:port`, and `https` otherwise.
 pub fn split(target: &str) -> Result<(&'static str, &str), String> {
+    if let Some(meant) = with_repaired_scheme(target) {
+        return Err(format!("invalid target {target:?}: did you mean {meant}?"));
+    }
+    if target.starts_with(QUOTES) {
+        return Err(format!("invalid target {target:?}: leave out the quotes"));
+    }
     let is_port = |(host, port): (&str, &str)| !host.is_empty() && port.parse::<u16>().is_ok();
     let (scheme, rest) = match target.split_once("://").filter(|(s, _)| !s.contains(['/', '?'])) {
         Some(found) => found,
@@ -43,6 +54,20 @@ pub fn split(target: &str) -> Result<(&'static str, &str), String> {
     Ok((scheme, rest))
 }
 
+/// Corrects a start such as `https//` or `https:/`. `redis:6379` and `grpc/health` name hosts.
+fn with_repaired_scheme(target: &str) -> Option<String> {
+    const MARKS: [char; 4] = [':', ';', '/', '\\'];
+    let (scheme, after) = target.split_at(target.find(MARKS)?);
+    let (scheme, kind) = known_scheme(scheme).ok()?;
+    let rest = after.trim_start_matches(MARKS);
+    let is_right = match &after[..after.len() - rest.len()] {
+        ":" => rest.split(['/', '?']).next()?.parse::<u16>().is_ok(),
+        "/" => kind != ProbeKind::Http,
+        marks => marks.starts_with("://"),
+    };
+    if is_right { None } else { Some(format!("{scheme}://{rest}")) }
+}
+
 /// The kind of probe that a target names, if it begins with a known scheme.
 pub(crate) fn kind_of(target: &str) -> Option<ProbeKind> {
     known_scheme(target.split_once("://")?.0).ok().map(|(_, kind)| kind)
@@ -54,16 +79,23 @@ fn known_scheme(text: &str) -> Result<(&'static str, ProbeKind), String> {
             return Ok((scheme, kind));
         }
     }
-    Err(format!("unknown scheme {text:?} (known: {})", listed_schemes().join(", ")))
+    let known = listed_schemes();
+    let way = match suggest(text, &known)
+        .filter(|near| text.get(..1) == near.get(..1) || near.ends_with(text))
+    {
+        Some(near) => format!("did you mean {near}://?"),
+        None => "tcp://HOST:PORT checks any port".to_owned(),
+    };
+    Err(format!("unknown scheme {text:?} (known: {}); {way}", known.join(", ")))
 }
 
 /// The schemes that an error lists. The list begins with the web and the plain transports, and
-/// leaves out `icmp`, which is another name of `ping`.
+/// leaves out second names, such as `icmp` for `ping`.
 fn listed_schemes() -> Vec<&'static str> {
     const FIRST: [ProbeKind; 4] = [ProbeKind::Http, ProbeKind::Tcp, ProbeKind::Tls, ProbeKind::Udp];
     let others = ProbeKind::ALL.into_iter().filter(|kind| !FIRST.contains(kind));
     let schemes = FIRST.into_iter().chain(others).flat_map(|kind| kind.facts().schemes);
-    schemes.copied().filter(|scheme| *scheme != "icmp").collect()
+    schemes.copied().filter(|scheme| !["icmp", "postgresql"].contains(scheme)).collect()
 }
 
 impl TargetUrl {
@@ -78,6 +110,15 @@ impl TargetUrl {
         }
         .unwrap_or((rest, ""));
         let (host, path) = place.split_once('/').unwrap_or((place, ""));
+        let greeting = greetings::of(scheme);
+        if greeting.is_some() && (rest.contains('@') || !path.is_empty()) {
+            // The text may have a password, so the error does not quote it.
+            return Err(format!(
+                "the probe does not log in, so it takes no user, password or database: \
+                 expected {scheme}://HOST or {scheme}://HOST:PORT"
+            ));
+        }
+        let usual_port = if kind == ProbeKind::Tls { Some(443) } else { greeting.map(|g| g.port) };
         let (address, part) = match kind {
             ProbeKind::Dns if !place.contains('/') => {
                 return Err(format!(
@@ -95,10 +136,12 @@ impl TargetUrl {
             _ if !path.is_empty() => {
                 return Err(format!("{target:?} has a path, which {scheme}:// does not take"));
             }
-            ProbeKind::Tls if !host.contains(':') || host.ends_with(']') => {
-                (format!("{host}:443"), None)
-            }
-            _ => (host.to_owned(), None),
+            _ => match usual_port {
+                Some(port) if !host.contains(':') || host.ends_with(']') => {
+                    (format!("{host}:{port}"), None)
+                }
+                Some(_) | None => (host.to_owned(), None),
+            },
         };
         Ok(TargetUrl { scheme, kind, address, part, options: options(scheme, query)? })
     }
@@ -106,11 +149,16 @@ impl TargetUrl {
 
 fn options(scheme: &str, query: &str) -> Result<Vec<(String, String)>, String> {
     let (implied, prefix) = match scheme {
-        "grpcs" => (Some("tls"), ""),
+        "grpcs" | "rediss" => (Some("tls"), ""),
         "trace" => (Some("trace"), "trace."),
         _ => (None, ""),
     };
     let mut all = Vec::from_iter(implied.map(|key| (key.to_owned(), "{}".to_owned())));
+    if let Some(greeting) = greetings::of(scheme) {
+        let texts = [("send", greeting.send), ("expect", greeting.expect)].into_iter();
+        let texts = texts.filter(|(_, text)| !text.is_empty());
+        all.extend(texts.map(|(key, text)| (key.to_owned(), text.to_owned())));
+    }
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let bare = if matches!(pair, "dnssec" | "tls") { "{}" } else { "true" };
         let (key, value) = pair.split_once('=').unwrap_or((pair, bare));
@@ -130,8 +178,11 @@ mod tests {
 
     #[test]
     fn unknown_scheme_lists_the_known_ones() {
-        let known = "https, http, tcp, tls, udp, dns, ping, trace, grpc, grpcs, ws, wss";
+        let known = "https, http, tcp, redis, rediss, postgres, smtp, ssh, tls, udp, dns, ping, \
+                     trace, grpc, grpcs, ws, wss, domain";
 
-        assert_eq!(split("ftp://a.test"), Err(format!("unknown scheme \"ftp\" (known: {known})")));
+        let error =
+            format!("unknown scheme \"ftp\" (known: {known}); tcp://HOST:PORT checks any port");
+        assert_eq!(split("ftp://a.test"), Err(error));
     }
 }

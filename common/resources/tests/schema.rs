@@ -30,7 +30,8 @@ const BEYOND_SCHEMA: &[&str] = &[
     "does not fit the values",
     "so failOn has no effect",
     // Which alerts a probe can have depends on its kind.
-    "only a command reports WARNING",
+    "only a command or a domain warns",
+    "invalid domain",
     // What an objective needs depends on its SLO.
     "either to the SLO, or to each of its objectives",
     "the budgeting method",

@@ -61,9 +61,11 @@ const FAIL_ON: &str = "probe/fail-on";
 const OLD_TLS: &str = "probe/old-tls";
 /// The capability for `$(secrets.NAME)`.
 const SECRETS: &str = "probe/secrets";
+/// The capability for the kind `domain`. An older prober would only miss its runs.
+pub(crate) const DOMAIN: &str = "probe/domain";
 /// Capabilities that a check may require. A probe option needs a capability here only if an older
 /// prober would silently ignore the option instead of rejecting the check.
-const NEEDED: [&str; 6] = [HTTP3, FAIL_ON, OLD_TLS, SECRETS, CHOSEN_TESTS, WARNINGS];
+const NEEDED: [&str; 7] = [HTTP3, FAIL_ON, OLD_TLS, SECRETS, CHOSEN_TESTS, WARNINGS, DOMAIN];
 
 /// The capabilities that a prober must have to run a check.
 pub(crate) fn needs(spec: &CheckSpec) -> Vec<String> {
@@ -74,6 +76,7 @@ pub(crate) fn needs(spec: &CheckSpec) -> Vec<String> {
     let has_old_tls = tls.is_some_and(|tls| tls.old_versions);
     [
         (HTTP3, is_http3),
+        (DOMAIN, matches!(kind, Some(Kind::Domain(_)))),
         (FAIL_ON, !spec.fail_on.is_empty()),
         (OLD_TLS, has_old_tls),
         (SECRETS, !spec.secrets.is_empty()),

@@ -463,3 +463,12 @@ fn overload_with_a_result_now_and_then_pages_once() {
         assert_eq!((to_shop.count(), told(&world).len()), (episodes, open));
     }
 }
+
+#[test]
+fn registry_without_an_answer_is_only_a_ticket() {
+    let mut world = world();
+
+    run(&mut world, 90, only("web", Reason::RegistrationUnknown));
+
+    assert_eq!(told(&world), ["shop ProbityBlind ticket"]);
+}

@@ -29,6 +29,10 @@ pub(crate) fn failure(kind: &str, run: &Run) -> (&'static str, String) {
         }
         Some(RunStep::Command) => ("command", detail),
         Some(RunStep::Dns) => ("DNS", detail),
+        Some(RunStep::Registration) => ("domain", detail),
+        Some(RunStep::Connect) if kind == "dns" => ("DNS server", detail),
+        Some(RunStep::Connect) if kind == "udp" => ("UDP", detail),
+        Some(RunStep::Connect) if matches!(kind, "icmp" | "trace") => ("ping", detail),
         Some(RunStep::Connect) => ("TCP", detail),
         Some(RunStep::StartTls) => ("STARTTLS", detail),
         Some(RunStep::Tls) => ("TLS", detail),
@@ -52,9 +56,10 @@ pub(crate) fn failure(kind: &str, run: &Run) -> (&'static str, String) {
 /// Returns the steps that a bad run completed, such as `DNS` and `TCP`. Each step comes with its
 /// duration in seconds. `failed` names the step at which the run failed.
 fn passed<'a>(run: &'a Run, failed: &'a str) -> impl Iterator<Item = (&'static str, f64)> + 'a {
-    let steps = run.phases.iter().filter_map(|phase| {
+    let steps = run.phases.iter().filter_map(move |phase| {
         let name = match phase.name.as_str() {
             "resolve" => "DNS",
+            "connect" if matches!(failed, "DNS server" | "UDP") => return None,
             "connect" => "TCP",
             "tls" => "TLS",
             _ => return None,

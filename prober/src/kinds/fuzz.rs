@@ -38,6 +38,11 @@ pub fn http1_answer(bytes: &[u8]) {
     kinds::http::fuzz_http1(bytes);
 }
 
+/// Fuzzes the parsers of RDAP.
+pub fn rdap(bytes: &[u8]) {
+    kinds::domain::fuzz(bytes);
+}
+
 /// Fuzzes the parser of gRPC health responses.
 pub fn grpc(bytes: &[u8]) {
     kinds::grpc::fuzz(bytes);

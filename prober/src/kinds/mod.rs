@@ -3,6 +3,7 @@
 //! `Runnable` in its own file or folder.
 
 mod dns;
+mod domain;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
 mod grpc;
@@ -52,6 +53,7 @@ macro_rules! options_of {
             Kind::Push(check) => check,
             Kind::Command(check) => check,
             Kind::Browser(check) => check,
+            Kind::Domain(check) => check,
         }
     };
 }

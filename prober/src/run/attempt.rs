@@ -52,6 +52,8 @@ pub(crate) struct Attempt<'c> {
     pub(crate) deadline: Instant,
     pub(crate) phases: Phases,
     pub(crate) peer: String,
+    /// The message of the run if it is good.
+    pub(crate) good_message: String,
     pub(crate) needs: Needs,
     pub(crate) trail: Trail,
     pub(crate) facts: Vec<(&'static str, String)>,
@@ -88,6 +90,7 @@ impl<'c> Attempt<'c> {
             deadline,
             phases: Phases::start(),
             peer: String::new(),
+            good_message: String::new(),
             needs: Needs::default(),
             trail: Trail::default(),
             facts: Vec::new(),
@@ -148,7 +151,7 @@ impl<'c> Attempt<'c> {
         (duration, phases): Timed,
     ) -> RunResult {
         let Failure { reason, message, http_status, body_start } =
-            outcome.err().unwrap_or(Failure::new(Reason::Good, ""));
+            outcome.err().unwrap_or(Failure::new(Reason::Good, self.good_message));
         for (_, fact) in &mut self.facts {
             // Do not redact plain numbers. They are measurements, not text from the target, and may
             // contain the digits of a secret by chance.

@@ -127,6 +127,7 @@ mod tests {
             facts: Vec::new(),
             oddities: Default::default(),
             certificate_expires_s: None,
+            good_message: String::new(),
             secrets: &[],
             has_default_days: false,
             path: Vec::new(),

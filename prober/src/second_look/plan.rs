@@ -50,12 +50,14 @@ pub(super) struct Question {
 
 /// The options of a check that can get a look.
 pub(super) fn kind_of(spec: &CheckSpec) -> Option<&Kind> {
-    use ProbeKind::{Browser, Command, Dns, Grpc, Http, Icmp, Push, Tcp, Tls, Udp, Websocket};
+    use ProbeKind::{
+        Browser, Command, Dns, Domain, Grpc, Http, Icmp, Push, Tcp, Tls, Udp, Websocket,
+    };
     let kind = spec.kind.as_ref()?.kind.as_ref()?;
     let has_looks = match kind.probe_kind() {
         Http | Tls | Tcp | Grpc | Websocket | Dns => true,
         Icmp => kind.label() != "trace",
-        Udp | Push | Command | Browser => false,
+        Udp | Push | Command | Browser | Domain => false,
     };
     (has_looks && !spec.invert && spec.second_look() != LookMode::None).then_some(kind)
 }

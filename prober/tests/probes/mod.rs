@@ -3,7 +3,9 @@
 
 mod bad_targets;
 mod budget;
+mod domain;
 mod frame;
+mod greetings;
 mod http;
 #[cfg(feature = "http3")]
 mod http3;

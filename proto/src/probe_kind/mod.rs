@@ -8,6 +8,7 @@ mod browser;
 mod command;
 mod description;
 mod dns;
+mod domain;
 mod grpc;
 mod http;
 mod icmp;
@@ -80,6 +81,7 @@ probe_kinds! {
     Push: "push", PushCheck;
     Command: "command", CommandCheck;
     Browser: "browser", BrowserCheck;
+    Domain: "domain", DomainCheck;
 }
 
 impl fmt::Display for ProbeKind {

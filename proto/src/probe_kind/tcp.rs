@@ -10,7 +10,7 @@ use crate::v1::{DrillMode, DrillObstacle, TcpCheck};
 impl Description for TcpCheck {
     fn facts() -> Facts {
         Facts {
-            schemes: &["tcp"],
+            schemes: &["tcp", "redis", "rediss", "postgres", "postgresql", "smtp", "ssh"],
             may_be_bare: true,
             runs_in_prober: true,
             has_send_and_expect: true,

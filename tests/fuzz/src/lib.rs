@@ -106,6 +106,8 @@ entries! {
         budget = Budget::WINDOW;
     http1_answer: "heads and bodies of HTTP/1 answers, whole and in pieces: \
         prober/src/kinds/http/http1", probity_prober::fuzz::http1_answer, entries::http1_seeds;
+    rdap: "the answers of domain registries: prober/src/kinds/domain",
+        probity_prober::fuzz::rdap, entries::rdap_seeds;
     redirect: "redirects: the next URL, and the headers that are sent to it: \
         prober/src/kinds/http", probity_prober::fuzz::redirect, entries::redirect_seeds;
     blackbox_query: "queries of /probe and the scrape's time-out, as far as the check of each kind \

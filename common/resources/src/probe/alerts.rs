@@ -21,7 +21,8 @@ fields! {
         certificate_expires_within: Option<u64> = duration(),
         /// Alerts when too many good runs take longer than this. It must be below the timeout.
         slower_than: Option<u64> = duration(),
-        /// Alerts when a command with `format: nagios` has reported WARNING for this time.
+        /// Alerts when a command with `format: nagios` has reported WARNING for this time, or
+        /// when the registration of a domain ends soon.
         warning_for: Option<u64> = duration(),
         /// For slowerThan: the share of runs, in percent, that must not take longer.
         percentile: u32 = positive_number(percentile, "99.9", Some(100)).or("95"),
@@ -53,18 +54,23 @@ pub(super) fn alerts(
     mistakes: &mut Mistakes,
 ) -> Vec<ProbeAlert> {
     let mut found: Vec<ProbeAlert> = Vec::new();
+    let kind = spec.kind.as_ref().and_then(|kind| kind.kind.as_ref());
+    let is_domain = matches!(kind, Some(check_kind::Kind::Domain(_)));
     for f in all {
         let (condition, name, severity) = if let Some(us) = f.down_for {
             (Condition::DownForUs(us), "down", PAGE)
         } else if let Some(us) = f.certificate_expires_within {
             (Condition::CertificateExpiresWithinUs(us), "certificate", TICKET)
         } else if let Some(us) = f.slower_than {
+            if is_domain {
+                f.here.mistake(mistakes, "slowerThan", "a domain is never slow", "leave it out");
+            }
             (Condition::SlowerThan(slower_than(f, us, spec, mistakes)), "slow", TICKET)
         } else if let Some(us) = f.warning_for {
-            let kind = spec.kind.as_ref().and_then(|kind| kind.kind.as_ref());
-            if kind.is_some_and(|kind| !matches!(kind, check_kind::Kind::Command(_))) {
+            if !is_domain && kind.is_some_and(|kind| !matches!(kind, check_kind::Kind::Command(_)))
+            {
                 let hint = "use downFor with `severity: ticket`";
-                f.here.mistake(mistakes, "warningFor", "only a command reports WARNING", hint);
+                f.here.mistake(mistakes, "warningFor", "only a command or a domain warns", hint);
             }
             (Condition::WarningForUs(us), "warning", TICKET)
         } else {

@@ -6,6 +6,7 @@ mod assertion;
 mod discovery;
 mod dns;
 mod dns_types;
+mod domain;
 mod drill;
 pub(crate) mod fields;
 mod grpc;
@@ -44,6 +45,7 @@ use crate::read::At;
 use alerts::AlertFields;
 pub use assertion::{json_path, regex};
 pub use dns_types::{rcode_name, record_type_name, record_type_number};
+pub use domain::registered_name;
 pub use http::{
     BODY_BYTES_DEFAULT, BODY_BYTES_MAX, CODINGS, DECOMPRESSED_BYTES_DEFAULT, HTTP_VERSIONS,
     proxy_url,
@@ -74,10 +76,10 @@ fields! {
         target: Option<String> = text_like("https://example.com/"),
         /// Several targets, instead of target: a list, or a source. Each is a separate check.
         targets: Option<(Vec<Target>, Option<Discovery>)> = discovery::list_or_source(),
-        /// Time between two runs on one prober. The default of a journey is 5m.
+        /// Time between two runs on one prober. The default of a journey or a domain is 5m.
         interval: u64 = duration_in("100ms", "1d").or(DEFAULT_INTERVAL),
         /// A run that takes longer, with its retries, is bad. It is at most the interval, and so is
-        /// its default. The default of a journey is 30s.
+        /// its default. The default of a journey or a domain is 30s.
         timeout: u64 = duration_in("1ms", "1d").or(DEFAULT_TIMEOUT),
         /// Timeout of a single attempt, so that time is left for retries; at most the timeout.
         attempt_timeout: u64 = duration_in("1ms", "1d").by_default("timeout"),
@@ -137,6 +139,8 @@ fields! {
         command: Option<Kind> = object(runner::command).map(Kind::Command),
         /// A journey: a Playwright test file that a runner offers. The target is its baseURL.
         browser: Option<Kind> = object(runner::browser).map(Kind::Browser),
+        /// The registration of a domain. The prober asks its registry once a day (RDAP).
+        domain: Option<Kind> = object(domain::domain).map(Kind::Domain).switch(),
     }
     rules [
         Rule::excludes("targets", &["target"]),
@@ -148,6 +152,7 @@ fields! {
         Rule::excludes("command", &runner::NET_KEYS).hint("a command opens its own connections"),
         Rule::excludes("command", &["drill"]).hint("a command cannot be drilled"),
         Rule::excludes("browser", &runner::ATTEMPT_KEYS).hint("a journey runs once"),
+        Rule::excludes("domain", &domain::TARGET_KEYS).hint("the probe asks only a registry"),
         kind_or_target_is_given(),
     ]
 }
@@ -237,20 +242,32 @@ fn take_kind(f: &mut ProbeFields) -> Option<Kind> {
         ProbeKind::Push => f.push.take(),
         ProbeKind::Command => f.command.take(),
         ProbeKind::Browser => f.browser.take(),
+        ProbeKind::Domain => f.domain.take(),
     })
+}
+
+/// Journeys and domains have their own defaults for the interval and the timeout.
+fn apply_slower_defaults(f: &mut ProbeFields) {
+    let (interval_us, timeout_us) = if f.browser.is_some() {
+        (runner::JOURNEY_INTERVAL_US, runner::JOURNEY_TIMEOUT_US)
+    } else if f.domain.is_some() {
+        (domain::INTERVAL_US, domain::TIMEOUT_US)
+    } else {
+        return;
+    };
+    if !f.here.has("interval") {
+        f.interval = interval_us;
+    }
+    if !f.here.has("timeout") {
+        f.timeout = timeout_us;
+    }
 }
 
 fn probe(mut f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
     static USUAL_HTTP: LazyLock<HttpCheck> = LazyLock::new(|| object(http::http).value_of("{}"));
-    let is_journey = f.browser.is_some();
+    apply_slower_defaults(&mut f);
     let given = take_kind(&mut f);
     let here = &f.here;
-    if is_journey && !here.has("interval") {
-        f.interval = runner::JOURNEY_INTERVAL_US;
-    }
-    if is_journey && !here.has("timeout") {
-        f.timeout = runner::JOURNEY_TIMEOUT_US;
-    }
     let url = f.target.clone().filter(|target| is_url(target));
     let by_url = || Some(Kind::Http(HttpCheck { url: url?, ..USUAL_HTTP.clone() }));
     let kind = given.or_else(by_url);

@@ -5,7 +5,7 @@ use probity_proto::lower;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::*;
 
-use super::http;
+use super::{domain, http};
 use crate::urls::probe_url;
 
 /// Creates the check of a discovered target. The error says why the target cannot be checked.
@@ -40,6 +40,9 @@ pub(super) fn lowered(spec: &CheckSpec) -> Result<(), String> {
         Some(Kind::Browser(check)) if !check.base_url.is_empty() => probe_url(&check.base_url),
         Some(Kind::Tcp(check)) => host_port(&check.address),
         Some(Kind::Tls(check)) => host_port(&check.address),
+        Some(Kind::Domain(DomainCheck { name, .. })) if domain::registered_name(name).is_none() => {
+            Err(format!("invalid domain {name:?}: expected a name such as example.com"))
+        }
         _ => Ok(()),
     }
 }

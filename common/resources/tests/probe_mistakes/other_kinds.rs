@@ -57,7 +57,7 @@ fn tls_and_tcp() {
     check(
         "target: a:1\ntcp: {}\ntls: {}",
         &["3:6: spec.tls: several kinds of probe are given (keep one of http, tcp, dns, icmp, \
-             tls, udp, grpc, websocket, push, command, browser)"],
+             tls, udp, grpc, websocket, push, command, browser, domain)"],
     );
 }
 
@@ -198,6 +198,6 @@ fn udp_grpc_and_websockets() {
     check(
         "target: h\nudp: {}\ngrpc: {}",
         &["3:7: spec.grpc: several kinds of probe are given (keep one of http, tcp, dns, icmp, \
-             tls, udp, grpc, websocket, push, command, browser)"],
+             tls, udp, grpc, websocket, push, command, browser, domain)"],
     );
 }

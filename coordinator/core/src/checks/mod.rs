@@ -133,7 +133,10 @@ pub fn placement_of(
 ) -> Result<Placement, String> {
     let placement = lower::placement(&probe.placement.clone().unwrap_or_default(), target)?;
     let mut needs = ranking::needs(check);
-    if probe.alerts.iter().any(|rule| matches!(rule.condition, Some(Condition::WarningForUs(_)))) {
+    // Each prober that knows domains reports their warnings, also without a runner.
+    if probe.alerts.iter().any(|rule| matches!(rule.condition, Some(Condition::WarningForUs(_))))
+        && !needs.iter().any(|need| need == ranking::DOMAIN)
+    {
         needs.push(probity_proto::runner::WARNINGS.to_owned());
     }
     needs.extend(crate::offers::need(check.kind.as_ref(), namespace));

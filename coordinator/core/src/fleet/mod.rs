@@ -253,7 +253,9 @@ pub(crate) fn change(state: &mut State, op: &FleetChange) {
 fn needed(state: &State, capabilities: &[Capability]) -> Vec<&'static str> {
     let mut names = ranking::needed_capabilities(capabilities);
     if !state.follows(Rule::RunnerCapabilities) {
-        names.retain(|name| ![runner::CHOSEN_TESTS, runner::WARNINGS].contains(name));
+        names.retain(|name| {
+            ![runner::CHOSEN_TESTS, runner::WARNINGS, ranking::DOMAIN].contains(name)
+        });
     }
     names
 }

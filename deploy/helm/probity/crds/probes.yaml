@@ -101,7 +101,7 @@ spec:
                       nullable: true
                       type: string
                     warningFor:
-                      description: "Alerts when a command with `format: nagios` has reported WARNING for this time."
+                      description: "Alerts when a command with `format: nagios` has reported WARNING for this time, or when the registration of a domain ends soon."
                       nullable: true
                       type: string
                   type: object
@@ -608,6 +608,30 @@ spec:
                     description: "Record type by name (A, HTTPS, ...) or number (65, TYPE65). Default: A."
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              domain:
+                description: The registration of a domain. The prober asks its registry once a day (RDAP).
+                nullable: true
+                properties:
+                  bootstrap:
+                    description: "The URL of the list of registries (RFC 9224). Default: https://data.iana.org/rdap/dns.json."
+                    nullable: true
+                    type: string
+                  name:
+                    description: "The name as it was registered, without www. Default: $(target.address)."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  server:
+                    description: >-
+                      The base URL of the registry's RDAP service, instead of the one in the
+                      bootstrap list.
+                    nullable: true
+                    type: string
+                  warnWithin:
+                    description: "Runs warn when the registration ends within this time. An alert with warningFor tells. Range: 1d to 366d. Default: 21d."
+                    nullable: true
+                    type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               drill:
@@ -1647,7 +1671,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               interval:
-                description: "Time between two runs on one prober. The default of a journey is 5m. Range: 100ms to 1d. Default: 30s."
+                description: "Time between two runs on one prober. The default of a journey or a domain is 5m. Range: 100ms to 1d. Default: 30s."
                 nullable: true
                 type: string
               invert:
@@ -2200,7 +2224,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               timeout:
-                description: "A run that takes longer, with its retries, is bad. It is at most the interval, and so is its default. The default of a journey is 30s. Range: 1ms to 1d. Default: 10s."
+                description: "A run that takes longer, with its retries, is bad. It is at most the interval, and so is its default. The default of a journey or a domain is 30s. Range: 1ms to 1d. Default: 10s."
                 nullable: true
                 type: string
               tls:

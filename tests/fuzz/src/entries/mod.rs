@@ -17,7 +17,7 @@ pub(crate) use request::{
 };
 pub(crate) use target::{
     certificate_seeds, coding_seeds, dns_seeds, grpc_seeds, http1_seeds, icmp_seeds, lookup_seeds,
-    ocsp_seeds, redirect_seeds,
+    ocsp_seeds, rdap_seeds, redirect_seeds,
 };
 pub(crate) use text::{
     blackbox, blackbox_seeds, cel_seeds, chaostoolkit, chaostoolkit_seeds, discovery,

@@ -131,3 +131,10 @@ pub(crate) fn redirect_seeds() -> Vec<Vec<u8>> {
         "https://a.test/\nhttps://u:p@a.test/",
     ])
 }
+
+pub(crate) fn rdap_seeds() -> Vec<Vec<u8>> {
+    let list = br#"{"services": [[["test"], ["https://rdap.test/"]]]}"#;
+    let domain = br#"{"objectClassName": "domain", "status": ["active"],
+        "events": [{"eventAction": "expiration", "eventDate": "2030-01-12T04:00:00Z"}]}"#;
+    vec![list.to_vec(), domain.to_vec()]
+}

@@ -1,6 +1,7 @@
 //! Words for each kind of problem: what is broken, how badly, why, and what to do.
 
 use probity_proto::check::CheckName;
+use probity_proto::run_steps::RunStep;
 use probity_proto::text::printable;
 use probity_proto::times::{duration, exact, moment};
 use probity_proto::units;
@@ -189,6 +190,9 @@ fn down(
     observed: &Observed,
     next_step: String,
 ) -> Parts {
+    if let Some(parts) = lapsed_domain(subject, observed) {
+        return parts;
+    }
     let runs = episode.outage.unwrap_or_default();
     let failed = runs.bad;
     let is_partial =
@@ -206,6 +210,19 @@ fn down(
     let keeps_returning = is_partial && observed.probers_bad == observed.probers_assigned;
     let state = if keeps_returning { "failing" } else { "down" };
     Parts { outlook, why: reasons(observed), next_step, ..Parts::of_state(subject, state) }
+}
+
+/// The site of such a domain may still work, so the words do not call it down.
+fn lapsed_domain(subject: &str, observed: &Observed) -> Option<Parts> {
+    let run = observed.run.as_ref()?;
+    if run.reason().step() != Some(RunStep::Registration) {
+        return None;
+    }
+    Some(Parts {
+        extent: printable(&run.message).into_owned(),
+        next_step: "ask the registrar; the prober asks the registry again each hour".to_owned(),
+        ..Parts::of_state(subject, "at risk")
+    })
 }
 
 fn slow(subject: &str, counted: &Slow, next_step: String) -> Parts {
@@ -374,6 +391,9 @@ fn blind_cause(blind: &BlindCheckRecord) -> String {
     match blind.cause() {
         BlindCause::NoProber => "no working prober".to_owned(),
         BlindCause::Unplaceable => "no prober suits the probe".to_owned(),
+        BlindCause::Missed if blind.reason() == Reason::RegistrationUnknown => {
+            "the registry of a domain cannot be asked, or gives no date".to_owned()
+        }
         BlindCause::Missed => format!("runs are missed: {}", blind.reason().label()),
         BlindCause::Unreported => "reports are late or missing".to_owned(),
         BlindCause::Source => "the source of an SLO gives no data".to_owned(),

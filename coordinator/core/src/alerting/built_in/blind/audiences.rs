@@ -93,13 +93,15 @@ pub(super) fn find(
 ) -> Found {
     let namespace = check.namespace.as_str();
     let source = AlertSource::Probe { probe: &check.probe, target: &check.target_key };
-    let is_new = is_mistake(blind) && probes.has_never_run(state, check);
+    // A person cannot repair a registry, and a domain does not lapse in one night.
+    let is_ticket = blind.reason() == Reason::RegistrationUnknown
+        || is_mistake(blind) && probes.has_never_run(state, check);
     of_alerts(
         state,
         &alert(namespace, source, Labels::new()),
         own_alerts(state, namespace, &check.probe, &check.target_key),
         blind,
-        is_new,
+        is_ticket,
     )
 }
 

@@ -233,7 +233,7 @@ pub(crate) fn labels_of(
         Condition::DownForUs(_) => labels::PROBE_DOWN,
         Condition::CertificateExpiresWithinUs(_) => "ProbityCertificateExpires",
         Condition::SlowerThan(_) => labels::PROBE_SLOW,
-        Condition::WarningForUs(_) => "ProbityCommandWarning",
+        Condition::WarningForUs(_) => "ProbityProbeWarning",
     };
     let mut labels = vec![("alertname", alert_name), ("probe", probe), ("rule", rule)];
     // A probe with one unnamed target has no label for it.

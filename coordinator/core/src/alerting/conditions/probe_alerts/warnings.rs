@@ -1,4 +1,4 @@
-//! Evaluates `warningFor`: a Nagios plugin has reported WARNING for some time.
+//! Evaluates `warningFor`: a Nagios plugin or a domain probe has warned for some time.
 //!
 //! Such a run is good, so the votes do not show it. Each prober has a period of warnings instead,
 //! which only an OK ends: a disk that goes from WARNING to CRITICAL has not recovered. This file
