@@ -1,15 +1,18 @@
-//! Lets commands find the `up` with a login that runs in their directory.
+//! Lets commands find the `up` that runs in their directory.
 //!
 //! `up` writes its address and the place of its admin's certificate into its data directory, and
 //! locks that file while it runs. So a file that is left over or copied leads no command astray.
+//! A second such file tells `add` which folders `up` reads.
 
 use std::fs::{File, TryLockError};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 const FILE: &str = "up.lock";
+const FILE_OF_PATHS: &str = "up-files.lock";
 const FILE_BYTES_MAX: u64 = 8 << 10;
 /// Limit for the entries that are tried as a data directory.
 const ENTRIES_MAX: usize = 200;
@@ -26,29 +29,60 @@ impl LocalUp {
     /// Commands find this `up` until the returned file is dropped.
     pub(crate) fn announce(mut self, data_dir: &Path) -> std::io::Result<File> {
         self.tls_dir = std::path::absolute(&self.tls_dir)?;
-        let path = data_dir.join(FILE);
-        probity_rpc::enrol::write(&path, &serde_json::to_string(&self)?, 0o600)
-            .map_err(std::io::Error::other)?;
-        let file = File::options().write(true).open(path)?;
-        file.lock()?;
-        Ok(file)
+        announce(&self, &data_dir.join(FILE))
     }
 
-    /// Looks in `probity-data` and in the current directory, and then for the only other data
-    /// directory in it.
     pub(crate) fn find() -> Option<LocalUp> {
-        if let Some(usual) = ["probity-data", "."].iter().find_map(|dir| read(Path::new(dir))) {
-            return Some(usual);
-        }
-        let entries = std::fs::read_dir(".").ok()?.flatten().take(ENTRIES_MAX);
-        let mut found = entries.filter_map(|entry| read(&entry.path()));
-        let first = found.next();
-        if found.next().is_some() { None } else { first }
+        find(FILE)
     }
 }
 
-fn read(data_dir: &Path) -> Option<LocalUp> {
-    let path = data_dir.join(FILE);
+/// The absolute paths that an `up` reads.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct LocalFiles {
+    pub(crate) paths: Vec<PathBuf>,
+    pub(crate) secrets_dir: PathBuf,
+}
+
+impl LocalFiles {
+    /// `add` finds the paths until the returned file is dropped.
+    pub(crate) fn announce(&self, data_dir: &Path) -> std::io::Result<File> {
+        announce(self, &data_dir.join(FILE_OF_PATHS))
+    }
+
+    pub(crate) fn find() -> Option<LocalFiles> {
+        find(FILE_OF_PATHS)
+    }
+
+    pub(crate) fn follows(&self, dir: &Path) -> bool {
+        let mut paths = self.paths.iter().flat_map(|path| path.canonicalize());
+        dir.canonicalize().is_ok_and(|dir| paths.any(|path| dir.starts_with(path)))
+    }
+}
+
+fn announce(facts: &impl Serialize, path: &Path) -> std::io::Result<File> {
+    probity_rpc::enrol::write(path, &serde_json::to_string(facts)?, 0o600)
+        .map_err(std::io::Error::other)?;
+    let file = File::options().write(true).open(path)?;
+    file.lock()?;
+    Ok(file)
+}
+
+/// Looks in `probity-data` and in the current directory, and then for the only other data directory
+/// in it.
+fn find<T: DeserializeOwned>(name: &str) -> Option<T> {
+    if let Some(usual) = ["probity-data", "."].iter().find_map(|dir| read(Path::new(dir), name)) {
+        return Some(usual);
+    }
+    let entries = std::fs::read_dir(".").ok()?.flatten().take(ENTRIES_MAX);
+    let mut found = entries.filter_map(|entry| read(&entry.path(), name));
+    let first = found.next();
+    if found.next().is_some() { None } else { first }
+}
+
+fn read<T: DeserializeOwned>(data_dir: &Path, name: &str) -> Option<T> {
+    let path = data_dir.join(name);
     // In a shared directory such as /tmp, another user must not attract the commands.
     let trusted = [nix::unistd::geteuid().as_raw(), Path::new(".").metadata().ok()?.uid()];
     let is_trusted =

@@ -8,10 +8,11 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use probity_proto::probe_kind::ProbeKind;
 use probity_proto::reason::Class;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::*;
-use probity_resources::proposal::{Content, Sample, Subject};
+use probity_resources::proposal::{Content, Sample, Subject, is_only_script};
 use tokio::time::Instant;
 
 use crate::kinds::{self, http};
@@ -25,35 +26,87 @@ const FAILURES_MAX: usize = 2;
 const PAUSE: Duration = Duration::from_millis(200);
 /// No run begins after this time.
 const TIME_MAX: Duration = Duration::from_secs(9);
+/// A port that is not a web server may never answer a request.
+const GUESS_TIMEOUT_US: u64 = 1_500_000;
 
-/// Runs the check of a target a few times. Takes 2 s, and with a slow target up to 20 s.
-pub fn look<'a>(context: &'a ProbeContext, subject: &'a Subject) -> BoxFuture<'a, Vec<Sample>> {
+/// Finds out what a typed target means, and runs its check a few times. Takes 2 s, and with a slow
+/// target up to 23 s.
+pub fn look<'a>(
+    context: &'a ProbeContext,
+    typed: &'a Subject,
+) -> BoxFuture<'a, (Subject, Vec<Sample>)> {
     Box::pin(async move {
-        let began = Instant::now();
-        let mut samples = Vec::new();
-        let mut reads_body = true;
-        while samples.len() < RUNS && (samples.is_empty() || began.elapsed() < TIME_MAX) {
-            if !samples.is_empty() {
-                tokio::time::sleep(PAUSE).await;
-            }
-            let reader = Reader::of(subject.check(), reads_body);
-            let procedure = reader.as_ref().map(|reader| reader as &dyn Procedure);
-            let result =
-                kinds::run_with(context, subject.check(), &RunInfo::default(), procedure).await;
-            if reads_body
-                && matches!(result.reason, Reason::BodyTooLarge | Reason::DecompressedTooLarge)
-            {
-                reads_body = false;
-                continue;
-            }
-            let answer = reader.and_then(|reader| reader.answer.into_inner());
-            samples.push(sample(&result, describe(answer).await));
-            if samples.len() == FAILURES_MAX && samples.iter().all(|s| s.failure.is_some()) {
-                break;
-            }
+        let mut subject = choose_reading(context, typed).await;
+        let mut samples = take_samples(context, &subject).await;
+        if samples.iter().any(|sample| sample.is_untrusted)
+            && let Some(unverified) = subject.unverified()
+        {
+            subject = unverified;
+            samples = take_samples(context, &subject).await;
         }
-        samples
+        (subject, samples)
     })
+}
+
+/// Returns the first reading of a target that gets a good answer in HTTP, or else the usual one.
+async fn choose_reading(context: &ProbeContext, typed: &Subject) -> Subject {
+    let mut readings = typed.other_readings();
+    let is_web = typed.kind() == ProbeKind::Http;
+    if is_web && !readings.is_empty() {
+        readings.insert(0, typed.clone());
+    }
+    for reading in readings {
+        let check = CheckSpec { timeout_us: GUESS_TIMEOUT_US, ..reading.check().clone() };
+        let result = kinds::run_boxed(context, &check, &RunInfo::default()).await;
+        let status = result.trail.http_status;
+        let is_meant = if is_untrusted(&result) {
+            is_web || reading.unverified().is_some()
+        } else {
+            result.reason == Reason::Good || matches!(status, 401 | 403) || is_web && status != 0
+        };
+        if is_meant {
+            return reading;
+        }
+        // The server speaks TLS, so plain HTTP would only get an error page.
+        if result.certificate_expires_s.is_some() {
+            break;
+        }
+    }
+    typed.clone()
+}
+
+fn is_untrusted(result: &RunResult) -> bool {
+    matches!(result.reason, Reason::TlsUntrusted | Reason::TlsNameMismatch | Reason::TlsExpired)
+}
+
+async fn take_samples(context: &ProbeContext, subject: &Subject) -> Vec<Sample> {
+    // A registry is asked once, and a server for SSH or mail may ban a client that keeps leaving.
+    let is_once = ["domain:", "ssh:", "smtp:"].iter().any(|start| subject.url().starts_with(start));
+    let runs = if is_once { 1 } else { RUNS };
+    let began = Instant::now();
+    let mut samples = Vec::new();
+    let mut reads_body = true;
+    while samples.len() < runs && (samples.is_empty() || began.elapsed() < TIME_MAX) {
+        if !samples.is_empty() {
+            tokio::time::sleep(PAUSE).await;
+        }
+        let reader = Reader::of(subject.check(), reads_body);
+        let procedure = reader.as_ref().map(|reader| reader as &dyn Procedure);
+        let result =
+            kinds::run_with(context, subject.check(), &RunInfo::default(), procedure).await;
+        if reads_body
+            && matches!(result.reason, Reason::BodyTooLarge | Reason::DecompressedTooLarge)
+        {
+            reads_body = false;
+            continue;
+        }
+        let answer = reader.and_then(|reader| reader.answer.into_inner());
+        samples.push(sample(&result, describe(answer).await));
+        if samples.len() == FAILURES_MAX && samples.iter().all(|s| s.failure.is_some()) {
+            break;
+        }
+    }
+    samples
 }
 
 /// Makes the request of an HTTP check, and keeps the answer.
@@ -93,8 +146,13 @@ async fn describe(answer: Option<http::Answer>) -> Sample {
         let page = http::Page::new(&answer.headers, &answer.body);
         let mut hasher = DefaultHasher::new();
         hasher.write(&answer.body);
-        let content = Content::of(&String::from_utf8_lossy(page.text()));
-        Sample { content, body_hash: hasher.finish() as u32, ..Sample::default() }
+        let text = String::from_utf8_lossy(page.text());
+        Sample {
+            content: Content::of(&text),
+            is_only_script: is_only_script(&text),
+            body_hash: hasher.finish() as u32,
+            ..Sample::default()
+        }
     };
     tokio::task::spawn_blocking(work).await.unwrap_or_default()
 }
@@ -112,6 +170,9 @@ fn sample(result: &RunResult, of_body: Sample) -> Sample {
     let validity = number("tls.server.not_before").zip(number("tls.server.not_after"));
     Sample {
         failure,
+        last_host: result.trail.host.clone(),
+        is_untrusted: is_untrusted(result),
+        remark: result.message.clone(),
         is_missed: result.reason.class() == Class::Missed,
         duration_us: result.duration.as_micros() as u64,
         status: number("http.response.status_code").unwrap_or(0) as u16,

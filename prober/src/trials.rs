@@ -101,7 +101,8 @@ async fn propose_probe(
     let subject = Subject::parse(&order.target)?;
     let name = CheckName::parse(&order.check).ok_or("the order names no probe")?.probe.to_owned();
     let options = Options { name, slo: None, one_prober: order.one_prober };
-    let proposal = propose(&subject, &look(context, &subject).await, &options);
+    let (subject, samples) = look(context, &subject).await;
+    let proposal = propose(&subject, &samples, &options);
     Ok(ProposedProbe {
         definition: proposal.yaml,
         summary: proposal.summary,

@@ -2,7 +2,9 @@
 
 use std::path::PathBuf;
 
+use clap::builder::PossibleValuesParser;
 use clap::{ArgGroup, Args};
+use probity_resources::chat::FORMATS;
 use probity_resources::proposal::slo_percent;
 
 #[derive(Debug, Args)]
@@ -27,14 +29,26 @@ pub(crate) struct NewFiles {
     /// one on each line, or - for standard input
     #[arg(value_name = "TARGET")]
     pub(crate) targets: Vec<String>,
-    /// Send all alerts to this URL of Slack, Teams, Discord, ntfy, Google Chat or any webhook. It
-    /// is stored as a secret; repeatable
+    /// Send all alerts to this URL of a service that --format lists, or of any webhook. It is
+    /// stored as a secret; repeatable
     #[arg(long, value_name = "URL")]
     pub(crate) notify: Vec<String>,
+    /// The service behind --notify, if its URL does not show that
+    #[arg(
+        long,
+        value_name = "SERVICE",
+        requires = "notify",
+        ignore_case = true,
+        value_parser = PossibleValuesParser::new(FORMATS.iter().map(|format| format.name))
+    )]
+    pub(crate) format: Option<String>,
+    /// If the certificate of a target cannot be verified, let its probe accept any
+    #[arg(short = 'k', long, requires = "targets")]
+    pub(crate) insecure: bool,
     /// Give each new probe an SLO of 30 days, such as 99.9%
     #[arg(long, value_name = "PERCENT", value_parser = slo_percent, requires = "targets")]
     pub(crate) slo: Option<String>,
-    /// Directory for the new files; no file is overwritten
+    /// Directory for the new files; no edit of yours is overwritten
     #[arg(long, value_name = "DIR", default_value = "monitoring", requires = "new")]
     pub(crate) dir: PathBuf,
 }

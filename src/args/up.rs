@@ -23,7 +23,7 @@ pub(crate) struct UpArgs {
     #[arg(long)]
     pub(crate) demo: bool,
     /// Apply these resources (file or directory) at the start, whenever they change, and on
-    /// SIGHUP; repeatable
+    /// SIGHUP; repeatable [default: monitoring, except with --demo]
     #[arg(short, long, value_name = "PATH")]
     pub(crate) file: Vec<PathBuf>,
     /// Delete the resources that the files have created, when they leave the files
@@ -54,7 +54,7 @@ pub(crate) struct UpArgs {
     /// Use the runner that listens on this socket, such as the service probity-runner
     #[arg(long, value_name = "PATH", conflicts_with = "runner")]
     pub(crate) runner_socket: Option<PathBuf>,
-    /// Directory for all data [default: ./probity-data]
+    /// Directory for all data [default: ./probity-data, or ./probity-demo with --demo]
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
     /// Port of the web page. If it is taken, `up` without a login or --config uses the next free

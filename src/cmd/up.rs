@@ -2,11 +2,14 @@
 //! cluster.
 
 mod certificates;
+mod deletion;
 mod first_tests;
 mod left_over;
 mod new_files;
+mod old_demo;
 mod resources;
 mod screen;
+mod waiting;
 
 use std::io::IsTerminal;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -17,7 +20,6 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use futures_util::future::join;
-use probity_api::Status;
 use probity_coordinator::config::{UpConfig, UpFile, UpFlags};
 use probity_coordinator::{Fatal, Node, OpenError, StartError};
 use probity_prober::ProberConfig;
@@ -44,13 +46,12 @@ use crate::{Fail, Outcome, exit};
 use certificates::{ADMIN, Certificates};
 use resources::Resources;
 use screen::CommandHints;
+use waiting::{wait_for_port, wait_for_probers};
 
 /// How long the probers of `probity up` may keep good outcomes. Each report costs a sync.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
 /// The same for the demo, whose alerts look at a few seconds.
 const DEMO_FLUSH_INTERVAL: Duration = Duration::from_secs(1);
-/// How long `up` waits for the probers to join.
-const PROBERS_TIMEOUT: Duration = Duration::from_secs(15);
 const ZONES: [&str; 3] = ["a", "b", "c"];
 const HTTP_PORT: u16 = 7600;
 const GRPC_PORT: u16 = 7601;
@@ -70,11 +71,11 @@ pub(super) async fn run(mut args: UpArgs) -> Outcome {
     server::begin("warn", &config.coordinator.otel);
     let added = new_files::add(&mut args, &config).await?;
     let again = new_files::arguments_to_continue(&args);
-    let mut resources = Resources::new(&args.file, &config.data_dir, args.prune)?;
+    let mut resources = Resources::new(&args, &config.data_dir)?;
     let stop = server::stop_on_signal();
     let reload = follow_hangups(&stop)?;
     // Nothing starts if a file has a mistake. But a server must monitor again after a reboot.
-    let needs_files = !(config.is_server && resources.list.exists());
+    let needs_files = !(resources.is_default || config.is_server && resources.list.exists());
     if needs_files {
         apply::check_shape(&resources.read().files?)?;
     }
@@ -96,6 +97,7 @@ pub(super) async fn run(mut args: UpArgs) -> Outcome {
     }
     let coordinator = coordinator.map_err(|e| Fail::of(exit::NO, &e))?;
     resources.warnings = coordinator.node.warnings().clone();
+    resources.list.shared = coordinator.node.own_resources().clone();
     let system = System {
         args,
         added,
@@ -133,7 +135,11 @@ fn read_config(args: &UpArgs) -> Result<UpFile, Fail> {
         external_url: args.external_url.clone(),
         login: args.login,
     };
-    UpFile::read(args.config.as_deref(), flags).map_err(Fail::misuse)
+    let mut file = UpFile::read(args.config.as_deref(), flags).map_err(Fail::misuse)?;
+    if args.demo {
+        old_demo::keep_apart(&mut file);
+    }
+    Ok(file)
 }
 
 /// The error of an `up` that has left its cluster. systemd does not restart after its exit code.
@@ -289,9 +295,7 @@ impl System {
         failed
     }
 
-    async fn serve(&mut self, mut resources: Resources, started: Instant) -> Result<(), Fail> {
-        new_files::create_secrets_dir(&self.config);
-        let _announcement = self.announce();
+    async fn start_probers(&mut self, resources: &mut Resources) -> Result<(), Fail> {
         let demo = if self.args.demo { Some(Demo::new(&mut self.ports)?) } else { None };
         if let Some(demo) = &demo {
             demo.start(&self.tasks, &self.stops.shop).await?;
@@ -316,13 +320,30 @@ impl System {
                 self.run_until_stopped(wait_for_port(http)).await?;
             }
         }
+        Ok(())
+    }
+
+    async fn serve(&mut self, mut resources: Resources, started: Instant) -> Result<(), Fail> {
+        new_files::create_secrets_dir(&self.config);
+        let _announcement = self.announce();
+        let _paths = if self.args.demo && self.args.file.is_empty() {
+            None
+        } else {
+            resources.announce(&self.config)
+        };
+        let data_dir = self.config.data_dir.clone();
         let mut api = Api::new(&self.settings(UpConfig::FILES))?;
+        if old_demo::may_be_left(&self.args, &self.config) {
+            self.run_until_stopped(old_demo::remove(&mut api, &resources, &data_dir).map(Ok))
+                .await?;
+        }
+        self.start_probers(&mut resources).await?;
         let hints = CommandHints::new(&self.settings(ADMIN));
         let needs_files = self.needs_files;
         let added = std::mem::take(&mut self.added);
         self.run_until_stopped(async {
             // Without this wait, apply would warn about each probe, because no prober could run it.
-            wait_for_probers(&mut api).await;
+            wait_for_probers(&mut api, ZONES.len()).await;
             match resources.apply(&mut api, resources.read()).await {
                 Ok(mut reply) => {
                     reply.notes.retain(|note| !first_tests::settles(&added, note));
@@ -331,7 +352,7 @@ impl System {
                 Err(fail) if needs_files => return Err(fail),
                 Err(fail) => resources::print_refusal(&fail),
             }
-            first_tests::send_messages(&mut api, &added, &hints).await;
+            first_tests::send_messages(&mut api, &added, &data_dir).await;
             screen::wait_until_probing(&mut api).await;
             Ok(())
         })
@@ -446,26 +467,4 @@ impl System {
             name,
         })
     }
-}
-
-/// Waits until all probers have joined. Stops waiting after a time limit.
-async fn wait_for_probers(api: &mut Api) {
-    let deadline = Instant::now() + PROBERS_TIMEOUT;
-    while Instant::now() < deadline {
-        if let Ok(status) = api.get::<Status>("/api/v1/status").await
-            && status.probers.alive >= ZONES.len() as u64
-        {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-}
-
-/// Waits until `address` accepts connections. Stops waiting after a time limit.
-async fn wait_for_port(address: SocketAddr) -> Result<(), Fail> {
-    let deadline = Instant::now() + PROBERS_TIMEOUT;
-    while Instant::now() < deadline && tokio::net::TcpStream::connect(address).await.is_err() {
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-    Ok(())
 }

@@ -3,7 +3,9 @@
 use probity_proto::v1::body_assertion::Assertion;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::resource::Spec;
-use probity_resources::proposal::{Content, Options, Proposal, Sample, Subject, propose};
+use probity_resources::proposal::{
+    Content, Options, Proposal, Sample, Subject, is_only_script, propose,
+};
 
 use crate::short_forms::{parse_text, probe_in};
 
@@ -183,6 +185,8 @@ fn names_are_short_and_differ() {
         ("shop.test:22", "shop-22"),
         ("ping://shop.test", "shop-ping"),
         ("http://[::1]:80", "localhost"),
+        ("Bäckerei.test/caf%C3%A9", "baeckerei-cafe"),
+        ("domain://shop.test", "shop-domain"),
         ("10.0.0.7:22", "10-0-0-7"),
     ] {
         assert_eq!(Subject::parse(target).unwrap().name(|name| taken.contains(&name)), expected);
@@ -202,5 +206,72 @@ fn lone_title_of_an_inner_page_that_moves_is_not_expected() {
         let samples = [page.clone(), page.clone(), last];
         let proposal = propose(&Subject::parse(target).unwrap(), &samples, &Options::default());
         assert_eq!(proposal.yaml.contains("Rain Ahead"), is_expected, "{}", proposal.yaml);
+    }
+}
+
+#[test]
+fn bad_state_of_health_does_not_count_as_good() {
+    let down = r#"{"status":"DOWN"}"#;
+    for (first, later, line) in [
+        (down, down, r#"notEquals: "DOWN""#),
+        (down, r#"{"status":"UP"}"#, r#"equals: "UP""#),
+        ("FAIL", "FAIL", r#"notContains: "FAIL""#),
+    ] {
+        let proposal = proposed(&[good(first), good(later), good(later)]);
+        assert!(proposal.yaml.contains(line), "{}", proposal.yaml);
+        assert_eq!(proposal.summary.contains("will page"), first == later);
+    }
+}
+
+#[test]
+fn note_says_what_the_probe_does_not_see() {
+    let at = |host: &str| Sample { is_redirected: true, last_host: host.into(), ..good("") };
+    let page = |body: &str| Sample {
+        is_only_script: is_only_script(&format!("<script src=a.js></script>{body}")),
+        ..good("")
+    };
+    let long = "You need to enable JavaScript to run this application.";
+    for (sample, expected) in [
+        (at("sso.test"), Some("It redirects to sso.test")),
+        (at("acme.test"), None),
+        (page(&format!("<noscript>{long}</noscript>")), Some("The page is only a script")),
+        (page(long), None),
+    ] {
+        let note = proposed(&[sample]).note;
+        assert_eq!(note.as_ref().and_then(|note| note.split(',').next()), expected);
+    }
+}
+
+#[test]
+fn mistyped_target_names_the_way() {
+    for (typed, way) in [
+        ("https//a.test", "mean https://a.test?"),
+        ("https:/a.test", "mean https://a.test?"),
+        ("http:a.test", "mean http://a.test?"),
+        ("htp://a.test", "mean http://?"),
+        ("“a.test”", "quotes"),
+        ("mysql://a.test", "tcp://HOST:PORT"),
+        ("postgres://me:s3cret@a.test/shop", "postgres://HOST"),
+        ("domain://www.a.test", "domain://a.test"),
+        ("domain://10.0.0.1", "such as example.com"),
+    ] {
+        let error = Subject::parse(typed).expect_err(typed);
+        assert!(error.contains(way) && !error.contains("s3cret"), "{error}");
+    }
+    assert_eq!(Subject::parse("redis:6379").unwrap().url(), "tcp://redis:6379");
+}
+
+#[test]
+fn each_kind_with_tls_can_accept_any_certificate() {
+    for scheme in ["https", "tls", "wss", "grpcs", "rediss"] {
+        let mut subject = Subject::parse(&format!("{scheme}://a.test:1")).unwrap();
+        assert!(subject.unverified().is_none());
+        subject.allow_any_certificate();
+        let options = Options { name: "a".into(), ..Options::default() };
+
+        let yaml = propose(&subject.unverified().expect(scheme), &[good("")], &options).yaml;
+
+        let kind = probe_in(&yaml).kind.unwrap().kind.unwrap();
+        assert!(kind.description().tls_use().options.unwrap().skip_verify, "{yaml}");
     }
 }

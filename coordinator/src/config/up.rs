@@ -71,6 +71,19 @@ impl UpFile {
         self.file.data_dir.clone().unwrap_or_else(|| "./probity-data".into())
     }
 
+    /// Gives the demo a directory of its own, unless one is set. Files that run beside the demo
+    /// still find their secrets.
+    pub fn use_demo_directory(&mut self) {
+        if self.file.data_dir.is_some() {
+            return;
+        }
+        let secrets = self.data_dir().join("secrets");
+        if secrets.is_dir() {
+            self.file.secrets_dir.get_or_insert(secrets);
+        }
+        self.file.data_dir = Some("./probity-demo".into());
+    }
+
     /// The addresses for HTTP and for gRPC, as far as they are set.
     pub fn listen(&self) -> [Option<SocketAddr>; 2] {
         [&self.file.listen.http, &self.file.listen.grpc].map(|set| set.as_ref().map(|a| a.0))

@@ -142,7 +142,7 @@ fn plan_look(
     let prober = trials::probers(state, &check, &Placement::default())?.swap_remove(0);
     let order = TrialOrder {
         check,
-        target: subject.url().to_owned(),
+        target: subject.typed().to_owned(),
         one_prober: placement::is_one_host(state),
         ..TrialOrder::default()
     };

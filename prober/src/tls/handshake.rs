@@ -79,10 +79,12 @@ pub(super) fn explain(error: &io::Error, settings: &Settings) -> (Failure, Optio
             failure.reason = Reason::TlsUntrusted;
             Some(Cause::Handshake)
         }
-        // The server does not speak TLS.
         Error::InvalidMessage(
             InvalidMessage::InvalidContentType | InvalidMessage::UnknownProtocolVersion,
-        ) => None,
+        ) => {
+            failure.message += " (the server does not speak TLS; for plain HTTP, write http://)";
+            None
+        }
         Error::AlertReceived(Alert::InternalError | Alert::CloseNotify) => Some(Cause::Hangup),
         Error::AlertReceived(
             Alert::HandshakeFailure

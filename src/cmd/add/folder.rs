@@ -27,19 +27,35 @@ pub(super) struct Known {
     pub(super) file: String,
 }
 
+impl Known {
+    /// The text of the file, or nothing if it is only planned.
+    pub(super) fn text(&self) -> String {
+        std::fs::read_to_string(&self.file).unwrap_or_default()
+    }
+}
+
+/// A receiver, and the name of the secret with its URL or its key.
+#[derive(Clone)]
+pub(super) struct KnownReceiver {
+    pub(super) known: Known,
+    pub(super) secret: String,
+}
+
 #[derive(Default)]
 pub(super) struct Folder {
     dir: PathBuf,
     /// The names of resources of all kinds.
     names: BTreeSet<String>,
     /// The probes, by the identity of their targets.
-    pub(super) probes: BTreeMap<String, Known>,
+    probes: BTreeMap<String, Known>,
     /// The receivers, by their secret URL.
-    pub(super) receivers: BTreeMap<String, Known>,
-    /// The receivers whose secret is missing, each with the name of that secret.
-    pub(super) unfinished: Vec<(Known, String)>,
+    pub(super) receivers: BTreeMap<String, KnownReceiver>,
+    /// The receivers whose secret is missing.
+    pub(super) unfinished: Vec<KnownReceiver>,
     /// The files to write, each with its mode.
     planned: Vec<(PathBuf, String, u32)>,
+    /// Planned files that then take the place of others.
+    renames: Vec<(PathBuf, PathBuf)>,
 }
 
 impl Folder {
@@ -94,14 +110,22 @@ impl Folder {
             Some(Receiver::Slack(slack)) => &slack.url_secret_ref,
             Some(Receiver::Teams(teams)) => &teams.url_secret_ref,
             Some(Receiver::Webhook(webhook)) => &webhook.url_secret_ref,
-            Some(Alertmanager(_) | Email(_) | Opsgenie(_) | Pagerduty(_)) | None => return,
+            Some(Pagerduty(pagerduty)) => &pagerduty.routing_key_secret_ref,
+            Some(Alertmanager(_) | Email(_) | Opsgenie(_)) | None => return,
         };
         let path = secrets_dir.join(secret);
+        let known = KnownReceiver { known, secret: secret.clone() };
         if let Ok(url) = probity_input::text::read_file(&path, SECRET_BYTES_MAX) {
             self.receivers.insert(url.trim().to_owned(), known);
         } else if !exists(&path) {
-            self.unfinished.push((known, secret.clone()));
+            self.unfinished.push(known);
         }
+    }
+
+    /// The probe of a target, in any of its readings.
+    pub(super) fn probe_of(&self, subject: &Subject) -> Option<Known> {
+        let find = |reading: &Subject| self.probes.get(&identity(reading)).cloned();
+        find(subject).or_else(|| subject.other_readings().iter().find_map(find))
     }
 
     pub(super) fn is_taken(&self, name: &str) -> bool {
@@ -121,6 +145,13 @@ impl Folder {
         self.names.insert(name.to_owned());
         self.planned.push((path, yaml, 0o666));
         known
+    }
+
+    /// Plans a new text for a file that is still as `add` wrote it.
+    pub(super) fn plan_replacement(&mut self, known: &Known, yaml: String) {
+        let next = PathBuf::from(format!("{}.{}.new", known.file, std::process::id()));
+        self.planned.push((next.clone(), yaml, 0o666));
+        self.renames.push((next, known.file.clone().into()));
     }
 
     /// Plans a file that only its owner can read, unless it exists. It is written first, so that a
@@ -145,6 +176,10 @@ impl Folder {
                 let path = path.display();
                 return Err(Fail::no(format!("cannot write {path}: {error}; nothing was written")));
             }
+        }
+        for (next, path) in &self.renames {
+            std::fs::rename(next, path)
+                .map_err(|error| Fail::no(format!("cannot replace {}: {error}", path.display())))?;
         }
         Ok(())
     }

@@ -7,17 +7,17 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use probity_input::text;
-use probity_proto::text::is_active;
 use probity_resources::proposal::Subject;
 
+use super::columns::{Columns, Warnings, is_blank, trim};
 use crate::Fail;
+use crate::output::print_err;
 
 /// More targets belong into one probe, or into an inventory.
 const TARGETS_MAX: usize = 1_000;
 const LIST_BYTES_MAX: u64 = 1 << 20;
 const CELL_LINES_MAX: usize = 100;
 const PROBLEMS_MAX: usize = 20;
-const HEADINGS: [&str; 6] = ["url", "urls", "target", "targets", "address", "website"];
 /// No top-level domain is spelled like these.
 const FILE_ENDINGS: [&str; 7] = ["txt", "csv", "tsv", "list", "yaml", "yml", "json"];
 
@@ -81,8 +81,12 @@ fn parse_list(name: &str, text: &str) -> Vec<Result<Subject, String>> {
         is_comment(line)
             || !line.contains("://") && (trim(line).contains(' ') || !line.contains('.'))
     });
-    let start = above.position(|line| Column::of(line).is_some());
-    let column = start.and_then(|start| Column::of(lines[start]));
+    let start = above.position(|line| Columns::of(line).is_some());
+    let column = start.and_then(|start| Columns::of(lines[start]));
+    let mut warnings = Warnings::new();
+    if let Some((column, start)) = column.zip(start) {
+        column.warn_of_others(lines[start], &mut warnings);
+    }
     let mut all = Vec::new();
     let mut rows = lines.iter().enumerate().skip(start.map_or(0, |start| start + 1));
     while let Some((i, line)) = rows.next() {
@@ -100,11 +104,21 @@ fn parse_list(name: &str, text: &str) -> Vec<Result<Subject, String>> {
             let count = more.position(|line| has_open_quote(line)).map_or(0, |last| last + 1);
             row.extend(rows.by_ref().take(count).flat_map(|(_, line)| [" ", *line]));
         }
-        let cell = column.map_or(row.as_str(), |column| column.cell(&row));
-        all.push(parse_cell(cell).map_err(|why| format!("{name}:{}: {why}", i + 1)));
+        let cell = column.map_or_else(|| row.clone(), |column| column.target(&row, &mut warnings));
+        let mut subject = parse_cell(&cell);
+        if let (Some(column), Ok(subject)) = (column, &mut subject) {
+            column.name(&row, subject, &mut warnings);
+        }
+        all.push(subject.map_err(|why| format!("{name}:{}: {why}", i + 1)));
         if all.len() > TARGETS_MAX {
             break;
         }
+    }
+    for warning in warnings.iter().take(PROBLEMS_MAX) {
+        print_err!("warning: {name}: {warning}");
+    }
+    if warnings.len() > PROBLEMS_MAX {
+        print_err!("warning: {name}: and {} more", warnings.len() - PROBLEMS_MAX);
     }
     if all.is_empty() {
         all.push(Err(format!("{name} has no target: expected one URL on each line")));
@@ -112,55 +126,12 @@ fn parse_list(name: &str, text: &str) -> Vec<Result<Subject, String>> {
     all
 }
 
-/// The column of a table that has the targets.
-#[derive(Clone, Copy)]
-struct Column {
-    separator: char,
-    index: usize,
-}
-
-impl Column {
-    fn of(heading: &str) -> Option<Column> {
-        ['\t', ';', ',', '|'].into_iter().find_map(|separator| {
-            let find = |wanted| {
-                cells(heading, separator).position(|c| trim(c).eq_ignore_ascii_case(wanted))
-            };
-            Some(Column { separator, index: HEADINGS.into_iter().find_map(find)? })
-        })
-    }
-
-    fn cell(self, line: &str) -> &str {
-        cells(line, self.separator).nth(self.index).unwrap_or_default()
-    }
-}
-
-fn cells(line: &str, separator: char) -> impl Iterator<Item = &str> {
-    let mut is_quoted = false;
-    line.split(move |c| {
-        is_quoted ^= c == '"';
-        c == separator && !is_quoted
-    })
-}
-
 fn has_open_quote(line: &str) -> bool {
     line.matches('"').count() % 2 == 1
 }
 
-fn is_blank(c: char) -> bool {
-    c.is_whitespace() || is_active(c)
-}
-
 fn is_comment(line: &str) -> bool {
     trim(line).starts_with('#') || line.starts_with("```")
-}
-
-/// Removes the spaces and the quotes around a text.
-fn trim(text: &str) -> &str {
-    let text = text.trim_matches(is_blank);
-    let pairs = [('"', '"'), ('\'', '\''), ('“', '”'), ('<', '>')];
-    let inner =
-        pairs.iter().find_map(|(open, close)| text.strip_prefix(*open)?.strip_suffix(*close));
-    inner.unwrap_or(text).trim_matches(is_blank)
 }
 
 fn parse_cell(cell: &str) -> Result<Subject, String> {

@@ -1,11 +1,12 @@
 //! The command `add`: looks at targets, and writes their probes and a receiver into files.
 //! `up TARGET` does the same before it starts.
 
-mod chat;
+mod columns;
 mod folder;
 mod list;
+mod receivers;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -14,6 +15,7 @@ use futures_util::StreamExt;
 use probity_prober::ProbeContext;
 use probity_prober::kinds::ContextConfig;
 use probity_prober::policy::AddressPolicy;
+use probity_resources::chat::Chat;
 use probity_resources::proposal::{Options, Sample, Subject, propose};
 use serde::Serialize;
 use serde_json::Value;
@@ -21,13 +23,15 @@ use serde_json::Value;
 use crate::api::Api;
 use crate::args::{AddArgs, Global, NewFiles};
 use crate::kind::Kind;
-use crate::local_up::LocalUp;
+use crate::local_up::{LocalFiles, LocalUp};
 use crate::output::{invoked, print_err, print_result};
 use crate::settings::{Contexts, Settings};
 use crate::{Fail, Outcome};
-use chat::Chat;
 use folder::{Folder, Known};
+pub(super) use receivers::AddedReceiver;
 
+/// The default of `--dir`, which `up` reads without `-f`.
+pub(super) const USUAL_DIR: &str = "monitoring";
 /// The targets of a list often share one server, which must not get a burst.
 const LOOKS_MAX: usize = 8;
 /// `add` works without a server, so it does not wait long for one.
@@ -52,26 +56,20 @@ pub(super) struct Surroundings<'a> {
 pub(super) struct Added {
     pub(super) probes: Vec<AddedProbe>,
     pub(super) receivers: Vec<AddedReceiver>,
+    #[serde(skip)]
+    pub(super) earlier_receivers: Vec<AddedReceiver>,
 }
 
 #[derive(Serialize)]
 pub(super) struct AddedProbe {
     pub(super) name: String,
-    target: String,
+    pub(super) target: String,
     file: String,
     created: bool,
     /// Whether the target worked. Absent if it had a probe already.
     pub(super) up: Option<bool>,
     summary: String,
     note: Option<String>,
-}
-
-#[derive(Serialize)]
-pub(super) struct AddedReceiver {
-    pub(super) name: String,
-    pub(super) service: &'static str,
-    file: String,
-    created: bool,
 }
 
 pub(super) async fn run(args: AddArgs, global: &Global) -> Outcome {
@@ -95,18 +93,49 @@ pub(super) async fn run(args: AddArgs, global: &Global) -> Outcome {
     print_result(global.output.format(), &serde_json::json!(added), || {
         let mut lines = added.lines();
         let dir = args.new.dir.display();
+        lines.extend(added.receivers.iter().map(|one| format!("Alerts go to {}.", one.service)));
         if !added.receivers.is_empty() {
             let copy =
                 if is_one_host { "" } else { ": copy it to the secretsDir of each coordinator" };
             lines.push(format!("The URL is a secret in {}{copy}.", args.secrets_dir.display()));
         }
+        for AddedReceiver { service, file, .. } in &added.earlier_receivers {
+            lines
+                .push(format!("Alerts also go to {service}, by {file}: delete it if it is wrong."));
+        }
         lines.push(match is_one_host {
-            true => format!("Next, unless it runs already: {} up -f {dir}", invoked()),
+            true => next_step(&args, &added),
             false => format!("Next: {} apply -f {dir}", invoked()),
         });
         lines
     });
     Ok(ExitCode::SUCCESS)
+}
+
+/// Says whether an `up` in this directory applies the files, or how to make it.
+fn next_step(args: &AddArgs, added: &Added) -> String {
+    let probity = invoked();
+    let dir = args.new.dir.display();
+    let Some(up) = LocalFiles::find() else {
+        let flag =
+            if args.new.dir == Path::new(USUAL_DIR) { String::new() } else { format!(" -f {dir}") };
+        return format!("Next: {probity} up{flag}");
+    };
+    if !up.follows(&args.new.dir) {
+        return format!("The running `up` does not read {dir}: restart it with -f {dir}");
+    }
+    match added.receivers.first() {
+        None => "The running `up` applies the files now.".to_owned(),
+        Some(_) if up.secrets_dir.canonicalize().ok() != args.secrets_dir.canonicalize().ok() => {
+            format!(
+                "The running `up` cannot find the secret: repeat this with --secrets-dir {}",
+                up.secrets_dir.display()
+            )
+        }
+        Some(AddedReceiver { name, .. }) => {
+            format!("The running `up` applies the files now. Next: {probity} receiver test {name}")
+        }
+    }
 }
 
 /// A file would replace a probe of its name that somebody has created in another way.
@@ -121,24 +150,48 @@ async fn running_probes(global: &Global) -> Result<BTreeMap<String, Value>, Fail
 
 /// Writes the files that are missing. After any mistake, it writes none.
 pub(super) async fn write_files(new: &NewFiles, around: &Surroundings<'_>) -> Result<Added, Fail> {
-    let chats: Result<Vec<Chat>, _> = new.notify.iter().map(|url| Chat::parse(url)).collect();
-    let chats = chats.map_err(Fail::misuse)?;
+    let format = new.format.as_deref();
+    let chats: Result<Vec<Chat>, _> =
+        new.notify.iter().map(|url| Chat::parse(url, format)).collect();
+    let chats = chats.map_err(|error| Fail::misuse(format!("--notify: {error}")))?;
     let subjects = list::subjects(&new.targets)?;
     let mut folder = Folder::read(&new.dir, around.other_files, around.secrets_dir)?;
     let mut added = Added::default();
     for chat in &chats {
-        added.receivers.push(add_receiver(&mut folder, chat, around.secrets_dir));
+        added.receivers.push(receivers::add(&mut folder, chat, format, around.secrets_dir)?);
     }
+    added.earlier_receivers = receivers::earlier(&folder, &added.receivers);
+    added.probes = add_probes(&mut folder, subjects, new, around).await;
+    folder.write()?;
+    Ok(added)
+}
+
+async fn add_probes(
+    folder: &mut Folder,
+    subjects: Vec<Subject>,
+    new: &NewFiles,
+    around: &Surroundings<'_>,
+) -> Vec<AddedProbe> {
+    let options = |name: &str| Options {
+        name: name.to_owned(),
+        slo: new.slo.clone(),
+        one_prober: around.is_one_host,
+    };
+    let mut added = Vec::new();
     let mut missing = Vec::new();
-    for subject in subjects {
-        let Some(Known { name, file }) = folder.probes.get(&list::identity(&subject)).cloned()
-        else {
+    for mut subject in subjects {
+        let mut known = folder.probe_of(&subject);
+        if new.insecure {
+            subject.allow_any_certificate();
+            known = known.filter(|known| !is_plain(known, &subject, &options(&known.name)));
+        }
+        let Some(Known { name, file }) = known else {
             missing.push(subject);
             continue;
         };
         let summary = format!("is in {file} already, which stays as it is");
         let target = subject.url().to_owned();
-        added.probes.push(AddedProbe {
+        added.push(AddedProbe {
             name,
             target,
             file,
@@ -148,13 +201,29 @@ pub(super) async fn write_files(new: &NewFiles, around: &Surroundings<'_>) -> Re
             note: None,
         });
     }
-    for (subject, samples) in missing.iter().zip(look_at(&missing, around.address_policy).await) {
+    let mut seen = BTreeSet::new();
+    for (subject, samples) in look_at(&missing, around.address_policy).await {
+        if !seen.insert(list::identity(&subject)) {
+            continue;
+        }
         let is_of_other = |name: &str| around.running.get(name).is_some_and(|t| t != subject.url());
-        let name = subject.name(|name| folder.is_taken(name) || is_of_other(name));
-        let options = Options { name, slo: new.slo.clone(), one_prober: around.is_one_host };
-        let proposal = propose(subject, &samples, &options);
-        let Known { name, file } = folder.plan(&options.name, proposal.yaml);
-        added.probes.push(AddedProbe {
+        let plain = folder
+            .probe_of(&subject)
+            .filter(|known| is_plain(known, &subject, &options(&known.name)));
+        let plain = plain.or_else(|| wrong_guess(folder, &subject, &options));
+        let name = match &plain {
+            Some(known) => known.name.clone(),
+            None => subject.name(|name| folder.is_taken(name) || is_of_other(name)),
+        };
+        let proposal = propose(&subject, &samples, &options(&name));
+        let Known { name, file } = match plain {
+            Some(known) => {
+                folder.plan_replacement(&known, proposal.yaml);
+                known
+            }
+            None => folder.plan(&name, proposal.yaml),
+        };
+        added.push(AddedProbe {
             name,
             target: subject.url().to_owned(),
             file,
@@ -164,65 +233,52 @@ pub(super) async fn write_files(new: &NewFiles, around: &Surroundings<'_>) -> Re
             note: proposal.note,
         });
     }
-    folder.write()?;
-    Ok(added)
+    added
 }
 
-async fn look_at(subjects: &[Subject], address_policy: AddressPolicy) -> Vec<Vec<Sample>> {
+/// The probe of a target for which `add` has guessed `https://` in vain, and which the user now
+/// gives with `http://`.
+fn wrong_guess(
+    folder: &Folder,
+    subject: &Subject,
+    options: &dyn Fn(&str) -> Options,
+) -> Option<Known> {
+    let guess = Subject::parse(subject.url().strip_prefix("http://")?).ok()?;
+    // Only the note about a guess has this advice.
+    folder.probe_of(&guess).filter(|known| {
+        known.text().contains("http:// before it") && is_plain(known, &guess, &options(&known.name))
+    })
+}
+
+/// Whether a file is still the plain probe that `add` writes for a target that fails.
+fn is_plain(known: &Known, subject: &Subject, options: &Options) -> bool {
+    let resources = |text: &str| text.split_once("\napiVersion:").map(|(_, rest)| rest.to_owned());
+    Subject::parse(subject.url()).is_ok_and(|verified| {
+        resources(&known.text()) == resources(&propose(&verified, &[], options).yaml)
+    })
+}
+
+async fn look_at(
+    subjects: &[Subject],
+    address_policy: AddressPolicy,
+) -> Vec<(Subject, Vec<Sample>)> {
     match subjects {
         [] => return Vec::new(),
-        [only] => print_err!("looking at {}", only.url()),
+        [only] => print_err!("looking at {}", only.typed()),
         all => print_err!("looking at {} targets", all.len()),
     }
     let context = &ProbeContext::new(ContextConfig { address_policy, ..ContextConfig::default() });
     let look = |(i, subject)| async move { (i, probity_prober::look(context, subject).await) };
     let looks = futures_util::stream::iter(subjects.iter().enumerate().map(look));
     let mut looks = looks.buffer_unordered(LOOKS_MAX).enumerate();
-    let mut all = vec![Vec::new(); subjects.len()];
-    while let Some((done, (i, samples))) = looks.next().await {
-        all[i] = samples;
+    let mut all = BTreeMap::new();
+    while let Some((done, (i, seen))) = looks.next().await {
+        all.insert(i, seen);
         if (done + 1) % PROGRESS_EVERY == 0 {
             print_err!("  {} of {}", done + 1, subjects.len());
         }
     }
-    all
-}
-
-fn add_receiver(folder: &mut Folder, chat: &Chat, secrets_dir: &Path) -> AddedReceiver {
-    let added = |Known { name, file }, created| AddedReceiver {
-        name,
-        service: chat.title(),
-        file,
-        created,
-    };
-    if let Some(known) = folder.receivers.get(chat.url.as_str()) {
-        return added(known.clone(), false);
-    }
-    // A checkout of the files, or a new data directory, lacks only the secret.
-    let unfinished = folder.unfinished.iter().position(|(known, secret)| {
-        std::fs::read_to_string(&known.file)
-            .is_ok_and(|text| text == chat.yaml(&known.name, secret))
-    });
-    let (known, secret) = match unfinished {
-        Some(i) => folder.unfinished.remove(i),
-        None => {
-            let name = free_name("notify", |name| folder.is_taken(name));
-            let secret = free_name(&format!("{name}-url"), |secret| {
-                folder::exists(&secrets_dir.join(secret))
-                    || folder.unfinished.iter().any(|(_, other)| other == secret)
-            });
-            (folder.plan(&name, chat.yaml(&name, &secret)), secret)
-        }
-    };
-    folder.plan_secret(secrets_dir.join(&secret), format!("{}\n", chat.url));
-    folder.plan_secret(secrets_dir.join(format!("{secret}.allow")), chat.allow());
-    folder.receivers.insert(chat.url.to_string(), known.clone());
-    added(known, unfinished.is_none())
-}
-
-fn free_name(base: &str, is_taken: impl Fn(&str) -> bool) -> String {
-    let numbered = (2..u32::MAX).map(|number| format!("{base}-{number}"));
-    [base.to_owned()].into_iter().chain(numbered).find(|name| !is_taken(name)).unwrap_or_default()
+    all.into_values().collect()
 }
 
 impl Added {

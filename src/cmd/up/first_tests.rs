@@ -2,11 +2,14 @@
 //!
 //! A failure here is only reported. The monitoring goes on, and the user can edit the files.
 
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use probity_api::{Drill, DrillOutcome, Object};
-use probity_rpc::v1::{StartDrillRequest, TestReceiverRequest};
+use probity_proto::ResourceKind;
+use probity_rpc::v1::{StartDrillRequest, TestReceiverReply, TestReceiverRequest};
 
+use super::deletion::delete;
 use super::screen::{CommandHints, ROWS_MAX};
 use crate::Fail;
 use crate::api::{Api, request_id};
@@ -24,30 +27,67 @@ pub(super) fn settles(added: &Added, note: &str) -> bool {
         .any(|one| note.contains(&format!("receiver test {} -n default`", one.name)))
 }
 
-pub(super) async fn send_messages(api: &mut Api, added: &Added, hints: &CommandHints) {
-    for AddedReceiver { name, service, .. } in &added.receivers {
-        let namespace = api.namespace.clone();
-        let request =
-            TestReceiverRequest { request_id: request_id(), namespace, name: name.clone() };
-        let error = match api.call(async |mut c| c.test_receiver(request.clone()).await).await {
-            Ok(reply) if reply.accepted => {
-                print_out!("Sent a test message to {service}.");
-                continue;
-            }
-            Ok(reply) => reply.error,
-            Err(fail) => fail.message,
-        };
+/// Tests the receivers of `--notify`. If one works, it replaces each earlier one that has failed
+/// its first test and fails again: the user has repeated the command with a corrected URL.
+pub(super) async fn send_messages(api: &mut Api, added: &Added, data_dir: &Path) {
+    let mark = |receiver: &AddedReceiver| data_dir.join(format!("failed-test-{}", receiver.name));
+    let mut has_working = false;
+    for receiver in &added.receivers {
+        let service = receiver.service;
+        let TestReceiverReply { accepted, status, error, .. } = test(api, receiver).await;
+        if accepted {
+            has_working = true;
+            let _ = std::fs::remove_file(mark(receiver));
+            print_out!("Sent a test message to {service}.");
+            continue;
+        }
+        if receiver.created {
+            let _ = std::fs::write(mark(receiver), "");
+        }
         print_err!(
             "warning: the test message did not reach {service}, so alerts will not: {error}"
         );
-        let test = hints.of(&format!("receiver test {name}"));
-        print_err!("  correct the URL in the folder for secrets, then run: {test}");
+        print_err!("  {}", receiver.format.advice(status));
+        print_err!("  Then repeat this command, with the right --notify or --format.");
     }
+    for earlier in &added.earlier_receivers {
+        let AddedReceiver { name, service, file, .. } = earlier;
+        let is_suspect = has_working && std::fs::remove_file(mark(earlier)).is_ok();
+        if !is_suspect || test(api, earlier).await.accepted {
+            print_out!("Alerts also go to {service}, by {file}.");
+        } else if let Err(fail) = retire(api, earlier).await {
+            print_err!("warning: receiver {name} fails, but cannot be removed: {}", fail.message);
+        } else {
+            print_out!("Removed receiver {name}, whose test failed again; see {file}.off.");
+        }
+    }
+}
+
+async fn test(api: &mut Api, receiver: &AddedReceiver) -> TestReceiverReply {
+    let request = TestReceiverRequest {
+        request_id: request_id(),
+        namespace: api.namespace.clone(),
+        name: receiver.name.clone(),
+    };
+    let reply = api.call(async |mut c| c.test_receiver(request.clone()).await).await;
+    reply.unwrap_or_else(|fail| TestReceiverReply { error: fail.message, ..Default::default() })
+}
+
+async fn retire(
+    api: &mut Api,
+    AddedReceiver { name, file, .. }: &AddedReceiver,
+) -> Result<(), Fail> {
+    delete(api, ResourceKind::Route, name).await?;
+    delete(api, ResourceKind::Receiver, name).await?;
+    std::fs::rename(file, format!("{file}.off")).map_err(|e| Fail::no(format!("{file}: {e}")))
 }
 
 /// Drills the first new probes whose targets work, and prints one line with the result.
 pub(super) async fn drill(api: &mut Api, added: &Added, hints: &CommandHints, web: &str) {
-    let working = added.probes.iter().filter(|probe| probe.up == Some(true));
+    let working = added
+        .probes
+        .iter()
+        .filter(|probe| probe.up == Some(true) && !probe.target.starts_with("domain:"));
     let mut names: Vec<String> = working.clone().take(ROWS_MAX).map(|p| p.name.clone()).collect();
     names.sort();
     let Some(first) = names.first() else { return };

@@ -48,7 +48,7 @@ pub(super) fn create_secrets_dir(config: &UpConfig) {
 /// The typed arguments, with `-f DIR` in place of those for `add`. The URL of `--notify` is a
 /// secret, and must not be printed.
 pub(super) fn arguments_to_continue(args: &UpArgs) -> String {
-    const OF_ADD: [&str; 3] = ["--notify", "--slo", "--dir"];
+    const OF_ADD: [&str; 4] = ["--notify", "--format", "--slo", "--dir"];
     let mut typed = std::env::args().skip(1);
     if args.new.is_empty() {
         return typed.collect::<Vec<_>>().join(" ");
@@ -60,7 +60,10 @@ pub(super) fn arguments_to_continue(args: &UpArgs) -> String {
             if flag == word {
                 typed.next();
             }
-        } else if !args.new.targets.contains(&word) && !word.starts_with("-f") && word != "--" {
+        } else if !args.new.targets.contains(&word)
+            && !word.starts_with("-f")
+            && !["--", "-k", "--insecure"].contains(&flag)
+        {
             kept.push(word);
         }
     }

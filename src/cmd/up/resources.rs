@@ -8,6 +8,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use probity_coordinator::config::UpConfig;
 use probity_coordinator::node::Warnings;
 use probity_proto::v1::WarningKind;
 use probity_rpc::v1::{ApplyReply, ApplyRequest, SourceFile};
@@ -16,7 +17,9 @@ use tokio::sync::Notify;
 use super::left_over::AppliedList;
 use super::screen::{CommandHints, ROWS_MAX};
 use crate::api::{Api, request_id};
-use crate::cmd::{apply, files};
+use crate::args::UpArgs;
+use crate::cmd::{add, apply, files};
+use crate::local_up::LocalFiles;
 use crate::output::{print_err, print_out};
 use crate::{Fail, exit};
 
@@ -29,6 +32,9 @@ pub(super) struct Resources {
     /// What can be read only once: standard input, pipes, and the demo.
     pub(super) fixed: Vec<SourceFile>,
     paths: Vec<PathBuf>,
+    /// Whether the only path is the folder of `add`, which the user has not named. It may be
+    /// missing, or belong to another tool.
+    pub(super) is_default: bool,
     pub(super) list: AppliedList,
     /// Those of the coordinator, once it runs.
     pub(super) warnings: Warnings,
@@ -48,31 +54,52 @@ pub(super) struct Reading {
 }
 
 impl Resources {
-    pub(super) fn new(paths: &[PathBuf], data_dir: &Path, prunes: bool) -> Result<Resources, Fail> {
+    pub(super) fn new(args: &UpArgs, data_dir: &Path) -> Result<Resources, Fail> {
         let is_stream = |path: &PathBuf| {
             path.as_os_str() == "-" || path.exists() && !path.is_file() && !path.is_dir()
         };
-        let (streams, paths): (Vec<_>, _) = paths.iter().cloned().partition(is_stream);
-        if prunes && paths.is_empty() {
+        let (streams, mut paths): (Vec<_>, _) = args.file.iter().cloned().partition(is_stream);
+        if args.prune && paths.is_empty() {
             return Err(Fail::misuse("--prune needs a file or a directory: add -f PATH"));
+        }
+        let is_default = args.file.is_empty() && !args.demo;
+        if is_default {
+            paths.push(add::USUAL_DIR.into());
         }
         let (fixed, list) = (files::read_files(&streams)?, AppliedList::new(data_dir));
         Ok(Resources {
             fixed,
             paths,
+            is_default,
             list,
             warnings: Warnings::default(),
             handled: None,
-            prunes,
+            prunes: args.prune,
             empty_path: None,
         })
+    }
+
+    /// Lets `add` tell whether this `up` applies its files.
+    pub(super) fn announce(&self, config: &UpConfig) -> Option<std::fs::File> {
+        let paths = self.paths.iter().flat_map(std::path::absolute).collect();
+        let secrets_dir = std::path::absolute(config.coordinator.secrets_dir.as_ref()?).ok()?;
+        LocalFiles { paths, secrets_dir }.announce(&config.data_dir).ok()
+    }
+
+    fn present_paths(&self) -> impl Iterator<Item = &PathBuf> {
+        self.paths.iter().filter(|path| !self.is_default || path.is_dir())
     }
 
     pub(super) fn read(&self) -> Reading {
         let mut places = self.paths.iter().flat_map(std::path::absolute).collect();
         let mut empty_path = None;
-        let files = self.paths.iter().try_fold(self.fixed.clone(), |mut all, path| {
-            let files = files::read_with_places(path, &mut places)?;
+        let files = self.present_paths().try_fold(self.fixed.clone(), |mut all, path| {
+            let mut files = files::read_with_places(path, &mut places)?;
+            if self.is_default {
+                files.retain(|file| {
+                    ["probity/v", "openslo/v"].iter().any(|own| file.text.contains(own))
+                });
+            }
             if self.prunes && !files.iter().any(|file| probity_resources::has_resources(&file.text))
             {
                 empty_path = Some(path.clone());
@@ -112,6 +139,12 @@ impl Resources {
             default_namespace: api.namespace.clone(),
             ..ApplyRequest::default()
         };
+        // `up` cannot do without a file that -f names, so no page may delete it.
+        let is_named = |file: &SourceFile| {
+            self.fixed.contains(file) || self.paths.iter().any(|path| path == Path::new(&file.name))
+        };
+        let found = request.files.iter().filter(|file| !is_named(file));
+        self.list.shared.set_files(found.map(|file| (&*file.name, &*file.text)));
         if request.files.is_empty() {
             return Ok(ApplyReply::default());
         }
@@ -129,9 +162,10 @@ impl Resources {
             print_err!("warning: {} has no resources, so --prune deletes nothing", path.display());
         }
         let prunes = self.prunes && self.empty_path.is_none();
-        if !self.paths.is_empty()
-            && let Err(fail) = self.list.update(api, reply, prunes, hints).await
-        {
+        if self.present_paths().next().is_none() {
+            return self.list.share_missing(reply);
+        }
+        if let Err(fail) = self.list.update(api, reply, prunes, hints).await {
             print_err!("warning: cannot tell which resources left the files: {}", fail.message);
         }
     }

@@ -94,18 +94,17 @@ pub(super) async fn print(api: &mut Api, hints: &CommandHints, is_demo: bool, st
     if hints.has_login {
         suggest("ca token --login NAME=operator", "    # a login for the web page");
     }
-    if probes.items.is_empty() {
-        suggest(
-            "apply -f FILE",
-            &format!("    # no probes yet; `{} add URL` writes one", invoked()),
-        );
-    } else {
+    if !probes.items.is_empty() {
         suggest("get probes -w", "");
     }
     if is_demo {
         suggest("drill shop-http", "            # what would page?");
         suggest("gameday run shop-outage", "    # 1 minute");
         suggest("gameday explore shop", "       # what does it need?");
+    }
+    if probes.items.is_empty() {
+        lines
+            .push(format!("  {} add URL    # no probes yet; the web page adds one too", invoked()));
     }
     let is_service = std::env::var("SYSTEMD_EXEC_PID") == Ok(std::process::id().to_string());
     if !is_service {

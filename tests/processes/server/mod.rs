@@ -4,6 +4,7 @@ mod backups;
 mod clusters;
 mod containers;
 mod files;
+mod first_hour;
 mod full_disk;
 mod login;
 mod one_command;

@@ -8,7 +8,7 @@ use super::up::{Up, succeed, wait_for_line};
 use crate::common::{probity, wait_for};
 
 /// Runs a command in the directory of `up`, and returns its exit code and all its output.
-fn run_beside(up: &Up, args: &[&str]) -> (i32, String) {
+pub(super) fn run_beside(up: &Up, args: &[&str]) -> (i32, String) {
     let output = probity(args).current_dir(&up.dir).output().expect("it runs");
     let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     (output.status.code().expect("an exit code"), said)

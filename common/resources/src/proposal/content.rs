@@ -18,10 +18,34 @@ const NAMES_MAX: usize = 6;
 const HEALTH_BYTES_MAX: usize = 64 << 10;
 const HEALTH_KEYS: [&str; 5] = ["status", "health", "healthy", "ok", "state"];
 const HEALTH_WORDS: [&str; 8] = ["ok", "up", "healthy", "pass", "pong", "alive", "ready", "true"];
+const SICK_WORDS: [&str; 13] = [
+    "down",
+    "unhealthy",
+    "fail",
+    "failed",
+    "failing",
+    "failure",
+    "error",
+    "critical",
+    "red",
+    "unavailable",
+    "out_of_service",
+    "nok",
+    "false",
+];
+/// A page with fewer letters says no more than "Loading the application".
+const SHELL_LETTERS_MAX: usize = 30;
 /// Titles that other sites and error pages have too.
 const COMMON_TITLES: [&str; 6] = ["home", "index", "page", "welcome", "untitled", "document"];
 
 static TITLE: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?is)<title(?:\s[^>]*)?>(.*?)</title"));
+static SCRIPT: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?i)<script[^>]*\ssrc\s*="));
+/// All that a browser with scripts does not show as text.
+static MARKUP: LazyLock<Regex> = LazyLock::new(|| {
+    let hidden =
+        ["script", "style", "noscript", "title"].map(|tag| format!("<{tag}.*?(</{tag}>|$)"));
+    pattern(&format!("(?is){}|<!--.*?(-->|$)|<[^>]*(>|$)", hidden.join("|")))
+});
 /// What stands between the parts of a title.
 static SEPARATOR: LazyLock<Regex> = LazyLock::new(|| {
     pattern(r"\s(?:[-/~]+|&(?:[nm]dash|[lr]aquo|middot|bull|#\w+);)\s|:+\s|[|｜–—·•»«()\[\]\r\n\t]")
@@ -81,6 +105,10 @@ pub enum Content {
     Json,
     /// A JSON document with this key and this value, such as `status` and `"ok"`.
     Health(String, Value),
+    /// The whole body is a word such as `DOWN`.
+    SickWord(String),
+    /// Like `Health`, with a value such as `"DOWN"`.
+    Sick(String, Value),
 }
 
 impl Content {
@@ -92,6 +120,9 @@ impl Content {
         }
         if is_healthy(text) {
             return Content::Word(text.to_owned());
+        }
+        if is_sick(text) {
+            return Content::SickWord(text.to_owned());
         }
         if text.starts_with(['{', '['])
             && serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok()
@@ -107,11 +138,13 @@ impl Content {
 
     /// What two answers have in common.
     pub(super) fn shared_with(self, other: &Content) -> Content {
-        use Content::{Bytes, Health, Json, Names, Unknown};
+        use Content::{Bytes, Health, Json, Names, Sick, SickWord, Unknown, Word};
         match (self, other) {
             (same, _) if same == *other => same,
             (Unknown, _) | (_, Unknown) => Unknown,
-            (Json | Health(..), Json | Health(..)) => Json,
+            (good @ Health(..), Sick(..)) | (good @ Word(_), SickWord(_)) => good,
+            (Sick(..), Health(..)) | (SickWord(_), Word(_)) => other.clone(),
+            (Json | Health(..) | Sick(..), Json | Health(..) | Sick(..)) => Json,
             (Names(mut names), Names(others)) => {
                 names.retain(|name| others.contains(name));
                 Names(names)
@@ -119,6 +152,16 @@ impl Content {
             _ => Bytes,
         }
     }
+}
+
+/// Whether a page has almost no text until its script has run.
+pub fn is_only_script(page: &str) -> bool {
+    let mut letters = MARKUP.split(page).flat_map(str::chars).filter(|c| c.is_alphanumeric());
+    SCRIPT.is_match(page) && letters.nth(SHELL_LETTERS_MAX).is_none()
+}
+
+fn is_sick(text: &str) -> bool {
+    SICK_WORDS.iter().any(|word| word.eq_ignore_ascii_case(text))
 }
 
 fn is_healthy(text: &str) -> bool {
@@ -130,6 +173,10 @@ fn health(text: &str) -> Option<Content> {
         return None;
     }
     let document = crate::json::parse(text.as_bytes()).ok()?;
+    let is_bad = |key: &&str| document[key] == false || document[key].as_str().is_some_and(is_sick);
+    if let Some(key) = HEALTH_KEYS.into_iter().find(is_bad) {
+        return Some(Content::Sick(key.to_owned(), document[key].clone()));
+    }
     let is_good =
         |key: &&str| document[key] == true || document[key].as_str().is_some_and(is_healthy);
     let key = HEALTH_KEYS.into_iter().find(is_good)?;

@@ -5,6 +5,7 @@
 //! the first day costs more than a gap that a drill can name.
 
 mod content;
+mod editing;
 mod slo_policy;
 mod subject;
 
@@ -15,9 +16,10 @@ use probity_proto::units::format_duration;
 use serde::{Deserialize, Serialize};
 
 pub use crate::owned_slo::slo_percent;
-pub use content::Content;
+pub use content::{Content, is_only_script};
+pub use editing::{FIRST_LINE, names_in, slo_policy_yaml};
 pub use subject::Subject;
-use subject::{REDIRECTS, quoted};
+use subject::{Trust, kind_lines, quoted};
 
 /// Fewer good runs do not show what stays the same.
 const GOOD_RUNS_MIN: usize = 3;
@@ -30,6 +32,7 @@ const SLOW_US_USUAL: u64 = 5_000_000;
 /// A body may grow by this factor.
 const GROWTH: u64 = 10;
 const NOTE_CHARS_MAX: usize = 200;
+const WILL_PAGE: &str = "fails now, so it will page about a minute after it starts";
 
 /// What one run has found.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,10 +52,24 @@ pub struct Sample {
     pub body_hash: u32,
     /// Whether the answer came after a redirect.
     pub is_redirected: bool,
+    /// The host that gave the answer.
+    pub last_host: String,
+    /// Whether the page is empty without its script.
+    pub is_only_script: bool,
+    /// Whether the run failed because the certificate could not be verified.
+    pub is_untrusted: bool,
+    /// The message of a good run.
+    pub remark: String,
     /// What the body was.
     pub content: Content,
     /// The whole validity of the server's certificate.
     pub certificate_lifetime_s: Option<i64>,
+}
+
+impl Sample {
+    fn is_sick(&self) -> bool {
+        matches!(self.content, Content::Sick(..) | Content::SickWord(_))
+    }
 }
 
 /// What the user has chosen.
@@ -98,32 +115,46 @@ struct Draft {
 pub fn propose(subject: &Subject, samples: &[Sample], options: &Options) -> Proposal {
     let good: Vec<&Sample> = samples.iter().filter(|sample| sample.failure.is_none()).collect();
     let mut draft = Draft::default();
-    draft.describe_runs(subject, samples, &good);
+    let is_domain = subject.parts.kind == ProbeKind::Domain;
+    if is_domain {
+        draft.describe_domain(samples);
+    } else {
+        draft.describe_runs(subject, samples, &good);
+        draft.name_gaps(subject, &good);
+    }
     draft.add(format!("target: {}", quoted(subject.url())));
-    draft.add(format!("interval: {}", crate::DEFAULT_INTERVAL));
+    if !is_domain {
+        draft.add(format!("interval: {}", crate::DEFAULT_INTERVAL));
+    }
     if options.one_prober {
         draft.add("placement: {count: 1}  # remove this when you have probers on several hosts");
     }
+    draft.lines.extend(kind_lines(subject.parts.kind, subject.trust));
     if subject.parts.kind == ProbeKind::Http {
         draft.add_http(subject, &good);
     }
-    draft.add_alerts(subject, &good);
-    if let Some(percent) = &options.slo {
+    if is_domain {
+        draft.add_domain_alerts();
+    } else {
+        draft.add_alerts(subject, &good);
+    }
+    let slo = if is_domain { None } else { options.slo.as_ref() };
+    if let Some(percent) = slo {
         draft.add(format!("slo: {}  # of the runs in 30 days must be good", quoted(percent)));
         draft.add(format!("sloPolicy: {}", quoted(&crate::owned_slo::name_for(&options.name))));
         draft.summary.push(format!("SLO {percent}"));
     }
-    let mut yaml =
-        "# Edit this file as you like. `probity explain probe.spec` lists all fields.\n".to_owned();
+    let mut yaml = format!("{FIRST_LINE} `probity explain probe.spec` lists all fields.\n");
     yaml.extend(draft.notes.iter().map(|note| format!("# {note}\n")));
     yaml += "apiVersion: probity/v1\nkind: Probe\n";
     yaml += &format!("metadata: {{name: {}}}\nspec:\n", quoted(&options.name));
     yaml.extend(draft.lines.iter().map(|line| format!("  {line}\n")));
-    if options.slo.is_some() {
+    if slo.is_some() {
         yaml += &slo_policy::yaml(&options.name, options.probers());
     }
     let note = Some(draft.notes.join(" ")).filter(|note| !note.is_empty());
-    Proposal { yaml, summary: draft.summary.join("; "), note, is_up: !good.is_empty() }
+    let is_up = good.iter().any(|sample| !sample.is_sick());
+    Proposal { yaml, summary: draft.summary.join("; "), note, is_up }
 }
 
 impl Draft {
@@ -133,23 +164,32 @@ impl Draft {
 
     fn describe_runs(&mut self, subject: &Subject, samples: &[Sample], good: &[&Sample]) {
         let failure = samples.iter().find_map(|sample| sample.failure.as_deref());
-        let failure = shorten(failure.unwrap_or("no run"), NOTE_CHARS_MAX);
-        let failure = printable(&failure).replace(['\u{fffe}', '\u{ffff}'], "");
+        let failure = one_line(failure.unwrap_or("no run"));
         let mut sorted = good.to_vec();
         sorted.sort_by_key(|sample| sample.duration_us);
         let Some(usual) = sorted.get(sorted.len() / 2) else {
             let outlook = if samples.iter().all(|sample| sample.is_missed) {
                 "cannot be checked from here"
             } else {
-                "fails now, so it will page about a minute after it starts"
+                WILL_PAGE
             };
             self.summary.push(outlook.to_owned());
             self.notes
                 .push(format!("It failed when it was added, so this is a plain probe: {failure}."));
+            if samples.iter().any(|sample| sample.is_untrusted) {
+                self.notes.push(
+                    "For a self-signed device, accept any certificate (add -k), or trust its \
+                     own with tls.ca."
+                        .to_owned(),
+                );
+            } else if !subject.has_scheme() && subject.parts.kind == ProbeKind::Http {
+                self.notes.push("If it has only plain HTTP, write http:// before it.".to_owned());
+            }
             return;
         };
         let answer = match subject.parts.kind {
             ProbeKind::Http => usual.status.to_string(),
+            ProbeKind::Tcp if subject.parts.scheme != "tcp" => "answers".to_owned(),
             ProbeKind::Tcp | ProbeKind::Tls | ProbeKind::Websocket => "connects".to_owned(),
             _ => "answers".to_owned(),
         };
@@ -160,13 +200,53 @@ impl Draft {
         }
     }
 
+    /// Says what the probe will not see.
+    fn name_gaps(&mut self, subject: &Subject, good: &[&Sample]) {
+        let Some(last) = good.last() else { return };
+        if good.iter().all(|sample| sample.is_sick()) {
+            self.summary.push(WILL_PAGE.to_owned());
+        }
+        if subject.trust == Trust::Any {
+            self.summary.push("accepts any certificate".to_owned());
+        }
+        let host =
+            |name: &str| url::Host::parse(name.to_lowercase().trim_start_matches("www.")).ok();
+        if last.is_redirected && host(&last.last_host) != host(subject.place().0) {
+            self.notes.push(format!(
+                "It redirects to {}, so the probe tests that page. If that is a login, the service \
+                 can fail behind it: add a URL that needs no login, such as /health.",
+                one_line(&last.last_host)
+            ));
+        } else if last.is_only_script {
+            self.notes.push(
+                "The page is only a script, which this probe does not load. Also add a URL of its \
+                 API, or write a journey (`probity explain probe.spec.browser`)."
+                    .to_owned(),
+            );
+        }
+    }
+
+    fn describe_domain(&mut self, samples: &[Sample]) {
+        let Some(last) = samples.last() else { return };
+        self.summary.push(one_line(last.failure.as_ref().unwrap_or(&last.remark)));
+        if last.is_missed {
+            self.notes
+                .push("Without a date, the probe cannot warn. A ticket will say so.".to_owned());
+        }
+    }
+
+    fn add_domain_alerts(&mut self) {
+        self.add("alerts:");
+        self.add("  - warningFor: 0s  # the registration ends within domain.warnWithin");
+        self.add("  - {downFor: 1m, severity: ticket}  # it has ended, or is on hold");
+        self.summary.push("alerts when it ends soon or is on hold".to_owned());
+    }
+
     fn add_http(&mut self, subject: &Subject, good: &[&Sample]) {
         if subject.has_key_in_query() {
             self.notes
                 .push("The URL seems to hold a key: write $(secrets.NAME) for it.".to_owned());
         }
-        self.add("http:");
-        self.add(format!("  followRedirects: {REDIRECTS}"));
         if let Some(Sample { status, .. }) = good.iter().find(|sample| sample.status >= 400) {
             self.add(format!("  expect: {{status: [2xx, {status}]}}"));
             self.notes.push(format!(
@@ -175,7 +255,7 @@ impl Draft {
             ));
             return;
         }
-        if good.len() < GOOD_RUNS_MIN {
+        if good.len() < GOOD_RUNS_MIN && !good.iter().any(|sample| sample.is_sick()) {
             return;
         }
         let mut content =
@@ -251,6 +331,11 @@ impl Draft {
     }
 }
 
+/// A text from a target, for a comment or a terminal.
+fn one_line(text: &str) -> String {
+    printable(&shorten(text, NOTE_CHARS_MAX)).replace(['\u{fffe}', '\u{ffff}'], "")
+}
+
 /// Whether the only name in a title may be replaced soon: the page is not the front page, it
 /// changes or redirects, and its URL has no word of that name.
 fn may_be_headline(subject: &Subject, good: &[&Sample]) -> bool {
@@ -281,6 +366,17 @@ fn expectation(content: Content, host: &str) -> Option<(Option<String>, String)>
             (Some(format!("matches: {pattern}")), format!("must contain {words}"))
         }
         Content::Names(_) | Content::Bytes => (None, "must not be empty".into()),
+        Content::SickWord(word) => {
+            let word = quoted(&word);
+            (Some(format!("notContains: {word}")), format!("must not say {word}"))
+        }
+        Content::Sick(key, value) => {
+            let path = quoted(&format!("$.{key}"));
+            (
+                Some(format!("jsonPath: {path}, notEquals: {value}")),
+                format!("{key} must not be {value}"),
+            )
+        }
         Content::Json => (Some("jsonPath: $, exists: true".into()), "must be JSON".into()),
         Content::Health(key, value) => {
             let path = quoted(&format!("$.{key}"));

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use percent_encoding::percent_decode_str;
 use probity_proto::lower;
 use probity_proto::probe_kind::ProbeKind;
 use probity_proto::text::is_active;
@@ -17,14 +18,55 @@ const BYTES_MAX: usize = 2_048;
 /// Leaves room for a number that tells equal names apart.
 const NAME_BYTES_MAX: usize = PROBE_NAME_BYTES_MAX - 6;
 /// A page that begins to redirect is not down, so each proposed probe follows this many redirects.
-pub(super) const REDIRECTS: u32 = 10;
+const REDIRECTS: u32 = 10;
+
+/// No request goes to these ports on a guess. They belong to databases and brokers, and a printer
+/// prints whatever reaches 9100.
+const OTHER_PORTS: [u16; 12] =
+    [1433, 1521, 1883, 3306, 3389, 5432, 5672, 6379, 9092, 9100, 11211, 27017];
+/// How a name spells the letters of European languages.
+const SPELLINGS: [(&str, &str); 20] = [
+    ("äæ", "ae"),
+    ("öøœ", "oe"),
+    ("ü", "ue"),
+    ("ß", "ss"),
+    ("àáâãåāăą", "a"),
+    ("çćč", "c"),
+    ("ďđð", "d"),
+    ("èéêëēėęě", "e"),
+    ("ğ", "g"),
+    ("ìíîïīı", "i"),
+    ("łľ", "l"),
+    ("ñńň", "n"),
+    ("òóôõő", "o"),
+    ("ř", "r"),
+    ("śšşș", "s"),
+    ("ťțţ", "t"),
+    ("þ", "th"),
+    ("ùúûūůű", "u"),
+    ("ýÿ", "y"),
+    ("źżž", "z"),
+];
+
+/// Which certificates the probe accepts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Trust {
+    Verified,
+    /// The user allows `Any`, if the target's certificate fails.
+    AnyIfNeeded,
+    Any,
+}
 
 /// A valid target.
 #[derive(Debug, Clone)]
 pub struct Subject {
+    typed: String,
     url: String,
     pub(super) parts: TargetUrl,
     check: CheckSpec,
+    pub(super) trust: Trust,
+    /// The name that a list gives the target.
+    title: String,
 }
 
 impl Subject {
@@ -41,16 +83,15 @@ impl Subject {
             return Err(format!("invalid target {typed:?}: it has an invisible character"));
         }
         let (scheme, rest) = target_url::split(typed)?;
+        if scheme == "domain"
+            && let Some(name) = rest.strip_prefix("www.")
+            && name.contains('.')
+        {
+            return Err(format!("a registry does not know www: expected domain://{name}"));
+        }
         let url = format!("{scheme}://{rest}");
         let parts = TargetUrl::parse(&url)?;
-        let mut text = format!(
-            "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: new}}\nspec:\n  target: {}\n",
-            quoted(&url)
-        );
-        if parts.kind == ProbeKind::Http {
-            text += &format!("  http: {{followRedirects: {REDIRECTS}}}\n");
-        }
-        let mut parsed = parse(&[SourceFile { name: String::new(), text }], "default");
+        let mut parsed = parse(&[plain_file(&url, parts.kind, Trust::Verified)], "default");
         parsed.problems.extend(parsed.resources.iter().flat_map(|probe| probe.unusable_targets()));
         match parsed.problems.first() {
             Some(problem) if problem.hint.is_empty() => return Err(problem.message.clone()),
@@ -69,7 +110,67 @@ impl Subject {
         {
             return Err("a new target cannot name a secret: add that to its probe later".to_owned());
         }
-        Ok(Subject { url, parts, check })
+        Ok(Subject {
+            typed: typed.to_owned(),
+            url,
+            parts,
+            check,
+            trust: Trust::Verified,
+            title: String::new(),
+        })
+    }
+
+    /// The target as the user wrote it.
+    pub fn typed(&self) -> &str {
+        &self.typed
+    }
+
+    /// Derives the probe's name from this text. Returns false if no letter of it fits into a name.
+    pub fn set_title(&mut self, title: &str) -> bool {
+        self.title = slug(&[title]);
+        !self.title.is_empty()
+    }
+
+    /// Lets [`Subject::unverified`] succeed.
+    pub fn allow_any_certificate(&mut self) {
+        self.trust = Trust::AnyIfNeeded;
+    }
+
+    /// The same target without a check of its certificate, if the user allows that.
+    pub fn unverified(&self) -> Option<Subject> {
+        if self.trust != Trust::AnyIfNeeded {
+            return None;
+        }
+        let mut parsed = parse(&[plain_file(&self.url, self.parts.kind, Trust::Any)], "default");
+        let Spec::Probe(probe) = parsed.resources.pop()?.resource.spec? else { return None };
+        let check = lower::check_spec(&probe, probe.targets.first()?).ok()?;
+        Some(Subject { check, trust: Trust::Any, ..self.clone() })
+    }
+
+    /// What a target with a port and without a scheme may also mean.
+    pub fn other_readings(&self) -> Vec<Subject> {
+        let may_be_web =
+            |port: u16| matches!(port, 80 | 81 | 443 | 1024..) && !OTHER_PORTS.contains(&port);
+        let schemes: &[&str] = match self.place().1.parse() {
+            _ if self.has_scheme() => &[],
+            Ok(_) if self.parts.kind == ProbeKind::Http => &["http"],
+            Ok(port) if may_be_web(port) => &["https", "http"],
+            Ok(_) | Err(_) => &[],
+        };
+        let read = |scheme| {
+            let other = Subject::parse(&format!("{scheme}://{}", self.typed)).ok()?;
+            Some(Subject { title: self.title.clone(), trust: self.trust, ..other })
+        };
+        schemes.iter().filter_map(read).collect()
+    }
+
+    pub(super) fn has_scheme(&self) -> bool {
+        self.typed.len() == self.url.len()
+    }
+
+    /// The kind of probe.
+    pub fn kind(&self) -> ProbeKind {
+        self.parts.kind
     }
 
     /// The target with its scheme.
@@ -91,8 +192,14 @@ impl Subject {
             Ok(_) => host,
             Err(_) => host.split('.').next().unwrap_or(host),
         };
-        let short = name_of(&[first, path]);
+        let short = match self.parts.kind {
+            _ if !self.title.is_empty() => self.title.clone(),
+            ProbeKind::Domain => name_of(&[first, "domain"]),
+            _ => name_of(&[first, path]),
+        };
         let longer = match (self.parts.kind, port) {
+            _ if !self.title.is_empty() => name_of(&[&self.title, first]),
+            (ProbeKind::Domain, _) => name_of(&[host, "domain"]),
             (ProbeKind::Http, "") => name_of(&[host, path]),
             (ProbeKind::Http | ProbeKind::Tcp, _) => name_of(&[first, port, path]),
             _ => name_of(&[first, self.parts.scheme, path]),
@@ -122,11 +229,49 @@ impl Subject {
     }
 }
 
+/// The options that a probe needs to reach its target.
+pub(super) fn kind_lines(kind: ProbeKind, trust: Trust) -> Vec<String> {
+    let mut lines = Vec::new();
+    if kind == ProbeKind::Http {
+        lines.push(format!("  followRedirects: {REDIRECTS}"));
+    }
+    if trust == Trust::Any {
+        let line =
+            if kind == ProbeKind::Tls { "skipVerify: true" } else { "tls: {skipVerify: true}" };
+        lines.push(format!("  {line}"));
+    }
+    if !lines.is_empty() {
+        lines.insert(0, format!("{kind}:"));
+    }
+    lines
+}
+
+fn plain_file(url: &str, kind: ProbeKind, trust: Trust) -> SourceFile {
+    let mut text = format!(
+        "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: new}}\nspec:\n  target: {}\n",
+        quoted(url)
+    );
+    text.extend(kind_lines(kind, trust).iter().map(|line| format!("  {line}\n")));
+    SourceFile { name: String::new(), text }
+}
+
 fn name_of(parts: &[&str]) -> String {
-    let words = parts.iter().flat_map(|part| part.split(|c: char| !c.is_ascii_alphanumeric()));
+    let name = slug(parts);
+    if name.is_empty() { "site".to_owned() } else { name }
+}
+
+/// The words of the parts in the letters of a name. May be empty.
+fn slug(parts: &[&str]) -> String {
+    let mut text = percent_decode_str(&parts.join("-")).decode_utf8_lossy().to_lowercase();
+    // An accent can also be a character of its own.
+    text.retain(|c| !('\u{300}'..='\u{36f}').contains(&c));
+    for (letters, spelling) in SPELLINGS {
+        text = text.replace(|c| letters.contains(c), spelling);
+    }
+    let words = text.split(|c: char| !c.is_ascii_alphanumeric());
     let mut name = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join("-");
     name.truncate(NAME_BYTES_MAX);
-    if name.is_empty() { "site".to_owned() } else { name.trim_end_matches('-').to_lowercase() }
+    name.trim_end_matches('-').to_owned()
 }
 
 /// A text as a YAML value that means just this text.

@@ -1,0 +1,164 @@
+//! Reads the columns of a table of targets: the address, the name, the port and the type.
+//!
+//! A column or a cell that has no effect gets a warning.
+
+use std::collections::BTreeSet;
+
+use probity_proto::text::is_active;
+use probity_resources::proposal::Subject;
+use probity_resources::target_url;
+
+/// The headings of each column. An earlier one is preferred.
+const ADDRESS: [&str; 16] = [
+    "url",
+    "urls",
+    "target",
+    "targets",
+    "address",
+    "website",
+    "website url",
+    "site url",
+    "link",
+    "endpoint",
+    "host",
+    "hostname",
+    "host name",
+    "domain",
+    "ip",
+    "ip address",
+];
+const NAME: [&str; 4] = ["name", "friendly name", "monitor name", "title"];
+const TYPE: [&str; 4] = ["scheme", "protocol", "type", "kind"];
+
+pub(super) type Warnings = BTreeSet<String>;
+
+/// The places of the columns that `add` uses.
+#[derive(Clone, Copy)]
+pub(super) struct Columns {
+    separator: char,
+    address: usize,
+    name: Option<usize>,
+    port: Option<usize>,
+    kind: Option<usize>,
+}
+
+impl Columns {
+    pub(super) fn of(heading: &str) -> Option<Columns> {
+        ['\t', ';', ',', '|'].into_iter().find_map(|separator| {
+            let place = |wanted: &&str| {
+                cells(heading, separator).position(|cell| {
+                    trim(cell).replace(['_', '-'], " ").eq_ignore_ascii_case(wanted)
+                })
+            };
+            let find = |headings: &[&str]| headings.iter().find_map(place);
+            Some(Columns {
+                separator,
+                address: find(&ADDRESS)?,
+                name: find(&NAME),
+                port: find(&["port"]),
+                kind: find(&TYPE),
+            })
+        })
+    }
+
+    pub(super) fn warn_of_others(self, heading: &str, warnings: &mut Warnings) {
+        let used = [Some(self.address), self.name, self.port, self.kind];
+        let others = cells(heading, self.separator)
+            .map(trim)
+            .enumerate()
+            .filter(|(i, cell)| !used.contains(&Some(*i)) && !cell.is_empty());
+        let others: Vec<&str> = others.map(|(_, cell)| cell).collect();
+        if !others.is_empty() {
+            warnings.insert(format!("these columns are not used: {}", others.join(", ")));
+        }
+    }
+
+    fn cell(self, row: &str, place: Option<usize>) -> &str {
+        place.and_then(|place| cells(row, self.separator).nth(place)).unwrap_or_default()
+    }
+
+    /// The cell with the address, completed by the type and the port.
+    pub(super) fn target(self, row: &str, warnings: &mut Warnings) -> String {
+        let written = self.cell(row, Some(self.address));
+        let kind = trim(self.cell(row, self.kind)).to_lowercase();
+        let port = trim(self.cell(row, self.port));
+        if kind.is_empty() && port.is_empty() || trim(written).is_empty() {
+            return written.to_owned();
+        }
+        let (own, rest) = trim(written).split_once("://").unwrap_or(("", trim(written)));
+        let scheme = match (own, scheme_of(&kind, port)) {
+            ("", Some(scheme)) => scheme,
+            _ => own,
+        }
+        .to_lowercase();
+        if !kind.is_empty()
+            && !scheme_of(&kind, port).is_some_and(|of_kind| scheme.starts_with(of_kind))
+        {
+            warnings.insert(format!("the type {kind:?} is not used: the address decides"));
+        }
+        let (host, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
+        let mut host = if host.parse::<std::net::Ipv6Addr>().is_ok() {
+            format!("[{host}]")
+        } else {
+            host.to_owned()
+        };
+        let has_port = host.contains(':') && !host.ends_with(']');
+        let takes_port =
+            !has_port && !matches!(&*scheme, "ping" | "icmp" | "trace" | "domain" | "dns");
+        let is_implied = port.is_empty()
+            || host.ends_with(&format!(":{port}"))
+            || !has_port && matches!((&*scheme, port), ("http", "80") | ("https", "443"));
+        if !is_implied && takes_port && port.parse::<std::num::NonZeroU16>().is_ok() {
+            host = format!("{host}:{port}");
+        } else if !is_implied {
+            warnings.insert(format!("the port {port:?} of {host} is not used"));
+        }
+        match &*scheme {
+            "" => format!("\"{host}{path}\""),
+            "dns" if path.is_empty() => format!("\"dns:///{host}\""),
+            _ => format!("\"{scheme}://{host}{path}\""),
+        }
+    }
+
+    pub(super) fn name(self, row: &str, subject: &mut Subject, warnings: &mut Warnings) {
+        let name = trim(self.cell(row, self.name));
+        if !name.is_empty() && !subject.set_title(name) {
+            warnings.insert(format!("the name {name:?} is not used: it needs Latin letters"));
+        }
+    }
+}
+
+/// The scheme for a type, as people and other monitors write it.
+fn scheme_of(kind: &str, port: &str) -> Option<&'static str> {
+    match (kind, port) {
+        ("" | "http(s)", "80") => Some("http"),
+        ("" | "http", "443") | ("http(s)", _) => Some("https"),
+        ("port" | "tcp port", _) => Some("tcp"),
+        ("ssl" | "certificate", _) => Some("tls"),
+        _ => target_url::split(&format!("{kind}://host"))
+            .ok()
+            .map(|(scheme, _)| scheme)
+            .filter(|scheme| *scheme == kind),
+    }
+}
+
+fn cells(line: &str, separator: char) -> impl Iterator<Item = &str> {
+    let mut is_quoted = false;
+    line.split(move |c| {
+        is_quoted ^= c == '"';
+        c == separator && !is_quoted
+    })
+}
+
+pub(super) fn is_blank(c: char) -> bool {
+    c.is_whitespace() || is_active(c)
+}
+
+/// Removes the spaces and the quotes around a text.
+pub(super) fn trim(text: &str) -> &str {
+    let text = text.trim_matches(is_blank);
+    let pairs = [('"', '"'), ('\'', '\''), ('“', '”'), ('<', '>')];
+    let inner =
+        pairs.iter().find_map(|(open, close)| text.strip_prefix(*open)?.strip_suffix(*close));
+    inner.unwrap_or(text).trim_matches(is_blank)
+}

@@ -1,0 +1,101 @@
+//! Plans the files for the URLs of `--notify`.
+
+use std::path::Path;
+
+use probity_resources::chat::{Chat, FORMATS, Format};
+use serde::Serialize;
+
+use super::folder::{self, Folder, Known, KnownReceiver};
+use crate::Fail;
+
+/// A receiver that `--notify` has written, now or earlier.
+#[derive(Serialize)]
+pub(in crate::cmd) struct AddedReceiver {
+    pub(in crate::cmd) name: String,
+    pub(in crate::cmd) service: &'static str,
+    pub(in crate::cmd) file: String,
+    pub(in crate::cmd) created: bool,
+    #[serde(skip)]
+    pub(in crate::cmd) format: &'static Format,
+}
+
+impl AddedReceiver {
+    fn new(Known { name, file }: Known, format: &'static Format) -> AddedReceiver {
+        AddedReceiver { name, service: format.title, file, created: false, format }
+    }
+}
+
+impl KnownReceiver {
+    /// The service that the first line of the file names.
+    fn written_for(&self) -> Option<&'static Format> {
+        let text = self.known.text();
+        FORMATS
+            .iter()
+            .find(|format| text.starts_with(&format!("# Sends all alerts to {}.", format.title)))
+    }
+
+    fn unedited_format(&self) -> Option<&'static Format> {
+        Format::of_unedited(&self.known.text(), &self.known.name, &self.secret)
+    }
+}
+
+/// `chosen` is the value of `--format`.
+pub(super) fn add(
+    folder: &mut Folder,
+    chat: &Chat,
+    chosen: Option<&str>,
+    secrets_dir: &Path,
+) -> Result<AddedReceiver, Fail> {
+    if let Some(old) = folder.receivers.get(chat.secret().trim()).cloned() {
+        let format = old.written_for().unwrap_or(chat.format());
+        if chosen.is_none() || format == chat.format() {
+            return Ok(AddedReceiver::new(old.known, format));
+        }
+        if old.unedited_format().is_none() {
+            return Err(Fail::no(format!(
+                "{} has this URL in another format, and is not overwritten: delete it first",
+                old.known.file
+            )));
+        }
+        folder.plan_replacement(&old.known, chat.yaml(&old.known.name, &old.secret));
+        return Ok(AddedReceiver { created: true, ..AddedReceiver::new(old.known, chat.format()) });
+    }
+    // A checkout of the files, or a new data directory, lacks only the secret.
+    let unfinished =
+        folder.unfinished.iter().position(|one| one.written_for() == Some(chat.format()));
+    let new = match unfinished {
+        Some(i) => folder.unfinished.remove(i),
+        None => {
+            let name = free_name("notify", |name| folder.is_taken(name));
+            let secret = free_name(&format!("{name}-url"), |secret| {
+                folder::exists(&secrets_dir.join(secret))
+                    || folder.unfinished.iter().any(|other| other.secret == secret)
+            });
+            KnownReceiver { known: folder.plan(&name, chat.yaml(&name, &secret)), secret }
+        }
+    };
+    folder.plan_secret(secrets_dir.join(&new.secret), chat.secret());
+    folder.plan_secret(secrets_dir.join(format!("{}.allow", new.secret)), chat.allow());
+    folder.receivers.insert(chat.secret().trim().to_owned(), new.clone());
+    Ok(AddedReceiver {
+        created: unfinished.is_none(),
+        ..AddedReceiver::new(new.known, chat.format())
+    })
+}
+
+/// The unedited receivers of earlier commands, which get all alerts beside the `named` ones.
+pub(super) fn earlier(folder: &Folder, named: &[AddedReceiver]) -> Vec<AddedReceiver> {
+    if named.is_empty() {
+        return Vec::new();
+    }
+    let others =
+        folder.receivers.values().filter(|old| named.iter().all(|one| one.name != old.known.name));
+    others
+        .filter_map(|old| Some(AddedReceiver::new(old.known.clone(), old.unedited_format()?)))
+        .collect()
+}
+
+fn free_name(base: &str, is_taken: impl Fn(&str) -> bool) -> String {
+    let numbered = (2..u32::MAX).map(|number| format!("{base}-{number}"));
+    [base.to_owned()].into_iter().chain(numbered).find(|name| !is_taken(name)).unwrap_or_default()
+}
