@@ -20,8 +20,9 @@ fn config(dir: &Path) -> CoordinatorConfig {
 async fn store_with_changes(config: &CoordinatorConfig) -> Vec<u8> {
     let stop = CancellationToken::new();
     let running = start(config.clone(), stop.clone()).await.expect("it starts");
-    for n in 0..50 {
-        let reason = format!("{n} {}", "x".repeat(2_000));
+    for _ in 0..50 {
+        // The store cannot compress this text.
+        let reason = (0..125).map(|_| format!("{:x}", rand::random::<u64>())).collect();
         let op = probity_proto::v1::command::Op::SetHalt(SetHalt { reason });
         propose_patiently(&running.node, Node::command(op)).await.expect("committed");
     }

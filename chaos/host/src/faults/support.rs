@@ -277,7 +277,7 @@ mod tests {
                 disturbed: 1,
                 deed: Deed::Lost,
                 only_probers: false,
-                untagged: 0,
+                untagged: 1,
             };
             assert_eq!(held.observe().expect("the counters"), lost);
             let error = TcpStream::connect_timeout(&server, SHORT).expect_err("it is cut off");

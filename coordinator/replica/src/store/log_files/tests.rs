@@ -126,7 +126,7 @@ fn log_of_a_later_turn_than_the_state_is_reported() {
 #[test]
 fn large_file_shrinks_when_it_is_reused_for_a_small_log() {
     let mut log = log_with([]);
-    log.append(&record(1, 3 << 20)).expect("appended");
+    (0..800).for_each(|_| log.append(&record(1, 4_000)).expect("appended"));
     for index in 2..=3 {
         log.set_extent(log.truncated(index - 1, index - 1));
         log.append(&record(index, 30)).expect("appended");
