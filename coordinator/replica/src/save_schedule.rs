@@ -15,6 +15,13 @@ use crate::interface::Config;
 
 /// A save is due once this fraction of `Config::log_bytes_max` was applied. A restart replays it.
 const LOG_FRACTION: u64 = 8;
+/// The only member of a cluster has no hashes to compare, so it waits this many times as long.
+const ALONE_FACTOR: i64 = 5;
+
+/// The number of periods between two saves, while the log gets only routine entries.
+pub(crate) fn routine_periods(config: &Config, state: &State) -> i64 {
+    config.routine_periods * if state.members.len() == 1 { ALONE_FACTOR } else { 1 }
+}
 
 /// The entries since the last save that all members made.
 #[derive(Debug, Default)]
@@ -44,8 +51,9 @@ impl SaveSchedule {
         self.bytes += load.bytes;
         self.has_news |= !load.is_routine || awaits_comparison;
         let next = SaveSchedule::new(config, state);
+        let routine = routine_periods(config, state);
         let is_worth_a_save = self.has_news
-            || next.period / config.routine_periods != self.period / config.routine_periods
+            || next.period / routine != self.period / routine
             || self.entries >= config.flush_entries / 2
             || self.bytes >= config.log_bytes_max / LOG_FRACTION;
         let begins = next.version != self.version || next.period != self.period && is_worth_a_save;
@@ -54,5 +62,30 @@ impl SaveSchedule {
             *self = next;
         }
         begins
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use probity_proto::v1::{MemberRecord, MetaRecord};
+
+    use super::*;
+
+    #[test]
+    fn only_member_saves_routine_entries_less_often() {
+        for (members, saves_an_hour) in [(1, 6), (3, 30)] {
+            let (config, mut state) = (Config::default(), State::new());
+            for id in 0..members {
+                state.members.put(MemberRecord { id, ..MemberRecord::default() });
+            }
+            let mut schedule = SaveSchedule::new(&config, &state);
+
+            let saves = (1..=3_600).filter(|second| {
+                state.meta.put(MetaRecord { time_us: second * 1_000_000, ..state.meta().clone() });
+                schedule.add(&config, &state, EntryLoad { bytes: 100, is_routine: true })
+            });
+
+            assert_eq!(saves.count(), saves_an_hour, "{members} members");
+        }
     }
 }

@@ -9,7 +9,7 @@ use raft::RawNode;
 use super::{Replica, Round};
 use crate::entry_load::EntryLoad;
 use crate::interface::{Config, Outputs};
-use crate::save_schedule::SaveSchedule;
+use crate::save_schedule::{SaveSchedule, routine_periods};
 use crate::segments::Segments;
 use crate::snapshot::SnapshotSource;
 use crate::store::{RoundEnd, Store};
@@ -116,7 +116,8 @@ impl Replica {
     /// one that all members begin, so it waits for twice their interval.
     fn patience_ticks(&self) -> u64 {
         let has_news = self.saves.has_news || self.missed_save;
-        let periods = if has_news { 2 } else { 2 * self.config.routine_periods.unsigned_abs() };
+        let routine = routine_periods(&self.config, &self.state).unsigned_abs();
+        let periods = if has_news { 2 } else { 2 * routine };
         self.config.flush_ticks * periods
     }
 

@@ -33,8 +33,8 @@ pub(crate) struct Options {
     /// Seconds before each measurement; the first two runs of a check are reported at once
     #[arg(long, default_value_t = 135)]
     warm_up: u64,
-    /// Seconds per measurement; coordinators save their state every 2 minutes
-    #[arg(long, default_value_t = 240, value_parser = clap::value_parser!(u64).range(1..))]
+    /// Seconds per measurement; `up` saves its state every 10 minutes
+    #[arg(long, default_value_t = 600, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
 }
 
