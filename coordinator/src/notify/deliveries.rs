@@ -34,6 +34,8 @@ struct Deliveries {
     alerts: HashSet<(ReceiverName, String)>,
     /// The paused receivers, each with the time at which its pause ends.
     pauses: HashMap<ReceiverName, Instant>,
+    /// When the usual gap after the last message ends, for each chat. Tests wait for it.
+    gaps: HashMap<ReceiverName, Instant>,
 }
 
 /// The deliveries in progress.
@@ -59,10 +61,24 @@ impl DeliveriesInProgress {
         rows: impl IntoIterator<Item = &'a OutboxRecord>,
     ) -> Option<InProgress> {
         let alerts: Vec<(ReceiverName, String)> = rows.into_iter().flat_map(subjects).collect();
+        if !self.gap_left(&alerts.first()?.0).is_zero() {
+            return None;
+        }
+        self.register(alerts)
+    }
+
+    /// Registers a test after the current gap. In an outage, the next gap can follow at once.
+    pub(super) async fn begin_test(&self, row: &OutboxRecord) -> Option<InProgress> {
+        tokio::time::sleep(self.gap_left(&receiver_of(row))).await;
+        self.register(subjects(row).collect())
+    }
+
+    fn register(&self, alerts: Vec<(ReceiverName, String)>) -> Option<InProgress> {
         let receiver = alerts.first()?.0.clone();
         let mut all = self.lock();
         let now = Instant::now();
         all.pauses.retain(|_, until| *until > now);
+        all.gaps.retain(|_, until| *until > now);
         let of_namespace = all.messages.iter().filter(|(namespace, _)| *namespace == receiver.0);
         let of_receiver = of_namespace.clone().filter(|other| **other == receiver).count();
         let share = if of_receiver == 0 { 1 } else { 2 };
@@ -90,7 +106,16 @@ impl DeliveriesInProgress {
     /// How long the pause of a receiver still lasts.
     pub(super) fn pause_left(&self, receiver: &ReceiverName) -> Duration {
         let until = self.lock().pauses.get(receiver).copied();
-        until.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()))
+        time_left(until).max(self.gap_left(receiver))
+    }
+
+    fn gap_left(&self, receiver: &ReceiverName) -> Duration {
+        time_left(self.lock().gaps.get(receiver).copied())
+    }
+
+    /// Keeps the next message to the receiver of `row` this far from the current one.
+    pub(super) fn leave_gap(&self, row: &OutboxRecord, time: Duration) {
+        self.lock().gaps.insert(receiver_of(row), Instant::now() + time);
     }
 
     /// Pauses new deliveries to the receiver of `row` for `time`.
@@ -102,6 +127,10 @@ impl DeliveriesInProgress {
             *pause = until.max(*pause);
         }
     }
+}
+
+fn time_left(until: Option<Instant>) -> Duration {
+    until.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()))
 }
 
 /// The alert of a row, and its group.

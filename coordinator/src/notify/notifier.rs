@@ -161,7 +161,7 @@ impl Notifier {
             for batch in batches {
                 let rows = || batch.iter().flatten().map(|due| &due.row);
                 let Some(delivery) = self.in_progress.begin(rows()) else { break };
-                rows().take(1).for_each(|row| self.in_progress.pause(row, habits.pause));
+                rows().take(1).for_each(|row| self.in_progress.leave_gap(row, habits.pause));
                 self.balances.change(&name, |balance| balance.spend_on(&batch, now));
                 begun.push((batch, delivery));
             }
@@ -312,7 +312,7 @@ impl Notifier {
             revision: 1,
             ..OutboxRecord::default()
         };
-        let Some(begun) = self.in_progress.begin([&row]) else {
+        let Some(begun) = self.in_progress.begin_test(&row).await else {
             let seconds = self.in_progress.pause_left(&receiver_of(&row)).as_secs().max(9) + 1;
             return Err(Status::resource_exhausted(format!(
                 "{} does not answer earlier notifications, or needs a pause; try again in \
