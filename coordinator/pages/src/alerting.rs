@@ -1,5 +1,7 @@
 //! The page about alerting: what holds back notifications, and do the receivers take them?
 
+use std::collections::BTreeSet;
+
 use maud::{Markup, html};
 use probity_api::{List, Maintenance, MaintenancePhase, Metadata, Object, ReceiverReach, Silence};
 
@@ -26,6 +28,8 @@ pub struct Alerting {
     pub silences: List<Silence>,
     /// The receivers, each with its namespace and origin.
     pub receivers: Vec<(Metadata, ReceiverReach)>,
+    /// The namespace and the name of each receiver that has left the files of `up`.
+    pub lost: BTreeSet<[String; 2]>,
 }
 
 /// Builds the page.
@@ -47,7 +51,7 @@ pub fn alerting(site: &Site, view: &Alerting) -> String {
         (filter("this page", &view.words, maintenances.len() + silences.len() + receivers.len()))
         (MAINTENANCES.section("Maintenance and pauses", &maintenances, |m| maintenance(site, m)))
         (SILENCES.section("Silences", &silences, |one| silence(site, one)))
-        (RECEIVERS.section("Receivers", &receivers, |(of, one)| receiver(site, of, one)))
+        (RECEIVERS.section("Receivers", &receivers, |(of, one)| receiver(site, view, of, one)))
     };
     document(site, &head(site, view), &main)
 }
@@ -154,8 +158,9 @@ fn silence(site: &Site, Object { metadata, status, .. }: &Object<Silence>) -> Ma
     }
 }
 
-fn receiver(site: &Site, of: &Metadata, receiver: &ReceiverReach) -> Markup {
+fn receiver(site: &Site, view: &Alerting, of: &Metadata, receiver: &ReceiverReach) -> Markup {
     let Metadata { namespace, name, .. } = of;
+    let is_lost = view.lost.contains(&[namespace.clone(), name.clone()]);
     let (state, answer) = match (&receiver.last_error, receiver.last_attempt_at) {
         (Some(error), _) => (Mark::Down, error.as_str()),
         (None, Some(_)) => (Mark::Up, "accepted"),
@@ -165,12 +170,15 @@ fn receiver(site: &Site, of: &Metadata, receiver: &ReceiverReach) -> Markup {
         tr {
             td { (mark(state)) (text(&receiver.name)) " " small { (text(namespace)) } }
             td.wide { @if let Some(at) = receiver.last_attempt_at { (ago(at, site.now())) } }
-            td.wide { (text(answer)) }
+            td.wide {
+                (text(answer))
+                @if is_lost { " " small { "It is in no file now, and works until deleted." } }
+            }
             td.top { div.buttons {
                 @if site.may.publish.contains(namespace) {
                     (object_button("/api/v1/receiver-tests", namespace, name, "Test"))
                 }
-                @if of.from_browser && site.may.edit.contains(namespace) {
+                @if (of.from_browser || is_lost) && site.may.edit.contains(namespace) {
                     @let ask = format!("Delete {name} and its route? It gets no more alerts.");
                     (removal_button("/api/v1/receiver-removals", namespace, name, &ask))
                 }

@@ -16,9 +16,11 @@ use probity_proto::v1::{BrowserEdit, Resource, ResourceKey};
 use probity_resources::chat::Chat;
 use probity_rpc::client::request_id;
 use probity_rpc::v1::*;
+use serde_json::json;
 use tonic::{Code, Request, Status};
 
 use super::browser_edits::{editing, request_of};
+use super::change_report::key_of;
 use super::service::{OperatorService, run_blocking};
 use crate::api;
 use crate::auth::Admitted;
@@ -27,6 +29,7 @@ use crate::node::Live;
 
 /// An error must fit into a header of gRPC.
 const ANSWER_CHARS_MAX: usize = 400;
+const SECRET_BYTES_MAX: u64 = 64 << 10;
 
 impl OperatorService {
     pub(super) async fn add_chat(
@@ -37,6 +40,11 @@ impl OperatorService {
         let AddReceiverRequest { request_id, namespace, name, url, format } = request.into_inner();
         let chat = Chat::parse(url.trim(), Some(&*format).filter(|format| !format.is_empty()))
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
+        if let Some(other) = self.receiver_with_url(&namespace, &chat).await? {
+            return Err(Status::failed_precondition(format!(
+                "Receiver {other:?} has this URL already: a second one would repeat each message."
+            )));
+        }
         let name = self.receiver_name(&namespace, name.trim(), chat.format().name).await?;
         // With a name of the caller's choice, this could fill in a secret that others refer to.
         let secret = format!("{}-{:08x}", chat.format().name, rand::random::<u32>());
@@ -65,6 +73,23 @@ impl OperatorService {
         }
         self.keep_if_it_works(admitted, key, &chat).await?;
         Ok(AddReceiverReply { name, steps: Vec::new() })
+    }
+
+    async fn receiver_with_url(
+        &self,
+        namespace: &str,
+        chat: &Chat,
+    ) -> Result<Option<String>, Status> {
+        let Some(dir) = self.own_secrets_dir().await? else { return Ok(None) };
+        let receivers = self.node.resources_in(Receiver, namespace).await?;
+        let url = chat.secret();
+        let has_url = move |receiver: &Resource| {
+            secret_of(receiver).is_some_and(|secret| {
+                probity_input::text::read_file(&dir.join(secret), SECRET_BYTES_MAX)
+                    .is_ok_and(|text| text.trim() == url.trim())
+            })
+        };
+        run_blocking(move || receivers.into_iter().find(has_url).map(|found| found.name)).await
     }
 
     async fn keep_if_it_works(
@@ -99,7 +124,17 @@ impl OperatorService {
         let admitted = self.admit_to(&request, &request.get_ref().namespace).await?;
         let RemovalRequest { request_id, namespace, name } = request.into_inner();
         let receiver = self.must_find(Receiver, &namespace, &name).await?;
-        let route = self.find(Route, &namespace, &name).await?.filter(|route| route.from_browser);
+        let route = self.find(Route, &namespace, &name).await?;
+        let is_lost =
+            |one: &Resource| !one.from_browser && self.node.own_resources().is_gone(&key_of(one));
+        if is_lost(&receiver) {
+            // The secret stays, because the file can return.
+            let route = route.filter(|route| {
+                is_lost(route) && document_of(route)["spec"]["receivers"] == json!([name])
+            });
+            return self.delete_with(admitted, &request_id, &receiver, route.as_ref()).await;
+        }
+        let route = route.filter(|route| route.from_browser);
         let admitted = editing(admitted, &receiver);
         let mut reply = self.delete_with(admitted, &request_id, &receiver, route.as_ref()).await?;
         // The core has checked that the form wrote this receiver, and so the name of its secret.
@@ -182,6 +217,7 @@ fn create_secret(path: &Path, texts: [String; 2]) -> io::Result<()> {
         file.write_all(text.as_bytes())?;
         file.sync_all()
     });
+    let written = written.and_then(|()| std::fs::File::open(path.with_file_name("."))?.sync_all());
     if written.is_err() {
         created.iter().rev().try_for_each(std::fs::remove_file)?;
     }

@@ -118,7 +118,9 @@ page!(alerting(reader, Query(asked) => Query<Asked>) {
         }
     };
     let receivers = api::fold_kind(node, ResourceKind::Receiver, Vec::new(), see).await?;
-    let view = Alerting { words: asked.q, maintenances, silences, receivers };
+    let lost = receivers.iter().filter(|(of, _)| reader.is_lost_receiver(of));
+    let lost = lost.map(|(of, _)| [of.namespace.clone(), of.name.clone()]).collect();
+    let view = Alerting { words: asked.q, maintenances, silences, receivers, lost };
     Ok(probity_pages::alerting(&reader.site, &view))
 });
 

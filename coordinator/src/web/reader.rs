@@ -203,6 +203,19 @@ impl Reader {
         }
     }
 
+    /// Whether a receiver has left the files of `up`, so that a form may delete it.
+    pub(super) fn is_lost_receiver(&self, receiver: &Metadata) -> bool {
+        let node = &self.shared.node;
+        let key = probity_proto::v1::ResourceKey {
+            kind: ResourceKind::Receiver.into(),
+            namespace: receiver.namespace.clone(),
+            name: receiver.name.clone(),
+        };
+        !receiver.from_browser
+            && node.leadership.borrow().leading
+            && node.own_resources().is_gone(&key)
+    }
+
     fn refuse(&self, problem: &Problem) -> Response {
         let page = probity_pages::message(&self.site, &problem.message);
         (problem.status, document(&self.shared.sub_path, page)).into_response()
