@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use probity_otel::Otel;
 use probity_proto::check::CheckName;
+use probity_proto::text::shorten;
 use probity_proto::v1::prober_message::Message;
 use probity_proto::v1::trial_result::Outcome;
 use probity_proto::v1::{ProberMessage, ProposedProbe, TrialOrder, TrialResult};
-use probity_resources::proposal::{Options, Subject, propose};
+use probity_resources::proposal::{Options, Proposal, Subject, propose};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::sync::mpsc::WeakSender;
@@ -23,6 +24,8 @@ use crate::recordings::Recordings;
 use crate::run::body_budget::BodyBudget;
 use crate::run::{ContextConfig, ProbeContext, RunInfo};
 use crate::runs::{context_config, outcome_of};
+
+const FAILURE_CHARS_MAX: usize = 200;
 
 /// Maximum number of runs of trials at a time. It is enough for three trials of the largest size.
 const RUNS_MAX: usize = 64;
@@ -93,6 +96,22 @@ impl Trials {
     }
 }
 
+/// The probe of `add -k`, except that it verifies the certificate until the user says otherwise.
+/// A URL with a query or a user may hold a key, so it is not sent to an unverified server.
+async fn propose_for_untrusted(
+    context: &ProbeContext,
+    subject: &Subject,
+    options: &Options,
+) -> Option<Proposal> {
+    if subject.url().contains(['?', '@']) {
+        return None;
+    }
+    let mut lenient = Subject::parse(subject.url()).ok()?;
+    lenient.allow_any_certificate();
+    let (_, samples) = look(context, &lenient.unverified()?).await;
+    Some(propose(subject, &samples, options))
+}
+
 /// Looks at a target as `probity add` does.
 async fn propose_probe(
     context: &ProbeContext,
@@ -102,7 +121,19 @@ async fn propose_probe(
     let name = CheckName::parse(&order.check).ok_or("the order names no probe")?.probe.to_owned();
     let options = Options { name, slo: None, one_prober: order.one_prober };
     let (subject, samples) = look(context, &subject).await;
-    let proposal = propose(&subject, &samples, &options);
+    let mut proposal = propose(&subject, &samples, &options);
+    if let Some(untrusted) = samples.iter().find(|sample| sample.is_untrusted) {
+        let failure = shorten(untrusted.failure.as_deref().unwrap_or_default(), FAILURE_CHARS_MAX);
+        let mut note = format!(
+            "{failure}\nFor a self-signed device, tick \"Accept any certificate\", or trust its \
+             own with tls.ca."
+        );
+        if let Some(full) = propose_for_untrusted(context, &subject, &options).await {
+            proposal.yaml = full.yaml;
+            note.extend(full.note.map(|more| format!("\n{more}")));
+        }
+        proposal.note = Some(note);
+    }
     Ok(ProposedProbe {
         definition: proposal.yaml,
         summary: proposal.summary,
