@@ -70,16 +70,20 @@ async fn find(api: &mut Api, files: &Resources) -> Vec<(ResourceKind, &'static s
     }
     let Ok(files) = files.read().files else { return Vec::new() };
     let own = probity_resources::parse(&apply::parser_files(&files), "default").resources;
-    found.retain(|(kind, name, _)| {
-        *kind == Slo
-            || !own.iter().any(|one| one.resource.kind == *kind && one.resource.name == *name)
-    });
-    // An SLO or a route stays if the user has taken over its probe or its receiver.
-    for (kinds, used) in [(&[Slo, Scenario][..], "shop-http"), (&[Route], "demo-pager")] {
-        if !found.iter().any(|(_, name, _)| *name == used) {
-            found.retain(|(kind, ..)| !kinds.contains(kind));
+    let is_own = |kind: ResourceKind, name: &str| {
+        own.iter().any(|one| one.resource.kind == kind && one.resource.name == name)
+    };
+    let goes = |name: &str| found.iter().any(|one| one.1 == name && !is_own(one.0, name));
+    let [probe_goes, receiver_goes] = ["shop-http", "demo-pager"].map(goes);
+    found.retain(|(kind, name, object)| {
+        if *kind == Slo {
+            // The demo's rules would page for a few bad seconds of a real probe.
+            let has_demo_rules = object["spec"].to_string().contains(r#""alertPolicyRef":"demo""#);
+            return probe_goes || has_demo_rules && !is_own(Slo, name);
         }
-    }
+        // The route stays if the user has taken over its receiver.
+        !is_own(*kind, name) && (*kind != Route || receiver_goes)
+    });
     found
 }
 
@@ -106,7 +110,9 @@ pub(super) async fn remove(api: &mut Api, files: &Resources, data_dir: &Path) {
     print_out!("Removing the demo's resources from this data; {} has a copy.", path.display());
     for (kind, name, _) in found {
         if let Err(fail) = delete(api, kind, name).await {
-            print_err!("warning: the demo's {} {name} stays: {}", kind.singular(), fail.message);
+            let kind = kind.singular();
+            print_err!("warning: the demo's {kind} {name} stays: {}", fail.message);
+            print_err!("  Change that, and then run: probity delete {kind} {name}");
         }
     }
 }
