@@ -61,6 +61,12 @@ impl LocalFiles {
     }
 }
 
+/// The places in which an `up` of this directory may have its data.
+pub(crate) fn possible_data_dirs() -> impl Iterator<Item = PathBuf> {
+    let entries = std::fs::read_dir(".").into_iter().flatten().flatten().take(ENTRIES_MAX);
+    entries.map(|entry| entry.path()).chain([".".into()])
+}
+
 fn announce(facts: &impl Serialize, path: &Path) -> std::io::Result<File> {
     probity_rpc::enrol::write(path, &serde_json::to_string(facts)?, 0o600)
         .map_err(std::io::Error::other)?;

@@ -89,7 +89,7 @@ fn as_list(drills: &[Object<Drill>]) -> serde_json::Value {
     serde_json::to_value(List { items: drills.to_vec(), next: None }).unwrap_or_default()
 }
 
-async fn abort(api: &mut Api, probes: Vec<String>, number: u64) -> Result<(), Fail> {
+pub(super) async fn abort(api: &mut Api, probes: Vec<String>, number: u64) -> Result<(), Fail> {
     let (request_id, namespace) = (request_id(), api.namespace.clone());
     let request = AbortDrillRequest { request_id, namespace, probes, number };
     api.call(async |mut c| c.abort_drill(request.clone()).await).await.map(drop)

@@ -9,6 +9,7 @@ mod new_files;
 mod old_demo;
 mod resources;
 mod screen;
+mod taken_names;
 mod waiting;
 
 use std::io::IsTerminal;
@@ -96,8 +97,8 @@ pub(super) async fn run(mut args: UpArgs) -> Outcome {
         return Err(removed);
     }
     let coordinator = coordinator.map_err(|e| Fail::of(exit::NO, &e))?;
-    resources.warnings = coordinator.node.warnings().clone();
-    resources.list.shared = coordinator.node.own_resources().clone();
+    resources.connect(&coordinator.node);
+    taken_names::keep_listed(coordinator.node.clone(), &args, config.data_dir.clone());
     let system = System {
         args,
         added,

@@ -7,20 +7,18 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use probity_proto::v1::ReceiverSpec;
-use probity_proto::v1::receiver_spec::Receiver;
-use probity_proto::v1::resource::Spec;
+use probity_resources::chat::Format;
 use probity_resources::owned_slo;
 use probity_resources::proposal::Subject;
-use serde_json::Value;
 
 use super::list::identity;
+use super::stored::Stored;
 use crate::Fail;
 use crate::cmd::{apply, files};
 
 const SECRET_BYTES_MAX: u64 = 64 << 10;
 
-/// A resource in a file.
+/// A resource and its file. That is empty if only the server has the resource.
 #[derive(Clone)]
 pub(super) struct Known {
     pub(super) name: String,
@@ -39,6 +37,7 @@ impl Known {
 pub(super) struct KnownReceiver {
     pub(super) known: Known,
     pub(super) secret: String,
+    pub(super) format: Option<&'static Format>,
 }
 
 #[derive(Default)]
@@ -52,6 +51,8 @@ pub(super) struct Folder {
     pub(super) receivers: BTreeMap<String, KnownReceiver>,
     /// The receivers whose secret is missing.
     pub(super) unfinished: Vec<KnownReceiver>,
+    /// The names of the receivers that a route has.
+    pub(super) routed: BTreeSet<String>,
     /// The files to write, each with its mode.
     planned: Vec<(PathBuf, String, u32)>,
     /// Planned files that then take the place of others.
@@ -77,12 +78,12 @@ impl Folder {
             {
                 let resource = parsed.resource;
                 let known = Known { name: resource.name.clone(), file: parsed.file };
-                if let Some(Spec::Probe(_)) = &resource.spec {
-                    folder.note_targets(&resource.document_json, &known);
-                } else if let Some(Spec::Receiver(spec)) = &resource.spec
-                    && resource.namespace == "default"
-                {
-                    folder.note_receiver(spec, secrets_dir, known);
+                let one =
+                    Stored::of(&serde_json::from_str(&resource.document_json).unwrap_or_default());
+                folder.note_targets(&one, &known);
+                if resource.namespace == "default" {
+                    folder.note_receiver(&one, secrets_dir, known);
+                    folder.routed.extend(one.receivers);
                 }
                 folder.names.insert(resource.name);
             }
@@ -90,33 +91,32 @@ impl Folder {
         Ok(folder)
     }
 
-    fn note_targets(&mut self, document: &str, known: &Known) {
-        let spec = &serde_json::from_str::<Value>(document).unwrap_or_default()["spec"];
-        let lists = [&spec["targets"], &spec["targets"]["static"]];
-        let listed = lists.into_iter().filter_map(Value::as_array).flatten();
-        let written = listed.chain([&spec["target"], &spec["http"]["url"]]);
-        for text in written.filter_map(|one| one.get("address").unwrap_or(one).as_str()) {
-            // Without a scheme, another field says what kind of target this is.
-            let is_plain = text.contains("://") || spec.get("tcp").is_some();
-            if is_plain && let Ok(subject) = Subject::parse(text) {
-                self.probes.insert(identity(&subject), known.clone());
+    /// Adds the resources that only the server has. The files will replace the others.
+    pub(super) fn note_stored(&mut self, stored: &[Stored], secrets_dir: &Path) {
+        let stored: Vec<_> = stored.iter().filter(|one| !self.names.contains(&one.name)).collect();
+        self.routed.extend(stored.iter().flat_map(|one| one.receivers.clone()));
+        for one in stored {
+            let known = Known { name: one.name.clone(), file: String::new() };
+            self.note_targets(one, &known);
+            if self.routed.contains(&one.name) {
+                self.note_receiver(one, secrets_dir, known);
             }
+            self.names.insert(one.name.clone());
         }
     }
 
-    fn note_receiver(&mut self, spec: &ReceiverSpec, secrets_dir: &Path, known: Known) {
-        use Receiver::{Alertmanager, Email, Opsgenie, Pagerduty};
-        let secret = match &spec.receiver {
-            Some(Receiver::Slack(slack)) => &slack.url_secret_ref,
-            Some(Receiver::Teams(teams)) => &teams.url_secret_ref,
-            Some(Receiver::Webhook(webhook)) => &webhook.url_secret_ref,
-            Some(Pagerduty(pagerduty)) => &pagerduty.routing_key_secret_ref,
-            Some(Alertmanager(_) | Email(_) | Opsgenie(_)) | None => return,
-        };
+    fn note_targets(&mut self, probe: &Stored, known: &Known) {
+        for subject in probe.targets.iter().flat_map(|text| Subject::parse(text)) {
+            self.probes.entry(identity(&subject)).or_insert_with(|| known.clone());
+        }
+    }
+
+    fn note_receiver(&mut self, receiver: &Stored, secrets_dir: &Path, known: Known) {
+        let Some((secret, format)) = &receiver.chat else { return };
         let path = secrets_dir.join(secret);
-        let known = KnownReceiver { known, secret: secret.clone() };
+        let known = KnownReceiver { known, secret: secret.clone(), format: Format::named(format) };
         if let Ok(url) = probity_input::text::read_file(&path, SECRET_BYTES_MAX) {
-            self.receivers.insert(url.trim().to_owned(), known);
+            self.receivers.entry(url.trim().to_owned()).or_insert(known);
         } else if !exists(&path) {
             self.unfinished.push(known);
         }

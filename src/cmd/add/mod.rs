@@ -5,6 +5,7 @@ mod columns;
 mod folder;
 mod list;
 mod receivers;
+pub(super) mod stored;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -18,17 +19,16 @@ use probity_prober::policy::AddressPolicy;
 use probity_resources::chat::Chat;
 use probity_resources::proposal::{Options, Sample, Subject, propose};
 use serde::Serialize;
-use serde_json::Value;
 
 use crate::api::Api;
 use crate::args::{AddArgs, Global, NewFiles};
-use crate::kind::Kind;
-use crate::local_up::{LocalFiles, LocalUp};
+use crate::local_up::{LocalFiles, LocalUp, possible_data_dirs};
 use crate::output::{invoked, print_err, print_result};
 use crate::settings::{Contexts, Settings};
 use crate::{Fail, Outcome};
 use folder::{Folder, Known};
 pub(super) use receivers::AddedReceiver;
+use stored::Stored;
 
 /// The default of `--dir`, which `up` reads without `-f`.
 pub(super) const USUAL_DIR: &str = "monitoring";
@@ -47,8 +47,7 @@ pub(super) struct Surroundings<'a> {
     pub(super) other_files: &'a [PathBuf],
     pub(super) address_policy: AddressPolicy,
     pub(super) is_one_host: bool,
-    /// The probes of a running server, by name, each with its `target`.
-    pub(super) running: BTreeMap<String, Value>,
+    pub(super) stored: Vec<Stored>,
 }
 
 /// What the files have for the given targets and URLs.
@@ -58,12 +57,16 @@ pub(super) struct Added {
     pub(super) receivers: Vec<AddedReceiver>,
     #[serde(skip)]
     pub(super) earlier_receivers: Vec<AddedReceiver>,
+    /// The names of all further receivers that a route has.
+    #[serde(skip)]
+    other_receivers: Vec<String>,
 }
 
 #[derive(Serialize)]
 pub(super) struct AddedProbe {
     pub(super) name: String,
     pub(super) target: String,
+    /// Empty if only the server has the probe.
     file: String,
     created: bool,
     /// Whether the target worked. Absent if it had a probe already.
@@ -72,36 +75,47 @@ pub(super) struct AddedProbe {
     note: Option<String>,
 }
 
+impl AddedProbe {
+    fn existing(Known { name, file }: Known, subject: &Subject) -> AddedProbe {
+        let summary = if file.is_empty() {
+            format!("exists already, and stays as it is; `probity delete probe {name}` removes it")
+        } else {
+            format!("is in {file} already, which stays as it is")
+        };
+        let target = subject.url().to_owned();
+        AddedProbe { name, target, file, created: false, up: None, summary, note: None }
+    }
+}
+
 pub(super) async fn run(args: AddArgs, global: &Global) -> Outcome {
     let is_one_host = !Contexts::load()?.name_server(global);
     if global.namespace.as_ref().is_some_and(|name| name != "default") {
         print_err!("warning: the files name no namespace: pass it to `probity apply`");
-    }
-    let mut running = BTreeMap::new();
-    if !is_one_host || Path::new("probity-data/coordinator").exists() || LocalUp::find().is_some() {
-        let answer = tokio::time::timeout(SERVER_TIMEOUT, running_probes(global)).await;
-        running = answer.ok().and_then(Result::ok).unwrap_or_default();
     }
     let surroundings = Surroundings {
         secrets_dir: &args.secrets_dir,
         other_files: &[],
         address_policy: AddressPolicy::Anywhere,
         is_one_host,
-        running,
+        stored: find_stored(&args, global).await?,
     };
     let added = write_files(&args.new, &surroundings).await?;
     print_result(global.output.format(), &serde_json::json!(added), || {
         let mut lines = added.lines();
         let dir = args.new.dir.display();
         lines.extend(added.receivers.iter().map(|one| format!("Alerts go to {}.", one.service)));
-        if !added.receivers.is_empty() {
+        if added.receivers.iter().any(|one| !one.file.is_empty()) {
             let copy =
                 if is_one_host { "" } else { ": copy it to the secretsDir of each coordinator" };
             lines.push(format!("The URL is a secret in {}{copy}.", args.secrets_dir.display()));
         }
-        for AddedReceiver { service, file, .. } in &added.earlier_receivers {
-            lines
-                .push(format!("Alerts also go to {service}, by {file}: delete it if it is wrong."));
+        for AddedReceiver { name, service, file, .. } in &added.earlier_receivers {
+            lines.push(format!("Alerts also go to {service}, by {file}."));
+            lines.push(format!("  To end that, delete the file, then route and receiver {name}."));
+        }
+        lines.extend(added.other_receivers_line());
+        if !args.new.dir.exists() {
+            return lines;
         }
         lines.push(match is_one_host {
             true => next_step(&args, &added),
@@ -138,14 +152,26 @@ fn next_step(args: &AddArgs, added: &Added) -> String {
     }
 }
 
-/// A file would replace a probe of its name that somebody has created in another way.
-async fn running_probes(global: &Global) -> Result<BTreeMap<String, Value>, Fail> {
-    let mut api = Api::new(&Settings::resolve(global)?)?;
-    let list = api.read(&format!("{}&checks=false", api.list_path(Kind::PROBE))).await?;
-    let entry = |probe: &Value| {
-        Some((probe["metadata"]["name"].as_str()?.to_owned(), probe["spec"]["target"].clone()))
-    };
-    Ok(list["items"].as_array().into_iter().flatten().filter_map(entry).collect())
+/// Takes the list of the `up` in this directory, or else asks the server.
+async fn find_stored(args: &AddArgs, global: &Global) -> Result<Vec<Stored>, Fail> {
+    let names_server = Contexts::load()?.name_server(global);
+    let secrets_dir = LocalFiles::find().map_or(args.secrets_dir.clone(), |up| up.secrets_dir);
+    let data_dir = secrets_dir.parent().unwrap_or(&secrets_dir);
+    if !names_server && let Some(all) = stored::read(data_dir) {
+        return Ok(all);
+    }
+    if names_server || data_dir.join("coordinator").exists() || LocalUp::find().is_some() {
+        let fetch = async { stored::fetch(Api::new(&Settings::resolve(global)?)?).await };
+        if let Ok(Ok(all)) = tokio::time::timeout(SERVER_TIMEOUT, fetch).await {
+            return Ok(all);
+        }
+        print_err!(
+            "warning: cannot ask the server which names are taken, and a file replaces the \
+             resource of its name: compare them with `probity diff`"
+        );
+    }
+    let nearby = possible_data_dirs().filter_map(|dir| stored::read(&dir)).flatten();
+    Ok(nearby.map(|one| Stored::named(&one.name)).collect())
 }
 
 /// Writes the files that are missing. After any mistake, it writes none.
@@ -156,11 +182,17 @@ pub(super) async fn write_files(new: &NewFiles, around: &Surroundings<'_>) -> Re
     let chats = chats.map_err(|error| Fail::misuse(format!("--notify: {error}")))?;
     let subjects = list::subjects(&new.targets)?;
     let mut folder = Folder::read(&new.dir, around.other_files, around.secrets_dir)?;
+    folder.note_stored(&around.stored, around.secrets_dir);
     let mut added = Added::default();
     for chat in &chats {
         added.receivers.push(receivers::add(&mut folder, chat, format, around.secrets_dir)?);
     }
     added.earlier_receivers = receivers::earlier(&folder, &added.receivers);
+    if !chats.is_empty() {
+        let named = || added.receivers.iter().chain(&added.earlier_receivers);
+        let others = folder.routed.iter().filter(|name| named().all(|one| one.name != **name));
+        added.other_receivers = others.cloned().collect();
+    }
     added.probes = add_probes(&mut folder, subjects, new, around).await;
     folder.write()?;
     Ok(added)
@@ -185,35 +217,23 @@ async fn add_probes(
             subject.allow_any_certificate();
             known = known.filter(|known| !is_plain(known, &subject, &options(&known.name)));
         }
-        let Some(Known { name, file }) = known else {
-            missing.push(subject);
-            continue;
-        };
-        let summary = format!("is in {file} already, which stays as it is");
-        let target = subject.url().to_owned();
-        added.push(AddedProbe {
-            name,
-            target,
-            file,
-            created: false,
-            up: None,
-            summary,
-            note: None,
-        });
+        match known {
+            Some(known) => added.push(AddedProbe::existing(known, &subject)),
+            None => missing.push(subject),
+        }
     }
     let mut seen = BTreeSet::new();
     for (subject, samples) in look_at(&missing, around.address_policy).await {
         if !seen.insert(list::identity(&subject)) {
             continue;
         }
-        let is_of_other = |name: &str| around.running.get(name).is_some_and(|t| t != subject.url());
         let plain = folder
             .probe_of(&subject)
             .filter(|known| is_plain(known, &subject, &options(&known.name)));
         let plain = plain.or_else(|| wrong_guess(folder, &subject, &options));
         let name = match &plain {
             Some(known) => known.name.clone(),
-            None => subject.name(|name| folder.is_taken(name) || is_of_other(name)),
+            None => subject.name(|name| folder.is_taken(name)),
         };
         let proposal = propose(&subject, &samples, &options(&name));
         let Known { name, file } = match plain {
@@ -282,6 +302,13 @@ async fn look_at(
 }
 
 impl Added {
+    pub(super) fn other_receivers_line(&self) -> Option<String> {
+        if self.other_receivers.is_empty() {
+            return None;
+        }
+        Some(format!("Alerts also go to these receivers: {}.", self.other_receivers.join(", ")))
+    }
+
     /// A line for each target, and one for the new files.
     pub(super) fn lines(&self) -> Vec<String> {
         let width = self.probes.iter().map(|probe| probe.name.len()).max().unwrap_or(0);
@@ -289,6 +316,9 @@ impl Added {
         for AddedProbe { name, summary, note, .. } in &self.probes {
             lines.push(format!("{name:width$}  {summary}"));
             lines.extend(note.iter().map(|note| format!("{:width$}  {note}", "")));
+        }
+        for AddedReceiver { name, .. } in self.receivers.iter().filter(|one| one.file.is_empty()) {
+            lines.push(format!("Receiver {name} has this URL already, and stays as it is."));
         }
         let probes = self.probes.iter().filter(|probe| probe.created).map(|probe| &probe.file);
         let receivers = self.receivers.iter().filter(|one| one.created).map(|one| &one.file);

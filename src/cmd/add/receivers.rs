@@ -47,14 +47,15 @@ pub(super) fn add(
     secrets_dir: &Path,
 ) -> Result<AddedReceiver, Fail> {
     if let Some(old) = folder.receivers.get(chat.secret().trim()).cloned() {
-        let format = old.written_for().unwrap_or(chat.format());
+        let format = old.written_for().or(old.format).unwrap_or(chat.format());
         if chosen.is_none() || format == chat.format() {
             return Ok(AddedReceiver::new(old.known, format));
         }
         if old.unedited_format().is_none() {
+            let Known { name, file } = old.known;
+            let place = if file.is_empty() { format!("receiver {name}") } else { file };
             return Err(Fail::no(format!(
-                "{} has this URL in another format, and is not overwritten: delete it first",
-                old.known.file
+                "{place} has this URL in another format, and is not overwritten: delete it first"
             )));
         }
         folder.plan_replacement(&old.known, chat.yaml(&old.known.name, &old.secret));
@@ -66,12 +67,16 @@ pub(super) fn add(
     let new = match unfinished {
         Some(i) => folder.unfinished.remove(i),
         None => {
-            let name = free_name("notify", |name| folder.is_taken(name));
-            let secret = free_name(&format!("{name}-url"), |secret| {
-                folder::exists(&secrets_dir.join(secret))
+            // A secret can belong to a receiver of a server that `add` could not ask.
+            let name = free_name("notify", |name| {
+                let secret = format!("{name}-url");
+                folder.is_taken(name)
+                    || folder::exists(&secrets_dir.join(&secret))
                     || folder.unfinished.iter().any(|other| other.secret == secret)
             });
-            KnownReceiver { known: folder.plan(&name, chat.yaml(&name, &secret)), secret }
+            let secret = format!("{name}-url");
+            let known = folder.plan(&name, chat.yaml(&name, &secret));
+            KnownReceiver { known, secret, format: Some(chat.format()) }
         }
     };
     folder.plan_secret(secrets_dir.join(&new.secret), chat.secret());

@@ -34,7 +34,14 @@ pub(super) async fn send_messages(api: &mut Api, added: &Added, data_dir: &Path)
     let mut has_working = false;
     for receiver in &added.receivers {
         let service = receiver.service;
-        let TestReceiverReply { accepted, status, error, .. } = test(api, receiver).await;
+        let TestReceiverReply { accepted, status, error, .. } = match test(api, receiver).await {
+            Ok(reply) => reply,
+            Err(fail) => {
+                print_err!("warning: could not test {service}: {}", fail.message);
+                print_err!("  Later, run: probity receiver test {}", receiver.name);
+                continue;
+            }
+        };
         if accepted {
             has_working = true;
             let _ = std::fs::remove_file(mark(receiver));
@@ -53,7 +60,7 @@ pub(super) async fn send_messages(api: &mut Api, added: &Added, data_dir: &Path)
     for earlier in &added.earlier_receivers {
         let AddedReceiver { name, service, file, .. } = earlier;
         let is_suspect = has_working && std::fs::remove_file(mark(earlier)).is_ok();
-        if !is_suspect || test(api, earlier).await.accepted {
+        if !is_suspect || !test(api, earlier).await.is_ok_and(|reply| !reply.accepted) {
             print_out!("Alerts also go to {service}, by {file}.");
         } else if let Err(fail) = retire(api, earlier).await {
             print_err!("warning: receiver {name} fails, but cannot be removed: {}", fail.message);
@@ -61,16 +68,19 @@ pub(super) async fn send_messages(api: &mut Api, added: &Added, data_dir: &Path)
             print_out!("Removed receiver {name}, whose test failed again; see {file}.off.");
         }
     }
+    if let Some(line) = added.other_receivers_line() {
+        print_out!("{line}");
+    }
 }
 
-async fn test(api: &mut Api, receiver: &AddedReceiver) -> TestReceiverReply {
+/// An error says nothing about the receiver.
+async fn test(api: &mut Api, receiver: &AddedReceiver) -> Result<TestReceiverReply, Fail> {
     let request = TestReceiverRequest {
         request_id: request_id(),
         namespace: api.namespace.clone(),
         name: receiver.name.clone(),
     };
-    let reply = api.call(async |mut c| c.test_receiver(request.clone()).await).await;
-    reply.unwrap_or_else(|fail| TestReceiverReply { error: fail.message, ..Default::default() })
+    api.call(async |mut c| c.test_receiver(request.clone()).await).await
 }
 
 async fn retire(
@@ -82,12 +92,27 @@ async fn retire(
     std::fs::rename(file, format!("{file}.off")).map_err(|e| Fail::no(format!("{file}: {e}")))
 }
 
+/// The named probes whose drill is out of date: it was interrupted, or did not know a new receiver.
+async fn find_outdated(api: &mut Api, added: &Added) -> Vec<String> {
+    let mut names: Vec<String> = added.probes.iter().map(|probe| probe.name.clone()).collect();
+    if names.is_empty() {
+        return names;
+    }
+    names.sort();
+    let has_new_receiver = added.receivers.iter().any(|one| one.created);
+    let mut drills = drill::read(api, &names).await.unwrap_or_default();
+    drills.retain(|drill| has_new_receiver || drill.status.result.is_none());
+    drills.into_iter().map(|drill| drill.metadata.name).collect()
+}
+
 /// Drills the first new probes whose targets work, and prints one line with the result.
 pub(super) async fn drill(api: &mut Api, added: &Added, hints: &CommandHints, web: &str) {
+    let outdated = find_outdated(api, added).await;
     let working = added
         .probes
         .iter()
-        .filter(|probe| probe.up == Some(true) && !probe.target.starts_with("domain:"));
+        .filter(|probe| probe.up.unwrap_or_else(|| outdated.contains(&probe.name)))
+        .filter(|probe| !probe.target.starts_with("domain:"));
     let mut names: Vec<String> = working.clone().take(ROWS_MAX).map(|p| p.name.clone()).collect();
     names.sort();
     let Some(first) = names.first() else { return };
@@ -101,6 +126,7 @@ pub(super) async fn drill(api: &mut Api, added: &Added, hints: &CommandHints, we
     let paged = count(DrillOutcome::Paged);
     let unknown = match all - paged - count(DrillOutcome::Gap) - count(DrillOutcome::Accepted) {
         0 => String::new(),
+        1 => ", and 1 is unknown".to_owned(),
         unknown => format!(", and {unknown} are unknown"),
     };
     let which =
@@ -115,6 +141,8 @@ pub(super) async fn drill(api: &mut Api, added: &Added, hints: &CommandHints, we
 }
 
 async fn run_drills(api: &mut Api, names: &[String]) -> Result<Vec<Object<Drill>>, Fail> {
+    // The drill of an interrupted start may still run. If none does, the abort is refused.
+    let _ = drill::abort(api, names.to_vec(), 0).await;
     let request = StartDrillRequest {
         request_id: request_id(),
         namespace: api.namespace.clone(),

@@ -73,14 +73,22 @@ impl AppliedList {
         if text == stored { Ok(()) } else { write(&self.path, &text, 0o600) }
     }
 
-    /// Without any folder to read, only the web pages learn which resources `reply` lacks.
-    pub(super) fn share_missing(&self, reply: &ApplyReply) {
-        let stored = std::fs::read_to_string(&self.path).unwrap_or_default();
-        let mut left: Entries = stored.lines().filter_map(parse_line).collect();
-        for key in reply.changes.iter().filter_map(|change| change.key.clone()) {
+    /// While a folder is missing, only the web pages learn which resources are not `present`.
+    pub(super) fn share_missing(&self, present: impl Iterator<Item = ResourceKey>) {
+        let mut left = self.read();
+        for key in present {
             left.remove(&[key.kind, key.namespace, key.name]);
         }
         self.shared.set_gone(left.into_keys().collect());
+    }
+
+    fn read(&self) -> Entries {
+        let stored = std::fs::read_to_string(&self.path).unwrap_or_default();
+        stored.lines().filter_map(parse_line).collect()
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = String> + use<> {
+        self.read().into_keys().map(|[_, _, name]| name)
     }
 
     /// Whether files were applied to this data before.

@@ -4,8 +4,10 @@ use std::path::{Path, PathBuf};
 
 use probity_coordinator::config::UpConfig;
 
+use super::left_over::AppliedList;
 use crate::Fail;
 use crate::args::UpArgs;
+use crate::cmd::add::stored::{self, Stored};
 use crate::cmd::add::{self, Added, Surroundings};
 use crate::output::{print_err, print_lines};
 
@@ -14,11 +16,18 @@ pub(super) async fn add(args: &mut UpArgs, config: &UpConfig) -> Result<Added, F
     if args.new.is_empty() {
         return Ok(Added::default());
     }
+    let mut stored = stored::read(&config.data_dir).unwrap_or_else(|| {
+        // The data of an earlier release has only this list.
+        AppliedList::new(&config.data_dir).names().map(|name| Stored::named(&name)).collect()
+    });
+    if args.prune {
+        stored = stored.into_iter().map(Stored::after_pruning).collect();
+    }
     let surroundings = Surroundings {
         secrets_dir: config.coordinator.secrets_dir.as_deref().unwrap_or(&config.data_dir),
         other_files: &args.file,
         address_policy: config.coordinator.address_policy,
-        running: Default::default(),
+        stored,
         is_one_host: config.coordinator.other_members.is_empty(),
     };
     let added = add::write_files(&args.new, &surroundings).await?;

@@ -8,14 +8,15 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use probity_coordinator::Node;
 use probity_coordinator::config::UpConfig;
-use probity_coordinator::node::Warnings;
-use probity_proto::v1::WarningKind;
+use probity_proto::v1::{Resource, ResourceKey, WarningKind};
 use probity_rpc::v1::{ApplyReply, ApplyRequest, SourceFile};
 use tokio::sync::Notify;
 
 use super::left_over::AppliedList;
 use super::screen::{CommandHints, ROWS_MAX};
+use super::taken_names;
 use crate::api::{Api, request_id};
 use crate::args::UpArgs;
 use crate::cmd::{add, apply, files};
@@ -36,11 +37,13 @@ pub(super) struct Resources {
     /// missing, or belong to another tool.
     pub(super) is_default: bool,
     pub(super) list: AppliedList,
-    /// Those of the coordinator, once it runs.
-    pub(super) warnings: Warnings,
+    /// The coordinator, once it runs.
+    node: Option<Node>,
     /// The hash of the last reading that was applied or refused.
     handled: Option<u64>,
     prunes: bool,
+    /// Whether a file of the last reading was left out. Its resources must not be pruned.
+    is_partial: bool,
     /// A path that had no resource in the last reading, such as a volume that is not mounted.
     empty_path: Option<PathBuf>,
 }
@@ -72,11 +75,17 @@ impl Resources {
             paths,
             is_default,
             list,
-            warnings: Warnings::default(),
+            node: None,
             handled: None,
             prunes: args.prune,
+            is_partial: false,
             empty_path: None,
         })
+    }
+
+    pub(super) fn connect(&mut self, node: &Node) {
+        self.list.shared = node.own_resources().clone();
+        self.node = Some(node.clone());
     }
 
     /// Lets `add` tell whether this `up` applies its files.
@@ -116,7 +125,19 @@ impl Resources {
     }
 
     /// Applies the files. If they are refused, all problems are printed.
-    pub(super) async fn apply(&mut self, api: &mut Api, read: Reading) -> Result<ApplyReply, Fail> {
+    pub(super) async fn apply(
+        &mut self,
+        api: &mut Api,
+        mut read: Reading,
+    ) -> Result<ApplyReply, Fail> {
+        let mut held_back = Vec::new();
+        if let (Some(node), Ok(files)) = (&self.node, &mut read.files) {
+            held_back = taken_names::hold_back(node, files).await?;
+        }
+        for warning in &held_back {
+            print_err!("warning: {warning}");
+        }
+        self.is_partial = !held_back.is_empty();
         let sent = self.send(api, read).await;
         let problem = match &sent {
             Ok(reply) => {
@@ -124,7 +145,9 @@ impl Resources {
             }
             Err(fail) => Some(fail.message.clone()),
         };
-        self.warnings.set(WarningKind::FilesRefused, "", problem);
+        if let Some(node) = &self.node {
+            node.warnings().set(WarningKind::FilesRefused, "", problem.or(held_back.pop()));
+        }
         let reply = sent?;
         apply::accepted(&reply)?;
         Ok(reply)
@@ -135,16 +158,11 @@ impl Resources {
         self.empty_path = read.empty_path;
         let request = ApplyRequest {
             request_id: request_id(),
-            files: read.files?,
+            files: read.files.inspect_err(|_| self.share_remaining())?,
             default_namespace: api.namespace.clone(),
             ..ApplyRequest::default()
         };
-        // `up` cannot do without a file that -f names, so no page may delete it.
-        let is_named = |file: &SourceFile| {
-            self.fixed.contains(file) || self.paths.iter().any(|path| path == Path::new(&file.name))
-        };
-        let found = request.files.iter().filter(|file| !is_named(file));
-        self.list.shared.set_files(found.map(|file| (&*file.name, &*file.text)));
+        self.share_files(&request.files);
         if request.files.is_empty() {
             return Ok(ApplyReply::default());
         }
@@ -155,15 +173,41 @@ impl Resources {
         })
     }
 
+    fn share_files(&self, files: &[SourceFile]) {
+        // `up` cannot do without a file that -f names, so no page may delete it.
+        let is_named = |file: &SourceFile| {
+            self.fixed.contains(file) || self.paths.iter().any(|path| path == Path::new(&file.name))
+        };
+        let found = files.iter().filter(|file| !is_named(file));
+        self.list.shared.set_files(found.map(|file| (&*file.name, &*file.text)));
+    }
+
+    /// Tells the web pages what is left after a path of `-f` has gone.
+    fn share_remaining(&self) {
+        let mut all = self.fixed.clone();
+        for path in self.paths.iter().filter(|path| path.try_exists().unwrap_or(true)) {
+            let Ok(files) = files::read_with_places(path, &mut BTreeSet::new()) else { return };
+            all.extend(files);
+        }
+        self.share_files(&all);
+        let parsed = probity_resources::parse(&apply::parser_files(&all), "default");
+        if all.is_empty() || parsed.problems.is_empty() {
+            self.list.share_missing(parsed.resources.into_iter().map(|one| {
+                let Resource { kind, namespace, name, .. } = one.resource;
+                ResourceKey { kind, namespace, name }
+            }));
+        }
+    }
+
     /// Prints the notes of an apply, and the resources that are no longer in the files.
     pub(super) async fn report(&self, api: &mut Api, reply: &ApplyReply, hints: &CommandHints) {
         apply::print_notes(reply);
         if let Some(path) = &self.empty_path {
             print_err!("warning: {} has no resources, so --prune deletes nothing", path.display());
         }
-        let prunes = self.prunes && self.empty_path.is_none();
+        let prunes = self.prunes && self.empty_path.is_none() && !self.is_partial;
         if self.present_paths().next().is_none() {
-            return self.list.share_missing(reply);
+            return self.list.share_missing(reply.changes.iter().filter_map(|c| c.key.clone()));
         }
         if let Err(fail) = self.list.update(api, reply, prunes, hints).await {
             print_err!("warning: cannot tell which resources left the files: {}", fail.message);

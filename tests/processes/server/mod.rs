@@ -10,5 +10,6 @@ mod login;
 mod one_command;
 mod own_network;
 mod panics;
+mod second_try;
 mod status;
 mod up;

@@ -1,0 +1,116 @@
+//! A repeated command or a deleted folder overwrites nothing, and leads to no dead end.
+
+use std::process::Command;
+
+use probity_test_support::Recorder;
+use serde_json::{Value, json};
+
+use super::one_command::run_beside;
+use super::up::{Up, succeed, wait_for_line};
+use crate::common::wait_for;
+
+fn request(up: &Up, path: &str, options: &[&str]) -> String {
+    let url = format!("http://127.0.0.1:{}{path}", up.http);
+    let output = Command::new("curl").args(["-s", &url]).args(options).output().expect("curl");
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+fn post(up: &Up, route: &str, mut body: Value) -> String {
+    body["namespace"] = json!("default");
+    let options = ["-H", "Content-Type: application/json", "-d", &body.to_string()];
+    request(up, &format!("/api/v1/{route}"), &options)
+}
+
+#[test]
+fn add_spares_the_work_of_forms_while_up_is_stopped() {
+    let up = Up::new();
+    let site = Recorder::start();
+    let [target, chat, other] =
+        ["", "a", "b"].map(|path| format!("http://{}/{path}", site.address));
+    let head = "apiVersion: probity/v1\nkind: Probe\nmetadata: {name: localhost}";
+    let definition = format!("{head}\nspec: {{target: '{target}', interval: 7s}}");
+    let list = up.path("data/coordinator/names.json");
+    let mut server = up.start(&[]);
+    post(&up, "probe-edits", json!({"definition": definition}));
+    post(&up, "receiver-additions", json!({"name": "notify", "url": chat}));
+    let twice = post(&up, "receiver-additions", json!({"url": chat}));
+    assert!(twice.contains("has this URL already"), "{twice}");
+    wait_for("the list", || std::fs::read_to_string(&list).ok()?.find("notify"));
+    server.stop();
+
+    for (url, line) in [
+        (&chat, "exists already, and stays as it is"),
+        (&chat, "Receiver notify has this URL already"),
+        (&other, "Wrote monitoring/notify-2.yaml:"),
+        (&other, "Alerts also go to these receivers: notify."),
+    ] {
+        let (_, said) =
+            run_beside(&up, &["add", &target, "--notify", url, "--secrets-dir=data/secrets"]);
+        assert!(said.contains(line), "{said}");
+    }
+
+    std::fs::remove_file(list).expect("a file");
+    let server = up.start(&[&target]);
+    wait_for_line(&server, "localhost.yaml is not applied");
+    let probe = up.admin().json(&["get", "probe", "localhost"]).expect("a probe");
+    assert_eq!(probe["spec"]["interval"], "7s");
+}
+
+#[test]
+fn resources_of_a_deleted_folder_keep_their_names_and_can_be_deleted() {
+    let up = Up::new();
+    let site = Recorder::start();
+    let [target, chat, other] =
+        ["", "a", "b"].map(|path| format!("http://{}/{path}", site.address));
+    let server = up.start(&[&target, "--notify", &chat]);
+
+    std::fs::remove_dir_all(up.path("monitoring")).expect("a folder");
+
+    wait_for("the receiver's note", || request(&up, "/alerting", &[]).find("in no file now"));
+    assert!(request(&up, "/probes/default/localhost", &[]).contains("Delete this probe"));
+    run_beside(&up, &["add", "--notify", &other, "--secrets-dir=data/secrets"]);
+    wait_for_line(&server, "receiver/notify-2 created");
+    let answer = post(&up, "receiver-removals", json!({"name": "notify"}));
+    assert!(answer.contains("Deleted notify"), "{answer}");
+}
+
+#[test]
+fn repeated_command_tells_the_result_of_a_drill() {
+    let up = Up::new();
+    let site = Recorder::start();
+    let target = format!("tcp://{}", site.address);
+    let mut first = up.start(&[&target]);
+    wait_for("the drill", || up.admin().json(&["get", "drill", "localhost"]));
+    first.stop();
+
+    let second = up.start(&[&target, "--notify", &format!("http://{}/a", site.address)]);
+
+    wait_for_line(&second, "ways to fail would reach you");
+}
+
+#[test]
+fn chat_can_be_tested_right_after_a_page() {
+    let up = Up::new();
+    let chat = Recorder::start();
+    let down = super::up::probe("down", crate::common::free_ports(1)[0]);
+    up.write("resources/down.yaml", &down.replace("tcp: {}", "tcp: {}, alerts: [{downFor: 2s}]"));
+    let _server = up.start(&["--notify", &format!("http://{}/a", chat.address), "--format=ntfy"]);
+
+    wait_for("the page", || chat.requests().into_iter().find(|got| !got.path.contains("TEST")));
+
+    succeed(&up.admin(), &["receiver", "test", "notify"]);
+}
+
+#[test]
+fn rules_of_the_demo_do_not_stay_for_a_real_probe() {
+    let up = Up::new();
+    up.start(&["--demo"]).stop();
+    up.write("resources/shop.yaml", &up.probe("shop-http"));
+
+    let server = up.start(&[]);
+
+    let left = [["probe", "shop-http"], ["slo", "shop-availability"], ["scenario", "shop-cut"]]
+        .map(|[kind, name]| up.admin().run(&["get", kind, name]).code == 0);
+    assert_eq!(left, [true, false, false], "{}", server.log());
+    assert!(!server.log().contains("stays"), "{}", server.log());
+}
