@@ -117,6 +117,8 @@ pub(crate) enum Expression {
     LoadMark,
     /// Loads the priority of the packet's socket.
     LoadPriority,
+    /// Loads the user of the packet's socket. Ends the rule if no program holds that socket.
+    LoadUser,
     /// Loads the id of the cgroup that contains the packet's socket. Cgroups are nested, so the
     /// number says at which depth of the cgroup tree to look.
     LoadCgroup(u32),
@@ -238,6 +240,7 @@ impl Expression {
             Expression::LoadFamily => meta(15),
             Expression::LoadProtocol => meta(16),
             Expression::LoadPriority => meta(2),
+            Expression::LoadUser => meta(10),
             Expression::LoadMark => meta(3),
             Expression::LoadCgroup(depth) => {
                 ("socket", empty().number(1, 3).number(2, REGISTER).number(3, *depth))

@@ -82,7 +82,8 @@ fn chains(of: &Rules<'_>) -> Vec<Chain> {
         true => each_with(sent.clone(), &interface_is(Way::Out, "lo")),
         false => sent.clone(),
     };
-    let own = [own, vec![is_from_prober()]].concat();
+    // The last packets of a closed connection have lost their socket, and with it the tag.
+    let own = [each_with(own, &[Expression::LoadUser]), vec![is_from_prober()]].concat();
     chains.push(entrance("sent", OUTPUT, Way::Out, own));
     chains.push(entrance("passed_on", FORWARD, Way::Out, sent));
     if !is_dns {
