@@ -7,9 +7,6 @@ use super::fields::target_or;
 use crate::define::*;
 use crate::urls::http_url;
 
-/// Most runs only look at the registry's last answer, so they can be frequent. With one run a day,
-/// a new probe would wait that long for its result, and a host that is off at night might get none.
-pub(super) const INTERVAL_US: u64 = 300_000_000;
 /// A run may need two requests, and some registries are slow.
 pub(super) const TIMEOUT_US: u64 = 30_000_000;
 /// The keys of a probe that judge or repeat the requests to a target.

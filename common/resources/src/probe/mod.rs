@@ -76,7 +76,7 @@ fields! {
         target: Option<String> = text_like("https://example.com/"),
         /// Several targets, instead of target: a list, or a source. Each is a separate check.
         targets: Option<(Vec<Target>, Option<Discovery>)> = discovery::list_or_source(),
-        /// Time between two runs on one prober. The default of a journey or a domain is 5m.
+        /// Time between two runs on one prober. The default of a journey is 5m.
         interval: u64 = duration_in("100ms", "1d").or(DEFAULT_INTERVAL),
         /// A run that takes longer, with its retries, is bad. It is at most the interval, and so is
         /// its default. The default of a journey or a domain is 30s.
@@ -246,12 +246,12 @@ fn take_kind(f: &mut ProbeFields) -> Option<Kind> {
     })
 }
 
-/// Journeys and domains have their own defaults for the interval and the timeout.
+/// Journeys and domains have their own default timeout, and journeys also their own interval.
 fn apply_slower_defaults(f: &mut ProbeFields) {
     let (interval_us, timeout_us) = if f.browser.is_some() {
         (runner::JOURNEY_INTERVAL_US, runner::JOURNEY_TIMEOUT_US)
     } else if f.domain.is_some() {
-        (domain::INTERVAL_US, domain::TIMEOUT_US)
+        (f.interval, domain::TIMEOUT_US)
     } else {
         return;
     };

@@ -1671,7 +1671,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               interval:
-                description: "Time between two runs on one prober. The default of a journey or a domain is 5m. Range: 100ms to 1d. Default: 30s."
+                description: "Time between two runs on one prober. The default of a journey is 5m. Range: 100ms to 1d. Default: 30s."
                 nullable: true
                 type: string
               invert:
