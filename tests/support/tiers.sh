@@ -140,7 +140,7 @@ step_traces() {
     fi
 }
 step_alertmanager() { with "prometheus-alertmanager curl" tests/alertmanager/run; }
-step_alert_sources() { with "prometheus-alertmanager amtool python3" tests/alertmanager/sources; }
+step_alert_sources() { with "prometheus-alertmanager amtool curl python3" tests/alertmanager/sources; }
 step_receivers() { with "prometheus-alertmanager postfix squid python3" tests/receivers/run; }
 step_burn_alerts() {
     with "prometheus python3" tests/burn_alerts/run --seeds 7

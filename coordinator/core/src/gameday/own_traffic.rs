@@ -10,12 +10,18 @@ use crate::state::State;
 pub(super) fn doubt(state: &State, day: &GameDayRecord) -> Option<String> {
     let plan = day.plan.as_ref()?;
     let failing = plan.expect.iter().filter(|expectation| judge::expects_outage(expectation));
-    let probes: Vec<&str> = failing.filter_map(|e| judge::probe_of(state, plan, e)).collect();
+    let probes: Vec<&str> =
+        failing.clone().filter_map(|e| judge::probe_of(state, plan, e)).collect();
     let judged = Vec::from_iter(plan.expect.iter().filter_map(|e| judge::probe_of(state, plan, e)));
     clocks::rounds(plan).find_map(|round| {
         let mut runs =
             probes.iter().flat_map(|probe| step_runs::of_probe(day, probe, round.clone()));
-        if runs.any(|runs| runs.bad + runs.slow > 0) {
+        // An expected alert without a probe has a line of its own, which says whether it fired.
+        let expects_other = failing.clone().any(|e| {
+            judge::probe_of(state, plan, e).is_none()
+                && clocks::select(plan, &round, &e.step).is_some()
+        });
+        if expects_other || runs.any(|runs| runs.bad + runs.slow > 0) {
             return None;
         }
         plan.steps[round]

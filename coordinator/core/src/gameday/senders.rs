@@ -51,7 +51,7 @@ fn of_fault(
     };
     Some(format!(
         "{kind} on {prober} may have met only {client}, and not the service: let that probe \
-         bypass the proxy {name}"
+         bypass the proxy {name}, or name it in expect"
     ))
 }
 
