@@ -69,7 +69,7 @@ def samples():
             "dead_total,code=200": 2 * min(age, 99_100) + worker * 100_000,
             "dead_total,code=500": 2 * max(0, age - 99_100) + worker * 40,
             "none_total": 0,
-            "per_minute": random.Random(at // 60).randrange(500, 700),
+            "per_minute": random.Random(2000 + age // 60).randrange(500, 700),
             "turns_total": 2 * age + worker * 300_000,
             "old_total": 40 * worker,
             "new_total": 40 * worker + max(0, at - NOW + 1800),

@@ -210,6 +210,24 @@ fn gauge_is_found_although_it_repeats_its_values() {
 }
 
 #[test]
+fn gauge_that_holds_its_values_is_told_from_idle_workers() {
+    use rand::{Rng, SeedableRng};
+    let has_workers = |values: Vec<i32>| {
+        let samples: Vec<_> = (0..).step_by(15).zip(values).collect();
+        workers::separate(&mut [vec![series("a", &samples)]]).is_some()
+    };
+    for seed in 0..200 {
+        let mut dice = rand::rngs::StdRng::seed_from_u64(seed);
+        for scrapes in [2, 4, 8] {
+            let gauge = (0..35).flat_map(|_| vec![dice.random_range(500..700); scrapes]);
+            assert!(!has_workers(gauge.collect()), "seed {seed}, held for {scrapes} scrapes");
+        }
+        let idle = (0..70).map(|_| dice.random_range(4..8) * 10_000);
+        assert!(has_workers(idle.collect()), "seed {seed}");
+    }
+}
+
+#[test]
 fn workers_are_told_from_restarts_and_dips() {
     type ValueAt = fn(i32) -> i32;
     let shapes: [(ValueAt, _); 8] = [

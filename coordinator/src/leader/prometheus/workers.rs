@@ -10,7 +10,7 @@
 //! The samples of a gauge, or of a process that keeps crashing, have no such order. If a worker
 //! counts nothing, as with its good events during an outage, its values are equal.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::answer::{Sample, Series};
 
@@ -41,12 +41,25 @@ fn workers_of(series: &Series) -> Option<BTreeMap<i64, usize>> {
     let slope_max = if slopes.len() < 3 { 0.0 } else { JUMP * slopes[slopes.len() / 2] };
     let workers: Vec<&[Sample]> =
         sorted.chunk_by(|a, b| slope(a, b) >= 0.0 && slope(a, b) <= slope_max).collect();
+    let evidence = if returns_to_values(series) { count } else { held_values(series).count() };
     // Each dip of a single counter begins one more such row, but workers fall again and again.
-    if workers.len() * SAMPLES_PER_WORKER_MIN > count || workers.len() > falls {
+    if workers.len() * SAMPLES_PER_WORKER_MIN > evidence || workers.len() > falls {
         return None;
     }
     let numbered = workers.into_iter().enumerate();
     Some(numbered.flat_map(|(number, own)| own.iter().map(move |s| (s.at_us, number))).collect())
+}
+
+/// The values of a series without their immediate repeats. A gauge that is set once a minute shows
+/// one value in several scrapes, which says nothing about workers.
+fn held_values(series: &Series) -> impl Iterator<Item = u64> {
+    series.samples.chunk_by(|a, b| a.value == b.value).map(|held| held[0].value.to_bits())
+}
+
+/// Whether a third of the held values have been seen before, as those of idle workers have.
+fn returns_to_values(series: &Series) -> bool {
+    let distinct: BTreeSet<u64> = held_values(series).collect();
+    2 * held_values(series).count() >= 3 * distinct.len()
 }
 
 /// The lowest and the highest value in each third of a series.
