@@ -37,20 +37,21 @@ pub(crate) struct Part {
     pub(crate) others: Vec<(OutboxRecord, EpisodeRecord)>,
 }
 
-/// How many parts with these names fit into one digest.
+/// How many parts with these names fit into one digest. The message of an incident has all of
+/// them in one list.
 pub(crate) fn fitting_parts<'a>(names: impl Iterator<Item = &'a str>) -> usize {
     let mut chars = 0;
-    let fits = |(at, name): &(usize, &str)| {
-        chars += if *at < LINES_MAX { 0 } else { name.len() + ", ".len() };
+    let fits = |name: &&str| {
+        chars += name.len() + ", ".len();
         chars <= NAMES_CHARS_MAX
     };
-    names.enumerate().take_while(fits).count()
+    names.take_while(fits).count()
 }
 
 /// Joins as many names as fit, and counts the rest.
 fn list(names: &[&str]) -> String {
-    let shown = fitting_parts(std::iter::repeat_n("", LINES_MAX).chain(names.iter().copied()));
-    let (shown, rest) = names.split_at(shown - LINES_MAX);
+    let shown = fitting_parts(names.iter().copied());
+    let (shown, rest) = names.split_at(shown);
     let more = (!rest.is_empty()).then(|| format!("{} more", rest.len()));
     let all: Vec<&str> = shown.iter().copied().chain(more.as_deref()).collect();
     printable(&all.join(", ")).into_owned()

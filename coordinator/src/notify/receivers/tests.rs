@@ -255,6 +255,23 @@ fn digest_names_every_part_that_it_takes() {
 }
 
 #[test]
+fn message_of_an_incident_names_every_part_that_it_takes() {
+    let names: Vec<String> = (0..1_000).map(|n| format!("probe-{n}-x")).collect();
+    let names = &names[..fitting_parts(names.iter().map(String::as_str))];
+    let mut parts = names.iter().map(|name| {
+        let mut lead = delivery(slack(), &[("summary", &format!("{name} is down"))]);
+        lead.episode.slo = name.clone();
+        lead.episode.incident = 7;
+        part(name, lead)
+    });
+    let incident = Notification { first: parts.next().expect("one"), more: parts.collect() };
+
+    let message = json_of_all(&incident).to_string();
+
+    assert_eq!(names.iter().find(|name| !message.contains(*name)), None, "{message}");
+}
+
+#[test]
 fn blocks_of_slack_stay_within_their_limit_after_escaping() {
     let long = "&\u{6771}<".repeat(20_000);
     let message = json_of(&delivery(slack(), &[("summary", &long), ("description", &long)]));
