@@ -374,7 +374,7 @@ impl World {
         let cluster = self.probers[p].cluster_us(now);
         let Some(process) = &mut self.probers[p].process else { return };
         for slot in process.session.due(cluster) {
-            self.start_run(p, slot, cluster);
+            self.schedule_run(p, slot, cluster);
         }
         let Some(process) = &mut self.probers[p].process else { return };
         process.session.close_rows(cluster);

@@ -24,7 +24,7 @@ use crate::plan::Plan;
 use crate::prober::Prober;
 use crate::report::{Counts, Report, Trace, Violation};
 use crate::rng::Rng;
-use probity_session::RunDone;
+use probity_session::{RunDone, SlotStart};
 
 /// Something that is scheduled to happen in the simulation.
 ///
@@ -56,6 +56,7 @@ pub(crate) enum Event {
     MemberLearnsBreak { stream: u64 },
     ProberLearnsBreak { stream: u64 },
     Wake { p: usize, life: u64, turn: u64 },
+    RunStarts { p: usize, life: u64, slot: Box<SlotStart>, at_us: i64 },
     Ran { p: usize, life: u64, assignment: u64, n: u64, run: Box<RunDone> },
     CrashMember { m: usize, life: u64, power: bool },
     CrashProber { p: usize, life: u64, power: bool },
@@ -276,6 +277,7 @@ impl World {
             | Event::ToProber { .. }
             | Event::ProberLearnsBreak { .. }
             | Event::Wake { .. }
+            | Event::RunStarts { .. }
             | Event::Ran { .. }
             | Event::CrashMember { .. }
             | Event::CrashProber { .. }
@@ -333,6 +335,7 @@ impl World {
             Event::MemberLearnsBreak { stream } => self.member_loses(stream),
             Event::ProberLearnsBreak { stream } => self.prober_loses(stream, None),
             Event::Wake { p, life, turn } => self.prober_wake(p, life, turn),
+            Event::RunStarts { p, life, slot, at_us } => self.start_run(p, life, &slot, at_us),
             Event::Ran { p, life, assignment, n, run } => {
                 self.prober_ran(p, life, assignment, n, *run)
             }

@@ -94,6 +94,11 @@ fn late_reports_and_scattered_failures_break_no_rule() {
 }
 
 #[test]
+fn run_meets_a_fault_that_begins_just_before_its_due_time() {
+    assert_eq!(run(7_100_097, None).violation, None);
+}
+
+#[test]
 fn prober_that_catches_up_does_not_end_an_alert() {
     assert_eq!(run_bad_day(500_580, None).violation, None);
 }

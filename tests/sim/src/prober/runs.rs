@@ -6,8 +6,22 @@ use probity_session::{RunDone, SlotStart};
 use crate::world::{Event, World};
 
 impl World {
-    pub(super) fn start_run(&mut self, p: usize, slot: SlotStart, cluster: i64) {
+    /// The session hands out a slot early. Its run meets the world as it is at the due time.
+    pub(super) fn schedule_run(&mut self, p: usize, slot: SlotStart, cluster: i64) {
+        let life = self.probers[p].life;
+        if let Some(broken) = self.checks.rows.started((p, life), slot.assignment, slot.n) {
+            return self.violate("R1", broken);
+        }
+        let at_us = slot.due_us.max(cluster);
+        let starts = Event::RunStarts { p, life, slot: Box::new(slot), at_us };
+        self.after((at_us - cluster) as u64, starts);
+    }
+
+    pub(crate) fn start_run(&mut self, p: usize, life: u64, slot: &SlotStart, at_us: i64) {
         let prober = &self.probers[p];
+        if prober.life != life {
+            return;
+        }
         let disturbed = prober.process.as_ref().is_some_and(|q| q.engine.disturbs());
         let (reason, took) = match (self.targets_up, disturbed) {
             _ if prober.is_sick => (Reason::ProberSick, 500),
@@ -17,20 +31,10 @@ impl World {
             (false, false) if self.rng.probes.percent(50) => (Reason::ConnectTimeout, 1_000_000),
             (false, false) => (Reason::ConnectRefused, self.rng.probes.skewed(200, 5_000)),
         };
-        self.checks.truth.run_starts(&slot, reason);
-        let wait = (slot.due_us - cluster).max(0);
-        let run = RunDone {
-            reason,
-            started_at_us: cluster + wait,
-            duration_us: took,
-            ..RunDone::default()
-        };
-        let life = prober.life;
-        if let Some(broken) = self.checks.rows.started((p, life), slot.assignment, slot.n) {
-            return self.violate("R1", broken);
-        }
+        self.checks.truth.run_starts(slot, reason);
+        let run = RunDone { reason, started_at_us: at_us, duration_us: took, ..RunDone::default() };
         self.after(
-            wait as u64 + took,
+            took,
             Event::Ran { p, life, assignment: slot.assignment, n: slot.n, run: Box::new(run) },
         );
     }
