@@ -17,7 +17,7 @@ use probity_prober::ProbeContext;
 use probity_prober::kinds::ContextConfig;
 use probity_prober::policy::AddressPolicy;
 use probity_resources::chat::Chat;
-use probity_resources::proposal::{Options, Sample, Subject, propose};
+use probity_resources::proposal::{GUESSED_HTTPS, Options, Sample, Subject, propose};
 use serde::Serialize;
 
 use crate::api::Api;
@@ -264,9 +264,8 @@ fn wrong_guess(
     options: &dyn Fn(&str) -> Options,
 ) -> Option<Known> {
     let guess = Subject::parse(subject.url().strip_prefix("http://")?).ok()?;
-    // Only the note about a guess has this advice.
     folder.probe_of(&guess).filter(|known| {
-        known.text().contains("http:// before it") && is_plain(known, &guess, &options(&known.name))
+        known.text().contains(GUESSED_HTTPS) && is_plain(known, &guess, &options(&known.name))
     })
 }
 

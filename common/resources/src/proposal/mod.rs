@@ -32,6 +32,8 @@ const SLOW_US_USUAL: u64 = 5_000_000;
 /// A body may grow by this factor.
 const GROWTH: u64 = 10;
 const NOTE_CHARS_MAX: usize = 200;
+/// The note in the file of a target that was typed without a scheme, and failed over HTTPS.
+pub const GUESSED_HTTPS: &str = "If it has only plain HTTP, write http:// before it.";
 const WILL_PAGE: &str = "fails now, so it will page about a minute after it starts";
 
 /// What one run has found.
@@ -183,7 +185,7 @@ impl Draft {
                         .to_owned(),
                 );
             } else if !subject.has_scheme() && subject.parts.kind == ProbeKind::Http {
-                self.notes.push("If it has only plain HTTP, write http:// before it.".to_owned());
+                self.notes.push(GUESSED_HTTPS.to_owned());
             }
             return;
         };
