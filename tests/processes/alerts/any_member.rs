@@ -130,7 +130,7 @@ fn last_member_pages_after_the_announced_stop_and_resolves_after_a_restart() {
     let page = wait_until_told(&pager, "ProbityNoQuorum", "firing");
     assert!(announced.elapsed() >= Duration::from_secs(74), "it paged during the stop");
     assert!(page.to_string().contains(&format!("c{} reaches no majority", last + 1)), "{page}");
-    assert!(cluster.server(last).log().contains("this member reaches no majority"));
+    cluster.server(last).wait_for_line("this member reaches no majority");
 
     cluster.server(last).kill9();
     others.into_iter().chain([last]).for_each(|i| cluster.run(i));

@@ -75,7 +75,7 @@ fn states_that_differ_page_and_are_repaired_once_there_is_a_majority() {
 
     set_silence_counter(&mut cluster, 1, 0);
     wait_for_states(&cluster, "equal");
-    assert!(cluster.server(0).log().contains("replaced the state of this member"));
+    cluster.server(0).wait_for_line("replaced the state of this member");
     assert_eq!(cluster.client.run(&["cluster", "status"]).code, 0);
     cluster.assert_equal(&[0, 1, 2]);
 }

@@ -120,6 +120,6 @@ fn proxy_warns_and_recovers_when_it_has_too_few_file_descriptors() {
             late = TcpStream::connect(setup.address);
         }
         setup.assert_is_served(late.expect("connects"));
-        assert!(setup.proxy.log().contains("raise the limit of open"), "{}", setup.proxy.log());
+        setup.proxy.wait_for_line("raise the limit of open");
     }
 }

@@ -44,6 +44,7 @@ fn flags_of_a_service_file_take_effect() {
         let answer = answers_text(port, path).expect(path);
         assert!(answer.contains(part), "{path}: {answer}");
     }
+    server.wait_for_line("Probe succeeded");
     let log = server.log();
     let lines = log.lines().map(|line| serde_json::from_str::<Value>(line).expect(line));
     let found: Vec<String> = lines.map(|l| format!("{} {}", l["level"], l["module"])).collect();
@@ -73,9 +74,5 @@ fn socket_of_systemd_is_served() {
     let server = Server::spawn(command, &dir.path().join("log"));
     let answer = wait_for("the exporter", || answers_text(port, "/-/healthy"));
     assert!(answer.ends_with("Healthy"), "{answer}");
-    assert!(
-        server.log().contains(" level=INFO msg=\"blackbox exporter started\" "),
-        "{}",
-        server.log()
-    );
+    server.wait_for_line(" level=INFO msg=\"blackbox exporter started\" ");
 }

@@ -181,6 +181,7 @@ fn blackbox_samples_the_target_that_fails_and_follows_the_sampler() {
 
         let sampled: Vec<bool> = parents(&target).iter().map(|(_, sampled)| *sampled).collect();
         assert_eq!(sampled, expected, "{sampler}");
+        server.wait_for_line("blackbox exporter started");
         let log = server.log();
         assert_eq!(log.contains("ignoring the OpenTelemetry sampler"), has_warning, "{log}");
     }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::up::{Up, good_runs, probe, succeed, wait_for_line};
+use super::up::{Up, good_runs, probe, succeed};
 use crate::common::{
     Client, CommandOutput, Recorder, Server, assert_account, free_ports, run, wait_for,
 };
@@ -18,7 +18,7 @@ fn start(dir: &Path, host: &str) -> [Server; 2] {
         let config = dir.join(host.replace(':', "-")).join(format!("{kind}.yaml"));
         let args = [kind, "--config", config.to_str().expect("a path")];
         let server = Server::start(&args, &config.with_extension("log"));
-        wait_for_line(&server, &format!("{kind} started"));
+        server.wait_for_line(&format!("{kind} started"));
         server
     })
 }
@@ -137,7 +137,7 @@ fn empty_members_of_a_grown_cluster_form_no_second_one() {
 
     let server = Server::spawn(up.command(&["-f", "resources"]), &up.path("empty.log"));
 
-    wait_for_line(&server, "probity cluster replace local-1");
+    server.wait_for_line("probity cluster replace local-1");
     succeed(&others, &["cluster", "replace", "local-1", &admin.server]);
     good_runs(&others, "web");
 }

@@ -2,7 +2,7 @@
 
 use nix::sys::signal::Signal;
 
-use super::up::{Up, good_runs, probe, succeed, wait_for_line};
+use super::up::{Up, good_runs, probe, succeed};
 use crate::common::{free_ports, quick_slo};
 
 #[test]
@@ -13,11 +13,11 @@ fn changed_files_are_applied_and_missing_resources_are_named() {
 
     std::fs::create_dir(up.path("resources/shop")).expect("a directory");
     up.write("resources/shop/a.yaml", &(up.probe("web") + &up.probe("old")));
-    wait_for_line(&server, "probe/old created");
+    server.wait_for_line("probe/old created");
     up.write("next", &up.probe("web"));
     std::fs::rename(up.path("next"), up.path("resources/shop/a.yaml")).expect("renamed");
 
-    let line = wait_for_line(&server, "no longer in the files");
+    let line = server.wait_for_line("no longer in the files");
     assert!(line.contains("delete probe old -n default"), "{line}");
     assert_eq!(server.stop(), 0);
     let mut server = up.start(&[]);
@@ -25,7 +25,7 @@ fn changed_files_are_applied_and_missing_resources_are_named() {
 
     succeed(&up.admin(), &["delete", "probe", "old", "web"]);
     server.signal(Signal::SIGHUP);
-    wait_for_line(&server, "probe/web created");
+    server.wait_for_line("probe/web created");
     assert_eq!(server.stop(), 0);
     assert!(!up.start(&[]).log().contains("no longer"));
 }
@@ -38,7 +38,7 @@ fn mistake_in_a_file_changes_nothing_and_does_not_stop_a_server() {
 
     up.write("resources/a.yaml", &(up.probe("new") + &up.probe("web").replace("1s", "soon")));
 
-    wait_for_line(&server, "resources/a.yaml:10:");
+    server.wait_for_line("resources/a.yaml:10:");
     assert_eq!(up.admin().run(&["get", "probe", "new"]).code, 1);
     let warns = |answer: &serde_json::Value| answer.to_string().contains("refused its files");
     up.admin().wait_json("the ticket", &["alert", "list"], |all| {
@@ -47,10 +47,10 @@ fn mistake_in_a_file_changes_nothing_and_does_not_stop_a_server() {
     up.admin().wait_json("the warning", &["status"], warns);
     server.kill9();
     let server = up.start(&[]);
-    wait_for_line(&server, "could not apply the files");
+    server.wait_for_line("could not apply the files");
     good_runs(&up.admin(), "web");
     up.write("resources/a.yaml", &up.probe("new"));
-    wait_for_line(&server, "probe/new created");
+    server.wait_for_line("probe/new created");
     up.admin().wait_json("the end of the warning", &["status"], |status| !warns(status));
 }
 

@@ -4,7 +4,7 @@ use probity_test_support::{Recorder, Response};
 use serde_json::json;
 
 use super::one_command::run_beside;
-use super::up::{Up, succeed, wait_for_line};
+use super::up::{Up, succeed};
 use crate::common::{Server, wait_for};
 
 #[test]
@@ -12,20 +12,20 @@ fn plain_up_applies_what_add_writes_and_ignores_files_of_other_tools() {
     let up = Up::new();
     let site = Recorder::start();
     let server = Server::spawn(up.command(&[]), &up.path("up.log"));
-    wait_for_line(&server, "Ctrl-C stops");
+    server.wait_for_line("Ctrl-C stops");
     let port = site.address.port();
     up.write("hosts.csv", &format!("Name,Host,Port,Owner\nOur Shop,127.0.0.1,{port},Ann\n"));
     std::fs::create_dir(up.path("monitoring")).expect("a directory");
     up.write("monitoring/prometheus.yml", "scrape_configs: []\n");
     up.write("monitoring/web.yaml", &up.probe("web"));
-    wait_for_line(&server, "probe/web created");
+    server.wait_for_line("probe/web created");
     std::fs::remove_file(up.path("monitoring/prometheus.yml")).expect("a file");
 
     let own = up.admin().server;
     let (_, said) = run_beside(&up, &["add", "hosts.csv", "--server", &own]);
 
     assert!(said.contains("columns are not used: Owner"), "{said}");
-    wait_for_line(&server, "probe/our-shop created");
+    server.wait_for_line("probe/our-shop created");
     let probes = succeed(&up.admin(), &["get", "probes"]);
     assert!(probes.contains(&format!("http://{}", site.address)), "{probes}");
 }

@@ -64,8 +64,8 @@ fn up_says_when_it_needs_the_root_key_back() {
 
     let mut server = up.start(&["--external-url", "https://new.test"]);
 
+    server.wait_for_line("not valid for new.test: put ca.key back into data/tls");
     let log = server.log();
-    assert!(log.contains("not valid for new.test: put ca.key back into data/tls"), "{log}");
     assert_eq!(log.matches("not valid for").count(), 1, "{log}");
     assert_eq!(server.stop(), 0);
     up.write("data/tls/local-1/tls.crt", "");

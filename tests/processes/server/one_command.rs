@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use probity_test_support::{Recorder, Response};
 
-use super::up::{Up, succeed, wait_for_line};
+use super::up::{Up, succeed};
 use crate::common::{probity, wait_for};
 
 /// Runs a command in the directory of `up`, and returns its exit code and all its output.
@@ -24,16 +24,16 @@ fn one_command_writes_files_tests_the_receiver_and_can_run_again() {
 
     let mut server = up.start(&args);
 
-    wait_for_line(&server, "Sent a test message to the webhook.");
+    server.wait_for_line("Sent a test message to the webhook.");
     assert!(chat.count("/s3cret-path") > 0);
     let secret = up.path("data/secrets/notify-url").metadata().expect("a secret");
     assert_eq!(secret.permissions().mode() & 0o777, 0o600);
     let (code, said) = run_beside(&up, &["get", "slo", "localhost-availability"]);
     assert_eq!(code, 0, "a command in this directory needs no flag: {said}");
-    wait_for_line(&server, "ways to fail would reach you");
+    server.wait_for_line("ways to fail would reach you");
     assert_eq!(server.stop(), 0);
     assert!(!server.log().contains("s3cret"), "{}", server.log());
-    wait_for_line(&up.start(&args), "No new file was needed.");
+    up.start(&args).wait_for_line("No new file was needed.");
 }
 
 #[test]
@@ -65,16 +65,16 @@ fn prune_deletes_only_what_the_files_created() {
     up.admin().apply(up.dir.path(), &(up.probe("manual") + &up.probe("adopted")));
     let old = up.probe("old").replace("tcp:", "slo: 99%, tcp:");
     replace(&(up.probe("web") + &up.probe("adopted") + &old));
-    wait_for_line(&server, "probe/old created");
+    server.wait_for_line("probe/old created");
 
     replace(&up.probe("web").replace("1s", "soon"));
-    wait_for_line(&server, "could not apply the files");
+    server.wait_for_line("could not apply the files");
     replace("# nothing\n");
-    wait_for_line(&server, "--prune deletes nothing");
-    wait_for_line(&server, "delete probe adopted old web");
+    server.wait_for_line("--prune deletes nothing");
+    server.wait_for_line("delete probe adopted old web");
     replace(&up.probe("web"));
 
-    wait_for_line(&server, "slo/old-availability deleted");
+    server.wait_for_line("slo/old-availability deleted");
     let left = ["old", "web", "manual", "adopted"].map(|name| exists("probe", name));
     assert_eq!(left, [false, true, true, true]);
 }
@@ -92,7 +92,7 @@ fn file_with_an_slo_has_its_own_rules_and_can_be_deleted_alone() {
 
     std::fs::remove_file(up.path("resources/localhost-a.yaml")).expect("a file");
 
-    wait_for_line(&server, "burnratepolicy/localhost-a-availability deleted");
+    server.wait_for_line("burnratepolicy/localhost-a-availability deleted");
     let rules = succeed(&up.admin(), &["slo", "explain", "localhost-b-availability"]);
     assert!(rules.contains("ticket-6h") && !rules.contains("page-6h"), "{rules}");
 }

@@ -6,7 +6,7 @@ use probity_test_support::Recorder;
 use serde_json::{Value, json};
 
 use super::one_command::run_beside;
-use super::up::{Up, succeed, wait_for_line};
+use super::up::{Up, succeed};
 use crate::common::wait_for;
 
 fn request(up: &Up, path: &str, options: &[&str]) -> String {
@@ -51,7 +51,7 @@ fn add_spares_the_work_of_forms_while_up_is_stopped() {
 
     std::fs::remove_file(list).expect("a file");
     let server = up.start(&[&target]);
-    wait_for_line(&server, "localhost.yaml is not applied");
+    server.wait_for_line("localhost.yaml is not applied");
     let probe = up.admin().json(&["get", "probe", "localhost"]).expect("a probe");
     assert_eq!(probe["spec"]["interval"], "7s");
 }
@@ -69,7 +69,7 @@ fn resources_of_a_deleted_folder_keep_their_names_and_can_be_deleted() {
     wait_for("the receiver's note", || request(&up, "/alerting", &[]).find("in no file now"));
     assert!(request(&up, "/probes/default/localhost", &[]).contains("Delete this probe"));
     run_beside(&up, &["add", "--notify", &other, "--secrets-dir=data/secrets"]);
-    wait_for_line(&server, "receiver/notify-2 created");
+    server.wait_for_line("receiver/notify-2 created");
     let answer = post(&up, "receiver-removals", json!({"name": "notify"}));
     assert!(answer.contains("Deleted notify"), "{answer}");
 }
@@ -85,7 +85,7 @@ fn repeated_command_tells_the_result_of_a_drill() {
 
     let second = up.start(&[&target, "--notify", &format!("http://{}/a", site.address)]);
 
-    wait_for_line(&second, "ways to fail would reach you");
+    second.wait_for_line("ways to fail would reach you");
 }
 
 #[test]

@@ -49,7 +49,7 @@ impl Up {
         command.args(["-f", "resources"]);
         self.write("up.log", "");
         let server = Server::spawn(command, &self.path("up.log"));
-        wait_for_line(&server, "Ctrl-C stops");
+        server.wait_for_line("Ctrl-C stops");
         server
     }
 
@@ -70,10 +70,6 @@ pub(super) fn probe(name: &str, port: u16) -> String {
         "---\napiVersion: probity/v1\nkind: Probe\nmetadata: {{name: {name}}}\n\
          spec: {{interval: 1s, target: '127.0.0.1:{port}', tcp: {{}}}}\n"
     )
-}
-
-pub(super) fn wait_for_line(server: &Server, part: &str) -> String {
-    wait_for(part, || server.log().lines().find(|line| line.contains(part)).map(str::to_owned))
 }
 
 /// Runs a command that must succeed, and returns its output.

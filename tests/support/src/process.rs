@@ -134,6 +134,13 @@ impl Server {
         std::fs::read_to_string(&self.log).unwrap_or_default()
     }
 
+    /// Waits for a line of the log with this text. A thread writes the log, so a line can appear
+    /// after the answer that it describes.
+    pub fn wait_for_line(&self, part: &str) -> String {
+        let find = || self.log().lines().find(|line| line.contains(part)).map(str::to_owned);
+        poll(find).unwrap_or_else(|| panic!("waited in vain for {part:?} in:\n{}", self.log()))
+    }
+
     /// Sends a signal.
     pub fn signal(&self, signal: Signal) {
         kill(Pid::from_raw(self.child.id() as i32), signal).expect("the signal is sent");
