@@ -3,7 +3,7 @@
 //!
 //! A storm must not delay another page. So in a long queue the probes and SLOs take turns, and the
 //! newest alert goes first. People get a long queue as digests. The alerts of a route's group
-//! always share a message.
+//! share a message, as far as they fit.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
@@ -110,6 +110,22 @@ fn units(mut queue: Vec<Due>, is_one_message: bool) -> Vec<Unit> {
         (!due.is_urgent, !due.leads_incident, Reverse(due.length_us), due.number)
     });
     gather(queue, |due| (due.row.group, due.says(), (due.row.group == 0).then_some(due.number)))
+        .into_iter()
+        .map(put_newest_first)
+        .collect()
+}
+
+/// A group that needs several messages is a long queue too, so its newest sources follow its lead.
+fn put_newest_first(unit: Unit) -> Unit {
+    let mut known = HashSet::new();
+    let names = unit.iter().map(|due| due.source.as_str());
+    let sources: Vec<&str> = names.filter(|name| known.insert(*name)).collect();
+    if fitting_parts(sources.iter().copied()) == sources.len() {
+        return unit;
+    }
+    let mut parts = gather(unit, |due| due.source.clone());
+    parts[1..].sort_by_key(|part| (!part[0].is_urgent, Reverse(part[0].number)));
+    parts.into_iter().flatten().collect()
 }
 
 /// Collects the items with equal keys, in the order in which the keys first appear.
@@ -189,6 +205,18 @@ mod tests {
 
     fn storm() -> Vec<Due> {
         (1..=40).map(|n| due("branches", n, n)).collect()
+    }
+
+    #[test]
+    fn later_page_does_not_wait_for_the_storm_of_its_group() {
+        let mut queue: Vec<Due> = (1..=1_000).map(|n| due(&format!("probe-{n}"), 0, n)).collect();
+        for due in &mut queue {
+            due.row.group = 1;
+            due.leads_incident = due.number == 7;
+            due.is_urgent = due.number != 1_000;
+        }
+
+        assert_eq!(planned(queue, true, 0)[0][..3], [7, 999, 998]);
     }
 
     #[test]
