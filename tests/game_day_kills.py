@@ -9,14 +9,15 @@ import json
 import signal
 import sys
 import tempfile
-import threading
 import time
 from datetime import datetime
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
+sys.dont_write_bytecode = True
+
+from scripting.mocks import Receiver
+from scripting.waiting import require, wait_for
 from upgrade.harness.cluster import PROXY_PORT, SERVICES_PORT, Cluster
-from upgrade.harness.waiting import require, wait_for
 
 HOST = "127.0.0.77"
 RECEIVER_PORT = 17782
@@ -32,30 +33,6 @@ PHASES = {
     "second fault": ("injected", 2),
     "settling": ("undone", 2),
 }
-arrivals = {"/shop": [], "/side": [], "firing": [], "resolved": []}
-
-
-class Recorder(BaseHTTPRequestHandler):
-    def answer(self, what):
-        arrivals[what].append(time.time())
-        self.send_response(200)
-        self.end_headers()
-
-    def do_GET(self):
-        self.answer(self.path)
-
-    def do_POST(self):
-        body = self.rfile.read(int(self.headers["Content-Length"]))
-        self.answer(json.loads(body)["data"]["status"])
-
-    def log_message(self, *_):
-        pass
-
-
-def serve(port):
-    server = ThreadingHTTPServer((HOST, port), Recorder)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    return server
 
 
 def resources():
@@ -88,9 +65,9 @@ def resources():
     )
 
 
-def check_pass(day):
+def check_pass(day, arrivals):
     def count(what, start, end):
-        return sum(start <= at <= end for at in arrivals[what])
+        return sum(start <= at <= end for arrived, at in arrivals if arrived == what)
 
     require(len(day["faults"]) == 2, "passed without both faults")
     for fault in day["faults"]:
@@ -104,14 +81,22 @@ def check_pass(day):
 class Trial:
     def __init__(self, cluster):
         self.cluster = cluster
-        self.receiver = serve(RECEIVER_PORT)
+        self.service = Receiver(HOST, SERVICES_PORT)
+        # Only the last one listens. The others were killed.
+        self.receivers = [Receiver(HOST, RECEIVER_PORT)]
+
+    def arrivals(self):
+        """The path of each request and the status of each notification, with their times."""
+        found = [(request.path, request.at) for request in self.service.requests]
+        for receiver in self.receivers:
+            found += [(page.json()["data"]["status"], page.at) for page in receiver.requests]
+        return found
 
     def kill(self, victim):
         if victim == "receiver":
-            self.receiver.shutdown()
-            self.receiver.server_close()
+            self.receivers[-1].close()
             time.sleep(DEAD_SECONDS)
-            self.receiver = serve(RECEIVER_PORT)
+            self.receivers.append(Receiver(HOST, RECEIVER_PORT))
             return
         name = self.cluster.ask("status")["leader"]["name"] if victim == "leader" else victim
         self.cluster.stop(signal.SIGKILL, name)
@@ -136,7 +121,7 @@ class Trial:
         day = read()
         print(f"{victim or '-':9} {phase:13} {day['result']:13} {day.get('reason', '')}", flush=True)
         if day["result"] == "passed":
-            check_pass(day)
+            check_pass(day, self.arrivals())
         return day["result"]
 
 
@@ -146,10 +131,9 @@ def main():
     with tempfile.TemporaryDirectory() as directory:
         cluster = Cluster(Path(directory), HOST, Path(sys.argv[1]).resolve())
         try:
-            serve(SERVICES_PORT)
+            trial = Trial(cluster)
             cluster.create()
             cluster.must("apply", "-f", "-", stdin=resources())
-            trial = Trial(cluster)
             require(trial.run(None, "before") == "passed", "the game day fails without a kill")
             for victim in sys.argv[2:] or VICTIMS:
                 for phase in PHASES:

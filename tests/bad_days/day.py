@@ -12,9 +12,9 @@ import subprocess
 import time
 from dataclasses import astuple, dataclass
 
-from harness.cluster import MEMBERS, SERVICES_PORT, Cluster, http_port
-from harness.services import Handler, Services
-from harness.waiting import eventually, require, wait_for
+from scripting.waiting import eventually, require, wait_for
+from upgrade.harness.cluster import MEMBERS, SERVICES_PORT, Cluster, http_port
+from upgrade.harness.services import Services, ServicesHandler
 
 PROBERS = ("p1", "p2", "p3")
 ALERTMANAGER_PORT = 17793
@@ -33,9 +33,9 @@ class Host:
     detour_to: int = 0
 
 
-class PagerHandler(Handler):
+class PagerHandler(ServicesHandler):
     def do_POST(self):
-        message = json.loads(self.rfile.read(int(self.headers["content-length"])))
+        message = json.loads(self.read_body())
         self.server.notifications.extend(message["alerts"])
         self.answer(200)
 

@@ -9,9 +9,9 @@ import time
 
 import uplink
 from day import ALERTMANAGER_PORT, GATEWAY_PORT, PROBERS, Host
-from harness import builds
-from harness.cluster import MEMBERS, http_port
-from harness.waiting import require_equal, wait_for
+from scripting.waiting import require_equal, wait_for
+from upgrade.harness import builds
+from upgrade.harness.cluster import MEMBERS, http_port
 
 DOWN = "ProbityProbeDown"
 BLIND = "ProbityBlind"

@@ -9,22 +9,17 @@ import base64
 import gzip
 import json
 import random
-import threading
 import time
 import urllib.parse
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from prometheus import fetch
+from scripting.mocks import Handler, Server
 
 SECRET = "open-sesame"
 
 
-class Doors(ThreadingHTTPServer):
-    request_queue_size = 128
-
+class Doors(Server):
     def __init__(self, upstream):
-        super().__init__(("127.0.0.1", 0), Handler)
-        self.url = f"http://127.0.0.1:{self.server_port}"
         self.upstream = upstream
         self.random = random.Random(0)
         self.is_partial = True
@@ -35,10 +30,7 @@ class Doors(ThreadingHTTPServer):
         self.breaches = set()
         # When each notification came, and its labels.
         self.alerts = []
-        threading.Thread(target=self.serve_forever, daemon=True).start()
-
-    def handle_error(self, *_):
-        """Probity closes the connections of reads that it no longer needs."""
+        super().__init__(Door)
 
     def details(self, door):
         """The `connectionDetails` for a door."""
@@ -57,21 +49,11 @@ class Doors(ThreadingHTTPServer):
         return details
 
 
-class Handler(BaseHTTPRequestHandler):
-    def log_message(self, *_):
-        pass
-
-    def answer(self, status, body=b"", headers=()):
-        self.send_response(status)
-        for name, value in [("content-length", len(body)), *headers]:
-            self.send_header(name, value)
-        self.end_headers()
-        self.wfile.write(body)
-
+class Door(Handler):
     def do_POST(self):
         doors = self.server
         _, door, path = self.path.split("/", 2)
-        body = self.rfile.read(int(self.headers["content-length"]))
+        body = self.read_body()
         url = f"{doors.upstream}/{path}"
         if door == "pager":
             self.note_alerts(json.loads(body))

@@ -2,22 +2,17 @@
 
 import bisect
 import json
-import socket
 import struct
 import subprocess
 import time
 import urllib.parse
 import urllib.request
 
-from harness.waiting import Failure, wait_for
+from scripting.ports import free_address
+from scripting.waiting import Failure, wait_for
 
 # Prometheus refuses a sample that is an hour older than its newest one.
 BATCH_SECONDS = 1200
-
-
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return listener.getsockname()[1]
 
 
 def fetch(url, body=None, headers=None):
@@ -56,7 +51,7 @@ def write_request(samples):
 
 class Prometheus:
     def __init__(self, program, directory, rules):
-        address = f"127.0.0.1:{free_port()}"
+        address = free_address()
         self.url = f"http://{address}"
         self.unwritten = []
         group = {"name": "burn", "interval": "15s", "rules": rules}

@@ -19,13 +19,14 @@ from functools import partial
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-sys.path.append(str(Path(__file__).resolve().parents[1] / "upgrade"))
+sys.path.append(str(Path(__file__).resolve().parents[1]))
 
 from doors import Doors
-from harness import builds
-from harness.waiting import eventually, require, wait_for
-from prometheus import Prometheus, fetch, free_port
+from prometheus import Prometheus, fetch
+from scripting.ports import free_port
+from scripting.waiting import eventually, require, wait_for
 from trial import document
+from upgrade.harness import builds
 
 NOW = int(time.time())
 # Each form gives the events of M in this many seconds.

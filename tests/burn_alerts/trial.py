@@ -6,8 +6,9 @@ import threading
 import time
 
 from doors import SECRET, Doors
-from harness.waiting import Failure, eventually, require, wait_for
-from prometheus import Prometheus, fetch, free_port
+from prometheus import Prometheus, fetch
+from scripting.ports import free_port
+from scripting.waiting import Failure, eventually, require, wait_for
 
 # Probity must page if the plain rule fires for this long.
 FIRES_FOR = 120

@@ -1,56 +1,32 @@
-"""Servers on loopback for the test of drills: sites that really fail, their names, and phones."""
+"""Servers on loopback for the test of drills: sites that really fail, and their names."""
 
 import contextlib
-import http.server
 import itertools
 import socket
 import ssl
 import subprocess
 import threading
 import time
+from functools import partial
+
+from scripting.mocks import Handler, Server
 
 HERE, ELSEWHERE = "127.0.0.1", "127.0.0.2"
 GOOD_TEXT = "basket"
 
 
-def in_background(work):
-    threading.Thread(target=work, daemon=True).start()
-
-
-class Server(http.server.ThreadingHTTPServer):
-    def __init__(self, address, handler, owner):
-        super().__init__(address, handler)
-        self.owner = owner
-        in_background(self.serve_forever)
-
-    def handle_error(self, request, client_address):
-        """A probe hangs up on a bad certificate."""
-
-
-class Handler(http.server.BaseHTTPRequestHandler):
+class Page(Handler):
     protocol_version = "HTTP/1.1"
 
-    def answer(self, status, body):
-        self.send_response(status)
-        self.send_header("content-length", len(body))
-        self.send_header("location", "/sign-in")
-        self.end_headers()
-        self.wfile.write(body.encode())
+    def __init__(self, site, *arguments):
+        self.site = site
+        super().__init__(*arguments)
 
-    def log_message(self, *arguments):
-        pass
+    def show(self, status, text):
+        self.answer(status, text.encode(), [("location", "/sign-in")])
 
-
-class Call(Handler):
-    def do_POST(self):
-        body = self.rfile.read(int(self.headers["content-length"])).decode()
-        self.server.owner.append((time.monotonic(), self.path[1:], body))
-        self.answer(200, "ok")
-
-
-class Page(Handler):
     def setup(self):
-        site = self.server.owner
+        site = self.site
         self.is_elsewhere = self.server.server_address[0] == ELSEWHERE
         if site.certificates:
             name = "certificate_wrong_name" if self.is_elsewhere else site.mode
@@ -59,20 +35,20 @@ class Page(Handler):
         super().setup()
 
     def do_GET(self):
-        site = self.server.owner
+        site = self.site
         time.sleep({"hangs": 10, "slow": 2}.get(site.mode, 0))
         if site.mode == "refused":
             self.close_connection = True
         elif self.is_elsewhere:
-            self.answer(200, "another site")
+            self.show(200, "another site")
         elif self.path == "/login":
-            self.answer(200, '{"token": "t"}')
+            self.show(200, '{"token": "t"}')
         elif site.mode == "partial_errors" and next(site.requests) % 5 == 0:
-            self.answer(500, "sorry")
+            self.show(500, "sorry")
         elif site.mode == "login_redirect":
-            self.answer(302, "")
+            self.show(302, "")
         else:
-            self.answer(200, {"wrong_body": "sorry", "empty_body": ""}.get(site.mode, GOOD_TEXT))
+            self.show(200, {"wrong_body": "sorry", "empty_body": ""}.get(site.mode, GOOD_TEXT))
 
 
 class Site:
@@ -82,11 +58,11 @@ class Site:
         self.mode = None
         self.certificates = certificates
         self.requests = itertools.count()
-        self.server = Server((HERE, 0), Page, self)
+        self.server = Server(partial(Page, self), HERE)
 
     def fail(self, mode):
         if mode == "wrong_address":
-            Server((ELSEWHERE, self.server.server_port), Page, self)
+            Server(partial(Page, self), ELSEWHERE, self.server.port)
         self.mode = mode
         if mode == "refused":
             self.server.socket.shutdown(socket.SHUT_RDWR)
@@ -113,7 +89,7 @@ def serve_names(sites):
             with contextlib.suppress(KeyError):
                 server.sendto(answer(query), client)
 
-    in_background(serve)
+    threading.Thread(target=serve, daemon=True).start()
     return server.getsockname()[1]
 
 

@@ -9,14 +9,15 @@ import os
 import select
 import shutil
 import socket
-import socketserver
 import subprocess
-import sys
 import tempfile
 import threading
 import time
-from http.server import BaseHTTPRequestHandler
 from pathlib import Path
+
+from scripting.mocks import Receiver, Server
+from scripting.namespaces import enter_namespaces
+from scripting.waiting import wait_for
 
 PROBITY = os.path.abspath(os.environ["PROBITY"])
 SCENARIOS = Path(__file__).resolve().parents[2] / "scenarios"
@@ -33,13 +34,11 @@ for n in 1 2 3; do
   ip -n db$n address add 10.0.1.$n/16 dev eth0; echo 10.0.1.$n db$n >> hosts
 done"""
 stack = contextlib.ExitStack()
-pages = []
 
 
 @contextlib.contextmanager
 def own_network():
-    if "--inside" not in sys.argv:
-        os.execvp("unshare", ["unshare", "--net", "--mount", sys.executable, *sys.argv, "--inside"])
+    enter_namespaces()
     for name in [name for name in os.environ if name.upper().endswith("_PROXY")]:
         del os.environ[name]
     with tempfile.TemporaryDirectory() as directory, stack:
@@ -73,20 +72,6 @@ def must(words):
     return done.stdout
 
 
-def wait_for(what, is_true):
-    for _ in range(240):
-        if is_true():
-            return
-        time.sleep(0.5)
-    raise AssertionError(f"no {what}")
-
-
-def serve(port, handler):
-    server = socketserver.ThreadingTCPServer((OPS, port), handler)
-    server.daemon_threads = True
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-
-
 def start_proxy(port, find_primary):
     """Passes each connection to the address that find_primary returns."""
 
@@ -95,17 +80,7 @@ def start_proxy(port, find_primary):
             while data := (ready := select.select([client, far], [], [])[0][0]).recv(65536):
                 (far if ready is client else client).sendall(data)
 
-    serve(port, relay)
-
-
-class Pager(BaseHTTPRequestHandler):
-    def do_POST(self):
-        pages.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
-        self.send_response(200)
-        self.end_headers()
-
-    def log_message(self, *_):
-        pass
+    Server(relay, OPS, port)
 
 
 def start_server(role, name, config):
@@ -125,7 +100,7 @@ def start_ops():
 
 
 def start_probity(database):
-    """Starts all but the prober ops, and applies the example of this database unchanged."""
+    """Starts all but the prober ops, and applies the database's example. Returns the pager."""
     probers = " ".join(f"--prober {name}" for name in [*HOSTS, "ops"])
     must(f"ca init --dir tls --admin me --admin second --coordinator c1={OPS} {probers}")
     listen = {"http": f"{OPS}:7600", "grpc": f"{OPS}:7601"}
@@ -138,15 +113,16 @@ def start_probity(database):
         start(host, PROBITY, "injector", "--config", f"{host}-injector.yaml")
         wait_for("injector", path.exists)
         start_prober(host, "db", allow | {"injector": str(path)})
-    serve(9000, Pager)
+    pager = Receiver(OPS)
     shutil.copy(SCENARIOS / "writes", ".")
     shutil.copy(SCENARIOS / f"failover-{database}.yaml", "example.yaml")
     head = "apiVersion: probity/v1\nmetadata: {name: pager}\nkind:"
     Path("pager.yaml").write_text(
-        f"{head} Receiver\nspec: {{webhook: {{url: 'http://{OPS}:9000/'}}}}\n---\n"
+        f"{head} Receiver\nspec: {{webhook: {{url: '{pager.url}/'}}}}\n---\n"
         f"{head} Route\nspec: {{receivers: [pager]}}\n"
     )
     must("apply -f pager.yaml -f example.yaml")
+    return pager
 
 
 def run_game_day(database, can_write):

@@ -11,6 +11,7 @@ import re
 import socket
 import ssl
 import subprocess
+import sys
 import tempfile
 import threading
 import time
@@ -18,12 +19,16 @@ import unittest
 from concurrent import futures
 from pathlib import Path
 
+sys.dont_write_bytecode = True
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+
 import grpc
 from opentelemetry.proto.collector.metrics.v1 import metrics_service_pb2 as metrics_pb
 from opentelemetry.proto.collector.trace.v1 import trace_service_pb2 as trace_pb
+from scripting.ports import free_port
+from scripting.waiting import PATIENCE_SECONDS, becomes_true
 
 PROBITY = os.environ.get("PROBITY", Path(__file__).parents[2] / "target/debug/probity")
-PATIENCE_S = 120
 FILES = Path()
 # The root span of each run.
 RUN = "GET default/shop"
@@ -38,11 +43,6 @@ def setUpModule():
     for name, days, more in [("ca", 9, ""), ("server", 5, leaf), ("client", 5, leaf)]:
         command = f"{new} -subj /CN={name} -days {days} -keyout {name}.key -out {name}.crt {more}"
         subprocess.run(command.split(), cwd=FILES, check=True, capture_output=True)
-
-
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return listener.getsockname()[1]
 
 
 class Receiver:
@@ -191,12 +191,16 @@ class Exports(unittest.TestCase):
         self.process = self.enterContext(up)
         self.addCleanup(up.terminate)
 
-    def wait_for(self, condition):
-        deadline = time.monotonic() + PATIENCE_S
-        while not condition():
-            if self.process.poll() is not None or time.monotonic() > deadline:
-                self.fail(self.log.read_text()[-3000:])
-            time.sleep(0.1)
+    def expect(self, condition):
+        """Waits while Probity runs, and fails with the end of its log."""
+
+        def holds():
+            if condition():
+                return True
+            self.assertIsNone(self.process.poll(), self.log.read_text()[-3000:])
+            return False
+
+        self.assertTrue(becomes_true(holds), self.log.read_text()[-3000:])
 
     def status(self):
         command = [PROBITY, "status", "--server", f"127.0.0.1:{self.grpc_port}"]
@@ -214,7 +218,7 @@ class Exports(unittest.TestCase):
         for_grpc, for_http, probed = free_port(), free_port(), []
         for url in [f"127.0.0.1:{for_grpc}", f"127.0.0.1:{for_http}/v1/traces"]:
             probed.append(self.up_with_broken_site({"TRACES_ENDPOINT": f"http://{url}"}))
-            self.wait_for(lambda: "spans wait" in self.status())
+            self.expect(lambda: "spans wait" in self.status())
         time.sleep(60)
         by_grpc, by_http = (list(traces) for traces in probed)
 
@@ -222,9 +226,9 @@ class Exports(unittest.TestCase):
         other = HttpReceiver(self, scheme="http", port=for_http)
 
         self.assertTrue(by_grpc and by_http)
-        self.wait_for(lambda: all(map(one.has_failed_run, by_grpc)))
-        self.wait_for(lambda: all(map(other.has_failed_run, by_http)))
-        self.wait_for(lambda: "traces " not in self.status())
+        self.expect(lambda: all(map(one.has_failed_run, by_grpc)))
+        self.expect(lambda: all(map(other.has_failed_run, by_http)))
+        self.expect(lambda: "traces " not in self.status())
         self.assertNotIn("will be lost", self.log.read_text())
 
     def test_spans_wait_after_an_answer_that_allows_a_retry(self):
@@ -235,11 +239,11 @@ class Exports(unittest.TestCase):
         ]:
             receiver.refusal = refusal
             probed = self.up_with_broken_site({"TRACES_ENDPOINT": url})
-            self.wait_for(lambda: "traces    prober" in self.status())
+            self.expect(lambda: "traces    prober" in self.status())
 
             receiver.refusal = None
 
-            self.wait_for(lambda r=receiver, first=probed[0]: r.has_failed_run(first))
+            self.expect(lambda r=receiver, first=probed[0]: r.has_failed_run(first))
             self.assertNotIn("dropped", self.status())
 
     def test_rejected_spans_show_in_the_status(self):
@@ -248,32 +252,32 @@ class Exports(unittest.TestCase):
         for url in [f"http://127.0.0.1:{one.port}", f"{other.url}/v1/traces"]:
             self.up({"TRACES_ENDPOINT": url})
 
-            self.wait_for(lambda: re.search(r"prober \S+: \d+ spans dropped", self.status()))
+            self.expect(lambda: re.search(r"prober \S+: \d+ spans dropped", self.status()))
             self.assertIn("OTEL_EXPORTER_OTLP_HEADERS", self.status())
 
     def test_collector_that_hangs_does_not_block_the_shutdown(self):
         listener = self.enterContext(socket.create_server(("127.0.0.1", 0)))
         url = f"http://127.0.0.1:{listener.getsockname()[1]}/v1/traces"
         probed = self.up_with_broken_site({"ENDPOINT": url, "TIMEOUT": 3_600_000})
-        self.wait_for(lambda: len(probed) > 6)
+        self.expect(lambda: len(probed) > 6)
 
         self.process.terminate()
 
-        self.assertEqual(self.process.wait(PATIENCE_S), 0)
+        self.assertEqual(self.process.wait(PATIENCE_SECONDS), 0)
         self.assertIn("dropped unsent spans at shutdown", self.log.read_text())
 
     def test_path_of_traces_chooses_http_for_both_signals(self):
         receiver = HttpReceiver(self, scheme="http")
         self.up({"ENDPOINT": f"{receiver.url}/otlp/v1/traces"})
 
-        self.wait_for(lambda: receiver.spans and receiver.series("probity.runs"))
+        self.expect(lambda: receiver.spans and receiver.series("probity.runs"))
         paths = {path for path, _, _ in receiver.requests}
         self.assertEqual(paths, {"/otlp/v1/metrics", "/otlp/v1/traces"})
 
     def test_grpc_to_a_port_for_http_gets_a_hint(self):
         self.up({"TRACES_ENDPOINT": HttpReceiver(self, scheme="http").url})
 
-        self.wait_for(lambda: "OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf" in self.log.read_text())
+        self.expect(lambda: "OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf" in self.log.read_text())
 
     def test_resource_attributes_of_the_user_win(self):
         given = "service.name=mine,service.instance.id=i%2C1,team=a%20b"
@@ -282,7 +286,7 @@ class Exports(unittest.TestCase):
             environment = {"OTEL_RESOURCE_ATTRIBUTES": given} | more
             self.up({"TRACES_ENDPOINT": f"{receiver.url}/v1/traces"}, environment=environment)
 
-            self.wait_for(lambda r=receiver: r.spans)
+            self.expect(lambda r=receiver: r.spans)
             expected = {("service.name", name), ("service.instance.id", "i,1"), ("team", "a b")}
             for resource in receiver.resources.copy():
                 self.assertLessEqual(expected, resource)
@@ -299,9 +303,9 @@ class Exports(unittest.TestCase):
         def count_bad(metric):
             return sum(s.get("probity.outcome") == "bad" for s, _ in receiver.series(metric))
 
-        self.wait_for(lambda: count_bad("probity.runs") >= 2200)
-        self.wait_for(lambda: count_bad("probity.run.duration") >= 2200)
-        self.wait_for(lambda: len(receiver.series("probity.http.status_code")) == 2200)
+        self.expect(lambda: count_bad("probity.runs") >= 2200)
+        self.expect(lambda: count_bad("probity.run.duration") >= 2200)
+        self.expect(lambda: len(receiver.series("probity.http.status_code")) == 2200)
         points = receiver.points.copy().values()
         self.assertGreater(sum(point.ByteSize() for point in points), 4 << 20)
         self.assertEqual(receiver.spans, set())
@@ -311,7 +315,7 @@ class Exports(unittest.TestCase):
         variables = {"ENDPOINT": f"{receiver.url}/otlp", "PROTOCOL": "http/protobuf"}
         self.up(variables | {"COMPRESSION": "gzip", "HEADERS": "tenant=a%20b"} | mutual_tls())
 
-        self.wait_for(lambda: RUN in receiver.spans and receiver.series("probity.runs"))
+        self.expect(lambda: RUN in receiver.spans and receiver.series("probity.runs"))
         expected = {("/otlp/v1/metrics", "a b", "gzip"), ("/otlp/v1/traces", "a b", "gzip")}
         self.assertEqual(receiver.requests, expected)
 
@@ -336,7 +340,7 @@ class Exports(unittest.TestCase):
         }
         self.up(variables | mutual_tls(by_grpc))
 
-        self.wait_for(lambda: one.requests and other.requests)
+        self.expect(lambda: one.requests and other.requests)
         service = "metrics.v1.MetricsService" if by_grpc == "METRICS_" else "trace.v1.TraceService"
         self.assertEqual(one.requests, {(service, "shared")})
         self.assertEqual(other.requests, {(path, "own", None)})
@@ -345,7 +349,7 @@ class Exports(unittest.TestCase):
         receiver = GrpcReceiver(self, is_secure=True)
         self.up({"ENDPOINT": f"grpcs://127.0.0.1:{receiver.port}"} | mutual_tls())
 
-        self.wait_for(lambda: receiver.spans)
+        self.expect(lambda: receiver.spans)
 
     def test_redirect_from_tls_to_clear_text_is_not_followed(self):
         secure, plain = HttpReceiver(self, ssl.CERT_NONE), HttpReceiver(self, scheme="http")
@@ -353,7 +357,7 @@ class Exports(unittest.TestCase):
         variables = {"TRACES_ENDPOINT": f"{secure.url}/v1/traces", "HEADERS": "tenant=secret"}
         self.up(variables | {"CERTIFICATE": FILES / "ca.crt"})
 
-        self.wait_for(lambda: plain.requests or "could not export spans" in self.log.read_text())
+        self.expect(lambda: plain.requests or "could not export spans" in self.log.read_text())
         self.assertTrue(secure.requests)
         self.assertEqual(plain.requests, set())
 
@@ -362,7 +366,7 @@ class Exports(unittest.TestCase):
         self.up({"METRICS_ENDPOINT": f"http://127.0.0.1:{receiver.port}", "COMPRESSION": "gzip"})
 
         # The receiver's refusal is the only sign of gzip that grpcio shows.
-        self.wait_for(lambda: "Unimplemented" in self.log.read_text())
+        self.expect(lambda: "Unimplemented" in self.log.read_text())
         self.assertEqual(receiver.requests, set())
 
     def test_plain_grpc_reads_no_certificates(self):
@@ -370,7 +374,7 @@ class Exports(unittest.TestCase):
         variables = {"ENDPOINT": f"127.0.0.1:{receiver.port}", "INSECURE": "true"}
         self.up(variables | {"CERTIFICATE": FILES / "missing.crt"})
 
-        self.wait_for(lambda: RUN in receiver.spans and receiver.series("probity.runs"))
+        self.expect(lambda: RUN in receiver.spans and receiver.series("probity.runs"))
 
     def test_plain_http_needs_no_authorities_on_the_host(self):
         receiver = HttpReceiver(self, scheme="http")
@@ -378,7 +382,7 @@ class Exports(unittest.TestCase):
         empty = self.enterContext(tempfile.TemporaryDirectory())
         self.up(variables, environment={"SSL_CERT_FILE": os.devnull, "SSL_CERT_DIR": empty})
 
-        self.wait_for(lambda: RUN in receiver.spans and receiver.series("probity.runs"))
+        self.expect(lambda: RUN in receiver.spans and receiver.series("probity.runs"))
 
     def test_unusable_client_certificate_gives_a_warning(self):
         receiver = HttpReceiver(self, ssl.CERT_NONE)
@@ -387,7 +391,7 @@ class Exports(unittest.TestCase):
         variables["TRACES_CLIENT_KEY"] = FILES / "missing.key"
         self.up(variables)
 
-        self.wait_for(lambda: RUN in receiver.spans and receiver.series("probity.runs"))
+        self.expect(lambda: RUN in receiver.spans and receiver.series("probity.runs"))
         for warning in ["expected a certificate and its unencrypted key", "missing.key"]:
             self.assertIn(warning, self.log.read_text())
 
@@ -398,12 +402,12 @@ class Exports(unittest.TestCase):
         tls = {"ca": (FILES / "ca.crt").read_text()}
         self.up(variables, {"target": receiver.url, "http": {"tls": tls}})
 
-        self.wait_for(lambda: receiver.series("probity.certificate.expiry"))
+        self.expect(lambda: receiver.series("probity.certificate.expiry"))
         command = ["openssl", "x509", "-enddate", "-noout", "-in", FILES / "server.crt"]
         end = subprocess.check_output(command, text=True).strip().removeprefix("notAfter=")
         expiry = receiver.series("probity.certificate.expiry")[0][1].as_int
         self.assertEqual(expiry, ssl.cert_time_to_seconds(end))
-        self.wait_for(lambda: receiver.series("probity.http.status_code")[0][1].as_int == 204)
+        self.expect(lambda: receiver.series("probity.http.status_code")[0][1].as_int == 204)
         phases = {s["probity.phase"] for s, _ in receiver.series("probity.run.phase.duration")}
         self.assertLessEqual({"connect", "tls", "first_byte"}, phases)
         for warning in ["http/json is read as", "lz4 is ignored", "no client certificate is sent"]:

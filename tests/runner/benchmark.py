@@ -7,7 +7,8 @@ import subprocess
 import time
 from pathlib import Path
 
-from harness import EXAMPLE, PASSWORD, PLAYWRIGHT, Case, wait_for
+from harness import EXAMPLE, PASSWORD, PLAYWRIGHT, Case
+from scripting.waiting import wait_for
 
 COMMAND = ["/usr/lib/nagios/plugins/check_dummy", "0"]
 PR_SET_CHILD_SUBREAPER = 36

@@ -9,11 +9,12 @@ import socket
 import subprocess
 import tempfile
 import threading
-import time
 import unittest
 from pathlib import Path
 from urllib.parse import urlsplit
 from urllib.request import ProxyHandler, build_opener
+
+from scripting.waiting import wait_for
 
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLE = ROOT / "scenarios/journeys"
@@ -26,15 +27,6 @@ WITHOUT_NAMESPACES = [
     "unshare", "--user", "--map-root-user", "sh", "-c",
     'echo 0 >/proc/sys/user/max_user_namespaces && exec "$@"', "sh",
 ]
-
-
-def wait_for(what, condition, seconds=120):
-    end = time.monotonic() + seconds
-    while time.monotonic() < end:
-        if value := condition():
-            return value
-        time.sleep(0.05)
-    raise AssertionError(f"waited in vain for {what}")
 
 
 def fetch(url, body=None):

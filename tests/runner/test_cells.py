@@ -4,7 +4,8 @@ import os
 import signal
 import sys
 
-from harness import PASSWORD, WITHOUT_NAMESPACES, Case, wait_for
+from harness import PASSWORD, WITHOUT_NAMESPACES, Case
+from scripting.waiting import wait_for
 
 ASK_FOR_OFFERS = """
 import socket, sys

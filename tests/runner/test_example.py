@@ -5,10 +5,10 @@ import os
 import re
 import shutil
 import subprocess
-import threading
-from http.server import BaseHTTPRequestHandler, HTTPServer
 
-from harness import EXAMPLE, PASSWORD, PLAYWRIGHT, PROBITY, Case, fetch, wait_for
+from harness import EXAMPLE, PASSWORD, PLAYWRIGHT, PROBITY, Case, fetch
+from scripting.mocks import Receiver
+from scripting.waiting import wait_for
 
 ROUTE = """---
 {apiVersion: probity/v1, kind: Receiver, metadata: {name: hook},
@@ -18,23 +18,14 @@ ROUTE = """---
 """
 
 
-class Hook(BaseHTTPRequestHandler):
-    def do_POST(self):
-        self.server.pages.append(self.rfile.read(int(self.headers["content-length"])).decode())
-        self.send_response_only(204)
-        self.end_headers()
-
-
 class Example(Case):
     def start_up(self, shop, probes=None, runner=None):
-        hook = self.enterContext(HTTPServer(("127.0.0.1", 0), Hook))
-        self.pages = hook.pages = []
-        threading.Thread(target=hook.serve_forever).start()
-        self.addCleanup(hook.shutdown)
+        hook = self.enterContext(Receiver())
+        self.pages = hook.requests
         shutil.copytree(EXAMPLE / "shop", self.dir / "shop")
         probes = probes or (EXAMPLE / "probes.yaml").read_text().replace("http://shop.localhost:8300/", shop)
         self.write({
-            "probes.yaml": probes + ROUTE % hook.server_port,
+            "probes.yaml": probes + ROUTE % hook.port,
             "runner.yaml": runner or (EXAMPLE / "runner.yaml").read_text() + f"playwright: {PLAYWRIGHT}",
             "probity-data/secrets/buyer": PASSWORD,
         })
@@ -64,8 +55,8 @@ class Example(Case):
         self.write({"code": "2"})
         wait_for("the page", lambda: len(self.pages) > 1)
 
-        for text, severity in zip(self.pages, ["ticket", "page"]):
-            alert = json.loads(text)["data"]
+        for page, severity in zip(self.pages, ["ticket", "page"]):
+            alert = page.json()["data"]
             self.assertEqual((alert["status"], alert["labels"]["severity"]), ("firing", severity))
             self.assertIn("Output: sdb is full", alert["annotations"]["description"])
         for file, has_effect in [("probes.yaml", True), ("plain.yaml", False)]:
@@ -80,7 +71,7 @@ class Example(Case):
 
         fetch(shop.replace("shop.", "") + "deploy/broken", b"")
 
-        wait_for("the page", lambda: any(r'step \"pay\"' in page for page in self.pages), 240)
+        wait_for("the page", lambda: any(r'step \"pay\"' in page.text for page in self.pages), 240)
         incident = fetch(f"{self.web}/incidents/default/1").decode()
         link = self.web + re.search(r"/probes/default/buy/recordings/[\w-]+", incident)[0]
         recording = fetch(link).decode()

@@ -8,7 +8,8 @@ import subprocess
 import threading
 from pathlib import Path
 
-from harness import EXAMPLE, PASSWORD, Case, fetch, wait_for
+from harness import EXAMPLE, PASSWORD, Case, fetch
+from scripting.waiting import wait_for
 
 PLUGINS = "/usr/lib/nagios/plugins"
 

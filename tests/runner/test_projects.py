@@ -5,7 +5,8 @@ import shutil
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from harness import PLAYWRIGHT, TRACEPARENT, WITHOUT_NAMESPACES, Case, wait_for
+from harness import PLAYWRIGHT, TRACEPARENT, WITHOUT_NAMESPACES, Case
+from scripting.waiting import wait_for
 
 IMPORT = "import { test, expect } from '@playwright/test';"
 OPEN = "test('opens', async ({ page }) => { await page.goto('/'); });"

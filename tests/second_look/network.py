@@ -11,9 +11,10 @@ import os
 import signal
 import subprocess
 import sys
-import time
 import urllib.request
 from pathlib import Path
+
+from scripting.waiting import wait_for
 
 PROBITY = os.path.abspath(os.environ["PROBITY"])
 SECOND_ROUTER = "10.8.1.2"
@@ -125,16 +126,6 @@ def start(name, *command):
     stack.callback(child.wait)
     stack.callback(child.terminate)
     return child
-
-
-def wait_for(what, is_true, seconds=120):
-    end = time.monotonic() + seconds
-    while time.monotonic() < end:
-        with contextlib.suppress(OSError):
-            if is_true():
-                return
-        time.sleep(0.3)
-    raise AssertionError(f"no {what}")
 
 
 def get(path, port=7600):
@@ -272,11 +263,3 @@ def start_cluster(zones):
         probers.append(start(zone, *(limited if zone == "b" else []), *command))
     wait_for("probers", lambda: len(json.loads(get("/api/v1/probers"))["items"]) == len(zones))
     return probers
-
-
-def enter_namespaces():
-    """Starts the script again in namespaces of its own, unless it is there already."""
-    if "--inside" in sys.argv:
-        sys.argv.remove("--inside")
-        return
-    os.execvp("unshare", ["unshare", "--net", "--mount", *sys.argv, "--inside"])

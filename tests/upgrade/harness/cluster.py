@@ -15,7 +15,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from .waiting import PATIENCE_SECONDS, Failure, eventually, require, wait_for
+from scripting.waiting import PATIENCE_SECONDS, Failure, eventually, require, wait_for
 
 Json = dict[str, Any]
 

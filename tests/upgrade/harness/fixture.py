@@ -16,10 +16,11 @@ from datetime import UTC, datetime
 from pathlib import Path
 from signal import SIGKILL, SIGTERM, Signals
 
+from scripting.waiting import Failure, require, wait_for
+
 from . import builds
 from .cluster import MEMBERS, PROBERS, SERVICES_PORT, Cluster, Json
 from .services import Services
-from .waiting import Failure, require, wait_for
 from .workload import Workload
 
 HERE = Path(__file__).resolve().parent.parent

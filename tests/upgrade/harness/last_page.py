@@ -6,7 +6,8 @@ come once more, but each key that the old build has opened must resolve.
 
 from collections import Counter
 
-from .waiting import eventually, require, require_equal
+from scripting.waiting import eventually, require, require_equal
+
 from .workload import Workload
 
 NAME = "last"

@@ -6,10 +6,11 @@ from dataclasses import dataclass
 from functools import partial
 from signal import SIGKILL, SIGTERM
 
+from scripting.waiting import eventually, require, require_equal, wait_for
+
 from .cluster import MEMBERS, PROBERS
 from .last_page import LastPage
 from .trial import Trial
-from .waiting import eventually, require, require_equal, wait_for
 
 # Longer than the long window of the policy `quick`, so the window holds no run of the backup.
 OUTAGE_SECONDS = 70

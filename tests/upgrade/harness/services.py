@@ -1,10 +1,10 @@
 """The world around a cluster: the target of its probes, and the receiver of its alerts."""
 
 import json
-import threading
 from collections import Counter
 from dataclasses import dataclass
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+from scripting.mocks import Handler, Server
 
 
 @dataclass(frozen=True)
@@ -20,29 +20,19 @@ class Notification:
 HEALED_FAILURES = 3
 
 
-class Services(ThreadingHTTPServer):
+class Services(Server):
     """Answers GET /NAME with 200, or with 503 while NAME is in `down`. Records every POST."""
 
-    request_queue_size = 128
-
     def __init__(self, host: str, port: int) -> None:
-        super().__init__((host, port), Handler)
         self.down: set[str] = set()
         self.requests: Counter[str] = Counter()
         self.notifications: list[Notification] = []
         # The actions that PagerDuty got for each key, such as "trigger".
         self.pager_keys: dict[str, list[str]] = {}
-        threading.Thread(target=self.serve_forever, daemon=True).start()
-
-    def handle_error(self, request: object, client_address: object) -> None:
-        """Ignores broken connections: processes are killed, and faults reset connections."""
-
-    def close(self) -> None:
-        self.shutdown()
-        self.server_close()
+        super().__init__(ServicesHandler, host, port)
 
 
-class Handler(BaseHTTPRequestHandler):
+class ServicesHandler(Handler):
     server: Services
 
     def do_GET(self) -> None:
@@ -54,7 +44,7 @@ class Handler(BaseHTTPRequestHandler):
         self.answer(503 if fails_now or name in self.server.down else 200)
 
     def do_POST(self) -> None:
-        body = self.rfile.read(int(self.headers["content-length"]))
+        body = self.read_body()
         if self.path == "/pagerduty":
             self.record_pager_event(body)
         else:
@@ -75,11 +65,3 @@ class Handler(BaseHTTPRequestHandler):
             notification = Notification(repr(body), "unreadable", "")
         self.server.notifications.append(notification)
         self.answer(200)
-
-    def answer(self, status: int) -> None:
-        self.send_response(status)
-        self.send_header("content-length", "0")
-        self.end_headers()
-
-    def log_message(self, format: str, *args: object) -> None:
-        """Logs nothing."""

@@ -6,10 +6,11 @@ from collections import Counter, defaultdict
 from pathlib import Path
 from signal import SIGTERM, Signals
 
+from scripting.waiting import eventually, require, require_equal, wait_for
+
 from .cluster import PROBERS, SERVICES_PORT, Cluster, Json
 from .last_page import LastPage
 from .services import HEALED_FAILURES, Services
-from .waiting import eventually, require, require_equal, wait_for
 from .workload import Workload
 from .writer import Writer
 

@@ -11,11 +11,12 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from scripting.waiting import Failure
+
 from . import builds
 from .cluster import Cluster
 from .scenarios import OF_ALL_RELEASES, SCENARIOS
 from .trial import Trial
-from .waiting import Failure
 
 
 def run_scenario(commit: str, name: str, old: Path, new: Path) -> bool:

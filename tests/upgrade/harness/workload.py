@@ -6,9 +6,10 @@ the receiver must have got, so any other notification is a failure.
 
 from pathlib import Path
 
+from scripting.waiting import require_equal, wait_for
+
 from .cluster import PROXY_PORT, SERVICES_PORT, Cluster, Json
 from .services import Services
-from .waiting import require_equal, wait_for
 
 RESOURCES = Path(__file__).resolve().parent.parent / "resources"
 GAME_DAY_ATTEMPTS = 3

@@ -2,8 +2,9 @@
 
 import threading
 
+from scripting.waiting import Failure, wait_for
+
 from .cluster import Cluster
-from .waiting import Failure, wait_for
 
 # All changes fit on one page of a list.
 CHANGES_MAX = 900
