@@ -228,7 +228,7 @@ def outage_during_announced_stop(day):
 def quiet_hour(day):
     """A rolling upgrade, and then a restart each minute, must page nobody."""
     new = day.client
-    day.client = builds.old_program(builds.FIRST_ROLLING_RELEASE)
+    day.client = builds.old_program(builds.LAST_RELEASE)
     day.begin(pager_matches=['severity="page"'])
     day.apply("Route", "all", {"receivers": ["am"]})
     day.client = new
