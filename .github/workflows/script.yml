@@ -14,7 +14,7 @@ on:
 jobs:
   run:
     runs-on: ubuntu-latest
-    timeout-minutes: 300
+    timeout-minutes: 360
     container:
       image: rust:1-bookworm
       # The tests of faults create namespaces, mounts and cgroups.

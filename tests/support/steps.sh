@@ -36,6 +36,9 @@ step() {
     printf '%5d s  %-6s  %s\n' $((SECONDS - began)) "$result" "$1" | tee -a "$PROBITY_STEPS/steps"
 }
 
+# claim NAME: succeeds only for the first caller, so that no two lanes or tiers run the same step.
+claim() { mkdir "$PROBITY_STEPS/claimed-$1" 2>/dev/null; }
+is_claimed() { [ -d "$PROBITY_STEPS/claimed-$1" ]; }
 has_ended() { cut -c 18- "$PROBITY_STEPS/steps" | grep -xF -- "$1" >/dev/null; }
 # has_failed NAME: whether this step has failed. The empty name stands for any step.
 has_failed() { grep -qF " s  FAILED  $1" "$PROBITY_STEPS/steps"; }
@@ -51,6 +54,17 @@ start_lane() {
     ) >"$log" 2>&1 &
     lanes+=($!)
     lane_logs+=("$log")
+}
+
+# From now on, the calling lane gets only the processor time that no other process wants.
+# Fails on a host that cannot do this.
+use_spare_time() { chrt --idle --pid 0 "$BASHPID" 2>/dev/null; }
+
+# Keeps the calling lane on the last of its processors.
+use_one_processor() {
+    local lane=$BASHPID allowed
+    allowed=$(taskset --cpu-list --pid "$lane") || return
+    taskset --cpu-list --pid "${allowed##*[ ,-]}" "$lane" >/dev/null
 }
 
 # Waits for all lanes.

@@ -1,21 +1,31 @@
 # shellcheck shell=bash disable=SC2034
 # The tiers of tests/run, and their steps. The step a-b is the function step_a_b.
 
-pure=(core replica resources seeds)
-basic_computing=(units "${pure[@]}" weather)
-basic_waiting=(main-job stored-data)
-full_alone=(processes host-faults prober all-units stored-data)
-full_computing=("${pure[@]}" weather more-seeds parsers repository examples pages logins
-    behind-nginx daily-work first-hour runner)
-full_waiting=(traces alertmanager alert-sources receivers blackbox toxiproxy odd-servers
-    burn-alerts operator)
-system_alone=(deny put-back-bugs new-seeds fuzz upgrade bad-days game-day-kills differences vm
+# How a step uses the processors decides what may run beside it; tests/README.md has the rules.
+# No clock can fail these steps, so they can run on spare time. The longest are first.
+pure=(core replica resources)
+basic_pure=(seeds "${pure[@]}")
+full_pure=(more-seeds put-back-bugs "${pure[@]}")
+# These keep the processors busy too, but also have time-outs.
+basic_busy=(weather)
+full_busy=(weather parsers)
+# Rust tests in real time. Each step runs several of them at once.
+basic_real_time=(units main-job stored-data)
+full_real_time=(all-units stored-data prober host-faults processes)
+# Scripts in real time, with and without a browser.
+full_browser=(first-hour pages daily-work logins behind-nginx runner)
+full_waiting=(operator burn-alerts traces alert-sources alertmanager blackbox toxiproxy
+    odd-servers receivers)
+full_cheap=(repository custom-resources examples)
+system_waiting=(real-weather quiet-hour)
+system_alone=(deny new-seeds fuzz upgrade bad-days game-day-kills differences vm
     drills explore tutorial packages crates cross kubernetes live-burn-alerts journeys second-look
     dashboard playwright failover own-traffic)
 declare -A steps_of=(
-    [basic]="build ${basic_computing[*]} ${basic_waiting[*]}"
-    [full]="install full-build ${full_alone[*]} ${full_computing[*]} ${full_waiting[*]}"
-    [system]="install program ${system_alone[*]}"
+    [basic]="build repository ${basic_real_time[*]} ${basic_pure[*]} ${basic_busy[*]}"
+    [full]="install full-build ${full_cheap[*]} ${full_real_time[*]} ${full_browser[*]}
+        ${full_waiting[*]} ${full_pure[*]} ${full_busy[*]}"
+    [system]="install program ${system_alone[*]} ${system_waiting[*]}"
 )
 
 # Every step builds one of these two sets. Any other, such as `-p probity-core`, changes the
@@ -78,7 +88,12 @@ seed_of_commit() {
 
 step_build() {
     cargo_test --no-run --lib --test core --test replica --test resources --test seeds \
-        --test weather --test upgrade --test processes
+        --test weather --test upgrade --test processes --test repository
+}
+step_repository() {
+    # One of these tests plays a skip, which a test of the basic tier would refuse.
+    export -n PROBITY_TIER
+    rust --test repository -- --skip custom_resources::
 }
 step_units() {
     local skips
@@ -94,10 +109,10 @@ step_weather() {
     rust --test weather --
 }
 step_stored_data() { rust --test upgrade --; }
-step_main_job() {
-    rust --test processes -- cluster::failover:: probes::kinds:: alerts::probe_alerts:: \
-        demo::demo_runs_a_game_day cluster::tracing::
-}
+# A test whose name begins with `build_without_` exists only while a feature is off.
+main_job=(cluster::failover:: probes::kinds:: alerts::probe_alerts:: demo::demo_runs_a_game_day
+    cluster::tracing:: ::build_without_)
+step_main_job() { rust --test processes -- "${main_job[@]}"; }
 
 step_install() { tests/support/install; }
 step_full_build() { cargo_test --no-run --quiet; }
@@ -111,12 +126,17 @@ step_all_units() {
     cargo_test --quiet --bins
     cargo_test --quiet --doc
 }
-step_processes() { rust --test processes --; }
+step_processes() {
+    local skips=()
+    ! has_ended main-job || skips=("${main_job[@]/#/--skip=}")
+    rust --test processes -- "${skips[@]}"
+}
 step_host_faults() { rust --test host_faults --; }
 step_prober() { rust --test prober --test hostile --; }
 step_parsers() { rust --test fuzz --; }
-step_repository() { rust --test repository --; }
+step_custom_resources() { rust --test repository -- custom_resources::; }
 step_more_seeds() { rust --test seeds -- --skip put_back_bugs::; }
+step_put_back_bugs() { rust --test seeds -- put_back_bugs::; }
 step_examples() {
     need_program
     local files=(scenarios/*.yaml scenarios/journeys/probes.yaml)
@@ -167,7 +187,6 @@ step_odd_servers() { with python3 tests/odd_servers/run; }
 
 # Cargo builds the program for any test of its package, and this test is the smallest.
 step_program() { cargo_test --no-run --quiet --test upgrade; }
-step_put_back_bugs() { rust --test seeds -- put_back_bugs::; }
 step_new_seeds() {
     export PROBITY_FIRST_SEED=${PROBITY_FIRST_SEED:-$(seed_of_commit)}
     echo "PROBITY_FIRST_SEED=$PROBITY_FIRST_SEED"
@@ -194,6 +213,13 @@ step_deny() {
 }
 step_upgrade() { PROBITY_NEW=${PROBITY:-$built_program} with "python3 git" tests/upgrade/run; }
 step_bad_days() { with "prometheus-alertmanager python3" tests/bad_days/run; }
+step_quiet_hour() {
+    with "prometheus-alertmanager python3 git" tests/bad_days/run --only quiet_hour
+}
+step_real_weather() {
+    with "prometheus prometheus-alertmanager prometheus-blackbox-exporter python3" \
+        tests/weather/hour
+}
 step_game_day_kills() { with python3 tests/game_day_kills.py "${PROBITY:-$built_program}"; }
 step_drills() { with "prometheus-alertmanager openssl python3" tests/drills/run; }
 step_explore() { with "python3 nginx dnsmasq redis-server" tests/explore/run; }
