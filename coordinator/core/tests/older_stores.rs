@@ -1,4 +1,4 @@
-//! States of 0.1.0 and 0.2.0, and the rules that stay for the ends of their logs.
+//! States of the releases up to 0.3.0, and the rules that stay for the ends of their logs.
 
 use probity_core::COMMAND_VERSION;
 use probity_proto::v1::command::Op;

@@ -261,7 +261,6 @@ fn upgrade_keeps_open_pages_and_their_acknowledgements() {
     follow(&mut on_call, &"x".repeat(15));
     on_call.acknowledge("default", 1, false);
     on_call.run(1);
-    assert_eq!(on_call.world.state.outages.len(), 0, "the last release has no such table");
 
     on_call.world.apply(Op::SetClusterVersion(SetClusterVersion { version: COMMAND_VERSION }));
 

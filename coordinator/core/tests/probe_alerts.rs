@@ -255,31 +255,29 @@ fn quiet_probes_are_never_evaluated() {
 
 #[test]
 fn alert_has_the_trace_of_a_sampled_run_rather_than_of_the_newest() {
-    for (version, expected) in [(3, "p2"), (probity_core::COMMAND_VERSION, "p1")] {
-        let mut world = World::at_version(version);
-        PROBERS.iter().for_each(|prober| world.join(prober, "eu"));
-        world.put(vec![with_alerts(probe("web", 10 * S), vec![down_for(MINUTE)])]);
-        report_for(&mut world, "default/web", (10 * S, 30 * S), Reason::ConnectRefused);
-        world.pass(10 * S);
+    let mut world = World::new();
+    PROBERS.iter().for_each(|prober| world.join(prober, "eu"));
+    world.put(vec![with_alerts(probe("web", 10 * S), vec![down_for(MINUTE)])]);
+    report_for(&mut world, "default/web", (10 * S, 30 * S), Reason::ConnectRefused);
+    world.pass(10 * S);
 
-        for (place, prober) in (0..).zip(PROBERS) {
-            let a = world.open("default/web", prober).expect("an assignment");
-            let mut row = world.next_row(prober, a.id, a.next_n, &[(1, Reason::ConnectRefused)]);
-            row.details = vec![RunDetail {
-                n: a.next_n,
-                reason: Reason::ConnectRefused as i32,
-                started_at_us: world.time_us - S + place,
-                trace_id: prober.to_owned(),
-                sampled: prober != "p2",
-                ..RunDetail::default()
-            }];
-            world.rows(vec![row]);
-        }
-        report_for(&mut world, "default/web", (10 * S, MINUTE), Reason::ConnectRefused);
-
-        let episode = world.state.episodes.iter().next().expect("it fires");
-        assert_eq!(episode.trace_id, expected, "version {version}");
+    for (place, prober) in (0..).zip(PROBERS) {
+        let a = world.open("default/web", prober).expect("an assignment");
+        let mut row = world.next_row(prober, a.id, a.next_n, &[(1, Reason::ConnectRefused)]);
+        row.details = vec![RunDetail {
+            n: a.next_n,
+            reason: Reason::ConnectRefused as i32,
+            started_at_us: world.time_us - S + place,
+            trace_id: prober.to_owned(),
+            sampled: prober != "p2",
+            ..RunDetail::default()
+        }];
+        world.rows(vec![row]);
     }
+    report_for(&mut world, "default/web", (10 * S, MINUTE), Reason::ConnectRefused);
+
+    let episode = world.state.episodes.iter().next().expect("it fires");
+    assert_eq!(episode.trace_id, "p1");
 }
 
 /// Each minute, the first `count` probers report a plugin's exit code, and the others OK. Returns

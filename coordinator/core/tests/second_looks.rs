@@ -1,7 +1,7 @@
 //! What second looks change about pages, and what they must not. The probes run every second.
 
 use probity_core::alerting::words;
-use probity_core::{LAST_RELEASE_VERSION, assign};
+use probity_core::assign;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 
@@ -121,17 +121,6 @@ fn looks_change_no_count_and_no_vote() {
     assert_eq!(with.world.account(), without.world.account());
     assert_eq!(with.world.verdict("default/web"), Verdict::Up);
     assert_eq!(with.world.state.meta().refused_rows, 0);
-}
-
-#[test]
-fn cluster_of_the_last_release_ignores_looks() {
-    let world = World::at_version(LAST_RELEASE_VERSION);
-    let mut on_call = OnCall::in_world(world, to(&["pager"]), vec![watched("web", "a", 2, &[])]);
-
-    fires_at(&mut on_call.world, "bfd");
-
-    assert!(on_call.world.state.voters.iter().all(|voter| voter.looks.is_none()));
-    assert_eq!(on_call.world.state.meta().refused_rows, 0);
 }
 
 #[test]

@@ -21,7 +21,6 @@ mod alerts;
 pub(crate) mod built_in;
 mod conditions;
 pub mod incidents;
-mod last_release;
 mod muting;
 pub(crate) mod outages;
 pub mod outbox;
@@ -38,7 +37,7 @@ use probity_proto::v1::{
 
 use crate::refusal::refused;
 pub use crate::state::alert_source::{AlertSource, HasSource, shown_state};
-use crate::state::{Rule, State, resource_key};
+use crate::state::{State, resource_key};
 use crate::table::path_key;
 pub use alerts::named::named;
 pub use alerts::{course, firings};
@@ -51,7 +50,6 @@ pub(crate) use conditions::{evidence, slo_alerts};
 pub(crate) use incidents::{acknowledgements, migration};
 pub use incidents::{annotations, news};
 pub use labels::inherit_labels;
-pub(crate) use last_release::pending::date_pending_alerts;
 pub(crate) use muting::{after_maintenance, outlasting, rehearsals, watched};
 pub use muting::{dependents, holds, hours, silences, stop};
 pub use outages::outage;
@@ -63,11 +61,6 @@ pub use unnotified::{ADD_ALERT, Unnotified, is_standby, is_unnotified};
 
 /// Runs the stages that follow the alerts. Each reads the records of those before it.
 pub(crate) fn advance(state: &mut State) {
-    if !state.follows(Rule::StoredOutages) {
-        last_release::stages::advance(state);
-        state.current.episodes.clear();
-        return;
-    }
     outlasting::update(state);
     outages::update(state);
     incidents::joining::update(state);
@@ -153,10 +146,7 @@ pub(crate) fn record_test(
 pub(crate) fn on_resources_changed(state: &mut State, changed: &[&ResourceKey]) {
     for key in changed.iter().filter(|key| key.kind == ResourceKind::Route) {
         pages::opening::on_route_changed(state, &key.namespace, &key.name);
-        last_release::rows::follow_route(state, &key.namespace, &key.name);
-        if state.follows(Rule::StoredOutages) {
-            state.current.recheck_holds(&[&key.namespace]);
-        }
+        state.current.recheck_holds(&[&key.namespace]);
     }
     // An urgent alert holds back others only if it has a receiver, so holds are checked again.
     for key in changed.iter().filter(|key| key.kind == ResourceKind::Receiver) {

@@ -14,7 +14,7 @@ use super::assign::{self, SlotSpan};
 use super::verdict;
 use super::witnesses::{self, History};
 use crate::pair_key;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// How many ended streaks a vote keeps.
 const STREAKS_KEPT: usize = 8;
@@ -62,8 +62,7 @@ pub(super) fn note_end(
 /// The streaks of a check that are long enough for a vote, each with its prober.
 fn streaks_of<'a>(state: &'a State, check: &str, rule: &VerdictRule) -> Vec<(&'a str, BadRuns)> {
     let mut all: Vec<(&str, BadRuns)> = Vec::new();
-    let counts = |a: &&AssignmentRecord| !a.stale || state.follows(Rule::WitnessesOfLateRuns);
-    for a in assign::of_check(state, check).filter(|a| a.until_us == 0).filter(counts) {
+    for a in assign::of_check(state, check).filter(|a| a.until_us == 0) {
         if let Some(voter) = state.voters.get(&pair_key(check, &a.prober)) {
             let own = voter.failures.iter().copied().chain(streak(voter, a, rule));
             all.extend(own.map(|runs| (a.prober.as_str(), runs)));

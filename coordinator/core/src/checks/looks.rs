@@ -11,7 +11,7 @@ use prost::Message;
 
 use super::{assign, verdict};
 use crate::pair_key;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// How long an alert waits for the look at the run that would fire it.
 const AWAITED_US: i64 = 5 * SECOND_US;
@@ -29,7 +29,7 @@ const SHARE_STREAK_MAX: u32 = 4;
 /// Stores what a row says about looks. Returns whether it has the result of one.
 pub(crate) fn keep(state: &mut State, a: &AssignmentRecord, row: &ReportRow) -> bool {
     let announced = row.details.iter().rfind(|detail| detail.is_looked_at);
-    if announced.is_none() && row.look.is_none() || !state.follows(Rule::SecondLooks) {
+    if announced.is_none() && row.look.is_none() {
         return false;
     }
     let (schedule, now) = (assign::schedule(a), state.now());

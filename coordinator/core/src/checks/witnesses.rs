@@ -19,7 +19,7 @@ use probity_proto::v1::*;
 use super::assign::{self, SlotSpan};
 use super::verdict;
 use crate::pair_key;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// A run is late if it is unreported this long after its time limit and the next run's start.
 const LATE_AFTER_US: i64 = 20_000_000;
@@ -29,16 +29,11 @@ const KEPT: usize = 8;
 /// Whether the run `n` of an assignment should have been reported by now.
 pub(super) fn is_late(state: &State, a: &AssignmentRecord, n: u64) -> bool {
     let due_us = assign::schedule(a).due(n.saturating_add(1)).saturating_add_unsigned(a.timeout_us);
-    state.follows(Rule::WitnessesOfLateRuns)
-        && a.prober != assign::JOB
-        && state.now().saturating_sub(due_us) > LATE_AFTER_US
+    a.prober != assign::JOB && state.now().saturating_sub(due_us) > LATE_AFTER_US
 }
 
 /// Call this before a check moves. `ending` are the assignments that will end.
 pub(crate) fn before_move(state: &mut State, check: &str, ending: &[u64]) {
-    if !state.follows(Rule::WitnessesOfLateRuns) {
-        return;
-    }
     let now = state.now();
     let unreported_us = |a: &AssignmentRecord| assign::schedule(a).due(a.next_n);
     let is_behind = |a: &AssignmentRecord| {

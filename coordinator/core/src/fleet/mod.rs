@@ -25,7 +25,6 @@ pub mod trials;
 
 use std::collections::BTreeSet;
 
-use probity_proto::runner;
 use probity_proto::v1::alert_evidence::{ProberSilent, Problem};
 use probity_proto::v1::*;
 
@@ -37,7 +36,7 @@ use crate::refusal::refused;
 use crate::state::presence::{
     FORGET_AFTER_US, UNTIL_ANY_RETURNS, eligible, forget_at, keeps_checks, silent_alert_at,
 };
-use crate::state::{Rule, State, events};
+use crate::state::{State, events};
 
 /// When a silent prober comes back, it must stay alive this long before it gets checks again. The
 /// wait doubles each time the prober drops out and comes back, up to `RETURN_MAX_US`.
@@ -219,7 +218,8 @@ pub(crate) fn change(state: &mut State, op: &FleetChange) {
         let same = |p: &ProberRecord| {
             p.labels == hello.labels
                 && offers::usable(&p.capabilities).eq(offers::usable(&hello.capabilities))
-                && needed(state, &p.capabilities) == needed(state, &hello.capabilities)
+                && ranking::needed_capabilities(&p.capabilities)
+                    == ranking::needed_capabilities(&hello.capabilities)
         };
         relabelled |= old.is_some_and(|p| !same(p));
         if old.is_none_or(|p| !p.alive) {
@@ -247,17 +247,6 @@ pub(crate) fn change(state: &mut State, op: &FleetChange) {
     } else if !newcomers.is_empty() {
         rebalance::compare_newcomers(state, newcomers);
     }
-}
-
-/// The capabilities of a prober that a check can need at the cluster's command version.
-fn needed(state: &State, capabilities: &[Capability]) -> Vec<&'static str> {
-    let mut names = ranking::needed_capabilities(capabilities);
-    if !state.follows(Rule::RunnerCapabilities) {
-        names.retain(|name| {
-            ![runner::CHOSEN_TESTS, runner::WARNINGS, ranking::DOMAIN].contains(name)
-        });
-    }
-    names
 }
 
 fn keep_absent(state: &mut State, until: i64) {

@@ -299,9 +299,6 @@ fn count_as(
     probe_alerts::on_slots(state, &span);
     outages::results::on_slots(state, &span);
     assign::record_late_slots(state, &span, false);
-    if reason.class() == Class::Bad || reported.slower_than > 0 {
-        state.current.failed.insert(a.check.clone());
-    }
     if reason.class() == Class::Bad {
         let ended = Moment {
             at_us: assign::ended_at(a, reported.row, slots.start, slots.end),

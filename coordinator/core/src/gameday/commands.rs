@@ -8,7 +8,7 @@ use probity_proto::commands::{self, API_SERVER, Commands, OBSERVED_KIND, UNDO_TI
 use probity_proto::v1::*;
 
 use super::timeline::Event;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// `gameday observe` counts as gone if it reports nothing for this long.
 pub const OBSERVER_LEASE_US: i64 = 20 * 1_000_000;
@@ -33,8 +33,7 @@ fn commands_of(fault: &FaultRecord) -> Commands {
 
 /// Whether a command without an undo is under way. Nothing could repair the half of its work.
 pub(super) fn must_finish(state: &State, fault: &FaultRecord) -> bool {
-    state.follows(Rule::CommandsFinish)
-&& fault.spec.as_ref().is_some_and(|spec| spec.kind == commands::PERMANENT_KIND)
+    fault.spec.as_ref().is_some_and(|spec| spec.kind == commands::PERMANENT_KIND)
 && fault.wanted && fault.seen_at_us == 0
 && state.now() < fault.not_after_us
 && state.probers.get(&fault.prober).is_some_and(|prober| prober.alive)

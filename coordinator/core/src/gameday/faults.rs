@@ -7,7 +7,7 @@ use super::commands::{self, OBSERVER_LEASE_US};
 use super::timeline::{Event, note};
 use super::{LEASE_US, helpers, key, ramps};
 use crate::state::facts::Moment;
-use crate::state::{Rule, State, desired_changes, events};
+use crate::state::{State, desired_changes, events};
 
 /// A prober must confirm a fault within this time after the order.
 pub(super) const CONFIRM_US: i64 = 15 * 1_000_000;
@@ -92,7 +92,7 @@ pub(super) fn withdraw<'f>(state: &mut State, faults: impl IntoIterator<Item = &
 pub(super) fn withdraw_finished(state: &mut State, faults: &[FaultRecord]) {
     let due =
         Vec::from_iter(faults.iter().filter(|f| f.wanted && !commands::must_finish(state, f)));
-    if !due.is_empty() || !state.follows(Rule::CommandsFinish) {
+    if !due.is_empty() {
         withdraw(state, due);
     }
 }
@@ -165,8 +165,7 @@ pub(crate) fn on_reports(state: &mut State, reports: &[ProberFaultReport]) {
         if let Some(mut fault) = known
             && let Some((event, detail)) = update(&mut fault, report)
         {
-            fault.met_only_prober = report.met_only_prober
-                && state.follows(crate::state::Rule::OwnTrafficProvesNothing);
+            fault.met_only_prober = report.met_only_prober;
             if fault.ended_at_us != 0 {
                 desired_changes::mark_all_changed(state);
             }

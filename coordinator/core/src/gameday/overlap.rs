@@ -8,7 +8,7 @@ use probity_proto::footprint;
 use probity_proto::v1::*;
 
 use super::judge;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// The parameters that name what a fault disturbs.
 const OBJECTS: [&str; 7] = ["proxy", "to", "port", "name", "process", "unit", "path"];
@@ -52,8 +52,7 @@ fn objects(plan: &GameDayPlan) -> BTreeSet<String> {
 
 /// The probes that a plan has expectations about, and whether it expects an outage of each.
 fn probes<'a>(state: &'a State, plan: &'a GameDayPlan) -> Vec<(&'a str, bool)> {
-    let is_failover =
-        |e| state.follows(Rule::UpWithinIsFailover) && footprint::failover(e).is_some();
+    let is_failover = |e| footprint::failover(e).is_some();
     let probe =
         |e| Some((judge::probe_of(state, plan, e)?, judge::expects_outage(e) || is_failover(e)));
     plan.expect.iter().filter_map(probe).collect()

@@ -10,7 +10,7 @@ use probity_proto::v1::*;
 use super::metrics::Metric;
 use super::{external, names};
 use crate::checks::{self, assign, verdict};
-use crate::state::{Rule, State, slos};
+use crate::state::{State, slos};
 use crate::{alerting, pair_key};
 
 /// How long after its time-out a run may stay unreported. This covers the election of a leader, and
@@ -153,7 +153,7 @@ fn combine(
     let votes: Vec<Verdict> = assign::of_check(state, &check.check)
         .filter(|a| a.until_us == 0)
         // As for the verdict, the others decide without a sick prober.
-        .filter(|a| !(state.follows(Rule::StepRunsRecounted) && is_sick(state, &a.prober)))
+        .filter(|a| !is_sick(state, &a.prober))
         .map(|a| if verdict::is_trusted(state, &a.prober) { vote(a) } else { Verdict::Unknown })
         .collect();
     of_verdict(verdict::from_votes(verdict::rule(state, &check.check).quorum, &votes))

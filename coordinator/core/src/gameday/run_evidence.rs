@@ -5,7 +5,7 @@ use probity_proto::v1::*;
 
 use super::{lanes, responses, step_runs, streaks};
 use crate::checks::assign::SlotSpan;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// The keys of the running game days that watch a check.
 fn watching(state: &State, name: &CheckName<'_>) -> Vec<String> {
@@ -39,7 +39,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
 /// Counts runs as missed, because their prober has been sick since the first of them (rule R10).
 pub(crate) fn recount_as_missed(state: &mut State, span: &SlotSpan<'_>) {
     let Some(name) = CheckName::parse(&span.assignment.check) else { return };
-    if span.count == 0 || !state.follows(Rule::StepRunsRecounted) {
+    if span.count == 0 {
         return;
     }
     lanes::recount_as_missed(state, &name, span);

@@ -8,7 +8,7 @@ use probity_proto::v1::*;
 use super::faults;
 use super::names::host_and_port;
 use crate::checks::verdict;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// Says why these faults prove nothing about the services behind the `judged` probes.
 pub(super) fn doubt<'a>(
@@ -33,9 +33,6 @@ fn of_fault(
             "{kind} on {prober} met no traffic that is surely not the prober's own, so it may \
              not have tested the service"
         ));
-    }
-    if !state.follows(Rule::OwnTrafficProvesNothing) {
-        return None;
     }
     // A proxy cannot tell its clients apart. A probe that the plan judges stands for the users.
     let name = fault.spec.as_ref()?.params.get("proxy")?;

@@ -83,12 +83,9 @@ fn put(state: &mut State, fleet: &placement::Fleet, mut new: CheckRecord) {
                 verdict_seen_at_us: old.verdict_seen_at_us,
                 verdict_clock_error_us: old.verdict_clock_error_us,
                 closed: old.closed.clone(),
-                failures: old.failures.clone(),
-                rises: old.rises.clone(),
                 late_runs: old.late_runs.clone(),
                 ..new
             };
-            new.failures.retain(|limit, _| *limit == 0 || new.thresholds_us.contains(limit));
         }
         None => match state.retired_checks.remove(&new.check) {
             // The target was removed earlier and is back. Its account continues, with a new

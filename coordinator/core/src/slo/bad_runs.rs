@@ -206,11 +206,6 @@ pub(crate) fn count_in_period(period: &mut Option<BadRuns>, span: &SlotSpan<'_>,
     }
 }
 
-/// Whether the next bad run would be a relapse, and not a part of this outage.
-pub(super) fn is_past(outage: &BadRuns) -> bool {
-    is_calm(outage, RELAPSE_FACTOR)
-}
-
 /// Limits the past outages of an episode. The first one and the largest ones stay.
 pub(crate) fn limit(outages: &mut Vec<BadRuns>) {
     while outages.len() > EPISODE_OUTAGES_KEPT {

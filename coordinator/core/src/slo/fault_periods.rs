@@ -13,7 +13,7 @@ use probity_proto::v1::*;
 
 use super::buckets::{ceil, floor, step_us};
 use crate::checks::assign::{self, SlotSpan};
-use crate::state::{Rule, State, slos};
+use crate::state::{State, slos};
 use crate::table::path_key;
 
 /// A run that was due this long before a fault can still be under way when the fault begins.
@@ -67,21 +67,14 @@ pub(crate) fn widen(state: &State, slo: &Resource, periods: &mut [Range<i64>]) {
 }
 
 /// The expectations that allow `probe` an outage of a limited length, each with its step.
-fn failovers<'a>(
-    state: &State,
-    plan: &'a GameDayPlan,
-    probe: &str,
-) -> Vec<(&'a str, &'a VerdictExpectation)> {
-    if !state.follows(Rule::UpWithinIsFailover) {
-        return Vec::new();
-    }
+fn failovers<'a>(plan: &'a GameDayPlan, probe: &str) -> Vec<(&'a str, &'a VerdictExpectation)> {
     let all = plan.expect.iter().filter_map(|e| Some((e.step.as_str(), footprint::failover(e)?)));
     all.filter(|(_, e)| e.probe == probe).collect()
 }
 
 /// Whether a plan expects or allows that `probe` fails.
 pub(crate) fn may_fail(state: &State, plan: &GameDayPlan, probe: &str) -> bool {
-    recovery_us(state, plan, probe).is_some() || !failovers(state, plan, probe).is_empty()
+    recovery_us(state, plan, probe).is_some() || !failovers(plan, probe).is_empty()
 }
 
 /// Returns the periods in which a game day explains the bad runs of `probe`. They can overlap.
@@ -111,7 +104,7 @@ fn with_recovery(
 ) -> Vec<Range<i64>> {
     let Some(plan) = &day.plan else { return Vec::new() };
     let or_never = |at_us: i64| if at_us == 0 { i64::MAX } else { at_us };
-    let failovers = failovers(state, plan, probe);
+    let failovers = failovers(plan, probe);
     let end_us = or_never(day.ended_at_us).saturating_add_unsigned(unused_us(day, &failovers));
     let mut periods = Vec::new();
     for (index, step) in (0..).zip(&plan.steps) {

@@ -9,8 +9,8 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use super::{buckets, layout, ledger, packing};
+use crate::state::State;
 use crate::state::slos::{self, GROUP_MARK, SEPARATOR};
-use crate::state::{Rule, State};
 use crate::table::{Key, Record, path_key};
 
 /// Limit for the groups of one objective. Further values share one more group.
@@ -46,7 +46,7 @@ pub(crate) fn admit(
     if !group.labels.is_empty() && room(state, feed) == 0 {
         return None;
     }
-    let plain = format!("{whole}{SEPARATOR}{}", own_name(state, group));
+    let plain = format!("{whole}{SEPARATOR}{}", own_name(group));
     let numbered = (2..GROUPS_MAX + 3).map(|number| format!("{plain}-{number}"));
     let name =
         [plain.clone()].into_iter().chain(numbered).find(|n| !feed.groups.contains_key(n))?;
@@ -65,12 +65,11 @@ pub(crate) fn admit(
 }
 
 /// `route_api-cart` for `route="/api/cart"`. A letter outside ASCII is written as its code point.
-fn own_name(state: &State, group: &SloGroup) -> String {
+fn own_name(group: &SloGroup) -> String {
     if group.labels.is_empty() {
         return REST.to_owned();
     }
-    let spells_letters = state.follows(Rule::GroupsKeepValues);
-    let spell = |c: char| match c.is_ascii() || !spells_letters {
+    let spell = |c: char| match c.is_ascii() {
         true => c.to_string(),
         false => format!("u{:04x}", u32::from(c)),
     };

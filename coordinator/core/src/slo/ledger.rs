@@ -15,7 +15,6 @@
 //! A ledger counts all checks of its probe, even the checks of removed targets. The probe's own
 //! totals ([`crate::checks::account`]) include those checks too, so the two always agree.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 
 use probity_proto::reason::Class;
@@ -26,7 +25,7 @@ use probity_proto::v1::*;
 use super::buckets::{self};
 pub(crate) use super::buckets::{sum, trim};
 use super::retention::Retention;
-use super::{bad_runs, counts_runs, fault_periods, last_release, of_probe, slices};
+use super::{bad_runs, counts_runs, fault_periods, of_probe, slices};
 use crate::checks;
 use crate::checks::assign::{self, SlotSpan};
 use crate::state::State;
@@ -47,7 +46,6 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
         });
     };
     each_sliced(state, span, u64::saturating_add);
-    follow_target(state, span);
     each_series(state, span, count, |state, key, class| {
         let Some(ledger) = state.ledgers.get_mut(key) else { return };
         bad_runs::count_in_list(&mut ledger.outages, span, class);
@@ -58,22 +56,6 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
             episodes.iter().for_each(|id| bad_runs::count_in_episode(state, id, span, class));
         }
     });
-}
-
-/// Follows the failures of one target, which the sums of a ledger do not tell apart.
-fn follow_target(state: &mut State, span: &SlotSpan<'_>) {
-    let Some(check) = state.checks.get(&span.assignment.check) else { return };
-    let is_fine = span.reason.class() != Class::Bad && span.slower_than == 0;
-    if is_fine && check.failures.is_empty() || state.follows(crate::state::Rule::StoredOutages) {
-        return;
-    }
-    let slos = of_probe(state, &check.namespace, &check.probe).map(|(_, slo)| slo.max_duration_us);
-    let limits: BTreeSet<u64> = slos.chain(check.failures.keys().copied()).collect();
-    for limit_us in limits {
-        if let Some(check) = state.checks.get_mut(&span.assignment.check) {
-            last_release::count(check, limit_us, span, class_for(span, limit_us));
-        }
-    }
 }
 
 /// Recounts slots as missed, because the outcome that was counted for them turned out to be

@@ -14,7 +14,6 @@ pub mod feed;
 mod forecast;
 pub mod groups;
 pub mod impossible;
-pub(crate) mod last_release;
 pub mod late_counts;
 pub(crate) mod layout;
 pub mod ledger;

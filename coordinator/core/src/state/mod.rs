@@ -59,8 +59,6 @@ pub(crate) struct CurrentCommand {
     pub(crate) pass_goes_on: bool,
     /// The names of the checks that got a changed vote during this command.
     pub(crate) turned: BTreeSet<String>,
-    /// The names of the checks that got a bad or slow run during this command.
-    pub(crate) failed: BTreeSet<String>,
     /// The checks and the times of the streaks of bad runs that ended during this command.
     pub(crate) ended_failures: Vec<(String, std::ops::Range<i64>)>,
     /// Whether this command has opened an episode without the fact that its alert fired.

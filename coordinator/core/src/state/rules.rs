@@ -23,7 +23,7 @@ macro_rules! rules {
 }
 
 rules! {
-    // The end of the log of an older store is applied under today's rules. These three stay,
+    // The end of the log of an older store is applied under today's rules. These four stay,
     // because that end can hold a page or a silence that people already rely on.
 
     /// The keys of an episode at its receivers include the cluster's id. A page that 0.1.0 has sent
@@ -35,44 +35,7 @@ rules! {
     /// A pager gets one key for all alerts of an outage. Each key that 0.1.0 or 0.2.0 has opened
     /// must get its resolve.
     OneKeyPerOutage = 3;
-
-    /// Outages are stored, and decide when people are notified. `alerting/last_release/` has the
-    /// rules that this replaces.
-    StoredOutages = 4;
-    /// `downFor` waits for the run that shows its length, and also counts failures that return.
-    DownForCountsRuns = 4;
-    /// Each page about Probity itself that no route matches goes to the receivers of urgent alerts.
-    OwnPagesFallBack = 4;
-    /// The checks that a prober misses because its own network is gone share one alert.
-    OneBlindPageForOwnNetwork = 4;
-    /// An alert prefers the trace of a bad run that its target was told to record.
-    SampledTraceFirst = 4;
-    /// Checks are placed again when a prober learns to choose tests, or to report warnings.
-    RunnerCapabilities = 4;
-    /// A burn alert needs no more witnesses than its failing targets have probers.
-    WitnessesOfFailingTargets = 4;
-    /// An SLO whose data are impossible has an uncertain budget, and opens a ticket.
-    ImpossibleData = 4;
-    /// The name and the alerts of an SLO's group keep all values of its labels.
-    GroupsKeepValues = 4;
-    /// The second looks of probers are stored, and count for `downFor` and for incidents.
-    SecondLooks = 4;
-    /// A prober's own traffic does not prove that a fault has met a service.
-    OwnTrafficProvesNothing = 4;
-    /// Late runs are judged by the probers that could see the target at their time.
-    WitnessesOfLateRuns = 4;
-    /// The first part of a backlog neither fires nor ends `downFor`.
-    BacklogInParts = 4;
-    /// An alert that a member may have sent after its resolve is resolved again.
-    LateSendsCorrected = 4;
-    /// Two long time-outs show a failing receiver, as three failed attempts do.
-    LongTimeoutsCount = 4;
-    /// `{verdict: up, within}` always means up again while the fault is in force, and its outage
-    /// belongs to the game day.
-    UpWithinIsFailover = 4;
-    /// The runs of a step follow the recount for a sick prober, and the others decide without it.
-    StepRunsRecounted = 4;
-    /// A command without an undo may finish when another fault fails, and an outage shows that a
-    /// command has lasted long enough.
-    CommandsFinish = 4;
+    /// Failures that begin together share a key, and a message can wait for further results.
+    /// Releases up to 0.3.0 have sent a key for each failure at once, and each needs its resolve.
+    OneKeyPerTrouble = 4;
 }

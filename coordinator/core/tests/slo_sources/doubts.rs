@@ -12,7 +12,8 @@ fn upgraded_world() -> World {
     world.put(vec![data_source(), named("web", SloSpec { window_us: DAY as u64, ..spec() })]);
     read_past(&mut world, "web", &|_| (90, 10));
     live(&mut world, 2 * HOUR, &healthy);
-    world.apply(Op::SetClusterVersion(SetClusterVersion { version: 4 }));
+    world
+        .apply(Op::SetClusterVersion(SetClusterVersion { version: probity_core::COMMAND_VERSION }));
     world
 }
 

@@ -48,9 +48,6 @@ pub(crate) struct Truth {
     /// For each assignment and slot: whether its committed report says that the run was bad. A
     /// prober that restarts can run a slot again, with another result.
     reported: BTreeMap<(u64, u64), bool>,
-    /// Until when the cluster has followed the last release. Its rules can date an outage from the
-    /// report of earlier bad runs, and must stay as they are.
-    last_release_until_us: i64,
     pub(crate) counts: Counts,
 }
 
@@ -91,9 +88,6 @@ impl Truth {
 
     /// Returns the first false statement that `state` makes about an outage or an incident.
     pub(super) fn false_statement(&mut self, state: &State) -> Option<String> {
-        if state.meta().version <= probity_core::LAST_RELEASE_VERSION {
-            self.last_release_until_us = state.now();
-        }
         let mut failing: BTreeMap<&str, u64> = BTreeMap::new();
         for episode in state.episodes.iter() {
             let Some(outage) = outage::of(state, episode) else { continue };
@@ -118,10 +112,7 @@ impl Truth {
             let checks = checks.filter(|check| is_meant(&check.target_key));
             let open = checks.flat_map(|check| assign::of_check(state, &check.check));
             let open: Vec<&AssignmentRecord> = open.filter(|a| a.until_us == 0).collect();
-            let is_of_last_release = episode.fired_at_us <= self.last_release_until_us;
-            let wrong = wrong_start(&outage, &runs)
-                .filter(|_| !is_of_last_release || !has_failed_before(&runs, outage.start_us))
-                .or_else(|| wrong_extent(&outage, &runs));
+            let wrong = wrong_start(&outage, &runs).or_else(|| wrong_extent(&outage, &runs));
             let newest = outage::newest(state, episode).unwrap_or(outage);
             if let Some(wrong) = wrong.or_else(|| self.wrong_status(state, &newest, &runs, &open)) {
                 return Some(format!("{}: {wrong}: {outage:?}", episode.id));
@@ -218,10 +209,6 @@ impl Truth {
 
 fn wrong_start(outage: &Outage, runs: &[&Run]) -> Option<&'static str> {
     (!has_run_near(runs, true, outage.start_us)).then_some("no run failed at its start")
-}
-
-fn has_failed_before(runs: &[&Run], at_us: i64) -> bool {
-    runs.iter().any(|run| run.is_bad && run.due_us <= at_us)
 }
 
 /// Whether three separate failures lie in the 20 intervals up to `until_us`.

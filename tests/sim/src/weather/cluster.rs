@@ -97,7 +97,7 @@ pub(super) fn run(
         index: 0,
         now_us: 0,
         last_batch_us: 0,
-        probers: Probers::new(weather, setup.probers(), version),
+        probers: Probers::new(weather, setup.probers()),
         log: Log::default(),
     };
     cluster.set_up(setup, version);

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use probity_core::{LAST_RELEASE_VERSION, State, assign};
+use probity_core::{State, assign};
 use probity_proto::reason::Class;
 use probity_proto::slots::Schedule;
 use probity_proto::times::SECOND_US;
@@ -52,14 +52,12 @@ struct Lane {
 
 pub(super) struct Probers<'a> {
     weather: &'a Weather,
-    /// The outcome of a run without a link.
-    no_link: Reason,
     lanes: BTreeMap<u64, Lane>,
     /// When the current run of each assignment ends.
     endings: BTreeSet<(i64, u64)>,
     /// The looks under way and the numbers of their requests, by their ends and assignments.
     looks: BTreeMap<(i64, u64), (SecondLook, u32)>,
-    /// One for each prober. The last release takes no looks, and has none.
+    /// One for each prober.
     budgets: Vec<Budget>,
     /// The number of each prober's last row.
     sequences: Vec<u64>,
@@ -70,18 +68,11 @@ pub(super) struct Probers<'a> {
 }
 
 impl<'a> Probers<'a> {
-    pub(super) fn new(weather: &'a Weather, count: usize, version: u32) -> Probers<'a> {
-        // The last release blames the target. A newer prober notices that its own link is gone.
-        let no_link = match version {
-            ..=LAST_RELEASE_VERSION => Reason::ConnectUnreachable,
-            _ => Reason::ProberSick,
-        };
-        let budgets = if version > LAST_RELEASE_VERSION { count } else { 0 };
+    pub(super) fn new(weather: &'a Weather, count: usize) -> Probers<'a> {
         Probers {
             looks: BTreeMap::new(),
-            budgets: (0..budgets).map(|_| Budget::default()).collect(),
+            budgets: (0..count).map(|_| Budget::default()).collect(),
             weather,
-            no_link,
             lanes: BTreeMap::new(),
             endings: BTreeSet::new(),
             sequences: vec![0; count],
@@ -137,7 +128,7 @@ impl<'a> Probers<'a> {
             }
             Answer::Timeout => (Reason::ResponseTimeout, lane.timeout_us),
             Answer::Lost => (Reason::ConnectTimeout, lane.timeout_us),
-            Answer::NoLink => (self.no_link, FAILURE_US),
+            Answer::NoLink => (Reason::ProberSick, FAILURE_US),
             Answer::Asleep => (Reason::ProberOff, 0),
         };
         run.set_reason(reason);

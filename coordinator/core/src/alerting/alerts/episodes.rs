@@ -10,7 +10,6 @@ use probity_proto::v1::*;
 
 use crate::alerting::course::Course;
 use crate::alerting::evidence::Found;
-use crate::alerting::last_release::rows;
 use crate::alerting::{HasSource, labels, outbox, rehearsals, timeline};
 use crate::state::facts::Fact;
 use crate::state::{Rule, State, events};
@@ -66,7 +65,6 @@ pub(crate) fn open(
     };
     rehearsals::claim(state, &mut episode);
     state.episodes.put(episode.clone());
-    rows::open(state, &episode);
     state.current.episodes.insert(id.clone());
     state.current.recheck_holds(&[&episode.namespace, &episode.slo]);
     let (namespace, source) = (alert.namespace.clone(), alert.source());
@@ -131,7 +129,6 @@ pub(crate) fn resolve(state: &mut State, id: &str) {
     episode.resolved_at_us = now;
     let (namespace, source) = (episode.namespace.clone(), episode.slo.clone());
     timeline::note(state, id, timeline::event(now, EpisodeEventKind::Resolved));
-    rows::resolve(state, id);
     state.current.episodes.insert(id.to_owned());
     state.current.recheck_holds(&[&namespace, &source]);
 }

@@ -7,7 +7,7 @@ use probity_proto::v1::Resource;
 
 use crate::alerting::AlertSource;
 use crate::slo;
-use crate::state::{Rule, State, resource_key};
+use crate::state::{State, resource_key};
 
 /// The names and values of an alert's labels.
 pub(crate) type Labels = BTreeMap<String, String>;
@@ -76,9 +76,7 @@ pub(crate) fn add_of_source(
             // An SLO without a probe passes on its own labels.
             Some((slo, spec)) if spec.probe.is_empty() => {
                 add_of_probe(labels, Some(slo));
-                if let Some(group) = &spec.group
-                    && state.follows(Rule::GroupsKeepValues)
-                {
+                if let Some(group) = &spec.group {
                     add_exported(labels, &group.labels);
                 }
                 return;

@@ -9,11 +9,11 @@ use probity_proto::{ResourceKind, key, severity};
 use super::table::{BuiltInAlert, PROBER_NAMESPACE};
 use crate::alerting::urgent::UrgentReceivers;
 use crate::alerting::{episodes, routes};
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::Record;
 
 /// An alert about the whole cluster fires in at most this many namespaces.
-pub(crate) const NAMESPACES_MAX: usize = 10;
+const NAMESPACES_MAX: usize = 10;
 
 /// Whether a route of `namespace` would match the alert, if it fired there.
 pub(crate) fn is_routed(state: &State, alert: BuiltInAlert<'_>, namespace: &str) -> bool {
@@ -23,7 +23,7 @@ pub(crate) fn is_routed(state: &State, alert: BuiltInAlert<'_>, namespace: &str)
 }
 
 /// The namespaces in which a route would match the alert.
-pub(crate) fn routed_namespaces(state: &State, alert: BuiltInAlert<'_>) -> BTreeSet<String> {
+fn routed_namespaces(state: &State, alert: BuiltInAlert<'_>) -> BTreeSet<String> {
     let routes = state.resources.prefix(&key::prefix(&[ResourceKind::Route.name()]));
     let mut all: BTreeSet<String> = routes.map(|route| route.namespace.clone()).collect();
     all.retain(|namespace| is_routed(state, alert, namespace));
@@ -36,10 +36,7 @@ pub(crate) fn namespaces_to_page(state: &State, alert: BuiltInAlert<'_>) -> Vec<
     let mut found = routed_namespaces(state, alert);
     if found.contains(PROBER_NAMESPACE) {
         found.clear();
-    } else if found.is_empty()
-        && severity::is_urgent(alert.row().severity)
-        && state.follows(Rule::OwnPagesFallBack)
-    {
+    } else if found.is_empty() && severity::is_urgent(alert.row().severity) {
         found.extend(UrgentReceivers::of(state).0.into_keys().map(|(namespace, _)| namespace));
     }
     if found.is_empty() {

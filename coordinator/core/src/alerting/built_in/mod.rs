@@ -8,7 +8,5 @@ pub(crate) mod past_outages;
 pub(crate) mod table;
 pub(crate) mod warnings;
 
-pub(crate) use firing::{
-    NAMESPACES_MAX, namespace_to_page, namespaces_to_page, open, resolve, routed_namespaces,
-};
+pub(crate) use firing::{namespace_to_page, namespaces_to_page, open, resolve};
 pub(crate) use table::BuiltInAlert;

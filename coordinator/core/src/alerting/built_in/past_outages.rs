@@ -15,7 +15,7 @@ use super::table::BuiltInAlert;
 use crate::alerting::routes::{self, Audience};
 use crate::alerting::{AlertSource, HasSource, episodes, hours};
 use crate::slo;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::{Record, pair_prefix};
 
 const OPEN_US: i64 = 15 * 60 * 1_000_000;
@@ -55,8 +55,7 @@ pub(crate) fn report_undelivered(state: &mut State, id: &str) {
                 == Some(Audience::Alertmanager)
     };
     let Some(episode) = state.episodes.get(id).filter(|e| e.rehearsal.is_none()) else { return };
-    let was_over = state.follows(Rule::BacklogInParts)
-        && state.now() - episode.fired_at_us < GROUP_WAIT_US
+    let was_over = state.now() - episode.fired_at_us < GROUP_WAIT_US
         && episode.outage.is_some_and(|runs| {
             runs.first_good_us.saturating_add_unsigned(runs.interval_us) < episode.fired_at_us
         });

@@ -6,8 +6,8 @@ use probity_proto::v1::MemberWarning;
 use probity_proto::v1::alert_evidence::Problem;
 
 use crate::alerting::built_in::{self, BuiltInAlert};
-use crate::alerting::{AlertSource, HasSource, last_release};
-use crate::state::{Rule, State};
+use crate::alerting::{AlertSource, HasSource};
+use crate::state::State;
 
 /// Fires and resolves alerts after the warnings of a member have changed.
 pub(crate) fn update(
@@ -38,8 +38,5 @@ fn open(state: &mut State, member: &str, warning: &MemberWarning) {
     let problem = Problem::Warning(warning.clone());
     for namespace in built_in::namespaces_to_page(state, ticket("", member, warning)) {
         built_in::open(state, ticket(&namespace, member, warning), problem.clone());
-    }
-    if warning.urgent && !state.follows(Rule::OwnPagesFallBack) {
-        last_release::warnings::fall_back(state, member, warning);
     }
 }

@@ -21,8 +21,8 @@ use crate::alerting::{HasSource, context, course, outage};
 use crate::checks::looks;
 use crate::checks::{assign, verdict};
 use crate::slo::{self, bad_runs, buckets, burn, policy};
+use crate::state::State;
 use crate::state::hosts::is_one_host;
-use crate::state::{Rule, State};
 use crate::table::Record;
 use crate::table::{pair_key, path_key};
 
@@ -63,7 +63,7 @@ pub(crate) fn of_burn(
         probe: slo.probe.clone(),
         max_duration_us: slo.max_duration_us,
         short_us: rule.short_us,
-        rule_milli: if state.follows(Rule::StoredOutages) { rule.burn_rate_milli } else { 0 },
+        rule_milli: rule.burn_rate_milli,
         unit: slo::unit(slo) as i32,
         ..Burn::default()
     });
@@ -299,7 +299,7 @@ fn observe(
     if is_one_host(state) {
         zones.clear();
     }
-    let example = example(state, &votes);
+    let example = example(&votes);
     let seen = example.as_ref().map(|(check, _)| findings::of_check(state, &check.check));
     let (looks, good_zones) = seen.unwrap_or_default();
     Observed {
@@ -332,7 +332,6 @@ fn common_reasons(votes: &[(&CheckRecord, &VoterRecord)]) -> Vec<i32> {
 /// Picks a failing check, and its newest bad run that has details. If only an earlier bad run
 /// was sampled or traced, the result has that run's trace.
 fn example<'a>(
-    state: &State,
     votes: &[(&'a CheckRecord, &VoterRecord)],
 ) -> Option<(&'a CheckRecord, Option<RunDetail>)> {
     let mut runs: Vec<(&CheckRecord, RunDetail)> = Vec::new();
@@ -341,9 +340,8 @@ fn example<'a>(
         runs.extend(details.filter(|run| run.reason().class() == Class::Bad).map(|r| (*check, r)));
     }
     runs.sort_by_key(|(_, run)| Reverse(run.started_at_us));
-    let prefers_sampled = state.follows(Rule::SampledTraceFirst);
     let traced = runs.iter().map(|(_, run)| run).filter(|run| !run.trace_id.is_empty());
-    let traced = traced.min_by_key(|run| prefers_sampled && !run.sampled);
+    let traced = traced.min_by_key(|run| !run.sampled);
     let (trace_id, sampled) =
         traced.map(|run| (run.trace_id.clone(), run.sampled)).unwrap_or_default();
     let Some((check, run)) = runs.into_iter().next() else {

@@ -18,7 +18,7 @@ use crate::alerting::incidents::coverage::Coverage;
 use crate::alerting::routes::{self, Audience};
 use crate::alerting::{HasSource, incidents, named, outbox, timeline};
 use crate::refusal::refused;
-use crate::state::{Rule, State, audit, events};
+use crate::state::{State, audit, events};
 use crate::table::{Key, Record, pair_key};
 
 /// How far a receiver's clock may be ahead of the cluster's clock.
@@ -85,8 +85,8 @@ fn of_incident<'a>(state: &'a State, op: &Acknowledge) -> Result<Vec<&'a Episode
 }
 
 /// Whether a person who acknowledges another alert can know of this one.
-fn is_known(state: &State, episode: &EpisodeRecord) -> bool {
-    !course::is_unseen(episode) || !state.follows(Rule::StoredOutages)
+fn is_known(episode: &EpisodeRecord) -> bool {
+    !course::is_unseen(episode)
 }
 
 fn may_change(namespace: &str, incident: &incidents::Incident<'_>, e: &EpisodeRecord) -> bool {
@@ -104,8 +104,7 @@ fn with_their_incidents<'a>(
     let all = incidents::all(state);
     for (number, namespace) in asked {
         let Some(incident) = all.get(&number) else { continue };
-        let open =
-            incident.open().filter(|e| may_change(namespace, incident, e) && is_known(state, e));
+        let open = incident.open().filter(|e| may_change(namespace, incident, e) && is_known(e));
         named.extend(open.filter(|episode| seen.insert(episode.number)));
     }
     named
@@ -121,7 +120,7 @@ fn with_covered<'a>(state: &'a State, mut named: Vec<&'a EpisodeRecord>) -> Vec<
         named.extend(
             incident
                 .open()
-                .filter(|e| !is_named(e) && is_known(state, e) && coverage.covering(e).is_some()),
+                .filter(|e| !is_named(e) && is_known(e) && coverage.covering(e).is_some()),
         );
     }
     named

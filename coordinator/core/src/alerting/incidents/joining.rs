@@ -29,10 +29,10 @@ pub(crate) fn update(state: &mut State) {
     }
     let new = join_by_topic(state);
     join_causes(state);
-    if state.follows(Rule::StoredOutages) {
+    if state.follows(Rule::OneKeyPerTrouble) {
         join_together(state, &new);
-        mark_consequences(state);
     }
+    mark_consequences(state);
     coverage::pass_on(state, &new);
 }
 
@@ -105,7 +105,7 @@ impl<'a> Open<'a> {
 }
 
 /// Gives each episode without an incident one, and returns the numbers of these episodes.
-pub(crate) fn join_by_topic(state: &mut State) -> BTreeSet<u64> {
+fn join_by_topic(state: &mut State) -> BTreeSet<u64> {
     let mut new: Vec<&EpisodeRecord> = state.episodes.iter().filter(|e| e.incident == 0).collect();
     new.sort_unstable_by_key(|episode| episode.number);
     let numbers = new.iter().map(|episode| episode.number).collect();
@@ -145,19 +145,13 @@ fn join_causes(state: &mut State) {
     }
     let open = Open::of(state);
     let mut first_victims = BTreeMap::new();
-    let mut consequences = BTreeSet::new();
     let mut merged: BTreeMap<u64, u64> = BTreeMap::new();
     for (incident, causes) in caused {
         let own = follow(&merged, incident.number());
         let alerting = causes.iter().filter_map(|cause| open.about(cause, i64::MAX));
         let mut others = alerting.map(|place| follow(&merged, place.incident));
         let other = match others.find(|other| *other != own) {
-            Some(cause) => {
-                if !state.follows(Rule::StoredOutages) {
-                    consequences.insert(incident.number());
-                }
-                cause
-            }
+            Some(cause) => cause,
             None => {
                 let shared = (&incident.lead().namespace, causes[causes.len() - 1]);
                 follow(&merged, *first_victims.entry(shared).or_insert(own))
@@ -167,10 +161,10 @@ fn join_causes(state: &mut State) {
             merged.insert(own.max(other), own.min(other));
         }
     }
-    let changed = merged.keys().chain(&consequences).filter_map(|number| incidents.get(number));
+    let changed = merged.keys().filter_map(|number| incidents.get(number));
     let places = changed.flat_map(Incident::current).map(|episode| {
         let old = current_number(episode);
-        let is_consequence = episode.is_consequence || consequences.contains(&old);
+        let is_consequence = episode.is_consequence;
         (episode.key(), Place { incident: follow(&merged, old), is_consequence })
     });
     let places = places.collect();

@@ -20,7 +20,7 @@ use crate::alerting::{
     AlertSource, HasSource, after_maintenance, dependents, outbox, rehearsals, silences, stop,
 };
 use crate::maintenance;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::Key;
 
 /// Why notifications are held back.
@@ -185,7 +185,7 @@ pub fn in_effect(state: &State, episode: &EpisodeRecord) -> Vec<Hold> {
         return Vec::new();
     }
     let holds = of_episode(state, episode);
-    let is_recovering = state.follows(Rule::StoredOutages) && ending::is_recovering(state, episode);
+    let is_recovering = ending::is_recovering(state, episode);
     if holds.is_empty() && is_recovering { vec![Hold::Recovering] } else { holds }
 }
 
@@ -241,11 +241,11 @@ pub(crate) fn update(state: &mut State, namespace: &str) {
     }
 }
 
-/// Stores whether an episode is held, and returns that. While an alert cools down, its problem
-/// seems over, so a notification would come too late.
-pub(crate) fn note_hold(state: &mut State, id: &str) -> bool {
+/// Stores whether an episode is held. While an alert cools down, its problem seems over, so
+/// a notification would come too late.
+fn note_hold(state: &mut State, id: &str) {
     let now = state.now();
-    let Some(episode) = state.episodes.get(id) else { return false };
+    let Some(episode) = state.episodes.get(id) else { return };
     let is_held = episode.cooling_since_us != 0 || !of_episode(state, episode).is_empty();
     let routed_at_us =
         if episode.routed_at_us == 0 && !is_held { now } else { episode.routed_at_us };
@@ -255,7 +255,6 @@ pub(crate) fn note_hold(state: &mut State, id: &str) -> bool {
         episode.held = is_held;
         episode.routed_at_us = routed_at_us;
     }
-    is_held
 }
 
 /// Whether an alert needs a person at once.

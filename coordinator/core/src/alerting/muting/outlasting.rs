@@ -10,10 +10,10 @@ use crate::alerting::{context, episodes, rehearsals};
 use crate::state::{State, events};
 use crate::table::path_key;
 
-/// Examines the open rehearsals. Returns whether any has become a real alert.
-pub(crate) fn update(state: &mut State) -> bool {
+/// Examines the open rehearsals.
+pub(crate) fn update(state: &mut State) {
     if !state.meta().has_rehearsals {
-        return false;
+        return;
     }
     let (mut is_any_open, mut explained, mut outlasted) = (false, Vec::new(), Vec::new());
     for episode in state.episodes.iter().filter(|episode| episode.is_acute()) {
@@ -39,9 +39,7 @@ pub(crate) fn update(state: &mut State) -> bool {
             rehearsal.explained_until_us = until_us;
         }
     }
-    let has_outlasted = !outlasted.is_empty();
     outlasted.into_iter().for_each(|episode| reopen(state, episode));
-    has_outlasted
 }
 
 fn rehearsal_mut<'a>(state: &'a mut State, id: &str) -> Option<&'a mut Rehearsal> {

@@ -76,7 +76,7 @@ fn is_new(state: &State, id: &str) -> bool {
     state.episodes.get(id).is_some_and(|e| e.incident == 0 && e.resolved_at_us == 0)
 }
 
-/// Gives the episodes of the last release their outages.
+/// Gives the episodes of an older store their outages.
 pub(crate) fn migrate(state: &mut State) {
     let mut open: Vec<&EpisodeRecord> = state.episodes.iter().filter(|e| !e.is_over()).collect();
     open.sort_unstable_by_key(|episode| episode.number);

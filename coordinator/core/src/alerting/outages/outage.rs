@@ -14,10 +14,10 @@ pub(crate) use super::subjects::checks_of;
 use super::{ending, subjects};
 use crate::alerting::course::Course;
 use crate::alerting::probe_alerts::evidence::rules_of;
-use crate::alerting::{AlertSource, HasSource, last_release};
+use crate::alerting::{AlertSource, HasSource};
 use crate::checks::{self, verdict};
 use crate::slo::{self, bad_runs};
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::pair_prefix;
 
 /// Returns the outage of an episode. Returns `None` if the alert is not about bad or slow runs.
@@ -45,9 +45,6 @@ pub fn newest(state: &State, episode: &EpisodeRecord) -> Option<Outage> {
 
 /// The status of an open episode: the worst one of its outages.
 fn status(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> Status {
-    if !state.follows(Rule::StoredOutages) {
-        return last_release::status::status(state, episode, runs);
-    }
     let outages = || subjects::outages_of(state, episode);
     let is_known = |outage: &&OutageRecord| !ending::lacks_results(state, outage);
     // After a period in which all runs failed, two good rounds need no statistics.

@@ -13,7 +13,7 @@ use crate::alerting::course::Course;
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::{self, verdict};
 use crate::slo::{self, bad_runs, budget, ledger};
-use crate::state::{Rule, State, outage_key};
+use crate::state::{State, outage_key};
 use crate::table::{Key, Record, pair_key};
 
 /// If a quorum of probers sees this share of the results fail, the outage goes on.
@@ -36,7 +36,7 @@ pub(crate) fn keys_of(state: &State, check: &CheckRecord) -> Vec<Key> {
 /// Counts the runs of `span`. Call this before the prober's vote counts them.
 pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     let is_fine = span.reason.class() != Class::Bad && span.slower_than == 0;
-    if is_fine && state.outages.is_empty() || !state.follows(Rule::StoredOutages) {
+    if is_fine && state.outages.is_empty() {
         return;
     }
     if !is_fine {

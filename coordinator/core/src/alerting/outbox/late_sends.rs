@@ -9,7 +9,7 @@ use probity_proto::key;
 use probity_proto::v1::{OutboxRecord, SentLate};
 
 use super::stage::{Stage, Transition};
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::{Key, Record, pair_key};
 
 /// Whether the receiver may now believe in an alert that has ended.
@@ -34,7 +34,7 @@ fn undone_resolves<'a>(
     state: &'a State,
     sent: &'a SentLate,
 ) -> impl Iterator<Item = &'a OutboxRecord> {
-    let corrects = state.follows(Rule::LateSendsCorrected) && !bugs::is_active(Bug::LateSendStays);
+    let corrects = !bugs::is_active(Bug::LateSendStays);
     let episodes = if corrects { sent.episodes.as_slice() } else { &[] };
     let rows = episodes.iter().filter_map(|id| state.outbox.get(&pair_key(id, &sent.receiver)));
     rows.filter_map(|row| resolve_of(state, row))

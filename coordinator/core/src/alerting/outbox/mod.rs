@@ -59,7 +59,7 @@ pub(crate) fn new_row(
     route: Option<&String>,
 ) -> OutboxRecord {
     let is_by_outage = match routes::audience(state, &episode.namespace, receiver) {
-        Some(Audience::Pager | Audience::Readers) if state.follows(Rule::StoredOutages) => true,
+        Some(Audience::Pager | Audience::Readers) if state.follows(Rule::OneKeyPerTrouble) => true,
         Some(Audience::Pager) => state.follows(Rule::OneKeyPerOutage) && episode.outage.is_some(),
         Some(Audience::Readers | Audience::Webhook | Audience::Alertmanager) | None => false,
     };
@@ -136,14 +136,14 @@ pub(crate) fn is_heard(state: &State, episode: &str) -> bool {
     let is_free = state.episodes.get(episode).is_some_and(|episode| !episode.held);
     state.outbox.prefix(&pair_prefix(episode)).any(|row| {
         let receiver = resource_key(ResourceKind::Receiver.name(), &row.namespace, &row.receiver);
-        (is_accepted_or_promising(state, row) || is_free && Stage::of(row) == Stage::Waiting)
+        (is_accepted_or_promising(row) || is_free && Stage::of(row) == Stage::Waiting)
             && (row.delivered_revision != 0 || state.resources.get(&receiver).is_some())
     })
 }
 
-fn is_accepted_or_promising(state: &State, row: &OutboxRecord) -> bool {
+fn is_accepted_or_promising(row: &OutboxRecord) -> bool {
     row.delivered_revision != 0
-        || !row.suppressed && !row.given_up && !undelivered::has_failed_often(state, row)
+        || !row.suppressed && !row.given_up && !undelivered::has_failed_often(row)
 }
 
 /// Queues the notification that an episode has ended for one receiver.
@@ -160,8 +160,7 @@ pub(crate) fn end(state: &mut State, key: &str) {
     let Some(episode) = state.episodes.get(&row.episode) else { return };
     let stage = Stage::of(row);
     let fires_first = stage == Stage::Firing && row.delivered_revision == 0 && !row.given_up;
-    let is_handed_over = episode.ending() == Ending::Replaced
-        && (row.route.is_empty() || !state.follows(Rule::StoredOutages));
+    let is_handed_over = episode.ending() == Ending::Replaced && row.route.is_empty();
     let transition = match routes::audience(state, &row.namespace, &row.receiver) {
         _ if stage.has_ended() => return,
         Some(Audience::Pager) if fires_first => Transition::EndUnconfirmed,
@@ -258,8 +257,7 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
     for effect in done {
         timeline::note_delivery(state, effect);
         let key = pair_key(&effect.episode, &effect.receiver);
-        let was_promising =
-            state.outbox.get(&key).is_some_and(|row| is_accepted_or_promising(state, row));
+        let was_promising = state.outbox.get(&key).is_some_and(is_accepted_or_promising);
         let Some(row) = state.outbox.get_mut(&key) else { continue };
         // The episode changed while the notification was sent. The newer state still has to be
         // sent.
@@ -298,7 +296,7 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
         state.current.routed.insert(row.namespace.clone());
         // An urgent alert holds back other alerts only while it reaches a receiver. If that has
         // changed, the holds are checked again.
-        if is_accepted_or_promising(state, &row) != was_promising
+        if is_accepted_or_promising(&row) != was_promising
             && let Some(episode) = state.episodes.get(&row.episode)
         {
             state.current.recheck_holds(&[&episode.namespace, &episode.slo]);

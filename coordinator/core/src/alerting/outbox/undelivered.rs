@@ -11,7 +11,7 @@ use probity_proto::ResourceKind;
 use probity_proto::v1::*;
 
 use crate::alerting::routes::{self, Audience};
-use crate::state::{Rule, State, events, resource_key};
+use crate::state::{State, events, resource_key};
 use crate::table::{Key, Record};
 
 /// After this many failed attempts in a row, a receiver is not expected to answer soon.
@@ -20,11 +20,11 @@ const FAILED_ATTEMPTS: u32 = 3;
 const LONG_ATTEMPT_US: i64 = 20_000_000;
 
 /// Whether the receiver of a notification is not expected to answer soon.
-pub(crate) fn has_failed_often(state: &State, row: &OutboxRecord) -> bool {
+pub(crate) fn has_failed_often(row: &OutboxRecord) -> bool {
     let has_waited_long = row.attempts == FAILED_ATTEMPTS - 1
         && row.last_status == 0
         && row.attempted_at_us - row.undelivered_since_us >= LONG_ATTEMPT_US;
-    row.attempts >= FAILED_ATTEMPTS || has_waited_long && state.follows(Rule::LongTimeoutsCount)
+    row.attempts >= FAILED_ATTEMPTS || has_waited_long
 }
 
 /// Whether a notification is undelivered. It becomes undelivered when an attempt to send it fails,

@@ -7,9 +7,10 @@ use probity_proto::v1::*;
 
 use super::timers::Timers;
 use crate::alerting::course::Course;
+use crate::alerting::outages::ending;
 use crate::alerting::routes::{self, TimedRoute};
 use crate::alerting::{incidents, outbox, rehearsals, timeline};
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::pair_key;
 
 /// Adds the receivers of each step that is due. An alert that is held back or cools down waits.
@@ -38,10 +39,8 @@ fn page_of(state: &State, route: &TimedRoute, episode: &EpisodeRecord) -> (u64, 
     let incident = incidents::own_number(episode);
     let rows = route.spec.receivers.iter().map(|to| state.outbox.get(&pair_key(&episode.id, to)));
     match rows.flatten().find(|row| !row.route.is_empty()) {
-        Some(row) if state.follows(Rule::StoredOutages) => {
-            (incident, if row.group == 0 { episode.number } else { row.group })
-        }
-        Some(_) | None => (incident, 0),
+        Some(row) => (incident, if row.group == 0 { episode.number } else { row.group }),
+        None => (incident, 0),
     }
 }
 
@@ -76,7 +75,7 @@ fn due_rows(
         for step in due.collect::<Vec<_>>() {
             let is_new = |name: &&String| state.outbox.get(&pair_key(&episode.id, name)).is_none();
             for receiver in step.receivers.iter().filter(is_new) {
-                if !timers.needs_person(state, episode) {
+                if ending::is_recovering(state, episode) {
                     break;
                 }
                 let groups = routes::groups_for(state, namespace, &route.spec, receiver);

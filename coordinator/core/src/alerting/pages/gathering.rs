@@ -14,7 +14,7 @@ use super::timers::Timers;
 use crate::alerting::course::Course;
 use crate::alerting::outages::subjects;
 use crate::alerting::{HasSource, probe_alerts, routes};
-use crate::state::State;
+use crate::state::{Rule, State};
 
 const WAIT_MAX_US: u64 = 30 * SECOND_US as u64;
 /// A report can be this late.
@@ -35,6 +35,9 @@ pub(super) fn is_complete(
     }
     if !timers.has_passed(since_us, channel.route.map_or(0, |route| route.group_wait_us)) {
         return false;
+    }
+    if !state.follows(Rule::OneKeyPerTrouble) {
+        return true;
     }
     let episode = first.episode;
     let checks = subjects::checks_of(state, &episode.namespace, episode.source());

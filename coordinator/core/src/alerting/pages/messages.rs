@@ -26,7 +26,7 @@ use crate::alerting::outages::{ending, subjects};
 use crate::alerting::routes::BY_INCIDENT;
 use crate::alerting::stage::Stage;
 use crate::alerting::{rehearsals, silences};
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::{Key, Record};
 
 /// A key that the receiver has open.
@@ -159,7 +159,9 @@ pub(super) fn plan(state: &State, channel: &Channel<'_>, timers: &mut Timers) ->
         }
         if let Some(by) = notified.covering(line) {
             steps.push((line.row.key(), Step::Cover(Box::new(by.row.clone()))));
-        } else if !ending::is_recovering(state, line.episode) {
+        } else if !ending::is_recovering(state, line.episode)
+            || !state.follows(Rule::OneKeyPerTrouble)
+        {
             let apart = channel.is_pager && line.episode.is_urgent();
             messages.entry((labels.clone(), apart)).or_default().push((line, since_us));
         }

@@ -8,15 +8,15 @@
 //! The timers follow from times in episodes and in the outbox. So a new leader neither repeats nor
 //! forgets one.
 
-pub(crate) mod escalation;
+mod escalation;
 mod gathering;
 mod lines;
 mod messages;
 pub(crate) mod opening;
-pub(crate) mod reminders;
+mod reminders;
 mod resolves;
 mod rows;
-pub(crate) mod timers;
+mod timers;
 
 use crate::alerting::hours;
 use crate::alerting::routes::{self, TimedRoute};

@@ -7,6 +7,7 @@ use probity_proto::v1::*;
 
 use super::timers::Timers;
 use crate::alerting::course::Course;
+use crate::alerting::outages::ending;
 use crate::alerting::routes::{self, Audience, TimedRoute};
 use crate::alerting::{outbox, timeline};
 use crate::state::State;
@@ -31,7 +32,7 @@ pub(crate) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], tim
         let every_us = interval_us(state, &repeating, row)?;
         let of_group = reminded_at_us.get(&(&row.receiver, row.group)).copied().unwrap_or(0);
         let is_due = timers.has_passed(row.delivered_at_us.max(of_group), every_us);
-        let is_wanted = !is_due || timers.needs_person(state, state.episodes.get(&row.episode)?);
+        let is_wanted = !is_due || !ending::is_recovering(state, state.episodes.get(&row.episode)?);
         is_wanted.then_some((row, is_due))
     });
     let rows: Vec<(&OutboxRecord, bool)> = rows.collect();

@@ -7,8 +7,8 @@ use super::routes::{self, Recipient, Recipients};
 use super::urgent::UrgentReceivers;
 use crate::alerting::built_in::table;
 use crate::alerting::labels::Labels;
+use crate::state::State;
 use crate::state::resource_change::{After, Change};
-use crate::state::{Rule, State};
 
 /// The receivers of an alert with these labels, once a change is applied.
 ///
@@ -19,7 +19,7 @@ pub(super) fn of(after: &After<'_>, namespace: &str, labels: &Labels) -> Recipie
     let routed = routes::recipients(state, &routes::matching(after, namespace, labels));
     let is_own_page = labels.get("severity").is_some_and(|text| severity::is_urgent(text))
         && table::is_about_member(labels);
-    if !routed.is_empty() || !is_own_page || !state.follows(Rule::OwnPagesFallBack) {
+    if !routed.is_empty() || !is_own_page {
         return routed;
     }
     let urgent = UrgentReceivers::of(state).0.into_keys();

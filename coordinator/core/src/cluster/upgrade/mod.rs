@@ -17,13 +17,13 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use prost::Message as _;
 
+use crate::gameday;
 use crate::refusal::refused;
-use crate::state::{Rule, State, audit};
-use crate::{alerting, gameday, slo};
+use crate::state::{State, audit};
 
 /// The newest command version that this build understands. A cluster can use a version only if
 /// every member understands it.
-pub const COMMAND_VERSION: u32 = 4;
+pub const COMMAND_VERSION: u32 = 5;
 /// The command version of the last release, the oldest that may run beside this build.
 pub const LAST_RELEASE_VERSION: u32 = COMMAND_VERSION - 1;
 
@@ -86,16 +86,8 @@ pub(crate) fn migrate(state: &mut State, version: u32) {
     older_stores::plan_again(state);
     let members = state.members.iter().map(|m| m.id).collect();
     let meta = state.meta_mut();
-    let had_outages = meta.version >= Rule::StoredOutages.version();
     meta.version = version;
     meta.is_converted = false;
     meta.unaligned_members = members;
-    if !had_outages && state.follows(Rule::StoredOutages) {
-        alerting::date_pending_alerts(state);
-        alerting::outages::migrate(state);
-        alerting::examine_all(state);
-        slo::last_release::forget(state);
-        slo::recount::mark_all(state);
-    }
     gameday::abort_for_upgrade(state);
 }

@@ -5,31 +5,48 @@
 //! The members may have saved at different entries, so their states can differ afterwards. As in
 //! each upgrade, they take the leader's state when the command version is raised.
 
+use probity_proto::check::CheckName;
 use probity_proto::v1::*;
 
-use crate::alerting::{self, blind};
+use crate::alerting::course::Course;
+use crate::alerting::{self, AlertSource, HasSource, blind};
 use crate::fleet::{push, rebalance};
+use crate::slo::recount;
 use crate::state::State;
-use crate::table::Record;
+use crate::table::{Record, pair_prefix};
 
-/// Whether the state has the command version of 0.1.0 or 0.2.0.
+/// Whether the state has the command version of a release up to 0.3.0.
 fn is_older(state: &State) -> bool {
-    matches!(state.meta().version, 1 | 2)
+    matches!(state.meta().version, 1..=3)
 }
 
-/// Gives the records of an older release today's shape, once.
+/// Gives the records of an older release today's shape.
 pub(crate) fn convert(state: &mut State) {
-    if !is_older(state) || state.meta().is_converted {
+    if !is_older(state) {
         return;
     }
+    if !state.meta().is_converted {
+        convert_records(state);
+        state.meta_mut().is_converted = true;
+    }
+    // 0.4.0 sets `is_converted` too, but stores no outages until the version is raised.
+    if state.outages.is_empty() && state.episodes.iter().any(|episode| !episode.is_over()) {
+        alerting::outages::migrate(state);
+        alerting::examine_all(state);
+    }
+}
+
+fn convert_records(state: &mut State) {
     if state.meta().version == 1 {
         date_deliveries(state);
         alerting::migration::type_alerts(state);
         alerting::migration::form_incidents(state);
     }
-    alerting::slo_alerts::migrate(state);
-    adopt_blind_checks(state);
-    state.meta_mut().is_converted = true;
+    if state.meta().version <= 2 {
+        alerting::slo_alerts::migrate(state);
+        adopt_blind_checks(state);
+    }
+    date_pending_alerts(state);
 }
 
 /// Decides again what an older release has planned. This waits until the command version is
@@ -38,7 +55,13 @@ pub(super) fn plan_again(state: &mut State) {
     if !is_older(state) {
         return;
     }
-    // These releases read some cron patterns differently.
+    forget_failures(state);
+    recount::mark_all(state);
+    alerting::examine_all(state);
+    if state.meta().version > 2 {
+        return;
+    }
+    // 0.1.0 and 0.2.0 read some cron patterns differently.
     push::on_dates_moved(state);
     if state.probers.iter().any(|prober| !prober.alive || prober.sick) {
         rebalance::place_all(state);
@@ -71,5 +94,34 @@ fn adopt_blind_checks(state: &mut State) {
     }
     for old in state.blindness.iter().cloned().collect::<Vec<_>>() {
         state.blindness.put(BlindnessRecord { paged_in: String::new(), ..old });
+    }
+}
+
+/// Dates each pending alert no later than the newest bad run of its check. Releases up to 0.3.0
+/// date it from the present if a good run has followed the bad ones in one report.
+fn date_pending_alerts(state: &mut State) {
+    let corrected = |alert: &AlertRecord| {
+        let AlertSource::Probe { probe, target } = alert.source() else { return None };
+        let check = CheckName { namespace: &alert.namespace, probe, target }.to_string();
+        let voters = state.voters.prefix(&pair_prefix(&check));
+        let failing_since_us = voters.map(|voter| voter.last_bad_at_us).max()?;
+        (1..alert.failing_since_us)
+            .contains(&failing_since_us)
+            .then(|| AlertRecord { failing_since_us, ..alert.clone() })
+    };
+    let pending = state.alerts.iter().filter(|alert| alert.state() == AlertState::Pending);
+    for alert in pending.filter_map(corrected).collect::<Vec<_>>() {
+        state.alerts.put(alert);
+    }
+}
+
+/// Removes the failures that 0.3.0 has stored in checks. Outages hold them now.
+fn forget_failures(state: &mut State) {
+    let failing = state.checks.iter().filter(|c| !c.failures.is_empty() || !c.rises.is_empty());
+    for name in failing.map(|check| check.check.clone()).collect::<Vec<_>>() {
+        if let Some(check) = state.checks.get_mut(&name) {
+            check.failures.clear();
+            check.rises.clear();
+        }
     }
 }

@@ -8,7 +8,7 @@ use crate::gameday::clocks::Clock;
 use crate::gameday::metrics::Metric;
 use crate::gameday::sightings::{self, reading_of};
 use crate::gameday::{clocks, commands, faults, ramps, readings, step_runs};
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// How long a game day keeps waiting after a time limit. An event may have happened in time, while
 /// the message about it is still on its way.
@@ -177,7 +177,7 @@ impl Case<'_> {
         if let Some(gap) = self.probe.and_then(gap) {
             Some(gap)
         } else if faults.any(|fault| commands::is_too_short(fault, self.interval_us()))
-            && !(self.state.follows(Rule::CommandsFinish) && self.was(Reading::Bad))
+            && !self.was(Reading::Bad)
         {
             Some(format!(
                 "step {} was in force for less than an interval of {name}",

@@ -13,8 +13,8 @@ use crate::gameday::clocks::{self, Clock};
 use crate::gameday::sightings::reading_of;
 use crate::gameday::{external, readings};
 use crate::slo;
+use crate::state::State;
 use crate::state::facts::Moment;
-use crate::state::{Rule, State};
 
 pub(super) fn lines(case: &Case<'_>, expect: &Expect) -> Vec<Line> {
     let mut lines = Vec::new();
@@ -22,7 +22,7 @@ pub(super) fn lines(case: &Case<'_>, expect: &Expect) -> Vec<Line> {
         Expect::Verdict(e) => {
             if e.within_us > 0 {
                 lines.push(reaches(case, e));
-                if is_failover(case, e) && !case.was(Reading::Bad) {
+                if e.verdict() == Verdict::Up && !case.was(Reading::Bad) {
                     return lines;
                 }
             }
@@ -125,10 +125,6 @@ fn onset(case: &Case<'_>, line: Line, event: Option<&Sighting>, within_us: u64) 
     line
 }
 
-fn is_failover(case: &Case<'_>, e: &VerdictExpectation) -> bool {
-    e.verdict() == Verdict::Up && case.state.follows(Rule::UpWithinIsFailover)
-}
-
 /// Measures how soon after the injection a probe is up again, without the help of the undo.
 fn fails_over(case: &Case<'_>, line: Line, within_us: u64) -> Line {
     if !case.was(Reading::Bad) {
@@ -146,13 +142,8 @@ fn reaches(case: &Case<'_>, e: &VerdictExpectation) -> Line {
     let line = case.line(MeasuredKind::Verdict, what);
     match reading {
         Reading::Unknown => time(case, line, case.clock.injected, case.first(reading), e.within_us),
-        Reading::Good if is_failover(case, e) => fails_over(case, line, e.within_us),
-        // In the last release, "up" beside `recoversWithin` is the verdict after the recovery.
-        Reading::Good if e.recovers_within_us == 0 => match case.was(Reading::Bad) {
-            true => recovered(case, line, case.clock.injected, e.within_us),
-            false => steady::stays_up(case, None),
-        },
-        Reading::Good | Reading::Bad => {
+        Reading::Good => fails_over(case, line, e.within_us),
+        Reading::Bad => {
             let line = case.line(MeasuredKind::Detection, "detected after injection");
             let mut line = onset(case, line, case.first(Reading::Bad), e.within_us);
             if !case.was(Reading::Bad) && !line.measured.unknown {

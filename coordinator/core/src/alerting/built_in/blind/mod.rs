@@ -12,9 +12,9 @@ use probity_proto::v1::alert_evidence::{Blind, Problem};
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
-use crate::alerting::{AlertSource, episodes, last_release};
+use crate::alerting::{AlertSource, episodes};
 use crate::checks::recency;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::{Key, Record, pair_prefix, path_key};
 use audiences::Audience;
 pub(crate) use audiences::NewProbes;
@@ -151,9 +151,7 @@ fn alert_for(
             || blind.since_us <= alert.fired_at_us
                 && now < blind.tell_at_us + ON_TIME_US
                 && examples(episode).iter().any(|named| {
-                    has_same_fault(named, blind)
-                        || state.follows(Rule::OneBlindPageForOwnNetwork)
-                            && [named, blind].into_iter().all(lacks_network)
+                    has_same_fault(named, blind) || [named, blind].into_iter().all(lacks_network)
                 })
     };
     if let Some(alert) = open().find(|alert| is_same_news(alert)) {
@@ -234,7 +232,6 @@ fn fire(state: &mut State, audience: &Audience, wave: u32, since_us: i64, round_
         routes: Vec::new(),
         round: round_us.to_string(),
     });
-    last_release::rows::open_again(state, &id);
     id
 }
 

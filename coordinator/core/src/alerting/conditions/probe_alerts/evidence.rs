@@ -8,7 +8,7 @@ use probity_proto::v1::*;
 use super::pending;
 use crate::checks::{self, assign, verdict};
 use crate::slo::ledger::{self, NEVER};
-use crate::state::{Rule, State, resource_key};
+use crate::state::{State, resource_key};
 
 /// The number of buckets that the window of a `slowerThan` rule is divided into.
 pub(super) const BUCKETS: u64 = 12;
@@ -96,9 +96,6 @@ fn failing_since_us(state: &State, check: &str) -> i64 {
         .map(|(a, voter)| {
             let first = (voter.last_n + 1).saturating_sub(u64::from(voter.bad_streak));
             let first_us = assign::schedule(a).due(first.max(a.first_n));
-            if !state.follows(Rule::DownForCountsRuns) {
-                return first_us;
-            }
             // A vote outlasts its bad runs: by a good run, or into the prober's next assignment.
             first_us.min(voter.last_bad_at_us)
         })

@@ -14,10 +14,10 @@ use probity_proto::v1::*;
 use super::evidence::rules_of;
 use super::pending::NEXT_RUN_US;
 use super::rules::labels_of;
-use crate::alerting::{AlertSource, episodes, evidence, outbox, past_outages};
+use crate::alerting::{AlertSource, episodes, evidence, past_outages};
 use crate::checks::failures::{self, Failure};
 use crate::slo;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::path_key;
 
 /// A decision is overdue after this time and one interval. Earlier, the outage was just too short.
@@ -57,7 +57,7 @@ fn report_for_slos(state: &mut State, check: &str, failure: &Failure) {
     let episodes = |slo: &Resource| state.episodes.prefix(&key::prefix(&[namespace, &slo.name]));
     let is_told = alerting().flat_map(|(slo, _)| episodes(slo)).any(|e| {
         // An alert that fires after the recovery wakes nobody.
-        let is_in_time = e.fired_at_us < state.now() || !state.follows(Rule::StoredOutages);
+        let is_in_time = e.fired_at_us < state.now();
         e.outage.is_some()
             && (e.resolved_at_us == 0 || e.resolved_at_us > failure.since_us)
             && is_in_time
@@ -73,19 +73,15 @@ fn record(state: &mut State, check: &str, rule: &ProbeAlert, failure: &Failure) 
     let source = AlertSource::Probe { probe, target };
     let key = path_key([namespace, &source.to_string(), &rule.name]);
     // An alert that became pending only after the failure does not fire for it.
-    let came_late = |a: &AlertRecord| {
-        state.follows(Rule::BacklogInParts)
-            && a.state() == AlertState::Pending
-            && a.since_us >= failure.until_us
-    };
+    let came_late =
+        |a: &AlertRecord| a.state() == AlertState::Pending && a.since_us >= failure.until_us;
     let is_noticed = state
         .alerts
         .get(&key)
         .is_some_and(|a| a.failing_since_us < failure.until_us && !came_late(a));
     // The failure lasted until its first good run at most, and until its last bad run at least.
     let is_shown = failure.runs.last_us.abs_diff(failure.since_us) >= *for_us
-        || failure.runs.interval_us > NEXT_RUN_US as u64
-        || !state.follows(Rule::DownForCountsRuns);
+        || failure.runs.interval_us > NEXT_RUN_US as u64;
     if is_noticed || !is_shown || failure.until_us.abs_diff(failure.since_us) < *for_us {
         return;
     }
@@ -118,7 +114,6 @@ fn record(state: &mut State, check: &str, rule: &ProbeAlert, failure: &Failure) 
         // A game day must not take this for an alert that has fired.
         let facts = state.current.facts.len();
         let id = episodes::open(state, &alert, labels, BTreeMap::new(), found.clone());
-        outbox::forget(state, &id);
         episodes::resolve(state, &id);
         state.current.facts.truncate(facts);
         state.current.has_quiet_episodes = true;

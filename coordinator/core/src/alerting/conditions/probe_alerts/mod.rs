@@ -26,7 +26,7 @@ use probity_proto::{ResourceKind, key};
 use crate::checks::assign::{self, SlotSpan};
 use crate::slo::{bad_runs, ledger};
 use crate::state::facts::Fact;
-use crate::state::{Rule, State, resource_key};
+use crate::state::{State, resource_key};
 
 use evidence::{BUCKETS, bucket_width_us, rules_of, runs_of};
 pub use rules::predicted_us;
@@ -122,12 +122,11 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     let is_up = state.checks.get(check).is_none_or(|c| c.verdict() == Verdict::Up);
     let is_bad = span.reason.class() == Class::Bad;
     // A failure that keeps returning fires while its check is up.
-    let may_return = state.follows(Rule::DownForCountsRuns)
-        && (is_bad || rules::has_down_alert(state, span.assignment));
+    let may_return = is_bad || rules::has_down_alert(state, span.assignment);
     if may_return || counts_slow || !is_up || state.current.turned.contains(check) {
         rules::follow_outages(state, span);
     }
-    if may_return || is_bad && !is_up && rules::has_pending_alert(state, check) {
+    if may_return {
         let now = state.now();
         update(state, check, |record| record.evaluate_at_us = record.evaluate_at_us.min(now));
     }

@@ -14,7 +14,7 @@ use probity_proto::v1::*;
 use crate::checks::votes::LATE_US;
 use crate::checks::{job_schedule, looks, verdict};
 use crate::pair_key;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// The time that a prober normally needs to report a bad run.
 const REPORT_US: i64 = 1_000_000;
@@ -24,10 +24,10 @@ const BACKLOG_US: i64 = 2_000_000;
 pub(super) const NEXT_RUN_US: i64 = 60 * 1_000_000;
 
 /// How long after the first bad run a `downFor` alert fires, if all further runs fail.
-pub(super) fn shown_after_us(state: &State, spec: &ProbeSpec, for_us: u64) -> u64 {
+pub(super) fn shown_after_us(spec: &ProbeSpec, for_us: u64) -> u64 {
     let run_us = for_us.next_multiple_of(spec.interval_us.max(1));
     let is_job = probity_proto::lower::push(spec.kind.as_ref()).is_some();
-    let waits = state.follows(Rule::DownForCountsRuns) && run_us - for_us <= NEXT_RUN_US as u64;
+    let waits = run_us - for_us <= NEXT_RUN_US as u64;
     if waits && !is_job { run_us } else { for_us }
 }
 
@@ -43,7 +43,7 @@ pub(super) fn is_confirmed(
     until_us: i64,
     pending_us: i64,
 ) -> bool {
-    let has_waited = state.now() - pending_us >= BACKLOG_US || !state.follows(Rule::BacklogInParts);
+    let has_waited = state.now() - pending_us >= BACKLOG_US;
     let down: Vec<_> = verdict::probers_down(state, check).collect();
     if let Some(job) = state.push_checks.get(check) {
         // The newest run of a job holds until the next one, unless a report may have been lost.
@@ -54,13 +54,11 @@ pub(super) fn is_confirmed(
     }
     let confirms = |(a, voter): &&(&AssignmentRecord, &VoterRecord)| {
         let next_us = voter.last_bad_at_us.saturating_add_unsigned(a.interval_us);
-        if state.follows(Rule::DownForCountsRuns) {
-            let own_us = voter.failing_since_us.saturating_add_unsigned(for_us);
-            let due_us = if voter.failing_since_us == 0 { until_us } else { until_us.min(own_us) };
-            let is_next_soon = voter.last_bad_at_us < due_us && next_us - due_us <= NEXT_RUN_US;
-            if voter.bad_streak == 0 || is_next_soon || is_doubted(state, a, voter, for_us) {
-                return false;
-            }
+        let own_us = voter.failing_since_us.saturating_add_unsigned(for_us);
+        let due_us = if voter.failing_since_us == 0 { until_us } else { until_us.min(own_us) };
+        let is_next_soon = voter.last_bad_at_us < due_us && next_us - due_us <= NEXT_RUN_US;
+        if voter.bad_streak == 0 || is_next_soon || is_doubted(state, a, voter, for_us) {
+            return false;
         }
         // The next run may be waiting for its time-out, as the last one did.
         let overdue_us = state.now() - next_us.saturating_add_unsigned(voter.last_duration_us);
@@ -77,8 +75,7 @@ pub(super) fn is_up_by_old_votes(state: &State, check: &str, since_us: i64) -> b
     let deciding = verdict::deciding(state, check);
     let voters = deciding.filter_map(|a| state.voters.get(&pair_key(check, &a.prober)));
     let mut up = voters.filter(|voter| voter.voice() == Verdict::Up);
-    state.follows(Rule::BacklogInParts)
-        && verdict::probers_down(state, check).any(|(_, voter)| voter.bad_streak > 0)
+    verdict::probers_down(state, check).any(|(_, voter)| voter.bad_streak > 0)
         && up.all(|voter| voter.last_at_us < since_us || voter.bad_streak > 0)
 }
 

@@ -28,7 +28,7 @@ use probity_proto::v1::*;
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::{self, looks, verdict, votes};
 use crate::slo::bad_runs;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::{pair_key, pair_prefix};
 
 /// The newest runs of a prober that count, unless they are older than `WINDOW_MAX_US`.
@@ -56,9 +56,6 @@ pub(crate) fn failures(
     awaited: Awaited,
 ) -> Option<BadRuns> {
     let record = state.checks.get(check).filter(|c| checks::push_spec(c).is_none())?;
-    if !state.follows(Rule::DownForCountsRuns) {
-        return None;
-    }
     let rule = verdict::rule(state, check);
     let in_a_row = (for_us.div_ceil(record.interval_us.max(1)) + 1).max(rule.down_after.into());
     let needed = BAD_RUNS_MIN.max(in_a_row + 1);

@@ -18,13 +18,12 @@ use super::returning::{self, Awaited};
 use super::{pending, warnings};
 use crate::Record;
 use crate::alerting::evidence as found;
-use crate::alerting::last_release::closing;
 use crate::alerting::{AlertSource, HasSource, episodes, labels, past_outages};
 use crate::checks::assign::SlotSpan;
 use crate::checks::looks;
 use crate::slo::bad_runs;
 use crate::slo::ledger::{self, NEVER};
-use crate::state::{Rule, State, events, resource_key};
+use crate::state::{State, events, resource_key};
 use crate::table::{Key, pair_key, pair_prefix, path_key};
 
 /// This many good runs in a row fill all that a vote keeps.
@@ -138,11 +137,6 @@ pub(super) fn has_down_alert(state: &State, a: &AssignmentRecord) -> bool {
         })
 }
 
-/// Whether a check has an alert that is pending.
-pub(super) fn has_pending_alert(state: &State, check: &str) -> bool {
-    alerts_of(state, check).any(|alert| alert.state() == AlertState::Pending)
-}
-
 fn alerts_of<'a>(state: &'a State, check: &str) -> impl Iterator<Item = &'a AlertRecord> + use<'a> {
     let prefix = CheckName::parse(check)
         .map(|name| key::prefix(&[name.namespace, &source_of(&name)]))
@@ -196,9 +190,6 @@ fn end(state: &mut State, key: &Key, ending: Ending) {
     }
     past_outages::report_undelivered(state, &alert.episode);
     episodes::end(state, &alert.episode, ending);
-    if !state.follows(Rule::StoredOutages) {
-        closing::await_calm(state, &alert.episode);
-    }
     if let AlertSource::Probe { probe, .. } = alert.source() {
         let is_deleted =
             state.episodes.get(&alert.episode).is_some_and(|e| e.ending() == Ending::Deleted);
@@ -275,10 +266,7 @@ pub fn predicted_us(state: &State, namespace: &str, probe: &str, rule: &str) -> 
             // The first failure comes after half an interval on average. The verdict needs
             // `down_after` failures in a row.
             let verdict_us = u64::from(down_after - 1) * spec.interval_us;
-            Some(
-                spec.interval_us / 2
-                    + verdict_us.max(pending::shown_after_us(state, spec, *for_us)),
-            )
+            Some(spec.interval_us / 2 + verdict_us.max(pending::shown_after_us(spec, *for_us)))
         }
         Condition::CertificateExpiresWithinUs(_)
         | Condition::SlowerThan(_)

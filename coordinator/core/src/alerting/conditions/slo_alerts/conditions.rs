@@ -3,7 +3,7 @@
 use probity_proto::v1::*;
 
 use crate::slo::{self, burn, partial};
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// Whether an alert has not fired for the errors in its long window, or has only just fired.
 pub(super) fn is_untold(alert: &AlertRecord, rule: &BurnRateRule, now: i64) -> bool {
@@ -62,10 +62,8 @@ pub(super) fn enough_evidence(
     let since = state.now() - rule.long_us as i64;
     let evidence = policy.evidence.unwrap_or_default();
     let found = burn::witnesses(state, &record.namespace, spec, since);
-    let mut wanted = (evidence.probers as usize).min(found.assigned.len());
-    if state.follows(Rule::WitnessesOfFailingTargets) {
-        wanted = wanted.min(found.fewest.unwrap_or(wanted));
-    }
+    let wanted = (evidence.probers as usize).min(found.assigned.len());
+    let wanted = wanted.min(found.fewest.unwrap_or(wanted));
     let least = match slo::unit(spec) {
         CountUnit::Runs => u64::from(evidence.bad_runs),
         CountUnit::MilliEvents => u64::from(evidence.bad_runs) * 1_000,

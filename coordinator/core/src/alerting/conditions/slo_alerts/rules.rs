@@ -25,12 +25,11 @@ use probity_proto::v1::*;
 use super::conditions::{enough_evidence, has_waited, is_doubtful, is_untold};
 use super::failures;
 use crate::alerting::evidence::{self, Found};
-use crate::alerting::last_release::renewal;
 use crate::alerting::{AlertSource, episodes, labels, past_outages};
 use crate::checks::{self, assign};
 use crate::slo::buckets::{self};
 use crate::slo::{self, burn, counts_runs, find, impossible, ledger, partial, policy};
-use crate::state::{Rule, State, events};
+use crate::state::{State, events};
 use crate::table::{Key, path_key};
 use crate::{Record, maintenance};
 
@@ -125,9 +124,7 @@ fn evaluate_points(state: &mut State, key: &str, slo: &SloRules) {
     match slo.spec.group {
         // Its objective tells of missing data, and has it evaluated after each read.
         Some(_) => step_us = 6 * QUIET_US,
-        None if state.follows(Rule::ImpossibleData)
-            && (impossible.is_some() || no_data_rule(slo).is_none()) =>
-        {
+        None if impossible.is_some() || no_data_rule(slo).is_none() => {
             evaluate_impossible(state, slo, impossible);
         }
         None => evaluate_no_data(state, slo, no_data_rule(slo), missing_ppm, error),
@@ -334,11 +331,7 @@ fn follow_episode(state: &mut State, key: &str, rule: &BurnRateRule) {
     episodes::follow_severity(state, key, rule.severity_text());
     let episode = state.alerts.get(key).and_then(|alert| state.episodes.get(&alert.episode));
     let Some(episode) = episode else { return };
-    if state.follows(Rule::StoredOutages) {
-        state.current.episodes.insert(episode.id.clone());
-    } else if let Some(judged) = failures::Judged::of(state, episode) {
-        renewal::follow(state, key, &judged);
-    }
+    state.current.episodes.insert(episode.id.clone());
 }
 
 /// The outage that makes a rule fire now.
