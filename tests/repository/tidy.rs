@@ -195,22 +195,35 @@ fn natural_circles_still_exist() {
     );
 }
 
-#[test]
-fn modules_of_the_core_use_only_lower_levels() {
-    const FOLDER: &str = "coordinator/core/src/";
-    const LEVELS: &str = "lib apply desired resources cluster drills fleet gameday alerting slo \
-                          history maintenance checks state";
-    // A module that is not listed is a helper, below all levels.
+/// Checks that each module in a folder of the core uses only those after it in `levels`. A module
+/// that is not listed is a helper, below all levels.
+fn assert_core_levels(folder: &str, levels: &str) {
+    const CORE: &str = "coordinator/core/src/";
     let depth = |file: &str| {
-        let module = file[FOLDER.len()..].split(['/', '.']).next();
-        LEVELS.split(' ').position(|level| Some(level) == module).unwrap_or(usize::MAX)
+        let module = file[CORE.len()..].strip_prefix(folder)?.split(['/', '.']).next();
+        Some(levels.split(' ').position(|level| Some(level) == module).unwrap_or(usize::MAX))
     };
 
-    let mut uses = imports::all_uses(&texts(), FOLDER);
+    let mut uses = imports::all_uses(&texts(), CORE);
+    uses.retain(|(file, _, used)| depth(file).is_some() && depth(used).is_some());
 
     assert!(uses.len() > 100, "only {} imports were found", uses.len());
     uses.retain(|(file, _, used)| depth(used) < depth(file));
-    assert_eq!(uses, [], "move the used item down, or record a fact; levels: {LEVELS}");
+    assert_eq!(uses, [], "move the used item down, or record a fact; levels: {levels}");
+}
+
+#[test]
+fn modules_of_the_core_use_only_lower_levels() {
+    const LEVELS: &str = "lib apply desired resources cluster drills fleet gameday alerting slo \
+                          history maintenance checks state";
+    assert_core_levels("", LEVELS);
+}
+
+#[test]
+fn folders_of_alerting_use_only_lower_levels() {
+    const LEVELS: &str = "mod words forecast built_in pages muting outbox incidents conditions \
+                          outages recipients alerts";
+    assert_core_levels("alerting/", LEVELS);
 }
 
 /// Cargo does not compile a file that no `mod` declares, so the tests in it would never run.

@@ -42,5 +42,6 @@ pub use fleet::{blindness, placement, push, rows, runner_notes};
 pub use gameday::lanes;
 pub use resources::windows::{Unplanned, unplanned};
 pub use resources::{admission, capacity, discovery};
+pub use state::guarded::Guarded;
 pub use state::{LoadError, Revisions, State, audit, events, requests, resource_key};
 pub use table::{Change, Key, Record, Table, number_key, pair_key, pair_prefix, path_key};

@@ -1,6 +1,6 @@
 //! A game day stops when it does unplanned harm, and passes only if all that it promises happened.
 
-use probity_core::alerting::onward;
+use probity_core::alerting::forwarding;
 use probity_core::gameday::{self, preview};
 use probity_proto::v1::GameDayResult::{Aborted, Failed, Inconclusive, Passed};
 use probity_proto::v1::command::Op;
@@ -102,7 +102,7 @@ fn alertmanager_must_pass_the_page_on() {
         stage.start(plan(vec![step("a", "shop", 6)], vec![pages("shop/down")]));
         stage.play(15);
 
-        let id = onward::open(&stage.world.state).next().expect("the game day waits").id;
+        let id = forwarding::open(&stage.world.state).next().expect("the game day waits").id;
         let route = to.map(|to| OnwardRoute {
             receivers: to.into(),
             is_dead_end: to == "null",

@@ -2,7 +2,7 @@
 
 use probity_api::{self as wire, Object};
 use probity_core::admission::Change;
-use probity_core::alerting::course::Course;
+use probity_core::alerting::failure::HasFailure;
 use probity_core::alerting::holds::{self, Hold};
 use probity_core::alerting::reach::{self, Answers, ReceiverReach, RuleReach};
 use probity_core::alerting::routes::BY_OUTAGE;
@@ -271,7 +271,7 @@ impl AlertSum {
             }
         }
         let mut message = match episode.and_then(|episode| episode.acknowledgement.as_ref()) {
-            _ if episode.is_some_and(Course::is_budget_recovering) => {
+            _ if episode.is_some_and(HasFailure::is_budget_recovering) => {
                 format!("alert {name} fires for a past outage: budget recovering")
             }
             None => format!("alert {name} fires"),

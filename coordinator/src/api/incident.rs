@@ -3,7 +3,7 @@
 
 use probity_api::{self as wire, Episode, Object};
 use probity_core::State;
-use probity_core::alerting::course::Course;
+use probity_core::alerting::failure::HasFailure;
 use probity_core::alerting::outage::{self, Status};
 use probity_core::alerting::{incidents, news};
 use probity_proto::v1::EpisodeRecord;
@@ -58,7 +58,7 @@ fn find(state: &State, namespace: &str, number: u64, scope: &Scope) -> Option<In
     // The stored evidence of an alert that was taken over is about another outage.
     let own = || incident.current().filter(|episode| episode.continued_in == 0);
     let main = incident.open().find(is_failing);
-    let main = main.or_else(|| own().min_by_key(|episode| !episode.is_acute()));
+    let main = main.or_else(|| own().min_by_key(|episode| !episode.is_ongoing()));
     let main = main.unwrap_or(incident.lead());
     let probe = news::probe_of(state, main);
     let others = incident.current().filter(|e| {

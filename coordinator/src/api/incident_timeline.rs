@@ -123,6 +123,7 @@ fn of_event(episode: &EpisodeRecord, event: &EpisodeEvent) -> IncidentEvent {
 
 #[cfg(test)]
 mod tests {
+    use probity_core::Record;
     use probity_core::alerting::incidents;
 
     use super::*;
@@ -142,13 +143,15 @@ mod tests {
                 first_good_us: good_s * S,
                 ..Default::default()
             };
-            state.episodes.put(EpisodeRecord {
+            let episode = EpisodeRecord {
                 id: "default/shop/page#1".to_owned(),
                 number: 1,
                 resolved_at_us: 200 * S,
                 outage: Some(outage),
                 ..EpisodeRecord::default()
-            });
+            };
+            let stored = prost::Message::encode_to_vec(&episode);
+            state.load(EpisodeRecord::TABLE, &episode.id, &stored).expect("an episode");
 
             let timeline = of(&state, &incidents::all(&state)[&1]);
 
@@ -167,13 +170,15 @@ mod tests {
                 receiver: receiver.to_owned(),
                 ..EpisodeEvent::default()
             };
-            state.episodes.put(EpisodeRecord {
+            let episode = EpisodeRecord {
                 id: format!("default/shop/page#{number}"),
                 number,
                 incident: 1,
                 timeline: vec![escalated],
                 ..EpisodeRecord::default()
-            });
+            };
+            let stored = prost::Message::encode_to_vec(&episode);
+            state.load(EpisodeRecord::TABLE, &episode.id, &stored).expect("an episode");
         }
 
         let timeline = of(&state, &incidents::all(&state)[&1]);

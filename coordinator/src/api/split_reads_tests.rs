@@ -9,7 +9,7 @@ use std::time::Duration;
 use fleet::{Fleet, fleet};
 use probity_api::ErrorCode;
 use probity_core::invariants::Patrol;
-use probity_core::{State, account};
+use probity_core::{Record, State, account};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_resources::{SourceFile, parse};
@@ -199,12 +199,14 @@ fn some_of_each(count: u64) -> State {
             state: AlertState::Firing as i32,
             ..AlertRecord::default()
         });
-        state.episodes.put(EpisodeRecord {
+        let episode = EpisodeRecord {
             id: name.clone(),
             namespace: namespace(),
             number: n,
             ..EpisodeRecord::default()
-        });
+        };
+        let stored = prost::Message::encode_to_vec(&episode);
+        state.load(EpisodeRecord::TABLE, &episode.id, &stored).expect("an episode");
         state.outbox.put(OutboxRecord {
             episode: name.clone(),
             namespace: namespace(),

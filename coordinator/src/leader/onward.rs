@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use probity_core::alerting::onward;
+use probity_core::alerting::forwarding;
 use probity_core::bounds::NAME_BYTES_MAX;
 use probity_core::{State, resource_key};
 use probity_proto::ResourceKind;
@@ -51,7 +51,7 @@ fn open(state: &State, _: &Live<'_>) -> Vec<(OnwardQuestion, Receiver)> {
         let receiver = spec.receiver.clone().filter(|r| matches!(r, Receiver::Alertmanager(_)))?;
         Some((question.clone(), receiver))
     };
-    onward::open(state).filter_map(with_receiver).take(AT_ONCE_MAX).collect()
+    forwarding::open(state).filter_map(with_receiver).take(AT_ONCE_MAX).collect()
 }
 
 async fn answer(node: Node, endpoints: Endpoints, question: OnwardQuestion, receiver: Receiver) {

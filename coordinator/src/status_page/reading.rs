@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use jiff::tz::TimeZone;
-use probity_core::alerting::course::Course;
 use probity_core::alerting::dependents;
+use probity_core::alerting::failure::HasFailure;
 use probity_core::alerting::incidents::{self, Incident};
 use probity_core::alerting::outage::{self, Status};
 use probity_core::verdict::{self, Finding};
@@ -157,7 +157,7 @@ fn failing_probes<'a>(state: &'a State, incident: &Incident<'a>) -> BTreeSet<Opt
 
 /// Whether an episode is an urgent alert about bad or slow runs, and its outage is not over.
 fn pages_now(episode: &EpisodeRecord) -> bool {
-    episode.is_acute() && episode.outage.is_some() && severity::is_urgent(episode.severity_text())
+    episode.is_ongoing() && episode.outage.is_some() && severity::is_urgent(episode.severity_text())
 }
 
 /// An edit of a probe changes nothing for users, so the page keeps the verdict until the next one.

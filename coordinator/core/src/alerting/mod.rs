@@ -6,7 +6,8 @@
 //!
 //! `conditions/` and `built_in/` fire and resolve alerts, and `alerts/` stores each firing as an
 //! episode. `advance` then runs the other stages in their order. The state holds facts, and
-//! `words/` makes the texts from them when they are needed.
+//! `words/` makes the texts from them when they are needed. ARCHITECTURE.md has the levels of the
+//! folders.
 //!
 //! | Time | Results of `web` and `cart` | What follows |
 //! |---|---|---|
@@ -17,15 +18,16 @@
 //! | 10:05:55 | two good runs of each | the alerts resolve, and Alertmanager learns of that |
 //! | 10:08:25 | good for three minutes | the outages are over, and the page resolves |
 
-mod alerts;
+pub(crate) mod alerts;
 pub(crate) mod built_in;
-mod conditions;
+pub(crate) mod conditions;
+pub(crate) mod forecast;
 pub mod incidents;
-mod muting;
+pub(crate) mod muting;
 pub(crate) mod outages;
 pub mod outbox;
 pub(crate) mod pages;
-mod recipients;
+pub(crate) mod recipients;
 pub mod words;
 
 use std::collections::BTreeSet;
@@ -39,31 +41,32 @@ use crate::refusal::refused;
 pub use crate::state::alert_source::{AlertSource, HasSource, shown_state};
 use crate::state::{State, resource_key};
 use crate::table::path_key;
+use conditions::renewals;
+use muting::{after_maintenance, outlasting};
+
+// Short paths for other crates. The core itself names the folder.
+pub use alerts::catalog::{names_of_warning, warning_kinds};
+pub use alerts::definitions::slo_labels;
+pub use alerts::labels::inherit_labels;
 pub use alerts::named::named;
-pub use alerts::{course, firings};
-pub(crate) use alerts::{episodes, labels, timeline};
+pub use alerts::{failure, firings};
 pub use built_in::no_quorum;
-pub use built_in::table::{names_of_warning, warning_kinds};
-pub(crate) use built_in::{blind, past_outages, warnings};
-pub use conditions::{context, probe_alerts};
-pub(crate) use conditions::{evidence, slo_alerts};
-pub(crate) use incidents::{acknowledgements, migration};
-pub use incidents::{annotations, news};
-pub use labels::inherit_labels;
-pub(crate) use muting::{after_maintenance, outlasting, rehearsals, watched};
+pub use conditions::{annotations, context, probe_alerts};
+pub use forecast::unnotified::{ADD_ALERT, Unnotified, is_standby, is_unnotified};
+pub use forecast::{forwarding, matchable, reach};
+pub use incidents::news;
 pub use muting::{dependents, holds, hours, silences, stop};
 pub use outages::outage;
 pub use outbox::{senders, stage, undelivered};
-pub(crate) use recipients::unnotified;
-pub use recipients::{matchable, onward, reach, routes, urgent};
-pub use slo_alerts::labels_of as slo_labels;
-pub use unnotified::{ADD_ALERT, Unnotified, is_standby, is_unnotified};
+pub use recipients::{routes, urgent};
 
 /// Runs the stages that follow the alerts. Each reads the records of those before it.
 pub(crate) fn advance(state: &mut State) {
     outlasting::update(state);
-    outages::update(state);
-    incidents::joining::update(state);
+    let due = outages::take_due(state);
+    renewals::update(state, &due);
+    outages::update(state, due, renewals::classify);
+    incidents::joining::update(state, after_maintenance::is_excused);
     let changed = changed_namespaces(state);
     for namespace in &changed {
         pages::address(state, namespace);

@@ -2,7 +2,9 @@
 //!
 //! The leader proposes a tick at that time, and not earlier.
 
-use crate::alerting::{self, probe_alerts, slo_alerts};
+use crate::alerting;
+use crate::alerting::conditions::{probe_alerts, slo_alerts};
+use crate::alerting::muting::holds;
 use crate::cluster::{silent_members, state_differences};
 use crate::fleet::{self, blindness, lost_slots, push, rebalance};
 use crate::gameday;
@@ -27,7 +29,7 @@ pub fn next_deadline(state: &State) -> Option<i64> {
         silent_members::next_deadline(state),
         blindness::next_deadline(state),
         alerting::outages::next_deadline(state),
-        alerting::holds::next_deadline(state),
+        holds::next_deadline(state),
         alerting::pages::next_deadline(state),
     ]
     .into_iter()

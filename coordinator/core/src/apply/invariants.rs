@@ -13,7 +13,9 @@ use probity_proto::check::CheckName;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use crate::alerting::{AlertSource, HasSource, annotations, holds, silences};
+use crate::alerting::conditions::annotations;
+use crate::alerting::muting::{holds, silences};
+use crate::alerting::{AlertSource, HasSource};
 use crate::checks::{self, account, assign, votes};
 use crate::cluster::access;
 use crate::fleet::DEPARTED_KEPT;

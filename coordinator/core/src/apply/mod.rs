@@ -13,7 +13,13 @@ use probity_proto::calendar_time::CalendarTime;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 
-use crate::alerting::{self, annotations, probe_alerts, slo_alerts};
+use crate::alerting;
+use crate::alerting::conditions::{annotations, probe_alerts, slo_alerts};
+use crate::alerting::forecast::forwarding;
+use crate::alerting::incidents::news;
+use crate::alerting::muting::{silences, stop};
+use crate::alerting::outbox::undelivered;
+use crate::alerting::pages::acknowledgements;
 use crate::checks::recency;
 use crate::cluster::{access, clocks, members, silent_members, state_differences, upgrade};
 use crate::fleet::{self, blindness, lost_slots, prober_health, push, rebalance, rows};
@@ -99,14 +105,14 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::PlanPeriods(op) => crate::slo::periods::plan(state, &op.plans),
         Op::AdvanceSchedule(op) => launch::advance_schedule(state, index, op)?,
         Op::ExternalAlerts(op) => gameday::on_external_alerts(state, op),
-        Op::OnwardAnswer(op) => alerting::onward::on_answer(state, op),
+        Op::OnwardAnswer(op) => forwarding::on_answer(state, op),
         Op::DecideGameDay(op) => applied.name = launch::decide(state, command, op)?,
         Op::StartGameDay(op) => applied = launch::start_or_request(state, index, command, op)?,
         Op::NoteGameDay(op) => gameday::note(state, command, op)?,
         Op::AbortGameDay(op) => abort_game_day(state, command, op)?,
         Op::FaultReports(op) => gameday::on_reports(state, &clamp_times(state, &op.reports)),
         Op::SetHalt(op) => halt(state, command, &op.reason),
-        Op::AnnounceStop(op) => alerting::stop::announce(state, command, op)?,
+        Op::AnnounceStop(op) => stop::announce(state, command, op)?,
         Op::LiftHalt(_) => lift_halt(state, command),
         Op::EffectsDone(op) => effects_done(state, &op.done),
         Op::SentLate(op) => alerting::outbox::late_sends::correct(state, op),
@@ -130,14 +136,14 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::PlanMaintenance(op) => windows::plan_all(state, &op.plans),
         Op::EndMaintenance(op) => windows::end_now(state, command, op)?,
         Op::RetryNotifications(op) => {
-            alerting::undelivered::retry(state, &op.namespace, &op.receiver);
+            undelivered::retry(state, &op.namespace, &op.receiver);
         }
-        Op::AddSilence(op) => applied.name = alerting::silences::add(state, command, op)?,
-        Op::EndSilence(op) => alerting::silences::end(state, command, op)?,
-        Op::Acknowledge(op) => alerting::acknowledgements::change(state, command, op)?,
-        Op::ReceiverEvent(op) => alerting::acknowledgements::on_event(state, command, op)?,
+        Op::AddSilence(op) => applied.name = silences::add(state, command, op)?,
+        Op::EndSilence(op) => silences::end(state, command, op)?,
+        Op::Acknowledge(op) => acknowledgements::change(state, command, op)?,
+        Op::ReceiverEvent(op) => acknowledgements::on_event(state, command, op)?,
         Op::Annotate(op) => applied.name = annotations::add(state, command, op).to_string(),
-        Op::PublishNews(op) => crate::alerting::news::publish(state, command, op)?,
+        Op::PublishNews(op) => news::publish(state, command, op)?,
         Op::RecordTrial(op) => fleet::trials::record(state, command, op),
         Op::RecordIssue(op) => {
             access::record_issue(state, command, op)?;

@@ -14,6 +14,7 @@
 
 use probity_proto::v1::*;
 
+use crate::alerting::built_in::warnings;
 use crate::checks::assign;
 use crate::cluster::{silent_members, state_differences, upgrade};
 use crate::fleet::{closing, rows};
@@ -60,7 +61,7 @@ pub fn into_new_cluster(
     }
     for id in state.members.iter().map(|m| m.id).collect::<Vec<_>>() {
         if let Some(gone) = state.members.remove(&crate::number_key(id)) {
-            crate::alerting::warnings::update(state, &gone.name, &gone.warnings, &[]);
+            warnings::update(state, &gone.name, &gone.warnings, &[]);
         }
         state_differences::end(state, id);
         silent_members::end(state, id);

@@ -6,7 +6,7 @@
 use probity_proto::v1::*;
 
 use super::{silent_members, state_differences};
-use crate::alerting::warnings;
+use crate::alerting::built_in::warnings;
 use crate::refusal::refused;
 use crate::state::{State, audit, events};
 use crate::table::number_key;

@@ -10,7 +10,8 @@ use probity_proto::{ResourceKind, key, lower, runner, severity};
 
 use super::ending;
 use super::records::{self, doubt};
-use crate::alerting::{HasSource, holds};
+use crate::alerting::HasSource;
+use crate::alerting::muting::holds;
 use crate::refusal::refused;
 use crate::state::{State, audit, resource_key};
 use crate::table::{Key, Record, path_key};

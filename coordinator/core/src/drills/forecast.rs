@@ -10,7 +10,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use super::sandbox::Sandbox;
-use crate::alerting::probe_alerts;
+use crate::alerting::conditions::probe_alerts;
 use crate::checks::assign;
 use crate::slo::policy;
 

@@ -11,7 +11,7 @@ use probity_proto::v1::drill_told::Status;
 use probity_proto::v1::*;
 
 use super::records::finding_name;
-use crate::alerting::routes;
+use crate::alerting::recipients::routes;
 use crate::state::{State, resource_key};
 use crate::table::{Key, Record, pair_key, path_key};
 

@@ -10,8 +10,11 @@ use probity_proto::v1::*;
 
 use super::records::paged_us;
 use super::sandbox::Sandbox;
-use crate::alerting::reach::{Answers, ReceiverReach};
-use crate::alerting::{HasSource, blind, holds, onward, pages};
+use crate::alerting::built_in::blind;
+use crate::alerting::forecast::forwarding;
+use crate::alerting::forecast::reach::{Answers, ReceiverReach};
+use crate::alerting::muting::holds;
+use crate::alerting::{HasSource, pages};
 use crate::checks::recency::RECENT_MIN_US;
 use crate::state::{State, resource_key};
 
@@ -131,7 +134,8 @@ impl Paging<'_> {
         let answers = Answers::of(state);
         let namespace = &episode.namespace;
         let describe = |(name, wait_us): (String, u64)| {
-            let onward = onward::question(state, episode, &name).map(|question| self.ask(question));
+            let onward =
+                forwarding::question(state, episode, &name).map(|question| self.ask(question));
             let key = resource_key(ResourceKind::Receiver.name(), namespace, &name);
             let reach = match state.resources.get(&key) {
                 Some(receiver) => ReceiverReach::of(state, receiver, &answers),
@@ -144,7 +148,7 @@ impl Paging<'_> {
 
     fn ask(&mut self, question: OnwardQuestion) -> OnwardRoute {
         let known = self.questions.iter().find(|known| known.id == question.id);
-        let route = onward::route(known.unwrap_or(&question));
+        let route = forwarding::route(known.unwrap_or(&question));
         if known.is_none() && self.questions.len() < QUESTIONS_MAX {
             self.questions.push(question);
         }

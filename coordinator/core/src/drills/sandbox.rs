@@ -9,7 +9,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use super::records;
-use crate::alerting::{probe_alerts, slo_alerts};
+use crate::alerting::conditions::{probe_alerts, slo_alerts};
 use crate::checks::assign;
 use crate::fleet::rows;
 use crate::slo::{layout, ledger, policy};

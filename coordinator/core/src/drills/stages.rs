@@ -24,7 +24,7 @@ use super::paging::Paging;
 use super::records::{self, doubt};
 use super::sandbox::Sandbox;
 use super::{forecast, notices};
-use crate::alerting::onward;
+use crate::alerting::forecast::forwarding;
 use crate::pair_prefix;
 use crate::state::State;
 
@@ -264,7 +264,7 @@ impl Turn<'_> {
 
     /// Whether the leader has yet to say where an Alertmanager passes an alert on.
     fn awaits_route(&self) -> bool {
-        self.run.questions.iter().any(|question| onward::is_open(self.state, question))
+        self.run.questions.iter().any(|question| forwarding::is_open(self.state, question))
     }
 
     fn compute_blindness(&mut self, copy: &mut DrillCopy) -> Option<Outcome> {

@@ -11,7 +11,7 @@ use probity_proto::v1::*;
 
 use super::paging::is_dead_end;
 use super::records::paged_us;
-use crate::alerting::onward;
+use crate::alerting::forecast::forwarding;
 
 /// A change that closes a gap.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -170,7 +170,7 @@ fn dead_end(finding: &DrillFinding) -> (String, Option<Fix>) {
         "{{matchers: [alertname=~Probity.*, severity={}], receiver: RECEIVER, continue: true}}",
         finding.severity
     );
-    let why = onward::describe(&told.receiver, &told.onward.unwrap_or_default());
+    let why = forwarding::describe(&told.receiver, &told.onward.unwrap_or_default());
     (why, fix("put first into route.routes of alertmanager.yml", route))
 }
 

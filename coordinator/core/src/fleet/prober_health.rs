@@ -25,7 +25,7 @@ use probity_proto::v1::*;
 
 use super::blindness;
 use crate::alerting::built_in::{self, BuiltInAlert};
-use crate::alerting::probe_alerts;
+use crate::alerting::conditions::probe_alerts;
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::verdict;
 use crate::gameday::run_evidence;

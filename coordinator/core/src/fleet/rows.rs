@@ -14,7 +14,9 @@ use probity_proto::v1::*;
 use prost::Message;
 
 use super::{blindness, closing, prober_health};
-use crate::alerting::{outages, probe_alerts};
+use crate::alerting::alerts::observations;
+use crate::alerting::conditions::{firing, probe_alerts};
+use crate::alerting::outages;
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::looks;
 use crate::checks::{recency, votes};
@@ -154,7 +156,7 @@ pub(crate) fn count_row(state: &mut State, row: &ReportRow) -> bool {
     probe_alerts::on_details(state, &a, row);
     if looks::keep(state, &a, row) {
         probe_alerts::on_look(state, &a.check);
-        crate::alerting::outages::on_look(state, &a.check);
+        firing::on_look(state, &a.check);
     }
     closing::fold_if_done(state, row.assignment);
     true
@@ -293,7 +295,9 @@ fn count_as(
     let span =
         SlotSpan { assignment: a, first_n, count, reason, slower_than: reported.slower_than };
     recency::on_slots(state, &span);
-    slo::ledger::on_slots(state, &span);
+    for (episode, class) in slo::ledger::on_slots(state, &span) {
+        observations::count_runs(state, &episode, &span, class);
+    }
     history::on_slots(state, &span, reported.row);
     run_evidence::on_slots(state, &span, reported.row);
     probe_alerts::on_slots(state, &span);

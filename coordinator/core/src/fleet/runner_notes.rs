@@ -10,7 +10,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key, lower, runner};
 
-use crate::alerting::probe_alerts::warnings;
+use crate::alerting::conditions::probe_alerts::warnings;
 use crate::notes::Note;
 use crate::ranking::{Candidate, prober_count};
 use crate::state::State;

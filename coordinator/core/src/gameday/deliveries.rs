@@ -5,7 +5,8 @@ use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
 use super::{clocks, external};
-use crate::alerting::{self, onward};
+use crate::alerting::alerts::named::named;
+use crate::alerting::forecast::forwarding;
 use crate::shortening::shortened;
 use crate::state::State;
 use crate::state::facts::Fact;
@@ -78,7 +79,7 @@ impl Log<'_> {
         {
             self.add(lost);
         }
-        let records = alerting::named(state, &plan.namespace, alert);
+        let records = named(state, &plan.namespace, alert);
         for episode in records.iter().filter_map(|record| state.episodes.get(&record.episode)) {
             for row in state.outbox.prefix(&pair_prefix(&episode.id)) {
                 match self.find(alert, episode.fired_at_us, &row.receiver) {
@@ -90,7 +91,7 @@ impl Log<'_> {
                         alert: alert.to_owned(),
                         fired_at_us: episode.fired_at_us,
                         receiver: row.receiver.clone(),
-                        onward: onward::question(state, episode, &row.receiver),
+                        onward: forwarding::question(state, episode, &row.receiver),
                         escalated: row.escalated_after_us != 0,
                         ..PageDelivery::default()
                     }),

@@ -13,7 +13,7 @@ use super::{
     faults, helper_steps, helpers, judge, key, lanes, overlap, report, responses, steps, traces,
     undo, version_1,
 };
-use crate::alerting::watched;
+use crate::alerting::conditions::watched;
 use crate::refusal::refused;
 use crate::state::facts::Moment;
 use crate::state::{State, events};

@@ -8,7 +8,7 @@ use std::ops::Range;
 use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
 
-use crate::alerting::watched;
+use crate::alerting::conditions::watched;
 use crate::slo::buckets::{self};
 use crate::slo::{self, burn};
 use crate::state::State;

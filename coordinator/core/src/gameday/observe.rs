@@ -12,7 +12,8 @@ use probity_proto::v1::*;
 
 use super::timeline::{self, Event, note};
 use super::{deliveries, late, pages, running, sightings};
-use crate::alerting::{HasSource, watched};
+use crate::alerting::HasSource;
+use crate::alerting::conditions::watched;
 use crate::state::State;
 use crate::state::facts::{Fact, Moment};
 

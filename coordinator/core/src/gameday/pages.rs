@@ -7,7 +7,10 @@ use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
 use super::{clocks, key};
-use crate::alerting::{self, AlertSource, HasSource, holds, rehearsals};
+use crate::alerting::alerts::named::named;
+use crate::alerting::conditions::rehearsals;
+use crate::alerting::muting::holds;
+use crate::alerting::{AlertSource, HasSource};
 use crate::state::State;
 use crate::state::facts::Fact;
 use crate::table::pair_prefix;
@@ -140,7 +143,7 @@ fn is_aftermath(
         return true;
     }
     let Some(ordered_us) = clocks::ordered_at_us(state, &plan.steps) else { return false };
-    let records = alerting::named(state, namespace, alert);
+    let records = named(state, namespace, alert);
     let mut outages =
         records.iter().filter_map(|record| state.episodes.get(&record.episode)?.outage);
     outages.any(|runs| (ordered_us..=day.ended_at_us).contains(&runs.first_us))
@@ -168,7 +171,7 @@ fn page(
     if namespace != plan.namespace {
         return page;
     }
-    let records = alerting::named(state, namespace, alert);
+    let records = named(state, namespace, alert);
     let expects = |e: &Expectation| match &e.expect {
         Some(Expect::Alert(e)) => e.alert == alert && !e.never,
         Some(Expect::Verdict(_) | Expect::Budget(_)) | None => false,

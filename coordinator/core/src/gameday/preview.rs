@@ -9,7 +9,8 @@ use probity_proto::v1::*;
 use probity_proto::{footprint, percent};
 
 use super::{clocks, conditions, external, judge, metrics, overlap, readiness, report, roles};
-use crate::alerting::{reach, watched};
+use crate::alerting::conditions::watched;
+use crate::alerting::forecast::reach;
 use crate::checks::{self, assign, verdict};
 use crate::slo;
 use crate::state::{State, slos};

@@ -6,7 +6,7 @@ use probity_proto::v1::*;
 
 use super::timeline::{self, Event};
 use super::{clocks, conditions, external, judge, readings, roles, sightings, undo};
-use crate::alerting;
+use crate::alerting::alerts::named::named;
 use crate::slo::fault_periods::REJOIN_US_MAX;
 use crate::state::State;
 use crate::state::facts::Moment;
@@ -154,7 +154,7 @@ fn of_expectation(
                 (format!("probe {} is down already", down?), if is_first { 0 } else { short_us })
             }
             (Expect::Alert(e), Reading::Good) if e.fires_within_us > 0 => {
-                let alerts = alerting::named(state, &plan.namespace, name);
+                let alerts = named(state, &plan.namespace, name);
                 alerts.iter().find(|alert| !alert.episode.is_empty())?;
                 (format!("alert {name} is cooling down, and would not page again yet"), long_us)
             }

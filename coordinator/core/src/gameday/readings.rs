@@ -9,9 +9,10 @@ use probity_proto::v1::*;
 
 use super::metrics::Metric;
 use super::{external, names};
+use crate::alerting::alerts::named::named;
 use crate::checks::{self, assign, verdict};
+use crate::pair_key;
 use crate::state::{State, slos};
-use crate::{alerting, pair_key};
 
 /// How long after its time-out a run may stay unreported. This covers the election of a leader, and
 /// probers of older releases, which report good runs every 10 s.
@@ -38,7 +39,7 @@ pub(super) fn alert(state: &State, day: &GameDayRecord, name: &str) -> Reading {
         return reading;
     }
     let namespace = namespace_of(day);
-    if alerting::named(state, namespace, name).iter().any(|a| a.state() == AlertState::Firing) {
+    if named(state, namespace, name).iter().any(|a| a.state() == AlertState::Firing) {
         return Reading::Bad;
     }
     let has_data = match Metric::of_subject(state, namespace, name) {

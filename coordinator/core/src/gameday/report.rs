@@ -10,7 +10,7 @@ use super::failure_words::describe_failures;
 use super::faults::ended_early;
 use super::sightings::SIGHTINGS_MAX;
 use super::{down_time, faults, helpers, judge, version_1};
-use crate::alerting::watched;
+use crate::alerting::conditions::watched;
 use crate::checks::account;
 use crate::slo;
 use crate::state::State;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use probity_proto::check::CheckName;
 use probity_proto::v1::*;
 
-use crate::alerting::watched;
+use crate::alerting::conditions::watched;
 use crate::checks::{self, assign};
 use crate::state::State;
 use crate::state::desired_changes::changed;

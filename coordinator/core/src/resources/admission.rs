@@ -12,7 +12,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use super::capacity;
-use crate::alerting::incidents::dependencies;
+use crate::alerting::conditions::dependencies;
 use crate::slo::references::{self, Reference};
 use crate::slo::{objectives, slo_name};
 pub(crate) use crate::state::resource_change::After;

@@ -10,7 +10,7 @@ use probity_proto::ResourceKind;
 use probity_proto::check::CheckName;
 use probity_proto::v1::*;
 
-use crate::alerting::probe_alerts;
+use crate::alerting::conditions::probe_alerts;
 use crate::checks::{self, votes};
 use crate::fleet::{blindness, closing, placement, push, rebalance};
 use crate::state::{State, resource_key};

@@ -18,8 +18,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use super::check_sync;
-use crate::alerting::blind;
-use crate::alerting::built_in::{self, BuiltInAlert};
+use crate::alerting::built_in::{self, BuiltInAlert, blind};
 use crate::bounds::TARGETS_MAX;
 use crate::refusal::refused;
 use crate::state::{State, audit, events, resource_key};

@@ -17,7 +17,8 @@ use std::collections::BTreeSet;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use crate::alerting::{self, slo_alerts};
+use crate::alerting;
+use crate::alerting::conditions::slo_alerts;
 use crate::fleet::placement;
 use crate::refusal::refused;
 use crate::state::{State, audit, events, resource_key};

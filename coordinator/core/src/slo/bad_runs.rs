@@ -10,7 +10,6 @@ use probity_proto::slots::Schedule;
 use probity_proto::v1::BadRuns;
 
 use crate::checks::assign::{self, SlotSpan};
-use crate::state::State;
 
 /// How many outages a list keeps. Scattered bad runs are an outage each, and an alert joins them.
 const OUTAGES_KEPT: usize = 8;
@@ -174,24 +173,22 @@ fn count(outages: &mut Vec<BadRuns>, runs: Runs, class: Class, calm_factor: u64)
     }
 }
 
-/// Counts the runs of `span` in the outages of an open episode. Bad runs after a recovery begin
+/// Counts the runs of `span` in a series of outages. Bad runs after a recovery begin
 /// another outage, so that the good time between them counts for neither.
-pub(crate) fn count_in_episode(state: &mut State, id: &str, span: &SlotSpan<'_>, class: Class) {
+pub(crate) fn count_with_relapses(
+    outages: &mut Vec<BadRuns>,
+    newest: &mut BadRuns,
+    span: &SlotSpan<'_>,
+    class: Class,
+) {
     let Some(runs) = Runs::of(span).filter(|_| class != Class::Missed) else { return };
-    let is_closed = state.episodes.get(id).is_some_and(|episode| episode.over_at_us != 0);
-    if is_closed && !bugs::is_active(Bug::ClosedIncidentGrows) {
-        return;
-    }
-    let Some(episode) = state.episodes.get_mut(id) else { return };
-    let Some(newest) = episode.outage else { return };
-    let outages = &mut episode.earlier_outages;
-    let first = outages.first().unwrap_or(&newest);
+    let first = outages.first().unwrap_or(newest);
     if runs.last_us < first.first_us - calm_us(first) {
         return;
     }
-    outages.push(newest);
+    outages.push(*newest);
     count(outages, runs, class, RELAPSE_FACTOR);
-    episode.outage = outages.pop();
+    *newest = outages.pop().unwrap_or(*newest);
     limit(outages);
 }
 

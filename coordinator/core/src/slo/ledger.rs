@@ -38,8 +38,10 @@ use crate::{maintenance, ranking};
 const EVALUATION_PAUSE_US: i64 = 100_000;
 
 /// Counts the outcomes in `span` for every SLO that measures the span's probe. Each SLO counts them
-/// in its own ledger.
-pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
+/// in its own ledger. Returns the open episodes of these SLOs, each with the class of the runs.
+#[must_use]
+pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) -> Vec<(String, Class)> {
+    let mut episodes = Vec::new();
     let count = |series: &mut BucketSeries, class, schedule, slots: Range<u64>| {
         spread(series, schedule, slots.start, slots.end, |bucket, slots| {
             *field(bucket, class) += slots
@@ -52,10 +54,10 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
         // A ledger is restless while any of its alerts is active.
         if ledger.restless {
             let alerts = state.alerts.prefix(&format!("{key}/"));
-            let episodes: Vec<String> = alerts.map(|alert| alert.episode.clone()).collect();
-            episodes.iter().for_each(|id| bad_runs::count_in_episode(state, id, span, class));
+            episodes.extend(alerts.map(|alert| (alert.episode.clone(), class)));
         }
     });
+    episodes
 }
 
 /// Recounts slots as missed, because the outcome that was counted for them turned out to be
@@ -129,7 +131,7 @@ fn each_series(
     state: &mut State,
     span: &SlotSpan<'_>,
     change: impl Fn(&mut BucketSeries, Class, Schedule, Range<u64>),
-    finish: impl Fn(&mut State, &str, Class),
+    mut finish: impl FnMut(&mut State, &str, Class),
 ) {
     let Some((namespace, probe)) = checks::probe_of(state, &span.assignment.check) else { return };
     let slos: Vec<(Key, u64, Vec<Range<u64>>)> = of_probe(state, namespace, probe)

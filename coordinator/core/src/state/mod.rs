@@ -6,6 +6,7 @@ pub(crate) mod desired_changes;
 pub(crate) mod desired_log;
 pub mod events;
 pub(crate) mod facts;
+pub(crate) mod guarded;
 pub(crate) mod hosts;
 pub(crate) mod index;
 pub(crate) mod log_gap;
@@ -26,6 +27,7 @@ use probity_proto::v1::*;
 
 use crate::table::{Change, Key, Record, Table, number_key, pair_key, path_key};
 use facts::Fact;
+use guarded::Guarded;
 pub(crate) use rules::Rule;
 
 /// An error in loading a stored record into a table of the state.
@@ -90,12 +92,23 @@ impl CurrentCommand {
     }
 }
 
+/// The type of a table, or the table itself for saving and loading.
+macro_rules! table {
+    (type $record:ident) => { Table<$record> };
+    (type $record:ident guarded) => { Guarded<$record> };
+    (stored $table:expr) => { $table };
+    (stored $table:expr, guarded) => { $table.stored() };
+}
+
 macro_rules! state {
-    ($($(#[$doc:meta])* $field:ident : $record:ident = $number:literal, key $key:expr;)*) => {
+    ($(
+        $(#[$doc:meta])*
+        $field:ident : $record:ident $(($guard:ident))? = $number:literal, key $key:expr;
+    )*) => {
         /// Everything the cluster knows. Changed only by [`crate::apply`].
         #[derive(Debug, Clone, Default)]
         pub struct State {
-            $($(#[$doc])* pub $field: Table<$record>,)*
+            $($(#[$doc])* pub $field: table!(type $record $($guard)?),)*
             pub(crate) index: crate::state::index::Index,
             pub(crate) desired: crate::state::desired_log::Log,
             pub(crate) placed: std::collections::BTreeMap<String, crate::ranking::CachedScores>,
@@ -133,7 +146,7 @@ macro_rules! state {
             /// [`State::drain`] then returns the records in batches. Each record has the value that
             /// it had when `freeze` was called. Drain all batches before calling `freeze` again.
             pub fn freeze(&mut self, all: bool) {
-                $(self.$field.freeze(all);)*
+                $(table!(stored self.$field $(, $guard)?).freeze(all);)*
                 self.round_sum = 0;
             }
 
@@ -146,7 +159,7 @@ macro_rules! state {
             /// come early.
             pub fn drain(&mut self, bytes: usize) -> (Vec<Change>, bool) {
                 let (mut left, mut out) = (bytes, Vec::new());
-                $(match self.$field.drain(&mut left, &mut out) {
+                $(match table!(stored self.$field $(, $guard)?).drain(&mut left, &mut out) {
                     Some(sum) => self.round_sum = self.round_sum.wrapping_add(sum),
                     None => return (out, false),
                 })*
@@ -179,7 +192,7 @@ macro_rules! state {
             /// Decodes one stored record and adds it to the state.
             pub fn load(&mut self, table: u32, key: &str, value: &[u8]) -> Result<(), LoadError> {
                 let hash = match table {
-                    $($number => self.$field.load(key, value),)*
+                    $($number => table!(stored self.$field $(, $guard)?).load(key, value),)*
                     other => return Err(LoadError::UnknownTable(other)),
                 }
                 .map_err(|source| LoadError::Decode { table, key: key.to_owned(), source })?;
@@ -231,8 +244,8 @@ state! {
     ///
     /// A record of the last three kinds exists only while the problem lasts.
     alerts: AlertRecord = 9, key |r| path_key([&r.namespace, &r.slo, &r.rule]);
-    /// Firings of alerts. Only the newest are kept.
-    episodes: EpisodeRecord = 10, key |r| Key::from(&r.id);
+    /// Firings of alerts. Only the newest are kept, and only `alerting/alerts/` changes them.
+    episodes: EpisodeRecord (guarded) = 10, key |r| Key::from(&r.id);
     /// The notifications that receivers should get. Each episode has one record per receiver.
     outbox: OutboxRecord = 11, key |r| pair_key(&r.episode, &r.receiver);
     /// Runs of scenarios. Only the newest are kept.

@@ -1,22 +1,36 @@
 //! Episodes: the time from the firing of an alert to its end.
 //!
 //! An episode keeps the labels and the evidence that its alert had when it fired. The later
-//! stages notify the receivers. The newest [`EPISODES_KEPT`] episodes are kept.
+//! stages notify the receivers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use probity_proto::severity;
+use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
-use crate::alerting::course::Course;
-use crate::alerting::evidence::Found;
-use crate::alerting::{HasSource, labels, outbox, rehearsals, timeline};
+use super::permit::episodes_mut;
+use super::retention;
+use crate::alerting::HasSource;
+use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::alerts::{labels, timeline};
 use crate::state::facts::Fact;
 use crate::state::{Rule, State, events};
 use crate::table::path_key;
 
-/// How many episodes are kept.
-const EPISODES_KEPT: usize = 500;
+/// What is known when an alert fires.
+#[derive(Debug, Clone)]
+pub(crate) struct Found {
+    pub(crate) evidence: AlertEvidence,
+    pub(crate) outage: Option<BadRuns>,
+}
+
+impl From<Problem> for Found {
+    /// For a problem that is not about the runs of a probe.
+    fn from(problem: Problem) -> Found {
+        let evidence = AlertEvidence { problem: Some(problem), ..AlertEvidence::default() };
+        Found { evidence, outage: None }
+    }
+}
 
 /// Opens an episode for `alert`. The labels decide which receivers are notified.
 /// Returns the episode's id.
@@ -42,7 +56,7 @@ pub(crate) fn open(
     } else {
         String::new()
     };
-    let mut episode = EpisodeRecord {
+    let episode = EpisodeRecord {
         id: id.clone(),
         namespace: alert.namespace.clone(),
         slo: alert.slo.clone(),
@@ -63,14 +77,13 @@ pub(crate) fn open(
         timeline: vec![timeline::event(now, EpisodeEventKind::Fired)],
         ..EpisodeRecord::default()
     };
-    rehearsals::claim(state, &mut episode);
-    state.episodes.put(episode.clone());
+    episodes_mut(state).put(episode.clone());
     state.current.episodes.insert(id.clone());
     state.current.recheck_holds(&[&episode.namespace, &episode.slo]);
     let (namespace, source) = (alert.namespace.clone(), alert.source());
     let alert = source.alert_name(&alert.rule);
     state.record_fact(Fact::AlertFired { namespace, alert });
-    trim(state);
+    retention::trim(state);
     id
 }
 
@@ -99,7 +112,7 @@ pub(crate) fn cool_down(state: &mut State, id: &str) {
 
 fn stop_firing(state: &mut State, id: &str) {
     let now = state.now();
-    let Some(episode) = state.episodes.get_mut(id) else { return };
+    let Some(episode) = episodes_mut(state).get_mut(id) else { return };
     episode.cooling_since_us = now;
     let alert = episode.source().alert_name(&episode.rule);
     let namespace = episode.namespace.clone();
@@ -110,7 +123,7 @@ fn stop_firing(state: &mut State, id: &str) {
 /// never told about that pause. So a receiver that already knows of the alert gets no new
 /// notification.
 pub(crate) fn fire_again(state: &mut State, id: &str) {
-    let Some(episode) = state.episodes.get_mut(id) else { return };
+    let Some(episode) = episodes_mut(state).get_mut(id) else { return };
     episode.cooling_since_us = 0;
     let (namespace, source) = (episode.namespace.clone(), episode.slo.clone());
     let alert = episode.source().alert_name(&episode.rule);
@@ -125,7 +138,7 @@ pub(crate) fn resolve(state: &mut State, id: &str) {
     if state.episodes.get(id).is_some_and(|e| e.cooling_since_us == 0) {
         stop_firing(state, id);
     }
-    let Some(episode) = state.episodes.get_mut(id) else { return };
+    let Some(episode) = episodes_mut(state).get_mut(id) else { return };
     episode.resolved_at_us = now;
     let (namespace, source) = (episode.namespace.clone(), episode.slo.clone());
     timeline::note(state, id, timeline::event(now, EpisodeEventKind::Resolved));
@@ -135,7 +148,7 @@ pub(crate) fn resolve(state: &mut State, id: &str) {
 
 /// Ends an episode whose problem may go on, and records why.
 pub(crate) fn end(state: &mut State, id: &str, ending: Ending) {
-    if let Some(episode) = state.episodes.get_mut(id).filter(|episode| !episode.is_over()) {
+    if let Some(episode) = episodes_mut(state).get_mut(id).filter(|episode| !episode.is_over()) {
         episode.ending = ending as i32;
     }
     resolve(state, id);
@@ -151,7 +164,7 @@ pub(crate) fn replace(
 ) -> String {
     let old = state.episodes.get(&alert.episode).cloned().unwrap_or_default();
     let mut labels = old.labels;
-    labels.retain(|name, _| name != rehearsals::LABEL && !old.inherited_labels.contains(name));
+    labels.retain(|name, _| name != labels::GAME_DAY && !old.inherited_labels.contains(name));
 
     // The alert itself fires without a break, so game days must not learn of a resolve.
     let facts = std::mem::take(&mut state.current.facts);
@@ -163,47 +176,4 @@ pub(crate) fn replace(
     alert.episode.clone_from(&id);
     state.alerts.put(alert);
     id
-}
-
-/// Replaces the episode of an alert whose rule has become urgent, so that its page is routed.
-pub(crate) fn follow_severity(state: &mut State, key: &str, severity: &str) {
-    let Some(alert) = state.alerts.get(key) else { return };
-    let Some(old) = state.episodes.get(&alert.episode) else { return };
-    let is_raised = severity::is_urgent(severity) && !old.is_urgent();
-    if is_raised && old.is_acute() && alert.state() == AlertState::Firing {
-        let found =
-            Found { evidence: old.evidence.clone().unwrap_or_default(), outage: old.outage };
-        let alert = AlertRecord { severity_text: severity.to_owned(), ..alert.clone() };
-        replace(state, alert, Ending::Replaced, found);
-    }
-}
-
-/// Removes the oldest episodes beyond [`EPISODES_KEPT`]. Episodes that fire, or that a receiver
-/// still has to be told about, stay. A closed incident goes as a whole, or it would shrink.
-fn trim(state: &mut State) {
-    let surplus = state.episodes.len().saturating_sub(EPISODES_KEPT);
-    if surplus == 0 {
-        return;
-    }
-    let is_done =
-        |e: &&EpisodeRecord| e.resolved_at_us != 0 && !e.calming && outbox::settled(state, &e.id);
-    let (mut old, kept): (Vec<_>, Vec<_>) = state.episodes.iter().partition(is_done);
-    old.sort_unstable_by_key(|episode| episode.number);
-    let mut whole = BTreeSet::new();
-    if !old.is_empty() {
-        // For each incident with an episode that stays: whether the incident is open.
-        let mut staying: BTreeMap<u64, bool> = BTreeMap::new();
-        for episode in kept {
-            *staying.entry(episode.incident).or_default() |= !episode.is_over();
-        }
-        old.retain(|episode| staying.get(&episode.incident) != Some(&false));
-        whole.extend(old.iter().take(surplus).map(|episode| episode.incident));
-        whole.retain(|incident| !staying.contains_key(incident));
-    }
-    let gone =
-        old.iter().enumerate().filter(|(at, e)| *at < surplus || whole.contains(&e.incident));
-    for id in gone.map(|(_, episode)| episode.id.clone()).collect::<Vec<_>>() {
-        outbox::forget(state, &id);
-        state.episodes.remove(&id);
-    }
 }

@@ -23,6 +23,10 @@ pub(crate) const BUDGET_BURN: &str = "ProbityErrorBudgetBurn";
 /// them: its alerts would then match the silences of another source.
 const SOURCES: [&str; 5] = ["probe", "target", "slo", "prober", "member"];
 
+/// The label with the name of the game day. It gives a rehearsal its own identity in Alertmanager,
+/// and its own group in a route.
+pub(crate) const GAME_DAY: &str = "game_day";
+
 /// The label that tells the groups of an SLO apart.
 pub(crate) const GROUP: &str = "slo_group";
 

@@ -1,8 +1,18 @@
-//! The stored firings of alerts, with their labels, names and timelines.
+//! Episodes, the stored firings of alerts, with their labels, names and timelines.
+//!
+//! Only this folder can change an episode (`permit.rs`). `episodes.rs` opens and ends one,
+//! `observations.rs` adds what is seen of its failure, and `decisions.rs` stores what the later
+//! stages decide about it.
 
-pub mod course;
-pub(crate) mod episodes;
+pub(crate) mod catalog;
+pub(super) mod decisions;
+pub(crate) mod definitions;
+pub(super) mod episodes;
+pub mod failure;
 pub mod firings;
 pub(crate) mod labels;
 pub(crate) mod named;
-pub(crate) mod timeline;
+pub(crate) mod observations;
+mod permit;
+mod retention;
+pub(super) mod timeline;

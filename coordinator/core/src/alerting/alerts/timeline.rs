@@ -4,6 +4,7 @@
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
+use super::permit::episodes_mut;
 use crate::state::State;
 use crate::table::pair_key;
 
@@ -41,7 +42,7 @@ pub(crate) fn delivery(at_us: i64, kind: EpisodeEventKind, receiver: &str) -> Ep
 
 /// Adds an entry to the timeline of the episode `id`.
 pub(crate) fn note(state: &mut State, id: &str, event: EpisodeEvent) {
-    let Some(episode) = state.episodes.get_mut(id) else { return };
+    let Some(episode) = episodes_mut(state).get_mut(id) else { return };
     if episode.timeline.len() >= EVENTS_KEPT {
         episode.timeline.remove(EVENTS_KEPT / 2);
     }

@@ -6,9 +6,10 @@ use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key, severity};
 
-use super::table::{BuiltInAlert, PROBER_NAMESPACE};
-use crate::alerting::urgent::UrgentReceivers;
-use crate::alerting::{episodes, routes};
+use crate::alerting::alerts::catalog::{BuiltInAlert, PROBER_NAMESPACE};
+use crate::alerting::alerts::episodes;
+use crate::alerting::recipients::routes;
+use crate::alerting::recipients::urgent::UrgentReceivers;
 use crate::state::State;
 use crate::table::Record;
 

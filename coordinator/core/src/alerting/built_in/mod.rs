@@ -1,12 +1,11 @@
-//! Probity's own alerts. `table.rs` lists them, and `firing.rs` fires and resolves them. The other
-//! modules decide when that happens, for the alerts that need more than a call.
+//! Probity's own alerts. `alerts/catalog.rs` lists them, and `firing.rs` fires and resolves them.
+//! The other modules decide when that happens, for the alerts that need more than a call.
 
 pub(crate) mod blind;
 mod firing;
 pub mod no_quorum;
-pub(crate) mod past_outages;
-pub(crate) mod table;
+pub(crate) mod past_tickets;
 pub(crate) mod warnings;
 
+pub(crate) use crate::alerting::alerts::catalog::BuiltInAlert;
 pub(crate) use firing::{namespace_to_page, namespaces_to_page, open, resolve};
-pub(crate) use table::BuiltInAlert;

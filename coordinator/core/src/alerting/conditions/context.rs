@@ -11,8 +11,9 @@ use probity_proto::times::MINUTE_US;
 use probity_proto::v1::alert_context::{Change, GameDay, Maintenance};
 use probity_proto::v1::*;
 
-use crate::alerting::annotations::is_note;
-use crate::alerting::{AlertSource, HasSource, dependents, watched};
+use crate::alerting::conditions::annotations::is_note;
+use crate::alerting::conditions::{dependencies, watched};
+use crate::alerting::{AlertSource, HasSource};
 use crate::state::{State, resource_key, slos};
 use crate::table::path_key;
 use crate::{maintenance, slo};
@@ -50,7 +51,7 @@ pub(crate) fn around(state: &State, alert: &AlertRecord, start_us: i64) -> Alert
     let probe_resource =
         state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, probe));
     let window = slo.or(probe_resource).and_then(|r| maintenance::running_for(state, r).next());
-    let window = window.or_else(|| dependents::window_of_dependency(state, namespace, probe));
+    let window = window.or_else(|| dependencies::window_of_dependency(state, namespace, probe));
     let subjects = match probe_resource {
         Some(probe) => subjects_of(state, probe),
         None => slo.into_iter().flat_map(subjects_of_slo).collect(),

@@ -14,10 +14,15 @@ use probity_proto::v1::*;
 use prost::Message;
 
 use super::findings;
-use crate::alerting::outages::subjects;
-use crate::alerting::probe_alerts::evidence::{certificate_expires_us, count_slow, runs_of};
-use crate::alerting::probe_alerts::{returning, warnings};
-use crate::alerting::{HasSource, context, course, outage};
+use crate::alerting::HasSource;
+use crate::alerting::alerts::episodes::Found;
+use crate::alerting::alerts::failure;
+use crate::alerting::conditions::context;
+use crate::alerting::conditions::probe_alerts::evidence::{
+    certificate_expires_us, count_slow, runs_of,
+};
+use crate::alerting::conditions::probe_alerts::{returning, warnings};
+use crate::alerting::outages::{outage, subjects};
 use crate::checks::looks;
 use crate::checks::{assign, verdict};
 use crate::slo::{self, bad_runs, buckets, burn, policy};
@@ -30,21 +35,6 @@ use crate::table::{pair_key, path_key};
 const REASONS_MAX: usize = 2;
 /// Maximum number of votes whose run details are decoded. A probe can have thousands of votes.
 const VOTERS_DECODED_MAX: usize = 100;
-
-/// What is known when an alert fires.
-#[derive(Debug, Clone)]
-pub(crate) struct Found {
-    pub(crate) evidence: AlertEvidence,
-    pub(crate) outage: Option<BadRuns>,
-}
-
-impl From<Problem> for Found {
-    /// For a problem that is not about the runs of a probe.
-    fn from(problem: Problem) -> Found {
-        let evidence = AlertEvidence { problem: Some(problem), ..AlertEvidence::default() };
-        Found { evidence, outage: None }
-    }
-}
 
 /// Gathers the evidence for a burn rate alert, which `outage` has fired.
 pub(crate) fn of_burn(
@@ -154,7 +144,7 @@ pub(crate) fn present(state: &State, episode: &EpisodeRecord) -> Option<AlertEvi
     }
     measure(state, &episode.namespace, episode, episode.outage.as_ref(), &mut evidence);
     if let Some(Problem::Burn(burn)) = &evidence.problem
-        && course::has_spread(episode)
+        && failure::has_spread(episode)
     {
         evidence.observed = observe_spread(state, episode, burn).or(evidence.observed);
     }

@@ -9,7 +9,8 @@ use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
 use super::view::{self, Incident};
-use crate::alerting::course::{self, Course};
+use crate::alerting::alerts::decisions;
+use crate::alerting::alerts::failure::{self, HasFailure};
 use crate::alerting::outages::subjects;
 use crate::state::State;
 use crate::table::Record;
@@ -60,15 +61,13 @@ pub(super) fn pass_on(state: &mut State, new: &BTreeSet<u64>) {
     }
     let mut covered = Vec::new();
     for incident in view::all(state).values() {
-        let coverage = Coverage::of(incident, course::acknowledged_until_us);
+        let coverage = Coverage::of(incident, failure::acknowledged_until_us);
         for episode in incident.open().filter(|episode| new.contains(&episode.number)) {
             let by = coverage.covering(episode);
             covered.extend(by.map(|by| (episode.key(), by.acknowledgement.clone())));
         }
     }
     for (key, acknowledgement) in covered {
-        if let Some(episode) = state.episodes.get_mut(&key) {
-            episode.acknowledgement = acknowledgement;
-        }
+        decisions::acknowledge(state, &key, acknowledgement);
     }
 }

@@ -9,10 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::v1::*;
 
+use super::coverage;
+use super::together::{self, IsExcused};
 use super::topics::{self, Topic};
 use super::view::{self, Incident, current_number};
-use super::{coverage, dependencies, together};
-use crate::alerting::course::{Course, TOGETHER_US};
+use crate::alerting::alerts::decisions::{self, Place};
+use crate::alerting::alerts::failure::{HasFailure, TOGETHER_US};
+use crate::alerting::conditions::dependencies;
 use crate::checks;
 use crate::state::facts::Fact;
 use crate::state::{Rule, State};
@@ -22,7 +25,7 @@ use crate::table::{Key, Record};
 const LATE_JOIN_US: i64 = 120 * 1_000_000;
 
 /// Finds the incidents of the episodes that this command has opened.
-pub(crate) fn update(state: &mut State) {
+pub(crate) fn update(state: &mut State, is_excused: IsExcused) {
     let has_fired = state.current.facts.iter().any(|fact| matches!(fact, Fact::AlertFired { .. }));
     if !has_fired && !state.current.has_quiet_episodes {
         return;
@@ -30,16 +33,16 @@ pub(crate) fn update(state: &mut State) {
     let new = join_by_topic(state);
     join_causes(state);
     if state.follows(Rule::OneKeyPerTrouble) {
-        join_together(state, &new);
+        join_together(state, &new, is_excused);
     }
     mark_consequences(state);
     coverage::pass_on(state, &new);
 }
 
 /// Merges the incidents that began at one time.
-fn join_together(state: &mut State, new: &BTreeSet<u64>) {
+fn join_together(state: &mut State, new: &BTreeSet<u64>, is_excused: IsExcused) {
     let mut merged = BTreeMap::new();
-    for (first, later) in together::pairs(state, new) {
+    for (first, later) in together::pairs(state, new, is_excused) {
         let (first, later) = (follow(&merged, first), follow(&merged, later));
         if first != later {
             merged.insert(first.max(later), first.min(later));
@@ -57,13 +60,6 @@ fn join_together(state: &mut State, new: &BTreeSet<u64>) {
 /// The number of an incident after the merges so far.
 fn follow(merged: &BTreeMap<u64, u64>, number: u64) -> u64 {
     std::iter::successors(Some(number), |n| merged.get(n).copied()).last().unwrap_or(number)
-}
-
-/// Where an episode belongs.
-#[derive(Clone, Copy)]
-struct Place {
-    incident: u64,
-    is_consequence: bool,
 }
 
 /// The incidents that take further episodes, by topic and number. Each has the latest time at which
@@ -124,12 +120,7 @@ fn join_by_topic(state: &mut State) -> BTreeSet<u64> {
 
 fn put(state: &mut State, places: Vec<(Key, Place)>) {
     for (key, place) in places {
-        let Some(episode) = state.episodes.get_mut(&key) else { continue };
-        match episode.continued_in {
-            0 => episode.incident = place.incident,
-            _ => episode.continued_in = place.incident,
-        }
-        episode.is_consequence = place.is_consequence;
+        decisions::place_in_incident(state, &key, place);
     }
 }
 

@@ -8,8 +8,11 @@ use std::collections::BTreeMap;
 
 use probity_proto::v1::*;
 
+use crate::alerting::HasSource;
+use crate::alerting::alerts::decisions::{self, Place};
+use crate::alerting::alerts::{observations, timeline};
 use crate::alerting::incidents::topics::{self, Topic};
-use crate::alerting::{HasSource, outage, timeline};
+use crate::alerting::outages::outage;
 use crate::state::State;
 use crate::table::{Key, Record, pair_prefix};
 
@@ -30,18 +33,10 @@ pub(crate) fn type_alerts(state: &mut State) {
             row.first_delivered_at_us = row.delivered_at_us;
         }
     }
-    for mut episode in state.episodes.iter().cloned().collect::<Vec<_>>() {
-        episode.source = Some(episode.source().record());
-        episode.outage = episode.outage.or_else(|| outage::reconstruct(state, &episode));
-        if episode.evidence.is_some() {
-            episode.summary.clear();
-            for name in std::mem::take(&mut episode.written_for_older) {
-                episode.annotations.remove(&name);
-            }
-        } else {
-            episode.timeline = stored_timeline(state, &episode);
-        }
-        state.episodes.put(episode);
+    for episode in state.episodes.iter().cloned().collect::<Vec<_>>() {
+        let runs = episode.outage.or_else(|| outage::reconstruct(state, &episode));
+        let events = stored_timeline(state, &episode);
+        observations::convert_to_facts(state, &episode.id, runs, events);
     }
 }
 
@@ -85,9 +80,7 @@ pub(crate) fn form_incidents(state: &mut State) {
         joined.push((episode.key(), incident));
     }
     for (key, incident) in joined {
-        if let Some(episode) = state.episodes.get_mut(&key) {
-            episode.incident = incident;
-        }
+        decisions::place_in_incident(state, &key, Place { incident, is_consequence: false });
     }
 }
 

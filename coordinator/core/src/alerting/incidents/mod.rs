@@ -5,10 +5,7 @@
 //! incident (`joining.rs`, `together.rs`). `coverage.rs` says how far an acknowledgement reaches,
 //! and `view.rs` derives the rest.
 
-pub(crate) mod acknowledgements;
-pub mod annotations;
 pub(super) mod coverage;
-pub mod dependencies;
 pub(crate) mod joining;
 pub(crate) mod migration;
 pub mod news;
@@ -16,4 +13,5 @@ mod together;
 pub(crate) mod topics;
 mod view;
 
+pub use crate::alerting::conditions::dependencies;
 pub use view::{Incident, all, current_number, find, of_episode, own_number};

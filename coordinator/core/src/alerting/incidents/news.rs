@@ -5,14 +5,11 @@
 //! kept longer than its incident, so each item stores the name of its probe itself.
 
 use probity_proto::times::DAY_US;
-use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key};
 
-use crate::alerting::course::Course;
-use crate::alerting::{AlertSource, HasSource};
+pub use crate::alerting::alerts::definitions::probe_of;
 use crate::refusal::refused;
-use crate::slo;
 use crate::state::{State, audit, resource_key};
 use crate::table::Record;
 
@@ -29,27 +26,6 @@ const CURRENT_DAYS_MAX: u64 = 31;
 /// first.
 pub fn of_namespace<'a>(state: &'a State, namespace: &str) -> Vec<&'a NewsRecord> {
     state.news.prefix(&key::prefix(&[namespace])).collect()
-}
-
-/// The name of the probe that an incident is about.
-pub fn probe_of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Option<&'a str> {
-    match episode.source() {
-        AlertSource::Slo(name) => {
-            let probe = match episode.evidence.as_ref().and_then(|e| e.problem.as_ref()) {
-                // A past incident keeps its probe when the SLO changes.
-                Some(Problem::Burn(burn)) if episode.is_over() => &burn.probe,
-                _ => &slo::find(state, &episode.namespace, name)?.1.probe,
-            };
-            Some(probe.as_str()).filter(|probe| !probe.is_empty())
-        }
-        AlertSource::Probe { probe, .. } => Some(probe),
-        AlertSource::Prober(_)
-        | AlertSource::Fleet
-        | AlertSource::Member(_)
-        | AlertSource::Drills(_)
-        | AlertSource::Scenario(_)
-        | AlertSource::Targets(_) => None,
-    }
 }
 
 /// Adds, corrects or withdraws an incident update on the public status page.

@@ -12,10 +12,14 @@ use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
 use super::view::current_number;
+use crate::alerting::alerts::failure::{HasFailure, TOGETHER_US};
 use crate::alerting::conditions::findings::shared_part;
-use crate::alerting::course::{Course, TOGETHER_US};
-use crate::alerting::{after_maintenance, routes};
+use crate::alerting::recipients::routes;
 use crate::state::State;
+
+/// Tells whether a maintenance or a silence mutes an episode. The caller supplies it, because
+/// silences in turn refer to incidents.
+pub(crate) type IsExcused = fn(&State, &EpisodeRecord) -> bool;
 
 /// Only alerts that are equal in all of this are compared.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -40,11 +44,11 @@ fn class(episode: &EpisodeRecord) -> Option<Class<'_>> {
 fn are_together(first: &EpisodeRecord, later: &EpisodeRecord) -> bool {
     let apart_us = (first.onset() - later.onset()).abs().min(later.fired_at_us - first.fired_at_us);
     apart_us <= TOGETHER_US
-        || first.is_acute() && shared_part(first).is_some_and(|p| Some(p) == shared_part(later))
+        || first.is_ongoing() && shared_part(first).is_some_and(|p| Some(p) == shared_part(later))
 }
 
 /// Returns the pairs of incidents that must merge because of the episodes numbered `new`.
-pub(super) fn pairs(state: &State, new: &BTreeSet<u64>) -> Vec<(u64, u64)> {
+pub(super) fn pairs(state: &State, new: &BTreeSet<u64>, is_excused: IsExcused) -> Vec<(u64, u64)> {
     let mut open: Vec<_> = state.episodes.iter().filter_map(|e| Some((class(e)?, e))).collect();
     open.sort_unstable_by_key(|(_, episode)| episode.number);
     let mut seen = BTreeSet::new();
@@ -53,7 +57,7 @@ pub(super) fn pairs(state: &State, new: &BTreeSet<u64>) -> Vec<(u64, u64)> {
     let mut pairs = Vec::new();
     for (class, episode) in open {
         // A muted failure is not on the page, so nobody who acknowledges that page knows of it.
-        let is_muted = episode.routed_at_us == 0 && after_maintenance::is_excused(state, episode);
+        let is_muted = episode.routed_at_us == 0 && is_excused(state, episode);
         if is_muted || !seen.insert((current_number(episode), class.is_urgent, class.namespace)) {
             continue;
         }

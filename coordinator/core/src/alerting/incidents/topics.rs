@@ -2,7 +2,7 @@
 
 use probity_proto::v1::EpisodeRecord;
 
-use crate::alerting::{labels, news};
+use crate::alerting::alerts::{definitions, labels};
 use crate::slo;
 use crate::state::State;
 
@@ -38,7 +38,7 @@ pub(crate) fn of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Vec<Topic<
     if let Some(inheritance) = &episode.inheritance {
         return vec![Topic::Other { namespace, name: &inheritance.round, alert_name }];
     }
-    let probe = news::probe_of(state, episode);
+    let probe = definitions::probe_of(state, episode);
     if ![labels::PROBE_DOWN, labels::PROBE_SLOW, labels::BUDGET_BURN].contains(&alert_name) {
         return vec![Topic::Other { namespace, name: probe.unwrap_or(&episode.slo), alert_name }];
     }

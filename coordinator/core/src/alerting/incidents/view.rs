@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
-use crate::alerting::course::{self, Course};
-use crate::alerting::news;
-use crate::alerting::outage::{self, Outage};
+use crate::alerting::alerts::definitions;
+use crate::alerting::alerts::failure::{self, HasFailure};
+use crate::alerting::outages::outage::{self, Outage};
 use crate::state::State;
 
 /// The episodes of one incident. There is at least one.
@@ -102,7 +102,7 @@ impl<'a> Incident<'a> {
 
     /// The episodes whose alerts are open, and whose failures are not over.
     pub fn open(&self) -> impl Iterator<Item = &'a EpisodeRecord> + use<'a, '_> {
-        self.current().filter(|episode| episode.is_acute())
+        self.current().filter(|episode| episode.is_ongoing())
     }
 
     /// The episode that shows best how bad the incident is: an open one before a resolved one, and
@@ -122,7 +122,7 @@ impl<'a> Incident<'a> {
     pub fn resolved_at_us(&self) -> Option<i64> {
         // An alert that was taken over kept the incident open at least during its outages.
         let left = self.current().flat_map(|e| &e.left_outages).map(|runs| runs.first_good_us);
-        let ends: Vec<i64> = self.current().map(Course::over_since).collect::<Option<_>>()?;
+        let ends: Vec<i64> = self.current().map(HasFailure::over_since).collect::<Option<_>>()?;
         Some(ends.into_iter().chain(left).max().unwrap_or(self.opened_at_us()))
     }
 
@@ -140,7 +140,7 @@ impl<'a> Incident<'a> {
     pub fn probe_outages(&self, state: &'a State) -> BTreeMap<(&'a str, &'a str), Outage> {
         let mut by_probe: BTreeMap<_, Vec<&EpisodeRecord>> = BTreeMap::new();
         for episode in self.current() {
-            if let Some(probe) = news::probe_of(state, episode) {
+            if let Some(probe) = definitions::probe_of(state, episode) {
                 by_probe.entry((episode.namespace.as_str(), probe)).or_default().push(episode);
             }
         }
@@ -154,7 +154,7 @@ impl<'a> Incident<'a> {
             return None;
         }
         let newest = |episodes: &mut dyn Iterator<Item = &'a EpisodeRecord>| {
-            episodes.filter_map(course::acknowledged_in_time).max_by_key(|a| a.at_us)
+            episodes.filter_map(failure::acknowledged_in_time).max_by_key(|a| a.at_us)
         };
         newest(&mut self.open()).or_else(|| newest(&mut self.current()))
     }

@@ -8,8 +8,9 @@ use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
+use crate::alerting::muting::{dependents, silences};
 use crate::alerting::outages::{ending, subjects};
-use crate::alerting::{AlertSource, HasSource, dependents, silences};
+use crate::alerting::{AlertSource, HasSource};
 use crate::slo::fault_periods;
 use crate::state::State;
 use crate::{maintenance, slo};

@@ -6,25 +6,11 @@ use probity_proto::times::MINUTE_US;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key};
 
-use crate::alerting::course::Course;
-use crate::alerting::incidents::dependencies;
-use crate::alerting::news;
+use crate::alerting::alerts::definitions;
+use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::conditions::dependencies::{self, selected_by};
 use crate::state::State;
 use crate::{checks, maintenance};
-
-/// The probes that `probe` depends on, and that a maintenance of `namespace` selects.
-fn selected_by<'a>(
-    state: &'a State,
-    spec: &MaintenanceSpec,
-    namespace: &str,
-    probe: (&str, &str),
-) -> Vec<&'a Resource> {
-    let needed = dependencies::of_probe(state, probe.0, probe.1).into_iter();
-    let needed = needed.filter(|(of, _)| *of == namespace);
-    let kind = ResourceKind::Probe.name();
-    let needed = needed.filter_map(|(of, name)| maintenance::find(state, kind, of, name));
-    needed.filter(|needed| maintenance::selects(spec, needed)).collect()
-}
 
 /// Returns the running window that holds back an episode: its own, or that of a dependency.
 pub(crate) fn hold<'a>(
@@ -36,7 +22,7 @@ pub(crate) fn hold<'a>(
     }
     let namespace = episode.namespace.as_str();
     let runs = episode.outage?;
-    let probe = news::probe_of(state, episode)?;
+    let probe = definitions::probe_of(state, episode)?;
     let windows = maintenance::running(state, namespace).filter(|(window, spec)| {
         if !spec.suppress_dependents || episode.onset() < window.start_us {
             return false;
@@ -77,17 +63,6 @@ pub(crate) fn recheck(state: &mut State) {
         .filter(|window| window.spec.as_ref().is_some_and(|spec| spec.suppress_dependents));
     let prefixes: Vec<String> = covering.map(|window| key::prefix(&[&window.namespace])).collect();
     state.current.held_alerts.extend(prefixes);
-}
-
-/// Returns a running window of a probe that `probe` depends on, for the text of its alerts.
-pub(crate) fn window_of_dependency<'a>(
-    state: &'a State,
-    namespace: &str,
-    probe: &str,
-) -> Option<&'a MaintenanceWindowRecord> {
-    let found = maintenance::running(state, namespace)
-        .find(|(_, spec)| !selected_by(state, spec, namespace, (namespace, probe)).is_empty());
-    found.map(|(window, _)| window)
 }
 
 /// The stored probes of all namespaces that depend on those of a maintenance, and are not in it.

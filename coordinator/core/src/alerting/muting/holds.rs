@@ -15,10 +15,11 @@ use std::fmt;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
+use crate::alerting::alerts::decisions;
+use crate::alerting::conditions::rehearsals;
+use crate::alerting::muting::{after_maintenance, dependents, silences, stop};
 use crate::alerting::outages::ending;
-use crate::alerting::{
-    AlertSource, HasSource, after_maintenance, dependents, outbox, rehearsals, silences, stop,
-};
+use crate::alerting::{AlertSource, HasSource, outbox};
 use crate::maintenance;
 use crate::state::State;
 use crate::table::Key;
@@ -230,12 +231,10 @@ pub(crate) fn update(state: &mut State, namespace: &str) {
     for (_, id) in episodes {
         let Some(episode) = state.episodes.get(&id) else { continue };
         let is_excused = after_maintenance::is_excused(state, episode);
-        if is_excused != episode.held_by_maintenance {
-            state
-                .episodes
-                .get_mut(&id)
-                .into_iter()
-                .for_each(|e| e.held_by_maintenance = is_excused);
+        if is_excused && !episode.held_by_maintenance {
+            decisions::excuse(state, &id);
+        } else if !is_excused && episode.held_by_maintenance {
+            decisions::end_excuse(state, &id);
         }
         note_hold(state, &id);
     }
@@ -244,16 +243,12 @@ pub(crate) fn update(state: &mut State, namespace: &str) {
 /// Stores whether an episode is held. While an alert cools down, its problem seems over, so
 /// a notification would come too late.
 fn note_hold(state: &mut State, id: &str) {
-    let now = state.now();
     let Some(episode) = state.episodes.get(id) else { return };
     let is_held = episode.cooling_since_us != 0 || !of_episode(state, episode).is_empty();
-    let routed_at_us =
-        if episode.routed_at_us == 0 && !is_held { now } else { episode.routed_at_us };
-    if (episode.held, episode.routed_at_us) != (is_held, routed_at_us)
-        && let Some(episode) = state.episodes.get_mut(id)
-    {
-        episode.held = is_held;
-        episode.routed_at_us = routed_at_us;
+    if is_held && !episode.held {
+        decisions::hold(state, id);
+    } else if !is_held && (episode.held || episode.routed_at_us == 0) {
+        decisions::release(state, id);
     }
 }
 

@@ -10,9 +10,10 @@ use probity_proto::times::MINUTE_US;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
-use crate::alerting::course::Course;
-use crate::alerting::routes::{self, TimedRoute};
-use crate::alerting::{rehearsals, undelivered};
+use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::conditions::rehearsals;
+use crate::alerting::outbox::undelivered;
+use crate::alerting::recipients::routes::{self, TimedRoute};
 use crate::state::State;
 use crate::table::{pair_key, path_key};
 

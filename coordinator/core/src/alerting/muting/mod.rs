@@ -6,7 +6,5 @@ pub mod dependents;
 pub mod holds;
 pub mod hours;
 pub(crate) mod outlasting;
-pub(crate) mod rehearsals;
 pub mod silences;
 pub mod stop;
-pub(crate) mod watched;

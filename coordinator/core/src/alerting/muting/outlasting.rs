@@ -4,9 +4,10 @@
 
 use probity_proto::v1::*;
 
-use crate::alerting::course::Course;
-use crate::alerting::evidence::Found;
-use crate::alerting::{context, episodes, rehearsals};
+use crate::alerting::alerts::decisions;
+use crate::alerting::alerts::episodes::Found;
+use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::conditions::{context, firing, rehearsals};
 use crate::state::{State, events};
 use crate::table::path_key;
 
@@ -16,7 +17,7 @@ pub(crate) fn update(state: &mut State) {
         return;
     }
     let (mut is_any_open, mut explained, mut outlasted) = (false, Vec::new(), Vec::new());
-    for episode in state.episodes.iter().filter(|episode| episode.is_acute()) {
+    for episode in state.episodes.iter().filter(|episode| episode.is_ongoing()) {
         let (Some(rehearsal), Some(runs)) = (&episode.rehearsal, &episode.outage) else { continue };
         is_any_open = true;
         let day = state.game_days.get(&path_key([&episode.namespace, &rehearsal.game_day]));
@@ -35,22 +36,16 @@ pub(crate) fn update(state: &mut State) {
         state.meta_mut().has_rehearsals = false;
     }
     for (id, until_us) in explained {
-        if let Some(rehearsal) = rehearsal_mut(state, &id) {
-            rehearsal.explained_until_us = until_us;
-        }
+        decisions::extend_rehearsal(state, &id, until_us);
     }
     outlasted.into_iter().for_each(|episode| reopen(state, episode));
-}
-
-fn rehearsal_mut<'a>(state: &'a mut State, id: &str) -> Option<&'a mut Rehearsal> {
-    state.episodes.get_mut(id)?.rehearsal.as_mut()
 }
 
 /// Replaces an episode by a new one. A later game day can claim the new episode in turn.
 fn reopen(state: &mut State, old: EpisodeRecord) {
     let alert = state.alerts.get(&path_key([&old.namespace, &old.slo, &old.rule])).cloned();
-    let (Some(alert), Some(rehearsal)) = (alert, rehearsal_mut(state, &old.id)) else { return };
-    rehearsal.outlasted = true;
+    let (Some(alert), Some(rehearsal)) = (alert, &old.rehearsal) else { return };
+    decisions::outlast_rehearsal(state, &old.id);
     let subject = format!("GameDay/{}", rehearsal.game_day);
     let message = format!("its faults no longer explain the alert {}/{}", old.slo, old.rule);
     events::record(state, "gameday", &old.namespace, &subject, message);
@@ -59,5 +54,5 @@ fn reopen(state: &mut State, old: EpisodeRecord) {
     let context = outage.map(|runs| context::around(state, &alert, runs.first_us));
     let evidence = AlertEvidence { context, ..old.evidence.unwrap_or_default() };
     // Readers get this end too, because its words say that the exercise has become real.
-    episodes::replace(state, alert, Ending::Recovered, Found { evidence, outage });
+    firing::replace(state, alert, Ending::Recovered, Found { evidence, outage });
 }

@@ -10,9 +10,12 @@ use probity_proto::key;
 use probity_proto::times::duration;
 use probity_proto::v1::*;
 
-use crate::alerting::course::{self, Course};
-use crate::alerting::named;
-use crate::alerting::{AlertSource, incidents, labels, probe_alerts, routes};
+use crate::alerting::alerts::failure::{self, HasFailure};
+use crate::alerting::alerts::labels;
+use crate::alerting::alerts::named::named;
+use crate::alerting::conditions::probe_alerts;
+use crate::alerting::recipients::routes;
+use crate::alerting::{AlertSource, incidents};
 use crate::checks;
 use crate::refusal::refused;
 use crate::slo::{self, policy};
@@ -127,7 +130,7 @@ pub(crate) fn matching<'a>(
     silences.filter(|silence| match &silence.incident {
         None => labels::has_all(&episode.labels, &silence.r#match),
         Some(incident) => {
-            let has_spread = course::has_spread(episode) && episode.onset() > silence.from_us;
+            let has_spread = failure::has_spread(episode) && episode.onset() > silence.from_us;
             let is_own = incidents::current_number(episode) == incident.number;
             let is_relapse = incident.alerts.contains(&alert_of(episode)) && !has_spread;
             is_relapse && (is_own || incident.number == CLOSED)
@@ -170,7 +173,7 @@ fn of_incident(
     Ok(Some(silence_record::Incident {
         number: if is_closed { CLOSED } else { incident.number() },
         alerts: alerts.into_iter().take(ALERTS_MAX).collect(),
-        is_urgent: own().any(Course::is_urgent),
+        is_urgent: own().any(HasFailure::is_urgent),
     }))
 }
 

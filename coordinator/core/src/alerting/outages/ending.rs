@@ -17,7 +17,7 @@ use probity_proto::times::MINUTE_US;
 use probity_proto::v1::*;
 
 use super::subjects;
-use crate::alerting::course::Course;
+use crate::alerting::alerts::failure::HasFailure;
 use crate::checks;
 use crate::slo::{self, bad_runs, burn};
 use crate::state::State;
@@ -50,7 +50,7 @@ impl From<OutageState> for Judgement {
 pub(crate) fn judge(state: &State, outage: &OutageRecord) -> Judgement {
     let subject = subjects::of(outage);
     let episodes = || outage.episodes.iter().filter_map(|id| state.episodes.get(id));
-    let fires = episodes().any(Course::is_acute);
+    let fires = episodes().any(HasFailure::is_ongoing);
     let check = subjects::check(state, subject);
     let is_gone = match subject.kind() {
         SubjectKind::Check => check.is_none(),
@@ -71,7 +71,7 @@ pub(crate) fn judge(state: &State, outage: &OutageRecord) -> Judgement {
         let is_unknown = lacks_results(state, outage);
         return if is_unknown { OutageState::Unknown } else { OutageState::Failing }.into();
     }
-    if episodes().any(|e| e.is_acute() && subjects::burn(e).is_none()) {
+    if episodes().any(|e| e.is_ongoing() && subjects::burn(e).is_none()) {
         return OutageState::Recovering.into();
     }
     let interval_us = check.map(|c| c.interval_us).or(outage.runs.map(|runs| runs.interval_us));

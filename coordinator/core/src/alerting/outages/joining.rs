@@ -4,7 +4,7 @@
 use probity_proto::v1::*;
 
 use super::{results, subjects, worsening};
-use crate::alerting::course::Course;
+use crate::alerting::alerts::failure::HasFailure;
 use crate::checks;
 use crate::slo::bad_runs;
 use crate::state::{State, outage_key};
@@ -17,15 +17,6 @@ const PARTIAL_RELAPSES: u32 = 2;
 
 /// Lets a new episode join its outages. Returns the episodes that had to leave them.
 pub(super) fn join(state: &mut State, id: &str) -> Vec<String> {
-    if state.episodes.get(id).is_some_and(|episode| worsening::is_echo(state, episode)) {
-        state.episodes.get_mut(id).into_iter().for_each(|episode| episode.is_echo = true);
-    }
-    worsening::date_further_targets(state, id);
-    adopt(state, id)
-}
-
-/// Like [`join`], for an episode that is known to have outages.
-pub(super) fn adopt(state: &mut State, id: &str) -> Vec<String> {
     let Some(episode) = state.episodes.get(id).cloned() else { return Vec::new() };
     let found = failing_subjects(state, &episode).into_iter();
     found.flat_map(|(subject, runs)| add(state, &episode, subject, runs)).collect()

@@ -2,8 +2,8 @@
 //!
 //! Alerts come and go with their windows, and one failure can fire several. People are notified of
 //! outages instead. `results.rs` counts the runs, `ending.rs` decides when an outage is over,
-//! `joining.rs` gives each new episode its outages, and `worsening.rs` fires an open alert anew if
-//! its failure has returned or grown. A record is removed when its outage is over: `outage.rs`
+//! `joining.rs` gives each new episode its outages, and `worsening.rs` notices when
+//! a failure has returned or grown. A record is removed when its outage is over: `outage.rs`
 //! reads the history from the episodes.
 
 pub(crate) mod ending;
@@ -12,14 +12,14 @@ pub mod outage;
 pub(crate) mod period;
 pub(crate) mod results;
 pub(crate) mod subjects;
-mod worsening;
+pub(crate) mod worsening;
 
-pub(crate) use results::on_look;
 use std::collections::BTreeSet;
 
 use probity_proto::v1::*;
 
-use crate::alerting::course::Course;
+use crate::alerting::alerts::decisions;
+use crate::alerting::alerts::failure::HasFailure;
 use crate::state::State;
 use crate::table::{Key, Record};
 
@@ -31,8 +31,8 @@ pub(crate) fn next_deadline(state: &State) -> Option<i64> {
     Some(state.meta().calm_due_at_us).filter(|at| *at != 0)
 }
 
-/// Examines the outages whose alerts or results have changed, or all of them if a timer is due.
-pub(crate) fn update(state: &mut State) {
+/// The keys of the outages whose results have changed, or all of them if a timer is due.
+pub(crate) fn take_due(state: &mut State) -> BTreeSet<Key> {
     let mut keys = std::mem::take(&mut state.current.outages);
     if next_deadline(state).is_some_and(|at| at <= state.now()) {
         state.meta_mut().calm_due_at_us = 0;
@@ -43,20 +43,20 @@ pub(crate) fn update(state: &mut State) {
     for episode in touched.filter(|episode| episode.acknowledgement.is_some()) {
         keys.extend(subjects::outages_of(state, episode).map(Record::key));
     }
-    for key in &keys {
-        worsening::follow_check(state, key);
-    }
-    for id in state.current.episodes.clone() {
-        if !is_new(state, &id) {
-            worsening::follow_burn(state, &id);
-        }
-    }
-    // These include the episodes that the steps above have opened.
+    keys
+}
+
+/// Examines the outages with these keys, and those of the episodes that have changed.
+///
+/// `classify` gets each new episode just before it joins its outages, because what it is about
+/// depends on the episodes that have joined before it.
+pub(crate) fn update(state: &mut State, mut keys: BTreeSet<Key>, classify: fn(&mut State, &str)) {
     let mut changed = Vec::from_iter(std::mem::take(&mut state.current.episodes));
     changed.sort_by_cached_key(|id| state.episodes.get(id).map(|episode| episode.number));
     let mut unsettled = BTreeSet::new();
     for id in changed {
         if is_new(state, &id) {
+            classify(state, &id);
             unsettled.extend(joining::join(state, &id));
         }
         let Some(episode) = state.episodes.get(&id) else { continue };
@@ -72,7 +72,7 @@ pub(crate) fn update(state: &mut State) {
 }
 
 /// Whether an episode has fired during this command, and so has no incident yet.
-fn is_new(state: &State, id: &str) -> bool {
+pub(crate) fn is_new(state: &State, id: &str) -> bool {
     state.episodes.get(id).is_some_and(|e| e.incident == 0 && e.resolved_at_us == 0)
 }
 
@@ -81,7 +81,7 @@ pub(crate) fn migrate(state: &mut State) {
     let mut open: Vec<&EpisodeRecord> = state.episodes.iter().filter(|e| !e.is_over()).collect();
     open.sort_unstable_by_key(|episode| episode.number);
     for id in open.iter().map(|episode| episode.id.clone()).collect::<Vec<_>>() {
-        for gone in joining::adopt(state, &id).iter().chain([&id]) {
+        for gone in joining::join(state, &id).iter().chain([&id]) {
             settle(state, gone);
         }
     }
@@ -115,16 +115,15 @@ fn settle(state: &mut State, id: &str) {
     let Some(episode) = state.episodes.get(id).filter(|e| e.over_at_us == 0) else { return };
     let goes_on = subjects::outages_of(state, episode).next().is_some();
     let is_resolved = episode.resolved_at_us != 0;
-    let calming = goes_on && is_resolved;
-    let has_ended = !goes_on && (episode.calming || !is_resolved);
-    if calming == episode.calming && !has_ended {
+    let must_wait = goes_on && is_resolved && !episode.awaits_outage_end();
+    let has_ended = !goes_on && (episode.awaits_outage_end() || !is_resolved);
+    if !must_wait && !has_ended {
         return;
     }
-    let now = state.now();
     state.current.recheck_holds(&[&episode.namespace]);
-    let Some(episode) = state.episodes.get_mut(id) else { return };
-    episode.calming = calming;
     if has_ended {
-        episode.over_at_us = now;
+        decisions::mark_over(state, id);
+    } else {
+        decisions::await_outage_end(state, id);
     }
 }

@@ -12,8 +12,8 @@ pub use super::period::{Outage, Status, merge, total};
 use super::period::{is_over, keeps_returning};
 pub(crate) use super::subjects::checks_of;
 use super::{ending, subjects};
-use crate::alerting::course::Course;
-use crate::alerting::probe_alerts::evidence::rules_of;
+use crate::alerting::alerts::definitions::rules_of;
+use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::{AlertSource, HasSource};
 use crate::checks::{self, verdict};
 use crate::slo::{self, bad_runs};
@@ -37,7 +37,7 @@ pub fn periods(state: &State, episode: &EpisodeRecord) -> Vec<Outage> {
 /// Returns the newest period of failure of an episode.
 pub fn newest(state: &State, episode: &EpisodeRecord) -> Option<Outage> {
     let runs = episode.outage.or_else(|| reconstruct(state, episode))?;
-    let status = if episode.is_acute() { status(state, episode, &runs) } else { Status::Ended };
+    let status = if episode.is_ongoing() { status(state, episode, &runs) } else { Status::Ended };
     let mut newest = period(state, episode, runs, status);
     newest.is_end_seen &= episode.ending() != Ending::Deleted || runs.good_after > 0;
     Some(newest)

@@ -8,8 +8,7 @@ use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
 use super::{ending, subjects};
-use crate::alerting::conditions::{evidence, findings};
-use crate::alerting::course::Course;
+use crate::alerting::alerts::failure::HasFailure;
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::{self, verdict};
 use crate::slo::{self, bad_runs, budget, ledger};
@@ -63,31 +62,8 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     }
 }
 
-/// Examines the outages of a check after a second look. Their alerts keep its finding, which people
-/// can still read when the incident is over.
-pub(crate) fn on_look(state: &mut State, check: &str) {
-    let Some(record) = state.checks.get(check) else { return };
-    let (keys, target) = (keys_of(state, record), evidence::address(record));
-    let outages = keys.iter().filter_map(|key| state.outages.get(key));
-    let episodes = outages.flat_map(|outage| subjects::present_episodes(state, outage));
-    let open: Vec<Key> = episodes.filter(|e| e.resolved_at_us == 0).map(Record::key).collect();
-    state.current.outages.extend(keys);
-    let (looks, good_zones) = findings::of_check(state, check);
-    if looks.is_empty() {
-        return;
-    }
-    for key in open {
-        let evidence = state.episodes.get_mut(&key).and_then(|e| e.evidence.as_mut());
-        let observed = evidence.and_then(|evidence| evidence.observed.as_mut());
-        if let Some(observed) = observed.filter(|observed| observed.target == target) {
-            observed.looks.clone_from(&looks);
-            observed.good_zones.clone_from(&good_zones);
-        }
-    }
-}
-
 /// A burn alert that fires already cannot fire for a further failure. So each failure of its checks
-/// gets an outage at once, and `worsening.rs` decides whether it is worth an alert.
+/// gets an outage at once, and `renewals.rs` decides whether it is worth an alert.
 fn open_under_burn(state: &mut State, span: &SlotSpan<'_>) {
     let Some(check) = state.checks.get(&span.assignment.check) else { return };
     let failures = subjects::of_check(check, 0);

@@ -7,7 +7,7 @@ use probity_proto::key;
 use probity_proto::v1::alert_evidence::{Burn, Problem};
 use probity_proto::v1::*;
 
-use crate::alerting::course::Course;
+use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::{AlertSource, HasSource};
 use crate::state::{State, outage_key};
 use crate::{checks, slo};
@@ -54,7 +54,7 @@ pub(crate) fn burns_faster(new: &EpisodeRecord, old: &EpisodeRecord) -> bool {
 }
 
 /// The evidence of a burn alert that counts the runs of a probe.
-pub(super) fn burn_of_runs(episode: &EpisodeRecord) -> Option<&Burn> {
+pub(crate) fn burn_of_runs(episode: &EpisodeRecord) -> Option<&Burn> {
     burn(episode).filter(|burn| burn.unit() == CountUnit::Runs && !burn.probe.is_empty())
 }
 
@@ -87,7 +87,7 @@ pub(super) fn of_episode(episode: &EpisodeRecord) -> OutageSubject {
 }
 
 /// The outages of the checks whose runs a burn alert counts.
-pub(super) fn under_burn<'a>(
+pub(crate) fn under_burn<'a>(
     state: &'a State,
     episode: &EpisodeRecord,
 ) -> impl Iterator<Item = &'a OutageRecord> + use<'a> {
@@ -107,7 +107,7 @@ pub(crate) fn outages_of<'a>(
 ) -> impl Iterator<Item = &'a OutageRecord> {
     let own = state.outages.get(&outage_key(&of_episode(episode)));
     let all = own.into_iter().chain(under_burn(state, episode));
-    all.filter(|outage| episode.is_acute() || outage.episodes.contains(&episode.id))
+    all.filter(|outage| episode.is_ongoing() || outage.episodes.contains(&episode.id))
 }
 
 /// The episodes of an outage that are about its present failure.

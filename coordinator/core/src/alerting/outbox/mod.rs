@@ -20,36 +20,17 @@ use probity_proto::ResourceKind;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use crate::alerting::course::Course;
-use crate::alerting::routes::{self, Audience, Recipient, Recipients};
-use crate::alerting::stage::{Stage, Transition};
-use crate::alerting::{HasSource, hours, rehearsals, timeline};
+use crate::alerting::HasSource;
+use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::alerts::timeline;
+use crate::alerting::outbox::stage::{Stage, Transition};
+use crate::alerting::recipients::routes::{self, Audience};
 use crate::state::facts::Fact;
 use crate::state::{Rule, State, resource_key};
 use crate::table::{Key, pair_key, pair_prefix};
 
 /// How long after its end a pager is still offered an alert that it has never accepted.
 const LATE_FIRING_US: i64 = 3 * 24 * 3_600 * 1_000_000;
-
-/// Returns the notifications that these recipients of an episode lack.
-pub(crate) fn missing_rows(
-    state: &State,
-    episode: &EpisodeRecord,
-    mut recipients: Recipients,
-) -> Vec<OutboxRecord> {
-    let waiting = hours::waiting(state, episode);
-    recipients.retain(|receiver, _| !waiting.contains_key(receiver));
-    // An alert that no route delivers is not diverted either, so that its game day finds the gap.
-    if let Some(receiver) = rehearsals::diverted_to(episode).filter(|_| !recipients.is_empty()) {
-        recipients = [(receiver.clone(), Recipient::default())].into();
-    }
-    recipients.retain(|receiver, _| {
-        state.outbox.get(&pair_key(&episode.id, receiver)).is_none()
-            && !(episode.is_over() && routes::is_for_people(state, &episode.namespace, receiver))
-    });
-    let row = |(name, to): (&String, &Recipient)| new_row(state, episode, name, to.group.as_ref());
-    recipients.iter().map(row).collect()
-}
 
 /// A notification that is still held back. `route` is the route that groups it.
 pub(crate) fn new_row(
@@ -170,22 +151,6 @@ pub(crate) fn end(state: &mut State, key: &str) {
         _ => Transition::End,
     };
     advance(state, key, transition);
-}
-
-/// Whether nothing is left to send about an episode: all receivers know its newest state, need not
-/// know it, or cannot be told.
-pub(crate) fn settled(state: &State, episode: &str) -> bool {
-    of_episode(state, episode)
-        .iter()
-        .filter_map(|k| state.outbox.get(k))
-        .all(|row| row.suppressed || row.given_up || row.delivered_revision == row.revision)
-}
-
-/// Removes all notifications about an episode from the outbox.
-pub(crate) fn forget(state: &mut State, episode: &str) {
-    for key in of_episode(state, episode) {
-        state.outbox.remove(&key);
-    }
 }
 
 /// Whether a notification in the outbox is due to be sent. A `next_attempt_at_us` of 0 means that

@@ -6,7 +6,7 @@
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::OutboxRecord;
 
-use crate::alerting::routes;
+use crate::alerting::recipients::routes;
 use crate::state::State;
 
 const OVERDUE_AFTER_US: i64 = 30_000_000;

@@ -10,7 +10,8 @@
 use probity_proto::ResourceKind;
 use probity_proto::v1::*;
 
-use crate::alerting::routes::{self, Audience};
+use crate::alerting::alerts::firings;
+use crate::alerting::recipients::routes::{self, Audience};
 use crate::state::{State, events, resource_key};
 use crate::table::{Key, Record};
 
@@ -103,8 +104,7 @@ pub(crate) fn replace_earlier(state: &mut State, key: &str) {
             && row.delivered_revision == 0
             && is_undelivered(row)
     };
-    let earlier =
-        crate::alerting::firings::of_same_alert(state, new).map(|(row, _)| row).filter(is_replaced);
+    let earlier = firings::of_same_alert(state, new).map(|(row, _)| row).filter(is_replaced);
     let keys: Vec<Key> = earlier.map(Record::key).collect();
     let replaced: Vec<OutboxRecord> =
         keys.iter().filter_map(|key| state.outbox.remove(key)).collect();

@@ -6,10 +6,12 @@ use probity_proto::key;
 use probity_proto::v1::*;
 
 use super::timers::Timers;
-use crate::alerting::course::Course;
+use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::alerts::timeline;
+use crate::alerting::conditions::rehearsals;
 use crate::alerting::outages::ending;
-use crate::alerting::routes::{self, TimedRoute};
-use crate::alerting::{incidents, outbox, rehearsals, timeline};
+use crate::alerting::recipients::routes::{self, TimedRoute};
+use crate::alerting::{incidents, outbox};
 use crate::state::State;
 use crate::table::pair_key;
 

@@ -11,9 +11,11 @@ use probity_proto::v1::*;
 
 use super::lines::{Channel, Line};
 use super::timers::Timers;
-use crate::alerting::course::Course;
+use crate::alerting::HasSource;
+use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::conditions::probe_alerts;
 use crate::alerting::outages::subjects;
-use crate::alerting::{HasSource, probe_alerts, routes};
+use crate::alerting::recipients::routes;
 use crate::state::{Rule, State};
 
 const WAIT_MAX_US: u64 = 30 * SECOND_US as u64;

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use probity_proto::key;
 use probity_proto::v1::*;
 
-use crate::alerting::labels::Labels;
-use crate::alerting::routes::{self, Audience, TimedRoute};
-use crate::alerting::stage::{Stage, Transition};
+use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::alerts::labels::Labels;
+use crate::alerting::outbox::stage::{Stage, Transition};
+use crate::alerting::recipients::routes::{self, Audience, TimedRoute};
 use crate::alerting::{incidents, outbox};
 use crate::state::State;
 use crate::table::Key;
@@ -30,7 +31,7 @@ impl Line<'_> {
 
     /// Whether the receiver may have the alert, and its outage is not over.
     pub(super) fn is_open(self) -> bool {
-        self.stage().is_live() || self.stage().owes_resolve() && self.episode.calming
+        self.stage().is_live() || self.stage().owes_resolve() && self.episode.awaits_outage_end()
     }
 }
 

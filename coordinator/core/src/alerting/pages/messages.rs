@@ -20,12 +20,12 @@ use probity_proto::v1::OutageRecord;
 use super::gathering;
 use super::lines::{Channel, Line, PageKey, Step};
 use super::timers::Timers;
-use crate::alerting::course::{self, Course, TOGETHER_US};
-use crate::alerting::labels::Labels;
+use crate::alerting::alerts::failure::{self, HasFailure, TOGETHER_US};
+use crate::alerting::alerts::labels::{self, Labels};
+use crate::alerting::muting::silences;
 use crate::alerting::outages::{ending, subjects};
-use crate::alerting::routes::BY_INCIDENT;
-use crate::alerting::stage::Stage;
-use crate::alerting::{rehearsals, silences};
+use crate::alerting::outbox::stage::Stage;
+use crate::alerting::recipients::routes::BY_INCIDENT;
 use crate::state::{Rule, State};
 use crate::table::{Key, Record};
 
@@ -91,7 +91,7 @@ impl<'a> Notified<'a> {
         // An alert that has spread is news only for the targets to which it has spread.
         let is_own = |outage: &&OutageRecord| {
             outage.episodes.contains(&new.episode.id)
-                && (!course::has_spread(new.episode)
+                && (!failure::has_spread(new.episode)
                     || outage.runs.is_some_and(|runs| runs.first_us >= new.episode.onset()))
         };
         for outage in outages.filter(is_own) {
@@ -108,17 +108,17 @@ impl<'a> Notified<'a> {
         self.about(new, |old| {
             // A pager gets each relapse, because a person may have closed the key there unnoticed.
             old.row.delivered_revision != 0
-                && (old.episode.is_acute() || !self.is_pager)
+                && (old.episode.is_ongoing() || !self.is_pager)
                 && !subjects::burns_faster(new.episode, old.episode)
         })
     }
 
     /// Finds the open page that takes `new`.
-    fn taking(&self, new: Line<'a>, labels: &Labels) -> Option<&Page<'a>> {
+    fn find_page_for(&self, new: Line<'a>, labels: &Labels) -> Option<&Page<'a>> {
         // For its receivers, an outage that was muted begins when the muting ends.
         let was_muted = new.episode.routed_at_us > new.episode.fired_at_us;
         let began_us = if was_muted { new.episode.routed_at_us } else { new.episode.onset() };
-        let relapsed = self.about(new, |_| !course::has_spread(new.episode));
+        let relapsed = self.about(new, |_| !failure::has_spread(new.episode));
         self.pages.values().rfind(|page| {
             let row = page.first.row;
             let is_related =
@@ -135,7 +135,7 @@ impl<'a> Notified<'a> {
 /// Returns the steps for the rows of a channel that wait for their first message.
 pub(super) fn plan(state: &State, channel: &Channel<'_>, timers: &mut Timers) -> Vec<(Key, Step)> {
     let is_waiting = |line: &Line<'_>| {
-        line.stage() == Stage::Waiting && line.episode.is_acute() && !line.episode.held
+        line.stage() == Stage::Waiting && line.episode.is_ongoing() && !line.episode.held
     };
     let mut steps = Vec::new();
     if !channel.lines.iter().any(is_waiting) {
@@ -172,7 +172,7 @@ pub(super) fn plan(state: &State, channel: &Channel<'_>, timers: &mut Timers) ->
         }
         let mut new_key = None;
         for (line, _) in waiting {
-            let key = match notified.taking(line, &labels) {
+            let key = match notified.find_page_for(line, &labels) {
                 Some(page) => PageKey::of(page.first.row),
                 None => new_key.get_or_insert_with(|| PageKey::new(state, line, &labels)).clone(),
             };
@@ -190,7 +190,7 @@ pub(super) fn group_labels(channel: &Channel<'_>, line: Line<'_>) -> Labels {
     };
     let own = channel.route.iter().flat_map(|route| &route.group_by).map(String::as_str);
     let by_default = channel.route.is_none().then_some(BY_INCIDENT);
-    let apart = line.episode.rehearsal.as_ref().map(|_| rehearsals::LABEL);
+    let apart = line.episode.rehearsal.as_ref().map(|_| labels::GAME_DAY);
     let names = own.chain(by_default).chain(apart);
     names.filter_map(|name| Some((name.to_owned(), value(name)?))).collect()
 }

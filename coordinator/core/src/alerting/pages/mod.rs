@@ -8,6 +8,7 @@
 //! The timers follow from times in episodes and in the outbox. So a new leader neither repeats nor
 //! forgets one.
 
+pub(crate) mod acknowledgements;
 mod escalation;
 mod gathering;
 mod lines;
@@ -18,8 +19,8 @@ mod resolves;
 mod rows;
 mod timers;
 
-use crate::alerting::hours;
-use crate::alerting::routes::{self, TimedRoute};
+use crate::alerting::muting::hours;
+use crate::alerting::recipients::routes::{self, TimedRoute};
 use crate::state::State;
 use crate::table::Key;
 use lines::{Channel, Step};

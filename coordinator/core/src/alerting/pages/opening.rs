@@ -2,7 +2,8 @@
 
 use probity_proto::v1::*;
 
-use crate::alerting::{hours, routes};
+use crate::alerting::muting::hours;
+use crate::alerting::recipients::routes;
 use crate::state::State;
 use crate::table::path_key;
 

@@ -6,10 +6,11 @@ use probity_proto::key;
 use probity_proto::v1::*;
 
 use super::timers::Timers;
-use crate::alerting::course::Course;
+use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::alerts::timeline;
 use crate::alerting::outages::ending;
-use crate::alerting::routes::{self, Audience, TimedRoute};
-use crate::alerting::{outbox, timeline};
+use crate::alerting::outbox;
+use crate::alerting::recipients::routes::{self, Audience, TimedRoute};
 use crate::state::State;
 use crate::table::pair_key;
 

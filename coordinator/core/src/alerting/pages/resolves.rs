@@ -10,10 +10,11 @@ use probity_proto::v1::*;
 
 use super::lines::{Channel, Line, PageKey, Step};
 use super::messages::group_labels;
-use crate::alerting::course::Course;
+use crate::alerting::alerts::definitions;
+use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::muting::holds;
 use crate::alerting::outages::subjects;
-use crate::alerting::stage::Stage;
-use crate::alerting::{holds, news};
+use crate::alerting::outbox::stage::Stage;
 use crate::state::State;
 use crate::table::{Key, Record};
 
@@ -44,7 +45,7 @@ pub(super) fn plan(state: &State, channel: &Channel<'_>) -> Vec<(Key, Step)> {
     };
     open.extend(lines().filter(|line| line.stage().owes_resolve()).filter(hands_over).map(page));
     for line in lines().filter(|line| line.stage().owes_resolve()) {
-        let waits = line.episode.calming || open.contains(&page(line));
+        let waits = line.episode.awaits_outage_end() || open.contains(&page(line));
         let step = match line.stage() {
             _ if !channel.is_pager && successor(line).is_some_and(|l| l.row.offered) => Step::Drop,
             Stage::Resolving if waits => Step::DelayResolve,
@@ -70,7 +71,7 @@ fn plan_unsent(state: &State, channel: &Channel<'_>) -> Vec<(Key, Step)> {
         return steps;
     }
     let subject = |line: &Line<'_>| {
-        let name = news::probe_of(state, line.episode).unwrap_or(&line.episode.slo);
+        let name = definitions::probe_of(state, line.episode).unwrap_or(&line.episode.slo);
         (line.incident(), name.to_owned())
     };
     let is_told = |line: &&Line<'_>| line.row.offered || !line.episode.is_over();

@@ -6,16 +6,34 @@ use std::collections::BTreeSet;
 use probity_proto::key;
 use probity_proto::v1::*;
 
-use crate::alerting::course::Course;
+use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::conditions::rehearsals;
+use crate::alerting::muting::{holds, hours};
 use crate::alerting::outages::ending;
-use crate::alerting::routes::{self, Audience};
-use crate::alerting::stage::Stage;
-use crate::alerting::{holds, hours, outbox, recipients};
+use crate::alerting::outbox;
+use crate::alerting::outbox::stage::Stage;
+use crate::alerting::recipients::routes::{self, Audience, Recipient};
+use crate::alerting::recipients::{self};
 use crate::state::State;
 use crate::table::{Key, Record, pair_key};
 
+/// Returns the notifications that the recipients of an episode lack.
 fn missing_rows(state: &State, episode: &EpisodeRecord) -> Vec<OutboxRecord> {
-    outbox::missing_rows(state, episode, recipients::of_episode(state, episode))
+    let mut recipients = recipients::of_episode(state, episode);
+    let waiting = hours::waiting(state, episode);
+    recipients.retain(|receiver, _| !waiting.contains_key(receiver));
+    // An alert that no route delivers is not diverted either, so that its game day finds the gap.
+    if let Some(receiver) = rehearsals::diverted_to(episode).filter(|_| !recipients.is_empty()) {
+        recipients = [(receiver.clone(), Recipient::default())].into();
+    }
+    recipients.retain(|receiver, _| {
+        state.outbox.get(&pair_key(&episode.id, receiver)).is_none()
+            && !(episode.is_over() && routes::is_for_people(state, &episode.namespace, receiver))
+    });
+    let row = |(name, to): (&String, &Recipient)| {
+        outbox::new_row(state, episode, name, to.group.as_ref())
+    };
+    recipients.iter().map(row).collect()
 }
 
 /// The receivers that an alert would get if it fired now, each with the `groupWait` of its route.
@@ -94,7 +112,7 @@ fn next(state: &State, row: &OutboxRecord, shown: &Pages<'_>) -> Option<Next> {
     let episode = state.episodes.get(&row.episode)?;
     let audience = routes::audience(state, &row.namespace, &row.receiver);
     let is_for_people = matches!(audience, Some(Audience::Pager | Audience::Readers));
-    if episode.is_acute() || !is_for_people && episode.resolved_at_us == 0 {
+    if episode.is_ongoing() || !is_for_people && episode.resolved_at_us == 0 {
         let is_unsent = row.delivered_revision == 0;
         let is_held =
             episode.held || is_for_people && is_unsent && ending::is_recovering(state, episode);
@@ -110,7 +128,7 @@ fn next(state: &State, row: &OutboxRecord, shown: &Pages<'_>) -> Option<Next> {
         && !row.given_up
         && holds::of_episode(state, episode).is_empty();
     Some(match is_untold {
-        true if episode.calming => Next::Hold,
+        true if episode.awaits_outage_end() => Next::Hold,
         true if shown.contains(&(&row.receiver, row.group)) => Next::EndUnsent,
         true => Next::EndAfterFiring,
         false => Next::End,

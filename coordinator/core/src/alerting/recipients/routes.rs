@@ -7,7 +7,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key};
 
-use crate::alerting::labels::{self, Labels};
+use crate::alerting::alerts::labels::{self, Labels};
 use crate::state::resource_change::After;
 use crate::state::{State, resource_key};
 use crate::table::Record;

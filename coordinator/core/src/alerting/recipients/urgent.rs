@@ -7,8 +7,9 @@ use probity_proto::v1::Resource;
 use probity_proto::v1::resource::Spec;
 use probity_proto::{ResourceKind, key, severity};
 
-use crate::alerting::labels::Labels;
-use crate::alerting::{matchable, routes};
+use crate::alerting::alerts::definitions;
+use crate::alerting::alerts::labels::Labels;
+use crate::alerting::recipients::routes;
 use crate::slo;
 use crate::state::State;
 use crate::state::resource_change::{After, Change};
@@ -71,9 +72,9 @@ impl UrgentReceivers {
         let after = After { state, change: &Change::default() };
         let rules = if let Some(Spec::Slo(_)) = resource.spec {
             let objectives = slo::objectives::resolve(resource, &after.lookup(&resource.namespace));
-            objectives.iter().flat_map(|one| matchable::rules_of(&after, one)).collect()
+            objectives.iter().flat_map(|one| definitions::labels_of_rules(&after, one)).collect()
         } else {
-            matchable::rules_of(&after, resource)
+            definitions::labels_of_rules(&after, resource)
         };
         for (_, labels) in rules {
             if labels.get("severity").is_some_and(|text| severity::is_urgent(text)) {

@@ -5,8 +5,8 @@ use probity_proto::v1::EpisodeRecord;
 
 use super::routes::{self, Recipient, Recipients};
 use super::urgent::UrgentReceivers;
-use crate::alerting::built_in::table;
-use crate::alerting::labels::Labels;
+use crate::alerting::alerts::catalog;
+use crate::alerting::alerts::labels::Labels;
 use crate::state::State;
 use crate::state::resource_change::{After, Change};
 
@@ -14,11 +14,11 @@ use crate::state::resource_change::{After, Change};
 ///
 /// These are the receivers of the routes that match. If there are none, a page about a coordinator
 /// goes to all who rely on it: the receivers that the urgent alerts of its namespace would reach.
-pub(super) fn of(after: &After<'_>, namespace: &str, labels: &Labels) -> Recipients {
+pub(crate) fn of(after: &After<'_>, namespace: &str, labels: &Labels) -> Recipients {
     let state = after.state;
     let routed = routes::recipients(state, &routes::matching(after, namespace, labels));
     let is_own_page = labels.get("severity").is_some_and(|text| severity::is_urgent(text))
-        && table::is_about_member(labels);
+        && catalog::is_about_member(labels);
     if !routed.is_empty() || !is_own_page {
         return routed;
     }

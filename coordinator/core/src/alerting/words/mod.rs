@@ -21,9 +21,9 @@ use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
 pub use super::conditions::findings::shared_part;
-use super::course::{self, Course};
-use super::evidence;
-use super::outage::{self, Outage, Status};
+use crate::alerting::alerts::failure::{self, HasFailure};
+use crate::alerting::conditions::evidence;
+use crate::alerting::outages::outage::{self, Outage, Status};
 use crate::slo::bad_runs;
 use crate::state::State;
 pub use fact::{Fact, FactKind};
@@ -238,7 +238,7 @@ fn from_evidence(
 /// Says what is new about a burn alert that has fired because its outage grew.
 fn worse(state: &State, present: Option<&AlertEvidence>, episode: &EpisodeRecord) -> String {
     let observed = present.and_then(|evidence| evidence.observed.as_ref());
-    let Some(observed) = observed.filter(|o| course::has_spread(episode) && !o.target.is_empty())
+    let Some(observed) = observed.filter(|o| failure::has_spread(episode) && !o.target.is_empty())
     else {
         return String::new();
     };

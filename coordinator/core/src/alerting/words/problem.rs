@@ -11,7 +11,7 @@ use probity_proto::v1::alert_evidence::{
 use probity_proto::v1::*;
 
 use super::warning;
-use crate::alerting::blind::lacks_network;
+use crate::alerting::built_in::blind::lacks_network;
 use crate::alerting::outages::subjects;
 use crate::alerting::{AlertSource, HasSource};
 use crate::checks::{assign, looks};

@@ -5,7 +5,7 @@ use probity_proto::v1::*;
 
 use super::fact::{Fact, FactKind};
 use crate::alerting::HasSource;
-use crate::alerting::course::{Course, TOGETHER_US};
+use crate::alerting::alerts::failure::{HasFailure, TOGETHER_US};
 use crate::alerting::outages::subjects;
 use crate::checks;
 use crate::state::State;

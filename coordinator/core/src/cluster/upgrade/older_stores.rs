@@ -8,8 +8,11 @@
 use probity_proto::check::CheckName;
 use probity_proto::v1::*;
 
-use crate::alerting::course::Course;
-use crate::alerting::{self, AlertSource, HasSource, blind};
+use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::built_in::blind;
+use crate::alerting::conditions::slo_alerts;
+use crate::alerting::incidents::migration;
+use crate::alerting::{self, AlertSource, HasSource};
 use crate::fleet::{push, rebalance};
 use crate::slo::recount;
 use crate::state::State;
@@ -39,11 +42,11 @@ pub(crate) fn convert(state: &mut State) {
 fn convert_records(state: &mut State) {
     if state.meta().version == 1 {
         date_deliveries(state);
-        alerting::migration::type_alerts(state);
-        alerting::migration::form_incidents(state);
+        migration::type_alerts(state);
+        migration::form_incidents(state);
     }
     if state.meta().version <= 2 {
-        alerting::slo_alerts::migrate(state);
+        slo_alerts::migrate(state);
         adopt_blind_checks(state);
     }
     date_pending_alerts(state);

@@ -6,7 +6,7 @@
 use probity_proto::times::MINUTE_US;
 use probity_proto::v1::*;
 
-use crate::alerting::blind;
+use crate::alerting::built_in::blind;
 use crate::checks::recency;
 use crate::maintenance;
 use crate::state::State;

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use probity_proto::bugs;
 use probity_proto::v1::*;
 
-use crate::alerting::{blind, past_outages};
+use crate::alerting::built_in::{blind, past_tickets};
 use crate::checks::recency;
 use crate::checks::{assign, verdict, votes};
 use crate::maintenance;
@@ -140,7 +140,7 @@ pub(crate) fn next_deadline(state: &State) -> Option<i64> {
     if state.checks.is_empty()
         && !discoveries::need_rounds(state)
         && !sources::need_rounds(state)
-        && past_outages::open(state).next().is_none()
+        && past_tickets::open(state).next().is_none()
     {
         return None;
     }
@@ -183,7 +183,7 @@ pub(crate) fn continue_round(state: &mut State) {
         watch.round_at_us = next_round_us(state);
         watch.is_put_off = false;
         blind::forget_ended(state);
-        past_outages::resolve_due(state);
+        past_tickets::resolve_due(state);
     }
     state.meta_mut().watch = Some(watch);
 }

@@ -5,7 +5,7 @@
 
 use probity_proto::v1::*;
 
-use crate::alerting::blind;
+use crate::alerting::built_in::blind;
 use crate::checks::{assign, recency};
 use crate::pair_key;
 use crate::state::State;

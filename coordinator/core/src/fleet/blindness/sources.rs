@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use probity_proto::times::MINUTE_US;
 use probity_proto::v1::*;
 
-use crate::alerting::blind;
+use crate::alerting::built_in::blind;
 use crate::checks::recency;
 use crate::slo::{self, burn, feed};
 use crate::state::State;

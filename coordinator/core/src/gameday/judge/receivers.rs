@@ -6,7 +6,7 @@ use probity_proto::v1::*;
 
 use super::case::Case;
 use super::rehearsed;
-use crate::alerting::onward;
+use crate::alerting::forecast::forwarding;
 
 /// The receivers that an expectation is about, in one step.
 pub(super) struct Receivers<'a> {
@@ -66,7 +66,7 @@ impl<'a> Receivers<'a> {
     /// Whether the leader has yet to say where an Alertmanager passes the alert on.
     pub(super) fn awaits_route(&self) -> bool {
         let mut questions = self.deliveries.iter().flat_map(|delivery| &delivery.onward);
-        questions.any(|question| onward::is_open(self.case.state, question))
+        questions.any(|question| forwarding::is_open(self.case.state, question))
     }
 
     /// Says which receivers lack an alert that has left, and where Alertmanagers pass it on.
@@ -80,7 +80,7 @@ impl<'a> Receivers<'a> {
         let describe = |delivery: &&PageDelivery| {
             let PageDelivery { receiver, error, accepted_at_us, .. } = delivery;
             if *accepted_at_us != 0 || is_dead_end(delivery) {
-                Some(onward::describe(receiver, &onward::route(delivery.onward.as_ref()?)))
+                Some(forwarding::describe(receiver, &forwarding::route(delivery.onward.as_ref()?)))
             } else if error.is_empty() {
                 Some(format!("{receiver} did not get it in time"))
             } else {

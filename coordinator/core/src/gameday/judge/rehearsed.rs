@@ -3,7 +3,9 @@
 use probity_proto::v1::*;
 
 use super::case::Case;
-use crate::alerting::{HasSource, holds};
+use crate::alerting::HasSource;
+use crate::alerting::conditions::rehearsals;
+use crate::alerting::muting::holds;
 use crate::table::pair_prefix;
 
 fn episodes<'a>(case: &'a Case<'_>) -> impl Iterator<Item = &'a EpisodeRecord> {
@@ -27,6 +29,6 @@ pub(super) fn suppressed(case: &Case<'_>) -> Option<String> {
 
 /// Returns a note if the alert was diverted.
 pub(super) fn diverted(case: &Case<'_>) -> Option<String> {
-    let receiver = episodes(case).find_map(crate::alerting::rehearsals::diverted_to)?;
+    let receiver = episodes(case).find_map(rehearsals::diverted_to)?;
     Some(format!("diverted to {receiver}"))
 }

@@ -6,9 +6,10 @@ use probity_proto::units::format_duration;
 use probity_proto::v1::*;
 
 use super::case::{Case, Line};
+use crate::alerting::alerts::named::named;
 use crate::gameday::conditions;
 use crate::gameday::{external, pages, ramps, readings, step_runs};
-use crate::{alerting, slo};
+use crate::slo;
 
 /// An alert is evaluated shortly after its last bad run, so it is watched this long after the undo.
 const AFTERMATH_US: i64 = 2 * 1_000_000;
@@ -105,8 +106,7 @@ pub(super) fn never_fires(case: &Case<'_>) -> Line {
         return line.unknown(format!("{probe} is still down, so it may yet fire")).open_if(true);
     }
     let is_pending = |alert: &&AlertRecord| alert.state() == AlertState::Pending;
-    let may_fire =
-        is_last || alerting::named(state, namespace, case.subject).iter().any(is_pending);
+    let may_fire = is_last || named(state, namespace, case.subject).iter().any(is_pending);
     let is_early = case.is_current() && state.now() < case.clock.undone.at_us + AFTERMATH_US;
     let line = match external::doubt_about_name(state, case.day, case.subject) {
         Some(doubt) => line.unknown(doubt),

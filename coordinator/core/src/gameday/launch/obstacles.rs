@@ -4,7 +4,8 @@ use probity_proto::key;
 use probity_proto::v1::*;
 
 use super::records::{self, attempt};
-use crate::alerting::{AlertSource, HasSource, incidents, watched};
+use crate::alerting::conditions::watched;
+use crate::alerting::{AlertSource, HasSource, incidents};
 use crate::slo;
 use crate::state::State;
 

@@ -8,9 +8,12 @@ use probity_proto::severity::{self, PAGE, TICKET};
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key};
 
+use crate::alerting::AlertSource;
+use crate::alerting::alerts::definitions;
+use crate::alerting::alerts::labels::Labels;
 use crate::alerting::built_in::{self, BuiltInAlert};
-use crate::alerting::labels::Labels;
-use crate::alerting::{AlertSource, matchable, routes, silences};
+use crate::alerting::muting::silences;
+use crate::alerting::recipients::routes;
 use crate::checks::account;
 use crate::state::State;
 use crate::state::resource_change::{After, Change};
@@ -249,7 +252,9 @@ fn own_alerts(state: &State, namespace: &str, probe: &str, target: &str) -> Vec<
     let after = After { state, change: &Change::default() };
     let mut alerts = Vec::new();
     let resource = after.get(ResourceKind::Probe.name(), namespace, probe);
-    for (_, mut labels) in resource.iter().flat_map(|probe| matchable::rules_of(&after, probe)) {
+    for (_, mut labels) in
+        resource.iter().flat_map(|probe| definitions::labels_of_rules(&after, probe))
+    {
         if !target.is_empty() {
             labels.insert("target".to_owned(), target.to_owned());
         }
@@ -269,7 +274,7 @@ fn burn_alerts(state: &State, objective: &Resource) -> Vec<EpisodeRecord> {
     let composite = whole.filter(|(_, spec)| !spec.parts.is_empty()).map(|(slo, _)| slo);
     let mut alerts = Vec::new();
     for slo in [objective].into_iter().chain(composite) {
-        let rules = matchable::rules_of(&after, slo).into_iter();
+        let rules = definitions::labels_of_rules(&after, slo).into_iter();
         let burning = rules.filter(|(rule, _)| rule != slo::policy::NO_DATA);
         alerts.extend(
             burning.map(|(_, labels)| alert(namespace, AlertSource::Slo(&slo.name), labels)),

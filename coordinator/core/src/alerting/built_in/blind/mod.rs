@@ -12,7 +12,8 @@ use probity_proto::v1::alert_evidence::{Blind, Problem};
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
-use crate::alerting::{AlertSource, episodes};
+use crate::alerting::AlertSource;
+use crate::alerting::alerts::{decisions, episodes, observations};
 use crate::checks::recency;
 use crate::state::State;
 use crate::table::{Key, Record, pair_prefix, path_key};
@@ -25,13 +26,9 @@ const PAUSE_US: i64 = 300 * 1_000_000;
 const RESOLVED_PAUSE_US: i64 = 60 * 1_000_000;
 /// A check that has been due for longer was held back, so it is news of its own.
 const ON_TIME_US: i64 = 20 * 1_000_000;
-/// An alert names this many of its checks.
-const EXAMPLES_MAX: usize = 3;
 /// An Alertmanager gets at most this many alerts with the labels of their checks. The other checks
 /// share an alert without them.
 const LABEL_SETS_MAX: usize = 50;
-/// An alert follows the reminders and the escalation of at most this many routes.
-const ROUTES_MAX: usize = 100;
 
 /// Tells the audiences of a check that it is blind, if that is due. `round_us` names the round.
 pub(crate) fn tell(state: &mut State, check: &str, round_us: i64, probes: &mut NewProbes) {
@@ -225,13 +222,12 @@ fn fire(state: &mut State, audience: &Audience, wave: u32, since_us: i64, round_
     let id = episodes::open(state, &alert, labels, BTreeMap::new(), problem.into());
     alert.episode.clone_from(&id);
     state.alerts.put(alert);
-    let Some(episode) = state.episodes.get_mut(&id) else { return id };
-    episode.inherited_labels = audience.inherited.keys().cloned().collect();
-    episode.inheritance = Some(Inheritance {
+    let inheritance = Inheritance {
         receiver: audience.receiver.clone(),
         routes: Vec::new(),
         round: round_us.to_string(),
-    });
+    };
+    decisions::inherit(state, &id, audience.inherited.keys().cloned().collect(), inheritance);
     id
 }
 
@@ -239,20 +235,9 @@ fn join(state: &mut State, key: &str, audience: &Audience, blind: &mut BlindChec
     let Some(alert) = state.blind_alerts.get_mut(key) else { return };
     alert.checks += 1;
     blind.alerts.push(key.to_owned());
-    let Some(episode) = state.episodes.get_mut(&alert.episode) else { return };
-    let routes = &mut episode.inheritance.get_or_insert_default().routes;
-    for route in &audience.routes {
-        if routes.len() < ROUTES_MAX && !routes.contains(route) {
-            routes.push(route.clone());
-            state.current.routed.insert(audience.namespace.clone());
-        }
-    }
-    if let Some(Problem::Blind(told)) = episode.evidence.as_mut().and_then(|e| e.problem.as_mut()) {
-        told.checks = told.checks.max(alert.checks);
-        if told.examples.len() < EXAMPLES_MAX {
-            told.examples.push(BlindCheckRecord { alerts: Vec::new(), ..blind.clone() });
-        }
-    }
+    let BlindAlertRecord { episode, checks, .. } = alert.clone();
+    decisions::inherit_routes(state, &episode, &audience.routes);
+    observations::add_blind_check(state, &episode, blind, checks);
 }
 
 /// Lets the page that 0.2.0 has fired in `namespace` stand for a blind check.

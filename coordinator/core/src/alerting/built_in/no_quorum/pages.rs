@@ -4,9 +4,9 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{EpisodeRecord, QuorumPage};
 use probity_proto::{ResourceKind, severity};
 
-use crate::alerting::built_in::table::{NO_QUORUM_RULE, no_quorum_labels};
-use crate::alerting::routes;
-use crate::alerting::urgent::UrgentReceivers;
+use crate::alerting::alerts::catalog::{NO_QUORUM_RULE, no_quorum_labels};
+use crate::alerting::recipients::routes;
+use crate::alerting::recipients::urgent::UrgentReceivers;
 use crate::state::{State, resource_key};
 use crate::table::number_key;
 

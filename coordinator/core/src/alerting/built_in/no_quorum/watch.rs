@@ -6,7 +6,7 @@ use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::{QuorumPage, QuorumPages};
 
-use crate::alerting::stop;
+use crate::alerting::muting::stop;
 use crate::state::State;
 
 /// A member pages after this long without a sign of a leader. An election or a restart takes less.

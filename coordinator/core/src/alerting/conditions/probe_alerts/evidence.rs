@@ -1,14 +1,12 @@
 //! Evaluates the conditions of a check's alerts against its data. This file changes no state.
 
-use probity_proto::ResourceKind;
 use probity_proto::check::CheckName;
-use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use super::pending;
 use crate::checks::{self, assign, verdict};
 use crate::slo::ledger::{self, NEVER};
-use crate::state::{State, resource_key};
+use crate::state::State;
 
 /// The number of buckets that the window of a `slowerThan` rule is divided into.
 pub(super) const BUCKETS: u64 = 12;
@@ -37,17 +35,6 @@ pub(super) enum Evidence {
     Absent { until_us: i64 },
     /// Data is missing, so the alert stays as it is.
     Unknown,
-}
-
-/// The alert rules of a check's probe.
-pub(crate) fn rules_of<'a>(state: &'a State, check: &str) -> &'a [ProbeAlert] {
-    let probe = CheckName::parse(check).and_then(|name| {
-        state.resources.get(&resource_key(ResourceKind::Probe.name(), name.namespace, name.probe))
-    });
-    match probe.and_then(|resource| resource.spec.as_ref()) {
-        Some(Spec::Probe(spec)) => &spec.alerts,
-        _ => &[],
-    }
 }
 
 /// Evaluates a `downFor` alert rule, which fires once the check has been down for `for_us`.

@@ -11,10 +11,11 @@ use probity_proto::key;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
-use super::evidence::rules_of;
 use super::pending::NEXT_RUN_US;
-use super::rules::labels_of;
-use crate::alerting::{AlertSource, episodes, evidence, past_outages};
+use crate::alerting::AlertSource;
+use crate::alerting::alerts::definitions::{probe_labels, rules_of};
+use crate::alerting::alerts::{episodes, observations};
+use crate::alerting::conditions::{evidence, firing, past_outages};
 use crate::checks::failures::{self, Failure};
 use crate::slo;
 use crate::state::State;
@@ -100,30 +101,22 @@ fn record(state: &mut State, check: &str, rule: &ProbeAlert, failure: &Failure) 
     let known = state.episodes.prefix(&format!("{}#", &*key)).find(covers);
     if let Some(id) = known.filter(|episode| !episode.reported_late).map(|e| e.id.clone()) {
         // The alert may have resolved when only a part of these runs was reported.
-        if let Some(runs) = state.episodes.get_mut(&id).and_then(|e| e.outage.as_mut())
-            && failure.runs.last_us - runs.last_us >= runs.interval_us as i64
-        {
-            let (first_us, bad) = (runs.first_us, runs.bad.max(failure.runs.bad));
-            *runs = BadRuns { first_us, bad, ..failure.runs };
-        }
+        observations::add_late_runs(state, &id, failure.runs);
         return;
     }
     let found = evidence::of_past_outage(state, &alert, failure.runs);
     let id = known.map(|episode| episode.id.clone()).unwrap_or_else(|| {
-        let labels = labels_of(probe, target, &rule.name, condition);
+        let labels = probe_labels(probe, target, &rule.name, condition);
         // A game day must not take this for an alert that has fired.
         let facts = state.current.facts.len();
-        let id = episodes::open(state, &alert, labels, BTreeMap::new(), found.clone());
+        let id = firing::open(state, &alert, labels, BTreeMap::new(), found.clone());
         episodes::resolve(state, &id);
         state.current.facts.truncate(facts);
         state.current.has_quiet_episodes = true;
         id
     });
     // Each further prober adds its runs.
-    if let Some(episode) = state.episodes.get_mut(&id) {
-        episode.reported_late = true;
-        (episode.outage, episode.evidence) = (found.outage, Some(found.evidence));
-    }
+    observations::describe_late_outage(state, &id, found);
     if is_overdue(state, failure.since_us.saturating_add_unsigned(*for_us), failure) {
         past_outages::report(state, namespace, probe, &failure.runs);
     }

@@ -23,14 +23,15 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key};
 
+use crate::alerting::alerts::definitions::rules_of;
 use crate::checks::assign::{self, SlotSpan};
 use crate::slo::{bad_runs, ledger};
 use crate::state::facts::Fact;
 use crate::state::{State, resource_key};
 
-use evidence::{BUCKETS, bucket_width_us, rules_of, runs_of};
+use evidence::{BUCKETS, bucket_width_us, runs_of};
+pub(crate) use rules::labels_if_due;
 pub use rules::predicted_us;
-pub(crate) use rules::{labels_if_due, labels_of};
 
 /// Maximum number of checks that one command evaluates. If a whole site fails, thousands can be due
 /// at the same moment.

@@ -13,15 +13,16 @@ use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use super::evidence::{self, Evidence, Subject, rules_of};
+use super::evidence::{self, Evidence, Subject};
 use super::returning::{self, Awaited};
 use super::{pending, warnings};
 use crate::Record;
-use crate::alerting::evidence as found;
-use crate::alerting::{AlertSource, HasSource, episodes, labels, past_outages};
+use crate::alerting::alerts::definitions::{probe_labels, rules_of};
+use crate::alerting::alerts::{episodes, labels, observations};
+use crate::alerting::conditions::{evidence as found, firing, past_outages};
+use crate::alerting::{AlertSource, HasSource};
 use crate::checks::assign::SlotSpan;
 use crate::checks::looks;
-use crate::slo::bad_runs;
 use crate::slo::ledger::{self, NEVER};
 use crate::state::{State, events, resource_key};
 use crate::table::{Key, pair_key, pair_prefix, path_key};
@@ -116,7 +117,7 @@ fn evaluate_rule(state: &mut State, subject: &Subject<'_>, rule: &ProbeAlert) ->
             AlertState::Firing => fire(state, subject, condition, alert),
         }
     }
-    episodes::follow_severity(state, &key, &rule.severity);
+    firing::follow_severity(state, &key, &rule.severity);
     again_at
 }
 
@@ -169,15 +170,15 @@ pub(super) fn follow_outages(state: &mut State, span: &SlotSpan<'_>) {
     };
     let episodes: Vec<_> = rules_of(state, &a.check).iter().filter_map(counted).collect();
     for (id, class) in episodes {
-        bad_runs::count_in_episode(state, &id, span, class);
+        observations::count_runs(state, &id, span, class);
     }
 }
 
 fn fire(state: &mut State, subject: &Subject<'_>, condition: &Condition, mut alert: AlertRecord) {
     let found = found::of_probe_alert(state, &alert, subject.check, condition);
     let name = &subject.name;
-    let labels = labels_of(name.probe, name.target, &alert.rule, condition);
-    alert.episode = episodes::open(state, &alert, labels, BTreeMap::new(), found);
+    let labels = probe_labels(name.probe, name.target, &alert.rule, condition);
+    alert.episode = firing::open(state, &alert, labels, BTreeMap::new(), found);
     episodes::record_firing(state, &alert.episode);
     state.alerts.put(alert);
 }
@@ -209,31 +210,6 @@ pub(super) fn drop_orphans(state: &mut State, check: &str, rules: &[ProbeAlert])
     orphans.iter().for_each(|key| end(state, key, Ending::Deleted));
 }
 
-/// Returns the labels that are specific to a probe's alert. Common labels, such as the namespace,
-/// are added later.
-///
-/// Do not add or rename labels. Receivers identify an alert by its labels, so they would see a
-/// different alert.
-pub(crate) fn labels_of(
-    probe: &str,
-    target: &str,
-    rule: &str,
-    condition: &Condition,
-) -> BTreeMap<String, String> {
-    let alert_name = match condition {
-        Condition::DownForUs(_) => labels::PROBE_DOWN,
-        Condition::CertificateExpiresWithinUs(_) => "ProbityCertificateExpires",
-        Condition::SlowerThan(_) => labels::PROBE_SLOW,
-        Condition::WarningForUs(_) => "ProbityProbeWarning",
-    };
-    let mut labels = vec![("alertname", alert_name), ("probe", probe), ("rule", rule)];
-    // A probe with one unnamed target has no label for it.
-    if !target.is_empty() {
-        labels.push(("target", target));
-    }
-    labels.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
-}
-
 /// The labels that a pending `downFor` alert will have, if it is due by `until_us`.
 pub(crate) fn labels_if_due(
     state: &State,
@@ -247,7 +223,7 @@ pub(crate) fn labels_if_due(
     if alert.failing_since_us.saturating_add_unsigned(*for_us) > until_us {
         return None;
     }
-    let mut labels = labels_of(probe, target, &rule.name, condition);
+    let mut labels = probe_labels(probe, target, &rule.name, condition);
     episodes::add_labels(&mut labels, &alert.namespace, &rule.severity);
     labels::add_of_source(state, &mut labels, &alert.namespace, alert.source());
     Some(labels)

@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
-use super::evidence::{Evidence, rules_of};
+use super::evidence::Evidence;
+use crate::alerting::alerts::definitions::rules_of;
 use crate::checks::{assign, verdict};
 use crate::slo::ledger::NEVER;
 use crate::state::State;

@@ -4,8 +4,8 @@
 use probity_proto::key;
 use probity_proto::v1::*;
 
-use crate::alerting::course::Course;
-use crate::alerting::news;
+use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::alerts::{definitions, observations};
 use crate::slo::bad_times::Points;
 use crate::slo::buckets::{self, scaled};
 use crate::slo::burn::{self, Burn};
@@ -119,8 +119,8 @@ pub(super) fn explaining(
     bad: u64,
 ) -> Option<BadRuns> {
     let episodes = state.episodes.prefix(&key::prefix(&[&ledger.namespace]));
-    let own =
-        episodes.filter(|e| e.outage.is_some() && news::probe_of(state, e) == Some(&spec.probe));
+    let own = episodes
+        .filter(|e| e.outage.is_some() && definitions::probe_of(state, e) == Some(&spec.probe));
     let (past, open): (Vec<_>, Vec<_>) = own.partition(|episode| episode.is_over());
     let ends =
         past.iter().filter_map(|e| e.outage).map(|runs| runs.last_us + runs.interval_us as i64);
@@ -165,7 +165,7 @@ pub(super) fn follow(state: &mut State, alert: &AlertRecord, spec: &SloSpec, rul
     if episode.over_at_us != 0 {
         return;
     }
-    let mut found = match (episode.outage, Points::of(ledger, spec, rule, 1_000)) {
+    let found = match (episode.outage, Points::of(ledger, spec, rule, 1_000)) {
         (Some(known), Some(points)) => points.after(known),
         (Some(known), None) => of_composite(known, newest(state, ledger, spec, rule)),
         (None, _) => Vec::from_iter(newest(state, ledger, spec, rule)),
@@ -173,13 +173,10 @@ pub(super) fn follow(state: &mut State, alert: &AlertRecord, spec: &SloSpec, rul
     if found[..] == *episode.outage.as_slice() {
         return;
     }
-    let Some(episode) = state.episodes.get_mut(&alert.episode) else { return };
-    episode.outage = found.pop();
-    episode.earlier_outages.extend(found);
-    bad_runs::limit(&mut episode.earlier_outages);
     if episode.held_by_maintenance {
         state.current.recheck_holds(&[&alert.namespace, &alert.slo]);
     }
+    observations::update_periods(state, &alert.episode, found);
 }
 
 fn of_composite(known: BadRuns, newest: Option<BadRuns>) -> Vec<BadRuns> {

@@ -15,7 +15,6 @@ use crate::slo::buckets::floor;
 use crate::slo::{feed, find, groups, layout, ledger, objectives_of, periods, slices, slo_name};
 use crate::state::State;
 use crate::table::path_key;
-pub use rules::labels_of;
 
 /// Maximum number of SLOs that one command evaluates. The limit is needed because after an apply of
 /// 10,000 SLOs, all of them are due at the same moment.

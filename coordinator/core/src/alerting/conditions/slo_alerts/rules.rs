@@ -15,8 +15,6 @@
 //! An SLO is evaluated after new outcomes, or when its next evaluation is due. So the cost depends
 //! on the new outcomes, not on the number of SLOs.
 
-use std::collections::BTreeMap;
-
 use probity_proto::key;
 use probity_proto::units::HOUR_US;
 use probity_proto::v1::alert_evidence::{NoData, Problem};
@@ -24,8 +22,10 @@ use probity_proto::v1::*;
 
 use super::conditions::{enough_evidence, has_waited, is_doubtful, is_untold};
 use super::failures;
-use crate::alerting::evidence::{self, Found};
-use crate::alerting::{AlertSource, episodes, labels, past_outages};
+use crate::alerting::AlertSource;
+use crate::alerting::alerts::definitions;
+use crate::alerting::alerts::episodes::{self, Found};
+use crate::alerting::conditions::{evidence, firing, past_outages};
 use crate::checks::{self, assign};
 use crate::slo::buckets::{self};
 use crate::slo::{self, burn, counts_runs, find, impossible, ledger, partial, policy};
@@ -328,7 +328,7 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
 
 /// Has the outages of an alert examined, after its rule was evaluated.
 fn follow_episode(state: &mut State, key: &str, rule: &BurnRateRule) {
-    episodes::follow_severity(state, key, rule.severity_text());
+    firing::follow_severity(state, key, rule.severity_text());
     let episode = state.alerts.get(key).and_then(|alert| state.episodes.get(&alert.episode));
     let Some(episode) = episode else { return };
     state.current.episodes.insert(episode.id.clone());
@@ -398,11 +398,12 @@ fn set_state(
             }
             AlertState::Firing => {
                 let found = gather(state, &alert);
-                let labels = labels_of(&slo.policy, &slo.service, &slo.name, &alert.rule);
+                let labels =
+                    definitions::slo_labels(&slo.policy, &slo.service, &slo.name, &alert.rule);
                 let mut annotations = slo.policy.annotations.clone();
                 let rule = slo.policy.rules.iter().filter(|rule| rule.name == alert.rule);
                 annotations.extend(rule.flat_map(|rule| rule.annotations.clone()));
-                alert.episode = episodes::open(state, &alert, labels, annotations, found);
+                alert.episode = firing::open(state, &alert, labels, annotations, found);
                 episodes::record_firing(state, &alert.episode);
             }
             AlertState::CoolingDown => {
@@ -430,26 +431,6 @@ fn end_episode(state: &mut State, slo: &SloRules, alert: &mut AlertRecord) {
 
 fn record_event(state: &mut State, slo: &SloRules, message: String) {
     events::record(state, "alert", &slo.namespace, &format!("SLO/{}", slo.name), message);
-}
-
-/// Returns the labels that are specific to an SLO's alert. Common labels, such as the namespace,
-/// are added later.
-///
-/// Do not add or rename labels. Receivers identify an alert by its labels, so they would see a
-/// different alert.
-pub fn labels_of(
-    policy: &BurnRatePolicySpec,
-    service: &str,
-    slo: &str,
-    rule: &str,
-) -> BTreeMap<String, String> {
-    let mut labels = policy.labels.clone();
-    labels.extend(policy.rules.iter().filter(|r| r.name == rule).flat_map(|r| r.labels.clone()));
-    let alert_name = if rule == policy::NO_DATA { "ProbityNoData" } else { labels::BUDGET_BURN };
-    let own = [("alertname", alert_name), ("service", service), ("slo", slo), ("rule", rule)];
-    labels.extend(own.map(|(k, v)| (k.to_owned(), v.to_owned())));
-    labels::name_group(&mut labels);
-    labels
 }
 
 /// Resolves and removes an SLO's alerts if their rules no longer exist. If the SLO itself was

@@ -7,8 +7,8 @@ use probity_proto::severity::{PAGE, TICKET};
 use probity_proto::v1::*;
 
 use crate::alerting::AlertSource::{self, Drills, Fleet, Member, Prober, Scenario, Targets};
-use crate::alerting::episodes;
-use crate::alerting::labels::{Labels, has_all};
+use crate::alerting::alerts::episodes;
+use crate::alerting::alerts::labels::{Labels, has_all};
 
 /// The namespace of alerts about probers. The probers themselves belong to no namespace.
 pub(crate) const PROBER_NAMESPACE: &str = "default";

@@ -13,10 +13,12 @@ use std::collections::BTreeSet;
 use probity_proto::key;
 use probity_proto::v1::*;
 
-use crate::alerting::course::{self, Course};
+use crate::alerting::alerts::failure::{self, HasFailure};
+use crate::alerting::alerts::named::named;
+use crate::alerting::alerts::{decisions, timeline};
 use crate::alerting::incidents::coverage::Coverage;
-use crate::alerting::routes::{self, Audience};
-use crate::alerting::{HasSource, incidents, named, outbox, timeline};
+use crate::alerting::recipients::routes::{self, Audience};
+use crate::alerting::{HasSource, incidents, outbox};
 use crate::refusal::refused;
 use crate::state::{State, audit, events};
 use crate::table::{Key, Record, pair_key};
@@ -86,7 +88,7 @@ fn of_incident<'a>(state: &'a State, op: &Acknowledge) -> Result<Vec<&'a Episode
 
 /// Whether a person who acknowledges another alert can know of this one.
 fn is_known(episode: &EpisodeRecord) -> bool {
-    !course::is_unseen(episode)
+    !failure::is_unseen(episode)
 }
 
 fn may_change(namespace: &str, incident: &incidents::Incident<'_>, e: &EpisodeRecord) -> bool {
@@ -115,7 +117,7 @@ fn with_covered<'a>(state: &'a State, mut named: Vec<&'a EpisodeRecord>) -> Vec<
     let numbers: BTreeSet<u64> = named.iter().map(|episode| episode.number).collect();
     let is_named = |episode: &EpisodeRecord| numbers.contains(&episode.number);
     for incident in incidents::all(state).values() {
-        let seen = |e: &EpisodeRecord| is_named(e).then(|| course::seen_until_us(e, state.now()));
+        let seen = |e: &EpisodeRecord| is_named(e).then(|| failure::seen_until_us(e, state.now()));
         let coverage = Coverage::of(incident, seen);
         named.extend(
             incident
@@ -218,13 +220,13 @@ fn set(
     let now = state.now();
     let mut recorded = BTreeSet::new();
     for id in ids {
-        let Some(episode) = state.episodes.get_mut(id) else { continue };
+        let Some(episode) = state.episodes.get(id) else { continue };
         // The history keeps who has handled an outage.
-        if episode.is_over() && course::acknowledged_in_time(episode).is_some() {
+        if episode.is_over() && failure::acknowledged_in_time(episode).is_some() {
             continue;
         }
-        let covers_until_us = course::seen_until_us(episode, now);
-        episode.acknowledgement = reason.map(|reason| Acknowledgement {
+        let covers_until_us = failure::seen_until_us(episode, now);
+        let given = reason.map(|reason| Acknowledgement {
             actor: command.actor.clone(),
             reason: reason.to_owned(),
             at_us: now,
@@ -234,6 +236,7 @@ fn set(
         if recorded.insert((episode.namespace.clone(), incidents::current_number(episode))) {
             record(state, command, id, reason, receiver);
         }
+        decisions::acknowledge(state, id, given);
         state.current.episodes.insert(id.clone());
         timeline::note(state, id, timeline::acknowledgement(now, &command.actor, reason, receiver));
     }

@@ -8,17 +8,15 @@
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
-use crate::alerting::outage::{self, Status};
-use crate::alerting::{AlertSource, HasSource, news};
+use crate::alerting::alerts::{decisions, definitions};
+use crate::alerting::outages::outage::{self, Status};
+use crate::alerting::{AlertSource, HasSource};
 use crate::slo::fault_periods;
 use crate::state::{State, slos};
 
-/// The label with the name of the game day. It gives a rehearsal its own identity in Alertmanager,
-/// and its own group in a route.
-pub(crate) const LABEL: &str = "game_day";
-
 /// Makes a new episode a rehearsal, if a game day with `notifications` explains it.
-pub(crate) fn claim(state: &mut State, episode: &mut EpisodeRecord) {
+pub(super) fn claim(state: &mut State, id: &str) {
+    let Some(episode) = state.episodes.get(id) else { return };
     let rehearsal = |day: &GameDayRecord| {
         let plan = day.plan.as_ref()?;
         let notifications = plan.notifications.as_ref()?;
@@ -32,9 +30,7 @@ pub(crate) fn claim(state: &mut State, episode: &mut EpisodeRecord) {
         })
     };
     let Some(rehearsal) = state.game_days.iter().find_map(rehearsal) else { return };
-    episode.labels.insert(LABEL.to_owned(), rehearsal.game_day.clone());
-    episode.rehearsal = Some(rehearsal);
-    state.meta_mut().has_rehearsals = true;
+    decisions::begin_rehearsal(state, id, rehearsal);
 }
 
 /// Whether the faults of a game day explain all that is known of an episode.
@@ -56,7 +52,7 @@ pub(crate) fn explains(state: &State, day: &GameDayRecord, episode: &EpisodeReco
 fn probe_of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Option<&'a str> {
     let is_of_slo = matches!(episode.source(), AlertSource::Slo(_));
     let slo = slos::find(state, &episode.namespace, &episode.slo).filter(|_| is_of_slo);
-    slo.map(|(slo, _)| fault_periods::subject(slo)).or(news::probe_of(state, episode))
+    slo.map(|(slo, _)| fault_periods::subject(slo)).or(definitions::probe_of(state, episode))
 }
 
 /// Whether a plan expects the probe of an alert to fail, and does not forbid that alert.

@@ -5,7 +5,7 @@ use probity_proto::receiver_kind::Audience;
 use probity_proto::times::SECOND_US;
 use probity_proto::v1::*;
 
-use crate::alerting::routes;
+use crate::alerting::recipients::routes;
 use crate::ranking::score;
 use crate::state::State;
 use crate::table::Record;

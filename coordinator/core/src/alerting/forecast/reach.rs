@@ -14,9 +14,10 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
-use super::who;
-use crate::alerting::built_in::table::{self, BuiltInAlert};
-use crate::alerting::{matchable, routes};
+use crate::alerting::alerts::catalog::{self, BuiltInAlert};
+use crate::alerting::alerts::definitions;
+use crate::alerting::forecast::matchable;
+use crate::alerting::recipients::{routes, who};
 use crate::checks::{self, assign};
 use crate::notes::Note;
 use crate::state::resource_change::{After, Change};
@@ -243,7 +244,7 @@ fn blind_probe(state: &State, probe: &Resource) -> Option<Obstacle> {
 fn of_rules(after: &After<'_>, resource: &Resource, answers: &Answers) -> Vec<RuleReach> {
     let reach =
         |(rule, labels): (String, _)| of_alert(after, &resource.namespace, &rule, labels, answers);
-    matchable::rules_of(after, resource).into_iter().map(reach).collect()
+    definitions::labels_of_rules(after, resource).into_iter().map(reach).collect()
 }
 
 fn of_alert(
@@ -423,7 +424,7 @@ pub fn silent_prober_alerts(state: &State, answers: &Answers) -> Option<String> 
     if state.probers.is_empty() || !has_routes {
         return None;
     }
-    let namespace = table::PROBER_NAMESPACE;
+    let namespace = catalog::PROBER_NAMESPACE;
     let mut labels = BuiltInAlert::ProberSilent { prober: "" }.labels();
     // The sample stands for any prober.
     labels.remove("prober");

@@ -1,4 +1,4 @@
-//! The course of the failure behind an episode, which differs from that of its alert.
+//! The failure behind an episode, which begins and ends at other times than its alert.
 //!
 //! A failure begins before its alert fires. A `downFor` alert resolves before the service has
 //! proved stable, and a burn alert long after. Incidents, acknowledgements and the messages to
@@ -11,7 +11,7 @@ use probity_proto::v1::*;
 pub(crate) const TOGETHER_US: i64 = 60 * 1_000_000;
 
 /// What an episode says about its failure.
-pub trait Course {
+pub trait HasFailure {
     /// When the failure began that fired the alert.
     fn onset(&self) -> i64;
 
@@ -22,7 +22,10 @@ pub trait Course {
     fn is_urgent(&self) -> bool;
 
     /// Whether the alert is open, and its failure is not over.
-    fn is_acute(&self) -> bool;
+    fn is_ongoing(&self) -> bool;
+
+    /// Whether the alert has resolved, but its outage is not over yet.
+    fn awaits_outage_end(&self) -> bool;
 
     /// Whether the alert is open only because its windows hold a past outage.
     fn is_budget_recovering(&self) -> bool;
@@ -33,7 +36,7 @@ pub trait Course {
     }
 }
 
-impl Course for EpisodeRecord {
+impl HasFailure for EpisodeRecord {
     fn onset(&self) -> i64 {
         match self.onset_us.max(self.began_at_us) {
             0 => self.fired_at_us,
@@ -53,8 +56,12 @@ impl Course for EpisodeRecord {
         severity::is_urgent(self.severity_text())
     }
 
-    fn is_acute(&self) -> bool {
+    fn is_ongoing(&self) -> bool {
         self.resolved_at_us == 0 && self.over_at_us == 0
+    }
+
+    fn awaits_outage_end(&self) -> bool {
+        self.calming
     }
 
     fn is_budget_recovering(&self) -> bool {

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use probity_proto::ResourceKind;
-use probity_proto::v1::Resource;
 use probity_proto::v1::resource::Spec;
+use probity_proto::v1::{MaintenanceSpec, MaintenanceWindowRecord, Resource};
 
 use crate::notes::Note;
-use crate::slo;
 use crate::state::State;
 use crate::state::resource_change::{After, Change};
+use crate::{maintenance, slo};
 
 /// Maximum number of probes that one probe depends on, directly or not. Each new alert of the probe
 /// visits all of them.
@@ -114,4 +114,29 @@ pub fn warnings(
         Some(Note::new("", "probe", &probe.name, problem))
     };
     listed(probe).filter(|(namespace, _)| may_read(namespace)).filter_map(warning).collect()
+}
+
+/// The probes that `probe` depends on, and that a maintenance of `namespace` selects.
+pub(crate) fn selected_by<'a>(
+    state: &'a State,
+    spec: &MaintenanceSpec,
+    namespace: &str,
+    probe: (&str, &str),
+) -> Vec<&'a Resource> {
+    let needed = of_probe(state, probe.0, probe.1).into_iter();
+    let needed = needed.filter(|(of, _)| *of == namespace);
+    let kind = ResourceKind::Probe.name();
+    let needed = needed.filter_map(|(of, name)| maintenance::find(state, kind, of, name));
+    needed.filter(|needed| maintenance::selects(spec, needed)).collect()
+}
+
+/// Returns a running window of a probe that `probe` depends on, for the text of its alerts.
+pub(crate) fn window_of_dependency<'a>(
+    state: &'a State,
+    namespace: &str,
+    probe: &str,
+) -> Option<&'a MaintenanceWindowRecord> {
+    let found = maintenance::running(state, namespace)
+        .find(|(_, spec)| !selected_by(state, spec, namespace, (namespace, probe)).is_empty());
+    found.map(|(window, _)| window)
 }

@@ -6,24 +6,22 @@
 
 use std::collections::BTreeMap;
 
-use probity_proto::key;
-use probity_proto::times::DAY_US;
 use probity_proto::v1::alert_evidence::{PastOutage, Problem};
 use probity_proto::v1::*;
 
-use super::table::BuiltInAlert;
-use crate::alerting::routes::{self, Audience};
-use crate::alerting::{AlertSource, HasSource, episodes, hours};
+use crate::alerting::alerts::catalog::BuiltInAlert;
+use crate::alerting::alerts::episodes;
+use crate::alerting::recipients::routes::{self, Audience};
+use crate::alerting::{AlertSource, HasSource};
 use crate::slo;
 use crate::state::State;
 use crate::table::{Record, pair_prefix};
 
-const OPEN_US: i64 = 15 * 60 * 1_000_000;
 /// Alertmanager's usual `group_wait`. It drops an alert that ends within this time.
 const GROUP_WAIT_US: i64 = 30 * 1_000_000;
-const OPEN_MAX_US: i64 = 3 * DAY_US;
 
-fn outage_of(episode: &EpisodeRecord) -> Option<&PastOutage> {
+/// The outage that an episode reports, if it is such a ticket.
+pub(crate) fn outage_of(episode: &EpisodeRecord) -> Option<&PastOutage> {
     let Problem::PastOutage(outage) = episode.evidence.as_ref()?.problem.as_ref()? else {
         return None;
     };
@@ -76,33 +74,7 @@ pub(crate) fn report_undelivered(state: &mut State, id: &str) {
     }
 }
 
-fn is_failing(row: &OutboxRecord) -> bool {
+/// Whether a notification has only failed so far, and is still retried.
+pub(crate) fn is_failing(row: &OutboxRecord) -> bool {
     row.delivered_revision == 0 && row.attempts > 0 && !row.given_up
-}
-
-/// When a ticket resolves: its time counts from its delivery, which a route can delay for a week.
-fn end_us(state: &State, ticket: &EpisodeRecord) -> i64 {
-    if !hours::waiting(state, ticket).is_empty() {
-        return i64::MAX;
-    }
-    let routes = state.route_hours.prefix(&key::prefix(&[&ticket.namespace]));
-    let switched = routes.map(|route| route.since_us.min(ticket.fired_at_us + 7 * DAY_US));
-    let from_us = switched.fold(ticket.fired_at_us, i64::max);
-    let rows = state.outbox.prefix(&pair_prefix(&ticket.id));
-    let delivered =
-        rows.map(|row| if is_failing(row) { state.now() } else { row.first_delivered_at_us });
-    (delivered.fold(from_us, i64::max) + OPEN_US).min(from_us + OPEN_MAX_US)
-}
-
-/// The tickets that are open.
-pub(crate) fn open(state: &State) -> impl Iterator<Item = &EpisodeRecord> {
-    state.episodes.iter().filter(|e| e.resolved_at_us == 0 && outage_of(e).is_some())
-}
-
-/// Resolves the tickets that have been open for long enough.
-pub(crate) fn resolve_due(state: &mut State) {
-    let due = open(state).filter(|episode| end_us(state, episode) <= state.now());
-    for id in due.map(|episode| episode.id.clone()).collect::<Vec<_>>() {
-        episodes::resolve(state, &id);
-    }
 }

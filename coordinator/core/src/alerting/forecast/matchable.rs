@@ -7,9 +7,9 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key};
 
-use crate::alerting::built_in::table::{self, BuiltInAlert};
-use crate::alerting::labels::{self, Labels};
-use crate::alerting::{episodes, probe_alerts, slo_alerts};
+use crate::alerting::alerts::catalog::{self, BuiltInAlert};
+use crate::alerting::alerts::definitions;
+use crate::alerting::alerts::labels::{self, Labels};
 use crate::state::resource_change::{After, Change};
 use crate::state::{State, slos};
 use crate::{checks, slo};
@@ -17,38 +17,6 @@ use crate::{checks, slo};
 /// The labels that a probe's alerts get from Probity.
 const OF_PROBE_ALERTS: [&str; 6] =
     ["alertname", "namespace", "probe", "rule", "severity", "target"];
-
-/// Returns the name and the labels of each alert rule of an SLO or a probe. The labels are those
-/// that the alerts of all targets share.
-pub(crate) fn rules_of(after: &After<'_>, resource: &Resource) -> Vec<(String, Labels)> {
-    let Resource { namespace, name, .. } = resource;
-    let complete = |rule: &str, severity: &str, mut labels: Labels, probe: Option<&Resource>| {
-        episodes::add_labels(&mut labels, namespace, severity);
-        labels::add_of_probe(&mut labels, probe);
-        (rule.to_owned(), labels)
-    };
-    if let Some(Spec::Probe(spec)) = &resource.spec {
-        let rule = |alert: &ProbeAlert| {
-            let labels = probe_alerts::labels_of(name, "", &alert.name, alert.condition.as_ref()?);
-            Some(complete(&alert.name, &alert.severity, labels, Some(resource)))
-        };
-        return spec.alerts.iter().filter_map(rule).collect();
-    }
-    // The alerts of further objectives differ only in the label `slo`.
-    let first = slo::objectives::resolve(resource, &after.lookup(namespace)).into_iter().next();
-    let Some(spec) = first.as_ref().and_then(slos::spec_of) else { return Vec::new() };
-    let named = after.get(ResourceKind::BurnRatePolicy.name(), namespace, &spec.policy);
-    let Some(policy) = slo::policy::in_force(spec, named) else { return Vec::new() };
-    let probe = after.get(ResourceKind::Probe.name(), namespace, &spec.probe);
-    let probe = probe.or(first.as_ref().filter(|_| spec.probe.is_empty()));
-    let no_data = policy.no_data.iter().filter(|rule| rule.missing_ppm > 0);
-    let rules = policy.rules.iter().map(|rule| (rule.name.as_str(), rule.severity_text()));
-    let rules = rules.chain(no_data.map(|rule| (slo::policy::NO_DATA, rule.severity_text())));
-    let rule = |(rule, severity): (&str, &str)| {
-        complete(rule, severity, slo_alerts::labels_of(&policy, &spec.service, name, rule), probe)
-    };
-    rules.map(rule).collect()
-}
 
 /// Labels that no alert of a namespace can have together.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -99,7 +67,8 @@ fn can_match(after: &After<'_>, namespace: &str, wanted: &Labels) -> bool {
     };
     let of_slo = |slo: &Resource| {
         let objectives = slo::objectives::resolve(slo, &after.lookup(namespace));
-        let mut rules = objectives.iter().flat_map(|objective| rules_of(after, objective));
+        let mut rules =
+            objectives.iter().flat_map(|objective| definitions::labels_of_rules(after, objective));
         // A group with any value can appear.
         let mut wanted = wanted.clone();
         for label in slos::spec_of(slo).iter().flat_map(|spec| &spec.group_by) {
@@ -109,7 +78,7 @@ fn can_match(after: &After<'_>, namespace: &str, wanted: &Labels) -> bool {
     };
     // A firing alert keeps the labels that its probe had when it fired.
     let mut episodes = after.state.episodes.prefix(&key::prefix(&[namespace]));
-    table::can_have(namespace, wanted)
+    catalog::can_have(namespace, wanted)
         || candidates(ResourceKind::Probe, "probe").any(|probe| of_probe(after, probe, wanted))
         || candidates(ResourceKind::Slo, "slo").any(of_slo)
         || candidates(ResourceKind::Scenario, "scenario")
@@ -158,5 +127,8 @@ fn of_probe(after: &After<'_>, probe: &Resource, wanted: &Labels) -> bool {
         spec.targets.iter().any(|target| target.key == key)
             || spec.discovery.is_some() && discovered.any(|check| check.target_key == key)
     });
-    has_target && rules_of(after, probe).iter().any(|(_, labels)| labels::has_all(labels, &shared))
+    has_target
+        && definitions::labels_of_rules(after, probe)
+            .iter()
+            .any(|(_, labels)| labels::has_all(labels, &shared))
 }

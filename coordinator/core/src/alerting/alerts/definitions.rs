@@ -1,0 +1,128 @@
+//! What the resources say about alerts: their rules, the labels of these, and their probes.
+//! None of this depends on results, so routing and forecasts can ask before an alert fires.
+
+use std::collections::BTreeMap;
+
+use probity_proto::ResourceKind;
+use probity_proto::check::CheckName;
+use probity_proto::v1::alert_evidence::Problem;
+use probity_proto::v1::probe_alert::Condition;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+
+use super::episodes;
+use super::failure::HasFailure;
+use super::labels::{self, Labels};
+use crate::alerting::{AlertSource, HasSource};
+use crate::slo::{self, policy};
+use crate::state::resource_change::After;
+use crate::state::{State, resource_key, slos};
+
+/// The alert rules of a check's probe.
+pub(crate) fn rules_of<'a>(state: &'a State, check: &str) -> &'a [ProbeAlert] {
+    let probe = CheckName::parse(check).and_then(|name| {
+        state.resources.get(&resource_key(ResourceKind::Probe.name(), name.namespace, name.probe))
+    });
+    match probe.and_then(|resource| resource.spec.as_ref()) {
+        Some(Spec::Probe(spec)) => &spec.alerts,
+        _ => &[],
+    }
+}
+
+/// Returns the name and the labels of each alert rule of an SLO or a probe. The labels are those
+/// that the alerts of all targets share.
+pub(crate) fn labels_of_rules(after: &After<'_>, resource: &Resource) -> Vec<(String, Labels)> {
+    let Resource { namespace, name, .. } = resource;
+    let complete = |rule: &str, severity: &str, mut labels: Labels, probe: Option<&Resource>| {
+        episodes::add_labels(&mut labels, namespace, severity);
+        labels::add_of_probe(&mut labels, probe);
+        (rule.to_owned(), labels)
+    };
+    if let Some(Spec::Probe(spec)) = &resource.spec {
+        let rule = |alert: &ProbeAlert| {
+            let labels = probe_labels(name, "", &alert.name, alert.condition.as_ref()?);
+            Some(complete(&alert.name, &alert.severity, labels, Some(resource)))
+        };
+        return spec.alerts.iter().filter_map(rule).collect();
+    }
+    // The alerts of further objectives differ only in the label `slo`.
+    let first = slo::objectives::resolve(resource, &after.lookup(namespace)).into_iter().next();
+    let Some(spec) = first.as_ref().and_then(slos::spec_of) else { return Vec::new() };
+    let named = after.get(ResourceKind::BurnRatePolicy.name(), namespace, &spec.policy);
+    let Some(policy) = policy::in_force(spec, named) else { return Vec::new() };
+    let probe = after.get(ResourceKind::Probe.name(), namespace, &spec.probe);
+    let probe = probe.or(first.as_ref().filter(|_| spec.probe.is_empty()));
+    let no_data = policy.no_data.iter().filter(|rule| rule.missing_ppm > 0);
+    let rules = policy.rules.iter().map(|rule| (rule.name.as_str(), rule.severity_text()));
+    let rules = rules.chain(no_data.map(|rule| (policy::NO_DATA, rule.severity_text())));
+    let rule = |(rule, severity): (&str, &str)| {
+        complete(rule, severity, slo_labels(&policy, &spec.service, name, rule), probe)
+    };
+    rules.map(rule).collect()
+}
+
+/// Returns the labels that are specific to a probe's alert. Common labels, such as the namespace,
+/// are added later.
+///
+/// Do not add or rename labels. Receivers identify an alert by its labels, so they would see a
+/// different alert.
+pub(crate) fn probe_labels(
+    probe: &str,
+    target: &str,
+    rule: &str,
+    condition: &Condition,
+) -> BTreeMap<String, String> {
+    let alert_name = match condition {
+        Condition::DownForUs(_) => labels::PROBE_DOWN,
+        Condition::CertificateExpiresWithinUs(_) => "ProbityCertificateExpires",
+        Condition::SlowerThan(_) => labels::PROBE_SLOW,
+        Condition::WarningForUs(_) => "ProbityProbeWarning",
+    };
+    let mut labels = vec![("alertname", alert_name), ("probe", probe), ("rule", rule)];
+    // A probe with one unnamed target has no label for it.
+    if !target.is_empty() {
+        labels.push(("target", target));
+    }
+    labels.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+}
+
+/// Returns the labels that are specific to an SLO's alert. Common labels, such as the namespace,
+/// are added later.
+///
+/// Do not add or rename labels. Receivers identify an alert by its labels, so they would see a
+/// different alert.
+pub fn slo_labels(
+    policy: &BurnRatePolicySpec,
+    service: &str,
+    slo: &str,
+    rule: &str,
+) -> BTreeMap<String, String> {
+    let mut labels = policy.labels.clone();
+    labels.extend(policy.rules.iter().filter(|r| r.name == rule).flat_map(|r| r.labels.clone()));
+    let alert_name = if rule == policy::NO_DATA { "ProbityNoData" } else { labels::BUDGET_BURN };
+    let own = [("alertname", alert_name), ("service", service), ("slo", slo), ("rule", rule)];
+    labels.extend(own.map(|(k, v)| (k.to_owned(), v.to_owned())));
+    labels::name_group(&mut labels);
+    labels
+}
+
+/// The name of the probe that an incident is about.
+pub fn probe_of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Option<&'a str> {
+    match episode.source() {
+        AlertSource::Slo(name) => {
+            let probe = match episode.evidence.as_ref().and_then(|e| e.problem.as_ref()) {
+                // A past incident keeps its probe when the SLO changes.
+                Some(Problem::Burn(burn)) if episode.is_over() => &burn.probe,
+                _ => &slo::find(state, &episode.namespace, name)?.1.probe,
+            };
+            Some(probe.as_str()).filter(|probe| !probe.is_empty())
+        }
+        AlertSource::Probe { probe, .. } => Some(probe),
+        AlertSource::Prober(_)
+        | AlertSource::Fleet
+        | AlertSource::Member(_)
+        | AlertSource::Drills(_)
+        | AlertSource::Scenario(_)
+        | AlertSource::Targets(_) => None,
+    }
+}

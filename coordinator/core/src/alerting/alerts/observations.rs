@@ -1,0 +1,103 @@
+//! The transitions that add to an episode what is seen of its failure: runs, looks, blind checks.
+//!
+//! All do nothing if the episode is gone.
+
+use probity_proto::bugs::{self, Bug};
+use probity_proto::reason::Class;
+use probity_proto::v1::alert_evidence::Problem;
+use probity_proto::v1::*;
+
+use super::episodes::Found;
+use super::permit::episodes_mut;
+use crate::alerting::HasSource;
+use crate::checks::assign::SlotSpan;
+use crate::slo::bad_runs;
+use crate::state::State;
+
+/// An alert names this many of its blind checks.
+const EXAMPLES_MAX: usize = 3;
+
+/// Counts the runs of `span`, unless the failure is over.
+pub(crate) fn count_runs(state: &mut State, id: &str, span: &SlotSpan<'_>, class: Class) {
+    let is_closed = state.episodes.get(id).is_some_and(|episode| episode.over_at_us != 0);
+    if class == Class::Missed || is_closed && !bugs::is_active(Bug::ClosedIncidentGrows) {
+        return;
+    }
+    let Some(episode) = episodes_mut(state).get_mut(id) else { return };
+    if let Some(newest) = &mut episode.outage {
+        bad_runs::count_with_relapses(&mut episode.earlier_outages, newest, span, class);
+    }
+}
+
+/// Replaces the newest period of failure with `periods`, which are sorted by age.
+pub(crate) fn update_periods(state: &mut State, id: &str, mut periods: Vec<BadRuns>) {
+    let Some(episode) = episodes_mut(state).get_mut(id) else { return };
+    episode.outage = periods.pop();
+    episode.earlier_outages.extend(periods);
+    bad_runs::limit(&mut episode.earlier_outages);
+}
+
+/// Extends the newest period of failure to runs that were reported late.
+pub(crate) fn add_late_runs(state: &mut State, id: &str, late: BadRuns) {
+    let Some(episode) = episodes_mut(state).get_mut(id) else { return };
+    if let Some(runs) = &mut episode.outage
+        && late.last_us - runs.last_us >= runs.interval_us as i64
+    {
+        *runs = BadRuns { first_us: runs.first_us, bad: runs.bad.max(late.bad), ..late };
+    }
+}
+
+/// Stores all that is known of a failure that was over when it was reported.
+pub(crate) fn describe_late_outage(state: &mut State, id: &str, found: Found) {
+    let Some(episode) = episodes_mut(state).get_mut(id) else { return };
+    episode.reported_late = true;
+    episode.outage = found.outage;
+    episode.evidence = Some(found.evidence);
+}
+
+/// Keeps the second looks at `target`, if the evidence is about that target.
+pub(crate) fn keep_looks(
+    state: &mut State,
+    id: &str,
+    target: &str,
+    looks: &[ProberLook],
+    good_zones: &[String],
+) {
+    let Some(episode) = episodes_mut(state).get_mut(id) else { return };
+    let observed = episode.evidence.as_mut().and_then(|evidence| evidence.observed.as_mut());
+    if let Some(observed) = observed.filter(|observed| observed.target == target) {
+        observed.looks = looks.to_vec();
+        observed.good_zones = good_zones.to_vec();
+    }
+}
+
+/// Adds a blind check to an alert that now stands for `checks` of them.
+pub(crate) fn add_blind_check(state: &mut State, id: &str, blind: &BlindCheckRecord, checks: u64) {
+    let Some(episode) = episodes_mut(state).get_mut(id) else { return };
+    if let Some(Problem::Blind(told)) = episode.evidence.as_mut().and_then(|e| e.problem.as_mut()) {
+        told.checks = told.checks.max(checks);
+        if told.examples.len() < EXAMPLES_MAX {
+            told.examples.push(BlindCheckRecord { alerts: Vec::new(), ..blind.clone() });
+        }
+    }
+}
+
+/// Gives an episode of 0.1.0 its typed form. `timeline` is for one that has only texts.
+pub(crate) fn convert_to_facts(
+    state: &mut State,
+    id: &str,
+    runs: Option<BadRuns>,
+    timeline: Vec<EpisodeEvent>,
+) {
+    let Some(episode) = episodes_mut(state).get_mut(id) else { return };
+    episode.source = Some(episode.source().record());
+    episode.outage = runs;
+    if episode.evidence.is_none() {
+        episode.timeline = timeline;
+        return;
+    }
+    episode.summary.clear();
+    for name in std::mem::take(&mut episode.written_for_older) {
+        episode.annotations.remove(&name);
+    }
+}

@@ -1,0 +1,42 @@
+//! Resolves the tickets that `conditions/past_outages.rs` opens. Their problem is over from the
+//! start, so each ends some time after its delivery.
+
+use probity_proto::key;
+use probity_proto::times::DAY_US;
+use probity_proto::v1::EpisodeRecord;
+
+use crate::alerting::alerts::episodes;
+use crate::alerting::conditions::past_outages::{is_failing, outage_of};
+use crate::alerting::muting::hours;
+use crate::state::State;
+use crate::table::pair_prefix;
+
+const OPEN_US: i64 = 15 * 60 * 1_000_000;
+const OPEN_MAX_US: i64 = 3 * DAY_US;
+
+/// When a ticket resolves: its time counts from its delivery, which a route can delay for a week.
+fn end_us(state: &State, ticket: &EpisodeRecord) -> i64 {
+    if !hours::waiting(state, ticket).is_empty() {
+        return i64::MAX;
+    }
+    let routes = state.route_hours.prefix(&key::prefix(&[&ticket.namespace]));
+    let switched = routes.map(|route| route.since_us.min(ticket.fired_at_us + 7 * DAY_US));
+    let from_us = switched.fold(ticket.fired_at_us, i64::max);
+    let rows = state.outbox.prefix(&pair_prefix(&ticket.id));
+    let delivered =
+        rows.map(|row| if is_failing(row) { state.now() } else { row.first_delivered_at_us });
+    (delivered.fold(from_us, i64::max) + OPEN_US).min(from_us + OPEN_MAX_US)
+}
+
+/// The tickets that are open.
+pub(crate) fn open(state: &State) -> impl Iterator<Item = &EpisodeRecord> {
+    state.episodes.iter().filter(|e| e.resolved_at_us == 0 && outage_of(e).is_some())
+}
+
+/// Resolves the tickets that have been open for long enough.
+pub(crate) fn resolve_due(state: &mut State) {
+    let due = open(state).filter(|episode| end_us(state, episode) <= state.now());
+    for id in due.map(|episode| episode.id.clone()).collect::<Vec<_>>() {
+        episodes::resolve(state, &id);
+    }
+}
