@@ -1,6 +1,10 @@
-//! States of the releases up to 0.3.0, and the rules that stay for the ends of their logs.
+//! States of earlier releases, and the rules that stay for the ends of their logs.
+
+use std::collections::BTreeSet;
 
 use probity_core::COMMAND_VERSION;
+use probity_core::alerting::stage::Stage;
+use probity_core::restore::into_new_cluster;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::command_result::Result as Answer;
 use probity_proto::v1::*;
@@ -96,5 +100,93 @@ fn end_of_an_older_log_keeps_a_silence_for_an_alert_that_does_not_exist_yet() {
         }));
 
         assert_eq!(on_call.world.state.silences.len(), silences, "version {version}");
+    }
+}
+
+#[test]
+fn end_of_an_older_log_opens_a_key_for_each_failure_of_one_trouble() {
+    for (version, keys) in [(3, 2), (4, 1)] {
+        let probes = vec![watched("web", "a", 3, &[]), watched("cart", "a", 3, &[])];
+        let mut on_call = OnCall::in_world(World::at_version(version), to(&["pager"]), probes);
+        on_call.break_(&["web", "cart"]);
+
+        on_call.run(20);
+
+        assert_eq!(pager_keys(&on_call, Stage::Firing).len(), keys, "version {version}");
+    }
+}
+
+/// The keys at the pager that have an alert in this stage.
+fn pager_keys(on_call: &OnCall, stage: Stage) -> BTreeSet<String> {
+    let rows = on_call.world.state.outbox.iter();
+    rows.filter(|row| row.receiver == "pager" && Stage::of(row) == stage)
+        .map(|row| if row.group == 0 { row.episode.clone() } else { row.key_episode.clone() })
+        .collect()
+}
+
+fn restore(on_call: &mut OnCall) {
+    let world = &mut on_call.world;
+    let member = MemberRecord {
+        id: 9,
+        name: "c9".to_owned(),
+        max_command_version: COMMAND_VERSION,
+        ..MemberRecord::default()
+    };
+    into_new_cluster(&mut world.state, world.index, "new", member, world.time_us)
+        .expect("restored");
+    world.apply(Op::LeaderStarted(LeaderStarted {
+        member: 9,
+        term: 2,
+        command_version: COMMAND_VERSION,
+    }));
+}
+
+type Start = fn(&mut OnCall);
+
+/// The ways in which this build can take over a state.
+const STARTS: [(&str, Start); 3] =
+    [("upgrade", raise_version), ("restore", restore), ("version not raised", |_| {})];
+
+#[test]
+fn open_pages_of_each_version_last_as_long_as_their_outages() {
+    // 0.4.0 has opened "version-2-converted", and has stopped before it raised the version.
+    for name in [
+        "version-1-two-outages",
+        "version-2-converted",
+        "version-3-paged",
+        "version-3-acknowledged",
+        "version-4-paged",
+    ] {
+        for (way, start) in STARTS {
+            let mut on_call = stored(name);
+            let checks = on_call.world.state.checks.iter();
+            on_call.broken =
+                checks.filter(|c| c.verdict() == Verdict::Down).map(|c| c.check.clone()).collect();
+            let open = pager_keys(&on_call, Stage::Firing);
+            assert!(!open.is_empty(), "{name} has no open page");
+
+            start(&mut on_call);
+
+            assert_eq!(on_call.run(60), NOTHING, "{name}, {way}");
+            on_call.break_(&[]);
+            on_call.run(150);
+            let resolved = pager_keys(&on_call, Stage::Resolved);
+            assert!(open.is_subset(&resolved), "{name}, {way}: {resolved:?} of {open:?}");
+        }
+    }
+}
+
+#[test]
+fn pages_that_wait_for_their_resolves_get_them() {
+    for (way, start) in STARTS {
+        let mut on_call = stored("version-3-recovering");
+        let waiting = pager_keys(&on_call, Stage::ResolveWaits);
+        assert_eq!(waiting.len(), 2);
+        on_call.break_(&[]);
+
+        start(&mut on_call);
+        on_call.run(60);
+
+        assert_eq!(pager_keys(&on_call, Stage::Resolved), waiting, "{way}");
     }
 }
