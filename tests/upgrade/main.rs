@@ -53,3 +53,4 @@ release!(release_4742b6e, "4742b6e");
 release!(release_46b040b8, "46b040b8");
 release!(release_1382bee7, "1382bee7");
 release!(release_35de8dd3, "35de8dd3");
+release!(release_c84a47ea, "c84a47ea");

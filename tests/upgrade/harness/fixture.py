@@ -49,6 +49,8 @@ class Maker:
         self.skip(0)
         self.services = Services(HOST, SERVICES_PORT)
         self.workload = Workload(self.cluster, self.services)
+        # The paths of the API that only newer releases have recorded.
+        self.newer_paths: list[str] = []
 
     def skip(self, seconds: int) -> None:
         """Moves the clock forward for the processes that start from now on."""
@@ -66,6 +68,8 @@ class Maker:
             self.skip(13 * 3600)
             self.resume(*MEMBERS)
             wait_for("history files", lambda: len(list(cluster.data("c1").glob("history/*"))) > 1)
+        if self.workload.offers("explain", "probe.spec.domain"):
+            self.add_records_since_0_4()
         self.add_access()
         cluster.must("cluster", "backup", "out/cluster.backup")
         self.capture_member("member-stopped", SIGTERM)
@@ -91,6 +95,17 @@ class Maker:
 
     def good_runs(self) -> int:
         return int(self.cluster.statuses("probes")["flaky"]["runs"]["good"])
+
+    def add_records_since_0_4(self) -> None:
+        """Adds a domain that warns, an outage with a second look, and a failover that fails."""
+        workload = self.workload
+        workload.apply("since-0.4.0.yaml")
+        workload.expected.append(("registration", "firing"))
+        workload.break_targets("orders-availability")
+        game_day = workload.start_game_day("repeated-outage")
+        require(workload.wait_for_result(game_day).get("outages"), f"{game_day} has no outage")
+        self.newer_paths += ["incidents", "statuspages", f"gamedays/default/{game_day}"]
+        self.newer_paths += ["probes/default/orders", "probes/default/registration"]
 
     def add_access(self) -> None:
         """Adds tokens, an enrolled certificate, a revocation and a context."""
@@ -138,7 +153,7 @@ class Maker:
         cluster.stop(how, *cluster.processes)
         self.capture(name, ("c1",))
         cluster.start(self.program, "c1")
-        paths = ["status", *LISTS.split()]
+        paths = ["status", *LISTS.split(), *self.newer_paths]
         if self.workload.offers("alert", "silence", "--help"):
             paths.append("silences")
         if self.workload.offers("annotate", "--help"):

@@ -18,6 +18,11 @@ class Notification:
 
 # The path /healed fails this often, and then works for good. That fires no alert.
 HEALED_FAILURES = 3
+# A registry's answer (RDAP). The domain ends 19 days after the date of the fixtures.
+REGISTRATION = {
+    "objectClassName": "domain",
+    "events": [{"eventAction": "expiration", "eventDate": "2024-03-20T12:00:00Z"}],
+}
 
 
 class Services(Server):
@@ -37,6 +42,9 @@ class ServicesHandler(Handler):
 
     def do_GET(self) -> None:
         name = self.path.strip("/")
+        if name.startswith("domain/"):
+            self.answer(200, json.dumps(REGISTRATION).encode())
+            return
         self.server.requests[name] += 1
         # Two probers take turns, so each of them sees good and bad runs.
         fails_now = name == "flaky" and self.server.requests[name] % 4 < 2
