@@ -1,10 +1,9 @@
 //! Entry points for tests/fuzz. They pass arbitrary bytes to the code that reads input from users,
 //! identity providers and API servers. Each function must return without a panic.
 
+use probity_coordinator_api as api;
 use probity_core::State;
 use probity_rpc::access::Caller;
-
-use crate::api;
 
 /// Parses the input as a list response from a Kubernetes API server.
 pub fn kubernetes(bytes: &[u8]) {

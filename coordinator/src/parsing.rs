@@ -13,10 +13,9 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
+use probity_server::keyed_limit::{KeyedLimit, LimitReached, Permit};
 use tokio::sync::{AcquireError, Semaphore, oneshot};
 use tonic::Status;
-
-use crate::keyed_limit::{KeyedLimit, LimitReached, Permit};
 
 /// How many texts are parsed at the same time. Each may need several hundred megabytes of memory.
 const PARSES_MAX: usize = 3;

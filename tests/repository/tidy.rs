@@ -6,6 +6,7 @@
 //! may only shrink.
 //! `PROBITY_WRITE=1 cargo test --test repository tidy` lowers them after an improvement.
 
+mod coordinator_levels;
 mod imports;
 mod natural_circles;
 mod product_code;

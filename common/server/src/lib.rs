@@ -12,6 +12,7 @@ pub mod connections;
 pub mod descriptors;
 pub mod grpc;
 mod handshakes;
+pub mod keyed_limit;
 pub mod listen;
 pub mod log;
 pub mod metrics;

@@ -9,6 +9,8 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use probity_coordinator_api as api;
+use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::access::revoked_until_us;
 use probity_core::{State, access};
 use probity_proto::v1::{RevocationRecord, TokenRecord, TokenUse};
@@ -19,9 +21,6 @@ use probity_server::beat;
 use probity_server::connections::Connections;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-
-use crate::api;
-use crate::node::{Live, Node, ProposeError};
 
 /// Interval at which connections and long responses are checked for expired credentials.
 pub(super) const LOOK_EVERY: Duration = Duration::from_secs(1);

@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
+use probity_coordinator_node::Node;
 use probity_otel::work;
 use probity_proto::v1::PushReport;
 use probity_rpc::access::Grant;
@@ -40,8 +41,6 @@ use tonic::body::Body;
 use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 use tower::ServiceExt;
-
-use crate::node::Node;
 
 /// The header that describes the client of a forwarded request. Its value is binary, so gRPC
 /// requires base64 encoding and a name that ends with `-bin`.
@@ -139,7 +138,7 @@ impl Forward {
         if self.node.leadership.borrow().leading {
             return None;
         }
-        let look = |state: &probity_core::State, live: &crate::node::Live<'_>| {
+        let look = |state: &probity_core::State, live: &probity_coordinator_node::Live<'_>| {
             let other = live
                 .status
                 .leader

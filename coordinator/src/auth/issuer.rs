@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
+use probity_coordinator_node::Warnings;
 use probity_proto::v1::{MemberWarning, WarningKind};
 use probity_rpc::client::describe;
 use probity_rpc::pki::Authority;
 use probity_rpc::tls::TlsFiles;
-
-use crate::node::Warnings;
 
 /// A ticket comes this long before the issuing certificate or the root ends.
 const TICKET_BEFORE: Duration = Duration::from_secs(30 * 86_400);

@@ -17,6 +17,9 @@ mod unread;
 
 use std::sync::Arc;
 
+use access_list::{AccessList, LOOK_EVERY, bearer_grants, wall_s};
+use openid::{OpenId, looks_like_jwt};
+use probity_coordinator_node::Node;
 use probity_proto::names::Name;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{BrowserEdit, Command};
@@ -25,14 +28,10 @@ use probity_rpc::enrol::{ANNOTATE_PREFIX, LOGIN_PREFIX, READ_PREFIX};
 use probity_server::connections::{Connections, Owner};
 use probity_server::listen::Link;
 use probity_server::web;
+pub(crate) use services::AuthorizedServices;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
-
-use crate::node::Node;
-use access_list::{AccessList, LOOK_EVERY, bearer_grants, wall_s};
-use openid::{OpenId, looks_like_jwt};
-pub(crate) use services::AuthorizedServices;
 
 /// The gRPC methods that the web pages call when a user presses a button.
 ///

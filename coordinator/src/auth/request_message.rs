@@ -14,11 +14,10 @@ use std::time::Duration;
 use axum::body::Bytes;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use probity_rpc::MESSAGE_BYTES_MAX;
+use probity_server::keyed_limit::{KeyedLimit, Permit};
 use tokio::time::Sleep;
 use tonic::Status;
 use tonic::body::Body;
-
-use crate::keyed_limit::{KeyedLimit, Permit};
 
 /// How long a request's message may take to arrive from a client with a credential. This is enough
 /// for 16 MiB over a slow line.

@@ -7,13 +7,12 @@ use std::io::{BufReader, BufWriter, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use probity_coordinator_node::format::FormatError;
+use probity_coordinator_node::history_files::HistoryFiles;
 use probity_proto::v1::backup_part::Part;
 use probity_proto::v1::{BackupHeader, BackupPart, SegmentData};
 use probity_replica::{Backup, BackupError, Checked, Fatal, SegmentFiles};
 use prost::Message;
-
-use crate::node::format::FormatError;
-use crate::node::history_files::HistoryFiles;
 
 const MAGIC: &[u8] = b"probity backup 1\n";
 /// The size limit for one part of a backup file. A file with a larger part is rejected as damaged.
@@ -224,8 +223,9 @@ fn segments(files: HistoryFiles) -> impl Iterator<Item = SegmentData> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use probity_proto::v1::{BackupEnd, StateRow, StateRows};
+
+    use super::*;
 
     fn small() -> Vec<BackupPart> {
         // Even a new state has one row.

@@ -7,6 +7,7 @@ use std::error::Error;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use probity_coordinator_node::Node;
 use probity_proto::v1::WarningKind;
 use probity_rpc::client::describe;
 use tokio::task::spawn_blocking;
@@ -14,7 +15,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::backups::file::{Writer, parts};
 use crate::backups::rotation::{BackupsConfig, Series};
-use crate::node::Node;
 
 /// The wait after a start, in which the member catches up, and after a failure.
 const PAUSE: Duration = Duration::from_secs(300);

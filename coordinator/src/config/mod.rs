@@ -1,6 +1,5 @@
 //! The configuration of a coordinator. It comes from `coordinator.yaml`, or `probity up` builds it.
 
-pub(crate) mod links;
 mod secrets;
 mod up;
 
@@ -15,7 +14,7 @@ use crate::backups::rotation::{BackupsConfig, BackupsFile};
 use crate::http_tls::{HttpCertificate, HttpTls};
 use crate::pods::config::{KubernetesConfig, KubernetesFile};
 use crate::status_page::{StatusPageConfig, StatusPageFile};
-pub use links::LinkConfig;
+pub use probity_coordinator_node::links::LinkConfig;
 use probity_core::desired::TRACE_PPM;
 use probity_otel::Otel;
 use probity_proto::docs::FieldRow;

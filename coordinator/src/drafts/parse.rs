@@ -2,18 +2,28 @@
 
 use probity_proto::ResourceKind;
 use probity_proto::v1::Resource;
-use probity_resources::{SourceFile, owned_slo};
+use probity_resources::{Problem, SourceFile, owned_slo};
 use probity_rpc::v1::ProblemMessage;
 use serde_json::Value;
 use tonic::Status;
-
-use crate::grpc::change_report::problem_message;
 
 /// The name of the file in warnings.
 pub(crate) const FILE: &str = "definition";
 /// An error lists only the first problems, because it must fit into a header of gRPC.
 const PROBLEMS_MAX: usize = 5;
 const PROBLEM_CHARS_MAX: usize = 400;
+
+pub(crate) fn problem_message(p: &Problem) -> ProblemMessage {
+    ProblemMessage {
+        file: p.file.clone(),
+        line: p.line,
+        column: p.column,
+        path: p.path.clone(),
+        message: p.message.clone(),
+        hint: p.hint.clone(),
+        referrer: None,
+    }
+}
 
 /// Parses a text that must define one resource of this kind, and nothing else.
 pub(crate) fn one(kind: ResourceKind, namespace: &str, text: &str) -> Result<Resource, Status> {

@@ -1,13 +1,12 @@
 //! Commits the hellos of probers, many in one command.
 
+use probity_coordinator_node::{Node, ProposeError};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use prost::Message as _;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-
-use crate::node::{Node, ProposeError};
 
 /// Maximum number of hellos in one command. A hello is the first message of a prober that connects.
 const JOINED_AT_ONCE: usize = 64;

@@ -9,6 +9,10 @@ use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::time::Duration;
 
+pub(crate) use hellos::HelloBatcher;
+use probity_coordinator_api::TimeSlice;
+use probity_coordinator_node::pulse::STUCK;
+use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::State;
 use probity_core::bounds::{check_hello, truncate};
 use probity_core::desired::{WholeSet, desired_since, is_news, knows_changes};
@@ -19,6 +23,7 @@ use probity_proto::v1::coordinator_message::Message as ToProber;
 use probity_proto::v1::prober_message::Message as FromProber;
 use probity_proto::v1::*;
 use probity_rpc::v1::fleet_server::Fleet;
+use spool_turns::SpoolTurns;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
@@ -26,14 +31,9 @@ use tokio_util::task::TaskTracker;
 use tonic::{Request, Response, Status, Streaming};
 use tracing::{Span, info_span};
 
-use crate::api::TimeSlice;
 use crate::auth::Admitted;
-use crate::node::pulse::STUCK;
-use crate::node::{Live, Node, ProposeError};
 use crate::pods::config::KubernetesConfig;
 use crate::pods::zones;
-pub(crate) use hellos::HelloBatcher;
-use spool_turns::SpoolTurns;
 
 /// Interval between a prober's heartbeats.
 pub(crate) const HEARTBEAT: Duration = Duration::from_secs(1);
@@ -272,10 +272,12 @@ impl FleetService {
                     truncate(&mut heartbeat.sick_reason);
                     self.node.shared.fleet.record_heartbeat(prober, heartbeat);
                     let name = prober.to_owned();
-                    let look = move |state: &probity_core::State, _: &crate::node::Live<'_>| {
-                        let given_up = state.probers.get(&name).is_none_or(|p| !p.alive);
-                        (state.meta().fence, state.meta().halt.is_some(), given_up)
-                    };
+                    let look =
+                        move |state: &probity_core::State,
+                              _: &probity_coordinator_node::Live<'_>| {
+                            let given_up = state.probers.get(&name).is_none_or(|p| !p.alive);
+                            (state.meta().fence, state.meta().halt.is_some(), given_up)
+                        };
                     let (fence, committed, given_up) = self
                         .node
                         .query(look)
@@ -296,7 +298,7 @@ impl FleetService {
                     let reply = HeartbeatReply {
                         echo_us: sent_us,
                         cluster_time_us: self.node.now_us(),
-                        ahead_us: crate::dates::ahead_us(),
+                        ahead_us: probity_coordinator_node::dates::ahead_us(),
                         fence,
                         lease_us: LEASE_US as u64,
                         halted: committed || self.node.halt_latched(),

@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use probity_coordinator_api as api;
+use probity_coordinator_node::tasks::run_blocking;
+use probity_coordinator_node::{Live, Node};
 use probity_core::{State, gameday, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::v1::*;
 use probity_scenario::FleetHost;
 use tonic::Status;
 
-use crate::api;
 use crate::leader::alert_sources::{self, SourceClients};
-use crate::node::{Live, Node};
 use crate::pods::{evictions, labels};
-use crate::tasks::run_blocking;
 
 /// Returns the plan, and its JSON for the read API. If the scenario cannot be planned, the error
 /// has the code `FailedPrecondition`.

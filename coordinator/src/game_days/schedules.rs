@@ -7,6 +7,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use probity_coordinator_api as api;
+use probity_coordinator_node::dates;
+use probity_coordinator_node::look_timer::LookTimer;
+use probity_coordinator_node::{Live, Node};
 use probity_core::bounds::PLAN_BYTES_MAX;
 use probity_core::{State, resource_key};
 use probity_proto::ResourceKind;
@@ -22,9 +26,6 @@ use tonic::{Code, Status};
 use super::planning;
 use crate::calendar::cron::{self, SEARCHED_YEARS};
 use crate::leader::alert_sources::SourceClients;
-use crate::node::look_timer::LookTimer;
-use crate::node::{Live, Node};
-use crate::{api, dates};
 
 /// How often the leader looks at the schedules.
 const LOOK_EVERY: Duration = Duration::from_millis(500);

@@ -12,6 +12,7 @@
 
 use std::time::Duration;
 
+use probity_coordinator_node::ProposeError;
 use probity_core::access;
 use probity_proto::names;
 use probity_proto::v1::command::Op;
@@ -30,7 +31,6 @@ use tonic::{Request, Response, Status};
 
 use super::service::OperatorService;
 use crate::auth::Admitted;
-use crate::node::ProposeError;
 use crate::pods::accounts::{Pod, identify_pod};
 
 /// The longest time for which a join token can be valid. A client uses this token to enrol, that
@@ -235,7 +235,10 @@ impl AccessService {
 /// is when the client's request was committed. The second is when an operator last revoked the
 /// client's certificates by name, or 0 for never.
 fn commit_and_revocation_s(applied: &Applied) -> (i64, i64) {
-    (crate::dates::date_us(applied.owed_since_us) / 1_000_000, applied.name_revoked_us / 1_000_000)
+    (
+        probity_coordinator_node::dates::date_us(applied.owed_since_us) / 1_000_000,
+        applied.name_revoked_us / 1_000_000,
+    )
 }
 
 /// Whether renewing the client's certificate `own` would gain almost no time, because the issuer's

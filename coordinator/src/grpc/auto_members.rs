@@ -8,6 +8,7 @@
 
 use std::time::Duration;
 
+use probity_coordinator_node::Live;
 use probity_core::State;
 use probity_proto::v1::RemoveMember;
 use probity_proto::v1::command::Op;
@@ -16,9 +17,8 @@ use tonic::{Request, Status};
 
 use super::service::OperatorService;
 use crate::auth::Admitted;
+use crate::member_group::Group;
 use crate::members::find::identify;
-use crate::members::group::Group;
-use crate::node::Live;
 
 /// The pause between two looks at the members.
 const LOOK_EVERY: Duration = Duration::from_secs(1);

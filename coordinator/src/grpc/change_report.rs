@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
+use probity_coordinator_api as api;
 use probity_core::admission::{AdmissionProblem, Change};
 use probity_core::alerting::dependents;
 use probity_core::alerting::incidents::dependencies;
@@ -18,7 +19,7 @@ use probity_proto::v1::*;
 use probity_resources::{ParsedResource, Problem};
 use probity_rpc::v1::{AppliedChange, ProblemMessage};
 
-use crate::api;
+use crate::drafts::parse::problem_message;
 
 pub(super) fn key_of(r: &Resource) -> ResourceKey {
     ResourceKey { kind: r.kind.clone(), namespace: r.namespace.clone(), name: r.name.clone() }
@@ -52,18 +53,6 @@ pub(super) fn placed(
         },
     };
     ProblemMessage { referrer: found.referrer, ..problem_message(&problem) }
-}
-
-pub(crate) fn problem_message(p: &Problem) -> ProblemMessage {
-    ProblemMessage {
-        file: p.file.clone(),
-        line: p.line,
-        column: p.column,
-        path: p.path.clone(),
-        message: p.message.clone(),
-        hint: p.hint.clone(),
-        referrer: None,
-    }
 }
 
 /// The stored version of a resource that a change would replace.

@@ -4,6 +4,8 @@
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
+use probity_coordinator_api::TimeSlice;
+use probity_coordinator_node::ProposeError;
 use probity_core::State;
 use probity_otel::work::WORK;
 use probity_proto::v1::*;
@@ -13,11 +15,9 @@ use tracing::{Instrument, info_span, instrument};
 
 use super::review::Review;
 use super::service::{OperatorService, run_blocking};
-use crate::api::TimeSlice;
 use crate::auth::Admitted;
 use crate::calendar::maintenance;
 use crate::leader::prometheus::review::{Findings, Questions};
-use crate::node::ProposeError;
 
 /// Number of tries for a change of resources that conflicts with concurrent changes.
 const CONFLICT_TRIES: usize = 5;
@@ -154,7 +154,7 @@ fn parse_request(
     maintenance::resolve_all(&mut parsed, Timestamp::now());
     crate::push::resolve_all(&mut parsed, Timestamp::now());
     crate::game_days::schedules::check_all(&mut parsed, Timestamp::now());
-    crate::route_hours::check_time_zones(&mut parsed);
+    crate::calendar::route_hours::check_time_zones(&mut parsed);
     crate::status_page::check_time_zones(&mut parsed);
     crate::calendar::slos::check_time_zones(&mut parsed);
     let mut namespaces: BTreeSet<&str> =

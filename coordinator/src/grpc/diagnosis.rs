@@ -4,6 +4,8 @@
 
 use std::collections::BTreeSet;
 
+use probity_coordinator_api::{self as api, Scope};
+use probity_coordinator_node::Live;
 use probity_core::admission::Change;
 use probity_core::alerting::reach::{self, Answers, ReceiverReach, RuleReach};
 use probity_core::bounds::UNUSABLE_RECEIVERS_MAX;
@@ -20,9 +22,7 @@ use tonic::{Request, Status};
 
 use super::change_report::key_of;
 use super::service::OperatorService;
-use crate::api::{self, Scope};
 use crate::auth::Admitted;
-use crate::node::Live;
 use crate::notify::endpoints::UNUSABLE_PER_NAMESPACE;
 
 /// In the order of their keys.

@@ -1,5 +1,6 @@
 //! Handles `drill`: starts, schedules and aborts drills.
 
+use probity_coordinator_node::ProposeError;
 use probity_core::drills;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
@@ -10,7 +11,6 @@ use tonic::{Request, Status};
 use super::game_days::checked_owner;
 use super::service::OperatorService;
 use crate::auth::Admitted;
-use crate::node::ProposeError;
 
 impl OperatorService {
     pub(super) async fn start_drills(

@@ -2,6 +2,7 @@
 //! initial members must answer, and none may belong to another cluster. An interrupted attempt can
 //! be repeated.
 
+use probity_coordinator_node::Live;
 use probity_core::{COMMAND_VERSION, State};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
@@ -13,7 +14,6 @@ use super::service::OperatorService;
 use crate::auth::Admitted;
 use crate::members::find::identify;
 use crate::members::form;
-use crate::node::Live;
 
 impl OperatorService {
     /// Forms the cluster from `initialMembers`. Each of them must be reachable and must not belong

@@ -8,6 +8,8 @@
 
 use std::time::Duration;
 
+use probity_coordinator_node::ProposeError;
+use probity_coordinator_node::dates;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{Command, SetHalt};
 use probity_rpc::refusal::Refusal;
@@ -18,8 +20,6 @@ use tonic::{Request, Status};
 use super::service::OperatorService;
 use crate::auth::Admitted;
 use crate::auth::forward::Sender;
-use crate::dates;
-use crate::node::ProposeError;
 
 /// How often the coordinator retries the commit of a halt.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);

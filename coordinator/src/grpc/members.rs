@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use probity_coordinator_node::Node;
 use probity_core::{State, members};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
@@ -16,9 +17,8 @@ use tonic::{Request, Status};
 
 use super::service::OperatorService;
 use crate::auth::Admitted;
+use crate::member_group::Group;
 use crate::members::find::identify;
-use crate::members::group::Group;
-use crate::node::Node;
 
 /// How long to wait for the new leader after a transfer.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -112,7 +112,8 @@ impl OperatorService {
         }
         // If the new member votes already, this is a retry. Answer when a quorum knows the new
         // voters: from then on, the cluster survives the loss of another member.
-        let votes = move |live: &crate::node::Live<'_>| live.status.voters.contains(&added);
+        let votes =
+            move |live: &probity_coordinator_node::Live<'_>| live.status.voters.contains(&added);
         if group.voters.contains(&added) && !self.wait_until_known(votes).await {
             return Err(Status::unavailable(
                 "a quorum does not know yet that the new member votes: try again",
@@ -193,9 +194,9 @@ impl OperatorService {
     /// proposes one more entry, and waits for its commit.
     async fn wait_until_known(
         &self,
-        as_intended: impl Fn(&crate::node::Live<'_>) -> bool + Copy + Send + 'static,
+        as_intended: impl Fn(&probity_coordinator_node::Live<'_>) -> bool + Copy + Send + 'static,
     ) -> bool {
-        let over = move |_: &State, live: &crate::node::Live<'_>| {
+        let over = move |_: &State, live: &probity_coordinator_node::Live<'_>| {
             live.status.voters_outgoing.is_empty() && as_intended(live)
         };
         let known = async {

@@ -3,6 +3,8 @@
 //! The caller takes the place of a prober. It asks whether its fault is wanted, and reports how its
 //! commands went. Its calls renew a lease, so the game day notices if the caller vanishes.
 
+use probity_coordinator_api as api;
+use probity_coordinator_node::Live;
 use probity_core::gameday::{OBSERVER_LEASE_US, probe_of_alert};
 use probity_core::{State, path_key, resource_key};
 use probity_proto::ResourceKind;
@@ -17,9 +19,7 @@ use probity_rpc::v1::*;
 use tonic::{Request, Status};
 
 use super::service::OperatorService;
-use crate::api;
 use crate::auth::Admitted;
-use crate::node::Live;
 
 /// The shortest duration that is derived from the probes.
 const DEFAULT_US_MIN: u64 = 30 * SECOND_US;

@@ -3,6 +3,7 @@
 //! A probe of the browser lives only in the store. If `add` has written the probe for this `up`,
 //! the form also changes its file, so that the two never disagree.
 
+use probity_coordinator_node::own_resources::Place;
 use probity_proto::ResourceKind;
 use probity_proto::v1::{BrowserEdit, Resource};
 use probity_resources::{owned_slo, proposal};
@@ -14,7 +15,6 @@ use super::change_report::key_of;
 use super::service::{OperatorService, run_blocking};
 use crate::drafts::added_file::AddedFile;
 use crate::drafts::parse::document_of;
-use crate::node::own_resources::Place;
 
 const KIND: ResourceKind = ResourceKind::Probe;
 

@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::pin::Pin;
 
+use probity_coordinator_api::{self as api, Scope, ViewError};
 use probity_rpc::v1::{ReadReply, ReadRequest};
 use tokio::sync::mpsc::error::TrySendError;
 use tonic::{Request, Response, Status};
@@ -10,7 +11,6 @@ use tonic::{Request, Response, Status};
 use super::service::OperatorService;
 use super::watch_body::WatchBody;
 use super::watches::{grpc_message, read_reply};
-use crate::api::{self, Scope, ViewError};
 use crate::auth::{Admitted, LastingAccess, replaced_body};
 use crate::leader::prometheus::again::read_again;
 
@@ -38,11 +38,10 @@ impl OperatorService {
             self.node.read_index().await.map_err(Status::from)?;
         }
         let scope = Scope::of(&admitted.caller);
-        let answer =
-            api::answer_with(&self.node, Some(self), &asked.path, &scope, api::PageSize::GRPC)
-                .await
-                .map_err(Status::from)?
-                .map_err(ViewError::status)?;
+        let answer = api::answer(&self.node, Some(self), &asked.path, &scope, api::PageSize::GRPC)
+            .await
+            .map_err(Status::from)?
+            .map_err(ViewError::status)?;
         let message = api::count_until_sent(grpc_message(&read_reply(&answer)), &scope);
         Ok(replaced_body::of_message(message.map_err(ViewError::status)?))
     }

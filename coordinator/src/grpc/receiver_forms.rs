@@ -8,6 +8,8 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use probity_coordinator_api as api;
+use probity_coordinator_node::Live;
 use probity_core::{State, resource_key};
 use probity_proto::ResourceKind::{Receiver, Route};
 use probity_proto::names::Name;
@@ -22,10 +24,8 @@ use tonic::{Code, Request, Status};
 use super::browser_edits::{editing, request_of};
 use super::change_report::key_of;
 use super::service::{OperatorService, run_blocking};
-use crate::api;
 use crate::auth::Admitted;
 use crate::drafts::parse::document_of;
-use crate::node::Live;
 
 /// An error must fit into a header of gRPC.
 const ANSWER_CHARS_MAX: usize = 400;
@@ -81,7 +81,8 @@ impl OperatorService {
         chat: &Chat,
     ) -> Result<Option<String>, Status> {
         let Some(dir) = self.own_secrets_dir().await? else { return Ok(None) };
-        let receivers = self.node.resources_in(Receiver, namespace).await?;
+        let receivers =
+            crate::stored_resources::resources_in(&self.node, Receiver, namespace).await?;
         let url = chat.secret();
         let has_url = move |receiver: &Resource| {
             secret_of(receiver).is_some_and(|secret| {

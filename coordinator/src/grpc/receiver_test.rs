@@ -1,6 +1,7 @@
 //! Handles `receiver test`: sends a test notification to a receiver, and returns the receiver's
 //! answer. If the receiver accepts the test, earlier notifications to it that failed are retried.
 
+use probity_coordinator_node::Node;
 use probity_proto::ResourceKind;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{ReceiverAnswer, ResourceKey, RetryNotifications, TestReceiver};
@@ -10,7 +11,6 @@ use tonic::{Request, Status};
 use crate::auth::Admitted;
 use crate::grpc::OperatorService;
 use crate::members::records::mark_usable;
-use crate::node::Node;
 
 impl OperatorService {
     pub(super) async fn test(

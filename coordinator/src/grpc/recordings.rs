@@ -8,11 +8,11 @@ use probity_core::{State, assign, checks};
 use probity_proto::runner;
 use probity_proto::v1::trial_result::Outcome;
 use probity_proto::v1::*;
+use probity_server::keyed_limit::KeyedLimit;
 use tokio::task::JoinSet;
 use tonic::{Request, Status};
 
 use super::service::OperatorService;
-use crate::keyed_limit::KeyedLimit;
 
 /// Limits the probers that are asked.
 const PROBERS_MAX: usize = 256;

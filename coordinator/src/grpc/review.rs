@@ -9,6 +9,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
+use probity_coordinator_api::{self as api, TimeSlice};
+use probity_coordinator_node::ProposeError;
 use probity_core::admission::{self, AdmissionProblem, Change};
 use probity_core::alerting::Unnotified;
 use probity_core::alerting::reach::{self, Answers};
@@ -29,16 +31,15 @@ use probity_rpc::v1::*;
 use prost::Message;
 
 use super::change_report::{
-    Replaced, key_of, maintenance_note, placed, problem_message, silent_notes, slo_note,
-    stored_window, to_applied_change, would_change,
+    Replaced, key_of, maintenance_note, placed, silent_notes, slo_note, stored_window,
+    to_applied_change, would_change,
 };
 use super::file_problems::problems_of_file;
 use super::unusable_targets::UnusableTargets;
 use super::{fault_rights, owned_slos};
-use crate::api::{self, TimeSlice};
 use crate::auth::Admitted;
 use crate::calendar::maintenance;
-use crate::node::ProposeError;
+use crate::drafts::parse::problem_message;
 
 /// The next step of a review.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,6 +1,7 @@
 //! Defines the data that all handlers of operator requests share. A helper lets a handler reject a
 //! change when this coordinator is not the leader.
 
+use probity_coordinator_node::Node;
 use probity_proto::v1::MemberRecord;
 use probity_rpc::refusal::Refusal;
 use tokio_util::sync::CancellationToken;
@@ -10,7 +11,6 @@ use super::watches::Watches;
 use crate::auth::forward::Forward;
 use crate::config::CoordinatorConfig;
 use crate::leader::alert_sources::SourceClients;
-use crate::node::Node;
 use crate::notify::notifier::Notifier;
 use crate::parsing::Parsing;
 
@@ -67,5 +67,7 @@ impl OperatorService {
 pub(super) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Status> {
-    crate::tasks::run_blocking(work).await.map_err(|e| Status::internal(e.to_string()))
+    probity_coordinator_node::tasks::run_blocking(work)
+        .await
+        .map_err(|e| Status::internal(e.to_string()))
 }

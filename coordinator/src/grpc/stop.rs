@@ -1,5 +1,6 @@
 //! Handles `cluster announce-stop`.
 
+use probity_coordinator_node::Node;
 use probity_proto::v1::Tick;
 use probity_proto::v1::command::Op;
 use probity_rpc::v1::{AnnounceStopReply, AnnounceStopRequest};
@@ -7,7 +8,6 @@ use tonic::{Request, Status};
 
 use super::service::OperatorService;
 use crate::auth::Admitted;
-use crate::node::Node;
 
 impl OperatorService {
     pub(super) async fn commit_stop(

@@ -14,11 +14,11 @@ use probity_proto::v1::*;
 use probity_proto::{ResourceKind, lower};
 use probity_resources::proposal::Subject;
 use probity_rpc::v1::*;
+use probity_server::keyed_limit::{KeyedLimit, Permit};
 use tonic::{Request, Status};
 
 use super::service::OperatorService;
 use crate::auth::Admitted;
-use crate::keyed_limit::{KeyedLimit, Permit};
 
 /// Limits for the trials in progress, so that the button is not a load generator.
 const TRIALS_MAX: usize = 16;

@@ -11,15 +11,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use axum::body::Bytes;
+use probity_coordinator_api::{self as api, Answer, Rights, Scope};
+use probity_coordinator_node::Node;
 use probity_rpc::v1::ReadReply;
+use probity_server::keyed_limit::{KeyedLimit, LimitReached, Permit};
 use prost::Message;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
-
-use crate::api::{self, Answer, Rights, Scope};
-use crate::keyed_limit::{KeyedLimit, LimitReached, Permit};
-use crate::node::Node;
 
 /// Maximum number of watches per API client. A watch is a query that stays open and streams its new
 /// results. A client that watches everything needs about ten.
@@ -186,7 +185,7 @@ impl Watches {
         loop {
             changed.borrow_and_update();
             let (began, revisions) = (Instant::now(), node.revisions());
-            let answer = match api::answer(node, &key.0, scope, api::PageSize::WATCH).await {
+            let answer = match api::answer(node, None, &key.0, scope, api::PageSize::WATCH).await {
                 Ok(Ok(answer)) => answer,
                 Ok(Err(e)) => return drop(latest.send_replace(Some(Err(e.status())))),
                 Err(e) => return drop(latest.send_replace(Some(Err(e.into())))),

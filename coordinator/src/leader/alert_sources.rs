@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use probity_coordinator_node::{Live, Node};
 use probity_core::State;
 use probity_core::bounds::NAME_BYTES_MAX;
 use probity_proto::footprint;
@@ -24,7 +25,6 @@ use tokio_util::sync::CancellationToken;
 use super::prometheus::client::Client;
 use super::{alertmanager_routes, promql_conditions};
 use crate::egress::{encode, host_of};
-use crate::node::{Live, Node};
 use crate::notify::endpoints::{Endpoint, Endpoints};
 use crate::notify::http_endpoint::HttpEndpoint;
 use crate::pods::labels::Guard;

@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use probity_coordinator_node::tasks::run_blocking;
 use probity_input::Node;
 use probity_input::tree::{self, Remaining};
 use probity_proto::v1::OnwardRoute;
 
 use crate::notify::http_endpoint::HttpEndpoint;
-use crate::tasks::run_blocking;
 
 type Labels = BTreeMap<String, String>;
 

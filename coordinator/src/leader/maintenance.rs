@@ -6,6 +6,9 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
+use probity_coordinator_node::dates;
+use probity_coordinator_node::look_timer::LookTimer;
+use probity_coordinator_node::{Node, ProposeError};
 use probity_core::bounds::PLANNED_MAX;
 use probity_core::{Unplanned, unplanned};
 use probity_proto::v1::command::Op;
@@ -14,9 +17,6 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::calendar::maintenance::windows;
-use crate::dates;
-use crate::node::look_timer::LookTimer;
-use crate::node::{Node, ProposeError};
 
 /// How often the leader checks whether resources have changed.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -63,7 +63,8 @@ async fn plan_next(node: &Node) -> Result<bool, ProposeError> {
     }
     let now = dates::timestamp(now_us);
     let plans = move || unplanned.into_iter().filter_map(|next| plan(next, now)).collect();
-    let plans: Vec<MaintenancePlan> = crate::tasks::run_blocking(plans).await.unwrap_or_default();
+    let plans: Vec<MaintenancePlan> =
+        probity_coordinator_node::tasks::run_blocking(plans).await.unwrap_or_default();
     if !plans.is_empty() {
         let op = Op::PlanMaintenance(PlanMaintenance { plans });
         node.propose(Node::command(op)).await?;

@@ -15,18 +15,18 @@ pub(crate) mod traces;
 
 use std::time::{Duration, Instant};
 
+use probity_coordinator_api as api;
+use probity_coordinator_node::fleet_memory::LastHeartbeat;
+use probity_coordinator_node::{Live, Node};
 use probity_core::State;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{FleetChange, ProberRecord, ProberSickness};
 use probity_server::beat;
 use tokio_util::sync::CancellationToken;
-
-use crate::api;
-use crate::fleet::SILENT;
-use crate::node::fleet_memory::LastHeartbeat;
-use crate::node::{Live, Node};
-use crate::notify::notifier::Notifier;
 use traces::GameDayTraces;
+
+use crate::fleet::SILENT;
+use crate::notify::notifier::Notifier;
 
 /// The leader's main loop runs whenever the state changes. If nothing changes, the loop runs anyway
 /// after this time.

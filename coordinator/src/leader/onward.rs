@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use probity_coordinator_node::{Live, Node};
 use probity_core::alerting::forwarding;
 use probity_core::bounds::NAME_BYTES_MAX;
 use probity_core::{State, resource_key};
@@ -18,7 +19,6 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 
 use super::alertmanager_routes;
-use crate::node::{Live, Node};
 use crate::notify::endpoints::{Endpoint, Endpoints};
 use crate::notify::receivers::alertmanager_labels;
 

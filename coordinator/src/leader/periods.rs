@@ -8,6 +8,9 @@ use std::time::Duration;
 
 use jiff::civil::DateTime;
 use jiff::{Span, Timestamp};
+use probity_coordinator_node::dates;
+use probity_coordinator_node::look_timer::LookTimer;
+use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::State;
 use probity_core::bounds::OBJECTIVES_MAX;
 use probity_core::slo::periods::{Unplanned, unplanned};
@@ -17,9 +20,6 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::calendar::cron;
-use crate::dates;
-use crate::node::look_timer::LookTimer;
-use crate::node::{Live, Node, ProposeError};
 
 /// How often the leader checks whether resources have changed.
 const LOOK_EVERY: Duration = Duration::from_millis(500);

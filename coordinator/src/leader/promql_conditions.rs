@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
+use probity_coordinator_node::{Live, Node};
 use probity_core::slo::feed;
 use probity_proto::v1::*;
 
 use super::prometheus::client::Client;
-use crate::node::{Live, Node};
 
 /// The time for one query. An answer counts for 10 s, so a slower one would always come too late.
 const TIMEOUT: Duration = Duration::from_secs(8);

@@ -2,6 +2,10 @@
 
 use std::time::Duration;
 
+use probity_coordinator_api as api;
+use probity_coordinator_node::dates;
+use probity_coordinator_node::look_timer::LookTimer;
+use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::State;
 use probity_core::alerting::hours;
 use probity_core::bounds::SWITCHED_ROUTES_MAX;
@@ -12,9 +16,6 @@ use probity_proto::v1::{Resource, RouteHoursRecord, SwitchRoutes};
 use tokio_util::sync::CancellationToken;
 
 use crate::calendar::route_hours::state_at;
-use crate::node::look_timer::LookTimer;
-use crate::node::{Live, Node, ProposeError};
-use crate::{api, dates};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 

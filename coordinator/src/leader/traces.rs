@@ -7,15 +7,15 @@ use std::collections::HashSet;
 
 use opentelemetry::KeyValue;
 use probity_api as wire;
+use probity_coordinator_api as api;
+use probity_coordinator_node::dates;
+use probity_coordinator_node::{Live, Node};
 use probity_core::{Key, Record, State, checks, pair_prefix};
 use probity_otel::{Otel, Span};
 use probity_pages::gameday_words::Judgement;
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 use prost::Message;
-
-use crate::node::{Live, Node};
-use crate::{api, dates};
 
 /// Maximum number of votes of one probe whose runs are decoded. A probe can have thousands.
 const VOTERS_DECODED_MAX: usize = 20;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use probity_coordinator_node::{Node, Peers};
 use probity_proto::v1::MemberRecord;
 use probity_rpc::client::channel;
 use probity_rpc::tls::TlsFiles;
@@ -11,7 +12,6 @@ use probity_rpc::v1::*;
 use tokio_util::sync::CancellationToken;
 
 use super::records;
-use crate::node::{Node, Peers};
 
 /// Asks the configured members for their ids, and records the address for each id. A coordinator
 /// needs these addresses to answer messages. Just after a restart, its state may not contain them

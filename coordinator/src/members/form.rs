@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use probity_coordinator_node::{Node, ProposeError};
 use probity_proto::v1::*;
 use probity_rpc::client::channel;
 use probity_rpc::refusal::Refusal;
@@ -9,8 +10,6 @@ use probity_rpc::tls::TlsFiles;
 use probity_rpc::v1::FormRequest;
 use probity_rpc::v1::peer_client::PeerClient;
 use tonic::Status;
-
-use crate::node::{Node, ProposeError};
 
 /// Builds the `Formation` that describes a new cluster with these members. The cluster's id depends
 /// only on the attempt number and on the members' random ids. So if two operators run
@@ -45,7 +44,7 @@ pub(crate) async fn form_group(
         .await
         .map_err(Status::from)?
         .map_err(|e| Status::failed_precondition(e.to_string()))?;
-    let _ = node.requests.send(crate::node::Request::Campaign).await;
+    node.campaign().await;
     Ok(())
 }
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 pub(crate) mod find;
 pub(crate) mod form;
-pub(crate) mod group;
 pub(crate) mod own_clock;
 pub(crate) mod own_files;
 pub(crate) mod records;

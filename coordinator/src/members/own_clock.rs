@@ -5,13 +5,12 @@
 
 use std::time::{Duration, Instant};
 
+use probity_coordinator_node::Node;
 use probity_proto::times::duration;
 use probity_proto::units::SECOND_US;
 use probity_proto::v1::WarningKind;
 use probity_server::beat;
 use tokio_util::sync::CancellationToken;
-
-use crate::node::Node;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// How long a difference lasts before the warning begins.

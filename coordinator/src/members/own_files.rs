@@ -8,13 +8,12 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use probity_coordinator_node::format::STATE_FILE;
+use probity_coordinator_node::{Live, Node, has_lost_files};
 use probity_core::State;
-use probity_proto::v1::{MemberRecord, MemberWarning, WarningKind};
+use probity_proto::v1::{MemberWarning, WarningKind};
 use probity_replica::LOG_FILE_NAMES;
 use probity_server::beat;
-
-use crate::node::format::STATE_FILE;
-use crate::node::{Live, Node};
 
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// The look at which the first member decides whether to page. It has heard of the others by then.
@@ -83,8 +82,4 @@ fn warning(state: &State, live: &Live<'_>, detail: String, looks: usize) -> Opti
     let begins = paging.peek().is_none() && (turn..turn + TURN_LOOKS).contains(&looks);
     let urgent = 2 * gone >= state.members.len() && (begins || paging.any(|m| m.id == own));
     Some(MemberWarning { detail, urgent, ..MemberWarning::default() })
-}
-
-pub(crate) fn has_lost_files(member: &MemberRecord) -> bool {
-    member.warnings.iter().any(|warning| warning.kind() == WarningKind::StoreDeleted)
 }

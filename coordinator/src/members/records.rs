@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use probity_coordinator_node::{Node, ProposeError};
 use probity_core::{State, number_key};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
@@ -15,7 +16,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::CALL_TIMEOUT;
 use crate::auth::issuer;
-use crate::node::{Node, ProposeError};
 use crate::notify::endpoints::Endpoints;
 use crate::notify::reachability::Unreachable;
 
@@ -126,7 +126,7 @@ async fn with_warnings(node: &Node, mut own: MemberRecord) -> Result<MemberRecor
 
 async fn announce(node: &Node, own: &MemberRecord, leader: u64, tls: Option<&TlsFiles>) -> bool {
     let mine = own.clone();
-    let look = move |state: &State, _: &crate::node::Live<'_>| {
+    let look = move |state: &State, _: &probity_coordinator_node::Live<'_>| {
         let known = state
             .members
             .get(&number_key(mine.id))

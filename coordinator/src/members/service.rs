@@ -1,6 +1,7 @@
 //! The gRPC service that other coordinators call. It receives their raft messages, and their
-//! requests to form or join a cluster. `node/peers.rs` is the sending side.
+//! requests to form or join a cluster. `node/src/peers.rs` is the sending side.
 
+use probity_coordinator_node::{DISK_FULL, Event, Live, Node, Peers};
 use probity_core::State;
 use probity_proto::v1::{MemberRecord, PeerMessage, SentLate};
 use probity_rpc::kept_secrets::NoValue;
@@ -10,7 +11,6 @@ use tonic::{Request as Rpc, Response, Status, Streaming};
 
 use super::records;
 use crate::auth::Admitted;
-use crate::node::{DISK_FULL, Event, Live, Node, Peers};
 use crate::notify::endpoints::Endpoints;
 use crate::notify::{late_sends, receiver_events, relay};
 use crate::pods::team_secrets::is_needed_by;

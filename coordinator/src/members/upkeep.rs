@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::State;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
@@ -15,8 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::CALL_TIMEOUT;
 use super::find::identify;
-use super::group::Group;
-use crate::node::{Live, Node, ProposeError};
+use crate::member_group::Group;
 
 /// How often the leader checks its members.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

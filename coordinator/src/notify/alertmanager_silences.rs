@@ -8,6 +8,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use probity_coordinator_api as api;
+use probity_coordinator_node::{Live, Node};
 use probity_core::{State, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::v1::command::Op;
@@ -21,9 +23,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::endpoints::{Endpoint, Endpoints};
 use super::receivers::alertmanager_labels;
-use crate::api;
 use crate::egress::encode;
-use crate::node::{Live, Node};
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(5);
 /// The leader polls Alertmanager in rounds, to learn which alerts are silenced. One round asks

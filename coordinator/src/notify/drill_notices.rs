@@ -6,6 +6,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use probity_coordinator_node::Node;
+use probity_coordinator_node::look_timer::LookTimer;
 use probity_core::State;
 use probity_core::alerting::outbox;
 use probity_core::drills::{notices, words};
@@ -18,8 +20,6 @@ use super::notifications;
 use super::notifier::Notifier;
 use super::receivers::{Notification, Part, kind};
 use crate::config::LinkConfig;
-use crate::node::Node;
-use crate::node::look_timer::LookTimer;
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// Maximum number of concurrent messages, so that real ones always find room.

@@ -10,6 +10,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use probity_coordinator_api as api;
+use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::State;
 use probity_core::bounds::UNUSABLE_RECEIVERS_MAX;
 use probity_otel::work::WORK;
@@ -31,9 +33,7 @@ use super::receiver_clocks::ReceiverClocks;
 use super::receiver_secrets::Reader;
 use super::receivers::{Accepted, Address, Body, HttpAddress, Kind, Message, kind};
 use super::smtp::{MailServer, Proof};
-use crate::api;
 use crate::egress::{Egress, host_of};
-use crate::node::{Live, Node, ProposeError};
 use crate::secrets::Secrets;
 
 /// Maximum number of unusable receivers that are reported per namespace. The whole list also has a

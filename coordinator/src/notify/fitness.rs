@@ -7,6 +7,9 @@
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use probity_coordinator_api as api;
+use probity_coordinator_node::overdue::Overdue;
+use probity_coordinator_node::{Live, Node};
 use probity_core::State;
 use probity_core::alerting::outbox::overdue;
 use probity_proto::severity;
@@ -14,10 +17,7 @@ use probity_proto::v1::OutboxRecord;
 use probity_server::beat;
 
 use super::deliveries::DeliveriesInProgress;
-use crate::api;
-use crate::members::group::Group;
-use crate::node::overdue::Overdue;
-use crate::node::{Live, Node};
+use crate::member_group::Group;
 
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// A trouble must last for this many looks. Unlike a time, looks do not pass during a freeze or a

@@ -17,6 +17,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use probity_coordinator_api as api;
+use probity_coordinator_node::{Live, Node};
 use probity_core::alerting::senders;
 use probity_core::alerting::urgent::UrgentReceivers;
 use probity_core::{State, blindness, resource_key};
@@ -28,11 +30,9 @@ use probity_proto::v1::{OutboxRecord, WarningKind};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::api;
 use crate::config::HeartbeatConfig;
 use crate::egress::cause;
-use crate::members::group::Group;
-use crate::node::{Live, Node};
+use crate::member_group::Group;
 use crate::notify::endpoints::Endpoints;
 use crate::notify::notifications;
 use crate::notify::receivers::kind;

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use probity_coordinator_node::{Live, Node};
 use probity_core::State;
 use probity_proto::v1::OutboxRecord;
 use probity_rpc::redact::Redactor;
@@ -18,7 +19,6 @@ use super::notifier::Notifier;
 use super::receivers::{Delivery, Notification, Part, alertmanager_labels, kind, message};
 use crate::config::LinkConfig;
 use crate::egress::encode;
-use crate::node::{Live, Node};
 
 const REPEAT_EVERY: Duration = Duration::from_secs(60);
 const ALERTS_MAX: usize = 10_000;

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use probity_coordinator_node::{Live, Node};
 use probity_core::alerting::outbox::late_sends;
 use probity_core::{State, number_key};
 use probity_proto::v1::SentLate;
@@ -13,8 +14,6 @@ use probity_rpc::client::channel;
 use probity_rpc::tls::TlsFiles;
 use probity_rpc::v1::peer_client::PeerClient;
 use tonic::Status;
-
-use crate::node::{Live, Node};
 
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// Longer than a proposal can take.

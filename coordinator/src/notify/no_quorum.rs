@@ -7,6 +7,9 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use probity_coordinator_node::clock::wall_us;
+use probity_coordinator_node::dates;
+use probity_coordinator_node::{Live, Node};
 use probity_core::alerting::no_quorum::{self, Look, Outcome, Watch};
 use probity_core::alerting::words;
 use probity_core::{State, silent_members};
@@ -27,9 +30,6 @@ use super::page_file::{self, PageFile};
 use super::receivers::{Accepted, Delivery, Message, Notification, Part, message};
 use super::urgent::Urgent;
 use super::{kept_firing, retries};
-use crate::dates;
-use crate::node::clock::wall_us;
-use crate::node::{Live, Node};
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The time limit for the replica, and for another member.

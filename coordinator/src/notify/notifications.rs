@@ -1,5 +1,6 @@
 //! Reads from the replicated state what is due, and everything that a message about it needs.
 
+use probity_coordinator_api as api;
 use probity_core::alerting::{firings, outage, words};
 use probity_core::{Record, State, resource_key};
 use probity_proto::v1::receiver_spec::Receiver;
@@ -10,7 +11,6 @@ use probity_proto::{ResourceKind, severity};
 use super::links::Links;
 use super::queue::{Batch, Due, alert_of};
 use super::receivers::{Delivery, Notification, Part, kind};
-use crate::api;
 use crate::config::LinkConfig;
 
 /// Returns the receiver of a row with its template, unless it was deleted.
@@ -99,7 +99,7 @@ pub(super) fn delivery(
         successor = successor.filter(|newer| newer.labels == episode.labels);
         episode = successor.cloned().unwrap_or(episode);
     }
-    let episode = crate::runbooks::add(state, episode);
+    let episode = probity_coordinator_api::runbooks::add(state, episode);
     let mut words = words::of(state, &episode);
     if row.resolved && row.group != 0 {
         words::add_still_failing(state, &episode, &mut words);

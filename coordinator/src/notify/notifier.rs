@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use probity_coordinator_api as api;
+use probity_coordinator_node::{Live, Node};
 use probity_core::State;
 use probity_core::alerting::{outbox, senders};
 use probity_otel::Otel;
@@ -30,9 +32,7 @@ use super::reached::{Progress, Reached};
 use super::receivers::{Accepted, Habits, Message, Notification, kind, message};
 use super::slow_receivers::SlowReceivers;
 use super::{notifications, relay, retries};
-use crate::api;
 use crate::config::{CoordinatorConfig, LinkConfig};
-use crate::node::{Live, Node};
 
 /// The due notifications of one receiver.
 struct Queue {

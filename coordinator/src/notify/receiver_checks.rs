@@ -4,13 +4,13 @@
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 
+use probity_coordinator_node::Node;
 use probity_proto::v1::receiver_spec::Receiver;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::endpoints::{Endpoints, receivers};
 use super::reachability::ReceiverName;
-use crate::node::Node;
 
 /// How often new and changed receivers are looked for.
 const ROUND_INTERVAL: Duration = Duration::from_secs(5);

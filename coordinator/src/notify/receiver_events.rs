@@ -2,11 +2,10 @@
 //! PagerDuty. The receiver reports the action by webhook. The coordinator that received the webhook
 //! has already verified the request.
 
+use probity_coordinator_node::{Node, ProposeError};
 use probity_proto::v1::Command;
 use probity_proto::v1::command::Op;
 use probity_rpc::v1::ForwardReceiverEventRequest;
-
-use crate::node::{Node, ProposeError};
 
 pub(crate) async fn commit(
     node: &Node,

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use probity_coordinator_node::Node;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::{MemberRecord, OutboxRecord, ReceiverSpec, SentLate};
 use probity_rpc::client::{cause, channel};
@@ -21,7 +22,6 @@ use super::fitness::Signs;
 use super::notifications;
 use super::receivers::{Accepted, Body, Message, Notification, kind};
 use crate::auth::Admitted;
-use crate::node::Node;
 
 /// How long the other member may take to read its state. Its disk may hang.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);

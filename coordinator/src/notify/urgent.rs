@@ -3,14 +3,13 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use probity_coordinator_api as api;
+use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::State;
 use probity_core::alerting::urgent::UrgentReceivers;
 use probity_proto::v1::Resource;
 use probity_server::beat;
 use tokio::sync::watch;
-
-use crate::api;
-use crate::node::{Live, Node, ProposeError};
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// After a search, the task rests this many times as long. A cluster can have 100,000 probes.

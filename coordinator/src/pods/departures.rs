@@ -7,14 +7,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use probity_coordinator_api as api;
+use probity_coordinator_node::{Live, Node};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{Command, ProberRecord, RemoveProber};
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
 use super::api_server::ApiServer;
-use crate::api;
-use crate::node::{Live, Node};
 
 /// The pause between two looks at the silent probers.
 const LOOK_EVERY: Duration = Duration::from_secs(5);

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use probity_coordinator_node::{Live, Node};
 use probity_core::State;
 use probity_proto::commands::API_SERVER;
 use probity_proto::units::format_duration;
@@ -19,7 +20,6 @@ use super::api_server::ApiServer;
 use super::events;
 use super::evictions::Victim;
 use super::labels::has_api_server;
-use crate::node::{Live, Node};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 

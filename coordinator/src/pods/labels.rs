@@ -4,6 +4,7 @@
 //! a replica. The planner therefore takes the labels from the API server. The plan then gets a
 //! guard, for which the leader asks again each second.
 
+use probity_coordinator_node::{Live, Node};
 use probity_core::State;
 use probity_proto::commands::API_SERVER;
 use probity_proto::text::shorten;
@@ -14,7 +15,6 @@ use probity_scenario::host::PodSelector;
 
 use super::api_server::Account;
 use super::present_labels::PresentLabels;
-use crate::node::{Live, Node};
 
 /// Whether this coordinator runs in Kubernetes, and so should be able to confirm labels.
 pub(crate) fn has_api_server() -> bool {

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use probity_coordinator_node::{Live, Node};
 use probity_core::State;
 use probity_core::alerting::words::warning::{advice, problem};
 use probity_core::restore::INDEX_JUMP;
@@ -17,29 +18,16 @@ use tokio_util::sync::CancellationToken;
 
 use super::api_server::{ApiServer, path_in};
 use super::events;
-use crate::config::CoordinatorConfig;
-use crate::node::{Live, Node};
 
 const ANNOTATION: &str = "probity.dev/cluster";
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// The warning becomes a page this long after the first route, when the others are back too.
 const ROUTES_RETURN_US: i64 = 30_000_000;
 
-/// Warns until the ConfigMap has the id of this cluster.
-pub(crate) fn watch(
-    node: Node,
-    config: &CoordinatorConfig,
-    stop: CancellationToken,
-) -> impl Future<Output = ()> + use<> {
-    let mut name = None;
-    if config.initial_members.keys().next() == Some(&config.name) {
-        name = config.kubernetes.as_ref().and_then(|pods| pods.config_map.clone());
-    }
-    if name.is_some() {
-        node.warnings().keep_until_set(WarningKind::StateLost);
-    }
+/// Warns until the ConfigMap `name` has the id of this cluster. Only one member runs this.
+pub(crate) fn watch(node: Node, name: String, stop: CancellationToken) -> impl Future<Output = ()> {
+    node.warnings().keep_until_set(WarningKind::StateLost);
     async move {
-        let Some(name) = name else { return };
         while stop.run_until_cancelled(tokio::time::sleep(LOOK_EVERY)).await.is_some() {
             match compare(&node, &name).await {
                 Ok(true) => return node.warnings().set(WarningKind::StateLost, "", None),

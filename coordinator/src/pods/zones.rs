@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
+use probity_coordinator_node::Node;
 use probity_proto::v1::ProberHello;
 use reqwest::Method;
 
 use super::api_server::ApiServer;
 use super::config::KubernetesConfig;
 use crate::egress::encode;
-use crate::node::Node;
 
 /// A prober must be able to join while the API server hangs.
 const TIMEOUT: Duration = Duration::from_secs(2);

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use probity_coordinator_node::Node;
 use probity_core::push::REPORT_WAITS_US;
 use probity_proto::v1::PushReport;
 use probity_proto::v1::command::Op;
@@ -12,7 +13,6 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
 use crate::auth::forward::Forward;
-use crate::node::Node;
 
 /// The time-out of one attempt. A leader that hangs is replaced sooner than this.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);

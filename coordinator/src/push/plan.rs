@@ -3,6 +3,11 @@
 
 use std::time::Duration;
 
+use probity_coordinator_api as api;
+use probity_coordinator_node::dates;
+use probity_coordinator_node::look_timer::LookTimer;
+use probity_coordinator_node::tasks;
+use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::bounds::{PUSH_MESSAGE_BYTES_MAX, PUSH_PLANS_MAX};
 use probity_core::{State, push};
 use probity_proto::text::shorten;
@@ -12,9 +17,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::schedule::due_times_us;
 use super::tokens::{Table, Tokens};
-use crate::node::look_timer::LookTimer;
-use crate::node::{Live, Node, ProposeError};
-use crate::{api, dates, tasks};
 
 /// How often the leader looks at the push checks.
 const LOOK_EVERY: Duration = Duration::from_millis(500);

@@ -9,13 +9,13 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use probity_coordinator_api as api;
+use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::{State, push};
 use probity_proto::v1::CheckRecord;
 use ring::hmac;
 use tokio::sync::Mutex;
 
-use crate::api;
-use crate::node::{Live, Node, ProposeError};
 use crate::secrets::Secrets;
 
 /// The length of a token. A shorter one could be guessed.

@@ -5,6 +5,8 @@
 
 use std::path::Path;
 
+use probity_coordinator_node::format::{self, STATE_FILE};
+use probity_coordinator_node::trial_file::{TrialFile, open_files};
 use probity_replica::Replica;
 use probity_server::panics;
 use probity_server::preflight::{self, Addresses, Report};
@@ -16,8 +18,6 @@ use super::{
 use crate::auth::openid::OpenId;
 use crate::config::CoordinatorConfig;
 use crate::egress::Policy;
-use crate::node::format::{self, STATE_FILE};
-use crate::node::trial_file::{TrialFile, open_files};
 
 /// Returns the error with which the coordinator would refuse to start.
 pub async fn check(config: &CoordinatorConfig) -> Result<Report, StartError> {

@@ -3,10 +3,9 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use probity_coordinator_node::format::FormatError;
 use probity_replica::OpenError;
 use probity_rpc::tls::TlsError;
-
-use crate::node::format::FormatError;
 
 /// Why a coordinator cannot start.
 #[derive(Debug, thiserror::Error)]

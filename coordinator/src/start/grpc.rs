@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use probity_coordinator_node::peer_runtime;
 use probity_rpc::MESSAGE_BYTES_MAX;
 use probity_rpc::access::Role;
 use probity_rpc::v1::access_server::AccessServer;
@@ -21,7 +22,6 @@ use crate::config::CoordinatorConfig;
 use crate::fleet::{FleetService, HelloBatcher};
 use crate::grpc::{AccessService, OperatorService};
 use crate::members::service::PeerService;
-use crate::node::peer_runtime;
 
 /// Message limit for enrolment, whose requests contain only a key and a token.
 const SMALL_MESSAGE_BYTES_MAX: usize = 64 * 1024;

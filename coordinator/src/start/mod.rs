@@ -7,6 +7,11 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use error::StartError;
+use probity_coordinator_node::assembly::{Parts, Settings, assemble};
+use probity_coordinator_node::disk::{DataFiles, SyncTimes, create_store};
+use probity_coordinator_node::format::{self, STATE_FILE};
+use probity_coordinator_node::{Node, Peers, trial_file};
 use probity_core::COMMAND_VERSION;
 use probity_proto::v1::*;
 use probity_replica::{Config, Fatal, Medium, OpenError, Replica};
@@ -17,7 +22,6 @@ use probity_server::descriptors::{self, ConnectionLimits};
 use probity_server::listen::{self, ServerTls};
 use probity_server::{panics, private_dir, web};
 use tokio::net::TcpListener;
-use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -36,16 +40,6 @@ use crate::leader::{self, maintenance};
 use crate::members::find::find_members;
 use crate::members::records::keep_own_record;
 use crate::members::upkeep;
-use crate::node::Peers;
-use crate::node::agenda::Agenda;
-use crate::node::clock::ClusterClock;
-use crate::node::commit_trace::ApplyTimes;
-use crate::node::disk::{DataFiles, SyncTimes, create_store};
-use crate::node::driver::{Channels, ReplicaThread};
-use crate::node::fleet_memory::FleetMemory;
-use crate::node::format::{self, STATE_FILE};
-use crate::node::history_files::HistoryFiles;
-use crate::node::{Leadership, MESSAGES, Node, REQUESTS, Shared, trial_file};
 use crate::notify::endpoints::Endpoints;
 use crate::notify::notifier::Notifier;
 use crate::notify::receiver_checks::watch_receivers;
@@ -55,7 +49,6 @@ use crate::pods::departures;
 use crate::push::{self, tokens::Tokens};
 use crate::secrets::Secrets;
 use crate::web::public;
-pub use error::StartError;
 
 /// A running coordinator.
 #[derive(Debug)]
@@ -278,57 +271,22 @@ impl Member {
         listeners: &Listeners,
         stop: CancellationToken,
     ) -> Result<Member, StartError> {
-        let (mut replica, sync_times) = open(config)?;
-        let history_files = HistoryFiles::new(&config.data_dir);
-        replica.keep_history(history_files.clone());
-        let apply_times = ApplyTimes::follow(&mut replica, &config.otel);
+        let (replica, sync_times) = open(config)?;
         let own = own_record(config, listeners, replica.identity().id);
-        let (requests_tx, requests) = mpsc::channel(REQUESTS);
-        let (messages_tx, messages) = mpsc::channel(MESSAGES);
-        let (applied, applied_rx) = watch::channel(0);
-        let (leadership, leadership_rx) = watch::channel(Leadership::default());
-        let shared = Arc::new(Shared {
-            clock: ClusterClock::new(),
-            fleet: FleetMemory::default(),
-            pulse: Default::default(),
-            history_files,
-            halt_latch: Default::default(),
-            reported: tokio::sync::Semaphore::new(crate::node::REPORTED_BYTES as usize),
-            stranger: Default::default(),
-            conditions: Default::default(),
-            warnings: Default::default(),
-            own_resources: Default::default(),
-            span_exports: crate::node::span_exports::SpanExports::new(&config.otel),
-            leader_signs: Default::default(),
-            late_sends: Default::default(),
-            last_page: Default::default(),
-            overdue: Default::default(),
-            looks: Default::default(),
-            revisions: std::sync::Mutex::new(replica.state().revisions()),
-            agenda: watch::Sender::new(Agenda::of(replica.state())),
-            apply_times,
-            own_traces: config.otel.enabled().then(|| config.links.clone()),
-            applying: watch::Sender::new(false),
-            peer_connections: Default::default(),
-        });
-        let node = Node {
-            requests: requests_tx,
-            messages: messages_tx.clone(),
-            applied: applied_rx,
-            leadership: leadership_rx,
-            shared,
-        };
         let tasks = TaskTracker::new();
-        let (connections, tls) = (node.shared.peer_connections.clone(), config.tls.clone());
-        let peers = Peers::new(own.id, connections, tls, messages_tx, tasks.clone(), stop.clone());
-        let channels = Channels { requests, messages, applied, leadership, peers: peers.clone() };
-        let thread = ReplicaThread::new(replica, sync_times, node.clone(), channels);
-        let driver = spawn_driver(thread, stop.clone());
+        let settings = Settings {
+            data_dir: &config.data_dir,
+            otel: &config.otel,
+            links: &config.links,
+            tls: config.tls.clone(),
+        };
+        let Parts { node, peers, driver } =
+            assemble(replica, sync_times, settings, tasks.clone(), stop.clone());
         Ok(Member { node, own, peers, driver, tasks, stop })
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.spawn(crate::tasks::boxed(task));
+        self.tasks.spawn(probity_coordinator_node::tasks::boxed(task));
     }
 
     /// Spawns the tasks that work while this member leads.
@@ -368,7 +326,11 @@ impl Member {
         let peers = self.peers.clone();
         let find = find_members(others, tls(), node.clone(), peers, own.clone(), stop.clone());
         self.spawn(find);
-        self.spawn(crate::pods::lost_state::watch(node.clone(), config, stop.clone()));
+        if config.initial_members.keys().next() == Some(&config.name)
+            && let Some(name) = config.kubernetes.as_ref().and_then(|pods| pods.config_map.clone())
+        {
+            self.spawn(crate::pods::lost_state::watch(node.clone(), name, stop.clone()));
+        }
         if let Some(backups) = config.backups.clone() {
             let name = config.name.clone();
             self.spawn(crate::backups::regular::run(node.clone(), name, backups, stop.clone()));
@@ -447,23 +409,6 @@ fn own_record(config: &CoordinatorConfig, listeners: &Listeners, id: u64) -> Mem
         max_command_version: command_version(),
         ..MemberRecord::default()
     }
-}
-
-/// Starts a thread that runs this coordinator's replica of the cluster state, on a single-threaded
-/// runtime. The replica needs its own thread because calls to the redb database are blocking.
-fn spawn_driver(
-    thread: ReplicaThread,
-    stop: CancellationToken,
-) -> tokio::task::JoinHandle<Result<(), Fatal>> {
-    tokio::task::spawn_blocking(move || {
-        match tokio::runtime::Builder::new_current_thread().enable_time().build() {
-            Ok(runtime) => runtime.block_on(thread.run(stop)),
-            Err(e) => {
-                tracing::error!(error = %e, "cannot start the driver's runtime");
-                Ok(())
-            }
-        }
-    })
 }
 
 /// Forms the cluster, unless this member already belongs to one.

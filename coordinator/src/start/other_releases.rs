@@ -6,6 +6,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use probity_coordinator_node::format::{self, STATE_FILE, STORE_FORMAT};
+use probity_coordinator_node::trial_file::open_files;
 use probity_replica::{Config, Replica};
 use probity_server::panics;
 use tokio::task::JoinSet;
@@ -13,8 +15,6 @@ use tokio::task::JoinSet;
 use super::error::StartError;
 use crate::config::CoordinatorConfig;
 use crate::members::find::identify;
-use crate::node::format::{self, STATE_FILE, STORE_FORMAT};
-use crate::node::trial_file::open_files;
 
 /// Fails if the data directory is new to this build, and a member that is more than one command
 /// version away from `version` answers. Changes no file.

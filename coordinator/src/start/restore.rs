@@ -4,6 +4,9 @@
 use std::fs::File;
 use std::path::Path;
 
+use probity_coordinator_node::disk::DataFiles;
+use probity_coordinator_node::format::{self, STATE_FILE};
+use probity_coordinator_node::history_files::HistoryFiles;
 use probity_core::State;
 use probity_core::alerting::no_quorum;
 use probity_core::alerting::urgent::UrgentReceivers;
@@ -15,9 +18,6 @@ use probity_replica::Medium;
 
 use crate::backups::file::{FileError, read, read_with};
 use crate::config::CoordinatorConfig;
-use crate::node::disk::DataFiles;
-use crate::node::format::{self, STATE_FILE};
-use crate::node::history_files::HistoryFiles;
 use crate::notify::page_file;
 
 /// The result of a restore.

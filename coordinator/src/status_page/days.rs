@@ -8,15 +8,16 @@
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan};
 use probity_api::History;
+use probity_coordinator_api::histories;
+use probity_coordinator_api::history::{HistoryOf, Period};
+use probity_coordinator_api::timing;
+use probity_coordinator_node::dates;
+use probity_coordinator_node::{Node, ProposeError};
 use probity_pages::public::Day;
 use probity_pages::{Downtime, Timing};
 use probity_proto::v1::{GameDayRecord, ProbeAccount, PublicService};
 
 use super::config::probes;
-use crate::api::history::{HistoryOf, Period, histories};
-use crate::api::timing;
-use crate::dates;
-use crate::node::{Node, ProposeError};
 
 const DAYS: i64 = 90;
 const HOUR_S: i64 = 3_600;

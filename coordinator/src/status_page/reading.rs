@@ -4,6 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use jiff::tz::TimeZone;
+use probity_coordinator_api as api;
+use probity_coordinator_node::dates;
+use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::alerting::dependents;
 use probity_core::alerting::failure::HasFailure;
 use probity_core::alerting::incidents::{self, Incident};
@@ -20,8 +23,6 @@ use probity_proto::{ResourceKind, key, severity};
 
 use super::config::{Page, StatusPageConfig, probes};
 use super::days;
-use crate::node::{Live, Node, ProposeError};
-use crate::{api, dates};
 
 /// Maximum number of news items on the public status page. A news item is an update that a person
 /// publishes about an incident.

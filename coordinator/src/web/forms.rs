@@ -7,6 +7,8 @@ use axum::Router;
 use axum::extract::{Path, Query};
 use axum::routing::get;
 use probity_api::{Metadata, Object, Probe};
+use probity_coordinator_api as api;
+use probity_coordinator_node::Live;
 use probity_core::State;
 use probity_core::alerting::reach::{Answers, ReceiverReach};
 use probity_pages::{Alerting, Choices, Namespaces, ProbeEditor};
@@ -18,8 +20,7 @@ use serde::Deserialize;
 use super::reader::{Reader, page};
 use super::shared::Shared;
 use super::viewers::Problem;
-use crate::node::Live;
-use crate::{api, drafts, status_page};
+use crate::{drafts, status_page};
 
 /// How many names a field suggests. A person can type any other.
 const CHOICES_MAX: usize = 200;

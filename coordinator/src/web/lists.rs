@@ -5,13 +5,14 @@ use axum::Router;
 use axum::extract::{Path, Query};
 use axum::routing::get;
 use probity_api::ErrorCode;
+use probity_coordinator_api as api;
 use probity_pages::{Fleet, ProbeList};
 use serde::Deserialize;
 
 use super::forms::choices;
 use super::reader::page;
 use super::shared::Shared;
-use crate::{api, status_page};
+use crate::status_page;
 
 pub(super) fn router() -> Router<Shared> {
     Router::new()

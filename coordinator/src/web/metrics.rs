@@ -4,6 +4,9 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use probity_api::{Slo, SloUnit};
+use probity_coordinator_api as api;
+use probity_coordinator_node::query_times::QueryTimes;
+use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::account::AccountView;
 use probity_core::alerting::{AlertSource, HasSource};
 use probity_core::alerting::{names_of_warning, warning_kinds};
@@ -14,10 +17,6 @@ use probity_proto::v1::*;
 use probity_replica::{Role, Status};
 use probity_server::connections::Connections;
 use probity_server::metrics::Scrape;
-
-use crate::api;
-use crate::node::query_times::QueryTimes;
-use crate::node::{Live, Node, ProposeError};
 
 probity_server::metrics! {
     /// The metrics that each coordinator exports about itself.
@@ -120,7 +119,7 @@ fn member(status: &Status, looks: &QueryTimes, connections: &Connections, out: &
     out.add(&BUILD_INFO, [([env!("CARGO_PKG_VERSION")], 1.0)]);
     out.set(&LEADER, f64::from(status.role == Role::Leader));
     out.set(&CLOCK_OFFSET, status.clock_off_us as f64 / 1e6);
-    out.set(&LOG_TIME_AHEAD, crate::dates::ahead_us() as f64 / 1e6);
+    out.set(&LOG_TIME_AHEAD, probity_coordinator_node::dates::ahead_us() as f64 / 1e6);
     out.set(&TERM, status.term as f64);
     out.set(&APPLIED, status.applied as f64);
     out.set(&COMMITTED, status.commit as f64);

@@ -54,24 +54,24 @@ use axum::http::{StatusCode, Uri, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use errors::error;
 use probity_api::ErrorCode;
+use probity_coordinator_api as api;
 use probity_rpc::access::READ;
 use probity_server::connections::Connections;
 use probity_server::listen::Link;
 use probity_server::web::Guard;
+use shared::Shared;
+use sub_path::SubPath;
 use tower_http::limit::RequestBodyLimitLayer;
 use tower_http::timeout::TimeoutLayer;
+use viewers::Viewer;
+use webhooks::Webhooks;
 
-use crate::api;
 use crate::auth::{Authorizer, outside_pages};
 use crate::grpc::OperatorService;
 use crate::notify::endpoints::Endpoints;
 use crate::push::tokens::Tokens;
-use errors::error;
-use shared::Shared;
-use sub_path::SubPath;
-use viewers::Viewer;
-use webhooks::Webhooks;
 
 /// The body size limit for requests that only read. They need no body.
 const BODY_BYTES_MAX: usize = 1_024;
@@ -192,7 +192,7 @@ async fn api(
             "no quorum now (add ?stale=true to read this member's last known state)".to_owned(),
         );
     }
-    match api::answer_with(&shared.node, Some(&shared.operator), &path, &scope, api::PageSize::HTTP)
+    match api::answer(&shared.node, Some(&shared.operator), &path, &scope, api::PageSize::HTTP)
         .await
     {
         Ok(Ok(answer)) => match api::count_until_sent(answer.json().into(), &scope) {

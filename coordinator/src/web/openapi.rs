@@ -7,6 +7,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, header};
 use axum::response::IntoResponse;
 use probity_api::{AcceptedChange, Changed, ErrorAnswer, RefusedChange};
+use probity_coordinator_api::{self as api, PREFIX, Route};
 use probity_proto::ResourceKind;
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
@@ -19,7 +20,6 @@ use super::packed::Packed;
 use super::resources::options::{ApplyOptions, DeleteOneOptions, DeleteOptions};
 use super::resources::{APPLY, DELETE, MEDIA_TYPES};
 use super::shared::Shared;
-use crate::api::{self, PREFIX, Route};
 
 pub(super) const PATH: &str = "/api/v1/openapi.json";
 

@@ -7,6 +7,9 @@ use axum::Router;
 use axum::extract::{Path, Query};
 use axum::routing::get;
 use probity_api::{Object, Probe, Slo, SloUnit};
+use probity_coordinator_api as api;
+use probity_coordinator_api::history::Period;
+use probity_coordinator_api::slos::compliance::{self, Asked};
 use probity_pages::{FEW_PROBES, Grouping, Incident, Link, Overview, ProbePage, Search, SloPage};
 use serde::Deserialize;
 
@@ -14,9 +17,6 @@ use super::past::{BUCKET_S, HOUR_S, RangeQuery, period_between};
 use super::reader::{Reader, page};
 use super::shared::Shared;
 use super::viewers::Problem;
-use crate::api;
-use crate::api::history::Period;
-use crate::api::slos::compliance::{self, Asked};
 use crate::notify::links::Links;
 
 pub(super) fn router() -> Router<Shared> {
@@ -135,7 +135,7 @@ page!(slo(reader, Path((namespace, name)) => Path<(String, String)>) {
     }
     let around = reader.around_slo(&namespace, &name).await?;
     let asked = Asked { namespace: Some(namespace), name: Some(name), ..Asked::default() };
-    let periods = compliance::list(&reader.shared.node, &reader.scope, asked).await??.body;
+    let periods = api::compliance(&reader.shared.node, &reader.scope, asked).await??.body;
     Ok(probity_pages::slo(&reader.site, &SloPage { slo, alerts, spending, around, periods }))
 });
 
@@ -155,7 +155,7 @@ page!(slo_report(reader, Query(query) => Query<PeriodsQuery>) {
         ..Asked::default()
     };
     let _slot = api::slot(&reader.scope).await?;
-    let periods = compliance::list(&reader.shared.node, &reader.scope, asked).await??.body;
+    let periods = api::compliance(&reader.shared.node, &reader.scope, asked).await??.body;
     Ok(probity_pages::slo_report(&reader.site, &periods, &month, &namespace))
 });
 

@@ -8,6 +8,9 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use probity_api::{History, Probe};
+use probity_coordinator_api::histories;
+use probity_coordinator_api::history::{HistoryOf, Period};
+use probity_coordinator_api::{self as api, spending, surroundings};
 use probity_core::admission::Change;
 use probity_core::alerting::reach::{self, Answers};
 use probity_core::history::Tier;
@@ -22,8 +25,6 @@ use serde::Deserialize;
 
 use super::reader::Reader;
 use super::viewers::Problem;
-use crate::api::history::{HistoryOf, Period, histories};
-use crate::api::{self, spending, surroundings};
 
 pub(super) const HOUR_S: i64 = 3_600;
 /// The shortest step of a history.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use probity_api::{
     Changed, ProbeDeletion, ProbeDraft, ProbeEdit, ProbeRun, ProbeTrial, TargetLook, TriedRun,
 };
+use probity_coordinator_api as api;
 use probity_proto::ResourceKind;
 use probity_proto::text::printable;
 use probity_proto::v1::trial_result::Outcome;
@@ -16,7 +17,7 @@ use tonic::Status;
 use super::change_route::{Author, Change, Post, on_leader, route};
 use super::reader::is_one_host;
 use super::shared::Shared;
-use crate::{api, drafts};
+use crate::drafts;
 
 pub(super) fn all() -> [Post; 6] {
     [

@@ -14,6 +14,7 @@ use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use percent_encoding::percent_decode_str;
+use probity_coordinator_node::Node;
 use probity_pages::public::{badges, status_feed, status_page};
 use probity_server::connections::Connections;
 use probity_server::descriptors::{self, ConnectionLimits};
@@ -27,7 +28,6 @@ use super::assets::{self, ASSETS};
 use super::memo::Memo;
 use super::packed::Packed;
 use super::reader::is_live;
-use crate::node::Node;
 use crate::status_page::{self, Reading, StatusPageConfig};
 
 /// The rendered status page stays in the cache for at least this long. If the page's data was slow

@@ -14,6 +14,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use probity_coordinator_node::Node;
 use probity_core::bounds::PUSH_MESSAGE_BYTES_MAX;
 use probity_proto::text::is_active;
 use probity_proto::v1::{JobSignal, PushReport};
@@ -23,7 +24,6 @@ use tokio_stream::StreamExt;
 use tonic::Code;
 
 use crate::auth::forward::Forward;
-use crate::node::Node;
 use crate::push::call::{Call, is_preview};
 use crate::push::commit::commit;
 use crate::push::tokens::Tokens;

@@ -7,6 +7,9 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use probity_api::{Answer, List, Metadata, Object, Page, ResourceOrigin, Status};
+use probity_coordinator_api::{self as api, Item, Listed, PREFIX, Scope};
+use probity_coordinator_node::Node;
+use probity_coordinator_node::own_resources::Place;
 use probity_pages::{Link, ProbeSource, Site};
 use probity_proto::ResourceKind;
 use probity_proto::v1::EpisodeRecord;
@@ -16,10 +19,7 @@ use super::assets::{ASSETS, document};
 use super::errors::status_of;
 use super::shared::Shared;
 use super::viewers::{Problem, Viewer};
-use crate::api::{self, Item, Listed, PREFIX, Scope};
 use crate::egress::encode;
-use crate::node::Node;
-use crate::node::own_resources::Place;
 use crate::status_page;
 
 /// How long a page waits for a quorum to confirm the newest state. After that, the page shows this
@@ -54,8 +54,8 @@ impl From<api::ViewError> for Problem {
     }
 }
 
-impl From<crate::node::ProposeError> for Problem {
-    fn from(e: crate::node::ProposeError) -> Problem {
+impl From<probity_coordinator_node::ProposeError> for Problem {
+    fn from(e: probity_coordinator_node::ProposeError) -> Problem {
         Problem { status: StatusCode::SERVICE_UNAVAILABLE, message: e.to_string() }
     }
 }
@@ -107,7 +107,7 @@ impl Reader {
             }
         };
         let _slot = api::slot(scope).await?;
-        Ok(api::status(node, scope, survey).await?)
+        Ok(api::status(node, scope, Box::pin(survey)).await?)
     }
 
     /// Reads one object. `query` has parameters of the read API, such as `checks=false`.

@@ -4,11 +4,11 @@
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use probity_api::ErrorCode;
+use probity_coordinator_node::Node;
+use probity_coordinator_node::pulse::STUCK;
 
 use super::errors::error;
 use super::shared::Shared;
-use crate::node::Node;
-use crate::node::pulse::STUCK;
 
 /// A member without a quorum is healthy, because a restart would not help it.
 pub(super) async fn health(State(shared): State<Shared>) -> Response {

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use probity_coordinator_node::Node;
 use probity_server::connections::Connections;
 
 use super::sub_path::SubPath;
 use super::viewers::Viewers;
 use crate::auth::Authorizer;
 use crate::grpc::OperatorService;
-use crate::node::Node;
 use crate::secrets::Secrets;
 
 #[derive(Debug, Clone)]

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use axum::http::{HeaderMap, StatusCode};
 use probity_api::Page;
+use probity_coordinator_api::{Item, Rights, Scope, Survey};
 use probity_pages::{Namespaces, Permissions, Site, Zone};
 use probity_rpc::access::{ANNOTATE, CHANGE, Caller, END_FAULTS, START_FAULTS};
 use tokio::sync::Semaphore;
@@ -13,7 +14,6 @@ use tokio::time::Instant;
 use super::memo::Memo;
 use super::packed::Packed;
 use super::surveys::Surveys;
-use crate::api::{Item, Rights, Scope, Survey};
 
 /// How many pages can get updates at the same time.
 pub(super) const STREAMS_MAX: usize = 1_000;

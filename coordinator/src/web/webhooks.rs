@@ -18,6 +18,8 @@ use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use probity_api::ErrorCode;
+use probity_coordinator_node::dates;
+use probity_coordinator_node::{Live, Node};
 use probity_core::resource_key;
 use probity_proto::ResourceKind;
 use probity_proto::v1::receiver_spec::Receiver;
@@ -32,8 +34,6 @@ use tower_http::limit::RequestBodyLimitLayer;
 
 use super::errors::error;
 use crate::auth::forward::Forward;
-use crate::dates;
-use crate::node::{Live, Node};
 use crate::notify::endpoints::Endpoints;
 use crate::notify::receiver_events;
 use crate::notify::receivers::{About, Inbound, News, key, kind, name_at_pager};

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
 use probity_api::List;
-use probity_coordinator::node::OwnResources;
+use probity_coordinator::OwnResources;
 use probity_proto::ResourceKind;
 use probity_proto::v1::ResourceKey;
 use probity_resources::owned_slo;

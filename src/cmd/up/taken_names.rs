@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use probity_coordinator::Node;
+use probity_coordinator::stored_resources::{resources_in, resources_revision};
 use probity_proto::v1::Resource;
 use probity_resources::proposal;
 use probity_rpc::v1::SourceFile;
@@ -19,7 +20,7 @@ use crate::cmd::{apply, ca};
 async fn read_resources(node: &Node) -> Result<Vec<Resource>, Fail> {
     let mut all = Vec::new();
     for kind in KINDS {
-        let found = node.resources_in(kind, "default").await;
+        let found = resources_in(node, kind, "default").await;
         all.extend(found.map_err(|error| Fail::of(crate::exit::UNREACHABLE, &error))?);
     }
     Ok(all)
@@ -37,7 +38,7 @@ pub(super) fn keep_listed(node: Node, args: &UpArgs, data_dir: PathBuf) {
         let mut changes = node.changed();
         let mut listed = None;
         loop {
-            let revision = Some(node.resources_revision());
+            let revision = Some(resources_revision(&node));
             if listed != revision
                 && let Ok(all) = read_resources(&node).await
             {

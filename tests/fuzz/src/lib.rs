@@ -155,7 +155,7 @@ entries! {
         probity_coordinator::fuzz::forwarded, entries::forwarded_seeds;
     shown_certificate: "certificates of peers with their roles, and requests for one: \
         proto/rpc/src/tls.rs, pki.rs", entries::shown_certificate, entries::shown_seeds;
-    read_path: "paths and queries of the read API: coordinator/src/api",
+    read_path: "paths and queries of the read API: coordinator/api/src",
         probity_coordinator::fuzz::read_path, entries::path_seeds;
     proxy_body: "JSON bodies of Toxiproxy's API: chaos/src/toxiproxy/go_json.rs",
         probity_chaos::toxiproxy::fuzz, entries::proxy_seeds;

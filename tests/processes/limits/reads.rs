@@ -2,7 +2,7 @@
 //! answers and keep many watches open.
 //!
 //! The coordinators are debug builds, which panic if one read of the state uses too much processor
-//! time (coordinator/src/node/query_times.rs). The test looks for that panic. It does not time the
+//! time (coordinator/node/src/query_times.rs). The test looks for that panic. It does not time the
 //! reads by the wall clock, so it is reliable on a busy host.
 
 use std::fmt::Write;

@@ -11,7 +11,7 @@ use crate::common::wait_for;
 const SITES: [(Site, &[&str]); 3] = [
     (
         Site::Coordinator,
-        &["coordinator/src/web", "coordinator/src/web/resources", "coordinator/src/api/request.rs"],
+        &["coordinator/src/web", "coordinator/src/web/resources", "coordinator/api/src/request.rs"],
     ),
     (Site::StatusPage, &["coordinator/src/web/public.rs"]),
     (Site::Prober, &["prober/src/http.rs", "prober/src/blackbox/serve.rs"]),
@@ -83,7 +83,7 @@ pub(super) fn routes(system: &System, recorded: &Lines) -> Lines {
         }
     }
     let keys = recorded.iter().filter_map(|line| line.split(['?', '=']).nth(1)).map(str::to_owned);
-    let keys: Lines = keys.chain(literals("coordinator/src/api/request.rs")).collect();
+    let keys: Lines = keys.chain(literals("coordinator/api/src/request.rs")).collect();
     for key in keys.iter().filter(|key| !key.is_empty() && key.chars().all(char::is_alphabetic)) {
         for path in ["/api/v1/probes", "/api/v1/history/default/web"] {
             let (_, answer) =

@@ -1,7 +1,7 @@
 //! Simulates how a coordinator reacts when the leader changes, and how it passes on raft's replies
 //! to requests. A requester either gets an answer, or learns that the result is unknown.
 //!
-//! The production code for this is in `coordinator/src/node/mod.rs`.
+//! The production code for this is in `coordinator/node/src/lib.rs`.
 
 use probity_proto::v1::*;
 use probity_replica::{Leadership, Reply};

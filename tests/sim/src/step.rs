@@ -1,5 +1,5 @@
 //! Simulates the process of a member, step by step. It runs the same driver as production does
-//! (`coordinator/src/node/driver.rs`). It passes events to each step of the driver, and carries out
+//! (`coordinator/node/src/driver.rs`). It passes events to each step of the driver, and carries out
 //! the resulting actions once the step's writes are on disk.
 
 use probity_proto::v1::*;

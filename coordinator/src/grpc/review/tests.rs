@@ -1,3 +1,5 @@
+use probity_coordinator_api::{FixedState, StateReader};
+use probity_coordinator_node::query_times::QUERY_TIME_MAX;
 use probity_resources::{SourceFile, parse};
 
 use super::*;
@@ -196,5 +198,34 @@ fn one_problem_of_many_probes_is_one_line() {
     assert_eq!(notes.len(), starts.len(), "{notes:#?}");
     for (note, start) in notes.iter().zip(starts) {
         assert!(note.starts_with(start), "{note}");
+    }
+}
+
+/// Run it with `cargo test --release -p probity-coordinator longest_look -- --ignored`.
+#[test]
+#[ignore = "measures processor time, which is only useful in a release build"]
+fn longest_look_of_a_large_review() {
+    let text = (0..10_000).fold(String::new(), |text, n| {
+        text + &format!(
+            "apiVersion: probity/v1\nkind: Receiver\nmetadata: {{name: new-{n}}}\nspec: {{webhook: \
+             {{url: \"http://127.0.0.1:9/{n}\"}}}}\n---\n"
+        )
+    });
+    let asked = ApplyRequest { default_namespace: "default".to_owned(), ..ApplyRequest::default() };
+    let review = Review::of_apply(parsed(&text), asked, &Admitted::local());
+    let mut review = review.expect("within the limits");
+    let fixed = FixedState::of(State::new());
+
+    let mut proposed = false;
+    while !proposed {
+        assert!(!review.is_over(), "the review finds no problem");
+        (review, proposed) = FixedState::done(fixed.read_state("review", move |state, _| {
+            let draft = review.continue_review(state, &mut TimeSlice::begin());
+            (review, draft.is_some())
+        }));
+    }
+
+    for (_, took) in fixed.looks.lock().expect("not poisoned").iter() {
+        assert!(*took <= QUERY_TIME_MAX, "one piece took {took:?}");
     }
 }

@@ -17,6 +17,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use probity_coordinator_api as api;
+use probity_coordinator_node::look_timer::LookTimer;
+use probity_coordinator_node::{Live, Node};
 use probity_core::State;
 use probity_otel::work::{WORK, fail};
 use probity_proto::v1::command::Op;
@@ -26,17 +29,14 @@ use probity_proto::v1::*;
 use probity_resources::discovery::{Inventory, targets_of};
 use probity_rpc::address::AddressPolicy;
 use probity_rpc::redact::Redactor;
+pub(crate) use sources::Sources;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, Span, info_span, instrument};
 
-use crate::api;
 use crate::egress::Policy;
-use crate::node::look_timer::LookTimer;
-use crate::node::{Live, Node};
 use crate::secrets::Secrets;
-pub(crate) use sources::Sources;
 
 /// Maximum number of sources that are queried at the same time.
 const ASKED_MAX: usize = 16;

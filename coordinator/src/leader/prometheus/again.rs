@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use probity_coordinator_node::{Live, Node};
 use probity_core::slo::feed::{COARSE_STEP_US, Wanted};
 use probity_core::{State, path_key, slo};
 use probity_proto::v1::CountPoint;
@@ -12,7 +13,6 @@ use super::groups::{Roster, SharedRoster};
 use super::hints::Hints;
 use super::plan::Objective;
 use super::reading::read;
-use crate::node::{Live, Node};
 
 /// Returns one point for each coarse step of `time`, which consists of whole hours and slices.
 pub(crate) async fn read_again(

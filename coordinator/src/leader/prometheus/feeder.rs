@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use probity_coordinator_node::look_timer::LookTimer;
+use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::State;
 use probity_core::bounds::{OBJECTIVES_MAX, POINTS_MAX};
 use probity_core::slo::{feed, groups};
@@ -23,8 +25,6 @@ use super::hints::Hints;
 use super::plan::Objective;
 use super::reading::{Reading, empty_counts, read};
 use super::schedule::{Pace, Progress};
-use crate::node::look_timer::LookTimer;
-use crate::node::{Live, Node, ProposeError};
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// The longest pause after a read that failed, and the pause between checks for more history.

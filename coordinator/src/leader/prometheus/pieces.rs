@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::time::Duration;
 
+use probity_coordinator_node::tasks::run_blocking;
 use probity_core::slo::LATE_US_MAX;
 use probity_core::slo::feed::COARSE_STEP_US;
 use probity_proto::times::{HOUR_US, SECOND_US};
@@ -25,7 +26,6 @@ use super::hints::SeenSamples;
 use super::plan::{Input, Objective, Plan};
 use super::sums::{Piece, Sums};
 use super::{impossible, mending, pairs};
-use crate::tasks::run_blocking;
 
 pub(super) const COARSE_US: i64 = COARSE_STEP_US as i64;
 /// Limit for the steps of one query. Prometheus refuses more than 11,000.

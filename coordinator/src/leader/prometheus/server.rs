@@ -5,6 +5,8 @@ use std::io::Read;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use probity_coordinator_node::dates;
+use probity_coordinator_node::tasks::run_blocking;
 use probity_core::slo::feed::REPAIR_US;
 use probity_proto::text::printable;
 use probity_proto::times::SECOND_US;
@@ -15,13 +17,11 @@ use reqwest::StatusCode;
 
 use super::answer::{self, Failure, FailureKind, Found};
 use super::grid::Grid;
-use crate::dates;
 use crate::egress::{cause, encode, host_of, read_limited};
 use crate::notify::http_endpoint::{HttpEndpoint, asked_pause};
 use crate::notify::mail_token::{TokenRequest, Tokens};
 use crate::notify::receiver_secrets::Reader;
 use crate::notify::receivers::{HttpAddress, Key, Url};
-use crate::tasks::run_blocking;
 
 /// Limit for one unpacked answer: about a million samples. A range with more is read in parts.
 const ANSWER_BYTES_MAX: usize = 32 << 20;

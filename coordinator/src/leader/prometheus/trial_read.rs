@@ -1,5 +1,6 @@
 //! Reads the last half hour of a ratio for `apply`, which then warns of what the leader would find.
 
+use probity_coordinator_node::dates;
 use probity_proto::times::{MINUTE_US, SECOND_US};
 use probity_proto::v1::indicator_spec::Kind;
 use probity_proto::v1::*;
@@ -10,7 +11,6 @@ use super::groups::SharedRoster;
 use super::hints::Hints;
 use super::plan::Objective;
 use super::reading::read;
-use crate::dates;
 
 const STEP_US: i64 = 30 * SECOND_US;
 const LENGTH_US: i64 = 30 * MINUTE_US;

@@ -5,6 +5,9 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
+use probity_coordinator_api::rfc3339;
+use probity_coordinator_node::clock::wall_us;
+use probity_coordinator_node::dates;
 use probity_proto::text::printable_lines;
 use probity_proto::v1::{AlertmanagerReceiver, EpisodeRecord};
 use serde_json::{Value, json};
@@ -12,9 +15,6 @@ use serde_json::{Value, json};
 use super::delivery::Delivery;
 use super::kind::*;
 use super::texts::Texts;
-use crate::api::rfc3339;
-use crate::dates;
-use crate::node::clock::wall_us;
 use crate::notify::failure::Failure;
 
 /// How long Alertmanager keeps an alert that is not sent again. If all coordinators die,

@@ -7,6 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use lettre::message::header::{ContentTransferEncoding, ContentType, HeaderName, HeaderValue};
 use lettre::message::{Mailbox, MultiPart, SinglePart};
+use probity_coordinator_node::dates;
 use probity_proto::text::shorten;
 use probity_proto::v1::EmailReceiver;
 use probity_resources::template::html as escaped;
@@ -14,7 +15,6 @@ use probity_resources::template::html as escaped;
 use super::delivery::{Delivery, Event};
 use super::kind::*;
 use super::texts::Texts;
-use crate::dates;
 use crate::notify::failure::Failure;
 
 /// Length limit for a subject. Mail programs show only about 70 characters of it anyway.

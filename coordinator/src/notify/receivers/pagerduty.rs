@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use http::HeaderMap;
+use probity_coordinator_api::rfc3339;
 use probity_proto::severity;
 use probity_proto::text::shorten;
 use probity_proto::v1::{PagerDutyReceiver, ReceiverEventKind};
@@ -14,7 +15,6 @@ use super::delivery::{Delivery, Event};
 use super::inbound::are_equal;
 use super::kind::*;
 use super::texts::Texts;
-use crate::api::rfc3339;
 use crate::egress::{encode, host_of};
 use crate::notify::failure::Failure;
 

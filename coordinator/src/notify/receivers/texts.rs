@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use probity_coordinator_api::rfc3339;
 use probity_core::alerting::outage::Status;
 use probity_core::alerting::words::marked;
 use probity_proto::text::{printable, printable_lines};
@@ -11,7 +12,6 @@ use probity_resources::template;
 use serde_json::json;
 
 use super::delivery::{Delivery, Event};
-use crate::api::rfc3339;
 
 /// If a notification is still undelivered this long after the first attempt, its text gets a note
 /// that it is late.

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use probity_coordinator_api::rfc3339;
 use probity_proto::v1::WebhookReceiver;
 use probity_resources::chat::{Call, FORM, Format, Request};
 use probity_resources::template::render_body;
@@ -11,7 +12,6 @@ use serde_json::{Value, json};
 use super::delivery::{Delivery, Event};
 use super::kind::*;
 use super::texts::{Texts, template_values};
-use crate::api::rfc3339;
 use crate::notify::failure::Failure;
 
 impl Kind for WebhookReceiver {
@@ -100,7 +100,7 @@ fn cloud_event(delivery: &Delivery, texts: &Texts) -> Value {
             data[key] = url.as_str().into();
         }
     }
-    let looks = crate::api::second_looks(&delivery.words);
+    let looks = probity_coordinator_api::second_looks(&delivery.words);
     if !looks.is_empty() {
         data["secondLooks"] = json!(looks);
     }

@@ -9,12 +9,15 @@ mod answers;
 pub(super) mod options;
 mod upload;
 
+use answers::{bad_request, refusal};
 use axum::Router;
 use axum::extract::{Extension, Request, State};
 use axum::http::{HeaderMap, Method, Uri, header};
 use axum::response::Response;
 use axum::routing::{delete, post};
+use options::{ApplyOptions, DeleteOneOptions, DeleteOptions};
 use probity_api::ErrorCode;
+use probity_coordinator_api::PREFIX;
 use probity_proto::ResourceKind;
 use probity_proto::v1::{Resource, ResourceKey};
 use probity_rpc::MESSAGE_BYTES_MAX;
@@ -24,15 +27,12 @@ use probity_rpc::v1::{ApplyRequest, DeleteRequest, SourceFile};
 use probity_server::listen::Link;
 use probity_server::web::{authorization, unauthenticated};
 use tonic::Code;
+pub(super) use upload::MEDIA_TYPES;
 
 use super::errors::error;
 use super::shared::Shared;
-use crate::api::PREFIX;
 use crate::auth::Admitted;
 use crate::auth::forward::Sender;
-use answers::{bad_request, refusal};
-use options::{ApplyOptions, DeleteOneOptions, DeleteOptions};
-pub(super) use upload::MEDIA_TYPES;
 
 pub(super) const APPLY: &str = "/api/v1/apply";
 pub(super) const DELETE: &str = "/api/v1/delete";

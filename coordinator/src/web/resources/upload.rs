@@ -8,10 +8,10 @@ use axum::extract::Request;
 use axum::http::{StatusCode, header};
 use axum::response::Response;
 use probity_api::ErrorCode;
+use probity_server::keyed_limit::{KeyedLimit, Permit};
 use tokio_stream::StreamExt;
 
 use super::answers::bad_request;
-use crate::keyed_limit::{KeyedLimit, Permit};
 use crate::web::errors::error;
 
 /// An HTML form cannot send any of these types.

@@ -1,0 +1,109 @@
+//! The long reads of a member, for other crates.
+//!
+//! A generic or async function is compiled in the crate that uses it. These functions are neither,
+//! so a change of a server does not compile the reads again.
+
+use std::collections::BTreeMap;
+use std::pin::Pin;
+
+use jiff::Timestamp;
+use probity_api::{self as wire, Compliance, History, List, Status};
+use probity_coordinator_node::{Node, ProposeError};
+use probity_core::account::AccountView;
+use probity_pages::{ProbeList, Search};
+use probity_proto::v1::Verdict;
+
+use crate::history::{HistoryOf, Period};
+use crate::slos::compliance::Asked;
+use crate::{Answer, Incident, Item, MetricSources, PageSize, Scope, Survey, ViewError, Wall};
+
+/// A read in progress.
+pub type Read<'a, T> = Pin<Box<dyn Future<Output = Result<T, ProposeError>> + Send + 'a>>;
+
+/// Answers a path of the API with JSON. A list ends at `whole`.
+pub fn answer<'a>(
+    node: &'a Node,
+    sources: Option<&'a dyn MetricSources>,
+    path: &'a str,
+    scope: &'a Scope,
+    whole: PageSize,
+) -> Read<'a, Result<Answer, ViewError>> {
+    Box::pin(crate::answer::answer(node, sources, path, scope, whole))
+}
+
+/// Reads the objects at a path of the API.
+pub fn objects<'a>(
+    node: &'a Node,
+    path: &'a str,
+    scope: &'a Scope,
+) -> Read<'a, Result<wire::Page<Item>, ViewError>> {
+    Box::pin(crate::answer::objects(node, path, scope))
+}
+
+/// Reads the history of each probe.
+pub fn histories(node: &Node, probes: Vec<HistoryOf>, period: Period) -> Read<'_, Vec<History>> {
+    Box::pin(crate::history::histories(node, probes, period))
+}
+
+/// Reads one page of the probes that match a search.
+pub fn probe_list<'a>(
+    node: &'a Node,
+    scope: &'a Scope,
+    words: String,
+    page: usize,
+) -> Read<'a, ProbeList> {
+    Box::pin(crate::probe_list::probe_list(node, scope, words, page))
+}
+
+/// Reads when each prober last ran a check.
+pub fn newest_runs(node: &Node) -> Read<'_, BTreeMap<String, Timestamp>> {
+    Box::pin(crate::probe_list::newest_runs(node))
+}
+
+/// Reads whether SLOs have met their targets.
+pub fn compliance<'a>(
+    node: &'a Node,
+    scope: &'a Scope,
+    asked: Asked,
+) -> Read<'a, Result<wire::Answer<List<Compliance>>, ViewError>> {
+    Box::pin(crate::slos::compliance::list(node, scope, asked))
+}
+
+/// Reads the health of the cluster. The caller may reuse a recent survey.
+pub fn status<'a>(
+    node: &'a Node,
+    scope: &'a Scope,
+    survey: Read<'a, Survey>,
+) -> Read<'a, wire::Answer<Status>> {
+    Box::pin(crate::totals::status(node, scope, survey))
+}
+
+/// Reads the costly part of [`status`].
+pub fn survey<'a>(node: &'a Node, scope: &'a Scope) -> Read<'a, Survey> {
+    Box::pin(crate::totals::survey(node, scope))
+}
+
+/// Sums up the runs of all checks at the time `t`.
+pub fn total(node: &Node, t: i64) -> Read<'_, AccountView> {
+    Box::pin(crate::totals::total(node, t))
+}
+
+/// Reads the verdict of each check.
+pub fn verdicts(node: &Node) -> Read<'_, Vec<(String, String, String, Verdict)>> {
+    Box::pin(crate::totals::verdicts(node))
+}
+
+/// Reads the overview of the probes that match a search.
+pub fn wall<'a>(node: &'a Node, scope: &'a Scope, search: &'a Search) -> Read<'a, Wall> {
+    Box::pin(crate::overview::wall(node, scope, search))
+}
+
+/// Reads what the page of an incident shows.
+pub fn incident<'a>(
+    node: &'a Node,
+    scope: &'a Scope,
+    namespace: String,
+    number: u64,
+) -> Read<'a, Result<Incident, ViewError>> {
+    Box::pin(crate::incident::incident(node, scope, namespace, number))
+}

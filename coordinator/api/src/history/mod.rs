@@ -1,0 +1,105 @@
+//! Reads the history of probes, for `/api/v1/history` and for the web pages.
+//!
+//! The history is stored in time buckets. The replica's thread only looks up where the requested
+//! buckets are, and another thread reads their files.
+
+mod period;
+mod sums;
+
+use std::collections::BTreeMap;
+
+pub use period::Period;
+use probity_api::{Answer, History};
+use probity_coordinator_node::{Live, ProposeError};
+use probity_core::history::Selection;
+use probity_core::{State, checks, resource_key};
+use probity_proto::ResourceKind;
+use probity_proto::check::CheckName;
+use probity_replica::SegmentFiles;
+use sums::Sums;
+
+use crate::as_of::as_of;
+use crate::error::{ViewError, not_found};
+use crate::incremental::StateReader;
+
+/// Maximum number of checks whose history is read for a single request. If the request names
+/// several probes, each probe gets an equal share of this limit.
+const CHECKS_MAX: usize = 500;
+
+/// A probe, or one of its targets.
+#[derive(Debug, Clone, Default)]
+pub struct HistoryOf {
+    /// The namespace of the probe.
+    pub namespace: String,
+    /// The name of the probe.
+    pub probe: String,
+    /// The key of the target. `None`: all current targets.
+    pub target: Option<String>,
+}
+
+impl HistoryOf {
+    /// Returns the names of the probe's checks, at most `limit` of them, and the number of checks
+    /// that were left out. If `self.target` is set, returns only the check for that target.
+    fn checks(&self, state: &State, limit: usize) -> (Vec<String>, usize) {
+        let (namespace, probe) = (self.namespace.as_str(), self.probe.as_str());
+        if let Some(target) = &self.target {
+            return (vec![CheckName { namespace, probe, target }.to_string()], 0);
+        }
+        let mut all = checks::records_of_probe(state, namespace, probe);
+        (all.by_ref().take(limit).map(|check| check.check.clone()).collect(), all.count())
+    }
+}
+
+/// Reads one history for each of `probes`, in their order. The caller must check access rights.
+pub(crate) async fn histories(
+    node: &impl StateReader,
+    probes: Vec<HistoryOf>,
+    period: Period,
+) -> Result<Vec<History>, ProposeError> {
+    let select = move |state: &State, live: &Live<'_>| {
+        let limit = (CHECKS_MAX / probes.len().max(1)).max(1);
+        let (mut owners, mut left_out) = (BTreeMap::<String, Vec<usize>>::new(), Vec::new());
+        for (place, probe) in probes.iter().enumerate() {
+            let (checks, more) = probe.checks(state, limit);
+            checks.into_iter().for_each(|check| owners.entry(check).or_default().push(place));
+            left_out.push(more);
+        }
+        let (steps, checks) = (period.steps(live.now_us), owners.keys().cloned().collect());
+        (Selection::of(state, steps.tier, checks, steps.time_us()), steps, owners, left_out)
+    };
+    let (selection, steps, owners, left_out) = node.read_state("history", select).await?;
+    let files = node.history_files();
+    node.run_blocking(move || {
+        let mut sums: Vec<Sums> = left_out.iter().map(|_| Sums::default()).collect();
+        let load = |hash| files.as_ref()?.read(hash);
+        let missing_files = selection.read(load, |check, zone, cells| {
+            for place in owners.get(check).into_iter().flatten() {
+                sums[*place].add(steps, zone, cells);
+            }
+        });
+        let finish = |(sums, targets_left_out): (Sums, usize)| History {
+            targets_left_out,
+            missing_files,
+            ..sums.into_history(steps)
+        };
+        sums.into_iter().zip(left_out).map(finish).collect()
+    })
+    .await
+}
+
+/// Answers `/api/v1/history/NAMESPACE/PROBE`.
+pub(crate) async fn answer(
+    node: &impl StateReader,
+    of: HistoryOf,
+    period: Period,
+) -> Result<Result<Answer<History>, ViewError>, ProposeError> {
+    let key = resource_key(ResourceKind::Probe.name(), &of.namespace, &of.probe);
+    let find =
+        move |state: &State, live: &Live<'_>| state.resources.get(&key).map(|_| as_of(state, live));
+    let Some(as_of) = node.read_state("history", find).await? else {
+        let HistoryOf { namespace, probe, .. } = of;
+        return Ok(Err(not_found(format!("no probe {probe:?} in namespace {namespace:?}"))));
+    };
+    let body = histories(node, vec![of], period).await?.pop().unwrap_or_default();
+    Ok(Ok(Answer { as_of, body }))
+}

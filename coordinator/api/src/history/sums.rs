@@ -1,0 +1,106 @@
+//! Merges the stored time buckets of a probe's history into time steps. The client chooses the
+//! length of a step.
+//!
+//! Counts of runs are added exactly. A zone's durations are averaged over all buckets and targets
+//! in a step, weighted by the number of good runs.
+//!
+//! Durations are not averaged across zones. Instead, the overall series shows the slowest zone of
+//! each step, judged by p95.
+
+use std::collections::BTreeMap;
+
+use probity_api::{Durations, History, Series};
+use probity_coordinator_node::dates;
+use probity_core::history::{Cell, Counts, PHASES, duration_us};
+
+use super::period::Steps;
+
+/// Maximum number of named zones in an answer. Further zones are merged into one without a name.
+const ZONES_MAX: usize = 16;
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Step {
+    counts: Counts,
+    weight: f64,
+    /// Weighted sums of durations, for computing averages. The weight of a time bucket is its
+    /// number of good runs.
+    ///
+    /// The first three elements are for p50, p95 and p99. The other five are for the `PHASES` of a
+    /// run, such as connect and TLS.
+    weighted_us: [f64; 8],
+}
+
+impl Step {
+    fn seconds(&self, column: usize) -> Option<f64> {
+        (self.weight > 0.0).then(|| (self.weighted_us[column] / self.weight).round() / 1e6)
+    }
+}
+
+/// The totals for one probe's history. Each zone has a list with one total per time interval.
+#[derive(Debug, Default)]
+pub(super) struct Sums(BTreeMap<String, Vec<Step>>);
+
+impl Sums {
+    pub(super) fn add(&mut self, steps: Steps, zone: &str, cells: &[Cell]) {
+        let zone = if self.0.len() < ZONES_MAX || self.0.contains_key(zone) { zone } else { "" };
+        let empty = || vec![Step::default(); steps.count];
+        let sums = self.0.entry(zone.to_owned()).or_insert_with(empty);
+        for cell in cells {
+            let place = (cell.index * steps.tier.width_us - steps.from_us) / steps.step_us;
+            let Some(step) = sums.get_mut(place as usize) else { continue };
+            step.counts.add(cell.counts, 1);
+            if cell.counts.good > 0 && cell.quantiles[0] > 0 {
+                let weight = cell.counts.good as f64;
+                step.weight += weight;
+                let codes = cell.quantiles.iter().chain(&cell.phases);
+                for (sum, code) in step.weighted_us.iter_mut().zip(codes) {
+                    *sum += weight * duration_us(*code).unwrap_or(0) as f64;
+                }
+            }
+        }
+    }
+
+    pub(super) fn into_history(self, steps: Steps) -> History {
+        let mut total = vec![Step::default(); steps.count];
+        for zone in self.0.values() {
+            for (sum, step) in total.iter_mut().zip(zone) {
+                sum.counts.add(step.counts, 1);
+                if step.seconds(1) > sum.seconds(1) {
+                    *sum = Step { counts: sum.counts, ..*step };
+                }
+            }
+        }
+        History {
+            from: first_date(steps.from_us, steps.step_us, steps.count),
+            step_seconds: steps.step_us / 1_000_000,
+            total: series(String::new(), &total),
+            zones: self.0.into_iter().map(|(zone, steps)| series(zone, &steps)).collect(),
+            ..History::default()
+        }
+    }
+}
+
+fn series(zone: String, steps: &[Step]) -> Series {
+    let counts = |of: fn(Counts) -> i64| steps.iter().map(|s| of(s.counts).max(0) as u64).collect();
+    let seconds = |column: usize| steps.iter().map(|s| s.seconds(column)).collect::<Durations>();
+    let occurs = |column: usize| steps.iter().any(|step| step.weighted_us[column] > 0.0);
+    let phases = PHASES.into_iter().zip(3..).filter(|(_, column)| occurs(*column));
+    Series {
+        zone,
+        good: counts(|c| c.good),
+        bad: counts(|c| c.bad),
+        missed: counts(|c| c.missed),
+        excused: counts(|c| c.excused),
+        p50_seconds: seconds(0),
+        p95_seconds: seconds(1),
+        p99_seconds: seconds(2),
+        phase_seconds: phases.map(|(name, column)| (name.to_owned(), seconds(column))).collect(),
+    }
+}
+
+/// The date at which a chart begins. Its steps are equally long, so the newest one decides.
+fn first_date(from_us: i64, step_us: i64, count: usize) -> jiff::Timestamp {
+    let length_us = step_us * count.saturating_sub(1) as i64;
+    let date_us = dates::date_us(from_us + length_us) - length_us;
+    jiff::Timestamp::from_microsecond(date_us).unwrap_or_default()
+}

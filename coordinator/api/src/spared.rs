@@ -1,0 +1,69 @@
+//! Tells the reader of a plan which names and addresses of coordinators its faults leave alone.
+//! A database often shares a host, and so a name, with a coordinator.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+use probity_core::State;
+use probity_proto::v1::{FaultSpec, GameDayPlan};
+use probity_scenario::host::{Effect, Fault, Peer, kind};
+
+/// One line for each step that names something that it does not disturb.
+pub(crate) fn warnings(state: &State, plan: &GameDayPlan) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    for step in &plan.steps {
+        let Some(spec) = step.faults.iter().find_map(|fault| fault.spec.as_ref()) else { continue };
+        let spared: BTreeSet<&str> =
+            state.members.iter().filter_map(|member| spared_part(spec, &member.address)).collect();
+        if !spared.is_empty() {
+            let list = Vec::from_iter(spared).join(", ");
+            found.insert(format!(
+                "step {} spares {list}, because probers reach a coordinator there",
+                step.name
+            ));
+        }
+    }
+    found
+}
+
+/// The part of a coordinator's `HOST:PORT` that the fault would otherwise disturb.
+fn spared_part<'a>(spec: &FaultSpec, address: &'a str) -> Option<&'a str> {
+    let Fault::Network { effect, traffic } = kind(&spec.kind)?.parse(&spec.params, None).fault
+    else {
+        return None;
+    };
+    let (host, _) = address.rsplit_once(':')?;
+    let numeric = address.parse::<SocketAddr>().ok();
+    if let Effect::Dns { names, .. } = effect {
+        return (numeric.is_none() && names.contain(&host.to_ascii_lowercase())).then_some(host);
+    }
+    let is_chosen = |peer: &Peer| match numeric {
+        Some(own) => peer.covers(&Peer::host(own.ip(), Some(own.port()))),
+        None => peer.prefix == 0 && peer.port.is_none(),
+    };
+    let is_named =
+        spec.params.get("to").iter().flat_map(|to| to.split(',')).any(|peer| peer.trim() == host);
+    (traffic.ports.is_empty() && (is_named || traffic.peers.iter().any(is_chosen)))
+        .then_some(address)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn coordinator_is_named_only_if_the_fault_covers_it() {
+        for (kind, key, value, address, expected) in [
+            ("dns.servfail", "name", "*.lab.test", "db1.lab.test:7601", Some("db1.lab.test")),
+            ("dns.servfail", "name", "shop.test", "db1.lab.test:7601", None),
+            ("dns.servfail", "name", "*", "10.0.0.1:7601", None),
+            ("network.reject", "to", "10.0.0.0/8", "10.0.0.1:7601", Some("10.0.0.1:7601")),
+            ("network.reject", "to", "10.0.0.1:5432", "10.0.0.1:7601", None),
+            ("network.reject", "to", "db1", "db1:7601", Some("db1:7601")),
+        ] {
+            let params = [(key.to_owned(), value.to_owned())].into();
+            let spec = FaultSpec { kind: kind.to_owned(), params, ..FaultSpec::default() };
+            assert_eq!(spared_part(&spec, address), expected, "{kind} {value}");
+        }
+    }
+}

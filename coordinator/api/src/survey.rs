@@ -1,0 +1,86 @@
+//! The survey is the part of the cluster status that is slow to compute, because it reads every
+//! probe. It says whether each alert rule can reach a receiver. It also counts all runs as good,
+//! bad, missed or pending.
+//!
+//! In a large cluster, the web pages show the result of an earlier survey instead of waiting for a
+//! new one.
+
+use probity_api::Problem;
+use probity_coordinator_node::{Live, ProposeError};
+use probity_core::State;
+use probity_core::account::AccountView;
+use probity_core::admission::Change;
+use probity_core::alerting::incidents::dependencies;
+use probity_core::alerting::reach::{self, Answers};
+use probity_proto::ResourceKind;
+use probity_proto::v1::Resource;
+
+use crate::incremental::{StateReader, fold, fold_kind};
+use crate::problems::{FirstLines, Found};
+use crate::scope::Scope;
+
+/// Two parts of the cluster status: the problems with routing alerts to receivers, and the total
+/// run counts. Both are slow to compute, because they require reading all probes.
+#[derive(Debug, Clone, Default)]
+pub struct Survey {
+    /// Warnings about how alerts are routed to receivers. Examples are a `Route` resource that
+    /// matches no alert, and an alert that reaches no receiver.
+    pub(crate) routing: Vec<Problem>,
+    /// The sum of the runs.
+    pub runs: AccountView,
+}
+
+struct Routing {
+    scope: Scope,
+    answers: Answers,
+    silent: FirstLines,
+    dead: FirstLines,
+}
+
+/// Finds alerts that would reach no receiver, and `Route` resources that match no alert. Returns
+/// these problems for [`Survey::routing`].
+pub(crate) async fn routing_problems(
+    node: &impl StateReader,
+    scope: Scope,
+) -> Result<Vec<Problem>, ProposeError> {
+    let answers = fold(node, |s| &s.outbox, Answers::default(), |all, _, _, row| all.add(row));
+    let answers = answers.await?;
+    let begin = |state: &State, _: &Live<'_>| Routing::begin(state, scope, answers);
+    let mut routing = node.read_state("api::survey", begin).await?;
+    for kind in [ResourceKind::Probe, ResourceKind::Route, ResourceKind::Slo] {
+        routing = fold_kind(node, kind, routing, Routing::see).await?;
+    }
+    let mut found = Found::default();
+    found.first(routing.dead, "routes match no alert");
+    found.first(routing.silent, "problems of routes and alerts that cannot notify anybody");
+    Ok(found.0)
+}
+
+impl Routing {
+    fn begin(state: &State, scope: Scope, mut answers: Answers) -> Routing {
+        state.receiver_tests.iter().for_each(|test| answers.add_test(test));
+        let mut silent = FirstLines::default();
+        if scope.is_whole()
+            && let Some(problem) = reach::silent_prober_alerts(state, &answers)
+        {
+            silent.add(|| problem);
+        }
+        Routing { scope, answers, silent, dead: FirstLines::default() }
+    }
+
+    fn see(&mut self, state: &State, _: &Live<'_>, resource: &Resource) {
+        if !self.scope.may_read(&resource.namespace) {
+            return;
+        }
+        let mut rules = reach::of_resource(state, &Change::default(), resource, &self.answers);
+        rules.retain(|rule| !rule.has_only_broken_receivers());
+        if let Some(problem) = reach::dead_route(state, &Change::default(), resource) {
+            self.dead.add(|| problem);
+        }
+        let may_read = |namespace: &str| self.scope.may_read(namespace);
+        let needs = dependencies::warnings(state, &Change::default(), resource, may_read);
+        for problem in reach::silent_rules(resource, &rules).into_iter().chain(needs) {
+            self.silent.add(|| problem.to_string());
+        }
+    }
+}
