@@ -4,6 +4,7 @@
 //! An empty row of a report has 2 bytes on the wire and a few hundred bytes in memory. With only a
 //! size limit, a message of 16 MiB could take gigabytes. So the decoder first counts the rows and
 //! parts. If there are too many, it refuses the message before it allocates anything.
+//! Lists of numbers need only the size limit: one byte becomes at most eight.
 
 use std::any::TypeId;
 use std::marker::PhantomData;
@@ -101,6 +102,9 @@ enum Part {
     Detail,
     Capability,
     Trial,
+    Look,
+    Heartbeat,
+    Pods,
     /// A message whose own lists are counted, and whose items have none.
     Flat,
 }
@@ -118,6 +122,12 @@ impl Part {
             (Part::Trial, 2) => Some(Part::Detail),
             (Part::Hello, 6) => Some(Part::Capability),
             (Part::Detail | Part::Capability | Part::Trial, 510) => Some(Part::Flat),
+            (Part::Row, 610) => Some(Part::Look),
+            (Part::Message, 2) => Some(Part::Heartbeat),
+            (Part::Heartbeat, 9) => Some(Part::Pods),
+            // A finding, a pod, and the report of a fault.
+            (Part::Look, 4) | (Part::Pods, 1) | (Part::Message, 4) => Some(Part::Flat),
+            (Part::Look | Part::Heartbeat | Part::Pods, _) => None,
             (Part::Message | Part::Hello | Part::Rows | Part::Row | Part::Detail, _) => None,
             (Part::Capability | Part::Trial | Part::Flat, _) => None,
         }
@@ -174,6 +184,7 @@ fn check(message: &[u8]) -> Result<(), String> {
 mod tests {
     use probity_proto::v1::prober_message::Message as Kind;
     use probity_proto::v1::*;
+    use protox::prost_reflect::{self, DescriptorPool, FieldDescriptor, MessageDescriptor};
 
     use super::*;
 
@@ -186,49 +197,54 @@ mod tests {
     }
 
     #[test]
-    fn lists_of_a_prober_are_limited_before_they_are_decoded() {
+    fn rows_of_a_prober_are_limited_before_they_are_decoded() {
         let empty = ReportRow::default();
         assert_eq!(checked(rows(ROWS_MAX, &empty)), Ok(()));
         let too_many = Err("a message from a prober has more than 1024 rows".to_owned());
         assert_eq!(checked(rows(ROWS_MAX + 1, &empty)), too_many);
+    }
 
-        let outcomes = vec![OutcomeRun::default(); PARTS_MAX];
-        let attempts = vec![FailedAttempt::default(); PARTS_MAX];
-        let detail = |detail| ReportRow { details: vec![detail], ..ReportRow::default() };
-        let hello = ProberHello {
-            capabilities: vec![Capability::default(); PARTS_MAX],
-            ..ProberHello::default()
-        };
-        for (what, kind) in [
-            ("outcomes", rows(1, &ReportRow { outcomes, ..ReportRow::default() })),
-            (
-                "details",
-                rows(
-                    1,
-                    &ReportRow {
-                        details: vec![RunDetail::default(); PARTS_MAX],
-                        ..ReportRow::default()
-                    },
-                ),
-            ),
-            (
-                "attempts",
-                rows(1, &detail(RunDetail { failed_attempts: attempts, ..RunDetail::default() })),
-            ),
-            (
-                "phases",
-                rows(
-                    1,
-                    &detail(RunDetail {
-                        phases: vec![Phase::default(); PARTS_MAX],
-                        ..RunDetail::default()
-                    }),
-                ),
-            ),
-            ("capabilities", Kind::Hello(hello)),
-        ] {
-            let error = checked(kind).expect_err(what);
-            assert!(error.contains("more than 200000 outcomes"), "{what}: {error}");
+    /// Finds each list or map of texts or messages, with the fields around it, the innermost first.
+    fn find_lists(message: &MessageDescriptor) -> Vec<Vec<FieldDescriptor>> {
+        let mut lists = Vec::new();
+        for field in message.fields() {
+            if field.is_map() || field.is_list() && !field.is_packed() {
+                lists.push(vec![field.clone()]);
+            }
+            if let prost_reflect::Kind::Message(inner) = field.kind() {
+                for mut path in find_lists(&inner) {
+                    path.push(field.clone());
+                    lists.push(path);
+                }
+            }
+        }
+        lists
+    }
+
+    fn encode_in(content: Vec<u8>, field: &FieldDescriptor) -> Vec<u8> {
+        let mut encoded = Vec::new();
+        prost::encoding::bytes::encode(field.number(), &content, &mut encoded);
+        encoded
+    }
+
+    #[test]
+    fn each_list_in_the_schema_of_a_prober_is_limited() {
+        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/messages");
+        let files = protox::compile(["fleet.proto"], [folder]).expect("the schema compiles");
+        let pool = DescriptorPool::from_file_descriptor_set(files).expect("a valid schema");
+        let message = pool.get_message_by_name("probity.v1.ProberMessage").expect("the message");
+        let lists = find_lists(&message);
+        assert!(lists.len() > 20, "only {} lists were found", lists.len());
+
+        for path in lists {
+            let names: Vec<&str> = path.iter().rev().map(FieldDescriptor::name).collect();
+            for (items, is_accepted) in [(1, true), (PARTS_MAX + 1, false)] {
+                let list = encode_in(Vec::new(), &path[0]).repeat(items);
+
+                let result = check(&path[1..].iter().fold(list, encode_in));
+
+                assert_eq!(result.is_ok(), is_accepted, "{items} in {names:?}: see `Part::inner`");
+            }
         }
     }
 
