@@ -1,18 +1,11 @@
 //! Describes journeys: Playwright tests that a runner offers.
 
-use super::description::{Address, Description, Drill, Facts, PortProtocol, Template, TlsUse};
-use crate::v1::{BrowserCheck, DrillMode, DrillObstacle};
+use super::description::{Address, Description, Drill, Facts, PortProtocol, Template};
+use crate::v1::{BrowserCheck, DrillMode};
 
 impl Description for BrowserCheck {
     fn facts() -> Facts {
-        Facts {
-            schemes: &[],
-            may_be_bare: false,
-            runs_in_prober: false,
-            has_send_and_expect: false,
-            secret_urls: &[],
-            secret_fields: &[],
-        }
+        Facts { may_be_bare: false, runs_in_prober: false, ..Facts::USUAL }
     }
 
     fn target_text(&self) -> String {
@@ -25,24 +18,12 @@ impl Description for BrowserCheck {
         all
     }
 
-    fn sent_texts(&self) -> Vec<&str> {
-        Vec::new()
-    }
-
     fn addresses(&self) -> Vec<Address<'_>> {
         Vec::new()
     }
 
-    fn second_host_option(&self) -> Option<&'static str> {
-        None
-    }
-
     fn port_protocol(&self) -> Option<PortProtocol> {
         Some(PortProtocol::Tcp)
-    }
-
-    fn tls_use(&self) -> TlsUse<'_> {
-        TlsUse::NONE
     }
 
     fn drill(&self) -> Drill<'_> {
@@ -52,9 +33,5 @@ impl Description for BrowserCheck {
     fn has_drill_mode(&self, _: DrillMode) -> bool {
         // The modes of a journey follow from the hosts of its baseline.
         false
-    }
-
-    fn drill_obstacle(&self, _: DrillMode) -> Option<DrillObstacle> {
-        None
     }
 }

@@ -1,18 +1,11 @@
 //! Describes commands that a runner offers, such as Nagios plugins.
 
-use super::description::{Address, Description, Drill, Facts, PortProtocol, Template, TlsUse};
-use crate::v1::{CommandCheck, DrillMode, DrillObstacle};
+use super::description::{Address, Description, Drill, Facts, Template};
+use crate::v1::{CommandCheck, DrillMode};
 
 impl Description for CommandCheck {
     fn facts() -> Facts {
-        Facts {
-            schemes: &[],
-            may_be_bare: false,
-            runs_in_prober: false,
-            has_send_and_expect: false,
-            secret_urls: &[],
-            secret_fields: &[],
-        }
+        Facts { may_be_bare: false, runs_in_prober: false, ..Facts::USUAL }
     }
 
     fn target_text(&self) -> String {
@@ -25,24 +18,8 @@ impl Description for CommandCheck {
         all
     }
 
-    fn sent_texts(&self) -> Vec<&str> {
-        Vec::new()
-    }
-
     fn addresses(&self) -> Vec<Address<'_>> {
         Vec::new()
-    }
-
-    fn second_host_option(&self) -> Option<&'static str> {
-        None
-    }
-
-    fn port_protocol(&self) -> Option<PortProtocol> {
-        None
-    }
-
-    fn tls_use(&self) -> TlsUse<'_> {
-        TlsUse::NONE
     }
 
     fn drill(&self) -> Drill<'_> {
@@ -51,9 +28,5 @@ impl Description for CommandCheck {
 
     fn has_drill_mode(&self, _: DrillMode) -> bool {
         false
-    }
-
-    fn drill_obstacle(&self, _: DrillMode) -> Option<DrillObstacle> {
-        None
     }
 }

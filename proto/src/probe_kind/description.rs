@@ -1,5 +1,5 @@
-//! The questions that each kind of probe answers. No method has a default, so the compiler asks a
-//! new kind all of them.
+//! The questions that each kind of probe answers. The defaults describe a kind without secrets,
+//! redirects, ports or TLS.
 
 use crate::v1::{DrillMode, DrillObstacle, Header, TlsOptions};
 
@@ -20,19 +20,27 @@ pub trait Description {
 
     /// The texts in which a prober replaces `$(secrets.NAME)`. [`Facts::secret_urls`] and
     /// [`Facts::secret_fields`] name their fields.
-    fn sent_texts(&self) -> Vec<&str>;
+    fn sent_texts(&self) -> Vec<&str> {
+        Vec::new()
+    }
 
     /// The texts that name a host.
     fn addresses(&self) -> Vec<Address<'_>>;
 
     /// The name of an option, such as `followRedirects`, that leads the check to a second host.
-    fn second_host_option(&self) -> Option<&'static str>;
+    fn second_host_option(&self) -> Option<&'static str> {
+        None
+    }
 
     /// The protocol that the probe speaks to its targets, if it connects to their ports.
-    fn port_protocol(&self) -> Option<PortProtocol>;
+    fn port_protocol(&self) -> Option<PortProtocol> {
+        None
+    }
 
     /// Whether and how the check uses TLS.
-    fn tls_use(&self) -> TlsUse<'_>;
+    fn tls_use(&self) -> TlsUse<'_> {
+        TlsUse::NONE
+    }
 
     /// What a drill knows of the check.
     fn drill(&self) -> Drill<'_>;
@@ -41,7 +49,9 @@ pub trait Description {
     fn has_drill_mode(&self, mode: DrillMode) -> bool;
 
     /// Why the check's own options rule out one of its modes.
-    fn drill_obstacle(&self, mode: DrillMode) -> Option<DrillObstacle>;
+    fn drill_obstacle(&self, _mode: DrillMode) -> Option<DrillObstacle> {
+        None
+    }
 }
 
 /// What holds for all probes of a kind.
@@ -60,6 +70,18 @@ pub struct Facts {
     pub secret_urls: &'static [&'static str],
     /// The same for the other fields that may name a secret.
     pub secret_fields: &'static [&'static str],
+}
+
+impl Facts {
+    /// The facts of a kind that a prober runs, and that has no scheme and no secrets.
+    pub(super) const USUAL: Facts = Facts {
+        schemes: &[],
+        may_be_bare: true,
+        runs_in_prober: true,
+        has_send_and_expect: false,
+        secret_urls: &[],
+        secret_fields: &[],
+    };
 }
 
 /// The pattern for `send` and `sendBinary`, also in the steps of a dialogue.

@@ -7,14 +7,7 @@ use crate::v1::{DnsCheck, DnsTransport, DrillMode, DrillObstacle};
 
 impl Description for DnsCheck {
     fn facts() -> Facts {
-        Facts {
-            schemes: &["dns"],
-            may_be_bare: true,
-            runs_in_prober: true,
-            has_send_and_expect: false,
-            secret_urls: &[],
-            secret_fields: &[],
-        }
+        Facts { schemes: &["dns"], ..Facts::USUAL }
     }
 
     fn target_text(&self) -> String {
@@ -24,10 +17,6 @@ impl Description for DnsCheck {
 
     fn templates(&mut self) -> Vec<Template<'_>> {
         vec![Template::Text(&mut self.server), Template::Text(&mut self.name)]
-    }
-
-    fn sent_texts(&self) -> Vec<&str> {
-        Vec::new()
     }
 
     fn addresses(&self) -> Vec<Address<'_>> {

@@ -1,20 +1,11 @@
 //! Describes domain probes: a question to the registry of a domain.
 
-use super::description::{
-    Address, Description, Drill, Facts, Form, PortProtocol, Template, TlsUse,
-};
+use super::description::{Address, Description, Drill, Facts, Form, Template};
 use crate::v1::{DomainCheck, DrillMode, DrillObstacle};
 
 impl Description for DomainCheck {
     fn facts() -> Facts {
-        Facts {
-            schemes: &["domain"],
-            may_be_bare: true,
-            runs_in_prober: true,
-            has_send_and_expect: false,
-            secret_urls: &[],
-            secret_fields: &[],
-        }
+        Facts { schemes: &["domain"], ..Facts::USUAL }
     }
 
     fn target_text(&self) -> String {
@@ -25,24 +16,8 @@ impl Description for DomainCheck {
         vec![Template::Text(&mut self.name)]
     }
 
-    fn sent_texts(&self) -> Vec<&str> {
-        Vec::new()
-    }
-
     fn addresses(&self) -> Vec<Address<'_>> {
         vec![Address::new("name", Form::Host, &self.name)]
-    }
-
-    fn second_host_option(&self) -> Option<&'static str> {
-        None
-    }
-
-    fn port_protocol(&self) -> Option<PortProtocol> {
-        None
-    }
-
-    fn tls_use(&self) -> TlsUse<'_> {
-        TlsUse::NONE
     }
 
     fn drill(&self) -> Drill<'_> {

@@ -4,18 +4,11 @@ use super::description::{
     Address, Description, Drill, Facts, Form, PortProtocol, Template, TlsUse, server_name,
     value_templates, values,
 };
-use crate::v1::{DrillMode, DrillObstacle, GrpcCheck};
+use crate::v1::{DrillMode, GrpcCheck};
 
 impl Description for GrpcCheck {
     fn facts() -> Facts {
-        Facts {
-            schemes: &["grpc", "grpcs"],
-            may_be_bare: true,
-            runs_in_prober: true,
-            has_send_and_expect: false,
-            secret_urls: &[],
-            secret_fields: &[r"metadata\..*"],
-        }
+        Facts { schemes: &["grpc", "grpcs"], secret_fields: &[r"metadata\..*"], ..Facts::USUAL }
     }
 
     fn target_text(&self) -> String {
@@ -40,10 +33,6 @@ impl Description for GrpcCheck {
         vec![Address::new("address", Form::HostAndPort, &self.address)]
     }
 
-    fn second_host_option(&self) -> Option<&'static str> {
-        None
-    }
-
     fn port_protocol(&self) -> Option<PortProtocol> {
         Some(PortProtocol::Tcp)
     }
@@ -64,9 +53,5 @@ impl Description for GrpcCheck {
 
     fn has_drill_mode(&self, mode: DrillMode) -> bool {
         mode.is_of_connection()
-    }
-
-    fn drill_obstacle(&self, _: DrillMode) -> Option<DrillObstacle> {
-        None
     }
 }

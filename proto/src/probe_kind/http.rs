@@ -10,14 +10,12 @@ impl Description for HttpCheck {
     fn facts() -> Facts {
         Facts {
             schemes: &["https", "http"],
-            may_be_bare: true,
-            runs_in_prober: true,
-            has_send_and_expect: false,
             secret_urls: &[r"(requests(\[\d+\])?\.)?url"],
             secret_fields: &[
                 r"(requests(\[\d+\])?\.)?(body|auth\.basic\.username|auth\.oauth2\.clientId)",
                 r"(requests(\[\d+\])?\.)?(headers|form|json|auth\.oauth2\.parameters).*",
             ],
+            ..Facts::USUAL
         }
     }
 

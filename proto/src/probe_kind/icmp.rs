@@ -1,20 +1,11 @@
 //! Describes ICMP probes: pings, and traces of the network path.
 
-use super::description::{
-    Address, Description, Drill, Facts, Form, PortProtocol, Template, TlsUse,
-};
+use super::description::{Address, Description, Drill, Facts, Form, Template};
 use crate::v1::{DrillMode, DrillObstacle, IcmpCheck};
 
 impl Description for IcmpCheck {
     fn facts() -> Facts {
-        Facts {
-            schemes: &["ping", "icmp", "trace"],
-            may_be_bare: true,
-            runs_in_prober: true,
-            has_send_and_expect: false,
-            secret_urls: &[],
-            secret_fields: &[],
-        }
+        Facts { schemes: &["ping", "icmp", "trace"], ..Facts::USUAL }
     }
 
     fn target_text(&self) -> String {
@@ -25,24 +16,8 @@ impl Description for IcmpCheck {
         vec![Template::Text(&mut self.host)]
     }
 
-    fn sent_texts(&self) -> Vec<&str> {
-        Vec::new()
-    }
-
     fn addresses(&self) -> Vec<Address<'_>> {
         vec![Address::new("host", Form::Host, &self.host)]
-    }
-
-    fn second_host_option(&self) -> Option<&'static str> {
-        None
-    }
-
-    fn port_protocol(&self) -> Option<PortProtocol> {
-        None
-    }
-
-    fn tls_use(&self) -> TlsUse<'_> {
-        TlsUse::NONE
     }
 
     fn drill(&self) -> Drill<'_> {

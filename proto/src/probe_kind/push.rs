@@ -1,19 +1,12 @@
 //! Describes push checks: a job reports to a coordinator, and no prober takes part.
 
-use super::description::{Address, Description, Drill, Facts, PortProtocol, Template, TlsUse};
+use super::description::{Address, Description, Drill, Facts, Template};
 use crate::units::format_duration;
 use crate::v1::{DrillMode, DrillObstacle, PushCheck};
 
 impl Description for PushCheck {
     fn facts() -> Facts {
-        Facts {
-            schemes: &[],
-            may_be_bare: false,
-            runs_in_prober: false,
-            has_send_and_expect: false,
-            secret_urls: &[],
-            secret_fields: &[],
-        }
+        Facts { may_be_bare: false, runs_in_prober: false, ..Facts::USUAL }
     }
 
     fn target_text(&self) -> String {
@@ -27,24 +20,8 @@ impl Description for PushCheck {
         Vec::new()
     }
 
-    fn sent_texts(&self) -> Vec<&str> {
-        Vec::new()
-    }
-
     fn addresses(&self) -> Vec<Address<'_>> {
         Vec::new()
-    }
-
-    fn second_host_option(&self) -> Option<&'static str> {
-        None
-    }
-
-    fn port_protocol(&self) -> Option<PortProtocol> {
-        None
-    }
-
-    fn tls_use(&self) -> TlsUse<'_> {
-        TlsUse::NONE
     }
 
     fn drill(&self) -> Drill<'_> {

@@ -11,11 +11,9 @@ impl Description for TcpCheck {
     fn facts() -> Facts {
         Facts {
             schemes: &["tcp", "redis", "rediss", "postgres", "postgresql", "smtp", "ssh"],
-            may_be_bare: true,
-            runs_in_prober: true,
             has_send_and_expect: true,
-            secret_urls: &[],
             secret_fields: &[SEND_FIELDS],
+            ..Facts::USUAL
         }
     }
 
@@ -42,10 +40,6 @@ impl Description for TcpCheck {
 
     fn addresses(&self) -> Vec<Address<'_>> {
         vec![Address::new("address", Form::HostAndPort, &self.address)]
-    }
-
-    fn second_host_option(&self) -> Option<&'static str> {
-        None
     }
 
     fn port_protocol(&self) -> Option<PortProtocol> {

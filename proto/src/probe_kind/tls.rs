@@ -3,18 +3,11 @@
 use super::description::{
     Address, Description, Drill, Facts, Form, PortProtocol, Template, TlsUse, server_name,
 };
-use crate::v1::{DrillMode, DrillObstacle, TlsCheck};
+use crate::v1::{DrillMode, TlsCheck};
 
 impl Description for TlsCheck {
     fn facts() -> Facts {
-        Facts {
-            schemes: &["tls"],
-            may_be_bare: true,
-            runs_in_prober: true,
-            has_send_and_expect: false,
-            secret_urls: &[],
-            secret_fields: &[],
-        }
+        Facts { schemes: &["tls"], ..Facts::USUAL }
     }
 
     fn target_text(&self) -> String {
@@ -27,16 +20,8 @@ impl Description for TlsCheck {
         all
     }
 
-    fn sent_texts(&self) -> Vec<&str> {
-        Vec::new()
-    }
-
     fn addresses(&self) -> Vec<Address<'_>> {
         vec![Address::new("address", Form::HostAndPort, &self.address)]
-    }
-
-    fn second_host_option(&self) -> Option<&'static str> {
-        None
     }
 
     fn port_protocol(&self) -> Option<PortProtocol> {
@@ -58,9 +43,5 @@ impl Description for TlsCheck {
 
     fn has_drill_mode(&self, mode: DrillMode) -> bool {
         mode.is_of_connection()
-    }
-
-    fn drill_obstacle(&self, _: DrillMode) -> Option<DrillObstacle> {
-        None
     }
 }

@@ -2,19 +2,16 @@
 
 use super::description::{
     Address, Description, Drill, Facts, Form, PortProtocol, SEND_FIELDS, Suggestion, Template,
-    TlsUse,
 };
-use crate::v1::{DrillMode, DrillObstacle, UdpCheck};
+use crate::v1::{DrillMode, UdpCheck};
 
 impl Description for UdpCheck {
     fn facts() -> Facts {
         Facts {
             schemes: &["udp"],
-            may_be_bare: true,
-            runs_in_prober: true,
             has_send_and_expect: true,
-            secret_urls: &[],
             secret_fields: &[SEND_FIELDS],
+            ..Facts::USUAL
         }
     }
 
@@ -34,16 +31,8 @@ impl Description for UdpCheck {
         vec![Address::new("address", Form::HostAndPort, &self.address)]
     }
 
-    fn second_host_option(&self) -> Option<&'static str> {
-        None
-    }
-
     fn port_protocol(&self) -> Option<PortProtocol> {
         Some(PortProtocol::Udp)
-    }
-
-    fn tls_use(&self) -> TlsUse<'_> {
-        TlsUse::NONE
     }
 
     fn drill(&self) -> Drill<'_> {
@@ -56,9 +45,5 @@ impl Description for UdpCheck {
 
     fn has_drill_mode(&self, mode: DrillMode) -> bool {
         mode.is_of_any_server() || mode == DrillMode::Refused || mode.is_of_body()
-    }
-
-    fn drill_obstacle(&self, _: DrillMode) -> Option<DrillObstacle> {
-        None
     }
 }

@@ -11,11 +11,10 @@ impl Description for WebSocketCheck {
     fn facts() -> Facts {
         Facts {
             schemes: &["ws", "wss"],
-            may_be_bare: true,
-            runs_in_prober: true,
             has_send_and_expect: true,
             secret_urls: &["url"],
             secret_fields: &[SEND_FIELDS, r"headers\..*"],
+            ..Facts::USUAL
         }
     }
 
@@ -45,10 +44,6 @@ impl Description for WebSocketCheck {
 
     fn addresses(&self) -> Vec<Address<'_>> {
         vec![Address::new("url", Form::WebSocketUrl, &self.url)]
-    }
-
-    fn second_host_option(&self) -> Option<&'static str> {
-        None
     }
 
     fn port_protocol(&self) -> Option<PortProtocol> {
