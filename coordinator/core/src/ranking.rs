@@ -74,9 +74,10 @@ pub(crate) fn needs(spec: &CheckSpec) -> Vec<String> {
         matches!(kind, Some(Kind::Http(http)) if http.version() == HttpVersion::HttpVersion3);
     let tls = kind.and_then(|kind| kind.description().tls_use().options);
     let has_old_tls = tls.is_some_and(|tls| tls.old_versions);
+    let of_kind = kind.and_then(|kind| kind.probe_kind().needed_capability());
     [
         (HTTP3, is_http3),
-        (DOMAIN, matches!(kind, Some(Kind::Domain(_)))),
+        (of_kind.unwrap_or_default(), of_kind.is_some()),
         (FAIL_ON, !spec.fail_on.is_empty()),
         (OLD_TLS, has_old_tls),
         (SECRETS, !spec.secrets.is_empty()),

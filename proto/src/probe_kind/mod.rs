@@ -44,6 +44,11 @@ macro_rules! probe_kinds {
                 match self { $(ProbeKind::$kind => $key,)+ }
             }
 
+            /// The capability by which a prober announces the kind.
+            const fn capability(self) -> &'static str {
+                match self { $(ProbeKind::$kind => concat!("probe/", $key),)+ }
+            }
+
             /// What holds for all probes of the kind.
             pub fn facts(self) -> Facts {
                 match self { $(ProbeKind::$kind => $check::facts(),)+ }
@@ -82,6 +87,21 @@ probe_kinds! {
     Command: "command", CommandCheck;
     Browser: "browser", BrowserCheck;
     Domain: "domain", DomainCheck;
+}
+
+impl ProbeKind {
+    /// The capability without which a prober gets no check of the kind. An older prober would only
+    /// miss its runs.
+    pub fn needed_capability(self) -> Option<&'static str> {
+        use ProbeKind::*;
+        // Every prober knows these kinds, so this list never grows.
+        let is_known_to_all =
+            matches!(self, Http | Tcp | Dns | Icmp | Tls | Udp | Grpc | Websocket);
+        if is_known_to_all || !self.facts().runs_in_prober {
+            return None;
+        }
+        Some(self.capability())
+    }
 }
 
 impl fmt::Display for ProbeKind {
