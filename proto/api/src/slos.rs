@@ -182,6 +182,26 @@ words! {
 }
 
 impl SloUnit {
+    /// Words for a number of runs or events, or for a time. Fewer than 100 events keep two
+    /// decimals. The caller says how it writes seconds and whole numbers.
+    pub fn amount_words(
+        &self,
+        amount: f64,
+        duration: fn(f64) -> String,
+        whole: fn(u64) -> String,
+    ) -> String {
+        match self {
+            SloUnit::Time if amount <= 0.0 => "0 s".to_owned(),
+            SloUnit::Time => duration(amount),
+            SloUnit::Events if amount < 100.0 => {
+                probity_proto::units::decimal((amount * 100.0).round() as u64, 100)
+            }
+            SloUnit::Runs | SloUnit::Events | SloUnit::Composite | SloUnit::Other(_) => {
+                whole(amount.round() as u64)
+            }
+        }
+    }
+
     /// The unit of all SLOs of an earlier release.
     fn runs() -> SloUnit {
         SloUnit::Runs

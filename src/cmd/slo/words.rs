@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use probity_api::{Object, Slo, SloUnit};
 use probity_proto::percent;
-use probity_proto::units::decimal;
 
 use crate::cells::{duration, percent};
 use crate::output::Line;
@@ -20,14 +19,7 @@ pub(crate) fn target(ppm: u32) -> String {
 
 /// A number of runs or events, or a duration.
 pub(super) fn amount(unit: &SloUnit, amount: f64) -> String {
-    match unit {
-        SloUnit::Time if amount <= 0.0 => "0 s".to_owned(),
-        SloUnit::Time => duration(amount),
-        SloUnit::Events if amount < 100.0 => decimal((amount * 100.0).round() as u64, 100),
-        SloUnit::Runs | SloUnit::Events | SloUnit::Composite | SloUnit::Other(_) => {
-            format!("{amount:.0}")
-        }
-    }
+    unit.amount_words(amount, duration, |whole| whole.to_string())
 }
 
 /// The window: `over 30d`, or `in 2026-11 (Europe/London)`.

@@ -15,13 +15,7 @@ pub(crate) fn counted(unit: &SloUnit) -> String {
 
 /// A number of runs or events, or a duration.
 pub(crate) fn amount(unit: &SloUnit, amount: f64) -> String {
-    match unit {
-        SloUnit::Time => duration(amount),
-        SloUnit::Events if amount < 1.0 => format!("{amount:.2}"),
-        SloUnit::Runs | SloUnit::Events | SloUnit::Composite | SloUnit::Other(_) => {
-            thousands(amount.round() as u64)
-        }
-    }
+    unit.amount_words(amount, duration, thousands)
 }
 
 /// A bad amount with its noun: `432 bad runs`.
