@@ -21,6 +21,7 @@ mod fields;
 mod findings;
 mod fleet;
 mod gameday;
+pub mod gameday_columns;
 mod gameday_start;
 pub mod gameday_words;
 mod healthy;

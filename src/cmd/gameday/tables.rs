@@ -3,6 +3,7 @@
 
 use probity_api::{FaultState, GameDay, GameDayPage, Measured, Object, PlannedStep, Responses};
 use probity_pages::exploration_words;
+pub(super) use probity_pages::gameday_columns::{DEPENDENCIES, RESPONSES};
 use probity_pages::gameday_words::{self as words, Judgement};
 
 use crate::cells::{cell, date_time, duration, optional, pairs, seconds};
@@ -26,21 +27,6 @@ pub(super) const PAGES: &[Column<(GameDayPage, String)>] = &[
     ("FIRED AFTER", |(page, _)| duration(page.fired_after_seconds)),
     ("TOLD AFTER", |(page, _)| duration(page.told_after_seconds)),
     ("TOLD", |(_, told)| told.clone()),
-];
-
-pub(super) const DEPENDENCIES: &[Column<exploration_words::Row>] = &[
-    ("DEPENDENCY", |row| row.dependency.clone()),
-    ("CUT", |row| row.cut.clone()),
-    ("SLOWED", |row| row.slowed.clone()),
-    ("BACK AFTER", |row| row.back_after.clone()),
-    ("WOULD PAGE", |row| row.would_page.clone()),
-];
-
-pub(super) const RESPONSES: &[Column<Responses>] = &[
-    ("RESPONSE TIME", |one| one.probe.clone()),
-    ("BEFORE", |one| words::response_times(one.before.as_ref())),
-    ("DURING", |one| words::response_times(one.during.as_ref())),
-    ("AFTER", |one| words::response_times(one.after.as_ref())),
 ];
 
 /// The load and the steps.

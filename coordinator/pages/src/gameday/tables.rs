@@ -1,13 +1,49 @@
 //! The tables of a game day's page: expectations, alerts, steps and runs.
 
 use maud::{Markup, html};
-use probity_api::{GameDay, Measured, ResponseTimes};
+use probity_api::{Account, GameDay, Measured};
 use probity_proto::text::{printable, printable_lines};
 
 use crate::exploration_words;
+use crate::gameday_columns::{Column, DEPENDENCIES, RESPONSES};
 use crate::gameday_words::{self as words, Judgement};
 use crate::marks::{Mark, mark};
 use crate::words::{count, duration, optional, text, thousands};
+
+const RUNS: &[Column<Account>] = &[
+    ("PROBE", |account| account.probe.clone()),
+    ("PLANNED", |account| thousands(account.planned)),
+    ("GOOD", |account| thousands(account.good)),
+    ("BAD", |account| thousands(account.bad)),
+    ("MISSED", |account| thousands(account.missed)),
+];
+
+/// Draws a table whose first column names a `subject`. The `wide` columns have sentences.
+fn table<T>(subject: &str, columns: &[Column<T>], rows: &[T], wide: &[&str]) -> Markup {
+    let [(_, name), others @ ..] = columns else { return html! {} };
+    html! {
+        table.t {
+            thead { tr {
+                th { (subject) }
+                @for (header, _) in others { th { (header[..1]) (header[1..].to_lowercase()) } }
+            } }
+            tbody {
+                @for row in rows {
+                    tr {
+                        td { (text(&name(row))) }
+                        @for (header, cell) in others {
+                            @if wide.contains(header) {
+                                td.wide data-l=(header.to_lowercase()) { (printable(&cell(row))) }
+                            } @else {
+                                td data-l=(header.to_lowercase()) { (text(&cell(row))) }
+                            }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
 
 pub(super) fn expected(day: &GameDay) -> Markup {
     let limit = |m: &Measured| m.within_seconds.map_or_else(|| optional(&m.limit), duration);
@@ -61,24 +97,11 @@ pub(super) fn commands(day: &GameDay) -> Markup {
 }
 
 pub(super) fn responses(day: &GameDay) -> Markup {
-    let times = |times: &Option<ResponseTimes>| text(&words::response_times(times.as_ref()));
     html! {
         @if !day.responses.is_empty() {
             section {
                 h2 { "Response times and errors" small { "the median and the slowest good run" } }
-                table.t {
-                    thead { tr { th { "Probe" } th { "Before" } th { "During" } th { "After" } } }
-                    tbody {
-                        @for one in &day.responses {
-                            tr {
-                                td { (text(&one.probe)) }
-                                td data-l="before" { (times(&one.before)) }
-                                td data-l="during" { (times(&one.during)) }
-                                td data-l="after" { (times(&one.after)) }
-                            }
-                        }
-                    }
-                }
+                (table("Probe", RESPONSES, &day.responses, &[]))
                 @for one in &day.responses {
                     @for error in &one.errors {
                         p.note { b { (text(&one.probe)) } " " (printable(&words::error(error))) }
@@ -93,23 +116,7 @@ pub(super) fn dependencies(day: &GameDay) -> Markup {
     html! {
         section {
             h2 { "Dependencies" }
-            table.t {
-                thead { tr {
-                    th { "Dependency" } th { "Cut" } th { "Slowed" } th { "Back after" }
-                    th { "Would page" }
-                } }
-                tbody {
-                    @for row in exploration_words::rows(day) {
-                        tr {
-                            td { (text(&row.dependency)) }
-                            td.wide data-l="cut" { (printable(&row.cut)) }
-                            td.wide data-l="slowed" { (printable(&row.slowed)) }
-                            td data-l="back after" { (row.back_after) }
-                            td data-l="would page" { (printable(&row.would_page)) }
-                        }
-                    }
-                }
-            }
+            (table("Dependency", DEPENDENCIES, &exploration_words::rows(day), &["CUT", "SLOWED"]))
             @for sentence in exploration_words::undeclared(day) {
                 p.note { (printable(&sentence)) }
             }
@@ -179,22 +186,7 @@ pub(super) fn runs(day: &GameDay) -> Markup {
         @if !day.accounts.is_empty() {
             section {
                 h2 { "Runs during the game day" }
-                table.t {
-                    thead { tr {
-                        th { "Probe" } th { "Planned" } th { "Good" } th { "Bad" } th { "Missed" }
-                    } }
-                    tbody {
-                        @for account in &day.accounts {
-                            tr {
-                                td { (text(&account.probe)) }
-                                td data-l="planned" { (thousands(account.planned)) }
-                                td data-l="good" { (thousands(account.good)) }
-                                td data-l="bad" { (thousands(account.bad)) }
-                                td data-l="missed" { (thousands(account.missed)) }
-                            }
-                        }
-                    }
-                }
+                (table("Probe", RUNS, &day.accounts, &[]))
             }
         }
     }
