@@ -1,4 +1,7 @@
 //! Reads JSON Web Tokens and their keys, and checks signatures and claims.
+//!
+//! ring does the cryptography. The crate jsonwebtoken has no current backend for ring, so it would
+//! need either this code or a second cryptographic library in the build.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
