@@ -8,7 +8,7 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use probity_test_support::skip;
 
-use crate::common::run;
+use crate::harness::run;
 use crate::host::{RunningFault, connect, echo_server, in_network_of, on_own_host, wait_until};
 
 const SHORT: Duration = Duration::from_millis(700);

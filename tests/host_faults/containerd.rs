@@ -6,7 +6,7 @@ use std::process::Command;
 
 use probity_test_support::skip;
 
-use crate::common::{Server, wait_for};
+use crate::harness::{Server, wait_for};
 use crate::host::{sh, wait_until};
 
 /// The address of the host on the network of the pods.

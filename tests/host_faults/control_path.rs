@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use nix::sched::{CloneFlags, unshare};
 
-use crate::common::{PATIENCE, run};
 use crate::effects::name_server;
+use crate::harness::{PATIENCE, run};
 use crate::host::{RunningFault, connect, echo_server, on_own_host, sh};
 use crate::injector::RunningInjector;
 use crate::single::inject_by_prober;

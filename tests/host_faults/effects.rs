@@ -264,7 +264,7 @@ fn killed_process_must_be_accepted_as_permanent() {
         let records = tempfile::tempdir().expect("a directory");
         let mut sleep = std::process::Command::new("sleep").arg("300").spawn().expect("it runs");
         let run = format!("process.kill --process {} --for 1s", sleep.id());
-        let refused = crate::common::run(
+        let refused = crate::harness::run(
             &[&["fault", "run"], &run.split(' ').collect::<Vec<_>>()[..]].concat(),
         );
         assert!(refused.err.contains("accept that with --undo permanent"), "{}", refused.err);

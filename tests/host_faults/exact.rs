@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 
-use crate::common::Server;
+use crate::harness::Server;
 use crate::host::{RunningFault, on_own_host, on_own_hosts};
 
 const PACKETS: u32 = 10_000;

@@ -10,8 +10,8 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::common::{Client, Cluster, CommandOutput, Server, inside, wait_for};
 use crate::effects::name_server;
+use crate::harness::{Client, Cluster, CommandOutput, Server, inside, wait_for};
 use crate::host::{echo_server, in_network_of, sh};
 use crate::injector::RunningInjector;
 

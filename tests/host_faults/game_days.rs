@@ -9,8 +9,8 @@ use probity_scenario::host::{KINDS, Kind};
 use serde_json::Value;
 
 use crate::authority::Authority;
-use crate::common::{Client, Server, probity, run, wait_for};
 use crate::fleet::Fleet;
+use crate::harness::{Client, Server, probity, run, wait_for};
 use crate::host::{on_own_host, on_own_hosts, only_child, packet_filter, wait_until};
 
 const RULES: &str = "allow: [network.latency, network.loss, network.partition, dns.servfail, \

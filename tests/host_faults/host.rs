@@ -13,7 +13,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use probity_test_support::{in_own_network, skip_without};
 
-use crate::common::{PATIENCE, probity};
+use crate::harness::{PATIENCE, probity};
 
 /// A lock that lets a test run alone. A test with many hosts locks it exclusively, because that
 /// test needs all processors.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal::SIGINT;
 
-use crate::common::{Server, probity};
+use crate::harness::{Server, probity};
 use crate::host::{RunningFault, connect, echo_server, on_own_host, packet_filter, sh, wait_until};
 
 const SHORT: Duration = Duration::from_millis(300);
@@ -203,7 +203,7 @@ fn configuration_that_others_can_change_is_refused() {
         let injector = RunningInjector::start("allow: []");
         let config = injector.directory.path().join("injector.yaml");
         std::os::unix::fs::chown(&config, Some(NOBODY), None).expect("root may");
-        let refused = crate::common::run(&["injector", "--config", &config.to_string_lossy()]);
+        let refused = crate::harness::run(&["injector", "--config", &config.to_string_lossy()]);
         assert!(refused.err.contains("only root may change"), "{refused:?}");
     });
 }

@@ -11,7 +11,7 @@ use nix::sys::signal::Signal::{self, SIGCONT, SIGKILL, SIGSTOP};
 use nix::sys::signal::kill;
 use nix::unistd::Pid;
 
-use crate::common::probity;
+use crate::harness::probity;
 use crate::host::{
     RunningFault, connect, echo_server, on_own_host, on_own_hosts, packet_filter, wait_until,
 };

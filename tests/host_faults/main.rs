@@ -3,8 +3,6 @@
 //! it, they print that they are skipped.
 
 mod authority;
-#[path = "../common/mod.rs"]
-mod common;
 mod container;
 mod containerd;
 mod control_path;
@@ -12,6 +10,8 @@ mod effects;
 mod exact;
 mod fleet;
 mod game_days;
+#[path = "../harness/mod.rs"]
+mod harness;
 mod host;
 mod injector;
 mod killed;

@@ -20,7 +20,7 @@ use probity_scenario::host::{KINDS, Kind};
 use probity_test_support::skip;
 
 use crate::authority::Authority;
-use crate::common::{Server, probity};
+use crate::harness::{Server, probity};
 use crate::host::{connect, on_own_hosts, only_child, sh, wait_until};
 use crate::injector::RunningInjector;
 use crate::killed::{Victim, is_alive, workers};

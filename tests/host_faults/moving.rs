@@ -9,10 +9,10 @@ use nix::sched::{CloneFlags, unshare};
 use rustls::pki_types::PrivateKeyDer;
 use serde_json::json;
 
-use crate::common::{Recorder, Response};
 use crate::containerd::GATEWAY;
 use crate::effects::undo;
 use crate::fleet::Fleet;
+use crate::harness::{Recorder, Response};
 use crate::host::{RunningFault, connect, echo_server, on_own_host, sh, wait_until};
 use crate::pods::{answers, with_containerd};
 

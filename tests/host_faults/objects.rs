@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use probity_test_support::skip;
 
-use crate::common::{PATIENCE, Server, run};
 use crate::effects::undo;
+use crate::harness::{PATIENCE, Server, run};
 use crate::host::{RunningFault, connect, echo_server, on_own_host, sh, wait_until};
 use crate::killed::Victim;
 

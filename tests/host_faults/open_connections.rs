@@ -5,7 +5,7 @@ use std::net::{TcpListener, TcpStream};
 
 use nix::sys::signal::{Signal, kill};
 
-use crate::common::PATIENCE;
+use crate::harness::PATIENCE;
 use crate::host::sh;
 use crate::site::{Site, on_site};
 

@@ -5,7 +5,7 @@
 use std::io::{Read, Write};
 use std::net::{TcpStream, UdpSocket};
 
-use crate::common::{PATIENCE, run};
+use crate::harness::{PATIENCE, run};
 use crate::host::{packet_filter, sh};
 use crate::injector::RunningInjector;
 use crate::single::inject_by_prober;

@@ -4,10 +4,10 @@ use std::io::{Read, Write};
 use std::process::Command;
 use std::time::Duration;
 
-use crate::common::{CommandOutput, inside, probity, run};
 use crate::containerd::{Containerd, GATEWAY, Pod};
 use crate::effects::undo;
 use crate::fleet::Fleet;
+use crate::harness::{CommandOutput, inside, probity, run};
 use crate::host::{RunningFault, connect, on_own_host, wait_until};
 
 const LIMIT: Duration = Duration::from_secs(2);

@@ -9,7 +9,7 @@ use nix::sys::signal::Signal;
 use probity_test_support::skip_without;
 
 use crate::authority::Authority;
-use crate::common::{Recorder, Request, Response};
+use crate::harness::{Recorder, Request, Response};
 use crate::host::{RunningFault, connect, echo_server, on_own_host, packet_filter};
 
 const LIMIT: Duration = Duration::from_secs(10);

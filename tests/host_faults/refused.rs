@@ -1,7 +1,7 @@
 //! Faults that cannot or must not be injected are refused before the host is touched.
 
 use crate::authority::Authority;
-use crate::common::run;
+use crate::harness::run;
 use crate::host::on_own_host;
 
 #[test]

@@ -1,6 +1,6 @@
 //! A coordinator and a prober on the loopback interface of the test's host.
 
-use crate::common::{Cluster, Server};
+use crate::harness::{Cluster, Server};
 use crate::host::wait_until;
 use crate::injector::RunningInjector;
 

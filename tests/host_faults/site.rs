@@ -6,7 +6,7 @@ use std::process::Command;
 use nix::sys::signal::Signal;
 use probity_test_support::skip_without;
 
-use crate::common::{PATIENCE, Server, wait_for};
+use crate::harness::{PATIENCE, Server, wait_for};
 use crate::host::{RunningFault, connect, in_network_of, on_own_host, packet_filter, sh};
 
 /// The exit codes of curl.

@@ -4,9 +4,9 @@ mod access;
 mod alerts;
 mod cluster;
 mod commands;
-#[path = "../common/mod.rs"]
-mod common;
 mod game_days;
+#[path = "../harness/mod.rs"]
+mod harness;
 mod limits;
 mod nemesis;
 mod probes;

@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use crate::answers::differences;
-use crate::common::CommandOutput;
 use crate::fixture::{Fixture, read_json};
+use crate::harness::CommandOutput;
 
 pub(crate) fn check(commit: &str) {
     let fixture = Fixture::open(commit, "single-stopped");

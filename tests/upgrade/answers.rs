@@ -4,8 +4,8 @@
 
 use serde_json::Value;
 
-use crate::common::{answers_text, wait_for};
 use crate::fixture::Fixture;
+use crate::harness::{answers_text, wait_for};
 
 /// The ends of the places whose values depend on the clock or on the encoding of the state.
 const NOT_STORED: [&str; 5] =

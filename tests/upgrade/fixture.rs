@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 
-use crate::common::{CommandOutput, Recorder, Server, free_ports, probity, wait_for};
+use crate::harness::{CommandOutput, Recorder, Server, free_ports, probity, wait_for};
 
 pub(crate) const PROBERS: [&str; 2] = ["edge-1", "edge-2"];
 

@@ -5,8 +5,8 @@
 use serde_json::Value;
 
 use crate::answers::differences;
-use crate::common::wait_for;
 use crate::fixture::{Fixture, PROBERS, read_json};
+use crate::harness::wait_for;
 
 /// How many bad runs in a row show that a prober has sent all of its older rows.
 const NEW_RUNS: u64 = 5;

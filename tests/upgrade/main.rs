@@ -2,8 +2,8 @@
 //!
 //! README.md in this folder describes the fixtures. `run` upgrades whole clusters.
 
-#[path = "../common/mod.rs"]
-mod common;
+#[path = "../harness/mod.rs"]
+mod harness;
 
 mod access;
 mod answers;

@@ -3,7 +3,7 @@
 use probity_test_support::skip_without;
 
 use super::cluster::{Secured, error_line, serial, text};
-use crate::common::{Client, run, wait_for};
+use crate::harness::{Client, run, wait_for};
 
 #[test]
 fn issuing_certificate_of_ca_init_can_be_renewed() {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use super::cluster::{Secured, ca_init, error_line, text};
-use crate::common::{CommandOutput, NO_SELF_CHECK, Server, free_ports, run, wait_for};
+use crate::harness::{CommandOutput, NO_SELF_CHECK, Server, free_ports, run, wait_for};
 
 /// A directory with certificates, and with a working configuration for `c1` and for `e1`.
 struct Host(tempfile::TempDir);

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::common::{Client, Cluster, CommandOutput, Server, run};
+use crate::harness::{Client, Cluster, CommandOutput, Server, run};
 
 pub(crate) fn text(path: &Path) -> String {
     path.display().to_string()

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::path::PathBuf;
 
 use super::cluster::{Secured, ca_init, error_line, serial, text};
-use crate::common::{Client, wait_for};
+use crate::harness::{Client, wait_for};
 
 #[test]
 fn prober_enrols_renews_is_revoked_and_returns() {
@@ -223,10 +223,10 @@ fn root_key_issues_a_certificate_but_overwrites_none_unasked() {
     let (root, out) = (text(&cluster.path("tls")), cluster.path("new"));
     let issue = ["ca", "issue", "--dir", &root, "--client", "ci=viewer", "--out", &text(&out)];
 
-    assert_eq!(crate::common::run(&issue).code, 0);
+    assert_eq!(crate::harness::run(&issue).code, 0);
 
     let client = Client { server: cluster.grpc.clone(), tls_dir: Some(out.clone()) };
     assert_eq!(client.run(&["get", "probes"]).code, 0);
-    let again = crate::common::run(&issue);
+    let again = crate::harness::run(&issue);
     assert!(error_line(&again).contains("--replace"), "{again:?}");
 }

@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use serde_json::Value;
 
 use super::cluster::{Secured, text};
-use crate::common::{self, Server, free_ports, run, wait_for};
+use crate::harness::{self, Server, free_ports, run, wait_for};
 
 #[test]
 fn data_of_a_coordinator_is_accessible_only_to_its_owner() {
@@ -101,7 +101,7 @@ fn silent_connections_are_closed() {
         (0..20).map(|_| TcpStream::connect(("127.0.0.1", port)).expect("it listens")).collect();
     assert_eq!(cluster.admin.run(&["status"]).code, 0);
     for mut stream in silent {
-        stream.set_read_timeout(Some(common::PATIENCE)).expect("a time-out");
+        stream.set_read_timeout(Some(harness::PATIENCE)).expect("a time-out");
         let mut rest = Vec::new();
         let end = stream.read_to_end(&mut rest);
         assert!(

@@ -10,7 +10,7 @@ use rustls::pki_types::pem::PemObject;
 
 use super::cluster::{Secured, error_line, text};
 use super::redated::{self, fixture};
-use crate::common::{Client, run, wait_for};
+use crate::harness::{Client, run, wait_for};
 
 fn start() -> Secured {
     let dir = tempfile::tempdir().expect("a directory");

@@ -6,7 +6,7 @@ use probity_test_support::skip_without;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::common::{Cluster, CommandOutput, wait_for};
+use crate::harness::{Cluster, CommandOutput, wait_for};
 
 const YAML: &str = "Content-Type: application/yaml";
 const APPLY: &str = "POST apply?namespace=shop";

@@ -16,7 +16,7 @@ use probity_rpc::v1::*;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
-use crate::common::{Cluster, CommandOutput, run};
+use crate::harness::{Cluster, CommandOutput, run};
 
 /// A probe without a namespace.
 const PROBE: &str = "apiVersion: probity/v1\nkind: Probe\nmetadata: {name: c}\nspec: {target: \

@@ -3,7 +3,7 @@
 use probity_test_support::skip_without;
 
 use super::cluster::{Secured, error_line};
-use crate::common::{CommandOutput, Recorder, Response};
+use crate::harness::{CommandOutput, Recorder, Response};
 
 /// A fake OpenID identity provider. It serves discovery, has one signing key, and issues tokens.
 struct Provider {

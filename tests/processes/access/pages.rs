@@ -6,7 +6,7 @@ use std::process::Command;
 
 use probity_test_support::skip_without;
 
-use crate::common::{Cluster, Recorder, Server, free_ports, wait_for};
+use crate::harness::{Cluster, Recorder, Server, free_ports, wait_for};
 
 /// A test cluster in which a probe with two alerts is failing. The cluster has one
 /// coordinator and one prober, and both use TLS.

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use probity_test_support::in_own_network;
 
-use crate::common::{NO_SELF_CHECK, Server, answers_text, free_ports, run, wait_for};
+use crate::harness::{NO_SELF_CHECK, Server, answers_text, free_ports, run, wait_for};
 
 const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 

@@ -13,7 +13,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::cluster::{Secured, ca_init, error_line};
-use crate::common::{self, Client};
+use crate::harness::{self, Client};
 
 /// Sends messages to the coordinator with the key of the prober `e9`. Returns the coordinator's
 /// first error.
@@ -94,7 +94,7 @@ fn prober_cannot_report_for_another_prober() {
         (&0.into(), &1_000.into()),
         "{status}"
     );
-    common::assert_account(&status);
+    harness::assert_account(&status);
 }
 
 /// Starts a TLS server that poses as a coordinator, but has the certificate of a prober. Returns

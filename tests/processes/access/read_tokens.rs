@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use probity_test_support::skip_without;
 
 use super::cluster::{Secured, error_line, text};
-use crate::common::{self, Client, CommandOutput, wait_for};
+use crate::harness::{self, Client, CommandOutput, wait_for};
 
 fn bearer(token: &str) -> String {
     format!("authorization: Bearer {token}")
@@ -121,7 +121,7 @@ fn command_line_reads_with_a_token_of_its_context() {
     let token_file = cluster.path("all");
     std::fs::write(&token_file, &all).expect("a file");
     let in_home = |args: &[&str]| -> CommandOutput {
-        common::probity(args).env("XDG_CONFIG_HOME", &home).output().expect("probity runs").into()
+        harness::probity(args).env("XDG_CONFIG_HOME", &home).output().expect("probity runs").into()
     };
     let (server, dir, file) =
         (cluster.grpc.as_str(), text(&cluster.path("bare")), text(&token_file));

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use probity_rpc::tls::{Certified, TlsFiles};
 
-use crate::common::{Cluster, Server, assert_account, run, wait_for};
+use crate::harness::{Cluster, Server, assert_account, run, wait_for};
 
 /// The lifetime of the certificates. A renewal needs a leader, and the test kills the leader just
 /// when renewals are due. At that time at least a third of the lifetime is left. That is enough to

@@ -3,7 +3,7 @@
 use probity_test_support::skip_without;
 
 use super::cluster::{Secured, error_line, text};
-use crate::common::{Client, CommandOutput};
+use crate::harness::{Client, CommandOutput};
 
 #[test]
 fn roles_limit_users_and_the_audit_records_their_changes() {

@@ -10,9 +10,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 
-use crate::common;
-use crate::common::collector::Collector;
-use crate::common::{Client, Cluster, Server, answers_text, free_ports};
+use crate::harness;
+use crate::harness::collector::Collector;
+use crate::harness::{Client, Cluster, Server, answers_text, free_ports};
 
 /// A secret token that is long enough to be truncated in messages.
 const TOKEN: &str =
@@ -183,7 +183,7 @@ fn resources(target: SocketAddr) -> String {
         "apiVersion: probity/v1\nkind: Route\nmetadata: {name: all}\nspec: {receivers: \
          [pager]}\n---\n"
             .to_owned(),
-        common::quick_slo("default", "header", "header"),
+        harness::quick_slo("default", "header", "header"),
     ]
     .concat()
 }

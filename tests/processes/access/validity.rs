@@ -1,6 +1,6 @@
 //! Servers and people whose certificates have expired, or are not valid yet.
 
-use crate::common::{Cluster, probity, run, wait_for};
+use crate::harness::{Cluster, probity, run, wait_for};
 
 /// Replaces a certificate with one that is valid in these years.
 fn redate(cluster: &Cluster, name: &str, [from, until]: [i32; 2]) {

@@ -10,7 +10,7 @@ use probity_test_support::skip_without;
 use ring::hmac;
 use serde_json::{Value, json};
 
-use crate::common::{Cluster, Recorder, Response, Server, free_ports, quick_slo, wait_for};
+use crate::harness::{Cluster, Recorder, Response, Server, free_ports, quick_slo, wait_for};
 
 const ROUTING_KEY: &str = "0123456789abcdef0123456789abcdef";
 pub(crate) const WEBHOOK_SECRET: &str = "8f14e45fceea167a5a36dedd4bea2543";

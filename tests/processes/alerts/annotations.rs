@@ -7,8 +7,8 @@ use std::process::Command;
 use probity_test_support::skip_without;
 use serde_json::{Value, json};
 
-use crate::common::collector::Collector;
-use crate::common::{
+use crate::harness::collector::Collector;
+use crate::harness::{
     Client, Cluster, Recorder, Server, answers_text, free_ports, quick_slo, wait_for,
 };
 

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::common::net::Net;
-use crate::common::{Cluster, Recorder, Response, free_ports, wait_for};
+use crate::harness::net::Net;
+use crate::harness::{Cluster, Recorder, Response, free_ports, wait_for};
 
 /// A receiver, and a route to it.
 pub(super) fn route(name: &str, labels: &str, url: &str) -> String {

@@ -5,7 +5,7 @@
 use std::net::SocketAddr;
 use std::path::Path;
 
-use crate::common::{Cluster, Recorder, Response, free_ports, quick_slo, wait_for};
+use crate::harness::{Cluster, Recorder, Response, free_ports, quick_slo, wait_for};
 
 /// Returns YAML resources that raise an alert within seconds. A probe tests the port `closed`, so
 /// its SLO fails. A route sends the SLO's alert to a receiver, whose spec is `receiver`.

@@ -2,7 +2,7 @@
 
 use std::net::TcpListener;
 
-use crate::common::{Cluster, Recorder, free_ports, quick_slo};
+use crate::harness::{Cluster, Recorder, free_ports, quick_slo};
 
 fn probe(name: &str, targets: &str, depends_on: &str) -> String {
     format!(

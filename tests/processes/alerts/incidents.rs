@@ -7,7 +7,7 @@ use probity_test_support::skip_without;
 use serde_json::Value;
 
 use crate::alerts::acknowledgements::{OnCall, PagerDuty, WEBHOOK_SECRET, incident_event, sign};
-use crate::common::{Recorder, free_ports, quick_slo, wait_for};
+use crate::harness::{Recorder, free_ports, quick_slo, wait_for};
 
 fn document(kind: &str, metadata: &str, spec: &str) -> String {
     format!(

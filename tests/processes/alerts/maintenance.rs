@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::Value;
 
-use crate::common::{Cluster, Recorder, assert_account, free_ports, quick_slo, wait_for};
+use crate::harness::{Cluster, Recorder, assert_account, free_ports, quick_slo, wait_for};
 
 /// A probe with an SLO that alerts within seconds, and a route to the pager.
 fn resources(service: u16, pager: &Recorder) -> String {

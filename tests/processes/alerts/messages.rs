@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 
 use crate::alerts::acknowledgements::{WEBHOOK_SECRET, incident_event, sign};
 use crate::alerts::receivers::*;
-use crate::common::smtp::mail_server;
-use crate::common::strict::{Accepted, Inbox, strict_server, text};
-use crate::common::{Recorder, Response, free_ports, wait_for};
+use crate::harness::smtp::mail_server;
+use crate::harness::strict::{Accepted, Inbox, strict_server, text};
+use crate::harness::{Recorder, Response, free_ports, wait_for};
 
 const SLACK: &str = "/services/T0/B0/x";
 const PAGERDUTY: &str = "/v2/enqueue";

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::any_member::{apply_outage, route, told, transfer, wait_until_told};
-use crate::common::{Cluster, Recorder, Response, free_ports, wait_for};
+use crate::harness::{Cluster, Recorder, Response, free_ports, wait_for};
 
 const DOWN: &str = "ProbityProbeDown";
 

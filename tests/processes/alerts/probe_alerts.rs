@@ -11,7 +11,7 @@ use rustls::ServerConfig;
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use serde_json::Value;
 
-use crate::common::{Cluster, Recorder, wait_for};
+use crate::harness::{Cluster, Recorder, wait_for};
 
 /// A TLS server that can fail, and whose certificate can be renewed.
 #[derive(Clone)]

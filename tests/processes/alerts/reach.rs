@@ -5,7 +5,7 @@
 use std::net::SocketAddr;
 use std::path::Path;
 
-use crate::common::{
+use crate::harness::{
     Client, Cluster, CommandOutput, Recorder, Response, free_ports, quick_slo, wait_for,
 };
 

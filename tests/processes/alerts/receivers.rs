@@ -10,9 +10,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use probity_test_support::skip_without;
 
-use crate::common::smtp::{Mail, mail_server};
-use crate::common::strict::{Accepted, strict_server, text};
-use crate::common::{Cluster, free_ports, quick_slo, run, wait_for};
+use crate::harness::smtp::{Mail, mail_server};
+use crate::harness::strict::{Accepted, strict_server, text};
+use crate::harness::{Cluster, free_ports, quick_slo, run, wait_for};
 
 const ROUTING_KEY: &str = "0123456789abcdef0123456789abcdef";
 

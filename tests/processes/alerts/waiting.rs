@@ -1,7 +1,7 @@
 //! Notifications that wait for a budget or for the hours of a route, and what users see meanwhile.
 
 use super::messages::{document, probe};
-use crate::common::{Cluster, Recorder, Response, answers_text, free_ports, wait_for};
+use crate::harness::{Cluster, Recorder, Response, answers_text, free_ports, wait_for};
 
 #[test]
 fn undelivered_lists_what_waits_for_a_budget_or_for_hours() {

@@ -1,7 +1,7 @@
 //! A member's warning is an alert, a metric and a line in `status`, and its advice ends it.
 
 use super::any_member::{route, wait_until_told};
-use crate::common::{Cluster, Recorder, Response, answers_text, probity};
+use crate::harness::{Cluster, Recorder, Response, answers_text, probity};
 
 fn route_all(cluster: &Cluster) -> Recorder {
     let pager = Recorder::start();

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::common::{Cluster, answers_text, run, wait_for};
+use crate::harness::{Cluster, answers_text, run, wait_for};
 
 const NAMES: [&str; 3] = ["c1", "c2", "c3"];
 

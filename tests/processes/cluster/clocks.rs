@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::common::*;
+use crate::harness::*;
 
 const ALERTMANAGER: &str = "prometheus-alertmanager";
 const DOWN: &str = "ProbityProbeDown";

@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 
 use probity_test_support::{skip, skip_without};
 
-use crate::common::{Cluster, Server, wait_for};
+use crate::harness::{Cluster, Server, wait_for};
 
 /// A strace process that delays a server's disk syncs, or makes them fail. Dropping this value ends
 /// strace.

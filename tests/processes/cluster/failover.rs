@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::common::{
+use crate::harness::{
     Client, Cluster, Recorder, Server, answers, assert_account, free_ports, quick_slo, wait_for,
 };
 

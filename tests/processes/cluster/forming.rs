@@ -7,7 +7,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use probity_rpc::v1::IdentifyRequest;
 use probity_rpc::v1::peer_client::PeerClient;
 
-use crate::common::{Client, Cluster, PATIENCE, wait_for};
+use crate::harness::{Client, Cluster, PATIENCE, wait_for};
 
 /// The length of the preface that an HTTP/2 client sends first.
 const PREFACE_BYTES: usize = 24;

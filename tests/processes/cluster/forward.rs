@@ -18,7 +18,7 @@ use prost::Message;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Request, Status};
 
-use crate::common::{Client, Cluster, wait_for};
+use crate::harness::{Client, Cluster, wait_for};
 
 const HEADER: &str = "probity-on-behalf-of-bin";
 

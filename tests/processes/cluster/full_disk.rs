@@ -1,8 +1,8 @@
 //! Tests a disk that is really full: a small file system in memory. Mounting one needs root.
 //! Without root, these tests say so and do nothing.
 
-use crate::common::small::SmallDisk;
-use crate::common::{Client, Cluster, wait_for};
+use crate::harness::small::SmallDisk;
+use crate::harness::{Client, Cluster, wait_for};
 
 #[test]
 fn cluster_keeps_working_when_the_leaders_disk_is_full() {

@@ -1,7 +1,7 @@
 //! Members of a real cluster join, leave, hand over leadership and are replaced. A member that lost
 //! its disk must not return unnoticed.
 
-use crate::common::{Client, Cluster, Server, run, wait_for};
+use crate::harness::{Client, Cluster, Server, run, wait_for};
 
 #[test]
 fn members_join_lead_and_leave_without_an_interruption() {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use crate::common::*;
+use crate::harness::*;
 
 fn files(dir: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
     let paths = std::fs::read_dir(dir).expect("a directory").flatten().map(|entry| entry.path());

@@ -7,7 +7,7 @@ use probity_replica::{Config, LOG_FILE_NAMES, LogFile, Replica, StoreFiles};
 use redb::backends::FileBackend;
 use serde_json::Value;
 
-use crate::common::{Cluster, Recorder, wait_for};
+use crate::harness::{Cluster, Recorder, wait_for};
 
 /// Stops a member, changes its stored state outside the log, and starts it again.
 fn tamper(cluster: &mut Cluster, i: usize, change: impl FnOnce(&mut State)) {

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::common::collector::Collector;
-use crate::common::{
+use crate::harness::collector::Collector;
+use crate::harness::{
     Client, Cluster, Recorder, Response, Server, answers_text, free_ports, quick_slo, wait_for,
 };
 

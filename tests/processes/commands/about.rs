@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::common::run;
+use crate::harness::run;
 
 #[test]
 fn version_names_commit_features_and_store_format() {

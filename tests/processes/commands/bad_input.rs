@@ -3,8 +3,8 @@
 use std::io::Write;
 use std::net::{TcpListener, TcpStream};
 
-use crate::common;
-use crate::common::{Client, Server, free_ports, probity, run, wait_for};
+use crate::harness;
+use crate::harness::{Client, Server, free_ports, probity, run, wait_for};
 
 fn config(dir: &std::path::Path, http: u16, grpc: u16) -> String {
     let path = dir.join("c1.yaml");
@@ -18,7 +18,7 @@ fn config(dir: &std::path::Path, http: u16, grpc: u16) -> String {
 }
 
 /// Checks that the command failed with one line that contains `what`.
-fn assert_one_error(said: &common::CommandOutput, code: i32, what: &str) {
+fn assert_one_error(said: &harness::CommandOutput, code: i32, what: &str) {
     assert_eq!(said.code, code, "{said:?}");
     let errors: Vec<&str> = said.err.lines().filter(|l| l.starts_with("error: ")).collect();
     assert!(errors.len() == 1 && errors[0].contains(what), "{said:?}");
@@ -106,7 +106,7 @@ fn file_with_one_mistake_changes_nothing() {
 
 #[test]
 fn oversized_files_do_not_harm_a_coordinator() {
-    let _processors = crate::common::take_processors();
+    let _processors = crate::harness::take_processors();
     let dir = tempfile::tempdir().expect("a directory");
     let ports = free_ports(2);
     let config = config(dir.path(), ports[0], ports[1]);
@@ -161,7 +161,7 @@ fn exit_code_is_2_for_misuse_and_3_without_a_server() {
         (vec!["explain", "probe.spec.nonsense"], 1),
         (vec!["version"], 0),
     ] {
-        let said: common::CommandOutput = probity(&args).output().expect("probity runs").into();
+        let said: harness::CommandOutput = probity(&args).output().expect("probity runs").into();
         assert_eq!(said.code, code, "{args:?}: {said:?}");
     }
 }

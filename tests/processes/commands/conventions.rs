@@ -4,7 +4,7 @@
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 
-use crate::common::{Cluster, free_ports, probity, wait_for};
+use crate::harness::{Cluster, free_ports, probity, wait_for};
 
 /// Starts a command, and closes its output after the first line. Returns its exit code and errors.
 fn read_one_line(mut command: Command) -> (i32, String) {

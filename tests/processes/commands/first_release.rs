@@ -7,7 +7,7 @@ use probity_rpc::client::Operator;
 use probity_rpc::v1::{ApplyRequest, SourceFile};
 use serde_json::Value;
 
-use crate::common::{
+use crate::harness::{
     Client, Cluster, CommandOutput, PATIENCE, Recorder, answers_text, probity, run,
 };
 

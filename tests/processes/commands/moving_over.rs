@@ -11,7 +11,7 @@ use probity_resources::SourceFile;
 use probity_test_support::skip_without;
 use serde_json::{Value, json};
 
-use crate::common::{CommandOutput, run};
+use crate::harness::{CommandOutput, run};
 
 const SLOTH: &str = "common/resources/tests/imports/sloth.yaml";
 const PYRRA: &str = "common/resources/tests/imports/pyrra.yaml";

@@ -8,7 +8,7 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use serde_json::Value;
 
-use crate::common::Cluster;
+use crate::harness::Cluster;
 
 const SEEDS: u64 = 200;
 /// Values that are valid YAML without quotes, and that some YAML reader does not take as text.

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use crate::common::{Client, Cluster, Recorder, Server, free_ports, wait_for};
+use crate::harness::{Client, Cluster, Recorder, Server, free_ports, wait_for};
 
 const PEOPLE: [&str; 6] =
     ["--client", "anna=operator,chaos", "--client", "otto=operator", "--prober", "p1"];

@@ -6,8 +6,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use nix::sys::signal::Signal;
 
-use crate::common;
-use crate::common::{Client, Server, assert_account, wait_for};
+use crate::harness;
+use crate::harness::{Client, Server, assert_account, wait_for};
 
 /// Like `shop-outage` of the demo, but faster.
 const QUICK: &str = r#"
@@ -40,7 +40,7 @@ fn up(dir: &Path) -> (Server, Client) {
     let data = dir.join("data");
     let log = dir.join("up.log");
     let before = std::fs::read_to_string(&log).unwrap_or_default().len();
-    let ports = common::free_ports(2);
+    let ports = harness::free_ports(2);
     let (web, grpc) = (ports[0].to_string(), ports[1].to_string());
     let server = Server::start(
         &[
@@ -146,7 +146,7 @@ fn demo_runs_a_game_day_and_remembers_it() {
 #[test]
 fn stopping_the_demo_fails_no_run() {
     let _ports = take_shop_ports();
-    let _processors = crate::common::take_processors();
+    let _processors = crate::harness::take_processors();
     let dir = tempfile::tempdir().expect("a directory");
     let (mut server, client) = up(dir.path());
     let probe = client.json(&["get", "probe", "shop-http"]).expect("the probe");

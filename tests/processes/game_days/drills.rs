@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use probity_api::{Drill, DrillOutcome, List};
 
-use crate::common::{Cluster, Recorder, Response};
+use crate::harness::{Cluster, Recorder, Response};
 
 fn start_shop() -> SocketAddr {
     Recorder::answering(|_| Response::new(200, "Basket")).address

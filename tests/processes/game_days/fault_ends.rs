@@ -11,7 +11,7 @@ use std::path::Path;
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
-use crate::common::{Client, Cluster, Server, free_ports, wait_for};
+use crate::harness::{Client, Cluster, Server, free_ports, wait_for};
 
 /// The processes of one test: coordinators, a prober, and a demo service (`probity shop`). The
 /// prober runs a fault proxy, which forwards to the demo service.

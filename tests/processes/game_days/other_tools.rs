@@ -8,7 +8,7 @@ use std::path::Path;
 use nix::sys::signal::Signal;
 use pulldown_cmark::{Event, Options, Parser};
 
-use crate::common::{Cluster, CommandOutput, Recorder, Server, free_ports, wait_for};
+use crate::harness::{Cluster, CommandOutput, Recorder, Server, free_ports, wait_for};
 
 const MARKUP: &str = "<b>a</b> | *b* ]]> &amp; \"c\" `d` [e](f) \\";
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
-use crate::common::{Cluster, Server, answers_text, assert_account, free_ports, wait_for};
+use crate::harness::{Cluster, Server, answers_text, assert_account, free_ports, wait_for};
 
 const CHECKS: usize = 100;
 /// How many seconds the test keeps the coordinator slow. Probers report a steadily good check every
@@ -80,7 +80,7 @@ fn check_account(cluster: &Cluster, ports: &[u16]) {
 
 #[test]
 fn slow_coordinator_loses_no_reports() {
-    let _processors = crate::common::take_processors();
+    let _processors = crate::harness::take_processors();
     let dir = tempfile::tempdir().expect("a directory");
     let mut cluster = Cluster::start(dir.path(), 1);
     let ports = free_ports(2);

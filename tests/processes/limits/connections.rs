@@ -13,9 +13,9 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use probity_rpc::v1::ReadRequest;
 use prost::Message;
 
-use crate::common;
-use crate::common::crowd::{Crowd, IdleConnection, Target, connect, hold, outsider};
-use crate::common::{
+use crate::harness;
+use crate::harness::crowd::{Crowd, IdleConnection, Target, connect, hold, outsider};
+use crate::harness::{
     Cluster, Recorder, Server, answers_text, assert_account, probity, quick_slo, wait_for,
     with_open_files,
 };
@@ -67,7 +67,7 @@ spec: {{match: {{severity: page}}, receivers: [pager]}}
 
 #[test]
 fn idle_outsiders_block_nothing() {
-    let _processors = crate::common::take_processors();
+    let _processors = crate::harness::take_processors();
     allow_own_connections();
     let dir = tempfile::tempdir().expect("a directory");
     let mut cluster = Cluster::builder(dir.path()).members(3).tls(&["--prober", "e1"]).start();
@@ -77,7 +77,7 @@ fn idle_outsiders_block_nothing() {
         cluster.run(i);
         cluster.wait_for_members(&["c1", "c2", "c3"]);
     }
-    let scraped = common::free_ports(1)[0];
+    let scraped = harness::free_ports(1)[0];
     let prober = cluster.prober("e1", &format!("listen: {{http: '{}'}}", local(scraped)));
     let (target, pager) = (TcpListener::bind("127.0.0.1:0").expect("a port"), Recorder::start());
     let port = target.local_addr().expect("its address").port();
@@ -129,7 +129,7 @@ fn idle_connections_do_not_stop_an_exporter() {
     let modules = dir.path().join("blackbox.yml");
     std::fs::write(&modules, "modules: {tcp: {prober: tcp}}\n").expect("a file");
     let (target, port) =
-        (TcpListener::bind("127.0.0.1:0").expect("a port"), common::free_ports(1)[0]);
+        (TcpListener::bind("127.0.0.1:0").expect("a port"), harness::free_ports(1)[0]);
     let file = format!("--config.file={}", text(&modules));
     let listen = format!("--web.listen-address={}", local(port));
     let command = with_open_files(OPEN_FILES_MAX, &probity(&["blackbox", &file, &listen]));
@@ -207,7 +207,7 @@ fn clients_that_stall_are_closed() {
     let shake_hands = |to: SocketAddr, protocols: &[&str]| {
         let config = outsider(&authority, protocols);
         let held = hold([127, 0, 0, 1].into(), to, "127.0.0.1", &config).expect("a connection");
-        held.sock.set_read_timeout(Some(common::PATIENCE)).expect("set");
+        held.sock.set_read_timeout(Some(harness::PATIENCE)).expect("set");
         held
     };
     let sends = |mut held: IdleConnection, bytes: &'static [u8]| {
@@ -219,7 +219,7 @@ fn clients_that_stall_are_closed() {
     let partial_record = |to: SocketAddr| {
         move || {
             let mut stream = TcpStream::connect(to).expect("a connection");
-            stream.set_read_timeout(Some(common::PATIENCE)).expect("set");
+            stream.set_read_timeout(Some(harness::PATIENCE)).expect("set");
             // Announce a handshake record of 512 bytes, and send only three of them.
             stream.write_all(&[22, 3, 1, 2, 0, 1, 0, 1]).expect("it is taken");
             read_to_end(&mut stream, |_| {});
@@ -292,7 +292,7 @@ fn call_that_is_never_read_ends_its_connection() {
             .body(Full::new(Bytes::from(message)));
         let unread = calls.send_request(request.expect("a request")).await.expect("an answer");
         assert!(!unread.headers().contains_key("grpc-status"), "{unread:?}");
-        let end = tokio::time::timeout(2 * common::PATIENCE, connection).await;
+        let end = tokio::time::timeout(2 * harness::PATIENCE, connection).await;
         assert!(end.is_ok(), "the server did not close the connection");
     });
 }
@@ -304,7 +304,7 @@ fn client_that_never_reads_is_closed() {
     let dir = tempfile::tempdir().expect("a directory");
     let cluster = Cluster::start(dir.path(), 1);
     let mut stream = TcpStream::connect(local(cluster.ports[1])).expect("a connection");
-    stream.set_write_timeout(Some(common::PATIENCE)).expect("set");
+    stream.set_write_timeout(Some(harness::PATIENCE)).expect("set");
     let request = b"GET / HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n".repeat(1_000);
     // The server stops reading when the client does not read its answers. So this loop ends when
     // the server closes the connection.

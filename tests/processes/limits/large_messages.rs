@@ -5,7 +5,7 @@ use probity_proto::v1::*;
 use probity_rpc::client::channel;
 use probity_rpc::v1::fleet_client::FleetClient;
 
-use crate::common::{Cluster, wait_for};
+use crate::harness::{Cluster, wait_for};
 
 /// Opens a prober's stream with a hello, and returns the coordinator's first message.
 fn say_hello(

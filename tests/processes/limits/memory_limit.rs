@@ -5,8 +5,10 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::common::cgroup::Cgroup;
-use crate::common::{Client, Cluster, Server, answers_text, free_ports, inside, probity, wait_for};
+use crate::harness::cgroup::Cgroup;
+use crate::harness::{
+    Client, Cluster, Server, answers_text, free_ports, inside, probity, wait_for,
+};
 
 /// Answers each request with `part`, `count` times. Returns the URL.
 fn serve(part: String, count: usize) -> String {

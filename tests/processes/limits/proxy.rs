@@ -7,7 +7,7 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use probity_test_support::skip;
 use tempfile::TempDir;
 
-use crate::common::{Server, free_ports, probity, wait_for, with_open_files};
+use crate::harness::{Server, free_ports, probity, wait_for, with_open_files};
 
 /// How many connections one proxy serves at the same time.
 const CONNECTIONS_MAX: usize = 4_096;

@@ -14,7 +14,7 @@ use probity_rpc::client::Operator;
 use probity_rpc::tls::TlsFiles;
 use probity_rpc::v1::{ApplyRequest, ReadRequest, SourceFile};
 
-use crate::common::Cluster;
+use crate::harness::Cluster;
 
 /// The number of identities that read (`READERS`), and the number of watches per identity
 /// (`WATCHES`).
@@ -100,7 +100,7 @@ async fn watch(mut client: Operator, path: &str, text: &str) {
 
 #[test]
 fn no_reader_keeps_a_coordinator_from_its_work() {
-    let _processors = crate::common::take_processors();
+    let _processors = crate::harness::take_processors();
     let dir = tempfile::tempdir().expect("a directory");
     let viewers: Vec<String> = (0..READERS).map(|n| format!("v{n}=viewer")).collect();
     let who: Vec<&str> = viewers.iter().flat_map(|v| ["--client", v.as_str()]).collect();

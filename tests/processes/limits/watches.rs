@@ -10,7 +10,7 @@ use probity_rpc::v1::operator_client::OperatorClient;
 use probity_rpc::v1::{ReadReply, ReadRequest};
 use tonic::{Code, Status, Streaming};
 
-use crate::common::{Cluster, wait_for};
+use crate::harness::{Cluster, wait_for};
 
 /// How many watches one identity may have (coordinator/src/grpc/watches.rs).
 const WATCHES_MAX: usize = 32;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::common::Client;
+use crate::harness::Client;
 
 /// The number of keys per writer.
 const KEYS: u64 = 5;

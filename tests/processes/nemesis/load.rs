@@ -11,7 +11,7 @@ use probity_rpc::v1::ReadRequest;
 use tokio::sync::oneshot;
 use tokio::task::LocalSet;
 
-use crate::common::Client;
+use crate::harness::Client;
 
 /// How many connections one burst opens to each port of a coordinator.
 const IDLE_CONNECTIONS: usize = 100;

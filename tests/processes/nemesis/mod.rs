@@ -32,8 +32,8 @@ use serde_json::Value;
 use system::{COORDINATORS, HOSTS, PROBERS, System};
 use watch::{Audit, Watches};
 
-use crate::common;
-use crate::common::{Client, assert_account, wait_for};
+use crate::harness;
+use crate::harness::{Client, assert_account, wait_for};
 
 const WRITERS: usize = 2;
 /// The valid reasons for a slot without a run: its prober was dead, was paused or lacked resources.
@@ -110,7 +110,7 @@ fn wait_until_recovered(system: &mut System, nemesis: &mut Nemesis) {
                 m.len() == COORDINATORS && m.iter().all(|m| m["lagEntries"].as_u64() < Some(50))
             })
     };
-    let deadline = Instant::now() + common::PATIENCE;
+    let deadline = Instant::now() + harness::PATIENCE;
     while !system.client.json(&["status"]).is_some_and(|s| whole(&s)) {
         assert!(
             Instant::now() < deadline,
@@ -211,7 +211,7 @@ fn check_logs(system: &mut System) {
 
 #[test]
 fn nothing_is_lost_under_disturbances_of_every_kind() {
-    let _processors = crate::common::take_processors();
+    let _processors = crate::harness::take_processors();
     let seconds = setting("PROBITY_NEMESIS_SECONDS").unwrap_or(30);
     let seed =
         setting("PROBITY_NEMESIS_SEED").unwrap_or_else(|| rand::rng().random_range(0..1_000_000));

@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::common::net::Net;
-use crate::common::small::SmallDisk;
-use crate::common::{Client, Cluster, Server};
+use crate::harness::net::Net;
+use crate::harness::small::SmallDisk;
+use crate::harness::{Client, Cluster, Server};
 
 pub(crate) const COORDINATORS: usize = 3;
 pub(crate) const PROBERS: usize = 2;

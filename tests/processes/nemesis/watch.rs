@@ -11,7 +11,7 @@ use probity_rpc::v1::ReadRequest;
 use serde_json::Value;
 
 use super::load::{Burst, Crowd, Task, run};
-use crate::common::{Client, Server, wait_for};
+use crate::harness::{Client, Server, wait_for};
 
 /// Limits the size of the messages that the test gets while it watches the audit log. Each message
 /// repeats all records since the watch began, so the messages keep growing. When a message has more

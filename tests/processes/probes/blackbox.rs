@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::common::{Server, answers_text, free_ports, inside, probity, run, wait_for};
+use crate::harness::{Server, answers_text, free_ports, inside, probity, run, wait_for};
 
 const MODULES: &str = "modules:\n  tcp: {prober: tcp}\n  zip: {prober: http, http: {compression: \
     zip}}\n  env: {prober: http, http: {proxy_from_environment: true, \

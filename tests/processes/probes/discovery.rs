@@ -11,8 +11,8 @@ use hickory_proto::rr::rdata::SRV;
 use hickory_proto::rr::{Name, RData, Record};
 use serde_json::{Value, json};
 
-use crate::common;
-use crate::common::{Client, Recorder, Response, Server, free_ports, wait_for};
+use crate::harness;
+use crate::harness::{Client, Recorder, Response, Server, free_ports, wait_for};
 
 /// The inventory's answer: a status and a body.
 type Answer = Arc<Mutex<(u16, String)>>;
@@ -304,7 +304,7 @@ impl System {
             [1, 1, 2, 2],
             "a returned check keeps its record but has a new schedule"
         );
-        common::assert_account(&self.client.json(&["status"]).expect("a status"));
+        harness::assert_account(&self.client.json(&["status"]).expect("a status"));
     }
 
     /// Deletes one of two discovery files, and checks that the probe keeps both targets. Losing
@@ -347,7 +347,7 @@ fn targets_survive_failures_and_return() {
 #[test]
 fn build_without_kubernetes_refuses_to_discover_there() {
     let dir = tempfile::tempdir().expect("a directory");
-    let cluster = common::Cluster::start(dir.path(), 1);
+    let cluster = harness::Cluster::start(dir.path(), 1);
     let file = dir.path().join("kubernetes.yaml");
     std::fs::write(&file, probe("k8s", "kubernetes: {role: service}")).expect("a file");
 

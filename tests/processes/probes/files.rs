@@ -8,7 +8,7 @@ use probity_test_support::skip_without;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::common::{CommandOutput, free_ports, probity};
+use crate::harness::{CommandOutput, free_ports, probity};
 
 /// Answers each request with its own text, as soon as `together` requests wait.
 fn serve_echo(together: usize) -> String {

@@ -2,7 +2,7 @@
 
 use socket2::{Domain, Protocol, Socket, Type};
 
-use crate::common::{Cluster, assert_account, free_ports, probity, run};
+use crate::harness::{Cluster, assert_account, free_ports, probity, run};
 
 fn apply_probe(cluster: &Cluster, kind: &str, target: &str, options: &str) {
     let probe = format!(

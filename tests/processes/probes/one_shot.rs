@@ -10,8 +10,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-use crate::common;
-use crate::common::run;
+use crate::harness;
+use crate::harness::run;
 
 /// Answers every connection with the same bytes.
 fn serve(answer: &'static [u8]) -> String {
@@ -41,7 +41,7 @@ fn run_reports_its_reason_and_phases() {
         b"HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\nconnection: close\r\n\r\n",
     );
     let noise = serve(b"\x00\x01\x02 this is not HTTP \xff\xfe\r\n\r\n");
-    let closed = format!("127.0.0.1:{}", common::free_ports(1)[0]);
+    let closed = format!("127.0.0.1:{}", harness::free_ports(1)[0]);
     let cases: &[(&[&str], i32, &str)] = &[
         (&[&format!("http://{ok}/")], 0, "good"),
         (&[&format!("http://{ok}/"), "--expect-body", "\"ok\""], 0, "good"),
@@ -94,7 +94,7 @@ fn command_tells_when_a_probe_would_judge_differently() {
 fn probe_that_was_stopped_blames_no_target() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let target = format!("http://{}/", listener.local_addr().expect("its address"));
-    let child = common::probity(&["probe", "-o", "json", "--timeout", "2s", &target])
+    let child = harness::probity(&["probe", "-o", "json", "--timeout", "2s", &target])
         .stdout(Stdio::piped())
         .spawn()
         .expect("probity runs");
@@ -103,7 +103,7 @@ fn probe_that_was_stopped_blames_no_target() {
     signal(Signal::SIGSTOP);
     std::thread::sleep(Duration::from_secs(3));
     signal(Signal::SIGCONT);
-    let said = common::CommandOutput::from(child.wait_with_output().expect("it ends"));
+    let said = harness::CommandOutput::from(child.wait_with_output().expect("it ends"));
     let value: Value = serde_json::from_str(&said.out).unwrap_or_else(|e| panic!("{e}: {said:?}"));
     let item = &value["items"][0];
     assert_eq!(

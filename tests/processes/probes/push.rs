@@ -4,7 +4,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::common::{Cluster, Recorder, answers_text, wait_for};
+use crate::harness::{Cluster, Recorder, answers_text, wait_for};
 
 const TOKEN: &str = "4f1c9a7e5b2d8c3f6a0e";
 

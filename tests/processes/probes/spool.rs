@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::common::{Cluster, assert_account, wait_for};
+use crate::harness::{Cluster, assert_account, wait_for};
 
 const OLD_COPY: &str = "the data directory is an older copy";
 

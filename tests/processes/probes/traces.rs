@@ -11,8 +11,8 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use opentelemetry_proto::tonic::trace::v1::Span;
 use probity_otel::SpanIds;
 
-use crate::common::collector::Collector;
-use crate::common::{
+use crate::harness::collector::Collector;
+use crate::harness::{
     Cluster, PATIENCE, Recorder, Response, Server, answers_text, free_ports, wait_for,
 };
 

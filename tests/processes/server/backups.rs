@@ -6,7 +6,7 @@ use std::process::Command;
 use probity_test_support::skip_without;
 
 use super::up::{Up, good_runs, succeed};
-use crate::common::{CommandOutput, answers_text, wait_for};
+use crate::harness::{CommandOutput, answers_text, wait_for};
 
 fn files(up: &Up, dir: &str, suffix: &str) -> BTreeSet<String> {
     let entries = std::fs::read_dir(up.path(dir)).into_iter().flatten().flatten();

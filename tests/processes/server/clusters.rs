@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::up::{Up, good_runs, probe, succeed};
-use crate::common::{
+use crate::harness::{
     Client, CommandOutput, Recorder, Server, assert_account, free_ports, run, wait_for,
 };
 

@@ -5,8 +5,8 @@ use std::process::Command;
 
 use probity_test_support::{in_own_network, skip_without};
 
-use crate::common::cgroup::Cgroup;
-use crate::common::{CommandOutput, NO_SELF_CHECK, inside, probity};
+use crate::harness::cgroup::Cgroup;
+use crate::harness::{CommandOutput, NO_SELF_CHECK, inside, probity};
 
 /// Runs a script on a host with its own network, mounts and processes, and checks that it prints
 /// each of the texts. In the script, `$0` is the program.

@@ -3,7 +3,7 @@
 use nix::sys::signal::Signal;
 
 use super::up::{Up, good_runs, probe, succeed};
-use crate::common::{free_ports, quick_slo};
+use crate::harness::{free_ports, quick_slo};
 
 #[test]
 fn changed_files_are_applied_and_missing_resources_are_named() {

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::one_command::run_beside;
 use super::up::{Up, succeed};
-use crate::common::{Server, wait_for};
+use crate::harness::{Server, wait_for};
 
 #[test]
 fn plain_up_applies_what_add_writes_and_ignores_files_of_other_tools() {

@@ -1,8 +1,8 @@
 //! `up` on a disk that fills up. Mounting one needs root.
 
 use super::up::Up;
-use crate::common::small::SmallDisk;
-use crate::common::{Recorder, free_ports, wait_for};
+use crate::harness::small::SmallDisk;
+use crate::harness::{Recorder, free_ports, wait_for};
 
 #[test]
 fn up_pages_about_its_full_disk_before_it_stops() {

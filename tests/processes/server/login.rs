@@ -9,7 +9,7 @@ use probity_rpc::v1::access_client::AccessClient;
 use probity_test_support::{in_own_network, skip_without};
 
 use super::up::{Up, good_runs, succeed};
-use crate::common::{Client, CommandOutput, answers_text, free_ports, wait_for};
+use crate::harness::{Client, CommandOutput, answers_text, free_ports, wait_for};
 
 /// The HTTP status, or 0 if there is no answer.
 fn curl(up: &Up, url: &str, more: &[&str]) -> u16 {

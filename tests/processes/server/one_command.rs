@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use probity_test_support::{Recorder, Response};
 
 use super::up::{Up, succeed};
-use crate::common::{probity, wait_for};
+use crate::harness::{probity, wait_for};
 
 /// Runs a command in the directory of `up`, and returns its exit code and all its output.
 pub(super) fn run_beside(up: &Up, args: &[&str]) -> (i32, String) {

@@ -11,7 +11,7 @@ use probity_test_support::in_own_network;
 use serde_json::Value;
 
 use super::up::{Up, good_runs};
-use crate::common::{Server, inside, wait_for};
+use crate::harness::{Server, inside, wait_for};
 
 /// The probes that work until a test cuts something.
 const WORKING: [(&str, &str); 6] = [

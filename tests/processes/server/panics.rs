@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use crate::common::{NO_SELF_CHECK, Server, free_ports, wait_for};
+use crate::harness::{NO_SELF_CHECK, Server, free_ports, wait_for};
 
 /// The exit code that docs/how-to/operations.md promises.
 const PANIC_EXIT_CODE: i32 = 70;

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::one_command::run_beside;
 use super::up::{Up, succeed};
-use crate::common::wait_for;
+use crate::harness::wait_for;
 
 fn request(up: &Up, path: &str, options: &[&str]) -> String {
     let url = format!("http://127.0.0.1:{}{path}", up.http);
@@ -92,7 +92,7 @@ fn repeated_command_tells_the_result_of_a_drill() {
 fn chat_can_be_tested_right_after_a_page() {
     let up = Up::new();
     let chat = Recorder::start();
-    let down = super::up::probe("down", crate::common::free_ports(1)[0]);
+    let down = super::up::probe("down", crate::harness::free_ports(1)[0]);
     up.write("resources/down.yaml", &down.replace("tcp: {}", "tcp: {}, alerts: [{downFor: 2s}]"));
     let _server = up.start(&["--notify", &format!("http://{}/a", chat.address), "--format=ntfy"]);
 

@@ -1,7 +1,7 @@
 //! What a new server says about a probe that is only half set up.
 
 use super::up::{Up, succeed};
-use crate::common::wait_for;
+use crate::harness::wait_for;
 
 #[test]
 fn probe_without_its_secret_degrades_the_status() {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::common::{Client, Server, free_ports, probity, wait_for};
+use crate::harness::{Client, Server, free_ports, probity, wait_for};
 
 pub(super) struct Up {
     pub(super) dir: tempfile::TempDir,

@@ -4,7 +4,7 @@ use std::net::TcpListener;
 
 use serde_json::Value;
 
-use crate::common::{Client, Cluster, free_ports, quick_slo};
+use crate::harness::{Client, Cluster, free_ports, quick_slo};
 
 fn assert_says(client: &Client, command: &str, code: i32, words: &str) {
     let said = client.run(&command.split(' ').collect::<Vec<_>>());

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::system::{Site, System};
 use super::{Lines, root};
-use crate::common::wait_for;
+use crate::harness::wait_for;
 
 /// The sources that declare the routes of each port. Their string literals are only candidates: a
 /// route counts if the running server has it.

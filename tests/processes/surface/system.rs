@@ -10,7 +10,9 @@ use probity_rpc::pki::PROBER_HOST;
 use probity_rpc::tls::TlsFiles;
 use serde_json::Value;
 
-use crate::common::{Client, Cluster, PATIENCE, Recorder, Server, free_ports, quick_slo, wait_for};
+use crate::harness::{
+    Client, Cluster, PATIENCE, Recorder, Server, free_ports, quick_slo, wait_for,
+};
 
 /// The HTTP ports of the system.
 #[derive(Debug, Clone, Copy)]

@@ -7,7 +7,7 @@ mod server;
 
 use serde_json::Value;
 
-use crate::common::{Client, CommandOutput};
+use crate::harness::{Client, CommandOutput};
 
 /// The YAML of an SLO of 99 % in 30 days. `more` has further fields of its `spec`.
 fn slo(name: &str, indicator: &str, objective: &str, more: &str) -> String {

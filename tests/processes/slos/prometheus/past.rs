@@ -9,7 +9,7 @@ use probity_test_support::skip_without;
 use super::server::Prometheus;
 use super::{amounts, metric, ratio, slo, try_apply, wait_status};
 
-use crate::common::Cluster;
+use crate::harness::Cluster;
 
 const MINUTES: u64 = 28 * 24 * 60;
 /// The old pod restarts after these minutes. The last restart is within the range of fine steps.

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::server::Prometheus;
 use super::{amounts, ratio, slo, try_apply, wait_status};
-use crate::common::{Cluster, Recorder, wait_for};
+use crate::harness::{Cluster, Recorder, wait_for};
 
 /// Shows the numbers of good and of bad requests to Prometheus.
 struct Shop {

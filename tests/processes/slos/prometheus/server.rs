@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::common::{Server, answers_text, free_ports, wait_for};
+use crate::harness::{Server, answers_text, free_ports, wait_for};
 
 pub(super) struct Prometheus {
     dir: PathBuf,
