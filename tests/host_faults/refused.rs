@@ -52,19 +52,3 @@ fn doctor_supports_all_kinds_here() {
         assert_eq!(doctor.code, if has_systemd { 0 } else { 1 });
     });
 }
-
-#[test]
-fn each_kind_is_documented() {
-    let page = std::fs::read_to_string("docs/how-to/faults.md").expect("the page");
-    for kind in probity_scenario::host::KINDS {
-        assert!(
-            page.contains(&format!("| `{}` |", kind.name)),
-            "docs/how-to/faults.md lacks {}",
-            kind.name
-        );
-        for parameter in kind.parameters() {
-            let option = format!("--{}", parameter.name);
-            assert!(page.contains(&option), "docs/how-to/faults.md lacks {option}");
-        }
-    }
-}

@@ -15,12 +15,12 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-fn read(path: &str) -> String {
+pub(crate) fn read(path: &str) -> String {
     std::fs::read_to_string(root().join(path)).unwrap_or_else(|e| panic!("{path}: {e}"))
 }
 
 /// All files and folders of the repository, relative to its root. Folders end with a slash.
-fn paths() -> BTreeSet<String> {
+pub(crate) fn paths() -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     let mut folders = vec![String::new()];
     while let Some(folder) = folders.pop() {
@@ -42,7 +42,7 @@ fn paths() -> BTreeSet<String> {
 }
 
 /// Splits a page into its prose and the content of its code blocks.
-fn prose_and_blocks(page: &str) -> (String, String) {
+pub(crate) fn prose_and_blocks(page: &str) -> (String, String) {
     let (mut prose, mut blocks, mut in_block) = (String::new(), String::new(), false);
     for line in page.lines() {
         if line.trim_start().starts_with("```") {

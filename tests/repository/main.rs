@@ -7,6 +7,7 @@ mod dashboards;
 mod dependencies;
 mod documents;
 mod generated;
+mod manual;
 mod oddities;
 mod references;
 mod skips;
