@@ -128,3 +128,22 @@ fn every_declared_dependency_is_used() {
 
     assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
+
+/// The crates that a build with these arguments compiles, each with its features.
+fn built_crates(arguments: &[&str]) -> BTreeSet<String> {
+    let mut tree = std::process::Command::new(env!("CARGO"));
+    tree.args(["tree", "--frozen", "--edges=no-dev", "--prefix=none", "--format={p} {f}"]);
+    let output = tree.args(arguments).output().expect("cargo runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let text = String::from_utf8_lossy(&output.stdout).replace(" (*)", "");
+    text.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect()
+}
+
+#[test]
+fn default_members_add_nothing_to_the_program() {
+    let mut added = &built_crates(&[]) - &built_crates(&["--package=probity"]);
+
+    // This package has only tests.
+    added.retain(|line| !line.starts_with("probity-sim-seeds "));
+    assert!(added.is_empty(), "`cargo run` and the packages would also get {added:#?}");
+}

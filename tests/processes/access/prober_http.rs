@@ -6,7 +6,9 @@ use std::process::Command;
 
 use probity_test_support::in_own_network;
 
-use crate::harness::{NO_SELF_CHECK, Server, answers_text, free_ports, run, wait_for};
+use crate::harness::{
+    NO_SELF_CHECK, Server, answers_text, free_ports, run, skip_without, wait_for,
+};
 
 const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 
@@ -87,6 +89,9 @@ impl Prober {
 
 #[test]
 fn prober_port_needs_tls_and_a_credential() {
+    if skip_without("curl") {
+        return;
+    }
     let prober = Prober::start();
     let bearer = |token: &str| format!("Authorization: Bearer {token}");
     let metric = "probity_prober_connected";
@@ -135,6 +140,9 @@ fn assert_not_allowed(prober: &Prober, target: &str) {
 
 #[test]
 fn blackbox_port_probes_only_allowed_addresses_for_known_clients() {
+    if skip_without("curl") {
+        return;
+    }
     let (prober, _modules) = start_with_blackbox();
     let port = prober.port;
     let (status, said) = prober.get(&format!("/probe?module=tcp&target=127.0.0.1:{port}"), &[]);
@@ -149,6 +157,9 @@ fn blackbox_port_probes_only_allowed_addresses_for_known_clients() {
 
 #[test]
 fn blackbox_port_does_not_probe_link_local_addresses() {
+    if skip_without("curl") {
+        return;
+    }
     in_own_network(|| {
         let (prober, _modules) = start_with_blackbox();
         assert_not_allowed(&prober, "169.254.77.7:80");

@@ -21,7 +21,15 @@ fn version_names_commit_features_and_store_format() {
     assert_eq!(value["commit"], json!(commit));
     assert_eq!(value["storeFormat"], probity_coordinator::STORE_FORMAT);
     let features = value["features"].as_array().expect("a list");
-    assert!(features.contains(&json!("kubernetes")), "{features:?}");
+    for (name, is_built) in [
+        ("cel", cfg!(feature = "cel")),
+        ("http3", cfg!(feature = "http3")),
+        ("json-schema", cfg!(feature = "json-schema")),
+        ("kubernetes", cfg!(feature = "kubernetes")),
+        ("openssl", cfg!(feature = "openssl")),
+    ] {
+        assert_eq!(features.contains(&json!(name)), is_built, "{name} in {features:?}");
+    }
 }
 
 #[test]

@@ -23,6 +23,9 @@ fn post(up: &Up, route: &str, mut body: Value) -> String {
 
 #[test]
 fn add_spares_the_work_of_forms_while_up_is_stopped() {
+    if crate::harness::skip_without("curl") {
+        return;
+    }
     let up = Up::new();
     let site = Recorder::start();
     let [target, chat, other] =
@@ -58,6 +61,9 @@ fn add_spares_the_work_of_forms_while_up_is_stopped() {
 
 #[test]
 fn resources_of_a_deleted_folder_keep_their_names_and_can_be_deleted() {
+    if crate::harness::skip_without("curl") {
+        return;
+    }
     let up = Up::new();
     let site = Recorder::start();
     let [target, chat, other] =
