@@ -119,7 +119,16 @@ fn add_fields(path: &str, value: &Value, lines: &mut Lines) {
 }
 
 fn add_api(system: &System, lines: &mut Lines) {
-    let others = ["overview", "history/default/web", "probes/default/broken", "slos/default/web"];
+    let others = [
+        "overview",
+        "budget/default/web",
+        "compliance",
+        "sensitivity/default/web",
+        "verification/default/web",
+        "history/default/web",
+        "probes/default/broken",
+        "slos/default/web",
+    ];
     for path in kinds(system).iter().map(String::as_str).chain(others) {
         let path = format!("/api/v1/{path}");
         add_fields(&format!("{path} $"), &system.get(Site::Coordinator, &path), lines);
@@ -156,6 +165,55 @@ fn add_commands(system: &System, lines: &mut Lines) {
     }
 }
 
+/// Commands and their arguments, in an order that leaves the system as it was. `DIR` is empty at
+/// first, `OPEN` accepts connections, and `CLOSED` refuses them.
+const SESSION: [(&str, &str); 28] = [
+    ("add", "tcp://OPEN --dir DIR/new"),
+    ("add", "--notify http://CLOSED/ --dir DIR/chat --secrets-dir DIR/secrets"),
+    ("probe -f", "DIR/new"),
+    ("probe", "http://CLOSED/ --retries 1"),
+    ("diff", "-n session -f DIR/new"),
+    ("apply", "-n session -f DIR/new"),
+    ("delete", "-n session -f DIR/new"),
+    ("annotate", "v4 --for probe/secure"),
+    ("incident note", "1 seen"),
+    ("maintenance start", "secure"),
+    ("maintenance end", "secure"),
+    ("delete", "maintenance secure"),
+    ("history", "web"),
+    ("slo budget", "web"),
+    ("slo explain", "web"),
+    ("slo report", ""),
+    ("slo sensitivity", "web"),
+    ("slo verify", "web"),
+    ("gameday trend", "outage"),
+    ("halt", ""),
+    ("halt lift", ""),
+    ("cluster announce-stop", "--end"),
+    ("cluster backup", "DIR/backup"),
+    ("cluster restore", "DIR/backup --check"),
+    ("cluster create", "--hosts 127.0.0.1 --dir DIR/cluster"),
+    ("context add", "here --server OPEN --tls-dir DIR -n shop"),
+    ("context list", ""),
+    ("explain", "probe"),
+];
+
+fn add_session(system: &System, lines: &mut Lines) {
+    let dir = tempfile::tempdir().expect("a directory");
+    for (command, arguments) in SESSION {
+        let line = format!("{command} {arguments} -o json")
+            .replace("OPEN", &system.admin.server)
+            .replace("CLOSED", &system.closed_address())
+            .replace("DIR", &dir.path().display().to_string());
+        let mut program = system.admin.command(&Vec::from_iter(line.split_whitespace()));
+        program.current_dir(&dir).env("XDG_CONFIG_HOME", dir.path());
+        let output = program.output().expect("the command runs");
+        println!("{line}: {} {}", output.status, String::from_utf8_lossy(&output.stderr));
+        let printed = serde_json::from_slice(&output.stdout).unwrap_or_default();
+        add_fields(&format!("probity {command} $"), &printed, lines);
+    }
+}
+
 fn add_metrics(system: &System, lines: &mut Lines) {
     for site in [Site::Coordinator, Site::Prober] {
         for line in system.request(site, "GET", "/metrics", "").1.lines() {
@@ -184,5 +242,6 @@ pub(super) fn round(system: &System) -> [Lines; 2] {
     admin.run(&["gameday", "run", "outage", "--yes"]);
     add_api(system, &mut json);
     add_metrics(system, &mut metrics);
+    add_session(system, &mut json);
     [json, metrics]
 }

@@ -1,5 +1,6 @@
 //! The parts of the surface that the code declares: clap's tree, the schema of resources, the
-//! definitions of configuration files, and the protobuf descriptors.
+//! definitions of configuration files and metrics, the OpenAPI document, and the protobuf
+//! descriptors.
 
 use protox::prost_reflect::{DescriptorPool, Kind, MessageDescriptor};
 use serde_json::Value;
@@ -66,6 +67,78 @@ pub(super) fn configuration() -> Lines {
         probity_host_faults::docs(),
     ];
     files.into_iter().flatten().map(|(path, ..)| path.to_string()).collect()
+}
+
+/// Also has the metrics that a server exports only during a rare trouble.
+pub(super) fn metrics() -> Lines {
+    let mut lines = Lines::new();
+    for (server, metrics) in [
+        ("Coordinator", probity_coordinator::MEMBER_METRICS),
+        ("Coordinator", probity_coordinator::LEADER_METRICS),
+        ("Prober", probity_prober::METRICS),
+        ("Proxy", probity_chaos::toxiproxy::METRICS),
+    ] {
+        for metric in metrics {
+            let name = format!("{server} {}", metric.name);
+            lines.insert(format!("{name} {}", metric.kind.as_str()));
+            lines.extend(metric.labels.iter().map(|label| format!("{name}{{{label}}}")));
+        }
+    }
+    lines
+}
+
+/// The operations and types of an OpenAPI document. Unlike an answer, it has every optional field.
+pub(super) fn api(document: &Value) -> Lines {
+    let mut lines = Lines::new();
+    for (name, schema) in entries(&document["components"]["schemas"]) {
+        add_type(name, schema, &mut lines);
+    }
+    for (path, item) in entries(&document["paths"]) {
+        for (method, operation) in entries(item) {
+            let route = format!("{} {path}", method.to_uppercase());
+            for parameter in items(&operation["parameters"]).filter(|p| p["in"] == "query") {
+                lines.insert(format!("{route}?{}=", parameter["name"].as_str().expect("a name")));
+            }
+            let answers =
+                entries(&operation["responses"]).filter(|(status, _)| *status != "default");
+            for (part, body) in answers.chain([("body", &operation["requestBody"])]) {
+                let schema = &body["content"]["application/json"]["schema"];
+                add_type(&format!("{route} {part}"), schema, &mut lines);
+            }
+        }
+    }
+    lines
+}
+
+fn entries(object: &Value) -> impl Iterator<Item = (&str, &Value)> {
+    object.as_object().into_iter().flatten().map(|(key, value)| (key.as_str(), value))
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn add_type(path: &str, schema: &Value, lines: &mut Lines) {
+    if schema.is_null() {
+        return;
+    }
+    let types = items(&schema["type"]).chain([&schema["type"], &schema["$ref"]]);
+    for name in types.filter_map(Value::as_str) {
+        lines.insert(format!("{path} {}", name.trim_start_matches("#/components/schemas/")));
+    }
+    let words = items(&schema["enum"]).chain(schema.get("const"));
+    lines.extend(words.map(|word| format!("{path} = {word}")));
+    for (key, field) in entries(&schema["properties"]) {
+        if field.get("type").or(field.get("$ref")).is_none() {
+            lines.insert(format!("{path}.{key}"));
+        }
+        add_type(&format!("{path}.{key}"), field, lines);
+    }
+    add_type(&format!("{path}[]"), &schema["items"], lines);
+    add_type(&format!("{path}.*"), &schema["additionalProperties"], lines);
+    for part in ["allOf", "anyOf", "oneOf"].into_iter().flat_map(|key| items(&schema[key])) {
+        add_type(path, part, lines);
+    }
 }
 
 pub(super) fn rpcs() -> Lines {

@@ -78,6 +78,11 @@ fn rpcs_and_their_messages_stay() {
     assert_offered("rpcs", &declared::rpcs());
 }
 
+#[test]
+fn definitions_of_metrics_stay() {
+    assert_offered("defined-metrics", &declared::metrics());
+}
+
 /// Limit for the game days of the next test. One is enough, unless a busy host spoils it.
 const ROUNDS_MAX: usize = 8;
 /// A new line is written only if this many rounds in a row show it. So the snapshot gets no field
@@ -90,6 +95,8 @@ const WRITING_ROUNDS: usize = 4;
 #[test]
 fn routes_json_fields_and_metrics_stay() {
     let system = system::System::start();
+    let document = system.get(system::Site::Coordinator, "/api/v1/openapi.json");
+    assert_offered("openapi", &declared::api(&document));
     let routes = Snapshot::read("routes");
     let offered = answers::routes(&system, &routes.lines);
     routes.add(&offered);

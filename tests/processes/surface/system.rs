@@ -87,6 +87,11 @@ impl System {
         }
     }
 
+    /// An address that refuses connections.
+    pub(super) fn closed_address(&self) -> String {
+        format!("127.0.0.1:{}", self.ports[5])
+    }
+
     /// The file with all resources.
     pub(super) fn resources(&self) -> PathBuf {
         self.dir.path().join("applied.yaml")
