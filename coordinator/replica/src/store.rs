@@ -252,11 +252,6 @@ impl Store {
         self.store_cluster_id(cluster_id)
     }
 
-    /// Takes the cluster's command version.
-    pub(crate) fn follow_version(&mut self, version: u32) {
-        self.log_files.version = version;
-    }
-
     /// The redb database.
     pub(crate) fn database(&mut self) -> &mut Database {
         &mut self.db
@@ -366,7 +361,7 @@ impl Store {
         self.transaction(end.is_some(), |txn| {
             let mut table = txn.open_table(PIECES).map_err(error)?;
             if length > 0 {
-                let mut sealed = packing::pack(piece, self.log_files.version);
+                let mut sealed = packing::pack(piece);
                 seal(&mut sealed);
                 table.insert(number, sealed.as_slice()).map_err(error)?;
             }
@@ -437,8 +432,7 @@ impl Store {
         self.commit(|txn| {
             txn.delete_table(PIECES).map_err(error)?;
             let mut table = txn.open_table(PIECES).map_err(error)?;
-            for (number, piece) in (0..).zip(pieces) {
-                let mut piece = packing::pack(piece, self.log_files.version);
+            for (number, mut piece) in (0..).zip(pieces.into_iter().map(packing::pack)) {
                 seal(&mut piece);
                 table.insert(number, piece.as_slice()).map_err(error)?;
             }

@@ -20,8 +20,6 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 const FIRST_TURN: usize = 3;
 /// The looks between the turns of two members, in which the second learns of the first one's page.
 const TURN_LOOKS: usize = 2;
-/// The first command version whose members know this warning.
-const VERSION_MIN: u32 = 4;
 
 /// The device and the inode of a file.
 type Identity = (u64, u64);
@@ -50,7 +48,7 @@ pub(crate) fn watch(node: Node, data_dir: PathBuf) -> impl Future<Output = ()> {
                 }
                 None => None,
             };
-            node.warnings().put(WarningKind::StoreDeleted, "", warning.flatten());
+            node.warnings().put(WarningKind::StoreDeleted, "", warning);
         }
     }
 }
@@ -69,10 +67,7 @@ fn first_gone(opened: Vec<(PathBuf, Identity)>) -> Option<String> {
 
 /// The warning pages while no majority has its files. Each member decides that once, in its turn.
 /// So one deletion pages once, and the page does not move on while the members are replaced.
-fn warning(state: &State, live: &Live<'_>, detail: String, looks: usize) -> Option<MemberWarning> {
-    if state.meta().version < VERSION_MIN {
-        return None;
-    }
+fn warning(state: &State, live: &Live<'_>, detail: String, looks: usize) -> MemberWarning {
     let own = live.status.identity.id;
     let gone = state.members.iter().filter(|m| m.id == own || has_lost_files(m)).count();
     let pages = |w: &MemberWarning| w.kind() == WarningKind::StoreDeleted && w.urgent;
@@ -81,5 +76,5 @@ fn warning(state: &State, live: &Live<'_>, detail: String, looks: usize) -> Opti
     // A record takes up to two looks to show this member's own decision.
     let begins = paging.peek().is_none() && (turn..turn + TURN_LOOKS).contains(&looks);
     let urgent = 2 * gone >= state.members.len() && (begins || paging.any(|m| m.id == own));
-    Some(MemberWarning { detail, urgent, ..MemberWarning::default() })
+    MemberWarning { detail, urgent, ..MemberWarning::default() }
 }

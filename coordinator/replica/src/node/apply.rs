@@ -23,7 +23,6 @@ impl Replica {
         let mut applied_bytes = self.apply_waiting(out)?;
         loop {
             let Some(raft) = &mut self.raft else { return Ok(()) };
-            raft.mut_store().follow_version(self.state.meta().version);
             if !raft.has_ready() {
                 out.more |= !self.waiting.is_empty() && !self.is_applying();
                 return Ok(());

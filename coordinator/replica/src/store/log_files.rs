@@ -57,8 +57,6 @@ pub(super) struct LogFiles {
     /// The size in bytes of the file that receives the writes. This includes space reserved for
     /// future records.
     capacity: u64,
-    /// The cluster's command version, which decides whether values are packed.
-    pub(super) version: u32,
 }
 
 impl LogFiles {
@@ -68,12 +66,7 @@ impl LogFiles {
     /// A user who guessed the tag could put a forged record inside a resource. Log files are reused
     /// without being erased, so those bytes could later be read as a real record.
     pub(super) fn new(files: [LogFile; 2], tag: u64) -> LogFiles {
-        LogFiles {
-            files,
-            extent: LogFilesRecord { tag, ..LogFilesRecord::default() },
-            capacity: 0,
-            version: 0,
-        }
+        LogFiles { files, extent: LogFilesRecord { tag, ..LogFilesRecord::default() }, capacity: 0 }
     }
 
     /// Whether either log file seems to hold records. This only looks for a non-zero byte in the
@@ -147,8 +140,7 @@ impl LogFiles {
         if offset == 0 {
             self.capacity = self.shrink_newer_file()?;
         }
-        let payload = packing::pack(record.encode_to_vec(), self.version);
-        let mut bytes = encode(&payload, tag, offset)?;
+        let mut bytes = encode(record, tag, offset)?;
         let end = offset + bytes.len() as u64;
         if end > self.capacity {
             // Write zeros ahead, so that the next records need no new blocks.
@@ -297,12 +289,13 @@ fn checksum(offset: u64, payload: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&offset.to_le_bytes()), payload)
 }
 
-fn encode(payload: &[u8], tag: u64, offset: u64) -> io::Result<Vec<u8>> {
+fn encode(record: &RaftEntries, tag: u64, offset: u64) -> io::Result<Vec<u8>> {
+    let payload = packing::pack(record.encode_to_vec());
     let length = payload.len();
     let mut bytes = Vec::with_capacity(record_bytes(length));
     bytes.extend(tag.to_le_bytes());
     bytes.extend(u32::try_from(length).map_err(io::Error::other)?.to_le_bytes());
-    bytes.extend(checksum(offset, payload).to_le_bytes());
+    bytes.extend(checksum(offset, &payload).to_le_bytes());
     bytes.extend(payload);
     bytes.resize(record_bytes(length), 0);
     Ok(bytes)

@@ -7,17 +7,15 @@
 use std::borrow::Cow;
 
 const MARK: u8 = 0;
-/// Before this command version, a member may still return to a release that cannot unpack.
-const VERSION_MIN: u32 = 4;
 /// The disk writes whole pages, so a smaller value gains nothing.
 const PACKED_BYTES_MIN: usize = 4_096;
 /// LZ4 cannot compress by more than this factor.
 const RATIO_MAX: usize = 255;
 
-/// Packs an encoded message if that makes it smaller, and the cluster's command version allows it.
-pub(super) fn pack(message: Vec<u8>, version: u32) -> Vec<u8> {
+/// Packs an encoded message if that makes it smaller.
+pub(super) fn pack(message: Vec<u8>) -> Vec<u8> {
     let Ok(length) = u32::try_from(message.len()) else { return message };
-    if version < VERSION_MIN || message.len() < PACKED_BYTES_MIN {
+    if message.len() < PACKED_BYTES_MIN {
         return message;
     }
     let packed =
@@ -45,8 +43,7 @@ mod tests {
     fn only_a_large_value_is_packed_and_each_comes_back() {
         for (length, is_packed) in [(0, false), (4_095, false), (4_096, true), (8 << 20, true)] {
             let message = vec![10; length];
-            assert!(pack(message.clone(), 3) == message, "{length}");
-            let value = pack(message.clone(), 4);
+            let value = pack(message.clone());
             assert_eq!(value.len() < length, is_packed, "{length}");
             assert!(unpack(&value).as_deref() == Some(&message[..]), "{length}");
         }
@@ -54,7 +51,7 @@ mod tests {
 
     #[test]
     fn damaged_value_is_refused() {
-        let value = pack(vec![10; 5_000], 4);
+        let value = pack(vec![10; 5_000]);
         for end in 1..value.len() {
             assert_eq!(unpack(&value[..end]), None, "{end}");
         }
