@@ -52,7 +52,7 @@ class Trial:
         if self.workload.has_pager:
             self.workload.apply("pagerduty.yaml")
         self.workload.fill()
-        self.workload.apply("slo.yaml", "healed")
+        self.workload.add_healed()
         if self.has_notes:
             self.cluster.must("annotate", "deployed version 2")
         if not keep_firing:

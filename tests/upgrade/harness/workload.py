@@ -31,8 +31,8 @@ class Workload:
         """Whether the cluster's release has this command."""
         return self.cluster.run(*command).returncode == 0
 
-    def apply(self, file: str, name: str = "") -> None:
-        text = (RESOURCES / file).read_text().replace("NAME", name)
+    def apply(self, file: str, name: str = "", option: str = "") -> None:
+        text = (RESOURCES / file).read_text().replace("NAME", name).replace("OPTION", option)
         text = text.replace("TARGET", f"{self.cluster.host}:{SERVICES_PORT}")
         text = text.replace("PROXY", f"{self.cluster.host}:{PROXY_PORT}")
         self.cluster.must("apply", "-f", "-", stdin=text)
@@ -40,6 +40,11 @@ class Workload:
     def add_alert(self, name: str) -> None:
         """Adds a probe with an alert. A release without alerts on probes gets an SLO."""
         self.apply("probe-alert.yaml" if self.has_probe_alerts else "slo.yaml", name)
+
+    def add_healed(self) -> None:
+        """Adds an SLO whose first few requests fail. A second look would use up these failures."""
+        has_looks = self.offers("explain", "probe.spec.secondLook")
+        self.apply("slo.yaml", "healed", "secondLook: none" if has_looks else "")
 
     def fill(self) -> None:
         """Leaves firing alerts, a finished game day, and each hold that the release has."""

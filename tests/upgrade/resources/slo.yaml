@@ -2,7 +2,11 @@
 apiVersion: probity/v1
 kind: Probe
 metadata: {name: NAME}
-spec: {interval: 2s, timeout: 1900ms, target: "http://TARGET/NAME"}
+spec:
+  interval: 2s
+  timeout: 1900ms
+  target: http://TARGET/NAME
+  OPTION
 ---
 apiVersion: openslo/v1
 kind: SLO
