@@ -135,7 +135,7 @@ fn replay_file(path: &Path) -> usize {
 
 #[test]
 fn logs_of_the_last_release_give_the_same_decisions() {
-    let dir = Path::new("/tmp/a_rec").join("tests/fixtures/logs");
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/logs");
     let files = std::fs::read_dir(dir).expect("the fixtures").map(|e| e.expect("a file").path());
     let entries: usize = files.map(|path| replay_file(&path)).sum();
     assert!(entries > 1_000, "only {entries} entries were replayed");
