@@ -78,7 +78,7 @@ pub fn status<'a>(
     Box::pin(crate::totals::status(node, scope, survey))
 }
 
-/// Reads the costly part of [`status`].
+/// Reads the costly part of [`status()`].
 pub fn survey<'a>(node: &'a Node, scope: &'a Scope) -> Read<'a, Survey> {
     Box::pin(crate::totals::survey(node, scope))
 }

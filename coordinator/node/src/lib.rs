@@ -206,7 +206,7 @@ impl Node {
     }
 
     /// Proposes a prober's rows, and waits for the commit like [`Node::propose_while_leading`]. At
-    /// most [`REPORTED_BYTES`] of rows may be uncommitted at a time. Further calls wait their turn,
+    /// most `REPORTED_BYTES` of rows may be uncommitted at a time. Further calls wait their turn,
     /// which slows the probers down. Small, urgent commands skip this queue, for example the
     /// command that registers a prober.
     pub async fn report(&self, rows: AcceptRows) -> Result<Applied, ProposeError> {
