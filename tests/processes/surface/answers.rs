@@ -160,7 +160,11 @@ fn add_commands(system: &System, lines: &mut Lines) {
         ("version", &[]),
     ] {
         let words: Vec<&str> = command.split(' ').chain(arguments.iter().copied()).collect();
-        let printed = system.admin.json(&words).unwrap_or_default();
+        let mut printed = system.admin.json(&words).unwrap_or_default();
+        // The default build has no feature that could show the type of this list's items.
+        if printed["features"].as_array().is_some_and(Vec::is_empty) {
+            printed["features"] = ["none"].into();
+        }
         add_fields(&format!("probity {command} $"), &printed, lines);
     }
 }
