@@ -21,6 +21,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".probity.v1.ReportRow.look")
         .boxed(".probity.v1.VoterRecord.looks")
         .boxed(".probity.v1.CheckRecord.late_runs")
+        .boxed(".probity.v1.CheckRecord.zones")
         .boxed(".probity.v1.DrillAssignment.journey")
         // Each probe and each check takes the room of the largest kind of probe.
         .boxed(".probity.v1.DnsCheck.expect")

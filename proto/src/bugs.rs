@@ -108,6 +108,18 @@ pub enum Bug {
     ResolveWithoutAlert,
     /// An attempt after a time-out waits no longer for its answer.
     TimeoutIsRefusal,
+    /// A failure in one zone raises no alert, even if there is only one other zone.
+    OneZoneIsNoise,
+    /// A prober counts as sick although the failing targets answer it.
+    AnswersMakeSick,
+    /// A burn alert stays pending while only one zone fails.
+    BurnNeedsTwoZones,
+    /// A zone counts for a check that has never worked there.
+    NewZoneCounts,
+    /// Each prober of `up` is a zone of its own, and a check gets only three probers.
+    ProbersOfUpVoteApart,
+    /// A silent prober loses its checks at once, and waits for them although they lack probers.
+    ReturningProberWaits,
 }
 
 /// All deliberate bugs that the simulator must find. Each has a name, which switches the bug on
@@ -161,6 +173,12 @@ pub const BUGS: &[(&str, Bug)] = &[
     ("repeats-revive", Bug::RepeatsRevive),
     ("resolve-without-alert", Bug::ResolveWithoutAlert),
     ("timeout-is-refusal", Bug::TimeoutIsRefusal),
+    ("one-zone-is-noise", Bug::OneZoneIsNoise),
+    ("answers-make-sick", Bug::AnswersMakeSick),
+    ("burn-needs-two-zones", Bug::BurnNeedsTwoZones),
+    ("new-zone-counts", Bug::NewZoneCounts),
+    ("probers-of-up-vote-apart", Bug::ProbersOfUpVoteApart),
+    ("returning-prober-waits", Bug::ReturningProberWaits),
 ];
 
 #[cfg(feature = "sim-bugs")]

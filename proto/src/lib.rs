@@ -37,5 +37,6 @@ pub mod slots;
 pub mod text;
 pub mod times;
 pub mod units;
+pub mod zone;
 
 pub use resource_kind::{API_VERSION, OPENSLO_VERSION, ResourceKind};

@@ -158,6 +158,9 @@ fn resolved_placement(placement: &Placement, lookup: Lookup<'_>) -> Result<Place
     for value in placement.selector.iter_mut().flat_map(|s| s.match_labels.values_mut()) {
         *value = substitute(value, lookup)?;
     }
+    for zone in &mut placement.zones {
+        *zone = substitute(zone, lookup)?;
+    }
     Ok(placement)
 }
 

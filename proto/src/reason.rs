@@ -37,6 +37,12 @@ impl Reason {
         }
     }
 
+    /// Whether the prober's host lacks something that the check needs, such as a secret.
+    pub fn is_inability(self) -> bool {
+        use Reason::{AddressForbidden, NoPermission, SecretMissing, Unsupported};
+        matches!(self, AddressForbidden | NoPermission | SecretMissing | Unsupported)
+    }
+
     /// The label in messages and metrics, such as `connect_refused`.
     pub fn label(self) -> String {
         let name = self.as_str_name();

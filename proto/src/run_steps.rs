@@ -76,8 +76,8 @@ impl Reason {
             | DecompressedTooLarge | RedirectLoop | VersionMismatch | CaptureMissing
             | HeadersTooLarge | Oddity | NoPermission | AddressForbidden | SecretMissing
             | ProberError | ProberOff | ProberLost | ProberSick | Overloaded | AssignedLate
-            | SpoolDropped | SpoolReplaced | Unsupported | NotListening | RunnerError
-            | RunnerRefused => None,
+            | SpoolDropped | SpoolReplaced | Unsupported | NotListening | NeverWorked
+            | RunnerError | RunnerRefused => None,
         }
     }
 }

@@ -10,6 +10,7 @@
 //! `cluster`, `drills`, `fleet`, `gameday`, `alerting`, `slo`, `history`, `maintenance`, `checks`,
 //! `state`. The others are helpers that do not know the state.
 
+mod addresses;
 pub mod alerting;
 mod apply;
 pub mod bounds;

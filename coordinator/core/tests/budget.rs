@@ -26,13 +26,13 @@ fn lost_prober_does_not_change_the_spent_budget() {
     assert!((2.5..3.5).contains(&before), "5 bad runs of 172: {before} %");
 
     world.leave(&["p1"]);
-    assert_eq!(world.runners("default/web"), ["p0"]);
-    for _ in 0..6 {
+    for _ in 0..12 {
         world.pass(10 * S);
         world.report("default/web", "p0", Reason::Good);
         let lost = spent_percent(&world);
         assert!((lost - before).abs() < before / 10.0, "{before} % became {lost} %");
     }
+    assert_eq!(world.runners("default/web"), ["p0"]);
     world.join("p1", "b");
     world.pass(60 * S);
     let back = spent_percent(&world);

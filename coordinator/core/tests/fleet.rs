@@ -11,10 +11,14 @@ use crate::common::*;
 
 const WEB: &str = "default/web";
 
-/// Three probers in three zones, and one probe that all of them run.
+/// Three probers in one zone, and one probe that all of them run.
 fn three() -> World {
+    three_in(["a"; 3])
+}
+
+fn three_in(zones: [&str; 3]) -> World {
     let mut world = World::new();
-    for (name, zone) in [("p0", "a"), ("p1", "b"), ("p2", "c")] {
+    for (name, zone) in ["p0", "p1", "p2"].into_iter().zip(zones) {
         world.join(name, zone);
     }
     world.put(vec![probe("web", S)]);
@@ -35,7 +39,7 @@ fn assignments_continue_after_a_restart_of_the_whole_fleet() {
     world.leave(&["p0", "p1", "p2"]);
     world.pass(3_600 * S);
     assert_eq!(ids(&world), before, "no other prober can run the check");
-    for (name, zone) in [("p1", "b"), ("p0", "a"), ("p2", "c")] {
+    for (name, zone) in [("p1", "a"), ("p0", "a"), ("p2", "a")] {
         world.join(name, zone);
         world.pass(S / 10);
     }
@@ -54,7 +58,7 @@ fn no_prober_waits_when_losses_are_noticed_one_by_one() {
         world.leave(&[name]);
         world.pass(S);
     }
-    for (name, zone) in [("p0", "a"), ("p1", "b"), ("p2", "c")] {
+    for (name, zone) in [("p0", "a"), ("p1", "a"), ("p2", "a")] {
         world.join(name, zone);
         world.pass(S);
     }
@@ -70,15 +74,15 @@ fn absent_probers_lose_their_checks_30_s_after_the_first_return() {
     assert_eq!(world.runners(WEB), ["p0", "p1", "p2"], "the others may follow");
     world.pass(31 * S);
     assert_eq!(world.runners(WEB), ["p0"]);
-    world.join("p1", "b");
-    assert_eq!(world.runners(WEB), ["p0"], "p1 returned too late and must wait first");
+    world.join("p1", "a");
+    assert_eq!(world.runners(WEB), ["p0", "p1"], "the check lacks probers, so p1 does not wait");
 }
 
 #[test]
 fn checks_move_in_the_command_that_reports_the_loss() {
     let mut world = three();
     world.join("p3", "a");
-    world.join("p4", "b");
+    world.join("p4", "a");
     world.pass(5 * S);
     for leaver in ["p0", "p1", "p2", "p3", "p4"] {
         if !world.runners(WEB).contains(&leaver.to_owned()) {
@@ -97,27 +101,28 @@ fn checks_move_in_the_command_that_reports_the_loss() {
 #[test]
 fn waiting_time_doubles_with_each_flap_and_is_reset() {
     let mut world = three();
+    world.join("p3", "a");
+    let flapper = world.runners(WEB).remove(0);
     for wait in [30, 60, 120, 240, 480, 600, 600] {
-        world.leave(&["p2"]);
-        assert_eq!(world.runners(WEB), ["p0", "p1"]);
-        world.join("p2", "c");
+        world.leave(&[&flapper]);
+        world.join(&flapper, "a");
         world.pass(wait * S - 1);
-        assert_eq!(world.runners(WEB), ["p0", "p1"], "before {wait} s");
+        assert!(!world.runners(WEB).contains(&flapper), "before {wait} s");
         world.pass(1);
-        assert_eq!(world.runners(WEB), ["p0", "p1", "p2"], "after {wait} s");
+        assert!(world.runners(WEB).contains(&flapper), "after {wait} s");
     }
     world.pass(601 * S);
-    world.leave(&["p2"]);
-    world.join("p2", "c");
+    world.leave(&[&flapper]);
+    world.join(&flapper, "a");
     world.pass(30 * S);
-    assert_eq!(world.runners(WEB), ["p0", "p1", "p2"]);
+    assert!(world.runners(WEB).contains(&flapper));
 }
 
 #[test]
 fn last_prober_gets_checks_without_waiting() {
     let mut world = three();
     world.leave(&["p2"]);
-    world.join("p2", "c");
+    world.join("p2", "a");
     world.leave(&["p0", "p1"]);
     assert_eq!(world.runners(WEB), ["p2"], "no other prober can run the check");
 }
@@ -165,7 +170,7 @@ fn unsuitable_prober_stops_even_without_a_successor() {
 
 #[test]
 fn selector_can_use_labels_of_the_target() {
-    let mut world = three();
+    let mut world = three_in(["a", "b", "c"]);
     let mut tills =
         probe_with("tills", S, Placement::default(), &[("t1", "10.0.0.1:1"), ("t2", "10.0.0.2:1")]);
     let Some(resource::Spec::Probe(spec)) = &mut tills.spec else { unreachable!("made above") };
@@ -200,7 +205,7 @@ fn unreported_slots_are_lost_after_the_spool_limit() {
 #[test]
 fn reason_is_given_when_no_prober_can_run_a_check() {
     use probity_core::placement::explain_unplaceable;
-    let mut world = three();
+    let mut world = three_in(["a", "b", "c"]);
     let placement = |zone: &str, needs: &[&str]| Placement {
         selector: Some(Selector { match_labels: [("zone".to_owned(), zone.to_owned())].into() }),
         needs: needs.iter().map(|n| (*n).to_owned()).collect(),

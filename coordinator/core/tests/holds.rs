@@ -379,7 +379,7 @@ fn held_page_follows_what_all_probers_have_seen() {
         ([Some(Bad), None, None], [Some(Bad), Some(Bad), Some(Good)], false),
     ] {
         let mut alerting = Alerting::new(BOTH);
-        alerting.world.join("p1", "b");
+        alerting.world.join("p1", "a");
         alerting.world.pass(10 * S);
         begin_maintenance(&mut alerting);
         let earlier = std::iter::repeat_n((Some(Bad), Some(Bad)), 36);

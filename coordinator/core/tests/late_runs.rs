@@ -54,10 +54,9 @@ fn count_tickets(world: &World) -> usize {
 }
 
 /// `p2` runs the check alone, and then loses the coordinators for three minutes.
-fn world_with_lone_prober() -> World {
-    let mut world = world();
+fn with_lone_prober(mut world: World) -> World {
     world.leave(&["p0", "p1"]);
-    run(&mut world, 30, &["p2"]);
+    run(&mut world, 70, &["p2"]);
     world.leave(&["p2"]);
     world.pass(180 * S);
     world
@@ -66,7 +65,7 @@ fn world_with_lone_prober() -> World {
 #[test]
 fn outage_that_a_lone_prober_saw_is_told_after_the_others_have_returned() {
     for (returned, away_s) in [(&["p0", "p1"][..], 10), (&["p0", "p1", "p3"], 120)] {
-        let mut world = world_with_lone_prober();
+        let mut world = with_lone_prober(world());
         returned.iter().for_each(|name| world.join(name, name));
         run(&mut world, away_s, returned);
         world.join("p2", "p2");
@@ -80,10 +79,13 @@ fn outage_that_a_lone_prober_saw_is_told_after_the_others_have_returned() {
 
 #[test]
 fn outage_that_ends_as_the_lone_prober_loses_the_check_is_told() {
-    let mut world = world_with_lone_prober();
-    ["p0", "p1", "p3"].iter().for_each(|name| world.join(name, name));
+    let mut world = world_without_runs();
+    ["p0", "p1", "p2"].iter().for_each(|name| world.join(name, "pool"));
+    run(&mut world, 40, &["p0", "p1", "p2"]);
+    let mut world = with_lone_prober(world);
+    ["p0", "p1", "p3"].iter().for_each(|name| world.join(name, "pool"));
     run(&mut world, 120, &["p0", "p1", "p3"]);
-    world.join("p2", "p2");
+    world.join("p2", "pool");
 
     report_late(&mut world, "p2", &[(10, Reason::Good)], Reason::ConnectRefused);
 
@@ -117,6 +119,7 @@ fn probers_that_never_return_do_not_outvote_the_one_that_ran() {
     assert_eq!(count_tickets(&world), 0);
 
     world.leave(&["p0", "p1"]);
+    run(&mut world, 65, &["p2"]);
 
     assert_eq!(count_tickets(&world), 1);
 }

@@ -53,3 +53,4 @@ mod slo_sources;
 mod undelivered;
 mod upgrade;
 mod with_session;
+mod zones;

@@ -85,8 +85,9 @@ fn one_broken_path_does_not_keep_an_outage_open() {
             world.report("default/web", prober, reason);
         }
     }
-    assert_eq!(world.state.episodes.len(), 1);
-    assert_eq!(world.state.outages.len(), 0);
+    assert_eq!(Vec::from_iter(world.state.episodes.iter().map(|e| &e.rule)), ["down", "down:zone"]);
+    let open = world.state.outages.iter().flat_map(|outage| &outage.subject);
+    assert_eq!(Vec::from_iter(open.map(|subject| &subject.rule)), ["down:zone"]);
 }
 
 #[test]

@@ -10,8 +10,8 @@ const ALL: [&str; 3] = ["p0", "p1", "p2"];
 
 fn three() -> World {
     let mut world = World::new();
-    for (name, zone) in ALL.iter().zip(["a", "b", "c"]) {
-        world.join(name, zone);
+    for name in ALL {
+        world.join(name, "a");
     }
     world.put(vec![probe("web", S), probe("db", S)]);
     world

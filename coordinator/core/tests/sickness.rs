@@ -33,6 +33,7 @@ fn watched(zones: &[(&str, &str)]) -> World {
 }
 
 const CHECKS: [&str; 4] = ["web", "db", "mail", "dns"];
+const POOL: [(&str, &str); 3] = [("p0", "a"), ("p1", "a"), ("p2", "a")];
 const THREE: [(&str, &str); 3] = [("p0", "a"), ("p1", "b"), ("p2", "c")];
 
 fn report(world: &mut World, probers: &[&str], reason: Reason, checks: &[&str]) {
@@ -56,7 +57,7 @@ fn is_sick(world: &World, prober: &str) -> bool {
 
 #[test]
 fn prober_that_fails_alone_is_sick_from_its_first_failure() {
-    let mut world = watched(&THREE);
+    let mut world = watched(&POOL);
     let before = world.account();
     for _ in 0..3 {
         world.pass(S);
@@ -97,7 +98,7 @@ fn broken_path_does_not_make_a_prober_sick() {
 
 #[test]
 fn prober_is_sick_only_when_its_failed_checks_recover_elsewhere() {
-    let mut world = watched(&THREE);
+    let mut world = watched(&POOL);
     seconds(&mut world, 5, &["p0", "p1", "p2"], Reason::ConnectRefused, &CHECKS);
     assert!(["p0", "p1", "p2"].iter().all(|p| !is_sick(&world, p)));
     assert_eq!(world.verdict("default/web"), Verdict::Down);

@@ -179,7 +179,7 @@ impl Net {
         }
         let name = PROBERS[prober].to_owned();
         let Some(session) = &mut self.hosts[prober].session else { return };
-        let labels = [("zone".to_owned(), format!("z{}", prober % 3))].into();
+        let labels = [("zone".to_owned(), "z".to_owned())].into();
         let hello = ProberHello {
             name: name.clone(),
             labels,

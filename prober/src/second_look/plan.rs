@@ -62,17 +62,6 @@ pub(super) fn kind_of(spec: &CheckSpec) -> Option<&Kind> {
     (has_looks && !spec.invert && spec.second_look() != LookMode::None).then_some(kind)
 }
 
-/// Whether a request can be sent again without harm.
-fn is_safe(kind: &Kind) -> bool {
-    let Kind::Http(check) = kind else { return !kind.description().drill().changes_target };
-    // A look uses the OAuth token of the runs, so that does not count here.
-    let is_safe = |method: &str| matches!(method, "GET" | "HEAD" | "OPTIONS");
-    if check.steps.is_empty() {
-        return is_safe(&check.method);
-    }
-    check.steps.iter().all(|step| is_safe(&step.method))
-}
-
 /// Whether a run has failed before any packet came back from its target.
 pub(super) fn is_silent(reason: Reason) -> bool {
     use Reason::{ConnectTimeout, ConnectUnreachable, IcmpNoReply, IcmpUnreachable};
@@ -85,7 +74,7 @@ pub(super) fn of(spec: &CheckSpec, kind: &Kind, run: &RunResult, pace: Pace) -> 
     if is_bad && run.trail.asks_to_stop() || run.reason == Reason::AuthError {
         return Plan::default();
     }
-    let may_repeat = spec.second_look() == LookMode::Full || is_safe(kind);
+    let may_repeat = spec.second_look() == LookMode::Full || kind.is_safe_to_repeat();
     let only_fell_back = !is_bad && pace == Pace::Quick;
     let repeats = may_repeat && !only_fell_back;
     if matches!(kind, Kind::Http(check) if check.proxy.is_some()) {

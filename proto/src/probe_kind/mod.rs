@@ -118,4 +118,14 @@ impl Kind {
         }
         self.probe_kind().key()
     }
+
+    /// Whether a run can be sent again without harm. Fetching an OAuth token does not count.
+    pub fn is_safe_to_repeat(&self) -> bool {
+        let Kind::Http(check) = self else { return !self.description().drill().changes_target };
+        let is_safe = |method: &str| matches!(method, "GET" | "HEAD" | "OPTIONS");
+        if check.steps.is_empty() {
+            return is_safe(&check.method);
+        }
+        check.steps.iter().all(|step| is_safe(&step.method))
+    }
 }

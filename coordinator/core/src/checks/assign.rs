@@ -53,6 +53,7 @@ pub(crate) fn outline(a: &AssignmentRecord) -> AssignmentRecord {
         first_n,
         thresholds_us,
         stale,
+        standing,
         awaited_from_us: _,
         result_us: _,
         good: _,
@@ -76,6 +77,7 @@ pub(crate) fn outline(a: &AssignmentRecord) -> AssignmentRecord {
         first_n: *first_n,
         next_n: *next_n,
         stale: *stale,
+        standing: *standing,
         timeout_us: *timeout_us,
         thresholds_us: thresholds_us.clone(),
         ..AssignmentRecord::default()
@@ -137,8 +139,19 @@ fn ids<'a>(
     ids.into_iter().flatten().filter_map(|id| state.assignments.get(&number_key(*id)))
 }
 
+/// When the first run of an assignment is due.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FirstRun {
+    /// At the prober's usual point in the interval.
+    InTurn,
+    /// Within [`SOON_US`], so that its result comes before the check counts as blind.
+    Soon,
+}
+
+const SOON_US: u64 = 30_000_000;
+
 /// Starts an assignment. Its first slot is at least [`LEAD_US`] from now.
-pub(crate) fn start(state: &mut State, check: &CheckRecord, prober: &str) {
+pub(crate) fn start(state: &mut State, check: &CheckRecord, prober: &str, first: FirstRun) {
     let from_us = state.now() + LEAD_US;
     let meta = state.meta_mut();
     meta.next_assignment += 1;
@@ -146,7 +159,11 @@ pub(crate) fn start(state: &mut State, check: &CheckRecord, prober: &str) {
     let interval_us = check.interval_us.max(1);
     // The phase is in whole milliseconds, so that the prober wakes up once for all slots that are
     // due together.
-    let phase_us = ranking::score(&check.check, prober) % interval_us / 1_000 * 1_000;
+    let mut point_us = ranking::score(&check.check, prober);
+    if first == FirstRun::Soon && interval_us > SOON_US {
+        point_us = from_us as u64 + 1_000 + point_us % SOON_US;
+    }
+    let phase_us = point_us % interval_us / 1_000 * 1_000;
     let first_n = Schedule { interval_us, phase_us }.first_at_or_after(from_us);
     let assignment = AssignmentRecord {
         id,

@@ -9,7 +9,8 @@ use probity_proto::times::{MINUTE_US, SECOND_US};
 use probity_proto::v1::*;
 use prost::Message;
 
-use super::{assign, verdict};
+use super::assign;
+use super::zones::panel::{Panel, Pattern};
 use crate::pair_key;
 use crate::state::State;
 
@@ -87,12 +88,10 @@ pub(crate) fn sees_share(a: &AssignmentRecord, voter: &VoterRecord) -> bool {
 /// Whether a quorum of probers sees that a share of the requests fails now. The newest runs can
 /// then be good by chance.
 pub(crate) fn fails_partly(state: &State, check: &str) -> bool {
-    let sees_it = |a: &&AssignmentRecord| {
+    let sees_it = |a: &AssignmentRecord| {
         state.voters.get(&pair_key(check, &a.prober)).is_some_and(|voter| sees_share(a, voter))
     };
-    let witnesses = verdict::deciding(state, check).filter(sees_it).count();
-    let quorum = verdict::rule(state, check).quorum as usize;
-    witnesses > 0 && witnesses >= quorum.min(verdict::deciding(state, check).count())
+    Panel::of(state, check).agrees(Pattern::Scattered, sees_it)
 }
 
 /// The look whose finding describes what a prober sees now (rule R15).

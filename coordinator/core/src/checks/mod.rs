@@ -5,6 +5,7 @@
 
 pub mod account;
 pub mod assign;
+mod electorate;
 pub(crate) mod failures;
 pub(crate) mod job_schedule;
 pub mod looks;
@@ -12,9 +13,11 @@ pub(crate) mod recency;
 pub mod verdict;
 pub mod votes;
 pub(crate) mod witnesses;
+pub mod zones;
 
 use probity_proto::ResourceKind;
 use probity_proto::check::CheckName;
+use probity_proto::probe_kind::ProbeKind;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -52,6 +55,11 @@ pub fn usual_probers(state: &State, check: &CheckRecord) -> usize {
         return 1;
     }
     let placement = check.placement.clone().unwrap_or_default();
+    let panel = zones::panel::Panel::of(state, &check.check);
+    if ranking::names_zones(&placement) || zones::record::all(check).len() > 1 {
+        let present = panel.voters.len().max(panel.seats.len());
+        return if placement.count == 0 { present } else { present.min(placement.count as usize) };
+    }
     let has_lived = |prober: &&ProberRecord| prober.alive || prober.since_us > check.created_at_us;
     let probers = state.probers.iter().filter(has_lived);
     let selected = probers.filter(|prober| ranking::selects(&placement, &prober.labels));
@@ -99,6 +107,7 @@ pub(crate) fn of_targets(
     };
     let Some(Spec::Probe(spec)) = &resource.spec else { return Vec::new() };
     let thresholds_us = thresholds(state, namespace, probe, spec);
+    let zones = zones::record::new(state, resource, spec);
     targets
         .iter()
         .filter_map(|target| {
@@ -117,6 +126,7 @@ pub(crate) fn of_targets(
                 thresholds_us: thresholds_us.clone(),
                 placement: Some(placement),
                 rule: spec.verdict,
+                zones: zones.clone(),
                 labels: target.labels.clone(),
                 ..CheckRecord::default()
             })
@@ -135,7 +145,7 @@ pub fn placement_of(
     let mut needs = ranking::needs(check);
     // Each prober that knows domains reports their warnings, also without a runner.
     if probe.alerts.iter().any(|rule| matches!(rule.condition, Some(Condition::WarningForUs(_))))
-        && !needs.iter().any(|need| need == ranking::DOMAIN)
+        && !needs.iter().any(|need| Some(need.as_str()) == ProbeKind::Domain.needed_capability())
     {
         needs.push(probity_proto::runner::WARNINGS.to_owned());
     }

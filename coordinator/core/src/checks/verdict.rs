@@ -1,75 +1,47 @@
-//! Verdicts: whether a check is up, down or unknown. A quorum of the assigned probers decides, by
-//! their votes ([`crate::checks::votes`]).
+//! Verdicts: whether a check is up, down or unknown. Its zones decide, or in one zone a quorum of
+//! its probers, by their votes ([`crate::checks::votes`]).
 
 use std::collections::BTreeSet;
 
-use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
-use super::assign;
+use super::electorate::is_newcomer;
+pub(crate) use super::electorate::{
+    counting, deciding, effective_vote, is_trusted, is_witness, probers_down,
+};
+pub use super::electorate::{from_votes, rule};
+use super::zones::panel::Panel;
+use super::zones::voting;
 use crate::pair_key;
 use crate::state::facts::{Fact, Moment};
 use crate::state::{State, events};
 
-/// The verdict rule of a check, with defaults filled in.
-pub fn rule(state: &State, check: &str) -> VerdictRule {
-    let rule = state.checks.get(check).and_then(|c| c.rule).unwrap_or_default();
-    VerdictRule {
-        quorum: rule.quorum.max(1),
-        down_after: rule.down_after.max(1),
-        recover_after: rule.recover_after.max(1),
-    }
-}
-
-/// Combines the votes of the assigned probers into a verdict. If fewer probers are assigned than
-/// `quorum`, the quorum is lowered to their number. A prober that abstains still counts as
-/// assigned.
-pub fn from_votes(quorum: u32, voices: &[Verdict]) -> Verdict {
-    let quorum = (quorum as usize).clamp(1, voices.len().max(1));
-    let count = |verdict: Verdict| voices.iter().filter(|v| **v == verdict).count();
-    let (up, down) = (count(Verdict::Up), count(Verdict::Down));
-    if down >= quorum {
-        Verdict::Down
-    } else if up + down >= quorum {
-        Verdict::Up
-    } else {
-        Verdict::Unknown
-    }
-}
-
-/// The assignments that count for the quorum of a check. Probers that are sick or have no recent
-/// result are left out, so that the others decide without them.
-pub(crate) fn deciding<'a>(
-    state: &'a State,
-    check: &str,
-) -> impl Iterator<Item = &'a AssignmentRecord> {
-    let all_count = bugs::is_active(Bug::SickProbersBlockQuorum);
-    let open = assign::of_check(state, check).filter(|a| a.until_us == 0);
-    open.filter(move |a| all_count || !a.stale && is_witness(state, &a.prober))
-}
-
 /// Updates the verdict of a check after a change that was observed at `seen_at_us`.
 pub(crate) fn update(state: &mut State, check: &str, seen_at_us: i64, clock_error_us: u64) {
+    voting::update(state, check);
     let Some(record) = state.checks.get(check) else { return };
     let (rule, old) = (rule(state, check), record.verdict());
     let open = || deciding(state, check);
     // A move to another prober says nothing about the target, so it must not change the verdict.
     let voice = |a: &AssignmentRecord| match effective_vote(state, check, &a.prober) {
-        Verdict::Unknown if is_newcomer(state, a, &rule) => old,
+        Verdict::Unknown if is_newcomer(state, a) => old,
         vote => vote,
     };
     let voices: Vec<Verdict> = open().map(voice).collect();
     let is_blind = state.blind_checks.holds(check);
-    let new = if is_blind { Verdict::Unknown } else { from_votes(rule.quorum, &voices) };
+    let panel = Panel::of(state, check);
+    let new = if is_blind {
+        Verdict::Unknown
+    } else if panel.has_zones() {
+        voting::verdict(state, record, &panel)
+    } else {
+        from_votes(rule.quorum, &voices)
+    };
     if old == new {
         return;
     }
-    let down = open().filter(|a| effective_vote(state, check, &a.prober) == Verdict::Down);
-    let down = down.filter_map(|a| state.voters.get(&pair_key(check, &a.prober)));
-    let mut starts: Vec<i64> = down.map(|voter| voter.failing_since_us).collect();
-    starts.sort_unstable();
-    let down = starts.len();
-    let failing_since_us = starts.get(rule.quorum as usize - 1).or(starts.last()).copied();
+    let down = probers_down(state, check).count();
+    let failing_since_us = panel.down_since_us(|_, voter| voter.failing_since_us);
     let (namespace, probe) = (record.namespace.clone(), record.probe.clone());
     let now = state.now();
     // A recovery dates from the first good run, like the end of its outage.
@@ -99,16 +71,6 @@ pub(crate) fn update(state: &mut State, check: &str, seen_at_us: i64, clock_erro
         probers: voices.len(),
     };
     state.record_fact(fact);
-}
-
-/// Whether a working prober has had a check too briefly for a vote. This ends with its first missed
-/// run, or after enough runs for a streak.
-fn is_newcomer(state: &State, a: &AssignmentRecord, rule: &VerdictRule) -> bool {
-    let runs_max = u64::from(rule.down_after) + u64::from(rule.recover_after) - 1;
-    a.prober != assign::JOB
-        && is_trusted(state, &a.prober)
-        && a.missed.is_empty()
-        && a.good + a.bad < runs_max
 }
 
 /// Whether all probers of a check have results but no vote, because good and bad runs alternate.
@@ -168,8 +130,7 @@ pub fn findings(state: &State, check: &str) -> Vec<Finding> {
         .unwrap_or("zone");
     let mut found = Vec::new();
     let (mut down, mut up_zones, mut down_zones) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
-    let assigned: BTreeSet<&String> =
-        assign::of_check(state, check).filter(|a| a.until_us == 0).map(|a| &a.prober).collect();
+    let assigned: BTreeSet<&String> = counting(state, check).map(|a| &a.prober).collect();
     for prober in assigned.into_iter().filter_map(|name| state.probers.get(name)) {
         let zone = prober.labels.get(spread_by).cloned().unwrap_or_default();
         // The votes turn one after the other when an outage begins or ends. That is not a broken
@@ -198,57 +159,4 @@ pub fn findings(state: &State, check: &str) -> Vec<Finding> {
         found.insert(0, Finding::PathBroken { zones, probers: down });
     }
     found
-}
-
-/// Whether the runs of a prober count now: it is neither absent nor sick. The job of a push check
-/// always counts.
-pub(crate) fn is_trusted(state: &State, prober: &str) -> bool {
-    prober == assign::JOB || state.probers.get(prober).is_some_and(|p| p.alive && !p.sick)
-}
-
-/// Whether the past runs of a prober count: it may be absent, but is not sick.
-pub(crate) fn is_witness(state: &State, prober: &str) -> bool {
-    prober == assign::JOB || state.probers.get(prober).is_some_and(|p| !p.sick)
-}
-
-/// The probers that say that a check is down.
-pub(crate) fn probers_down<'a>(
-    state: &'a State,
-    check: &'a str,
-) -> impl Iterator<Item = (&'a AssignmentRecord, &'a VoterRecord)> {
-    assign::of_check(state, check)
-        .filter(|a| a.until_us == 0)
-        .filter(|a| effective_vote(state, check, &a.prober) == Verdict::Down)
-        .filter_map(|a| Some((a, state.voters.get(&pair_key(check, &a.prober))?)))
-}
-
-/// The vote of an assigned prober. An absent or sick prober abstains.
-pub(crate) fn effective_vote(state: &State, check: &str, prober: &str) -> Verdict {
-    let trusted = is_trusted(state, prober);
-    let voter = state.voters.get(&pair_key(check, prober)).filter(|_| trusted);
-    voter.map_or(Verdict::Unknown, |v| v.voice())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use Verdict::{Down, Unknown, Up};
-
-    #[test]
-    fn verdict_needs_a_quorum_of_votes() {
-        let cases: &[(u32, &[Verdict], Verdict)] = &[
-            (2, &[Up, Up, Up], Up),
-            (2, &[Up, Up, Down], Up),
-            (2, &[Up, Down, Down], Down),
-            (2, &[Unknown, Unknown, Up], Unknown),
-            (2, &[Unknown, Up, Down], Up),
-            (2, &[Up], Up),
-            (2, &[Down], Down),
-            (1, &[Up, Down], Down),
-            (2, &[], Unknown),
-        ];
-        for (quorum, voices, expected) in cases {
-            assert_eq!(from_votes(*quorum, voices), *expected, "{quorum} of {voices:?}");
-        }
-    }
 }

@@ -12,6 +12,7 @@ use prost::Message;
 
 use super::assign::{self, SlotSpan};
 pub(crate) use super::recency::LATE_US;
+use super::zones::record;
 use super::{failures, recency, verdict, witnesses};
 use crate::state::State;
 use crate::{number_key, pair_key, pair_prefix};
@@ -71,8 +72,8 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
         state.current.ended_failures.push((a.check.clone(), absence));
     }
     if next == before || last_n < first_timely || is_stale {
-        if before == Verdict::Unknown {
-            // The time in which a new prober upholds the verdict may be over.
+        if before == Verdict::Unknown || before == Verdict::Down && is_outvoted(state, &a.check) {
+            // The time in which a new prober upholds the verdict may be over, or a zone's excuse.
             verdict::update(state, &a.check, state.now(), 0);
         }
         return;
@@ -84,6 +85,14 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
         (span.first_n + u64::from(after.saturating_sub(1))).clamp(first_timely.min(last_n), last_n);
     let seen_at_us = assign::ended_at(a, row, turned_n, (turned_n + 1).min(end_n));
     verdict::update(state, &a.check, seen_at_us, row.map_or(0, |r| r.clock_error_us));
+}
+
+/// Whether a check with several zones is not down.
+fn is_outvoted(state: &State, check: &str) -> bool {
+    state
+        .checks
+        .get(check)
+        .is_some_and(|c| c.verdict() != Verdict::Down && record::all(c).len() > 1)
 }
 
 /// Keeps and returns the period of the missed runs that end before the slot `end_n`.

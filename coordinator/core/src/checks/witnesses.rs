@@ -18,6 +18,7 @@ use probity_proto::v1::*;
 
 use super::assign::{self, SlotSpan};
 use super::verdict;
+use super::zones::panel::{Panel, Pattern};
 use crate::pair_key;
 use crate::state::State;
 
@@ -40,13 +41,14 @@ pub(crate) fn before_move(state: &mut State, check: &str, ending: &[u64]) {
         let is_silent = state.probers.get(&a.prober).is_some_and(|prober| !prober.alive);
         is_silent && unreported_us(a) < now || is_late(state, a, a.next_n)
     };
-    let open = || assign::of_check(state, check).filter(|a| a.until_us == 0);
+    let open = || verdict::counting(state, check);
     let Some(from_us) = open().filter(|a| is_behind(a)).map(unreported_us).min() else { return };
     // A prober that loses the check while it is behind may never report.
     let stays = |a: &&AssignmentRecord| !(ending.contains(&a.id) && is_behind(a));
     let witnesses = open().filter(|a| a.from_us <= from_us).filter(stays);
     let probers: Vec<String> = witnesses.map(|a| a.prober.clone()).collect();
-    if probers.len() >= verdict::rule(state, check).quorum as usize {
+    let names: Vec<&str> = probers.iter().map(String::as_str).collect();
+    if Panel::of(state, check).is_enough(Pattern::Scattered, &names) {
         return;
     }
     let Some(record) = state.checks.get_mut(check) else { return };

@@ -12,7 +12,7 @@ use probity_proto::v1::*;
 use super::records::{self, doubt};
 use super::stages::Turn;
 use super::{commands, ending, modes};
-use crate::checks::{self, assign, verdict};
+use crate::checks::{self, verdict};
 use crate::state::State;
 use crate::state::facts::Fact;
 use crate::table::{Key, Record, path_key};
@@ -102,7 +102,7 @@ fn begin(state: &mut State, mut drill: DrillRecord) {
     let all = || checks::records_of_probe(state, &drill.namespace, &drill.probe);
     let check = all().find(|check| check.verdict() == Verdict::Up).or_else(|| all().next());
     let CheckRecord { check, spec, thresholds_us, .. } = check.cloned().unwrap_or_default();
-    let open = assign::of_check(state, &check).filter(|a| a.until_us == 0);
+    let open = verdict::counting(state, &check);
     drill.probers = open.take(PROBERS_MAX + 1).map(|a| a.prober.clone()).collect();
     drill.probers.sort();
     drill.check = check;

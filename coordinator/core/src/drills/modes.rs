@@ -10,9 +10,9 @@ use probity_proto::v1::*;
 use probity_proto::{ResourceKind, drill_mode};
 
 use super::records::{mode_name, zone_of};
+use crate::fleet::last_release::sickness::would_be_sick;
 use crate::fleet::placement::is_one_host;
-use crate::fleet::prober_health::would_be_sick;
-use crate::state::{State, resource_key};
+use crate::state::{Rule, State, resource_key};
 
 /// Gives a drill its findings, and the goals of its probe.
 pub(super) fn choose(state: &State, drill: &mut DrillRecord, spec: &CheckSpec) {
@@ -75,7 +75,7 @@ fn one_zone(state: &State, drill: &DrillRecord, spec: &CheckSpec) -> Option<Dril
     }
     let is_discarded = |(zone, probers): &(&&String, &Vec<&String>)| {
         let is_cut = |prober: &str| zone_of(state, &drill.check, prober) == Some(zone);
-        probers.iter().all(|p| would_be_sick(state, p, is_cut))
+        !state.follows(Rule::Zones) && probers.iter().all(|p| would_be_sick(state, p, is_cut))
     };
     let mut outage = drill.findings.iter().find(|f| f.mode() == drill_mode::outage(spec))?.clone();
     let discarded = zones.iter().find(is_discarded);

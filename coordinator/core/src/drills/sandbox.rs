@@ -7,10 +7,12 @@
 use probity_proto::slots::Schedule;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
+use probity_proto::zone;
 
 use super::records;
 use crate::alerting::conditions::{probe_alerts, slo_alerts};
 use crate::checks::assign;
+use crate::checks::zones::record;
 use crate::fleet::rows;
 use crate::slo::{layout, ledger, policy};
 use crate::state::{CurrentCommand, State};
@@ -32,7 +34,11 @@ impl Sandbox {
         }
         let original = real.checks.get(&drill.check).cloned().unwrap_or_default();
         let timeout_us = original.spec.as_ref().map_or(0, |spec| spec.timeout_us);
-        let check = CheckRecord { spec: None, verdict: Verdict::Up as i32, ..original };
+        let mut check = CheckRecord { spec: None, verdict: Verdict::Up as i32, ..original };
+        for zone in check.zones.iter_mut().flat_map(|zones| &mut zones.all) {
+            zone.set_vote(ZoneVote::Works);
+            zone.failing_since_us = 0;
+        }
         for (id, a) in (1..).zip(&copy.assignments) {
             let (prober, interval_us) = (a.prober.clone(), check.interval_us.max(1));
             let phase_us = phase_us(drill, copy, &prober, interval_us);
@@ -53,7 +59,8 @@ impl Sandbox {
             state.index.add(&assignment);
             state.assignments.put(assignment);
             let (name, check, voice) = (prober.clone(), check.check.clone(), Verdict::Up as i32);
-            state.put_prober(ProberRecord { name, alive: true, ..ProberRecord::default() });
+            let labels = [(zone::LABEL.to_owned(), record::zone_of(real, &name).to_owned())].into();
+            state.put_prober(ProberRecord { name, labels, alive: true, ..ProberRecord::default() });
             state.voters.put(VoterRecord { check, prober, voice, ..VoterRecord::default() });
         }
         state.checks.put(check);

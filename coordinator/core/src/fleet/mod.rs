@@ -5,15 +5,19 @@
 //! When a prober falls silent, the same command moves its checks to other suitable probers. If none
 //! is suitable, the silent prober keeps its assignments. It might still be running them (rule R9).
 //! If not, it reports the gap when it comes back. Either way, each slot is accounted for (rule R1).
+//! The last prober of a zone keeps its checks for a minute, so that a short cut changes nothing.
 //!
 //! A prober that comes back must stay alive for a while before it gets checks again. The wait grows
-//! each time the prober drops out. The prober does not wait if no other prober can take checks.
+//! each time the prober drops out. It does not wait for a check that lacks probers.
 //!
 //! A restart of the whole fleet is a special case: no prober has to wait. Once one prober is back,
 //! the others have a short time to reconnect and keep their assignments.
 
 pub mod blindness;
+mod choice;
 pub(crate) mod closing;
+mod comparison;
+pub(crate) mod last_release;
 pub(crate) mod lost_slots;
 pub mod placement;
 pub(crate) mod prober_health;
@@ -21,12 +25,16 @@ pub mod push;
 pub(crate) mod rebalance;
 pub mod rows;
 pub mod runner_notes;
+mod silent_tickets;
+mod standings;
 pub mod trials;
+mod unanswered;
 
 use std::collections::BTreeSet;
 
-use probity_proto::v1::alert_evidence::{ProberSilent, Problem};
+use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
+use probity_proto::zone;
 
 use crate::alerting::built_in::{self, BuiltInAlert};
 use crate::checks::{assign, votes};
@@ -36,7 +44,7 @@ use crate::refusal::refused;
 use crate::state::presence::{
     FORGET_AFTER_US, UNTIL_ANY_RETURNS, eligible, forget_at, keeps_checks, silent_alert_at,
 };
-use crate::state::{State, events};
+use crate::state::{Rule, State, events, hosts};
 
 /// When a silent prober comes back, it must stay alive this long before it gets checks again. The
 /// wait doubles each time the prober drops out and comes back, up to `RETURN_MAX_US`.
@@ -47,6 +55,8 @@ const RETURN_US: i64 = 30 * 1_000_000;
 /// Upper limit on the time that a returning prober must stay alive before checks are assigned to it
 /// again. That time starts at `RETURN_US`, and doubles whenever the prober drops out again.
 const RETURN_MAX_US: i64 = 600 * 1_000_000;
+/// A zone that has been silent for this long is not heard any more. A restart takes less time.
+const AWAITED_US: i64 = 60 * 1_000_000;
 /// The cluster counts how often each prober drops out and comes back ("flaps"). That count is reset
 /// to zero if the prober stays alive this long.
 const FLAPS_RESET_US: i64 = 600 * 1_000_000;
@@ -81,12 +91,16 @@ pub(crate) fn apply_due_changes(state: &mut State, before: i64) {
     for prober in
         turned.iter().filter_map(|name| state.probers.get(name).cloned()).collect::<Vec<_>>()
     {
-        if passed(if prober.alive { prober.eligible_at_us } else { prober.kept_until_us }) {
+        if passed(if prober.alive { prober.eligible_at_us } else { prober.kept_until_us })
+            || !prober.alive && passed(prober.awaited_until_us)
+        {
             placed.push(prober.name.clone());
         }
+        if !prober.alive && passed(prober.awaited_until_us) {
+            votes::abstain(state, &prober.name);
+        }
         if !prober.alive && passed(silent_alert_at(&prober)) {
-            let problem = Problem::ProberSilent(ProberSilent { since_us: prober.since_us });
-            built_in::open(state, BuiltInAlert::ProberSilent { prober: &prober.name }, problem);
+            silent_tickets::open(state, &prober);
         }
         if !prober.alive && passed(forget_at(&prober)) {
             forget(state, prober);
@@ -122,9 +136,17 @@ fn forget(state: &mut State, prober: ProberRecord) {
     );
 }
 
+fn is_zone_silent(state: &State, prober: &ProberRecord) -> bool {
+    state.probers.iter().all(|other| !other.alive || zone::of(other) != zone::of(prober))
+}
+
 fn drop_record(state: &mut State, name: &str) {
     if let Some(old) = state.probers.remove(name) {
         state.index.remove_prober(&old);
+        // A silent zone has left its votes in checks that it no longer runs.
+        if state.follows(Rule::Zones) && is_zone_silent(state, &old) {
+            rebalance::place_all(state);
+        }
         let ProberRecord { name, spool_id, last_sequence, retired_spools, .. } = old;
         state.departed.put(DepartedProberRecord {
             name,
@@ -217,6 +239,9 @@ pub(crate) fn change(state: &mut State, op: &FleetChange) {
         let old = state.probers.get(&hello.name);
         let same = |p: &ProberRecord| {
             p.labels == hello.labels
+                && (!state.follows(Rule::Zones)
+                    || zone::is_for_faults_only(p)
+                        == hello.capabilities.iter().any(|c| c.name == zone::FAULTS_ONLY))
                 && offers::usable(&p.capabilities).eq(offers::usable(&hello.capabilities))
                 && ranking::needed_capabilities(&p.capabilities)
                     == ranking::needed_capabilities(&hello.capabilities)
@@ -265,9 +290,13 @@ fn mark_silent(state: &mut State, name: &str, moved: &mut BTreeSet<String>) {
     prober.alive = false;
     prober.since_us = now;
     prober.forget_at_us = now.saturating_add(FORGET_AFTER_US);
+    if hosts::has_zones(state) && !bugs::is_active(Bug::ReturningProberWaits) {
+        prober.awaited_until_us = now + AWAITED_US;
+    } else {
+        votes::abstain(state, name);
+    }
     state.put_prober(prober);
     moved.extend(open_checks(state, name));
-    votes::abstain(state, name);
     events::record(state, "prober", "", &format!("Prober/{name}"), "is silent".to_owned());
 }
 
@@ -287,6 +316,7 @@ fn join(state: &mut State, hello: &ProberHello) {
         version: hello.version.clone(),
         alive: true,
         kept_until_us: 0,
+        awaited_until_us: 0,
         ..known.clone().unwrap_or_default()
     };
     let message = match known {
@@ -294,7 +324,8 @@ fn join(state: &mut State, hello: &ProberHello) {
         Some(old) => {
             prober.since_us = now;
             // No wait if the prober has kept its checks, or if no other prober can run them.
-            if others && !keeps_checks(&old, now) {
+            let is_awaited = now < old.awaited_until_us && is_zone_silent(state, &old);
+            if others && !keeps_checks(&old, now) && !is_awaited {
                 prober.flaps = old.flaps.saturating_add(1);
                 let wait =
                     RETURN_US.saturating_mul(1 << (prober.flaps - 1).min(10)).min(RETURN_MAX_US);

@@ -9,8 +9,6 @@
 //! hundreds of batches would again take too long.
 //!
 //! Architecture invariant: only the replicated state decides how far a command advances the pass.
-//! `state.placed` caches how the probers rank for each check. This cache is not replicated, so a
-//! coordinator may lack it. It saves work and never changes a result.
 
 use probity_proto::bugs;
 use probity_proto::v1::PlacementPassRecord;
@@ -19,17 +17,15 @@ use super::blindness;
 use super::placement::{self, Fleet};
 use super::push;
 use crate::checks::verdict;
-use crate::ranking::Candidate;
-use crate::state::State;
+
+use crate::state::{Rule, State};
 
 /// Maximum number of checks that one command places: about 50 ms of work.
 const PLACED_PER_COMMAND: usize = 1_000;
 /// Maximum number of checks that one command examines to see whether they need different probers.
-/// Examining a check is usually quick, thanks to a cache. But a coordinator without this cache must
-/// run the slow, full placement for each check.
+/// Most of them keep their probers, which takes less work.
 const EXAMINED_PER_COMMAND: usize = 2_000;
-/// Maximum number of new probers that placement compares, one by one, with each check's current
-/// probers. If more probers join, it is cheaper to place every check from scratch.
+/// If more probers join at once, each examined check counts as placed.
 const COMPARED_NEWCOMERS_MAX: usize = 16;
 /// If more than an eighth of the probers are new, every check is placed from scratch. Most checks
 /// would get different probers anyway.
@@ -49,6 +45,18 @@ pub(crate) fn place_or_defer(state: &mut State, fleet: &Fleet, check: &str) {
     }
     if state.passes.get("").is_none_or(|p| !p.owed || p.wrapped || p.after != p.until) {
         extend_pass(state, |pass| pass.owed = true);
+    }
+}
+
+/// Places the checks whose runs have shown that they may need other probers.
+pub(crate) fn follow_runs(state: &mut State) {
+    let checks = std::mem::take(&mut state.current.misplaced);
+    if checks.is_empty() {
+        return;
+    }
+    let fleet = Fleet::of(state);
+    for check in &checks {
+        place_or_defer(state, &fleet, check);
     }
 }
 
@@ -88,9 +96,9 @@ pub(crate) fn continue_rebalance(state: &mut State) {
         return;
     };
     let fleet = Fleet::of(state);
-    let new: Vec<&Candidate> = fleet.eligible_among(&pass.newcomers);
+
     let many_newcomers = pass.newcomers.len() > COMPARED_NEWCOMERS_MAX
-        || pass.newcomers.len() * bugs::batch_size(PLACE_ALL_SHARE) > fleet.len();
+        || pass.newcomers.len() * bugs::batch_size(PLACE_ALL_SHARE) > fleet.ready();
     let all = pass.everything || many_newcomers;
     let (mut placements_left, mut examinations_left) = (
         bugs::batch_size(PLACED_PER_COMMAND).saturating_sub(state.current.placed_now),
@@ -98,7 +106,7 @@ pub(crate) fn continue_rebalance(state: &mut State) {
     );
     let mut to_place = Vec::new();
     let mut finished = true;
-    let mut scores = placement::scores_after(state, &pass.after);
+
     for record in
         state.checks.after(&pass.after).take_while(|c| !pass.wrapped || c.check <= pass.until)
     {
@@ -110,7 +118,7 @@ pub(crate) fn continue_rebalance(state: &mut State) {
         examinations_left -= 1;
         let due = all || pass.owed && record.unsettled;
         placements_left -= usize::from(due);
-        if due || !pass.newcomers.is_empty() && scores.may_want(check, &new) {
+        if due || !pass.newcomers.is_empty() {
             to_place.push((check.clone(), due));
         }
         pass.after.clone_from(check);
@@ -129,7 +137,7 @@ pub(crate) fn continue_rebalance(state: &mut State) {
     }
 }
 
-/// Unless the placement `is_due`, a member with the cache may skip this call.
+/// Unless the placement `is_due`, the last release leaves a check alone that keeps its probers.
 fn place_now(state: &mut State, fleet: &Fleet, check: &str, is_due: bool) {
     if state.checks.get(check).is_some_and(|c| c.unsettled)
         && let Some(check) = state.checks.get_mut(check)
@@ -140,8 +148,9 @@ fn place_now(state: &mut State, fleet: &Fleet, check: &str, is_due: bool) {
         Some(_) => push::follow_check(state, check),
         None => {
             let has_moved = placement::place(state, fleet, check);
-            // Blindness depends on the time, so all members must examine the same checks.
-            if !has_moved && !is_due {
+
+            // A prober that has kept its check through a silence votes again.
+            if !has_moved && !is_due && !state.follows(Rule::Zones) {
                 return;
             }
         }

@@ -13,12 +13,13 @@ use probity_proto::reason::{self, Class};
 use probity_proto::v1::*;
 use prost::Message;
 
-use super::{blindness, closing, prober_health};
+use super::{blindness, closing, prober_health, standings};
 use crate::alerting::alerts::observations;
 use crate::alerting::conditions::{firing, probe_alerts};
 use crate::alerting::outages;
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::looks;
+use crate::checks::zones::learning;
 use crate::checks::{recency, votes};
 use crate::gameday::run_evidence;
 use crate::state::State;
@@ -153,8 +154,12 @@ pub(crate) fn count_row(state: &mut State, row: &ReportRow) -> bool {
         assign::update(state, a.id, |a| a.retried += row.retried.min(added));
     }
     votes::keep_details(state, &a, row);
-    probe_alerts::on_details(state, &a, row);
-    if looks::keep(state, &a, row) {
+    let stored = state.assignments.get(&number_key(a.id));
+    let counts = stored.is_some_and(|a| a.standing() == Standing::Counts);
+    if counts {
+        probe_alerts::on_details(state, &a, row);
+    }
+    if counts && looks::keep(state, &a, row) {
         probe_alerts::on_look(state, &a.check);
         firing::on_look(state, &a.check);
     }
@@ -281,6 +286,14 @@ fn count_as(
         return;
     }
     let (first_n, count) = (slots.start, slots.end - slots.start);
+    let span =
+        SlotSpan { assignment: a, first_n, count, reason, slower_than: reported.slower_than };
+    standings::on_slots(state, &span);
+    // The vote uses the reported reason even while the prober is sick. This is how a recovery is
+    // noticed.
+    let for_vote = learning::as_counted(state, SlotSpan { reason: reported.reason, ..span });
+    let span = learning::as_counted(state, span);
+    let reason = span.reason;
     assign::update(state, a.id, |a| {
         a.next_n = a.next_n.max(slots.end);
         match reason.class() {
@@ -292,14 +305,16 @@ fn count_as(
             Class::Missed => *a.missed.entry(reason as u32).or_default() += count,
         }
     });
-    let span =
-        SlotSpan { assignment: a, first_n, count, reason, slower_than: reported.slower_than };
+
     recency::on_slots(state, &span);
-    for (episode, class) in slo::ledger::on_slots(state, &span) {
-        observations::count_runs(state, &episode, &span, class);
-    }
     history::on_slots(state, &span, reported.row);
-    run_evidence::on_slots(state, &span, reported.row);
+    // Runs that nobody awaits must not make a budget or a game day look uncertain.
+    if a.standing() != Standing::Excluded || reason.class() != Class::Missed {
+        for (episode, class) in slo::ledger::on_slots(state, &span) {
+            observations::count_runs(state, &episode, &span, class);
+        }
+        run_evidence::on_slots(state, &span, reported.row);
+    }
     probe_alerts::on_slots(state, &span);
     outages::results::on_slots(state, &span);
     assign::record_late_slots(state, &span, false);
@@ -311,9 +326,10 @@ fn count_as(
         let (check, prober) = (a.check.clone(), a.prober.clone());
         state.record_fact(Fact::BadRun { check, prober, ended, reason });
     }
-    // The vote uses the reported reason even while the prober is sick. This is how a recovery is
-    // noticed.
-    votes::on_slots(state, &SlotSpan { reason: reported.reason, ..span }, reported.row);
+    votes::on_slots(state, &for_vote, reported.row);
+    if reason == Reason::ProberSick {
+        prober_health::on_slots(state, &for_vote);
+    }
     if reason.class() != Class::Missed && blindness::is_blind(state, &a.check) {
         blindness::update(state, &a.check);
     }

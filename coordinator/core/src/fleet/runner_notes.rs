@@ -37,7 +37,8 @@ pub fn of_change(state: &State, change: &Change<'_>) -> Vec<Note> {
     if change.puts.iter().all(|resource| need(resource).is_none()) {
         return Vec::new();
     }
-    let probers: Vec<_> = state.probers.iter().filter(|p| p.alive).map(Candidate::of).collect();
+    let probers: Vec<_> =
+        state.probers.iter().filter(|p| p.alive).map(|p| Candidate::of(p, state.now())).collect();
     let mut loads: BTreeMap<(&str, &str), u64> = BTreeMap::new();
     let probes = After { state, change }.with_prefix(&key::prefix(&[ResourceKind::Probe.name()]));
     for demand in probes.filter_map(|probe| demand(state, &probers, probe)) {

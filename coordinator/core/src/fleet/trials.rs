@@ -8,10 +8,11 @@ use probity_proto::lower;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use super::placement::explain_unplaceable;
+use super::choice;
+use super::placement::{Fleet, explain_unplaceable};
 use crate::bounds::TRIAL_RUNS_MAX;
 use crate::checks;
-use crate::ranking::{Candidate, choose};
+
 use crate::state::{State, audit};
 
 /// The runs of one trial.
@@ -76,16 +77,20 @@ pub fn plan(state: &State, probe: &Resource) -> Result<Plan, String> {
 
 /// Returns the probers for a trial of a check, best match first, or why there is none.
 pub fn probers(state: &State, check: &str, placement: &Placement) -> Result<Vec<String>, String> {
-    let takes_trials = |prober: &&ProberRecord| {
+    let takes_trials = |prober: &ProberRecord| {
         prober.alive && prober.capabilities.iter().any(|c| c.name == TRIAL_CAPABILITY)
     };
-    let able: Vec<_> = state.probers.iter().filter(takes_trials).map(Candidate::of).collect();
-    let chosen = choose(check, placement, &able);
+    let mut able = Fleet::of(state).0;
+    able.retain(|prober| state.probers.get(&prober.name).is_some_and(takes_trials));
+    let stored = state.checks.get(check).cloned().unwrap_or_default();
+    let check =
+        CheckRecord { check: check.to_owned(), placement: Some(placement.clone()), ..stored };
+    let chosen = choice::choose(&able, &check, &[]).probers;
     if chosen.is_empty() {
         let otherwise = "its probers are not connected, or need an upgrade";
         return Err(explain_unplaceable(state, placement).unwrap_or_else(|| otherwise.to_owned()));
     }
-    Ok(chosen)
+    Ok(chosen.into_iter().map(|prober| prober.name.clone()).collect())
 }
 
 pub(crate) fn record(state: &mut State, command: &Command, op: &RecordTrial) {

@@ -13,6 +13,7 @@ use probity_proto::v1::*;
 
 use super::clocks::{self, Clock};
 use super::{readings, streaks};
+use crate::checks::zones::panel::{Panel, Pattern};
 use crate::checks::{self, assign, verdict};
 use crate::state::State;
 
@@ -66,10 +67,12 @@ fn of_check(
 ) -> DownTime {
     streaks.sort_by_key(|streak| (&streak.prober, streak.from_us));
     let rule = verdict::rule(state, check);
+    let panel = Panel::of(state, check);
+    let is_enough = |failing: &[&str]| panel.is_enough(Pattern::Lasting, failing);
     let Some(record) = state.checks.get(check) else {
         // The outage of a target ends with its removal.
         let end_us = streaks.iter().map(|s| s.until_us).max().unwrap_or(0).min(clock.until_us);
-        let mut found = add_up(&streaks, rule, 0, clock.ordered_us..end_us);
+        let mut found = add_up(&streaks, rule, is_enough, 0, clock.ordered_us..end_us);
         found.outages.iter_mut().for_each(|outage| outage.end = outage.end.min(end_us));
         return found;
     };
@@ -82,26 +85,26 @@ fn of_check(
     let run_us = record.spec.as_ref().map_or(0, CheckSpec::longest_us) as i64;
     let end_us = end_us.max(clock.until_us.min(state.now() - run_us - readings::REPORT_US));
     let start_us = clock.ordered_us.max(record.created_at_us);
-    add_up(&streaks, rule, record.interval_us as i64, start_us..end_us)
+    add_up(&streaks, rule, is_enough, record.interval_us as i64, start_us..end_us)
 }
 
 /// `streaks` are sorted by prober and time.
 fn add_up(
     streaks: &[&RunStreak],
     rule: VerdictRule,
+    is_enough: impl Fn(&[&str]) -> bool,
     interval_us: i64,
     time: Range<i64>,
 ) -> DownTime {
-    // At each time: the changes in the numbers of probers that have a run, and that fail.
-    let mut changes: BTreeMap<i64, (i64, i64)> = [(time.end, (0, 0))].into();
-    let mut count = |from_us: i64, until_us: i64, failing: i64| {
-        for (at_us, sign) in [(from_us, 1), (until_us, -1)] {
-            let change = changes.entry(at_us.max(time.start).min(time.end)).or_default();
-            change.0 += sign;
-            change.1 += sign * failing;
-        }
-    };
+    // At each time: the changes in whether a prober has a run, and in whether it fails.
+    let mut changes: BTreeMap<i64, Vec<(&str, i64, i64)>> = [(time.end, Vec::new())].into();
     for own in streaks.chunk_by(|a, b| a.prober == b.prober) {
+        let mut count = |from_us: i64, until_us: i64, failing: i64| {
+            for (at_us, sign) in [(from_us, 1), (until_us, -1)] {
+                let at_us = at_us.max(time.start).min(time.end);
+                changes.entry(at_us).or_default().push((&own[0].prober, sign, sign * failing));
+            }
+        };
         // The run before this one is older than the game day, which has begun with the probe up.
         if own[0].from_us <= time.start + interval_us {
             count(i64::MIN, own[0].from_us, 0);
@@ -119,15 +122,20 @@ fn add_up(
         }
     }
     let mut found = DownTime::default();
-    let (mut seeing, mut failing) = (0, 0);
+    let mut seeing = 0;
+    let mut failures: BTreeMap<&str, i64> = BTreeMap::new();
     for ((at_us, change), next_us) in changes.iter().zip(changes.keys().skip(1)) {
-        seeing += change.0;
-        failing += change.1;
+        for (prober, sees, fails) in change {
+            seeing += sees;
+            *failures.entry(prober).or_default() += fails;
+        }
+        let failing =
+            Vec::from_iter(failures.iter().filter(|(_, n)| **n > 0).map(|(prober, _)| *prober));
         let length_us = next_us.abs_diff(*at_us);
         let open = found.outages.last_mut().filter(|outage| outage.end == i64::MAX);
         if seeing == 0 {
             found.at_worst_us += length_us;
-        } else if failing >= seeing.min(rule.quorum.into()) {
+        } else if failures.values().sum::<i64>() >= seeing || is_enough(&failing) {
             found.down_us += length_us;
             found.at_worst_us += length_us;
             if open.is_none() {
@@ -208,7 +216,7 @@ mod tests {
             }
         }
         let rule = VerdictRule { quorum: 2, down_after: 2, recover_after: 2 };
-        let found = add_up(&Vec::from_iter(&streaks), rule, 1, 0..8);
+        let found = add_up(&Vec::from_iter(&streaks), rule, |failing| failing.len() >= 2, 1, 0..8);
         (found.down_us, found.at_worst_us, found.is_over())
     }
 

@@ -88,15 +88,3 @@ pub fn unknown_alerts(
     });
     ambiguous.chain(named.into_iter().filter_map(problem)).collect()
 }
-
-/// Splits an address or a URL.
-pub(super) fn host_and_port(target: &str) -> (&str, Option<&str>) {
-    let (scheme, rest) = target.trim().split_once("://").unwrap_or(("", target.trim()));
-    let authority = rest.split(['/', '?']).next().unwrap_or_default();
-    match (authority.rsplit_once(':'), scheme) {
-        (Some((host, port)), _) if !port.ends_with(']') => (host, Some(port)),
-        (_, "http") => (authority, Some("80")),
-        (_, "https") => (authority, Some("443")),
-        _ => (authority, None),
-    }
-}

@@ -11,6 +11,7 @@ use probity_proto::{footprint, percent};
 use super::{clocks, conditions, external, judge, metrics, overlap, readiness, report, roles};
 use crate::alerting::conditions::watched;
 use crate::alerting::forecast::reach;
+use crate::checks::zones::excuses::covers_host;
 use crate::checks::{self, assign, verdict};
 use crate::slo;
 use crate::state::{State, slos};
@@ -125,11 +126,6 @@ fn of_roles(state: &State, plan: &GameDayPlan) -> Vec<String> {
 
 /// The probers whose own runs go through a fault on the network of their host.
 fn of_probers_inside(state: &State, plan: &GameDayPlan) -> Vec<String> {
-    let covers_host = |spec: &FaultSpec| {
-        ["network.", "dns.", "http.", "tls."].iter().any(|family| spec.kind.starts_with(family))
-            && spec.kind != "network.watch"
-            && !["pod", "container", "process"].iter().any(|key| spec.params.contains_key(*key))
-    };
     let faults = plan.steps.iter().flat_map(|step| &step.faults);
     let hosts =
         BTreeSet::from_iter(faults.filter(|f| f.spec.iter().any(covers_host)).map(|f| &f.prober));

@@ -10,6 +10,7 @@ use probity_proto::v1::*;
 use super::metrics::Metric;
 use super::{external, names};
 use crate::alerting::alerts::named::named;
+use crate::checks::zones::panel::Panel;
 use crate::checks::{self, assign, verdict};
 use crate::pair_key;
 use crate::state::{State, slos};
@@ -151,8 +152,11 @@ fn combine(
     if checks::push_spec(check).is_some() {
         return of_verdict(check.verdict());
     }
-    let votes: Vec<Verdict> = assign::of_check(state, &check.check)
-        .filter(|a| a.until_us == 0)
+    let panel = Panel::of(state, &check.check);
+    if panel.has_zones() {
+        return of_verdict(panel.tally(vote));
+    }
+    let votes: Vec<Verdict> = verdict::counting(state, &check.check)
         // As for the verdict, the others decide without a sick prober.
         .filter(|a| !is_sick(state, &a.prober))
         .map(|a| if verdict::is_trusted(state, &a.prober) { vote(a) } else { Verdict::Unknown })

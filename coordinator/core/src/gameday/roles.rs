@@ -10,7 +10,8 @@ use probity_proto::lower;
 use probity_proto::v1::*;
 
 use super::timeline::{Event, note};
-use super::{clocks, names, readings};
+use super::{clocks, readings};
+use crate::addresses::host_and_port;
 use crate::checks;
 use crate::state::State;
 use crate::state::facts::Moment;
@@ -68,7 +69,7 @@ fn names_of(check: &CheckRecord, label: &str) -> Vec<String> {
     let address = kind.map(|kind| lower::describe(kind).1).unwrap_or_default();
     let mut found = Vec::new();
     for address in [&check.target_key, &address].into_iter().filter(|text| !text.is_empty()) {
-        let (host, _) = names::host_and_port(address);
+        let (host, _) = host_and_port(address);
         found.push(host.to_owned());
         if host.parse::<IpAddr>().is_err() {
             found.extend(host.split_once('.').map(|(first, _)| first.to_owned()));

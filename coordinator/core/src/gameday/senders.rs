@@ -1,12 +1,10 @@
 //! Tells whether the traffic that a fault has met can all be that of probers.
 
-use std::net::IpAddr;
-
 use probity_proto::lower;
 use probity_proto::v1::*;
 
 use super::faults;
-use super::names::host_and_port;
+use crate::addresses::{host_and_port, ip, is_loopback};
 use crate::checks::verdict;
 use crate::state::State;
 
@@ -61,8 +59,6 @@ fn uses_proxy(state: &State, check: &CheckRecord, proxy: &ProxyInfo) -> bool {
     if port.is_none() || port != own_port || (host, port) == host_and_port(&proxy.upstream) {
         return false;
     }
-    let ip = |host: &str| host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
-    let is_loopback = |host| host == "localhost" || ip(host).is_some_and(|ip| ip.is_loopback());
     let is_running = verdict::deciding(state, &check.check).next().is_some();
     let listens_everywhere = ip(own_host).is_some_and(|ip| ip.is_unspecified());
     // The core cannot look up names, so any name can be one of the proxy's host.

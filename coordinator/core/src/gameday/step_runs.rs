@@ -162,7 +162,7 @@ fn unreported(state: &State, check: &str, time: &Range<i64>) -> u64 {
         let end = schedule.first_at_or_after(time.end).min(assign::last_end_n(a));
         end.saturating_sub(schedule.first_at_or_after(time.start).max(a.next_n))
     };
-    assign::of_check(state, check).map(count).sum()
+    assign::of_check(state, check).filter(|a| a.standing() != Standing::Excluded).map(count).sum()
 }
 
 /// Whether these runs show an outage that was too short for the verdict "down": all runs were bad,

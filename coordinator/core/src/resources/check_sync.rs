@@ -69,6 +69,7 @@ fn put(state: &mut State, fleet: &placement::Fleet, mut new: CheckRecord) {
     }
     match state.checks.get(&new.check) {
         Some(old) => {
+            checks::zones::record::inherit(&mut new, old);
             // A shorter interval must not make the newest result too old at once.
             let waits_anew =
                 new.interval_us < old.interval_us && !blindness::is_blind(state, &new.check);
@@ -125,7 +126,7 @@ fn remove(state: &mut State, check: &str) {
     if let Some(record) = state.checks.remove(check) {
         retire(state, record);
     }
-    state.placed.remove(check);
+
     push::follow_check(state, check);
     votes::drop_unassigned(state, check);
     probe_alerts::forget(state, check);

@@ -118,7 +118,7 @@ fn stale_slots(state: &State, record: &LedgerRecord, slo: &SloSpec, from_us: i64
         let first_n = assign::schedule(a).first_at_or_after(from_us).max(a.next_n);
         assign::end_n(a, state.now()).saturating_sub(first_n)
     };
-    assign::of_probe(state, &record.namespace, &slo.probe).filter(|a| a.stale).map(unreported).sum()
+    ledger::planning(state, &record.namespace, &slo.probe).filter(|a| a.stale).map(unreported).sum()
 }
 
 /// Returns the burn rate, in thousandths, if `bad` of `all` runs are bad.
@@ -445,8 +445,7 @@ pub(crate) fn witnesses(state: &State, namespace: &str, slo: &SloSpec, since: i6
         for a in verdict::deciding(state, &check) {
             found.assigned.insert(a.prober.clone());
             let voter = state.voters.get(&crate::pair_key(&check, &a.prober));
-            let was_slow = |v| last_slow_us(a, v, slo) >= Some(since);
-            if voter.is_some_and(|v| v.last_bad_at_us >= since || was_slow(v)) {
+            if voter.is_some_and(|voter| has_failed(a, voter, slo, since)) {
                 found.bad.insert(a.prober.clone());
                 fails = true;
             }
@@ -465,4 +464,14 @@ fn last_slow_us(a: &AssignmentRecord, voter: &VoterRecord, slo: &SloSpec) -> Opt
     let slow = voter.recent.iter().rposition(|run| run.slower_than as usize > limit)?;
     let later: u64 = voter.recent[slow + 1..].iter().map(|run| u64::from(run.count)).sum();
     Some(voter.last_at_us - (later * a.interval_us) as i64)
+}
+
+/// Whether a prober has had a run since `since_us` that is bad for the SLO.
+pub(crate) fn has_failed(
+    a: &AssignmentRecord,
+    voter: &VoterRecord,
+    slo: &SloSpec,
+    since_us: i64,
+) -> bool {
+    voter.last_bad_at_us >= since_us || last_slow_us(a, voter, slo) >= Some(since_us)
 }

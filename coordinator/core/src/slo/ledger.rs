@@ -13,7 +13,8 @@
 //! maintenance raises the burn rate.
 //!
 //! A ledger counts all checks of its probe, even the checks of removed targets. The probe's own
-//! totals ([`crate::checks::account`]) include those checks too, so the two always agree.
+//! totals ([`crate::checks::account`]) include those checks too, so the two agree, except for
+//! the missed runs of zones that do not count.
 
 use std::ops::Range;
 
@@ -194,6 +195,15 @@ pub(crate) fn materialize_check(state: &mut State, check: &str) {
     }
 }
 
+/// The assignments of a probe whose slots a ledger counts as planned.
+pub(crate) fn planning<'a>(
+    state: &'a State,
+    namespace: &str,
+    probe: &str,
+) -> impl Iterator<Item = &'a AssignmentRecord> + use<'a> {
+    assign::of_probe(state, namespace, probe).filter(|a| a.standing() != Standing::Excluded)
+}
+
 /// How often a probe runs on average. The rate is a number of slots (`slots_micro`) divided by a
 /// duration (`time_us`).
 #[derive(Debug, Clone, Copy, Default)]
@@ -216,7 +226,7 @@ pub(crate) fn average_schedule(
     let (from, to) = (ledger.planned_through_us, state.now());
     let (mut slots_micro, mut first, mut last) = (ledger.scheduled_micro, to, from);
     let assigned = || {
-        assign::of_probe(state, &ledger.namespace, probe).filter_map(move |a| {
+        planning(state, &ledger.namespace, probe).filter_map(move |a| {
             let end = if a.until_us == 0 { to } else { a.until_us.min(to) };
             Some((a.from_us.max(from), end, a.interval_us)).filter(|(begin, ..)| *begin < end)
         })
@@ -261,9 +271,10 @@ fn lacks_probers(state: &State, namespace: &str, probe: &str) -> bool {
     let is_short = |check: &CheckRecord| {
         let open = assign::of_check(state, &check.check).filter(|a| a.until_us == 0).count();
         check.placement.as_ref().is_some_and(|placement| open < ranking::prober_count(placement))
+            || open < checks::usual_probers(state, check)
     };
-    checks::records_of_probe(state, namespace, probe).any(is_short)
-        && state.probers.iter().any(|prober| !prober.alive)
+    state.probers.iter().any(|prober| !prober.alive)
+        && checks::records_of_probe(state, namespace, probe).any(is_short)
 }
 
 /// Brings a ledger's `planned` counts up to date. Adds the slots that have become due since the
@@ -275,7 +286,7 @@ pub(crate) fn materialize(state: &mut State, key: &str, namespace: &str, probe: 
     if from >= now {
         return;
     }
-    let ranges: Vec<(Schedule, u64, u64)> = assign::of_probe(state, namespace, probe)
+    let ranges: Vec<(Schedule, u64, u64)> = planning(state, namespace, probe)
         .filter_map(|a| {
             let schedule = assign::schedule(a);
             let first = schedule.first_at_or_after(from).max(a.first_n);

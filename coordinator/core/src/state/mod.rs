@@ -61,6 +61,10 @@ pub(crate) struct CurrentCommand {
     pub(crate) pass_goes_on: bool,
     /// The names of the checks that got a changed vote during this command.
     pub(crate) turned: BTreeSet<String>,
+    /// The checks in which a zone has begun or ceased to fail during this command.
+    pub(crate) zones_turned: BTreeSet<String>,
+    /// The checks whose runs have shown that they may need other probers.
+    pub(crate) misplaced: BTreeSet<String>,
     /// The checks and the times of the streaks of bad runs that ended during this command.
     pub(crate) ended_failures: Vec<(String, std::ops::Range<i64>)>,
     /// Whether this command has opened an episode without the fact that its alert fired.
@@ -111,7 +115,6 @@ macro_rules! state {
             $($(#[$doc])* pub $field: table!(type $record $($guard)?),)*
             pub(crate) index: crate::state::index::Index,
             pub(crate) desired: crate::state::desired_log::Log,
-            pub(crate) placed: std::collections::BTreeMap<String, crate::ranking::CachedScores>,
             /// Temporary data that the early steps of a command leave for its later steps, such as
             /// the checks whose votes changed. It is reset at the start of each command.
             pub(crate) current: CurrentCommand,

@@ -29,8 +29,9 @@ pub(crate) fn keeps_checks(prober: &ProberRecord, now: i64) -> bool {
 /// Returns the times at which something changes for a prober without any new input.
 ///
 /// A live prober has at most one such time: when checks may be assigned to it. An absent prober has
-/// up to three:
+/// up to four:
 ///
+/// - when its zone has been silent for a minute
 /// - when its checks move to other probers
 /// - when an alert about its absence fires
 /// - when its record is deleted
@@ -39,7 +40,13 @@ pub(crate) fn change_times(prober: &ProberRecord) -> impl Iterator<Item = i64> {
     let kept = (!prober.alive && prober.kept_until_us != UNTIL_ANY_RETURNS)
         .then_some(prober.kept_until_us);
     let absent = (!prober.alive).then(|| [silent_alert_at(prober), forget_at(prober)]);
-    eligible.into_iter().chain(kept).chain(absent.into_iter().flatten()).filter(|at| *at > 0)
+    let awaited = (!prober.alive).then_some(prober.awaited_until_us);
+    eligible
+        .into_iter()
+        .chain(kept)
+        .chain(awaited)
+        .chain(absent.into_iter().flatten())
+        .filter(|at| *at > 0)
 }
 
 pub(crate) fn silent_alert_at(prober: &ProberRecord) -> i64 {

@@ -38,4 +38,8 @@ rules! {
     /// Failures that begin together share a key, and a message can wait for further results.
     /// Releases up to 0.3.0 have sent a key for each failure at once, and each needs its resolve.
     OneKeyPerTrouble = 4;
+
+    /// The zone is the unit of placement and of votes. `fleet/last_release/` has the rules that
+    /// this replaces.
+    Zones = 5;
 }

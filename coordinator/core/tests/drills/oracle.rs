@@ -92,7 +92,7 @@ fn real_failure_tells_those_whom_the_drill_names_at_its_time() {
         (vec![plain(), objective(999_000, 500_000)], &[], "shop", 0, Some(DrillGap::Outvoted)),
         (vec![site("web", any_vote)], &[], "shop", 40, None),
         (vec![site("web", any_vote)], &[], "other", 0, Some(DrillGap::NoRoute)),
-        (pair(), &[], "shop", 0, Some(DrillGap::SickProber)),
+        (pair(), &[], "shop", 0, None),
         (vec![site("web", everywhere), site("cart", any_vote)], second, "shop", 0, None),
     ] {
         let prepare = || {

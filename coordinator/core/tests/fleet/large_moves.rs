@@ -127,7 +127,7 @@ fn large_moves_are_split_over_several_commands() {
     fleet.finish_pass("a larger count");
     assert!(fleet.runners().values().all(|runners| runners.len() == 5));
 
-    // Compares one newcomer, on a replica with cached scores and on one without.
+    // Compares one newcomer, on a replica that has restarted and on one that has not.
     fleet.restart();
     fleet.join(63..64);
     fleet.repeat_last_command();

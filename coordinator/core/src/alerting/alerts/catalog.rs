@@ -5,6 +5,7 @@
 
 use probity_proto::severity::{PAGE, TICKET};
 use probity_proto::v1::*;
+use probity_proto::zone;
 
 use crate::alerting::AlertSource::{self, Drills, Fleet, Member, Prober, Scenario, Targets};
 use crate::alerting::alerts::episodes;
@@ -38,6 +39,8 @@ pub(crate) enum BuiltInAlert<'a> {
     StateDiffers { namespace: &'a str, member: &'a str },
     /// An outage was over before it could be reported.
     PastOutage { namespace: &'a str, probe: &'a str },
+    /// Some checks have never worked from a zone, or cannot run there.
+    ZoneNotCounted { namespace: &'a str, zone: &'a str },
 }
 
 /// What identifies a built-in alert, and how urgent it is.
@@ -59,6 +62,9 @@ impl<'a> BuiltInAlert<'a> {
                 (PROBER_NAMESPACE, Prober(prober), ("silent", "ProbityProberSilent"), TICKET)
             }
             Self::Blind { namespace } => (namespace, Fleet, ("blind", "ProbityBlind"), PAGE),
+            Self::ZoneNotCounted { namespace, .. } => {
+                (namespace, Fleet, ("zone-not-counted", "ProbityZoneNotCounted"), TICKET)
+            }
             Self::MemberSilent { namespace, member } => {
                 (namespace, Member(member), ("silent", "ProbityMemberSilent"), TICKET)
             }
@@ -89,7 +95,11 @@ impl<'a> BuiltInAlert<'a> {
     /// All labels of the alert, except those of its probe or scenario.
     pub(crate) fn labels(self) -> Labels {
         let Row { namespace, source, rule, alert_name, severity } = self.row();
-        labels(&[("alertname", alert_name), source.label(), ("rule", rule)], namespace, severity)
+        let mut pairs = vec![("alertname", alert_name), source.label(), ("rule", rule)];
+        if let Self::ZoneNotCounted { zone, .. } = self {
+            pairs.push((zone::LABEL, zone::shown(zone)));
+        }
+        labels(&pairs, namespace, severity)
     }
 
     /// The record of the alert, before it fires.
@@ -167,6 +177,10 @@ pub(crate) fn can_have(namespace: &str, wanted: &Labels) -> bool {
         BuiltInAlert::ProberSick { prober },
         BuiltInAlert::ProberSilent { prober },
         BuiltInAlert::Blind { namespace },
+        BuiltInAlert::ZoneNotCounted {
+            namespace,
+            zone: wanted.get(zone::LABEL).map_or("", String::as_str),
+        },
     ];
     let mut all = of_member(namespace, wanted).chain(of_fleet);
     has_all(&no_quorum_labels(namespace), wanted)

@@ -14,5 +14,6 @@ pub(crate) mod labels;
 pub(crate) mod named;
 pub(crate) mod observations;
 mod permit;
+pub(crate) mod regional;
 mod retention;
 pub(super) mod timeline;

@@ -101,3 +101,15 @@ pub(crate) fn convert_to_facts(
         episode.annotations.remove(&name);
     }
 }
+
+/// Adds a check to the notice about a zone that does not count for it.
+pub(crate) fn add_uncounted_check(state: &mut State, id: &str, example: uncounted_zone::Example) {
+    const NAMED_MAX: usize = 10;
+    let evidence = episodes_mut(state).get_mut(id).and_then(|episode| episode.evidence.as_mut());
+    if let Some(Problem::UncountedZone(told)) = evidence.and_then(|e| e.problem.as_mut()) {
+        told.checks += 1;
+        if told.examples.len() < NAMED_MAX && !told.examples.contains(&example) {
+            told.examples.push(example);
+        }
+    }
+}

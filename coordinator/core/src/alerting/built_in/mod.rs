@@ -6,6 +6,7 @@ mod firing;
 pub mod no_quorum;
 pub(crate) mod past_tickets;
 pub(crate) mod warnings;
+pub(crate) mod zone_notices;
 
 pub(crate) use crate::alerting::alerts::catalog::BuiltInAlert;
 pub(crate) use firing::{namespace_to_page, namespaces_to_page, open, resolve};

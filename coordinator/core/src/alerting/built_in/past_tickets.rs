@@ -1,11 +1,12 @@
-//! Resolves the tickets that `conditions/past_outages.rs` opens. Their problem is over from the
-//! start, so each ends some time after its delivery.
+//! Resolves the tickets that `conditions/past_outages.rs` and `zone_notices.rs` open. They
+//! leave nothing to wait for, so each ends some time after its delivery.
 
 use probity_proto::key;
 use probity_proto::times::DAY_US;
 use probity_proto::v1::EpisodeRecord;
 
 use crate::alerting::alerts::episodes;
+use crate::alerting::alerts::regional;
 use crate::alerting::conditions::past_outages::{is_failing, outage_of};
 use crate::alerting::muting::hours;
 use crate::state::State;
@@ -30,7 +31,9 @@ fn end_us(state: &State, ticket: &EpisodeRecord) -> i64 {
 
 /// The tickets that are open.
 pub(crate) fn open(state: &State) -> impl Iterator<Item = &EpisodeRecord> {
-    state.episodes.iter().filter(|e| e.resolved_at_us == 0 && outage_of(e).is_some())
+    state.episodes.iter().filter(|e| {
+        e.resolved_at_us == 0 && (outage_of(e).is_some() || regional::notice_of(e).is_some())
+    })
 }
 
 /// Resolves the tickets that have been open for long enough.

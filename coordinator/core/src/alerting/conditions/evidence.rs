@@ -13,21 +13,24 @@ use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 use prost::Message;
 
-use super::findings;
+use super::slo_alerts::burn_zones::{self, Extent};
+use super::{findings, places};
 use crate::alerting::HasSource;
 use crate::alerting::alerts::episodes::Found;
 use crate::alerting::alerts::failure;
+use crate::alerting::alerts::regional;
 use crate::alerting::conditions::context;
 use crate::alerting::conditions::probe_alerts::evidence::{
     certificate_expires_us, count_slow, runs_of,
 };
-use crate::alerting::conditions::probe_alerts::{returning, warnings};
+use crate::alerting::conditions::probe_alerts::{down_zones, returning, warnings};
 use crate::alerting::outages::{outage, subjects};
 use crate::checks::looks;
+use crate::checks::zones::record;
 use crate::checks::{assign, verdict};
 use crate::slo::{self, bad_runs, buckets, burn, policy};
-use crate::state::State;
 use crate::state::hosts::is_one_host;
+use crate::state::{Rule, State};
 use crate::table::Record;
 use crate::table::{pair_key, path_key};
 
@@ -57,7 +60,10 @@ pub(crate) fn of_burn(
         unit: slo::unit(slo) as i32,
         ..Burn::default()
     });
-    gather(state, alert, problem, outage)
+    let mut found = gather(state, alert, problem, outage);
+    found.evidence.is_regional = state.follows(Rule::Zones)
+        && burn_zones::extent(state, &alert.namespace, slo, rule) == Extent::Few;
+    found
 }
 
 /// Gathers the evidence for an alert about one check.
@@ -67,7 +73,11 @@ pub(crate) fn of_probe_alert(
     check: &str,
     condition: &Condition,
 ) -> Found {
+    let is_regional = regional::is_name(&alert.rule);
     let (problem, outage) = match condition {
+        Condition::DownForUs(for_us) if is_regional => {
+            (Problem::Down(Down {}), down_zones::runs(state, check, *for_us))
+        }
         Condition::DownForUs(for_us) => {
             let outage = returning::failures(state, check, *for_us, returning::Awaited::Counts)
                 .or_else(|| outage::of_down_check(state, check, Some(alert.failing_since_us)));
@@ -87,7 +97,9 @@ pub(crate) fn of_probe_alert(
             (Problem::Slow(Slow { rule: Some(*rule), ..Slow::default() }), outage)
         }
     };
-    gather(state, alert, problem, outage)
+    let mut found = gather(state, alert, problem, outage);
+    found.evidence.is_regional = is_regional;
+    found
 }
 
 /// Gathers the evidence for an outage of one check that is over.
@@ -105,6 +117,7 @@ fn gather(state: &State, alert: &AlertRecord, problem: Problem, outage: Option<B
     let mut evidence = AlertEvidence {
         problem: Some(problem),
         observed: None,
+        is_regional: false,
         context: Some(context::around(state, alert, start_us)),
     };
     measure(state, &alert.namespace, alert, outage.as_ref(), &mut evidence);
@@ -149,6 +162,15 @@ pub(crate) fn present(state: &State, episode: &EpisodeRecord) -> Option<AlertEvi
         evidence.observed = observe_spread(state, episode, burn).or(evidence.observed);
     }
     Some(evidence)
+}
+
+/// The evidence for an episode that replaces `old`. The zones that the old one names are outdated.
+pub(crate) fn renewed(state: &State, old: &EpisodeRecord) -> AlertEvidence {
+    let stored = old.evidence.clone().unwrap_or_default();
+    if stored.observed.as_ref().is_none_or(|observed| observed.failing_zones.is_empty()) {
+        return stored;
+    }
+    present(state, old).unwrap_or(stored)
 }
 
 /// Observes the worst of the targets to which an outage has spread. People know of the others.
@@ -224,6 +246,7 @@ fn measure(
     // Votes go when their checks move to other probers. The earlier observation is then the newest.
     if observed.probers_bad > 0 || evidence.observed.is_none() {
         evidence.observed = Some(observed);
+        places::add(state, &checks, outage, evidence);
     }
 }
 
@@ -275,7 +298,7 @@ fn observe(
     let mut assigned = BTreeSet::new();
     let mut votes: Vec<(&CheckRecord, &VoterRecord)> = Vec::new();
     for check in checks {
-        for a in assign::of_check(state, &check.check).filter(|a| a.until_us == 0) {
+        for a in verdict::counting(state, &check.check) {
             assigned.insert(a.prober.as_str());
             let voter = state.voters.get(&pair_key(&a.check, &a.prober));
             votes.extend(voter.filter(|voter| sees_problem(a, voter)).map(|v| (*check, v)));
@@ -284,7 +307,8 @@ fn observe(
     votes.retain(|(_, voter)| verdict::is_witness(state, &voter.prober));
     votes.sort_by_key(|(_, voter)| Reverse(voter.last_bad_at_us));
     let probers: BTreeSet<&str> = votes.iter().map(|(_, voter)| voter.prober.as_str()).collect();
-    let zone = |name: &&str| state.probers.get(name)?.labels.get("zone").cloned();
+    let zone =
+        |name: &&str| Some(record::zone_of(state, name).to_owned()).filter(|zone| !zone.is_empty());
     let mut zones: BTreeSet<String> = probers.iter().filter_map(zone).collect();
     if is_one_host(state) {
         zones.clear();
@@ -302,6 +326,7 @@ fn observe(
         target: example.as_ref().map(|(check, _)| address(check)).unwrap_or_default(),
         run: example.and_then(|(_, run)| run),
         from_job: assigned.contains(assign::JOB),
+        ..Observed::default()
     }
 }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use probity_proto::v1::*;
 
+use crate::checks::zones::record;
 use crate::checks::{looks, verdict};
 use crate::pair_key;
 use crate::state::State;
@@ -27,7 +28,8 @@ pub(crate) fn of_check(state: &State, check: &str) -> (Vec<ProberLook>, Vec<Stri
         // The probers notice a failure one after the other.
         let since_us = state.checks.get(check).map_or(0, |check| check.failing_since_us);
         let works = voter.good_streak > 1 && since_us != 0 && voter.last_at_us > since_us;
-        if let Some(zone) = state.probers.get(&a.prober).and_then(|p| p.labels.get("zone")) {
+        if let Some(zone) = Some(record::zone_of(state, &a.prober)).filter(|zone| !zone.is_empty())
+        {
             *zones_work.entry(zone).or_insert(true) &= works && !fails;
         }
     }

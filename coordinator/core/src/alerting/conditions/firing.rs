@@ -46,8 +46,8 @@ pub(crate) fn follow_severity(state: &mut State, key: &str, severity: &str) {
     let Some(old) = state.episodes.get(&alert.episode) else { return };
     let is_raised = severity::is_urgent(severity) && !old.is_urgent();
     if is_raised && old.is_ongoing() && alert.state() == AlertState::Firing {
-        let found =
-            Found { evidence: old.evidence.clone().unwrap_or_default(), outage: old.outage };
+        let evidence = AlertEvidence { is_regional: false, ..evidence::renewed(state, old) };
+        let found = Found { evidence, outage: old.outage };
         let alert = AlertRecord { severity_text: severity.to_owned(), ..alert.clone() };
         replace(state, alert, Ending::Replaced, found);
     }

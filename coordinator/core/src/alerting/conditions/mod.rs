@@ -7,6 +7,7 @@ pub(crate) mod evidence;
 pub(crate) mod findings;
 pub(crate) mod firing;
 pub(crate) mod past_outages;
+mod places;
 pub mod probe_alerts;
 pub(crate) mod rehearsals;
 pub(crate) mod renewals;

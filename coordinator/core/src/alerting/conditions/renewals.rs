@@ -56,8 +56,7 @@ fn follow_check(state: &mut State, key: &Key) {
     let outdated = episodes
         .filter(|e| e.is_ongoing() && !stands_for(e, outage) && subjects::burn(e).is_none());
     for old in outdated.cloned().collect::<Vec<_>>() {
-        let found =
-            Found { evidence: old.evidence.clone().unwrap_or_default(), outage: Some(runs) };
+        let found = Found { evidence: evidence::renewed(state, &old), outage: Some(runs) };
         renew(state, &old, found, runs.first_us);
     }
 }

@@ -10,13 +10,15 @@ use probity_proto::{ResourceKind, key};
 use crate::alerting::alerts::catalog::{self, BuiltInAlert};
 use crate::alerting::alerts::definitions;
 use crate::alerting::alerts::labels::{self, Labels};
+use crate::alerting::alerts::regional;
+use crate::state::Rule;
 use crate::state::resource_change::{After, Change};
 use crate::state::{State, slos};
 use crate::{checks, slo};
 
 /// The labels that a probe's alerts get from Probity.
-const OF_PROBE_ALERTS: [&str; 6] =
-    ["alertname", "namespace", "probe", "rule", "severity", "target"];
+const OF_PROBE_ALERTS: [&str; 7] =
+    [regional::LABEL, "alertname", "namespace", "probe", "rule", "severity", "target"];
 
 /// Labels that no alert of a namespace can have together.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -128,7 +130,12 @@ fn of_probe(after: &After<'_>, probe: &Resource, wanted: &Labels) -> bool {
             || spec.discovery.is_some() && discovered.any(|check| check.target_key == key)
     });
     has_target
-        && definitions::labels_of_rules(after, probe)
-            .iter()
-            .any(|(_, labels)| labels::has_all(labels, &shared))
+        && definitions::labels_of_rules(after, probe).into_iter().any(|(_, mut labels)| {
+            let is_own = labels::has_all(&labels, &shared);
+            regional::mark(&mut labels);
+            is_own
+                || after.state.follows(Rule::Zones)
+                    && regional::has_ticket(&labels)
+                    && labels::has_all(&labels, &shared)
+        })
 }

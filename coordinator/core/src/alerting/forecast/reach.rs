@@ -16,10 +16,12 @@ use probity_proto::{key, severity};
 
 use crate::alerting::alerts::catalog::{self, BuiltInAlert};
 use crate::alerting::alerts::definitions;
+use crate::alerting::alerts::regional;
 use crate::alerting::forecast::matchable;
 use crate::alerting::recipients::{routes, who};
 use crate::checks::{self, assign};
 use crate::notes::Note;
+use crate::state::hosts;
 use crate::state::resource_change::{After, Change};
 use crate::state::{State, resource_key};
 use crate::table::{Key, pair_key, path_key};
@@ -245,6 +247,18 @@ fn of_rules(after: &After<'_>, resource: &Resource, answers: &Answers) -> Vec<Ru
     let reach =
         |(rule, labels): (String, _)| of_alert(after, &resource.namespace, &rule, labels, answers);
     definitions::labels_of_rules(after, resource).into_iter().map(reach).collect()
+}
+
+/// Like the rules of a probe, for their tickets about too few zones. One zone has none.
+pub fn of_zone_tickets(state: &State, probe: &Resource, answers: &Answers) -> Vec<RuleReach> {
+    let after = After { state, change: &Change::default() };
+    let mut rules = definitions::labels_of_rules(&after, probe);
+    rules.retain(|(_, labels)| regional::has_ticket(labels) && hosts::has_zones(state));
+    let reach = |(rule, mut labels): (String, _)| {
+        regional::mark(&mut labels);
+        of_alert(&after, &probe.namespace, &regional::name(&rule), labels, answers)
+    };
+    rules.into_iter().map(reach).collect()
 }
 
 fn of_alert(

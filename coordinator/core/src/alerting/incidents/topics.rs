@@ -2,6 +2,7 @@
 
 use probity_proto::v1::EpisodeRecord;
 
+use crate::alerting::alerts::regional;
 use crate::alerting::alerts::{definitions, labels};
 use crate::slo;
 use crate::state::State;
@@ -34,6 +35,9 @@ pub(crate) fn of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Vec<Topic<
     let (namespace, alert_name) = (episode.namespace.as_str(), alert_name(episode));
     if let Some(rehearsal) = &episode.rehearsal {
         return vec![Topic::GameDay { namespace, name: &rehearsal.game_day }];
+    }
+    if let Some(zone) = regional::silent_zone(episode) {
+        return vec![Topic::Other { namespace, name: &zone.name, alert_name }];
     }
     if let Some(inheritance) = &episode.inheritance {
         return vec![Topic::Other { namespace, name: &inheritance.round, alert_name }];

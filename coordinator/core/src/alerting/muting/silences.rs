@@ -13,6 +13,7 @@ use probity_proto::v1::*;
 use crate::alerting::alerts::failure::{self, HasFailure};
 use crate::alerting::alerts::labels;
 use crate::alerting::alerts::named::named;
+use crate::alerting::alerts::regional;
 use crate::alerting::conditions::probe_alerts;
 use crate::alerting::recipients::routes;
 use crate::alerting::{AlertSource, incidents};
@@ -196,6 +197,8 @@ fn labels_of_alert(
         Some((source, rule)) => (source, Some(rule)),
         None => (alert, None),
     };
+    let is_of_zone = rule.is_some_and(regional::is_name) && state.follows(Rule::Zones);
+    let rule = if is_of_zone { rule.map(regional::written) } else { rule };
     let mut source = AlertSource::parse(source);
     if let AlertSource::Slo(name) = source {
         let of_slo = slo::find(state, namespace, name).map(|(_, spec)| {
@@ -232,6 +235,9 @@ fn labels_of_alert(
     let labels = [Some(source.label()), target, rule.map(|rule| ("rule", rule))];
     let mut labels =
         labels.into_iter().flatten().map(|(k, v)| (k.to_owned(), v.to_owned())).collect();
+    if is_of_zone {
+        regional::mark(&mut labels);
+    }
     labels::name_group(&mut labels);
     Ok(labels)
 }

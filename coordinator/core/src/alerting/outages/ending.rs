@@ -25,7 +25,7 @@ use crate::table::path_key;
 
 /// The calm time of an outage without relapses, and its limit.
 const CALM_INTERVALS: i64 = 30;
-const CALM_MAX_US: i64 = 3 * MINUTE_US;
+pub(super) const CALM_MAX_US: i64 = 3 * MINUTE_US;
 /// Each relapse adds that time again, up to ten times as much in all.
 const RELAPSES_MAX: u32 = 9;
 /// A subject has recovered after good results for this many intervals. If only a part of them was

@@ -15,6 +15,7 @@ use super::{ending, subjects};
 use crate::alerting::alerts::definitions::rules_of;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::{AlertSource, HasSource};
+use crate::checks::zones::panel::Panel;
 use crate::checks::{self, verdict};
 use crate::slo::{self, bad_runs};
 use crate::state::State;
@@ -143,11 +144,7 @@ pub(crate) fn of_down_check(state: &State, check: &str, known_us: Option<i64>) -
         0 => voter.last_bad_at_us - i64::from(voter.bad_streak.saturating_sub(1)) * interval_us,
         since_us => since_us,
     };
-    let down = verdict::probers_down(state, check);
-    let mut starts: Vec<i64> = down.map(|(_, voter)| streak(voter)).collect();
-    starts.sort_unstable();
-    let quorum = verdict::rule(state, check).quorum as usize;
-    let quorum_us = starts.get(quorum - 1).or(starts.last()).copied();
+    let quorum_us = Panel::of(state, check).down_since_us(|_, voter| streak(voter));
     // The probers that saw the start may have handed the check over.
     let stored_us = Some(record.failing_since_us).filter(|at| *at != 0);
     let first_us = [quorum_us, known_us, stored_us].into_iter().flatten().min()?;

@@ -9,8 +9,11 @@ use probity_proto::v1::*;
 
 use super::{ending, subjects};
 use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::alerts::regional;
+use crate::checks;
 use crate::checks::assign::{self, SlotSpan};
-use crate::checks::{self, verdict};
+use crate::checks::zones::panel::{Panel, Pattern};
+use crate::checks::zones::record;
 use crate::slo::{self, bad_runs, budget, ledger};
 use crate::state::{State, outage_key};
 use crate::table::{Key, Record, pair_key};
@@ -42,9 +45,20 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
         open_under_burn(state, span);
     }
     let Some(check) = state.checks.get(&span.assignment.check) else { return };
+    let is_down = check.verdict() == Verdict::Down;
+    let zone = record::find(check, record::zone_of(state, &span.assignment.prober));
+    let is_outvoted =
+        check.verdict() == Verdict::Up && zone.is_some_and(|zone| zone.vote() == ZoneVote::Fails);
+    let is_elsewhere = !record::speaks_for_failing(state, check, &span.assignment.prober);
     for key in keys_of(state, check) {
         let Some(mut outage) = state.outages.get(&key).cloned() else { continue };
-        let class = class_of(span, subjects::of(&outage).limit_us);
+        let limit_us = subjects::of(&outage).limit_us;
+        let mut class = class_of(span, limit_us);
+        let is_of_zones = subjects::is_regional(&outage) || is_down && class == Class::Good;
+        let has_narrowed = is_outvoted && has_only_past_alerts(state, &outage);
+        if limit_us == 0 && (is_of_zones && is_elsewhere || has_narrowed) {
+            class = Class::Missed;
+        }
         match class {
             Class::Good => count_good(&mut outage, span),
             Class::Bad => count_bad(state, &mut outage, span),
@@ -76,6 +90,14 @@ fn open_under_burn(state: &mut State, span: &SlotSpan<'_>) {
             state.outages.put(OutageRecord { subject: Some(subject), ..OutageRecord::default() });
         }
     }
+}
+
+/// Whether the alerts about an outage in many zones have all resolved. A zone that still fails has
+/// its own ticket, and must not keep their page open.
+fn has_only_past_alerts(state: &State, outage: &OutageRecord) -> bool {
+    let all = outage.episodes.iter().filter_map(|id| state.episodes.get(id));
+    let mut wide = all.filter(|episode| !regional::is_ticket(episode)).peekable();
+    wide.peek().is_some() && wide.all(|episode| !episode.is_ongoing())
 }
 
 fn last_slot_us(span: &SlotSpan<'_>) -> i64 {
@@ -139,11 +161,23 @@ fn has_ended_with_streak(state: &State, outage: &OutageRecord, span: &SlotSpan<'
 fn is_seen_by_quorum(state: &State, outage: &OutageRecord, span: &SlotSpan<'_>) -> bool {
     let AssignmentRecord { check, prober, .. } = span.assignment;
     let since_us = outage.calm.map_or(0, |calm| calm.failed_at_us);
-    let others: Vec<_> = verdict::deciding(state, check).filter(|a| a.prober != *prober).collect();
-    let voters = others.iter().filter_map(|a| state.voters.get(&pair_key(check, &a.prober)));
-    let failed = 1 + voters.filter(|voter| voter.last_bad_at_us >= since_us).count();
-    let quorum = verdict::rule(state, check).quorum as usize;
-    subjects::of(outage).limit_us != 0 || failed >= quorum.min(1 + others.len())
+    let limit_us = subjects::of(outage).limit_us;
+    let panel = Panel::of(state, check);
+    if subjects::is_regional(outage) || limit_us != 0 && !panel.has_zones() {
+        return true;
+    }
+    if limit_us != 0 {
+        let panel = panel.of_fast(limit_us);
+        return panel.agrees(Pattern::Lasting, |a| {
+            a.prober == *prober || panel.newest_failures(a, limit_us) > 0
+        });
+    }
+    let others = panel.voters.iter().filter(|a| a.prober != *prober);
+    let (failed, good): (Vec<&AssignmentRecord>, Vec<_>) =
+        others.partition(|a| panel.voter(a).is_some_and(|voter| voter.last_bad_at_us >= since_us));
+    let probers: Vec<&str> =
+        failed.iter().map(|a| a.prober.as_str()).chain([prober.as_str()]).collect();
+    good.is_empty() || panel.is_enough(Pattern::Down, &probers)
 }
 
 /// The lowest share of bad runs that fires a burn alert of the outage. A ticket does not count

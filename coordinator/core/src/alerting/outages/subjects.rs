@@ -8,6 +8,7 @@ use probity_proto::v1::alert_evidence::{Burn, Problem};
 use probity_proto::v1::*;
 
 use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::alerts::regional;
 use crate::alerting::{AlertSource, HasSource};
 use crate::state::{State, outage_key};
 use crate::{checks, slo};
@@ -76,7 +77,9 @@ pub(super) fn of_episode(episode: &EpisodeRecord) -> OutageSubject {
         Some(_) | None => SubjectKind::Other,
     };
     subject.set_kind(kind);
-    if matches!(kind, SubjectKind::Certificate | SubjectKind::Other) {
+    if matches!(kind, SubjectKind::Certificate | SubjectKind::Other)
+        || kind == SubjectKind::Check && regional::is_ticket(episode)
+    {
         subject.rule.clone_from(&episode.rule);
     }
     if let AlertSource::Probe { probe, target } = episode.source() {
@@ -94,7 +97,11 @@ pub(crate) fn under_burn<'a>(
     let found = burn_of_runs(episode).map(|burn| {
         let limits = [0, burn.max_duration_us];
         let all = state.outages.prefix(&key::prefix(&[&episode.namespace, &burn.probe]));
-        all.filter(move |o| of(o).kind() == SubjectKind::Check && limits.contains(&of(o).limit_us))
+        all.filter(move |o| {
+            of(o).kind() == SubjectKind::Check
+                && !is_regional(o)
+                && limits.contains(&of(o).limit_us)
+        })
     });
     found.into_iter().flatten()
 }
@@ -152,4 +159,9 @@ pub(crate) fn checks_of<'a>(
         | AlertSource::Scenario(_)
         | AlertSource::Targets(_) => Vec::new(),
     }
+}
+
+/// Whether an outage is the failure of a check in too few zones.
+pub(super) fn is_regional(outage: &OutageRecord) -> bool {
+    of(outage).kind() == SubjectKind::Check && !of(outage).rule.is_empty()
 }

@@ -3,11 +3,14 @@
 //! An acknowledged outage can recover and return, and a partial one can become full. Its episodes
 //! so far are then outdated, and `conditions/renewals.rs` replaces them.
 
+use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
 use super::{ending, results, subjects};
+use crate::alerting::alerts::definitions;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::checks::verdict;
+use crate::checks::zones::panel::Panel;
 use crate::slo::bad_runs;
 use crate::state::State;
 use crate::table::{Key, Record};
@@ -44,7 +47,11 @@ fn end_acknowledgement(state: &mut State, key: &str) {
 /// Begins a new failure in an outage that was acknowledged and has recovered, or has become full.
 pub(crate) fn follow_results(state: &mut State, key: &Key) {
     end_acknowledgement(state, key);
-    if let Some(runs) = state.outages.get(key).and_then(|outage| full_failure(state, outage)) {
+    if let Some(runs) = state
+        .outages
+        .get(key)
+        .and_then(|outage| full_failure(state, outage).or_else(|| further_zones(state, outage)))
+    {
         begin_again(state, key, Some(runs));
     }
 }
@@ -52,7 +59,11 @@ pub(crate) fn follow_results(state: &mut State, key: &Key) {
 /// The bad runs of a partial outage since all runs began to fail.
 pub(super) fn full_failure(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
     let subject = subjects::of(outage);
-    if !outage.is_partial || subject.kind() != SubjectKind::Check || subject.limit_us != 0 {
+    if !outage.is_partial
+        || subjects::is_regional(outage)
+        || subject.kind() != SubjectKind::Check
+        || subject.limit_us != 0
+    {
         return None;
     }
     let check = subjects::check(state, subject).filter(|c| c.verdict() == Verdict::Down)?;
@@ -62,6 +73,44 @@ pub(super) fn full_failure(state: &State, outage: &OutageRecord) -> Option<BadRu
         return None;
     }
     results::recent(state, subject, newest.failing_since_us).filter(|r| !bad_runs::is_partial(r))
+}
+
+/// The bad runs since an outage of some zones has reached the last one that worked, or since it has
+/// reached any further one while its first zones are silent. People believe that these zones work.
+fn further_zones(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
+    let subject = subjects::of(outage);
+    if subject.kind() != SubjectKind::Check
+        || subject.limit_us != 0
+        || subjects::is_regional(outage)
+    {
+        return None;
+    }
+    let check = subjects::check(state, subject).filter(|c| c.verdict() == Verdict::Down)?;
+    let told = subjects::present_episodes(state, outage).filter(|episode| episode.is_ongoing());
+    let told_us = told.min_by_key(|e| (!e.is_urgent(), e.fired_at_us))?.fired_at_us;
+    let panel = Panel::of(state, &check.check);
+    let failing = panel.seats.iter().filter(|seat| seat.fails());
+    let (old, new): (Vec<_>, Vec<_>) = failing.partition(|s| s.zone.failing_since_us <= told_us);
+    let first_us = old.iter().map(|seat| seat.zone.failing_since_us).min()?;
+    let is_everywhere = panel.seats.iter().all(|seat| seat.fails() || seat.voters.is_empty());
+    if !is_everywhere && !old.iter().all(|seat| seat.voters.is_empty()) {
+        return None;
+    }
+    let for_us = definitions::rules_of(state, &check.check).iter().filter_map(|rule| {
+        if let Some(Condition::DownForUs(for_us)) = rule.condition { Some(for_us) } else { None }
+    });
+    let runs_min = for_us.min().unwrap_or(0).div_ceil(check.interval_us.max(1)) + 1;
+    let news = new.into_iter().filter(|seat| {
+        let ZoneRecord { working_since_us, failing_since_us, .. } = *seat.zone;
+        // A zone that flaps is news only once.
+        let has_worked = working_since_us != 0
+            && (working_since_us < told_us
+                || failing_since_us - working_since_us >= ending::CALM_MAX_US);
+        has_worked
+            && failing_since_us.abs_diff(first_us) > check.interval_us
+            && seat.agrees(|a| u64::from(panel.newest_failures(a, 0)) >= runs_min)
+    });
+    results::recent(state, subject, news.map(|seat| seat.zone.failing_since_us).max()?)
 }
 
 /// Copies the newest period of an episode on points into its outage.

@@ -12,6 +12,7 @@ mod mark;
 mod problem;
 mod uplink;
 pub mod warning;
+mod zones;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,6 +23,7 @@ use probity_proto::v1::*;
 
 pub use super::conditions::findings::shared_part;
 use crate::alerting::alerts::failure::{self, HasFailure};
+use crate::alerting::alerts::regional;
 use crate::alerting::conditions::evidence;
 use crate::alerting::outages::outage::{self, Outage, Status};
 use crate::slo::bad_runs;
@@ -221,9 +223,10 @@ fn from_evidence(
         (false, false) => parts.past.clone(),
         (false, true) => format!("when it fired: {}", parts.present),
     };
+    let elsewhere = if is_present { parts.elsewhere.as_str() } else { "" };
     let runbook = own.get(RUNBOOK).filter(|_| !parts.next_step.is_empty());
     Words {
-        summary: parts.summary(&headline) + &worse(state, present.as_ref(), episode),
+        summary: parts.summary(&headline) + &worse(state, present.as_ref(), episode) + elsewhere,
         label: parts.label(&headline),
         headline,
         facts,
@@ -345,6 +348,15 @@ fn say_resolved(words: &mut Words, episode: &EpisodeRecord, outage: Option<Outag
     words.facts.retain(|fact| fact.kind != FactKind::Meanwhile);
     if is_own {
         words.heading = format!("RESOLVED: {}", words.summary);
+        return;
+    }
+    if let Some(notice) = regional::notice_of(episode) {
+        words.headline = format!("the notice about zone {} has ended", zones::name(&notice.zone));
+        words.summary = format!(
+            "{}; `probity status` names the checks that still do not count there",
+            words.headline
+        );
+        words.heading = format!("ENDED: {}", words.summary);
         return;
     }
     let since_us = problem::since_us(episode);

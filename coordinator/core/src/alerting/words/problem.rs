@@ -10,11 +10,11 @@ use probity_proto::v1::alert_evidence::{
 };
 use probity_proto::v1::*;
 
-use super::warning;
+use super::{warning, zones};
 use crate::alerting::built_in::blind::lacks_network;
 use crate::alerting::outages::subjects;
 use crate::alerting::{AlertSource, HasSource};
-use crate::checks::{assign, looks};
+use crate::checks::looks;
 use crate::slo::{self, bad_runs};
 
 use crate::slo::buckets::scaled;
@@ -37,12 +37,25 @@ pub(super) struct Parts {
     pub(super) why: String,
     /// What the person who gets the alert should do.
     pub(super) next_step: String,
+    /// Where the problem is not seen: `It works from office.`
+    pub(super) elsewhere: String,
 }
 
 impl Parts {
     fn of_state(subject: &str, state: &str) -> Parts {
         let (present, past) = (format!("{subject} is {state}"), format!("{subject} was {state}"));
         Parts { present, past, ..Parts::default() }
+    }
+
+    /// Names the zones, if only some see the problem.
+    fn in_zones(mut self, observed: &Observed) -> Parts {
+        if !observed.failing_zones.is_empty() {
+            let place = format!(" from {}", zones::list(&observed.failing_zones));
+            self.present += &place;
+            self.past += &place;
+            self.elsewhere = format!(". It works from {}.", zones::list(&observed.working_zones));
+        }
+        self
     }
 
     /// Puts the extent and the cause behind `headline`.
@@ -88,11 +101,15 @@ pub(super) fn describe(
     let show_runs = format!("`probity describe probe {name} -n {namespace}` shows the runs");
     let observed = evidence.observed.clone().unwrap_or_default();
     let present = match &evidence.problem {
-        Some(Problem::Down(_)) => return down(episode, state, &subject, &observed, show_runs),
-        Some(Problem::Slow(counted)) => return slow(&subject, counted, show_runs),
+        Some(Problem::Down(_)) => {
+            return down(episode, state, &subject, &observed, show_runs).in_zones(&observed);
+        }
+        Some(Problem::Slow(counted)) => {
+            return slow(&subject, counted, show_runs).in_zones(&observed);
+        }
         Some(Problem::Certificate(c)) => return certificate(&subject, c.expires_at_us, now),
         Some(Problem::CommandWarning(runs)) => return command_warning(&subject, runs, show_runs),
-        Some(Problem::Burn(b)) => return burn(episode, b, &observed, state),
+        Some(Problem::Burn(b)) => return burn(episode, b, &observed, state).in_zones(&observed),
         Some(Problem::NoData(missing)) if missing.source_error.starts_with(PARTIAL) => {
             format!("SLO {name} may lack data: {}", missing.source_error)
         }
@@ -113,7 +130,8 @@ pub(super) fn describe(
         Some(Problem::ProberSick(sick)) => {
             format!("prober {name} is sick, its runs do not count: {}", sick.reason)
         }
-        Some(Problem::ProberSilent(silent)) => prober_silent(name, now - silent.since_us, state),
+        Some(Problem::ProberSilent(silent)) => zones::prober_silent(name, silent, now, state),
+        Some(Problem::UncountedZone(notice)) => zones::not_counted(notice),
         Some(Problem::TargetsHeld(TargetsHeld { found, kept })) => format!(
             "discovery found {found} targets for probe {name} instead of {kept}: the {kept} are \
              kept until `probity targets accept {name} -n {namespace}`"
@@ -207,7 +225,9 @@ fn down(
     if let Some(run) = observed.run.as_ref().filter(|run| !run.message.is_empty()) {
         outlook += &format!("; {}", run.message);
     }
-    let keeps_returning = is_partial && observed.probers_bad == observed.probers_assigned;
+    let keeps_returning = is_partial
+        && (observed.probers_bad == observed.probers_assigned
+            || !observed.failing_zones.is_empty());
     let state = if keeps_returning { "failing" } else { "down" };
     Parts { outlook, why: reasons(observed), next_step, ..Parts::of_state(subject, state) }
 }
@@ -417,26 +437,6 @@ fn member_silent(member: &str, state: Option<&State>) -> Parts {
         ),
         ..Parts::of_state(&format!("coordinator {member}"), "silent")
     }
-}
-
-/// Says what has become of the checks of a silent prober. It keeps those that cannot move.
-fn takeover(state: &State, prober: &str) -> String {
-    if !state.probers.iter().any(|other| other.alive) {
-        return " No other prober is alive.".to_owned();
-    }
-    match assign::of_prober(state, prober).filter(|a| a.until_us == 0).count() {
-        0 => " Other probers are alive.".to_owned(),
-        kept => format!(" No other prober has taken over {kept} of its checks."),
-    }
-}
-
-fn prober_silent(prober: &str, for_us: i64, state: Option<&State>) -> String {
-    let others = state.map(|state| takeover(state, prober)).unwrap_or_default();
-    format!(
-        "prober {prober} has been silent for {}: is its host up?{others} If it is gone for good, \
-         run `probity delete prober {prober}`",
-        duration(for_us.max(0) as u64)
-    )
 }
 
 fn state_differs(member: &str, StateDiffers { index, has_majority }: &StateDiffers) -> String {

@@ -17,9 +17,11 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use prost::Message as _;
 
+use crate::fleet::last_release::migration;
+use crate::fleet::rebalance;
 use crate::gameday;
 use crate::refusal::refused;
-use crate::state::{State, audit};
+use crate::state::{Rule, State, audit};
 
 /// The newest command version that this build understands. A cluster can use a version only if
 /// every member understands it.
@@ -89,5 +91,9 @@ pub(crate) fn migrate(state: &mut State, version: u32) {
     meta.version = version;
     meta.is_converted = false;
     meta.unaligned_members = members;
+    if state.follows(Rule::Zones) {
+        migration::add_zones(state);
+        rebalance::place_all(state);
+    }
     gameday::abort_for_upgrade(state);
 }

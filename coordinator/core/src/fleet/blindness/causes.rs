@@ -4,9 +4,11 @@
 use probity_proto::bugs::{self, Bug};
 use probity_proto::text::shorten;
 use probity_proto::v1::*;
+use probity_proto::zone;
 use prost::Message;
 
 use crate::checks::recency::{self, RECENT_MIN_US};
+use crate::checks::zones::record;
 use crate::checks::{self, assign, verdict};
 use crate::fleet::placement;
 use crate::state::State;
@@ -64,17 +66,23 @@ fn error_of(
             let missed = runs.filter(|run| run.reason() == reason);
             Some(missed.max_by_key(|run| run.started_at_us)?.message)
         }
-        BlindCause::NoProber
-        | BlindCause::Unreported
-        | BlindCause::Source
-        | BlindCause::Discovery => None,
+        BlindCause::NoProber => lost_zones(state, check),
+        BlindCause::Unreported | BlindCause::Source | BlindCause::Discovery => None,
     }
+}
+
+/// Names the zones on which a check depends, if the fleet has others.
+fn lost_zones(state: &State, check: &CheckRecord) -> Option<String> {
+    let worked = record::all(check).iter().filter(|zone| zone.worked_at_us != 0);
+    let names: Vec<&str> = worked.map(|known| zone::shown(&known.name)).collect();
+    let has_others = state.probers.iter().any(|p| p.alive && !record::counts(check, zone::of(p)));
+    has_others.then(|| format!("it has only ever worked from {}", names.join(", ")))
 }
 
 /// Why a check has no recent result. `None` for a job that is not due yet: its schedule can have
 /// long pauses, and its silence after that is a bad run.
 fn cause_of_age(state: &State, check: &CheckRecord) -> Option<(BlindCause, Reason)> {
-    let open = || assign::of_check(state, &check.check).filter(|a| a.until_us == 0);
+    let open = || verdict::counting(state, &check.check);
     let trusted = open().filter(|a| verdict::is_trusted(state, &a.prober));
     let mut voters = trusted.filter_map(|a| state.voters.get(&pair_key(&a.check, &a.prober)));
     if let Some(voter) = voters.find(|voter| voter.missed_streak > 0) {
@@ -93,7 +101,8 @@ fn cause_of_age(state: &State, check: &CheckRecord) -> Option<(BlindCause, Reaso
 pub(super) fn lacks_probers(state: &State, check: &CheckRecord) -> bool {
     let mut open = assign::of_check(state, &check.check).filter(|a| a.until_us == 0).peekable();
     if open.peek().is_some() {
-        return !open.any(|a| verdict::is_trusted(state, &a.prober))
+        return !open
+            .any(|a| a.standing() == Standing::Counts && verdict::is_trusted(state, &a.prober))
             && !bugs::is_active(Bug::SilentProberRunsChecks);
     }
     if maintenance::pause_of(state, &check.namespace, &check.probe).is_some() {

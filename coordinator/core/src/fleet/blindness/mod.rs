@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use probity_proto::bugs;
 use probity_proto::v1::*;
 
-use crate::alerting::built_in::{blind, past_tickets};
+use crate::alerting::built_in::{blind, past_tickets, zone_notices};
 use crate::checks::recency;
 use crate::checks::{assign, verdict, votes};
 use crate::maintenance;
@@ -174,6 +174,7 @@ pub(crate) fn continue_round(state: &mut State) {
         update(state, check);
         votes::withdraw_stale(state, check);
         blind::tell(state, check, watch.round_at_us, &mut probes);
+        zone_notices::tell(state, check);
     }
     watch.after = batch.last().cloned().unwrap_or_default();
     if state.checks.after(&watch.after).next().is_none() || batch.is_empty() {

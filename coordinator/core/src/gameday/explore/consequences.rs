@@ -8,9 +8,9 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, lower, severity};
 
+use crate::addresses::host_and_port;
 use crate::alerting::conditions::dependencies;
 use crate::alerting::forecast::reach::{self, Answers};
-use crate::gameday::names::host_and_port;
 use crate::state::{State, resource_key};
 use crate::{checks, slo};
 

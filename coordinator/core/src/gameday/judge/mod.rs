@@ -15,11 +15,14 @@ mod steady;
 mod timed;
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
 use super::{clocks, commands, external, metrics, names, readings, sightings};
+use crate::checks::zones::excuses;
+use crate::checks::zones::panel::Panel;
 use crate::slo::fault_periods::rejoin_us;
 use crate::state::State;
 use case::{Case, Line, MARGIN_US};
@@ -172,6 +175,7 @@ fn of_expectation(
         None => {}
     }
     cases.iter().for_each(|case| note_breaking_level(case, &mut lines));
+    cases.iter().for_each(|case| note_zones_inside(case, &mut lines));
     lines
 }
 
@@ -184,4 +188,38 @@ fn note_breaking_level(case: &Case<'_>, lines: &mut [Line]) {
         let separator = if measured.note.is_empty() { "" } else { "; " };
         measured.note = format!("broke at {level}{separator}{}", measured.note);
     }
+}
+
+/// Names the zones whose failures alone could not fail a step, because they stood inside its fault.
+fn note_zones_inside(case: &Case<'_>, lines: &mut [Line]) {
+    let Case { state, plan, probe: Some(probe), .. } = *case else { return };
+    let faults = Vec::from_iter(clocks::faults_of(state, &plan.steps[case.clock.entries.clone()]));
+    let all = crate::checks::records_of_probe(state, &plan.namespace, probe);
+    let zones: BTreeSet<&str> =
+        all.flat_map(|check| zones_inside(state, plan, &faults, check)).collect();
+    let first = lines.iter_mut().find(|line| line.position == case.clock.entries.start);
+    if !zones.is_empty()
+        && let Some(Line { measured, .. }) = first.filter(|line| !line.measured.unknown)
+    {
+        let separator = if measured.note.is_empty() { "" } else { "; " };
+        let zones = Vec::from_iter(zones).join(", ");
+        measured.note +=
+            &format!("{separator}zone {zones} stood inside the fault, and raised no alert alone");
+    }
+}
+
+fn zones_inside<'a>(
+    state: &'a State,
+    plan: &GameDayPlan,
+    faults: &[&FaultRecord],
+    check: &CheckRecord,
+) -> Vec<&'a str> {
+    let panel = Panel::of(state, &check.check);
+    if !panel.counts_zones() || excuses::expects_failure(state, plan, check) {
+        return Vec::new();
+    }
+    let inside = panel.seats.iter().filter(|seat| {
+        seat.voters.iter().any(|a| faults.iter().any(|f| excuses::is_inside(state, f, &a.prober)))
+    });
+    inside.map(|seat| probity_proto::zone::shown(&seat.zone.name)).collect()
 }

@@ -4,6 +4,7 @@ use probity_proto::key;
 use probity_proto::v1::*;
 
 use super::records::{self, attempt};
+use crate::alerting::alerts::regional;
 use crate::alerting::conditions::watched;
 use crate::alerting::{AlertSource, HasSource, incidents};
 use crate::slo;
@@ -23,6 +24,7 @@ pub(super) fn bad_moment(state: &State, plan: &GameDayPlan) -> Option<LaunchAtte
 fn open_incident(state: &State, namespace: &str) -> Option<LaunchAttempt> {
     let open = state.episodes.prefix(&key::prefix(&[namespace])).filter(|episode| {
         episode.resolved_at_us == 0
+&& !regional::is_ticket(episode) && regional::notice_of(episode).is_none()
             // Only another game day can resolve the ticket about the last one.
  && !matches!(episode.source(), AlertSource::Scenario(_))
             && episode.source.as_ref().is_none_or(|source| source.origin() == Origin::Resource)

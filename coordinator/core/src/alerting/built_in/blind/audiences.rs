@@ -189,9 +189,7 @@ fn rank(severity: &str) -> Option<usize> {
 
 /// Whether the cause is a mistake that `apply` or `status` names.
 fn is_mistake(blind: &BlindCheckRecord) -> bool {
-    use Reason::{AddressForbidden, NoPermission, SecretMissing, Unsupported};
-    blind.cause() == BlindCause::Unplaceable
-        || [AddressForbidden, NoPermission, SecretMissing, Unsupported].contains(&blind.reason())
+    blind.cause() == BlindCause::Unplaceable || blind.reason().is_inability()
 }
 
 /// Remembers during one command which probes are new, because a probe can have many checks.
@@ -248,7 +246,12 @@ fn alert(namespace: &str, source: AlertSource<'_>, labels: Labels) -> EpisodeRec
 }
 
 /// The alerts that the results of a check could fire: those of its probe, and of that probe's SLOs.
-fn own_alerts(state: &State, namespace: &str, probe: &str, target: &str) -> Vec<EpisodeRecord> {
+pub(crate) fn own_alerts(
+    state: &State,
+    namespace: &str,
+    probe: &str,
+    target: &str,
+) -> Vec<EpisodeRecord> {
     let after = After { state, change: &Change::default() };
     let mut alerts = Vec::new();
     let resource = after.get(ResourceKind::Probe.name(), namespace, probe);

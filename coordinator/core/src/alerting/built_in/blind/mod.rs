@@ -18,7 +18,7 @@ use crate::checks::recency;
 use crate::state::State;
 use crate::table::{Key, Record, pair_prefix, path_key};
 use audiences::Audience;
-pub(crate) use audiences::NewProbes;
+pub(crate) use audiences::{NewProbes, own_alerts};
 
 /// The shortest time between two alerts for one audience, while the first is open.
 const PAUSE_US: i64 = 300 * 1_000_000;

@@ -4,9 +4,11 @@ use probity_proto::check::CheckName;
 use probity_proto::v1::*;
 
 use super::pending;
+use crate::checks::zones::panel::Panel;
 use crate::checks::{self, assign, verdict};
 use crate::slo::ledger::{self, NEVER};
 use crate::state::State;
+use crate::table::{Key, path_key};
 
 /// The number of buckets that the window of a `slowerThan` rule is divided into.
 pub(super) const BUCKETS: u64 = 12;
@@ -15,7 +17,7 @@ pub(super) const BUCKETS: u64 = 12;
 const SLOW_RUNS_MIN: u64 = 2;
 
 /// How often an alert that is due looks for the runs that confirm it.
-const CONFIRM_US: i64 = 2 * 1_000_000;
+pub(super) const CONFIRM_US: i64 = 2 * 1_000_000;
 
 /// A check whose alerts are evaluated.
 pub(super) struct Subject<'a> {
@@ -24,6 +26,13 @@ pub(super) struct Subject<'a> {
     /// The probe and the target that the alerts are about, such as `probe:web/host1`. This is the
     /// text form of an `AlertSource`.
     pub(super) source: String,
+}
+
+impl Subject<'_> {
+    /// The key of the check's alert with this name.
+    pub(super) fn key(&self, rule: &str) -> Key {
+        path_key([self.name.namespace, &self.source, rule])
+    }
 }
 
 /// The result of evaluating the condition of a rule.
@@ -79,17 +88,12 @@ pub(super) fn down(
 /// A prober votes "down" only after several consecutive bad runs. So the failure begins before the
 /// verdict changes. With a long probe interval, the gap can be hours.
 fn failing_since_us(state: &State, check: &str) -> i64 {
-    let mut first_failures: Vec<i64> = verdict::probers_down(state, check)
-        .map(|(a, voter)| {
-            let first = (voter.last_n + 1).saturating_sub(u64::from(voter.bad_streak));
-            let first_us = assign::schedule(a).due(first.max(a.first_n));
-            // A vote outlasts its bad runs: by a good run, or into the prober's next assignment.
-            first_us.min(voter.last_bad_at_us)
-        })
-        .collect();
-    first_failures.sort_unstable();
-    let quorum = verdict::rule(state, check).quorum as usize;
-    let mut failed = first_failures.get(quorum - 1).or(first_failures.last()).copied();
+    let mut failed = Panel::of(state, check).down_since_us(|a, voter| {
+        let first = (voter.last_n + 1).saturating_sub(u64::from(voter.bad_streak));
+        let first_us = assign::schedule(a).due(first.max(a.first_n));
+        // A vote outlasts its bad runs: by a good run, or into the prober's next assignment.
+        first_us.min(voter.last_bad_at_us)
+    });
     if failed.is_none() {
         // The probers that saw the failure have handed the check over.
         failed = state.checks.get(check).map(|c| c.failing_since_us).filter(|at| *at != 0);
@@ -126,11 +130,26 @@ pub(crate) struct Counted {
     pub(crate) all: u64,
 }
 
+impl Counted {
+    /// Whether these runs fire an alert, or keep it firing.
+    pub(super) fn is_too_slow(self, rule: &SlowerThan, was: AlertState) -> bool {
+        let fires = was == AlertState::Firing;
+        let allowed_milli = 100_000u64.saturating_sub(u64::from(rule.percentile_milli));
+        let allowed_milli = if fires { allowed_milli * 3 / 4 } else { allowed_milli };
+        let too_many = self.slow.saturating_mul(100_000) > self.all.saturating_mul(allowed_milli);
+        too_many && (fires || self.slow >= SLOW_RUNS_MIN)
+    }
+}
+
 pub(crate) fn count_slow(state: &State, check: &str, slow: &SlowerThan) -> Counted {
     let runs = state.check_alerts.get(check).and_then(|record| runs_of(record, slow));
     let Some(series) = runs.and_then(|runs| runs.series.as_ref()) else {
         return Counted { slow: 0, all: 0 };
     };
+    count_window(state, series)
+}
+
+pub(super) fn count_window(state: &State, series: &BucketSeries) -> Counted {
     let newest = state.now().max(0) as u64 / series.width_us.max(1);
     let sum = ledger::sum(series, (newest + 1).saturating_sub(BUCKETS), newest);
     Counted { slow: sum.bad, all: sum.good + sum.bad }
@@ -141,17 +160,15 @@ pub(crate) fn count_slow(state: &State, check: &str, slow: &SlowerThan) -> Count
 ///
 /// Each report changes the share of slow runs a little, which could make the alert flap. So a
 /// firing alert resolves only when the share drops to 3/4 of what the rule allows.
-pub(super) fn slower(state: &State, check: &str, slow: &SlowerThan, fires: bool) -> Evidence {
+pub(super) fn slower(state: &State, check: &str, slow: &SlowerThan, was: AlertState) -> Evidence {
     let counted = count_slow(state, check, slow);
     let open = verdict::deciding(state, check);
     let expected: u64 = open.map(|a| slow.window_us / a.interval_us.max(1)).sum();
     if counted.all == 0 || counted.all * 2 < expected {
         return Evidence::Unknown;
     }
-    let allowed_milli = 100_000u64.saturating_sub(u64::from(slow.percentile_milli));
-    let allowed_milli = if fires { allowed_milli * 3 / 4 } else { allowed_milli };
-    let too_many = counted.slow.saturating_mul(100_000) > counted.all.saturating_mul(allowed_milli);
-    if too_many && (fires || counted.slow >= SLOW_RUNS_MIN) {
+
+    if counted.is_too_slow(slow, was) {
         let now = state.now();
         Evidence::Holds { since_us: now, fires_at_us: now }
     } else {

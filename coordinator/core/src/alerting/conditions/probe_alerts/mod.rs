@@ -9,11 +9,13 @@
 //! slow runs, and when a time limit is reached. So a probe without such events costs nothing. The
 //! rules are in `rules.rs`, and `evidence.rs` evaluates their conditions.
 
+pub(crate) mod down_zones;
 pub(crate) mod evidence;
 pub(crate) mod late;
 mod pending;
 pub(crate) mod returning;
 mod rules;
+pub(crate) mod slow_zones;
 pub(crate) mod warnings;
 
 use probity_proto::check::CheckName;
@@ -25,9 +27,10 @@ use probity_proto::{ResourceKind, key};
 
 use crate::alerting::alerts::definitions::rules_of;
 use crate::checks::assign::{self, SlotSpan};
+use crate::checks::zones::record;
 use crate::slo::{bad_runs, ledger};
 use crate::state::facts::Fact;
-use crate::state::{State, resource_key};
+use crate::state::{Rule, State, resource_key};
 
 use evidence::{BUCKETS, bucket_width_us, runs_of};
 pub(crate) use rules::labels_if_due;
@@ -80,7 +83,7 @@ fn slow_runs(condition: &Condition, old: &CheckAlertsRecord) -> Option<SlowRuns>
     Some(known.unwrap_or(SlowRuns {
         limit_us: slow.limit_us,
         series: Some(empty),
-        outages: Vec::new(),
+        ..SlowRuns::default()
     }))
 }
 
@@ -158,6 +161,8 @@ fn change_counts(state: &mut State, span: &SlotSpan<'_>, change: impl Fn(&mut u6
     let schedule = assign::schedule(span.assignment);
     // Any new run can end an alert. Without an alert, only slow runs require an evaluation.
     let has_alert = rules::has_alert(state, check);
+    let is_by_zone = span.slower_than > 0 && state.follows(Rule::Zones);
+    let zone = is_by_zone.then(|| record::zone_of(state, &span.assignment.prober).to_owned());
     update(state, check, |record| {
         for runs in &mut record.slow_runs {
             let Some(series) = &mut runs.series else { continue };
@@ -167,6 +172,19 @@ fn change_counts(state: &mut State, span: &SlotSpan<'_>, change: impl Fn(&mut u6
                 change(if is_slow { &mut bucket.bad } else { &mut bucket.good }, slots);
             });
             ledger::trim(series, now);
+            if is_slow && let Some(zone) = &zone {
+                let empty = BucketSeries {
+                    width_us: series.width_us,
+                    keep: series.keep,
+                    ..BucketSeries::default()
+                };
+                let own = runs.zones.entry(zone.clone()).or_insert(empty);
+                ledger::spread(own, schedule, first, end, |bucket, slots| {
+                    change(&mut bucket.bad, slots)
+                });
+            }
+            runs.zones.values_mut().for_each(|own| ledger::trim(own, now));
+            runs.zones.retain(|_, own| !own.buckets.is_empty());
             if has_alert || series.buckets.iter().any(|bucket| bucket.bad > 0) {
                 record.evaluate_at_us = record.evaluate_at_us.min(now);
             }
@@ -218,7 +236,8 @@ pub(crate) fn evaluate(state: &mut State) {
     let turned = state.current.facts.iter().filter_map(|fact| {
         if let Fact::VerdictChanged { check, .. } = fact { Some(check.clone()) } else { None }
     });
-    for check in turned.collect::<Vec<_>>() {
+    let turned: Vec<String> = turned.collect();
+    for check in turned.into_iter().chain(std::mem::take(&mut state.current.zones_turned)) {
         update(state, &check, |record| record.evaluate_at_us = now);
     }
     for _ in 0..EVALUATED_PER_COMMAND {

@@ -6,12 +6,14 @@
 //! within a minute, the alert waits for it: two bad runs 30 s apart do not show a minute. If a
 //! second look got good answers during the failure, the alert needs one bad run more.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
 use crate::checks::votes::LATE_US;
+use crate::checks::zones::panel::{Panel, Pattern};
 use crate::checks::{job_schedule, looks, verdict};
 use crate::pair_key;
 use crate::state::State;
@@ -43,7 +45,6 @@ pub(super) fn is_confirmed(
     until_us: i64,
     pending_us: i64,
 ) -> bool {
-    let has_waited = state.now() - pending_us >= BACKLOG_US;
     let down: Vec<_> = verdict::probers_down(state, check).collect();
     if let Some(job) = state.push_checks.get(check) {
         // The newest run of a job holds until the next one, unless a report may have been lost.
@@ -52,21 +53,34 @@ pub(super) fn is_confirmed(
         return has_failed_since
             || !down.is_empty() && deaf_until_us <= job_schedule::listened_from_us(job);
     }
-    let confirms = |(a, voter): &&(&AssignmentRecord, &VoterRecord)| {
-        let next_us = voter.last_bad_at_us.saturating_add_unsigned(a.interval_us);
-        let own_us = voter.failing_since_us.saturating_add_unsigned(for_us);
-        let due_us = if voter.failing_since_us == 0 { until_us } else { until_us.min(own_us) };
-        let is_next_soon = voter.last_bad_at_us < due_us && next_us - due_us <= NEXT_RUN_US;
-        if voter.bad_streak == 0 || is_next_soon || is_doubted(state, a, voter, for_us) {
-            return false;
-        }
-        // The next run may be waiting for its time-out, as the last one did.
-        let overdue_us = state.now() - next_us.saturating_add_unsigned(voter.last_duration_us);
-        let is_current = voter.bad_streak > 0 && overdue_us < REPORT_US;
-        is_current || has_waited && next_us >= until_us && overdue_us < LATE_US
-    };
-    let quorum = verdict::rule(state, check).quorum as usize;
-    down.iter().filter(confirms).count() >= quorum.min(down.len()).max(1)
+    let confirms = |a: &AssignmentRecord| confirms(state, a, for_us, until_us, pending_us);
+    !down.is_empty() && down.iter().all(|(a, _)| confirms(a))
+        || Panel::of(state, check).agrees(Pattern::Down, confirms)
+}
+
+/// Like [`is_confirmed`], for one prober.
+pub(super) fn confirms(
+    state: &State,
+    a: &AssignmentRecord,
+    for_us: u64,
+    until_us: i64,
+    pending_us: i64,
+) -> bool {
+    let Some(voter) = state.voters.get(&pair_key(&a.check, &a.prober)) else { return false };
+    if verdict::effective_vote(state, &a.check, &a.prober) != Verdict::Down {
+        return false;
+    }
+    let next_us = voter.last_bad_at_us.saturating_add_unsigned(a.interval_us);
+    let own_us = voter.failing_since_us.saturating_add_unsigned(for_us);
+    let due_us = if voter.failing_since_us == 0 { until_us } else { until_us.min(own_us) };
+    let is_next_soon = voter.last_bad_at_us < due_us && next_us - due_us <= NEXT_RUN_US;
+    if voter.bad_streak == 0 || is_next_soon || is_doubted(state, a, voter, for_us) {
+        return false;
+    }
+    // The next run may be waiting for its time-out, as the last one did.
+    let overdue_us = state.now() - next_us.saturating_add_unsigned(voter.last_duration_us);
+    let has_waited = state.now() - pending_us >= BACKLOG_US;
+    overdue_us < REPORT_US || has_waited && next_us >= until_us && overdue_us < LATE_US
 }
 
 /// Whether a check is up only by votes from before the failure that began at `since_us`, while
@@ -98,20 +112,21 @@ fn is_doubted(state: &State, a: &AssignmentRecord, voter: &VoterRecord, for_us: 
 /// moment, and the verdict misses the recovery.
 pub(super) fn relapsed_at_us(state: &State, check: &str) -> Option<i64> {
     let rule = verdict::rule(state, check);
-    let open: Vec<_> = verdict::deciding(state, check).collect();
+    let panel = Panel::of(state, check);
     let of_prober = |a: &&AssignmentRecord| {
-        let voter = state.voters.get(&pair_key(check, &a.prober))?;
+        let voter = panel.voter(a)?;
         let mut recovery = newest_recovery(voter, a.interval_us as i64, rule.recover_after)?;
         recovery.end = first_bad_us(voter, a.interval_us as i64, recovery.end);
-        Some(recovery)
+        Some((a.id, recovery))
     };
-    let witnesses = open.iter().filter(|a| verdict::is_trusted(state, &a.prober));
-    let recoveries: Vec<_> = witnesses.filter_map(of_prober).collect();
+    let witnesses = panel.voters.iter().filter(|a| verdict::is_trusted(state, &a.prober));
+    let recoveries: BTreeMap<_, _> = witnesses.filter_map(of_prober).collect();
     let lacked_quorum = |at_us: &i64| {
-        let up = recoveries.iter().filter(|up| up.contains(&(at_us - 1))).count();
-        open.len() - up < (rule.quorum as usize).min(open.len())
+        !panel.agrees(Pattern::Down, |a| {
+            recoveries.get(&a.id).is_none_or(|up| !up.contains(&(at_us - 1)))
+        })
     };
-    recoveries.iter().map(|up| up.end).filter(lacked_quorum).max()
+    recoveries.values().map(|up| up.end).filter(lacked_quorum).max()
 }
 
 /// Returns the time of a prober's first bad run since `from_us`, or else `from_us`.

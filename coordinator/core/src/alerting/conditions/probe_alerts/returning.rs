@@ -26,6 +26,7 @@ use probity_proto::times::MINUTE_US;
 use probity_proto::v1::*;
 
 use crate::checks::assign::{self, SlotSpan};
+use crate::checks::zones::panel::{Panel, Pattern};
 use crate::checks::{self, looks, verdict, votes};
 use crate::slo::bad_runs;
 use crate::state::State;
@@ -48,13 +49,55 @@ pub(crate) enum Awaited {
     Waits,
 }
 
-/// The bad runs of a check, if a quorum of its probers sees its failures keep returning.
+/// The bad runs of a check, if enough of its probers see its failures keep returning. One lossy line
+/// must not fire the alert, but a zone whose outage has fired it can keep it.
 pub(crate) fn failures(
     state: &State,
     check: &str,
     for_us: u64,
     awaited: Awaited,
 ) -> Option<BadRuns> {
+    let Seen { mut spans, witnesses } = look_back(state, check, for_us, awaited)?;
+    let panel = Panel::of(state, check);
+    let pattern = match awaited {
+        Awaited::Counts => Pattern::Lasting,
+        Awaited::Waits => Pattern::Scattered,
+    };
+    if !panel.agrees(pattern, |a| witnesses.contains(&a.id)) {
+        return None;
+    }
+    spans.retain(|span| !panel.has_zones() || witnesses.contains(&span.assignment.id));
+    sum(spans)
+}
+
+/// Like [`failures`], for a single zone. To fire, it must fail now, and another zone must have had no
+/// bad run meanwhile.
+pub(super) fn in_some_zone(
+    state: &State,
+    panel: &Panel<'_>,
+    check: &str,
+    for_us: u64,
+    awaited: Awaited,
+) -> Option<BadRuns> {
+    let Seen { mut spans, witnesses } = look_back(state, check, for_us, awaited)?;
+    let mut seats = panel.seats.iter().filter(|seat| seat.agrees(|a| witnesses.contains(&a.id)));
+    let seat = seats.find(|seat| panel.has_zones() && !panel.is_excused(seat))?;
+    spans.retain(|span| seat.voters.iter().any(|a| a.id == span.assignment.id));
+    let runs = sum(spans)?;
+    let has_failed =
+        |a: &AssignmentRecord| panel.voter(a).is_some_and(|v| v.last_bad_at_us >= runs.first_us);
+    let is_news = runs.good_after == 0
+        && panel.working_after(runs.first_us).any(|other| !other.agrees(has_failed));
+    (is_news || awaited == Awaited::Counts).then_some(runs)
+}
+
+/// The results in the window, and the assignments in which the failures keep returning.
+struct Seen<'a> {
+    spans: Vec<SlotSpan<'a>>,
+    witnesses: Vec<u64>,
+}
+
+fn look_back<'a>(state: &'a State, check: &str, for_us: u64, awaited: Awaited) -> Option<Seen<'a>> {
     let record = state.checks.get(check).filter(|c| checks::push_spec(c).is_none())?;
     let rule = verdict::rule(state, check);
     let in_a_row = (for_us.div_ceil(record.interval_us.max(1)) + 1).max(rule.down_after.into());
@@ -70,10 +113,11 @@ pub(crate) fn failures(
         failures >= FAILURES_MIN && failed >= needed
     };
     let witnesses = spans.chunk_by(|a, b| a.assignment.id == b.assignment.id).filter(sees_it);
-    let quorum = (rule.quorum as usize).min(verdict::deciding(state, check).count()).max(1);
-    if witnesses.count() < quorum {
-        return None;
-    }
+    let witnesses: Vec<u64> = witnesses.map(|own| own[0].assignment.id).collect();
+    Some(Seen { spans, witnesses }).filter(|seen| !seen.witnesses.is_empty())
+}
+
+fn sum(mut spans: Vec<SlotSpan<'_>>) -> Option<BadRuns> {
     spans.sort_by_key(|span| span.reason.class() != Class::Bad);
     let mut runs = None;
     spans.iter().for_each(|span| bad_runs::count_in_period(&mut runs, span, span.reason.class()));

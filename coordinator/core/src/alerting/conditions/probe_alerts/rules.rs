@@ -15,17 +15,20 @@ use probity_proto::v1::*;
 
 use super::evidence::{self, Evidence, Subject};
 use super::returning::{self, Awaited};
-use super::{pending, warnings};
+use super::slow_zones::SlowZones;
+use super::{down_zones, pending, warnings};
 use crate::Record;
 use crate::alerting::alerts::definitions::{probe_labels, rules_of};
+use crate::alerting::alerts::regional;
 use crate::alerting::alerts::{episodes, labels, observations};
 use crate::alerting::conditions::{evidence as found, firing, past_outages};
 use crate::alerting::{AlertSource, HasSource};
 use crate::checks::assign::SlotSpan;
 use crate::checks::looks;
+use crate::checks::zones::record;
 use crate::slo::ledger::{self, NEVER};
 use crate::state::{State, events, resource_key};
-use crate::table::{Key, pair_key, pair_prefix, path_key};
+use crate::table::{Key, pair_key, pair_prefix};
 
 /// This many good runs in a row fill all that a vote keeps.
 const GOOD_FOR_LONG: u32 = 60;
@@ -53,15 +56,59 @@ pub(super) fn evaluate_check(state: &mut State, check: &str) -> i64 {
 }
 
 fn evaluate_rule(state: &mut State, subject: &Subject<'_>, rule: &ProbeAlert) -> i64 {
-    let now = state.now();
-    let key = path_key([subject.name.namespace, &subject.source, &rule.name]);
-    let known = state.alerts.get(&key).cloned();
-    let was = known.as_ref().map_or(AlertState::Inactive, |alert| alert.state());
     let Some(condition) = &rule.condition else { return NEVER };
-    let evidence = match condition {
+    let key = subject.key(&rule.name);
+    let evidence = weigh(state, subject, condition, state.alerts.get(&key));
+    let again_at = follow_evidence(state, subject, rule, evidence);
+    let name = regional::name(&rule.name);
+    if state.alerts.get(&key).is_some_and(|alert| alert.state() == AlertState::Firing) {
+        end(state, &subject.key(&name), Ending::Replaced);
+        return again_at;
+    }
+    let evidence =
+        weigh_ticket(state, subject.check, condition, state.alerts.get(&subject.key(&name)));
+    let severity = regional::severity_of(&rule.severity).to_owned();
+    let ticket = ProbeAlert { name, severity, condition: rule.condition };
+    again_at.min(follow_evidence(state, subject, &ticket, evidence))
+}
+
+/// The evidence for the ticket about too few zones.
+fn weigh_ticket(
+    state: &State,
+    check: &str,
+    condition: &Condition,
+    known: Option<&AlertRecord>,
+) -> Evidence {
+    let absent = Evidence::Absent { until_us: NEVER };
+    match condition {
+        Condition::DownForUs(for_us) => down_zones::evaluate(state, check, *for_us, known),
+        Condition::SlowerThan(slow) => match SlowZones::of(state, check, slow) {
+            Some(_)
+                if evidence::slower(state, check, slow, AlertState::Inactive)
+                    == Evidence::Unknown =>
+            {
+                Evidence::Unknown
+            }
+            Some(zones) => zones.for_ticket(known),
+            None => absent,
+        },
+        Condition::CertificateExpiresWithinUs(_) | Condition::WarningForUs(_) => absent,
+    }
+}
+
+/// The evidence for the alert with the written severity.
+fn weigh(
+    state: &State,
+    subject: &Subject<'_>,
+    condition: &Condition,
+    known: Option<&AlertRecord>,
+) -> Evidence {
+    let now = state.now();
+    let was = known.map_or(AlertState::Inactive, AlertRecord::state);
+    match condition {
         Condition::DownForUs(for_us) => {
-            let since = known.as_ref().map(|alert| alert.failing_since_us);
-            let in_a_row = evidence::down(state, subject.check, *for_us, known.as_ref());
+            let since = known.map(|alert| alert.failing_since_us);
+            let in_a_row = evidence::down(state, subject.check, *for_us, known);
             let awaited = if was == AlertState::Firing { Awaited::Counts } else { Awaited::Waits };
             let fails_now =
                 |runs: &BadRuns| runs.good_after == 0 || looks::fails_partly(state, subject.check);
@@ -76,10 +123,28 @@ fn evaluate_rule(state: &mut State, subject: &Subject<'_>, rule: &ProbeAlert) ->
             evidence::certificate(state, subject.check, *within_us)
         }
         Condition::SlowerThan(slow) => {
-            evidence::slower(state, subject.check, slow, was == AlertState::Firing)
+            let together = evidence::slower(state, subject.check, slow, was);
+            match SlowZones::of(state, subject.check, slow) {
+                Some(zones) if together != Evidence::Unknown => zones.for_alert(known),
+                Some(_) | None => together,
+            }
         }
         Condition::WarningForUs(for_us) => warnings::evaluate(state, subject.check, *for_us, was),
-    };
+    }
+}
+
+/// Fires or ends an alert. Returns when it is due next.
+fn follow_evidence(
+    state: &mut State,
+    subject: &Subject<'_>,
+    rule: &ProbeAlert,
+    evidence: Evidence,
+) -> i64 {
+    let Some(condition) = &rule.condition else { return NEVER };
+    let now = state.now();
+    let key = subject.key(&rule.name);
+    let known = state.alerts.get(&key);
+    let was = known.map_or(AlertState::Inactive, AlertRecord::state);
     let (next, since_us, again_at) = match evidence {
         Evidence::Unknown => return NEVER,
         Evidence::Absent { until_us } => (AlertState::Inactive, 0, until_us),
@@ -92,7 +157,10 @@ fn evaluate_rule(state: &mut State, subject: &Subject<'_>, rule: &ProbeAlert) ->
     };
     let has_new_start =
         was == AlertState::Pending && known.is_some_and(|alert| alert.failing_since_us < since_us);
-    if has_new_start && let Some(check) = state.checks.get_mut(subject.check) {
+    if has_new_start
+        && !regional::is_name(&rule.name)
+        && let Some(check) = state.checks.get_mut(subject.check)
+    {
         // The verdict has missed a recovery that was reported late.
         check.failing_since_us = check.failing_since_us.max(since_us);
     }
@@ -132,7 +200,7 @@ pub(super) fn has_down_alert(state: &State, a: &AssignmentRecord) -> bool {
     let voter = state.voters.get(&pair_key(&a.check, &a.prober));
     voter.is_none_or(|voter| voter.recent.len() != 1 || voter.good_streak < GOOD_FOR_LONG)
         && alerts_of(state, &a.check).any(|alert| {
-            let is_own = |rule: &&ProbeAlert| rule.name == alert.rule;
+            let is_own = |rule: &&ProbeAlert| rule.name == regional::written(&alert.rule);
             let rule = rules_of(state, &a.check).iter().find(is_own);
             rule.is_some_and(|rule| matches!(rule.condition, Some(Condition::DownForUs(_))))
         })
@@ -148,14 +216,18 @@ fn alerts_of<'a>(state: &'a State, check: &str) -> impl Iterator<Item = &'a Aler
 /// Counts the runs of `span` in the outages of the check's firing alerts.
 pub(super) fn follow_outages(state: &mut State, span: &SlotSpan<'_>) {
     let a = span.assignment;
-    let Some(name) = CheckName::parse(&a.check) else { return };
+    let Some(check) = state.checks.get(&a.check) else { return };
     let voter = state.voters.get(&pair_key(&a.check, &a.prober));
     let failing_since_us = voter.map_or(0, |voter| voter.failing_since_us);
-    let source = source_of(&name);
-    let counted = |rule: &ProbeAlert| {
-        let alert = state.alerts.get(&path_key([name.namespace, &source, &rule.name]))?;
+    let counted = |alert: &AlertRecord| {
+        let mut rules = rules_of(state, &a.check).iter();
+        let rule = rules.find(|rule| rule.name == regional::written(&alert.rule))?;
+        let is_of_zones = regional::is_name(&alert.rule)
+            || check.verdict() == Verdict::Down && span.reason == Reason::Good;
+        let is_elsewhere = is_of_zones && !record::speaks_for_failing(state, check, &a.prober);
         let start_us = state.episodes.get(&alert.episode)?.outage?.first_us;
         let class = match rule.condition.as_ref()? {
+            Condition::DownForUs(_) if is_elsewhere => None,
             // This prober failed before the outage, so its own path to the target is broken.
             Condition::DownForUs(_) if failing_since_us != 0 && failing_since_us < start_us => None,
             Condition::DownForUs(_) => Some(span.reason.class()),
@@ -168,7 +240,7 @@ pub(super) fn follow_outages(state: &mut State, span: &SlotSpan<'_>) {
         };
         Some((alert.episode.clone(), class?))
     };
-    let episodes: Vec<_> = rules_of(state, &a.check).iter().filter_map(counted).collect();
+    let episodes: Vec<_> = alerts_of(state, &a.check).filter_map(counted).collect();
     for (id, class) in episodes {
         observations::count_runs(state, &id, span, class);
     }
@@ -177,10 +249,23 @@ pub(super) fn follow_outages(state: &mut State, span: &SlotSpan<'_>) {
 fn fire(state: &mut State, subject: &Subject<'_>, condition: &Condition, mut alert: AlertRecord) {
     let found = found::of_probe_alert(state, &alert, subject.check, condition);
     let name = &subject.name;
-    let labels = probe_labels(name.probe, name.target, &alert.rule, condition);
+    let labels = labels_of(name.probe, name.target, &alert, condition);
     alert.episode = firing::open(state, &alert, labels, BTreeMap::new(), found);
     episodes::record_firing(state, &alert.episode);
     state.alerts.put(alert);
+}
+
+fn labels_of(
+    probe: &str,
+    target: &str,
+    alert: &AlertRecord,
+    condition: &Condition,
+) -> labels::Labels {
+    let mut labels = probe_labels(probe, target, regional::written(&alert.rule), condition);
+    if regional::is_name(&alert.rule) {
+        regional::mark(&mut labels);
+    }
+    labels
 }
 
 /// Removes an alert, and resolves it if it fires.
@@ -194,7 +279,13 @@ fn end(state: &mut State, key: &Key, ending: Ending) {
     if let AlertSource::Probe { probe, .. } = alert.source() {
         let is_deleted =
             state.episodes.get(&alert.episode).is_some_and(|e| e.ending() == Ending::Deleted);
-        let verb = if is_deleted { "was deleted" } else { "resolved" };
+        let verb = if is_deleted {
+            "was deleted"
+        } else if ending == Ending::Replaced {
+            "has widened"
+        } else {
+            "resolved"
+        };
         let (subject, message) = (format!("Probe/{probe}"), format!("{} {verb}", alert.rule));
         events::record(state, "alert", &alert.namespace, &subject, message);
     }
@@ -204,7 +295,9 @@ fn end(state: &mut State, key: &Key, ending: Ending) {
 pub(super) fn drop_orphans(state: &mut State, check: &str, rules: &[ProbeAlert]) {
     let Some(name) = CheckName::parse(check) else { return };
     let prefix = key::prefix(&[name.namespace, &source_of(&name)]);
-    let is_orphan = |alert: &&AlertRecord| !rules.iter().any(|rule| rule.name == alert.rule);
+    let is_orphan = |alert: &&AlertRecord| {
+        !rules.iter().any(|rule| rule.name == regional::written(&alert.rule))
+    };
     let orphans: Vec<Key> =
         state.alerts.prefix(&prefix).filter(is_orphan).map(Record::key).collect();
     orphans.iter().for_each(|key| end(state, key, Ending::Deleted));
@@ -218,13 +311,16 @@ pub(crate) fn labels_if_due(
 ) -> Option<BTreeMap<String, String>> {
     let AlertSource::Probe { probe, target } = alert.source() else { return None };
     let check = CheckName { namespace: &alert.namespace, probe, target }.to_string();
-    let rule = rules_of(state, &check).iter().find(|rule| rule.name == alert.rule)?;
+    let rule =
+        rules_of(state, &check).iter().find(|rule| rule.name == regional::written(&alert.rule))?;
     let condition @ Condition::DownForUs(for_us) = rule.condition.as_ref()? else { return None };
     if alert.failing_since_us.saturating_add_unsigned(*for_us) > until_us {
         return None;
     }
-    let mut labels = probe_labels(probe, target, &rule.name, condition);
-    episodes::add_labels(&mut labels, &alert.namespace, &rule.severity);
+    let mut labels = labels_of(probe, target, alert, condition);
+    let severity =
+        if regional::is_name(&alert.rule) { &alert.severity_text } else { &rule.severity };
+    episodes::add_labels(&mut labels, &alert.namespace, severity);
     labels::add_of_source(state, &mut labels, &alert.namespace, alert.source());
     Some(labels)
 }

@@ -11,7 +11,8 @@ use probity_proto::v1::*;
 
 use super::evidence::Evidence;
 use crate::alerting::alerts::definitions::rules_of;
-use crate::checks::{assign, verdict};
+use crate::checks::assign;
+use crate::checks::zones::panel::Panel;
 use crate::slo::ledger::NEVER;
 use crate::state::State;
 
@@ -58,8 +59,7 @@ pub(super) fn evaluate(state: &State, check: &str, for_us: u64, was: AlertState)
         Some(_) => Verdict::Up,
         None => Verdict::Unknown,
     };
-    let votes: Vec<_> = verdict::deciding(state, check).map(vote).collect();
-    match verdict::from_votes(verdict::rule(state, check).quorum, &votes) {
+    match Panel::of(state, check).tally(vote) {
         Verdict::Down => Evidence::Holds { since_us: state.now(), fires_at_us: state.now() },
         Verdict::Up => Evidence::Absent { until_us: NEVER },
         Verdict::Unknown => Evidence::Unknown,

@@ -2,8 +2,12 @@
 
 use probity_proto::v1::*;
 
+use super::burn_zones::{self, Extent};
+use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::alerts::regional;
 use crate::slo::{self, burn, partial};
 use crate::state::State;
+use crate::table::path_key;
 
 /// Whether an alert has not fired for the errors in its long window, or has only just fired.
 pub(super) fn is_untold(alert: &AlertRecord, rule: &BurnRateRule, now: i64) -> bool {
@@ -49,8 +53,7 @@ pub(super) fn has_waited(
 }
 
 /// Whether an alert has enough evidence to fire: enough bad runs in total, and enough probers that
-/// saw a bad run. If a failing target has fewer probers than the policy asks for, that number is
-/// enough.
+/// saw a bad run.
 pub(super) fn enough_evidence(
     state: &State,
     record: &LedgerRecord,
@@ -59,15 +62,31 @@ pub(super) fn enough_evidence(
     rule: &BurnRateRule,
     long: &burn::Burn,
 ) -> bool {
-    let since = state.now() - rule.long_us as i64;
     let evidence = policy.evidence.unwrap_or_default();
-    let found = burn::witnesses(state, &record.namespace, spec, since);
-    let wanted = (evidence.probers as usize).min(found.assigned.len());
-    let wanted = wanted.min(found.fewest.unwrap_or(wanted));
     let least = match slo::unit(spec) {
         CountUnit::Runs => u64::from(evidence.bad_runs),
         CountUnit::MilliEvents => u64::from(evidence.bad_runs) * 1_000,
         CountUnit::Time => 0,
     };
-    long.bad >= least && found.bad.len() >= wanted
+    long.bad >= least
+        && burn_zones::extent(state, &record.namespace, spec, rule) != Extent::Unproved
+}
+
+/// The severity that the alert of a rule has, or would fire with now. It never falls while it fires.
+pub(super) fn severity<'a>(
+    state: &State,
+    record: &LedgerRecord,
+    spec: &SloSpec,
+    rule: &'a BurnRateRule,
+    long: &burn::Burn,
+) -> &'a str {
+    let alert = state.alerts.get(&path_key([&record.namespace, &record.slo, &rule.name]));
+    let extent = || burn_zones::extent(state, &record.namespace, spec, rule);
+    let is_ticket = match alert.and_then(|alert| state.episodes.get(&alert.episode)) {
+        Some(episode) => {
+            regional::is_ticket(episode) && !episode.is_urgent() && extent() != Extent::Enough
+        }
+        None => long.burn_milli >= rule.burn_rate_milli && extent() == Extent::Few,
+    };
+    if is_ticket { regional::severity_of(rule.severity_text()) } else { rule.severity_text() }
 }

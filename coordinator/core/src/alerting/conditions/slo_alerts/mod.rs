@@ -1,6 +1,7 @@
 //! Alerts of SLOs. This file schedules the evaluation of the rules, and follows changes of SLOs and
 //! their policies. The rules are in `rules.rs`.
 
+pub(crate) mod burn_zones;
 mod conditions;
 pub(crate) mod failures;
 mod rules;

@@ -20,7 +20,7 @@ use probity_proto::units::HOUR_US;
 use probity_proto::v1::alert_evidence::{NoData, Problem};
 use probity_proto::v1::*;
 
-use super::conditions::{enough_evidence, has_waited, is_doubtful, is_untold};
+use super::conditions::{enough_evidence, has_waited, is_doubtful, is_untold, severity};
 use super::failures;
 use crate::alerting::AlertSource;
 use crate::alerting::alerts::definitions;
@@ -199,7 +199,7 @@ fn missing_ppm(state: &State, namespace: &str, probe: &str) -> u32 {
     let now = state.now();
     let (mut pairs, mut missing) = (0u64, 0u64);
     for check in checks::of_probe(state, namespace, probe) {
-        for a in assign::of_check(state, &check).filter(|a| a.until_us == 0) {
+        for a in checks::verdict::counting(state, &check) {
             pairs += 1;
             let timeout = a.timeout_us as i64;
             let overdue =
@@ -266,7 +266,8 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
     let width = policy::bucket_width_us(rule);
     let long = burn::over(state, record, &slo.spec, width, rule.long_us);
     let short = burn::over(state, record, &slo.spec, width, rule.short_us);
-    let mut alert = alert_of(state, slo, &rule.name, rule.severity_text());
+    let severity = severity(state, record, &slo.spec, rule, &long);
+    let mut alert = alert_of(state, slo, &rule.name, severity);
     let is_doubtful = is_doubtful(state, record, &slo.spec, rule);
     if !is_doubtful || long.bad.min(short.bad) > 0 {
         alert.long_burn_milli = long.burn_milli;
@@ -323,12 +324,12 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
         }
         evidence::of_burn(state, alert, &slo.spec, rule, outage(state, slo, rule, &short))
     });
-    follow_episode(state, &path_key([&slo.namespace, &slo.name, &rule.name]), rule);
+    follow_episode(state, &path_key([&slo.namespace, &slo.name, &rule.name]), severity);
 }
 
 /// Has the outages of an alert examined, after its rule was evaluated.
-fn follow_episode(state: &mut State, key: &str, rule: &BurnRateRule) {
-    firing::follow_severity(state, key, rule.severity_text());
+fn follow_episode(state: &mut State, key: &str, severity: &str) {
+    firing::follow_severity(state, key, severity);
     let episode = state.alerts.get(key).and_then(|alert| state.episodes.get(&alert.episode));
     let Some(episode) = episode else { return };
     state.current.episodes.insert(episode.id.clone());

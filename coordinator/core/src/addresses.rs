@@ -1,0 +1,60 @@
+//! Reads the host and the port in the target of a check. The core looks up no names.
+
+use std::net::IpAddr;
+
+use probity_proto::lower;
+use probity_proto::v1::CheckRecord;
+
+/// The target of a check, as `describe` shows it.
+pub(crate) fn target_of(check: &CheckRecord) -> String {
+    let kind = check.spec.as_ref().and_then(|spec| spec.kind.as_ref());
+    kind.map(|kind| lower::describe(kind).1).unwrap_or_default()
+}
+
+/// Splits an address or a URL.
+pub(crate) fn host_and_port(target: &str) -> (&str, Option<&str>) {
+    let (scheme, rest) = target.trim().split_once("://").unwrap_or(("", target.trim()));
+    let authority = rest.split(['/', '?']).next().unwrap_or_default();
+    match (authority.rsplit_once(':'), scheme) {
+        (Some((host, port)), _) if !port.ends_with(']') => (host, Some(port)),
+        (_, "http") => (authority, Some("80")),
+        (_, "https") => (authority, Some("443")),
+        _ => (authority, None),
+    }
+}
+
+/// The address of a host that is not a name.
+pub(crate) fn ip(host: &str) -> Option<IpAddr> {
+    host.trim_matches(['[', ']']).parse().ok()
+}
+
+/// Whether a host means another machine to each prober.
+pub(crate) fn is_loopback(host: &str) -> bool {
+    host.rsplit('.').next() == Some("localhost") || ip(host).is_some_and(|ip| ip.is_loopback())
+}
+
+/// What related hosts have in common: the last two labels of a name, or else the address.
+pub(crate) fn site(host: &str) -> &str {
+    match host.rmatch_indices('.').nth(1) {
+        Some((at, _)) if ip(host).is_none() => &host[at + 1..],
+        Some(_) | None => host,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn target_has_a_site_and_can_be_loopback() {
+        for (target, expected) in [
+            ("https://www.shop.example/a.b.c", ("shop.example", false)),
+            ("10.1.2.3:80", ("10.1.2.3", false)),
+            ("http://[::1]:80/", ("[::1]", true)),
+            ("app.localhost:80", ("app.localhost", true)),
+        ] {
+            let host = host_and_port(target).0;
+            assert_eq!((site(host), is_loopback(host)), expected, "{target}");
+        }
+    }
+}

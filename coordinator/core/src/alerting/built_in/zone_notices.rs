@@ -1,0 +1,121 @@
+//! The notice `ProbityZoneNotCounted`: some checks do not work from a zone, or are always slow there.
+//!
+//! Each receiver that would get a ticket of these probes gets one notice for the zone. The notice is
+//! an episode without an alert, because a private target needs no repair. `past_tickets.rs` ends
+//! it, and `status` goes on naming the checks.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use probity_proto::severity::TICKET;
+use probity_proto::v1::alert_evidence::Problem;
+use probity_proto::v1::uncounted_zone::Example;
+use probity_proto::v1::*;
+
+use super::blind;
+use crate::alerting::alerts::catalog::BuiltInAlert;
+use crate::alerting::alerts::labels::Labels;
+use crate::alerting::alerts::{decisions, episodes, observations};
+use crate::alerting::recipients::routes;
+use crate::checks::assign;
+use crate::checks::zones::record;
+use crate::checks::zones::view::{self, Condition, ZoneView};
+use crate::ranking;
+use crate::state::State;
+use crate::table::Record;
+
+/// A new zone gets this time, so that one notice has the results of most checks.
+const GATHER_US: i64 = 120 * 1_000_000;
+/// A single run can fail by chance.
+const RUNS_MIN: u32 = 3;
+
+/// Adds a check to the notices about its zones, once for each zone.
+pub(crate) fn tell(state: &mut State, name: &str) {
+    let Some(check) = state.checks.get(name).filter(|c| may_need_notice(c)) else { return };
+    let zones = view::of_check(state, check).into_iter();
+    let untold =
+        zones.filter_map(|view| Some((view.zone.to_owned(), reason(state, check, &view)?)));
+    let untold: Vec<(String, Reason)> = untold.collect();
+    if untold.is_empty() {
+        return;
+    }
+    let check = check.clone();
+    for (zone, reason) in untold {
+        for receiver in audiences(state, &check, &zone) {
+            let id = open_notice(state, &check.namespace, &zone, receiver);
+            let example = Example { probe: check.probe.clone(), reason: reason as i32 };
+            observations::add_uncounted_check(state, &id, example);
+        }
+        record::change(state, name, &zone, |known| known.is_told = true);
+    }
+}
+
+/// A quick test, because each round asks about all checks.
+fn may_need_notice(check: &CheckRecord) -> bool {
+    let mut untold = record::all(check).iter().filter(|zone| zone.is_placed && !zone.is_told);
+    check.verdict() == Verdict::Up
+        && untold.any(|zone| zone.vote() == ZoneVote::None || is_far(check, &zone.name))
+}
+
+fn is_far(check: &CheckRecord, zone: &str) -> bool {
+    check.thresholds_us.iter().any(|limit_us| !record::counts_as_slow(check, zone, *limit_us))
+}
+
+/// Why a zone does not count, if its notice is due. `Reason::Good` stands for slow runs.
+fn reason(state: &State, check: &CheckRecord, view: &ZoneView<'_>) -> Option<Reason> {
+    let voter = view.newest?;
+    let a = assign::of_check(state, &check.check).find(|a| a.prober == voter.prober)?;
+    if record::find(check, view.zone)?.is_told
+        || state.now() - a.from_us < GATHER_US
+        || voter.missed_streak.max(voter.good_streak) < RUNS_MIN
+    {
+        return None;
+    }
+    match view.condition {
+        Condition::NeverWorked(reason) | Condition::CannotRun(reason) => Some(reason),
+        Condition::Up => is_far(check, view.zone).then_some(Reason::Good),
+        Condition::Down
+        | Condition::Unknown
+        | Condition::Silent
+        | Condition::Sick
+        | Condition::NoProber => None,
+    }
+}
+
+/// The receivers that need a notice of their own. The empty name stands for the routes that match
+/// the notice itself.
+fn audiences(state: &State, check: &CheckRecord, zone: &str) -> BTreeSet<String> {
+    let namespace = &check.namespace;
+    let receivers = |labels: &Labels| -> BTreeSet<String> {
+        let matching = routes::matching_now(state, namespace, labels).into_iter();
+        matching.flat_map(|(_, route)| route.receivers.iter().cloned()).collect()
+    };
+    let general = receivers(&BuiltInAlert::ZoneNotCounted { namespace, zone }.labels());
+    let mut all = BTreeSet::from([String::new()]);
+    for mut alert in blind::own_alerts(state, namespace, &check.probe, &check.target_key) {
+        alert.labels.insert("severity".to_owned(), TICKET.to_owned());
+        all.extend(receivers(&alert.labels).difference(&general).cloned());
+    }
+    all
+}
+
+/// Finds or opens the notice for a receiver, and returns its id.
+fn open_notice(state: &mut State, namespace: &str, zone: &str, receiver: String) -> String {
+    let notice = BuiltInAlert::ZoneNotCounted { namespace, zone };
+    // The name of a zone can be any text.
+    let slo = format!("fleet:zone-{:x}", ranking::score(zone, &receiver));
+    let alert = AlertRecord { slo, ..notice.record() };
+    let prefix = format!("{}#", &*alert.key());
+    if let Some(open) = state.episodes.prefix(&prefix).find(|e| e.resolved_at_us == 0) {
+        return open.id.clone();
+    }
+    let mut labels = notice.labels();
+    if !receiver.is_empty() {
+        labels.insert("receiver".to_owned(), receiver.clone());
+    }
+    let problem =
+        Problem::UncountedZone(UncountedZone { zone: zone.to_owned(), ..Default::default() });
+    let id = episodes::open(state, &alert, labels, BTreeMap::new(), problem.into());
+    let inheritance = Inheritance { receiver, routes: Vec::new(), round: zone.to_owned() };
+    decisions::inherit(state, &id, Vec::new(), inheritance);
+    id
+}

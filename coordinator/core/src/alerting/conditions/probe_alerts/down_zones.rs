@@ -1,0 +1,89 @@
+//! Evaluates `downFor` for a failure in too few zones, which is a ticket.
+//!
+//! An outage everywhere reaches the zones one after the other, and so does its end. So the ticket
+//! fires only if another zone is seen to work meanwhile. With three zones and `downFor: 1m`:
+//!
+//! | Time | What happens | Alerts |
+//! |---|---|---|
+//! | 10:00 | `sin` fails | |
+//! | 10:01 | its third bad run; `fra` and `nyc` work | the ticket fires |
+//! | 10:20 | `fra` fails too | |
+//! | 10:21 | its third bad run | the page replaces the ticket |
+//! | 10:30 | `fra` has recovered | the page resolves, and a new ticket fires |
+
+use probity_proto::v1::*;
+
+use super::evidence::{CONFIRM_US, Evidence};
+use super::pending;
+use super::returning::{self, Awaited};
+use crate::checks::zones::panel::{Panel, Pattern, Seat};
+use crate::slo::ledger::NEVER;
+use crate::state::State;
+
+const ABSENT: Evidence = Evidence::Absent { until_us: NEVER };
+
+/// `known` is the ticket, if that is pending or firing.
+pub(super) fn evaluate(
+    state: &State,
+    check: &str,
+    for_us: u64,
+    known: Option<&AlertRecord>,
+) -> Evidence {
+    let Some(record) = state.checks.get(check) else { return Evidence::Unknown };
+    let panel = Panel::of(state, check);
+    if known.is_some_and(|alert| alert.state() == AlertState::Firing) {
+        let goes_on = record.verdict() != Verdict::Up
+            || failing(&panel).next().is_some()
+            || returning::in_some_zone(state, &panel, check, for_us, Awaited::Counts).is_some();
+        return if goes_on { Evidence::Unknown } else { ABSENT };
+    }
+    if record.verdict() != Verdict::Up || !panel.has_zones() {
+        return ABSENT;
+    }
+    let now = state.now();
+    let is_after_recovery = |a: &AssignmentRecord| {
+        panel
+            .voter(a)
+            .is_some_and(|v| v.bad_streak > 0 && v.last_bad_at_us > record.verdict_since_us)
+    };
+    let present = failing(&panel).filter(|seat| seat.agrees(is_after_recovery));
+    let Some(seat) = present.min_by_key(|seat| seat.zone.failing_since_us) else {
+        return match returning::in_some_zone(state, &panel, check, for_us, Awaited::Waits) {
+            Some(runs) => Evidence::Holds { since_us: runs.first_us, fires_at_us: now },
+            None => ABSENT,
+        };
+    };
+    let since_us = seat.zone.failing_since_us;
+    let due_us = since_us.saturating_add_unsigned(for_us);
+    if panel.agrees(Pattern::Down, |a| panel.newest_failures(a, 0) > 0)
+        || panel.working_after(since_us).next().is_none()
+    {
+        // The good runs of the other zones cause no evaluation.
+        return Evidence::Absent { until_us: now + CONFIRM_US };
+    }
+    let pending_us = known.map_or(now, |alert| alert.since_us);
+    let waits =
+        due_us <= now && !seat.agrees(|a| pending::confirms(state, a, for_us, due_us, pending_us));
+    Evidence::Holds { since_us, fires_at_us: if waits { now + CONFIRM_US } else { due_us } }
+}
+
+fn failing<'p, 'a>(panel: &'p Panel<'a>) -> impl Iterator<Item = &'p Seat<'a>> {
+    panel.seats.iter().filter(|seat| seat.fails() && !panel.is_excused(seat))
+}
+
+/// The bad runs behind a ticket that fires now.
+pub(crate) fn runs(state: &State, check: &str, for_us: u64) -> Option<BadRuns> {
+    let panel = Panel::of(state, check);
+    let voters = failing(&panel).flat_map(|seat| &seat.voters).filter_map(|a| panel.voter(a));
+    let voters: Vec<&VoterRecord> = voters.filter(|voter| voter.failing_since_us != 0).collect();
+    if voters.is_empty() {
+        return returning::in_some_zone(state, &panel, check, for_us, Awaited::Counts);
+    }
+    Some(BadRuns {
+        first_us: voters.iter().map(|voter| voter.failing_since_us).min()?,
+        last_us: voters.iter().map(|voter| voter.last_bad_at_us).max()?,
+        bad: voters.iter().map(|voter| u64::from(voter.bad_streak)).sum(),
+        interval_us: state.checks.get(check)?.interval_us,
+        ..BadRuns::default()
+    })
+}

@@ -1,0 +1,88 @@
+//! Words about zones and their probers.
+
+use probity_proto::text::printable;
+use probity_proto::times::duration;
+use probity_proto::v1::alert_evidence::ProberSilent;
+use probity_proto::v1::*;
+use probity_proto::zone;
+
+use crate::checks::assign;
+use crate::state::State;
+
+/// A list names this many zones.
+const NAMED_MAX: usize = 5;
+
+pub(super) fn name(zone: &str) -> String {
+    printable(zone::shown(zone)).into_owned()
+}
+
+pub(super) fn list(zones: &[String]) -> String {
+    let named: Vec<String> = zones.iter().take(NAMED_MAX).map(|zone| name(zone)).collect();
+    match zones.len() - named.len() {
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
+    }
+}
+
+fn checks(count: u64) -> String {
+    format!("{count} {}", if count == 1 { "check" } else { "checks" })
+}
+
+pub(super) fn not_counted(notice: &UncountedZone) -> String {
+    let examples = notice.examples.iter().map(|example| match example.reason() {
+        Reason::Good => format!("{} (always slow there; its failures count)", example.probe),
+        reason if reason.is_inability() => {
+            format!("{} (cannot run there: {})", example.probe, reason.label())
+        }
+        reason => format!("{} (never worked there: {})", example.probe, reason.label()),
+    });
+    let examples = Vec::from_iter(examples).join(", ");
+    let lead = if notice.checks > notice.examples.len() as u64 { ", such as" } else { ":" };
+    format!(
+        "zone {} does not count for {}{lead} {examples}",
+        name(&notice.zone),
+        checks(notice.checks)
+    )
+}
+
+/// Says what has become of the checks of a silent prober. It keeps those that cannot move.
+fn takeover(state: &State, prober: &str) -> String {
+    if !state.probers.iter().any(|other| other.alive) {
+        return " No other prober is alive.".to_owned();
+    }
+    match assign::of_prober(state, prober).filter(|a| a.until_us == 0).count() {
+        0 => " Other probers are alive.".to_owned(),
+        kept => format!(" No other prober has taken over {kept} of its checks."),
+    }
+}
+
+fn silent_zone(zone: &SilentZone) -> String {
+    let mut text = format!(" Nothing is checked from zone {}.", name(&zone.name));
+    if zone.moved > 0 {
+        text += &format!(" Other zones have taken over {}", checks(zone.moved));
+        if !zone.probes.is_empty() {
+            text += &format!(", such as {}", zone.probes.join(", "));
+        }
+        text += ".";
+    }
+    text
+}
+
+pub(super) fn prober_silent(
+    prober: &str,
+    silent: &ProberSilent,
+    now: i64,
+    state: Option<&State>,
+) -> String {
+    let mut others = state.map(|state| takeover(state, prober)).unwrap_or_default();
+    if let Some(lost) = &silent.zone
+        && state.is_none_or(|s| s.probers.iter().all(|p| !p.alive || zone::of(p) != lost.name))
+    {
+        others += &silent_zone(lost);
+    }
+    format!(
+        "prober {prober} has been silent for {}: is its host up?{others} If it is gone for good, \
+         run `probity delete prober {prober}`",
+        duration((now - silent.since_us).max(0) as u64)
+    )
+}

@@ -1,0 +1,265 @@
+//! Chooses the probers of one check. This file changes no state.
+//!
+//! By default the check gets the best prober of each zone, and further ones until three count. With
+//! a written count, it gets the best prober of each zone first, then the second best, and so on.
+//! Zones in which it has worked come first, so it never leaves one because another has joined.
+//!
+//! | Fleet | Default | `zones: all` | `count: 1` |
+//! |---|---|---|---|
+//! | `up` | its three probers | one of them | one of them |
+//! | and `vps` | two of them, `vps` | one of them, `vps` | the same one |
+//! | `up` is silent | `vps` | `vps` | `vps` tries |
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use probity_proto::bugs::{self, Bug};
+use probity_proto::v1::*;
+use probity_proto::zone::{self, ZONES_MAX};
+
+use crate::checks::zones::record;
+use crate::ranking::{self, Candidate, DEFAULT_COUNT, Presence};
+
+/// The probers that should run a check.
+#[derive(Debug, Default)]
+pub(super) struct Choice<'a> {
+    pub(super) probers: Vec<&'a Candidate>,
+    /// Whether people wait for the first runs of the new ones, because the check may be blind.
+    pub(super) is_urgent: bool,
+    /// The zones whose suitable probers are all silent or sick.
+    pub(super) absent_zones: BTreeSet<&'a str>,
+}
+
+/// What the runs of a check have shown of a host. The best comes first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Aptitude {
+    /// The loopback target is on this host.
+    Home,
+    Usual,
+    Unable,
+}
+
+/// What they have shown of a zone. The best comes first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Merit {
+    /// Only this zone can tell when its outage ends.
+    Fails,
+    WorkedSince(i64),
+    Untried,
+    NeverWorked,
+}
+
+/// A prober that could take the check now.
+#[derive(Clone, Copy)]
+struct Offer<'a> {
+    prober: &'a Candidate,
+    aptitude: Aptitude,
+    /// It has just come back, and may drop out again.
+    waits: bool,
+    /// How many better probers have the same value of the label `spreadBy`.
+    round: usize,
+    merit: Merit,
+    score: u64,
+}
+
+impl<'a> Offer<'a> {
+    /// The best offer has the lowest rank.
+    fn rank(&self) -> impl Ord + use<'a> {
+        let Offer { prober, aptitude, waits, round, merit, score } = *self;
+        (aptitude == Aptitude::Unable, waits, round, aptitude, merit, Reverse(score), &prober.name)
+    }
+
+    fn is_promising(&self) -> bool {
+        self.aptitude != Aptitude::Unable && self.merit != Merit::NeverWorked
+    }
+}
+
+struct Chooser<'a, 'c> {
+    check: &'c CheckRecord,
+    placement: &'c Placement,
+    holders: &'c [&'c str],
+    /// Sorted by zone.
+    suitable: Vec<&'a Candidate>,
+}
+
+/// `fleet` is sorted by zone, and `holders` run the check now.
+pub(super) fn choose<'a>(
+    fleet: &'a [Candidate],
+    check: &CheckRecord,
+    holders: &[&str],
+) -> Choice<'a> {
+    let usual = Placement::default();
+    let placement = check.placement.as_ref().unwrap_or(&usual);
+    let suitable = fleet.iter().filter(|p| p.fits(placement) && p.is_wanted(placement)).collect();
+    Chooser { check, placement, holders, suitable }.choose()
+}
+
+/// Whether a check runs in each zone, and not on a fixed number of probers.
+pub(super) fn is_in_each_zone(check: &CheckRecord, placement: &Placement) -> bool {
+    let is_default =
+        ranking::spread_by(placement) == zone::LABEL && record::is_safe_to_repeat(check);
+    placement.count == 0
+        && !placement.all
+        && (is_default || ranking::names_zones(placement))
+        && !bugs::is_active(Bug::ProbersOfUpVoteApart)
+}
+
+impl<'a> Chooser<'a, '_> {
+    fn choose(&self) -> Choice<'a> {
+        let offers = self.offers();
+        let zones = self.suitable.chunk_by(|a, b| a.zone == b.zone);
+        let absent = zones.filter(|zone| !zone.iter().any(|prober| self.is_available(prober)));
+        let absent_zones: BTreeSet<&str> = absent.map(|zone| zone[0].zone.as_str()).collect();
+        let is_awaited = |prober: &Candidate| {
+            prober.presence == Presence::Awaited && absent_zones.contains(prober.zone.as_str())
+        };
+        let mut away = self.suitable.clone();
+        away.retain(|prober| !self.is_available(prober) && self.holds(prober));
+
+        let mut chosen = if is_in_each_zone(self.check, self.placement) {
+            self.in_each_zone(&offers, away.iter().filter(|prober| is_awaited(prober)).count())
+        } else {
+            offers.iter().take(ranking::prober_count(self.placement)).copied().collect()
+        };
+        let is_seen =
+            chosen.iter().any(|o| o.aptitude != Aptitude::Unable && self.counts(o.prober));
+        let is_searching = self.check.zones.as_ref().is_some_and(|zones| zones.is_searching);
+        if is_searching || !is_seen && record::is_safe_to_repeat(self.check) {
+            add_distinct(&mut chosen, &offers, |prober| &prober.zone);
+        }
+        if !is_seen {
+            // These send no requests, and any of them may get the secret.
+            let unable = offers.iter().filter(|offer| offer.aptitude == Aptitude::Unable);
+            add_distinct(&mut chosen, &Vec::from_iter(unable.copied()), |prober| &prober.host);
+        }
+
+        // A silent prober may still run the check (rule R9), and a sick one shows its recovery.
+        away.retain(|p| is_awaited(p) || p.presence.is_connected() || !is_seen && self.counts(p));
+        let has_refusal =
+            offers.iter().any(|o| o.aptitude == Aptitude::Unable && self.holds(o.prober));
+        let probers = chosen.iter().map(|offer| offer.prober).chain(away).collect();
+        Choice { probers, is_urgent: is_searching || !is_seen || has_refusal, absent_zones }
+    }
+
+    fn holds(&self, prober: &Candidate) -> bool {
+        self.holders.contains(&prober.name.as_str())
+    }
+
+    fn has_zones(&self) -> bool {
+        self.suitable.first().zip(self.suitable.last()).is_some_and(|(a, b)| a.zone != b.zone)
+    }
+
+    fn counts(&self, prober: &Candidate) -> bool {
+        record::counts(self.check, &prober.zone)
+    }
+
+    /// A sick prober is replaced only if its zone could otherwise lose its vote to other zones.
+    fn is_available(&self, prober: &Candidate) -> bool {
+        match prober.presence {
+            Presence::Waiting if bugs::is_active(Bug::ReturningProberWaits) => false,
+            Presence::Ready | Presence::Waiting => !prober.is_sick || !self.has_zones(),
+            Presence::Kept => self.holds(prober),
+            Presence::Awaited | Presence::Silent => false,
+        }
+    }
+
+    fn aptitude(&self, prober: &Candidate) -> Aptitude {
+        match record::of_host(self.check, &prober.host) {
+            Some(Reason::Good) if self.has_zones() => Aptitude::Home,
+            Some(Reason::Good) | None => Aptitude::Usual,
+            Some(_) => Aptitude::Unable,
+        }
+    }
+
+    fn merit(&self, zone: &str) -> Merit {
+        match record::find(self.check, zone) {
+            Some(zone) if zone.vote() == ZoneVote::Fails => Merit::Fails,
+            Some(zone) if zone.worked_at_us != 0 => Merit::WorkedSince(zone.worked_at_us),
+            Some(known)
+                if known.obstacle() != Reason::Good && !record::counts(self.check, zone) =>
+            {
+                Merit::NeverWorked
+            }
+            Some(_) | None => Merit::Untried,
+        }
+    }
+
+    /// The probers that could take the check, best first.
+    fn offers(&self) -> Vec<Offer<'a>> {
+        let label = ranking::spread_by(self.placement);
+        let needed = ranking::prober_count(self.placement).saturating_add(ZONES_MAX);
+        let hash = ranking::hash(&self.check.check);
+        let mut all = Vec::new();
+        for zone in self.suitable.chunk_by(|a, b| a.zone == b.zone) {
+            let merit = self.merit(&zone[0].zone);
+            let available = zone.iter().filter(|prober| self.is_available(prober));
+            let mut own = Vec::from_iter(available.map(|prober| Offer {
+                prober,
+                aptitude: self.aptitude(prober),
+                waits: prober.presence == Presence::Waiting && merit != Merit::Fails,
+                round: 0,
+                merit,
+                score: prober.score(hash),
+            }));
+            if label == zone::LABEL && own.len() > needed {
+                own.select_nth_unstable_by_key(needed, Offer::rank);
+                own.truncate(needed);
+            }
+            all.append(&mut own);
+        }
+        // On another host, a loopback address is another service.
+        let has_home = self.suitable.iter().any(|prober| self.aptitude(prober) == Aptitude::Home);
+        if has_home && all.iter().all(|offer| offer.aptitude != Aptitude::Home) {
+            all.retain(|offer| self.holds(offer.prober));
+        }
+        all.sort_unstable_by_key(|offer| (offer.prober.value_of(label), offer.rank()));
+        for alike in all.chunk_by_mut(|a, b| a.prober.value_of(label) == b.prober.value_of(label)) {
+            for (round, offer) in alike.iter_mut().enumerate() {
+                offer.round = round;
+            }
+        }
+        all.sort_unstable_by_key(Offer::rank);
+        all
+    }
+
+    /// `awaited` silent probers keep their places, so that a short cut moves nothing.
+    fn in_each_zone(&self, offers: &[Offer<'a>], awaited: usize) -> Vec<Offer<'a>> {
+        let mut chosen = Vec::new();
+        add_distinct(&mut chosen, offers, |prober| &prober.zone);
+        let mut filled = awaited + chosen.iter().filter(|offer| offer.is_promising()).count();
+        let needs_own_host = ranking::names_zones(self.placement);
+        // The order of zones must not decide, or the oldest would get all further runs.
+        let mut further: Vec<_> = offers.iter().filter(|o| o.merit != Merit::NeverWorked).collect();
+        further.sort_unstable_by_key(|offer| Offer { merit: Merit::Untried, ..**offer }.rank());
+        for offer in further {
+            if filled >= DEFAULT_COUNT {
+                break;
+            }
+            let is_taken = chosen.iter().map(|known| known.prober).any(|known| {
+                known.name == offer.prober.name || needs_own_host && known.host == offer.prober.host
+            });
+            if !is_taken {
+                chosen.push(*offer);
+                filled += 1;
+            }
+        }
+        chosen
+    }
+}
+
+/// Adds the best offer for each value of `key` that `chosen` lacks, up to [`ZONES_MAX`] values.
+fn add_distinct<'a>(
+    chosen: &mut Vec<Offer<'a>>,
+    offers: &[Offer<'a>],
+    key: fn(&Candidate) -> &str,
+) {
+    let mut known: BTreeSet<&str> = chosen.iter().map(|offer| key(offer.prober)).collect();
+    for offer in offers {
+        if known.len() < ZONES_MAX && known.insert(key(offer.prober)) {
+            chosen.push(*offer);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,206 @@
+//! What a failure in some zones tells people, and what the loss of a zone does.
+
+use probity_proto::v1::command::Op;
+use probity_proto::v1::probe_alert::Condition;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+
+use super::places::*;
+use crate::common::*;
+
+const THREE: [&str; 3] = ["fra", "nyc", "sin"];
+const SIX: [&str; 6] = ["fra", "lon", "nyc", "sfo", "sin", "syd"];
+
+#[test]
+fn two_zones_or_half_of_them_page_and_fewer_are_a_ticket() {
+    let with_up = |others: &[&'static str]| [&UP[..], others].concat();
+    for (fleet, failing, told) in [
+        (
+            with_up(&["vps"]),
+            &["vps"][..],
+            "FIRING: shop is down from vps (connect_refused). It works from office.",
+        ),
+        (with_up(&["fra", "sin"]), &["fra", "sin"], "FIRING: shop is down from fra, sin ("),
+        (with_up(&["fra", "sin"]), &["local"], "NOTICE: shop is down from office ("),
+        (SIX.into(), &["sin"], "NOTICE: shop is down from sin ("),
+        (SIX.into(), &["sin", "syd"], "FIRING: shop is down from sin, syd ("),
+        (SIX.into(), &[""], "FIRING: shop is down ("),
+    ] {
+        let mut places = Places::healthy(&fleet, shop());
+        places.fail(failing);
+        assert_told(places.run(35), &[told]);
+        assert_eq!(places.run(300), NOTHING, "{told}");
+        places.fail(&[]);
+        assert_told(places.run(220), &["RESOLVED after 5 min"]);
+    }
+}
+
+#[test]
+fn one_of_two_probers_does_not_fail_its_zone() {
+    let mut places = Places::healthy(&["fra-1", "fra-2", "sin"], shop());
+    places.fail(&["fra-1"]);
+    assert_eq!(places.run(120), NOTHING);
+}
+
+#[test]
+fn ticket_pages_when_it_widens_and_does_not_keep_that_page_open() {
+    let mut places = Places::healthy(&THREE, shop());
+    places.fail(&["sin"]);
+    places.run(120);
+    places.fail(&["sin", "fra"]);
+    assert_told(pages(places.run(60)), &["FIRING: shop is down from fra, sin"]);
+    places.fail(&["sin"]);
+    let told = places.run(300);
+    assert!(told.iter().any(|text| text.starts_with("NOTICE: shop is down from sin")), "{told:?}");
+    places.fail(&[""]);
+    assert_told(pages(places.run(60)), &["FIRING: shop is down ("]);
+}
+
+#[test]
+fn outage_everywhere_pages_although_one_zone_has_paged() {
+    for is_silent in [false, true] {
+        let mut places = Places::healthy(&["fra", "sin"], shop());
+        places.fail(&["sin"]);
+        places.run(120);
+        if is_silent {
+            places.world.leave(&["sin"]);
+        }
+        assert_eq!(places.run(300), NOTHING);
+        places.fail(&[""]);
+        assert_told(pages(places.run(300)), &["FIRING: shop is down ("]);
+    }
+}
+
+#[test]
+fn silent_zone_keeps_its_failing_vote_until_its_prober_is_deleted() {
+    let mut places = Places::healthy(&["fra", "sin"], shop());
+    places.fail(&["sin"]);
+    places.run(60);
+    places.world.leave(&["sin"]);
+    assert_eq!(places.run(400), NOTHING);
+    assert_eq!(places.world.verdict(SHOP), Verdict::Down);
+    places.world.apply(Op::RemoveProber(RemoveProber { name: "sin".to_owned() }));
+    assert_eq!(places.world.verdict(SHOP), Verdict::Up);
+}
+
+#[test]
+fn lost_zones_turn_a_ticket_into_a_page_only_if_no_other_is_heard() {
+    let mut places = Places::healthy(&THREE, shop());
+    places.fail(&["sin"]);
+    places.run(60);
+    places.world.leave(&["fra"]);
+    assert_eq!(places.run(120), NOTHING);
+    places.world.leave(&["nyc"]);
+    assert_eq!(places.run(55), NOTHING);
+    assert_told(pages(places.run(15)), &["FIRING: shop is down"]);
+}
+
+#[test]
+fn lost_pool_is_one_message() {
+    let mut places = Places::healthy(&["fra", "nyc", "sin-1", "sin-2"], shop());
+    places.world.leave(&["sin-1"]);
+    places.run(3);
+    places.world.leave(&["sin-2"]);
+    let messages = places.messages(700);
+    assert_eq!(messages.len(), 1, "{messages:?}");
+    assert!(messages[0][0].contains("Nothing is checked from zone sin"), "{messages:?}");
+}
+
+#[test]
+fn short_cuts_do_not_hide_an_outage() {
+    let mut places = Places::healthy(&THREE, shop());
+    places.fail(&["nyc", "sin"]);
+    let mut told = Vec::new();
+    for _ in 0..4 {
+        places.world.leave(&["nyc", "sin"]);
+        told.extend(places.run(6));
+        places.join("nyc");
+        places.join("sin");
+        told.extend(places.run(12));
+    }
+    assert_told(told, &["FIRING: shop is down from nyc, sin"]);
+}
+
+#[test]
+fn written_quorum_and_accepted_gap_replace_the_threshold() {
+    let quorum = site("shop", |spec| spec.verdict.get_or_insert_default().quorum = 1);
+    let accepted = site("shop", |spec| {
+        spec.drill.get_or_insert_default().accepted.insert("one_zone".into(), "fine".into());
+    });
+    for (probe, told) in [(quorum, &["FIRING: shop is down from sin"][..]), (accepted, &[])] {
+        let mut places = Places::healthy(&THREE, vec![probe]);
+        places.fail(&["sin"]);
+        assert_told(places.run(60), told);
+    }
+}
+
+#[test]
+fn prober_is_sick_only_if_no_host_answers_it() {
+    for (reason, mail, told) in [
+        (Reason::StatusMismatch, Reason::StatusMismatch, &["FIRING"; 4][..]),
+        (Reason::ConnectTimeout, Reason::Good, &["FIRING"; 3]),
+        (Reason::ConnectTimeout, Reason::ConnectTimeout, &["NOTICE: prober sin is sick"]),
+    ] {
+        let sites = ["shop", "blog", "docs", "mail"].map(|name| site(name, |_| {}));
+        let mut places = Places::healthy(&["fra", "sin"], sites.into());
+        places.set("sin", "", reason);
+        places.set("sin", "mail", mail);
+        let messages = places.messages(120);
+        assert_eq!(messages.len(), 1, "{messages:?}");
+        assert_told(messages.concat(), told);
+        places.fail(&[]);
+        assert_eq!(pages(places.run(60)), NOTHING);
+        assert!(places.world.state.probers.iter().all(|prober| !prober.sick));
+    }
+}
+
+#[test]
+fn budget_that_burns_in_one_zone_is_a_ticket_until_the_failure_widens() {
+    let mut objective = slo("uptime", "shop", 0);
+    if let Some(Spec::Slo(spec)) = &mut objective.spec {
+        spec.target_ppm = 999_900;
+    }
+    let mut places = Places::healthy(&THREE, vec![site("shop", |s| s.alerts.clear()), objective]);
+    places.fail(&["sin"]);
+    let mut told = places.run(200);
+    places.fail(&["sin", "fra"]);
+    told.extend(places.run(10));
+    places.fail(&["sin"]);
+    told.extend(places.run(60));
+    assert!(told[0].starts_with("NOTICE: shop is failing from sin"), "{told:?}");
+    assert_eq!(pages(told), NOTHING, "a stray failure elsewhere");
+    places.fail(&[""]);
+    assert_ne!(pages(places.run(45)), NOTHING);
+}
+
+#[test]
+fn slowness_counts_in_the_zones_that_were_fast() {
+    let rule =
+        SlowerThan { limit_us: 500_000, percentile_milli: 50_000, window_us: 120 * S as u64 };
+    let probe = site("shop", |spec| spec.alerts = vec![page("slow", Condition::SlowerThan(rule))]);
+    let mut places = Places::of(World::new(), &["fra", "nyc", "sin", "syd"], vec![probe]);
+    places.slow = vec!["syd"];
+    assert_told(
+        places.run(300),
+        &["NOTICE: zone syd does not count for 1 check: shop (always slow"],
+    );
+    places.slow.push("sin");
+    assert_told(places.run(150), &["NOTICE: shop is slow from sin:"]);
+    places.slow.push("fra");
+    assert_told(pages(places.run(150)), &["FIRING: shop is slow from fra, sin:"]);
+}
+
+#[test]
+fn silence_of_the_ticket_does_not_mute_the_page() {
+    let mut places = Places::healthy(&THREE, shop());
+    places.world.apply(Op::AddSilence(AddSilence {
+        namespace: "default".to_owned(),
+        alert: "shop/down:zone".to_owned(),
+        duration_us: HOUR as u64,
+        ..AddSilence::default()
+    }));
+    places.fail(&["sin"]);
+    assert_eq!(places.run(60), NOTHING);
+    places.fail(&[""]);
+    assert_told(places.run(60), &["FIRING: shop is down ("]);
+}

@@ -1,0 +1,6 @@
+//! Each further place makes it better (rule R19): where checks run, and who is told what.
+
+mod alerts;
+mod placement;
+mod places;
+mod upgrade;

@@ -1,0 +1,141 @@
+//! Where checks run, and which zones count for them.
+
+use probity_proto::v1::check_kind::Kind;
+use probity_proto::v1::*;
+use probity_proto::zone::FAULTS_ONLY;
+
+use super::places::*;
+use crate::common::*;
+
+#[test]
+fn check_runs_in_each_zone_and_is_filled_up() {
+    let all_zones = Placement { all_zones: true, ..Placement::default() };
+    let listed = Placement { zones: vec!["z1".into(), "office".into()], ..Placement::default() };
+    let post = HttpCheck {
+        url: "http://shop.example/".into(),
+        method: "POST".into(),
+        ..Default::default()
+    };
+    let unsafe_probe =
+        site("shop", |spec| spec.kind = Some(CheckKind { kind: Some(Kind::Http(post)) }));
+    for (resources, further_zones, probers) in [
+        (shop(), 0, 3),
+        (shop(), 1, 3),
+        (shop(), 5, 6),
+        (shop(), 20, 16),
+        (placed(all_zones.clone()), 0, 1),
+        (placed(all_zones), 1, 2),
+        (placed(listed), 5, 2),
+        (placed(once()), 5, 1),
+        (vec![unsafe_probe], 5, 3),
+    ] {
+        let mut places = Places::healthy(&UP, resources);
+        (0..further_zones).for_each(|n| places.join(&format!("z{n}")));
+        places.run(30);
+        let runners = places.world.runners(SHOP);
+        assert_eq!(runners.len(), probers, "{runners:?}");
+        assert!(runners[0].starts_with("local"), "it has left its first zone: {runners:?}");
+    }
+}
+
+#[test]
+fn zone_counts_once_the_check_has_worked_there() {
+    let mut places = Places::healthy(&UP, shop());
+    places.fail(&["vps"]);
+    places.join("vps");
+    assert_told(
+        places.run(1_200),
+        &["NOTICE: zone vps does not count for 1 check: shop (never", "ENDED"],
+    );
+    assert_eq!(places.world.account().bad, 0);
+    assert_eq!(places.world.runners(SHOP).len(), 4, "three probers that count");
+    places.fail(&[]);
+    assert_eq!(places.run(60), NOTHING);
+    places.fail(&["vps"]);
+    assert_told(places.run(60), &["FIRING: shop is down from vps"]);
+}
+
+#[test]
+fn only_a_new_address_clears_the_record() {
+    let mut places = Places::healthy(&["fra", "sin"], shop());
+    places.fail(&["sin"]);
+    places.run(60);
+    places.world.put(vec![site("shop", |spec| spec.timeout_us += 1)]);
+    assert_eq!(places.run(300), NOTHING);
+    assert_eq!(places.world.verdict(SHOP), Verdict::Down);
+    places.world.put(vec![site("shop", |spec| spec.targets[0].address = "nas:1".to_owned())]);
+    places.run(60);
+    assert_eq!(places.world.verdict(SHOP), Verdict::Up);
+}
+
+#[test]
+fn new_check_finds_the_only_prober_that_can_run_it() {
+    for (fleet, reason) in [
+        (["fra", "nyc", "sin"], Reason::ConnectTimeout),
+        (["fra", "nyc", "sin"], Reason::SecretMissing),
+        (["fra-1", "fra-2", "fra-3"], Reason::AddressForbidden),
+    ] {
+        for home in fleet {
+            let mut places = Places::of(World::new(), &fleet, placed(once()));
+            places.set("", "", reason);
+            places.set(home, "", Reason::Good);
+            assert_eq!(places.run(200), NOTHING, "{reason:?}");
+            assert_eq!(places.world.runners(SHOP), [home]);
+        }
+    }
+}
+
+#[test]
+fn check_that_works_nowhere_pages() {
+    for resources in [shop(), placed(once())] {
+        let mut places = Places::of(World::new(), &["fra", "nyc", "sin"], resources);
+        places.fail(&[""]);
+        assert_told(places.run(60), &["FIRING: shop is down ("]);
+    }
+}
+
+#[test]
+fn loss_of_its_zone_makes_a_private_check_blind_and_not_down() {
+    let loopback = vec![site("shop", |spec| {
+        spec.placement = Some(once());
+        spec.targets[0].address = "localhost:80".to_owned();
+    })];
+    for (resources, failing) in
+        [(shop(), &["vps"][..]), (placed(once()), &["vps"]), (loopback, &[])]
+    {
+        let mut places = Places::healthy(&["office"], resources);
+        places.fail(failing);
+        places.join("vps");
+        places.run(200);
+        places.world.leave(&["office"]);
+        assert_told(places.run(300), &["FIRING: Probity is blind"]);
+    }
+}
+
+#[test]
+fn hourly_check_moves_without_a_page_when_its_zone_is_lost() {
+    let hourly = site("shop", |spec| {
+        spec.placement = Some(once());
+        spec.interval_us = HOUR as u64;
+    });
+    let mut places = Places::of(World::new(), &["office"], vec![hourly]);
+    places.run(3_601);
+    places.join("vps");
+    places.world.leave(&["office"]);
+    let told = places.run(700);
+    assert!(told[0].contains("have taken over 1 check, such as shop"), "{told:?}");
+    assert_eq!(told.len(), 1, "{told:?}");
+}
+
+#[test]
+fn prober_for_faults_takes_only_the_checks_that_select_it() {
+    let selector = Some(Selector { match_labels: [("zone".into(), "db".into())].into() });
+    for (resources, runner) in [(shop(), "fra"), (placed(Placement { selector, ..once() }), "db")] {
+        let mut places = Places::of(World::new(), &["fra"], resources);
+        places.join_with(
+            "db",
+            vec![Capability { name: FAULTS_ONLY.to_owned(), ..Default::default() }],
+        );
+        assert_eq!(places.world.runners(SHOP), [runner]);
+    }
+}

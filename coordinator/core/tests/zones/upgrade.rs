@@ -1,0 +1,39 @@
+//! The step from the rules of the last release to zones.
+
+use probity_core::{COMMAND_VERSION, LAST_RELEASE_VERSION};
+use probity_proto::v1::command::Op;
+use probity_proto::v1::*;
+
+use super::places::*;
+use crate::common::*;
+
+#[test]
+fn zone_that_fails_during_the_upgrade_counts_if_the_check_has_worked_there() {
+    let sites = vec![site("shop", |_| {}), site("nas", |_| {})];
+    let mut places = Places::of(World::at_version(LAST_RELEASE_VERSION), &["fra", "sin"], sites);
+    places.set("sin", "nas", Reason::ConnectRefused);
+    places.run(60);
+    places.set("sin", "shop", Reason::ConnectRefused);
+    // A restart leaves the good runs only in the history.
+    places.world.leave(&["sin"]);
+    places.join("sin");
+    assert_eq!(places.run(120), NOTHING);
+
+    places.world.apply(Op::SetClusterVersion(SetClusterVersion { version: COMMAND_VERSION }));
+
+    let told =
+        ["FIRING: shop is down from sin", "NOTICE: zone sin does not count for 1 check: nas"];
+    assert_told(places.run(200), &told);
+}
+
+#[test]
+fn open_page_outlasts_the_upgrade_and_resolves() {
+    let mut places =
+        Places::of(World::at_version(LAST_RELEASE_VERSION), &["fra", "nyc", "sin"], shop());
+    places.fail(&["nyc", "sin"]);
+    assert_told(places.run(60), &["FIRING"]);
+    places.world.apply(Op::SetClusterVersion(SetClusterVersion { version: COMMAND_VERSION }));
+    assert_eq!(places.run(300), NOTHING);
+    places.fail(&[]);
+    assert_told(places.run(300), &["RESOLVED"]);
+}

@@ -1,0 +1,60 @@
+//! Tells in which zone and on which host a prober stands.
+//!
+//! The label `zone` names the zone. The three probers of `probity up` have the labels `a`, `b` and
+//! `c`, on which selectors and history rely. But they share one machine, so they are one zone,
+//! which has the name of their host.
+
+use crate::bugs::{self, Bug};
+use crate::names::HOST_LABEL;
+use crate::v1::ProberRecord;
+
+/// The label that names the zone of a prober.
+pub const LABEL: &str = "zone";
+/// A check runs in at most this many zones, and its history keeps as many.
+pub const ZONES_MAX: usize = 16;
+/// The capability of a prober that takes only the checks that select it.
+pub const FAULTS_ONLY: &str = "probe/only-selected";
+
+/// The zone of a prober. The probers without a label share the zone with the empty name.
+pub fn of(prober: &ProberRecord) -> &str {
+    let label = prober.labels.get(LABEL).map_or("", String::as_str);
+    let is_of_up = matches!(prober.name.split_once('-'), Some(("local" | "demo", "a" | "b" | "c")));
+    match prober.labels.get(HOST_LABEL) {
+        Some(host) if is_of_up && !bugs::is_active(Bug::ProbersOfUpVoteApart) => host,
+        Some(_) | None => label,
+    }
+}
+
+/// The host of a prober. A prober without the label `host` has a host of its own.
+pub fn host_of(prober: &ProberRecord) -> &str {
+    prober.labels.get(HOST_LABEL).unwrap_or(&prober.name)
+}
+
+/// Whether a prober takes only the checks that select it.
+pub fn is_for_faults_only(prober: &ProberRecord) -> bool {
+    prober.capabilities.iter().any(|capability| capability.name == FAULTS_ONLY)
+}
+
+/// The name of a zone for people.
+pub fn shown(zone: &str) -> &str {
+    if zone.is_empty() { "(no zone)" } else { zone }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_probers_of_up_take_the_name_of_their_host() {
+        for (name, labels, zone) in [
+            ("local-b", &[("zone", "b"), ("host", "office")][..], "office"),
+            ("demo-b", &[("zone", "b")], "b"),
+            ("edge-b", &[("zone", "b"), ("host", "edge")], "b"),
+            ("edge", &[], ""),
+        ] {
+            let labels = labels.iter().map(|(k, v)| (k.to_string(), v.to_string())).collect();
+            let prober = ProberRecord { name: name.to_owned(), labels, ..Default::default() };
+            assert_eq!(of(&prober), zone, "{name}");
+        }
+    }
+}
