@@ -51,6 +51,10 @@ fn status(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> Status {
     // After a period in which all runs failed, two good rounds need no statistics.
     let is_plain = runs.good_between == 0 && bad_runs::is_over(runs);
     let is_failing = |outage: &OutageRecord| {
+        // The outage of an episode that 0.1.0 has stored as text follows no runs.
+        if episode.evidence.is_none() {
+            return !bad_runs::is_over(runs);
+        }
         outage.state() == OutageState::Failing
             || keeps_returning(episode)
             || !is_plain && !ending::has_recovered(state, outage)
