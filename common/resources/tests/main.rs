@@ -20,3 +20,4 @@ mod short_forms;
 mod spellings;
 mod unusable_targets;
 mod unused_fields;
+mod zones;

@@ -134,10 +134,12 @@ fn limits_follow_what_was_seen() {
 
 #[test]
 fn slo_pages_only_after_ten_bad_runs_of_each_prober() {
-    for (one_prober, bad_runs) in [(true, 10), (false, 30)] {
+    for (target, one_prober, bad_runs) in
+        [("nas.lan", true, 10), ("nas.lan", false, 30), ("shop.test", true, 30)]
+    {
         let options = Options { name: "shop".into(), slo: Some("99.9%".into()), one_prober };
 
-        let yaml = propose(&Subject::parse("shop.test").unwrap(), &[good("")], &options).yaml;
+        let yaml = propose(&Subject::parse(target).unwrap(), &[good("")], &options).yaml;
 
         let all = parse_text(&yaml).resources;
         let specs: Vec<_> = all.iter().filter_map(|one| one.resource.spec.as_ref()).collect();

@@ -6,11 +6,12 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
 use probity_core::fleet::trials::{self, Plan, PlannedRun};
-use probity_core::{State, placement, resource_key};
+use probity_core::{State, resource_key};
 use probity_proto::check::CheckName;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::trial_result::Outcome;
 use probity_proto::v1::*;
+use probity_proto::zone;
 use probity_proto::{ResourceKind, lower};
 use probity_resources::proposal::Subject;
 use probity_rpc::v1::*;
@@ -129,6 +130,13 @@ impl OperatorService {
     }
 }
 
+/// Whether a zone has probers on several hosts.
+fn has_pool_of_hosts(state: &State) -> bool {
+    let mut hosts = std::collections::BTreeMap::new();
+    let mut probers = state.probers.iter().filter(|prober| !zone::is_for_faults_only(prober));
+    probers.any(|p| *hosts.entry(zone::of(p)).or_insert(zone::host_of(p)) != zone::host_of(p))
+}
+
 /// Chooses a free name for the new probe, and the prober that would run it.
 fn plan_look(
     state: &State,
@@ -143,7 +151,7 @@ fn plan_look(
     let order = TrialOrder {
         check,
         target: subject.typed().to_owned(),
-        one_prober: placement::is_one_host(state),
+        one_prober: !has_pool_of_hosts(state),
         ..TrialOrder::default()
     };
     Ok((prober, order))

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use probity_proto::v1::*;
+use probity_proto::zone::{self, ZONES_MAX};
 
 use crate::define::shape::Shape;
 use crate::define::*;
@@ -16,8 +17,12 @@ fields! {
         /// Selects the suitable probers. Without it, all probers are suitable.
         selector: Option<Selector> =
             object(|f: SelectorFields, _| Selector { match_labels: f.match_labels }),
-        /// How many probers run the probe: a number, or all.
-        count: (bool, u32) = count().by_default("3, or all if there are fewer"),
+        /// The zones that run the probe: their names, or all. Each gives one prober, and further
+        /// hosts fill up to three. A listed zone counts even if the probe has never worked there.
+        zones: Vec<String> = list_of(1..=ZONES_MAX, "zones", text_like("frankfurt")),
+        /// How many probers run the probe: a number, or all. Without count and zones, a probe that
+        /// is not safe to repeat, such as a POST, runs on three at most.
+        count: (bool, u32) = count().by_default("one in each zone, filled up to 3"),
         /// A prober label. The chosen probers are spread over as many of its values as possible.
         spread_by: String = text().by_default("zone"),
     }
@@ -42,15 +47,50 @@ fn count() -> Type<(bool, u32)> {
     })
 }
 
-pub(super) fn placement(f: PlacementFields, _: &mut Mistakes) -> Placement {
-    let ((all, count), selector, spread_by) = (f.count, f.selector, f.spread_by);
-    Placement { selector, all, count, spread_by, ..Placement::default() }
+pub(super) fn placement(f: PlacementFields, mistakes: &mut Mistakes) -> Placement {
+    let PlacementFields { here, selector, mut zones, count: (all, count), spread_by } = f;
+    let all_zones = zones == ["all"];
+    if all_zones {
+        zones.clear();
+    }
+    let placement =
+        Placement { selector, all, count, spread_by, all_zones, zones, ..Placement::default() };
+    if let Some((message, hint)) = contradiction(&placement) {
+        here.mistake(mistakes, "zones", message, hint);
+    }
+    placement
+}
+
+/// The first mistake in `zones`, with its hint.
+fn contradiction(placement: &Placement) -> Option<(String, &'static str)> {
+    let Placement { zones, all_zones, .. } = placement;
+    if *all_zones && (placement.all || placement.count > 0) {
+        let hint = "remove count to run in each zone, or zones to run on that many probers";
+        return Some(("zones: all cannot have a count".to_owned(), hint));
+    }
+    let selects_zone = placement.selector.iter().any(|s| s.match_labels.contains_key(zone::LABEL));
+    if selects_zone && (*all_zones || !zones.is_empty()) {
+        let hint = "remove the label zone from the selector";
+        return Some(("both zones and the selector choose the zone".to_owned(), hint));
+    }
+    zones.iter().enumerate().find_map(|(i, name)| {
+        if name == "all" {
+            Some(("all cannot stand beside other zones".to_owned(), "write all, or only names"))
+        } else if name.trim().is_empty() {
+            Some((format!("invalid zone {name:?}"), "expected a list such as [office, frankfurt]"))
+        } else if zones[..i].contains(name) {
+            Some((format!("the zone {name:?} is listed twice"), "remove one of them"))
+        } else {
+            None
+        }
+    })
 }
 
 fields! {
     pub(super) struct VerdictFields {
-        /// How many probers must report the check as down.
-        quorum: u32 = int(1..=100).by_default("2 (1 if count is 1)"),
+        /// How many probers must report the check as down. It replaces the threshold of zones.
+        quorum: u32 =
+            int(1..=100).by_default("two zones, or half of them; in a single zone, 2 probers"),
         /// Consecutive bad runs after which a prober reports the check as down.
         down_after: u32 = int(1..=100).or("2"),
         /// Consecutive good runs after which a prober reports the check as up.

@@ -6,6 +6,7 @@
 
 mod content;
 mod editing;
+mod places;
 mod slo_policy;
 mod subject;
 
@@ -18,6 +19,8 @@ use serde::{Deserialize, Serialize};
 pub use crate::owned_slo::slo_percent;
 pub use content::{Content, is_only_script};
 pub use editing::{FIRST_LINE, names_in, slo_policy_yaml};
+pub use places::{Vantage, with_present_placement};
+pub use slo_policy::{PROBERS_USUAL, for_zones as slo_policy_for_zones};
 pub use subject::Subject;
 use subject::{Trust, kind_lines, quoted};
 
@@ -81,14 +84,18 @@ pub struct Options {
     pub name: String,
     /// An objective, as [`slo_percent`] returns it.
     pub slo: Option<String>,
-    /// Whether all probers share one host, so that one of them is enough.
+    /// Whether no zone has several hosts, so that one prober is enough for a private target.
     pub one_prober: bool,
 }
 
 impl Options {
-    /// How many probers will run the probe. Without a placement, that is three at most.
-    fn probers(&self) -> u32 {
-        if self.one_prober { 1 } else { 3 }
+    /// The line of the placement, and the number of probers that the SLO's alerts must expect.
+    fn placement(&self, subject: &Subject) -> (Option<&'static str>, u32) {
+        match Vantage::of(subject.check()) {
+            Vantage::AllZones => (Some(places::ALL_ZONES), PROBERS_USUAL),
+            Vantage::OneZone if !self.one_prober => (None, PROBERS_USUAL),
+            Vantage::OneZone | Vantage::OneHost => (Some(places::ONE_PROBER), 1),
+        }
     }
 }
 
@@ -128,9 +135,8 @@ pub fn propose(subject: &Subject, samples: &[Sample], options: &Options) -> Prop
     if !is_domain {
         draft.add(format!("interval: {}", crate::DEFAULT_INTERVAL));
     }
-    if options.one_prober {
-        draft.add("placement: {count: 1}  # remove this when you have probers on several hosts");
-    }
+    let (placement, probers) = options.placement(subject);
+    draft.lines.extend(placement.map(str::to_owned));
     draft.lines.extend(kind_lines(subject.parts.kind, subject.trust));
     if subject.parts.kind == ProbeKind::Http {
         draft.add_http(subject, &good);
@@ -152,7 +158,7 @@ pub fn propose(subject: &Subject, samples: &[Sample], options: &Options) -> Prop
     yaml += &format!("metadata: {{name: {}}}\nspec:\n", quoted(&options.name));
     yaml.extend(draft.lines.iter().map(|line| format!("  {line}\n")));
     if slo.is_some() {
-        yaml += &slo_policy::yaml(&options.name, options.probers());
+        yaml += &slo_policy::yaml(&options.name, probers);
     }
     let note = Some(draft.notes.join(" ")).filter(|note| !note.is_empty());
     let is_up = good.iter().any(|sample| !sample.is_sick());

@@ -215,18 +215,21 @@ impl Subject {
         ["key=", "token=", "secret=", "password="].iter().any(|name| query.contains(name))
     }
 
-    /// The host without `www.`, the port, and the path.
     pub(super) fn place(&self) -> (&str, &str, &str) {
-        let address = self.parts.address.as_str();
-        let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
-        let rest = rest.split(['?', '#']).next().unwrap_or(rest);
-        let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
-        let (host, port) = match authority.rsplit_once(':') {
-            Some((host, port)) if host.ends_with(']') || !host.contains(':') => (host, port),
-            Some(_) | None => (authority, ""),
-        };
-        (host.trim_matches(['[', ']']).trim_start_matches("www."), port, path)
+        place_of(&self.parts.address)
     }
+}
+
+/// The host without `www.`, the port, and the path.
+pub(super) fn place_of(address: &str) -> (&str, &str, &str) {
+    let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
+    let rest = rest.split(['?', '#']).next().unwrap_or(rest);
+    let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
+    let (host, port) = match authority.rsplit_once(':') {
+        Some((host, port)) if host.ends_with(']') || !host.contains(':') => (host, port),
+        Some(_) | None => (authority, ""),
+    };
+    (host.trim_matches(['[', ']']).trim_start_matches("www."), port, path)
 }
 
 /// The options that a probe needs to reach its target.

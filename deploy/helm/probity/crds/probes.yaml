@@ -1746,7 +1746,7 @@ spec:
                 nullable: true
                 properties:
                   count:
-                    description: "How many probers run the probe: a number, or all. Range: 1 to 1000. Default: 3, or all if there are fewer."
+                    description: "How many probers run the probe: a number, or all. Without count and zones, a probe that is not safe to repeat, such as a POST, runs on three at most. Range: 1 to 1000. Default: one in each zone, filled up to 3."
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   selector:
@@ -1765,6 +1765,13 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   spreadBy:
                     description: "A prober label. The chosen probers are spread over as many of its values as possible. Default: zone."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  zones:
+                    description: "The zones that run the probe: their names, or all. Each gives one prober, and further hosts fill up to three. A listed zone counts even if the probe has never worked there. Items: 1 to 16."
+                    items:
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
@@ -2340,7 +2347,7 @@ spec:
                     nullable: true
                     type: integer
                   quorum:
-                    description: "How many probers must report the check as down. Range: 1 to 100. Default: 2 (1 if count is 1)."
+                    description: "How many probers must report the check as down. It replaces the threshold of zones. Range: 1 to 100. Default: two zones, or half of them; in a single zone, 2 probers."
                     nullable: true
                     type: integer
                   recoverAfter:

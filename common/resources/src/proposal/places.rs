@@ -1,0 +1,89 @@
+//! Chooses where a proposed probe runs, so that its file needs no edit when a zone joins.
+//!
+//! A public target runs in each zone. Other targets stay on one prober, unless the fleet has a pool
+//! of hosts: there the default placement keeps one bad host from paging. Only the address as it is
+//! written decides, because a public name can have a private address inside its own network.
+
+use std::net::IpAddr;
+
+use probity_proto::lower;
+use probity_proto::probe_kind::ProbeKind;
+use probity_proto::v1::CheckSpec;
+use probity_proto::v1::check_kind::Kind;
+use probity_proto::v1::resource::Spec;
+
+use super::editing::FIRST_LINE;
+use super::slo_policy;
+use super::subject::place_of;
+use crate::{SourceFile, parse};
+
+pub(super) const ALL_ZONES: &str = "placement: {zones: all}  # also those that join later";
+pub(super) const ONE_PROBER: &str = "placement: {count: 1}  # it stays in the zone where it works";
+/// What releases up to 0.4.0 wrote for each target.
+const EARLIER: &str = "placement: {count: 1}  # remove this when you have probers on several hosts";
+/// The last labels of names that the public DNS does not resolve.
+const PRIVATE_ENDINGS: [&str; 8] =
+    ["arpa", "corp", "home", "internal", "lan", "local", "localdomain", "svc"];
+
+/// From where it makes sense to run a check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Vantage {
+    /// Its address means another service on each host.
+    OneHost,
+    /// Its address is private, its requests may change the target, or it asks a registry.
+    OneZone,
+    /// Each further zone adds to what is known.
+    AllZones,
+}
+
+impl Vantage {
+    /// Examines the kind and the address of a check.
+    pub fn of(check: &CheckSpec) -> Vantage {
+        let Some(kind) = check.kind.as_ref().and_then(|kind| kind.kind.as_ref()) else {
+            return Vantage::OneZone;
+        };
+        let suits_zones = kind.is_safe_to_repeat() && kind.probe_kind() != ProbeKind::Domain;
+        let target = check.kind.as_ref().map(|kind| lower::describe(kind).1).unwrap_or_default();
+        let mut addresses = vec![target.as_str()];
+        if let Kind::Dns(dns) = kind {
+            addresses = vec![&dns.name, &dns.server];
+        }
+        addresses.retain(|address| !address.is_empty());
+        let widest = if suits_zones { Vantage::AllZones } else { Vantage::OneZone };
+        addresses.iter().map(|a| Vantage::of_host(place_of(a).0)).fold(widest, Vantage::min)
+    }
+
+    fn of_host(host: &str) -> Vantage {
+        let host = host.trim_end_matches('.').to_ascii_lowercase();
+        let ending = host.rsplit('.').next().unwrap_or_default();
+        let is_private = match host.parse().map(|ip: IpAddr| ip.to_canonical()) {
+            Ok(ip) if ip.is_loopback() || ip.is_unspecified() => return Vantage::OneHost,
+            Err(_) if ending == "localhost" => return Vantage::OneHost,
+            // VPNs use the shared range 100.64.0.0/10.
+            Ok(IpAddr::V4(ip)) => {
+                ip.is_private() || ip.is_link_local() || matches!(ip.octets(), [100, 64..128, ..])
+            }
+            Ok(IpAddr::V6(ip)) => ip.is_unique_local() || ip.is_unicast_link_local(),
+            Err(_) => ending == host || PRIVATE_ENDINGS.contains(&ending),
+        };
+        if is_private { Vantage::OneZone } else { Vantage::AllZones }
+    }
+}
+
+/// Gives a proposed file of an earlier release today's placement, and keeps all its other lines.
+/// `None` for any other file, and if a person has changed the line of the placement.
+pub fn with_present_placement(text: &str) -> Option<(String, Vantage)> {
+    let first = text.split("\n---").next()?;
+    if !first.starts_with(FIRST_LINE) || !first.lines().any(|line| line.trim() == EARLIER) {
+        return None;
+    }
+    let parsed = parse(&[SourceFile { name: String::new(), text: first.to_owned() }], "default");
+    let Spec::Probe(probe) = parsed.resources.first()?.resource.spec.as_ref()? else { return None };
+    let checks = probe.targets.iter().flat_map(|target| lower::check_spec(probe, target));
+    let vantage = checks.map(|check| Vantage::of(&check)).min()?;
+    let new = match vantage {
+        Vantage::AllZones => slo_policy::for_zones(&text.replacen(EARLIER, ALL_ZONES, 1)),
+        Vantage::OneZone | Vantage::OneHost => text.replacen(EARLIER, ONE_PROBER, 1),
+    };
+    Some((new, vantage))
+}

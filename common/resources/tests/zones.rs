@@ -1,0 +1,82 @@
+//! The key `placement.zones`, and the placement of proposed probes.
+
+use probity_resources::proposal::{Options, Subject, propose, with_present_placement};
+use probity_resources::{SourceFile, parse};
+
+use crate::short_forms::probe_in;
+
+fn placed(keys: &str) -> String {
+    format!(
+        "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: a}}\n\
+         spec: {{target: 'https://a.test', placement: {{{keys}}}}}\n"
+    )
+}
+
+fn proposed(target: &str) -> String {
+    let options = Options { name: "a".into(), slo: Some("99.9%".into()), one_prober: true };
+    propose(&Subject::parse(target).unwrap(), &[], &options).yaml
+}
+
+#[test]
+fn zones_are_all_or_a_list() {
+    for (keys, expected) in [
+        ("zones: all", (true, "")),
+        ("zones: fra", (false, "fra")),
+        ("zones: [fra, sin], count: 1", (false, "fra sin")),
+    ] {
+        let placement = probe_in(&placed(keys)).placement.unwrap();
+        assert_eq!((placement.all_zones, placement.zones.join(" ").as_str()), expected, "{keys}");
+    }
+}
+
+#[test]
+fn contradictions_are_refused() {
+    for (keys, message) in [
+        ("zones: all, count: 2", "cannot have a count"),
+        ("zones: all, count: all", "cannot have a count"),
+        ("zones: [all, fra]", "beside other zones"),
+        ("zones: [fra, fra]", "listed twice"),
+        ("zones: [' ']", "invalid zone"),
+        ("zones: []", "0 zones"),
+        (&format!("zones: {:?}", Vec::from_iter(0..17)), "17 zones"),
+        ("zones: [fra], selector: {matchLabels: {zone: sin}}", "both zones and the selector"),
+    ] {
+        let file = SourceFile { name: String::new(), text: placed(keys) };
+        let problems = parse(&[file], "default").problems;
+        assert!(problems.iter().any(|p| p.message.contains(message)), "{keys}: {problems:?}");
+    }
+}
+
+#[test]
+fn only_a_public_target_that_is_safe_to_repeat_runs_in_all_zones() {
+    for target in ["shop.test", "tcp://192.0.2.1:5432", "icmp://2001:db8::1", "dns:///shop.test"] {
+        assert!(probe_in(&proposed(target)).placement.unwrap().all_zones, "{target}");
+    }
+    for target in [
+        "http://localhost:8080",
+        "http://[::1]/",
+        "http://[fd00::1]/",
+        "tcp://192.168.1.2:445",
+        "icmp://100.64.0.1",
+        "http://nas/",
+        "https://NAS.local./a.com",
+        "dns:///nas.lan",
+        "domain://shop.com",
+    ] {
+        assert_eq!(probe_in(&proposed(target)).placement.unwrap().count, 1, "{target}");
+    }
+}
+
+#[test]
+fn earlier_file_gets_the_present_placement_and_keeps_its_comments() {
+    let comment = "remove this when you have probers on several hosts";
+    let private = proposed("nas.lan").replace("it stays in the zone where it works", comment);
+    let public = private.replace("nas.lan", "shop.test") + "# mine\n";
+    let posting = public.replace("  http:\n", "  http:\n    method: POST\n");
+    let new = |text: &str| with_present_placement(text).map(|(text, _)| text);
+
+    assert_eq!(new(&public), Some(proposed("shop.test") + "# mine\n"));
+    assert_eq!(new(&private), Some(proposed("nas.lan")));
+    assert_eq!(probe_in(&new(&posting).unwrap()).placement.unwrap().count, 1);
+    assert_eq!(new(&public.replace(comment, "on purpose")), None);
+}
