@@ -39,6 +39,8 @@ pub struct ProberConfig {
     pub coordinators: Vec<String>,
     /// Labels for placement, such as zone, region and role.
     pub labels: BTreeMap<String, String>,
+    /// Whether the prober takes only the checks that select it.
+    pub faults_only: bool,
     /// The directory of the store (spool and assignments) and of the fault journal.
     pub data_dir: PathBuf,
     /// The address that serves `/metrics` and `/healthz`.
@@ -111,6 +113,9 @@ config_object! {
         /// Labels of this prober, for example `{zone: a, role: edge}`. Probes select probers by
         /// label in `placement`, and game days do so in `targets`.
         labels: BTreeMap<String, String> = "{}",
+        /// Take only the checks whose `placement.selector` matches this prober. Set it on a host
+        /// that is there to inject faults, so that it does not vote on other targets.
+        faults_only: bool = "false",
         /// Directory of the schedule, the unsent results and the fault journal.
         data_dir: PathBuf,
         /// Addresses that the prober listens on.
@@ -411,6 +416,7 @@ impl File {
             name: self.name.unwrap_or_else(probity_os::host_name),
             coordinators: self.coordinators.into_iter().map(|address| address.0).collect(),
             labels: self.labels,
+            faults_only: self.faults_only,
             data_dir: self.data_dir,
             http: self.listen.map(|l| l.http.0),
             http_names: self.http_names,

@@ -134,6 +134,10 @@ pub(crate) struct ClusterCreateArgs {
     /// of each coordinator]
     #[arg(long, value_name = "URL", value_parser = super::up::web_url)]
     pub(crate) external_url: Option<probity_rpc::config::WebUrl>,
+    /// Zone of the new probers, if their hosts stand in one place [default: a zone for each host]
+    #[arg(long, value_name = "NAME")]
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub(crate) zone: Option<String>,
     /// Prepare the hosts to join the running cluster at --server. DIR has its ca.crt and ca.key
     #[arg(long, value_name = "DIR")]
     pub(crate) join: Option<PathBuf>,

@@ -224,7 +224,7 @@ impl Plan {
     }
 
     fn prober_keys(&self, host: &Host) -> Value {
-        let zone = format!("z{}", host.number);
+        let zone = self.args.zone.clone().unwrap_or_else(|| format!("z{}", host.number));
         let mut keys = json!({"coordinators": self.servers, "labels": {"zone": zone}});
         if self.is_trial {
             // A laptop without a network can still probe itself.
@@ -237,6 +237,10 @@ impl Plan {
         let (dir, whole) = (self.args.dir.display(), whole.display());
         let folders: Vec<String> = self.hosts.iter().map(Host::folder).collect();
         let mut lines = vec![format!("Wrote the folders {} in {dir}.", folders.join(", "))];
+        if self.servers.len() == 2 && self.args.zone.is_none() {
+            let advice = "add a third host, or give both the same label `zone`";
+            lines.push(format!("With two zones, one bad host can page: {advice}."));
+        }
         if self.is_trial {
             lines.push("Start the servers:".to_owned());
             lines.extend(["coordinator", "prober"].map(|kind| {

@@ -430,6 +430,7 @@ impl System {
         Ok(ProberConfig {
             coordinators: vec![self.config.local_grpc().to_string()],
             labels: labels.into_iter().collect(),
+            faults_only: false,
             data_dir: self.config.data_dir.join(&name),
             http: Some(http),
             http_names: Vec::new(),

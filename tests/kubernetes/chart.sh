@@ -25,7 +25,8 @@ install_with_probe() {
     kubectl create namespace probity
     kubectl label namespace probity pod-security.kubernetes.io/enforce=restricted
     local began=$SECONDS
-    helm install probity "$CHART" --namespace probity --wait --timeout 10m "$@"
+    # One prober for each of the two nodes.
+    helm install probity "$CHART" --namespace probity --wait --timeout 10m --set prober.replicas=2 "$@"
     say "helm install took $((SECONDS - began)) s"
     probity apply -f - <<'END'
 apiVersion: probity/v1

@@ -65,7 +65,9 @@ coordinator:
   affinity: {}
 
 prober:
-  replicas: 2
+  # With three, one bad node is outvoted. If your nodes stand in exactly two zones, each of which
+  # can page, also make the probers one pool: config: {labels: {zone: NAME}}.
+  replicas: 3
   # Further keys of prober.yaml. This value, secrets, env and volumes also apply to the injector's probers.
   config: {}
   # Secrets for probes, like coordinator.secrets.

@@ -31,6 +31,14 @@ impl Driver {
         capabilities.push(probe("trial", ""));
         capabilities
             .push(probe("old-tls", if cfg!(feature = "openssl") { "" } else { NO_OPENSSL }));
+        if self.config.faults_only {
+            capabilities.push(Capability {
+                name: probity_proto::zone::FAULTS_ONLY.to_owned(),
+                available: true,
+                detail: "takes only the checks that select it".to_owned(),
+                ..Capability::default()
+            });
+        }
         ProberHello {
             name: self.config.name.clone(),
             labels: self.config.labels.clone(),

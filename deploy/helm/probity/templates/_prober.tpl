@@ -15,6 +15,7 @@ labels:
   role: {{ last . }}
   {{ include "probity.proberLabel" $root }}
 {{- if eq (last .) "injector" }}
+faultsOnly: true
 faults: {allow: {{ toJson $root.Values.injector.allow }}}
 {{- end }}
 {{- end }}
