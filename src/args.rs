@@ -28,6 +28,7 @@ mod slo;
 mod slo_export;
 #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 mod up;
+mod zones;
 
 use std::path::PathBuf;
 
@@ -61,6 +62,7 @@ pub(crate) use server::{ProberArgs, ServerArgs};
 pub(crate) use slo::SloCommand;
 pub(crate) use slo_export::SloExportCommand;
 pub(crate) use up::UpArgs;
+pub(crate) use zones::ZonesArgs;
 
 /// Check services from several places, alert when they fail too often, and test the alerts with
 /// injected faults.
@@ -164,6 +166,8 @@ pub(crate) enum Command {
     /// Show all details of one object
     #[command(after_help = "Example:\n  probity describe probe shop-http")]
     Describe(OneArgs),
+    /// Show how each check stands in each zone, trouble first
+    Zones(ZonesArgs),
     /// Show the bad runs and the latency of a probe over time
     History(HistoryArgs),
     /// Delete resources

@@ -9,13 +9,16 @@ use probity_resources::proposal::slo_percent;
 
 #[derive(Debug, Args)]
 #[command(
-    mut_group("new", |group| group.required(true)),
+    mut_group("new", |group| group.arg("all_zones").required(true)),
     after_help = "Examples:\n  probity add https://shop.example.com tcp://db.example.com:5432\n  \
         probity add urls.txt --slo 99.9%\n  probity add --notify https://ntfy.sh/my-secret-topic"
 )]
 pub(crate) struct AddArgs {
     #[command(flatten)]
     pub(crate) new: NewFiles,
+    /// Let the public targets in the files that earlier releases wrote run in all zones
+    #[arg(long, conflicts_with_all = ["targets", "notify", "slo", "insecure", "format"])]
+    pub(crate) all_zones: bool,
     /// Directory for the secret of --notify
     #[arg(long, value_name = "DIR", default_value = "probity-data/secrets", requires = "notify")]
     pub(crate) secrets_dir: PathBuf,

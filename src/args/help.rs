@@ -7,7 +7,7 @@ use clap::Command;
 
 /// A command that no group names is in the last one.
 const GROUPS: [(&str, &[&str]); 7] = [
-    ("Start", &["up", "add", "probe", "status", "top", "get", "describe"]),
+    ("Start", &["up", "add", "probe", "status", "top", "zones", "get", "describe"]),
     (
         "Alerts",
         &["incident", "alert", "maintenance", "receiver", "slo", "history", "annotate", "events"],

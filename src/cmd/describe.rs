@@ -29,7 +29,7 @@ const EVENT_COLUMNS: &[Column<Event>] =
 /// The columns of the table that lists a check's probers.
 const VOTER_COLUMNS: &[Column<Voter>] = &[
     ("PROBER", |v| cell(&v.prober)),
-    ("ZONE", |v| optional(&v.zone)),
+    ("ZONE", |v| optional(&v.voting_zone())),
     ("SAYS", |v| cell(&v.voice)),
     ("LAST RUN", |v| optional(&v.last_reason)),
     ("TOOK", |v| duration(v.last_duration_seconds)),
@@ -242,7 +242,8 @@ pub(super) fn discovery(discovery: &Discovery, namespace: &str, probe: &str) -> 
 /// Formats a finding for people: the target is down, a path is broken, or a prober is sick.
 fn finding(finding: &Finding) -> String {
     let probers = finding.probers.join(", ");
-    let zones = finding.zones.as_deref().unwrap_or_default().join(", ");
+    let zones =
+        finding.pools.as_deref().or(finding.zones.as_deref()).unwrap_or_default().join(", ");
     match &finding.what {
         FindingKind::TargetDown => format!("target down: reported by {probers}"),
         FindingKind::PathBroken if zones.is_empty() => {

@@ -58,6 +58,7 @@ mod test_panic;
 mod top;
 mod up;
 mod watch;
+mod zones;
 
 use crate::api::Api;
 use crate::args::{
@@ -150,6 +151,7 @@ async fn run_on_cluster(
         Command::Validate(args) => apply::validate(&settings.namespace, args, format),
         Command::Get(args) => get::get(api, args, format).await,
         Command::Describe(args) => describe::describe(api, args, format).await,
+        Command::Zones(args) => zones::show(api, args, format).await,
         Command::History(args) => history::show(api, args, format).await,
         Command::Delete(args) => apply::delete(api, args).await,
         Command::Status => status::status(api, format).await,

@@ -77,6 +77,10 @@ fn summary(status: &Status) -> Vec<Line> {
         let (namespace, by, left) = (&muted.namespace, &muted.what, remaining(muted.until));
         lines.push(format!("muted     {of} in {namespace}, by {by} (ends in {left})").into());
     }
+    // The other gaps are listed as problems.
+    for gap in status.zone_gaps.iter().filter(|gap| !gap.counts) {
+        lines.push(format!("note      {}", gap.message).into());
+    }
     for name in &status.game_days.running {
         lines.push(format!("game day  {name} is running").into());
     }

@@ -173,7 +173,8 @@ fn hold(hold: &Hold) -> wire::Hold {
 /// This function scans the whole outbox, so the API uses it only when a client asks for a single
 /// resource.
 pub(crate) fn reach(state: &State, resource: &Resource) -> (Vec<wire::AlertReach>, Vec<String>) {
-    let rules = reach::of_resource(state, &Change::default(), resource, &Answers::of(state));
+    let answers = Answers::of(state);
+    let rules = reach::of_resource(state, &Change::default(), resource, &answers);
     let silent = reach::silent_rules(resource, &rules).iter().map(ToString::to_string).collect();
     let alert = |rule: RuleReach| wire::AlertReach {
         held_by: would_be_held_by(state, resource, &rule),
@@ -184,7 +185,8 @@ pub(crate) fn reach(state: &State, resource: &Resource) -> (Vec<wire::AlertReach
         labels: rule.labels,
         routes: rule.routes,
     };
-    (rules.into_iter().map(alert).collect(), silent)
+    let tickets = reach::of_zone_tickets(state, resource, &answers);
+    (rules.into_iter().chain(tickets).map(alert).collect(), silent)
 }
 
 /// Describes whether an alert can reach one receiver.

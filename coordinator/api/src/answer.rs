@@ -17,7 +17,7 @@ use crate::read_slots::{ReadSlots, Slot, WAITING_PER_CALLER_MAX};
 use crate::request::{ReadRequest, parse_request};
 use crate::scope::Scope;
 use crate::slos::verify::source::MetricSources;
-use crate::{history, listing, lists, overview_answer, slos, totals};
+use crate::{history, listing, lists, overview_answer, slos, totals, zones};
 
 /// Maximum number of long API reads, such as lists, that this coordinator runs at once. Further
 /// reads wait. Waiting callers are served in turn.
@@ -125,6 +125,10 @@ async fn read<T: Send + 'static>(
         ReadRequest::Overview(words) => {
             let overview = overview_answer::answer(node, scope, words).await?;
             Ok((Content::Overview(overview.body), overview.as_of))
+        }
+        ReadRequest::Zones(query) => {
+            let table = zones::table::read(node, scope, query).await?;
+            Ok((Content::Json(to_json(&table.body)), table.as_of))
         }
         ReadRequest::Probers(query) => listing::probers(node, query).await?,
         ReadRequest::List(kind, query) => lists::list(node, kind, query).await?,

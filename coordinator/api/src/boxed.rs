@@ -15,6 +15,7 @@ use probity_proto::v1::Verdict;
 
 use crate::history::{HistoryOf, Period};
 use crate::slos::compliance::Asked;
+use crate::zones::table::{self, TableQuery};
 use crate::{Answer, Incident, Item, MetricSources, PageSize, Scope, Survey, ViewError, Wall};
 
 /// A read in progress.
@@ -106,4 +107,13 @@ pub fn incident<'a>(
     number: u64,
 ) -> Read<'a, Result<Incident, ViewError>> {
     Box::pin(crate::incident::incident(node, scope, namespace, number))
+}
+
+/// Reads one page of the table of checks and zones.
+pub fn zone_table<'a>(
+    node: &'a Node,
+    scope: &'a Scope,
+    query: TableQuery,
+) -> Read<'a, wire::Answer<wire::ZoneTable>> {
+    Box::pin(table::read(node, scope, query))
 }

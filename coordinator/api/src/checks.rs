@@ -12,6 +12,7 @@ use probity_proto::v1::*;
 use prost::Message;
 
 use crate::convert::{runs, seconds_u, text, time, timestamp, verdict};
+use crate::zones::names;
 use crate::{evidence, maintenance};
 
 /// The summary of a probe. It is built by adding the probe's checks one by one.
@@ -29,7 +30,7 @@ pub(crate) struct ProbeSum {
     /// The outages of the checks that are down, joined.
     outage: Option<Outage>,
     account: AccountView,
-    /// The newest run by any prober.
+    /// The newest run by any prober whose runs count.
     newest: Option<Newest>,
     /// Why a check has no prober. If several checks have none, this is the reason for the first
     /// one.
@@ -93,8 +94,12 @@ impl ProbeSum {
         self.checks += 1;
         self.push = state.push_checks.get(&c.check).map(awaited);
         let mut running = 0;
+        let mut excluded = Vec::new();
         for a in assign::of_check(state, &c.check).filter(|a| a.until_us == 0) {
             running += 1;
+            if a.standing() == Standing::Excluded {
+                excluded.push(&a.prober);
+            }
             if a.prober != assign::JOB && !self.probers.contains(&a.prober) {
                 self.probers.insert(a.prober.clone());
             }
@@ -112,6 +117,9 @@ impl ProbeSum {
         }
         account::add_check(state, &c.check, t, &mut self.account);
         for v in state.voters.prefix(&probity_core::pair_prefix(&c.check)) {
+            if excluded.len() < running && excluded.contains(&&v.prober) {
+                continue;
+            }
             if self.newest.as_ref().is_none_or(|n| v.last_at_us >= n.at_us) {
                 let last = details(v).rev().find(|d| d.reason == v.last_reason);
                 let (duration_us, message) = last
@@ -221,6 +229,7 @@ pub(crate) fn check(state: &State, c: &CheckRecord) -> wire::Check {
         };
         wire::Voter {
             zone: prober.and_then(|p| p.labels.get("zone")).cloned(),
+            pool: prober.and_then(names::pool),
             sick: prober.is_some_and(|p| p.sick),
             details: record.into_iter().flat_map(details).map(detail).collect(),
             second_look: look.map(evidence::second_look).map(Box::new),
@@ -236,7 +245,10 @@ pub(crate) fn check(state: &State, c: &CheckRecord) -> wire::Check {
         generation: c.generation,
         nobody: probers.is_empty().then(|| why_nobody(state, c)),
         probers: probers.into_iter().map(voter).collect(),
-        findings: verdict::findings(state, &c.check).into_iter().map(finding).collect(),
+        findings: verdict::findings(state, &c.check)
+            .into_iter()
+            .map(|f| finding(state, c, f))
+            .collect(),
     }
 }
 
@@ -269,14 +281,15 @@ pub(crate) fn why_nobody(state: &State, c: &CheckRecord) -> String {
     why.unwrap_or_else(|| "no suitable prober is available yet".to_owned())
 }
 
-fn finding(finding: Finding) -> wire::Finding {
+fn finding(state: &State, check: &CheckRecord, finding: Finding) -> wire::Finding {
     use wire::FindingKind::*;
     let (what, probers, zones, reason) = match finding {
         Finding::TargetDown { probers } => (TargetDown, probers, None, None),
         Finding::PathBroken { zones, probers } => (PathBroken, probers, Some(zones), None),
         Finding::ProberSick { prober, reason } => (ProberSick, vec![prober], None, text(&reason)),
     };
-    wire::Finding { what, probers, zones, reason }
+    let pools = zones.as_ref().and_then(|_| names::failing_pools(state, check, &probers));
+    wire::Finding { what, probers, zones, pools, reason }
 }
 
 /// The details that a prober reported of its newest runs, oldest first.

@@ -9,12 +9,17 @@ use probity_core::alerting::incidents::Incident;
 use probity_core::annotations::is_note;
 use probity_proto::times::duration;
 use probity_proto::v1::{AnnotationRecord, Ending, EpisodeEvent, EpisodeEventKind, EpisodeRecord};
+use probity_proto::zone;
 
 use crate::convert::{text, timestamp};
 use crate::evidence::counts_runs;
 
 /// A long timeline keeps this many entries at each end.
 const END_MAX: usize = 100;
+/// A prober that came or went this long before an incident may explain it.
+const PROBERS_BEFORE_US: i64 = 300_000_000;
+/// The rollout of a large fleet must not bury the other entries.
+const PROBER_ENTRIES_MAX: usize = 20;
 
 /// The notes on any episode of an incident, oldest first.
 pub(crate) fn notes<'a>(state: &'a State, incident: &Incident<'_>) -> Vec<&'a AnnotationRecord> {
@@ -68,9 +73,32 @@ pub(crate) fn of(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
         let text = format!("{by}: {}", note.text);
         entries.push(IncidentEvent { by: Some(by.clone()), ..entry(note.at_us, Kind::Note, text) });
     }
+    entries.extend(of_probers(state, incident));
     entries.sort_by_key(|entry| entry.at);
     if entries.len() > 2 * END_MAX {
         entries.drain(END_MAX..entries.len() - END_MAX);
+    }
+    entries
+}
+
+/// What happened to probers shortly before and during an incident.
+fn of_probers(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
+    let began_us = incident.outage(state).map_or(incident.opened_at_us(), |outage| outage.start_us);
+    let period = began_us - PROBERS_BEFORE_US..=incident.resolved_at_us().unwrap_or(i64::MAX);
+    let mut events =
+        state.events.iter().filter(|e| e.kind == "prober" && period.contains(&e.at_us));
+    let mut entries = Vec::new();
+    for event in events.by_ref().take(PROBER_ENTRIES_MAX) {
+        let name = event.subject.trim_start_matches("Prober/");
+        let zone = state.probers.get(name).map(zone::of).filter(|zone| !zone.is_empty());
+        let place = zone.map(|zone| format!(" in zone {zone}")).unwrap_or_default();
+        let text = format!("prober {name}{place} {}", event.message);
+        entries.push(entry(event.at_us, Kind::Prober, text));
+    }
+    if let Some(next) = events.next() {
+        let text =
+            format!("further changes of probers: {}; see `probity events`", 1 + events.count());
+        entries.push(entry(next.at_us, Kind::Prober, text));
     }
     entries
 }

@@ -221,6 +221,7 @@ pub(crate) fn prober(live: &Live<'_>, p: &ProberRecord, checks: usize) -> Object
         sick_reason: text(&p.sick_reason),
         sick_since: time(p.sick_since_us).filter(|_| p.sick),
         zone: p.labels.get("zone").cloned(),
+        pool: crate::zones::names::pool(p),
         version: p.version.clone(),
         checks,
         capabilities: capabilities.collect(),

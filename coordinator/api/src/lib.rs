@@ -55,12 +55,13 @@ mod survey;
 pub mod timing;
 mod totals;
 mod waiting;
+pub mod zones;
 
 pub use alerts::receiver;
 pub use answer::{Answer, slot};
 pub use boxed::{
     Read, answer, compliance, histories, incident, newest_runs, objects, probe_list, status,
-    survey, total, verdicts, wall,
+    survey, total, verdicts, wall, zone_table,
 };
 pub use checks::detail as run_detail;
 pub use convert::rfc3339;

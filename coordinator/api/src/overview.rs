@@ -9,14 +9,15 @@ use probity_coordinator_node::{Live, ProposeError};
 use probity_core::{State, alerting, checks, pair_prefix, verdict};
 use probity_pages::surroundings::Event;
 use probity_pages::{Group, Grouping, Search, TRENDS_MAX, Trend};
-use probity_proto::ResourceKind;
 use probity_proto::v1::*;
+use probity_proto::{ResourceKind, zone};
 
 use crate::convert::timestamp;
 use crate::incremental::{StateReader, fold_kind};
 use crate::scope::Scope;
 use crate::surroundings::windows;
 use crate::totals::doubted_checks;
+use crate::zones::names;
 
 /// Maximum number of troubled probes that are listed by name.
 const TROUBLED_MAX: usize = 20;
@@ -126,12 +127,12 @@ pub(crate) fn searched_text(probe: &Resource) -> String {
     text
 }
 
-/// The zones of the probers that run a probe.
-fn zones<'a>(state: &'a State, probe: &Resource) -> BTreeSet<&'a str> {
+/// The probers that run a probe. They can repeat.
+fn probers<'a>(state: &'a State, probe: &Resource) -> Vec<&'a ProberRecord> {
     let checks = checks::records_of_probe(state, &probe.namespace, &probe.name).take(VOTED_MAX);
     let voters = checks.flat_map(|check| state.voters.prefix(&pair_prefix(&check.check)));
-    let probers = voters.filter_map(|voter| state.probers.get(&voter.prober));
-    probers.map(|prober| prober.labels.get("zone").map_or("", String::as_str)).collect()
+    let counting = voters.filter(|voter| voter.last_reason() != Reason::NeverWorked);
+    counting.filter_map(|voter| state.probers.get(&voter.prober)).collect()
 }
 
 /// Whether the check's target is up, but some probers cannot reach it.
@@ -205,7 +206,10 @@ impl Reading {
             Grouping::Namespace => vec![&probe.namespace],
             Grouping::Service => vec![label("service").or_else(|| label("app")).unwrap_or("")],
             Grouping::Team => vec![label("team").unwrap_or("")],
-            Grouping::Zone => zones(state, probe).into_iter().collect(),
+            Grouping::Zone => {
+                let zones = probers(state, probe).into_iter().map(zone::of);
+                BTreeSet::from_iter(zones).into_iter().collect()
+            }
         }
     }
 
@@ -217,7 +221,10 @@ impl Reading {
         self.words.iter().all(|word| {
             text.contains(word)
                 || word.strip_prefix("zone=").is_some_and(|name| {
-                    zones(state, probe).iter().any(|zone| zone.eq_ignore_ascii_case(name))
+                    let mut zones = probers(state, probe)
+                        .into_iter()
+                        .flat_map(|p| [zone::of(p), names::label(p)]);
+                    zones.any(|zone| zone.eq_ignore_ascii_case(name))
                 })
         })
     }

@@ -15,6 +15,7 @@ use crate::page::{Form, PageSize};
 use crate::routes::{HISTORY_EXPECTED, PREFIX, Route, SloReport, slo_expected};
 use crate::scope::Scope;
 use crate::slos::compliance::{Asked, parse_month};
+use crate::zones::table::TableQuery;
 
 /// Limit for a path with its parameters.
 const PATH_BYTES_MAX: usize = 16 * 1_024;
@@ -70,6 +71,7 @@ pub(crate) enum ReadRequest {
     /// The dashboard's overview of probes. The string holds search words, which filter the probes
     /// by name, namespace, labels and zone.
     Overview(String),
+    Zones(TableQuery),
     Probers(Query),
     Probes(Query),
     Probe(Query, String, String),
@@ -102,6 +104,11 @@ pub(crate) fn parse_request(
         Route::Overview => {
             let words = pairs(query).find(|(key, _)| *key == WORDS.name);
             Ok(ReadRequest::Overview(words.map(|(_, words)| words).unwrap_or_default()))
+        }
+        Route::Zones => {
+            let query = apply(query, &OF_ZONES, TableQuery::default())?;
+            query.namespace.iter().try_for_each(|namespace| scope.must_see(namespace))?;
+            Ok(ReadRequest::Zones(query))
         }
         Route::History => parse_history(names, query, scope),
         Route::Report(report) => {
@@ -248,6 +255,14 @@ const OF_COMPLIANCE: [Setter<Asked>; 3] = [
     (CONTINUE, |asked, value| set(&mut asked.from, Some(value))),
 ];
 
+const OF_ZONES: [Setter<TableQuery>; 3] = [
+    (NAMESPACE, |query, value| set(&mut query.namespace, Some(value))),
+    (WORDS, |query, value| set(&mut query.words, value)),
+    (parameter("page", "integer", "The page of 100 checks, from 1."), |query, value| {
+        set(&mut query.page, number("page", &value, 1..=u32::MAX.into())? as usize)
+    }),
+];
+
 const OF_LISTS: [Setter<Query>; 9] = [
     (NAMESPACE, |query, value| set(&mut query.namespace, Some(value))),
     (
@@ -325,6 +340,7 @@ pub fn parameters(route: Route) -> Vec<Parameter> {
         Route::Compliance => OF_COMPLIANCE.map(|(parameter, _)| parameter).into(),
         Route::ComplianceOfOne => vec![MONTH.0],
         Route::Overview => vec![WORDS],
+        Route::Zones => OF_ZONES.map(|(parameter, _)| parameter).into(),
         Route::One(Kind::PROBES) => vec![CHECKS, PAGED, CONTINUE],
         Route::Status | Route::Report(_) | Route::One(_) => Vec::new(),
     };

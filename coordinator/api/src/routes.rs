@@ -18,6 +18,8 @@ pub enum Route {
     Status,
     /// The summary of all probes.
     Overview,
+    /// The table of checks and zones.
+    Zones,
     /// The past runs of a probe.
     History,
     /// A report about one SLO.
@@ -50,10 +52,17 @@ impl Route {
         let of_kinds =
             of_kinds.filter(|route| !matches!(route, Route::One(kind) if kind.names().is_empty()));
         let reports = [SloReport::Budget, SloReport::Sensitivity, SloReport::Verification];
-        [Route::Status, Route::Overview, Route::History, Route::Compliance, Route::ComplianceOfOne]
-            .into_iter()
-            .chain(reports.map(Route::Report))
-            .chain(of_kinds)
+        [
+            Route::Status,
+            Route::Overview,
+            Route::Zones,
+            Route::History,
+            Route::Compliance,
+            Route::ComplianceOfOne,
+        ]
+        .into_iter()
+        .chain(reports.map(Route::Report))
+        .chain(of_kinds)
     }
 
     /// Finds the route for the segments of a path: `word` is the first one after [`PREFIX`], and
@@ -78,6 +87,7 @@ impl Route {
         match self {
             Route::Status => "status",
             Route::Overview => "overview",
+            Route::Zones => "zones",
             Route::History => "history",
             Route::Report(SloReport::Budget) => "budget",
             Route::Report(SloReport::Sensitivity) => "sensitivity",
@@ -90,7 +100,9 @@ impl Route {
     /// The parameters that the further segments of the path stand for.
     pub fn names(self) -> &'static [&'static str] {
         match self {
-            Route::Status | Route::Overview | Route::Compliance | Route::List(_) => &[],
+            Route::Status | Route::Overview | Route::Zones | Route::Compliance | Route::List(_) => {
+                &[]
+            }
             Route::Report(_) | Route::ComplianceOfOne => &["namespace", "slo"],
             Route::History => &["namespace", "probe"],
             Route::One(kind) => kind.names(),
@@ -102,6 +114,7 @@ impl Route {
         match self {
             Route::Status => "Get the status of the cluster".to_owned(),
             Route::Overview => "Get a summary of the probes".to_owned(),
+            Route::Zones => "Get how each check stands in each zone".to_owned(),
             Route::History => "Get the history of a probe".to_owned(),
             Route::Report(SloReport::Budget) => "Get what spent the budget of an SLO".to_owned(),
             Route::Report(SloReport::Sensitivity) => "Get the outages that would page".to_owned(),
@@ -118,6 +131,7 @@ impl Route {
         let kind = match self {
             Route::Status => return schemas.subschema_for::<Answer<Status>>(),
             Route::Overview => return schemas.subschema_for::<Answer<Overview>>(),
+            Route::Zones => return schemas.subschema_for::<Answer<ZoneTable>>(),
             Route::History => return schemas.subschema_for::<Answer<History>>(),
             Route::Report(SloReport::Budget) => return list::<BudgetUse>(schemas),
             Route::Report(SloReport::Sensitivity) => return list::<Sensitivity>(schemas),

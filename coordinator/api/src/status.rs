@@ -309,6 +309,8 @@ pub(crate) fn combine(head: Head, overview: Overview, seen: Seen, survey: Survey
     });
     found.first(seen.unheard, "push checks cannot watch their job");
     found.first(seen.blocked, "checks cannot run");
+    let missing = survey.zone_gaps.iter().filter(|gap| gap.counts);
+    found.some(missing, "gaps in zones: see `probity zones -A`", |gap| gap.message.clone());
     found.first(o.failing, "discoveries fail");
     found.first(o.held, "probes have targets that are held");
     found.first(o.alerts, "alerts fire");
@@ -334,6 +336,7 @@ pub(crate) fn combine(head: Head, overview: Overview, seen: Seen, survey: Survey
         faults: wire::FaultCounts { active: o.faults },
         runs: runs(total),
         span_exports: [status.span_exports, o.span_exports].concat(),
+        zone_gaps: survey.zone_gaps.into_iter().take(TOLD).collect(),
         degraded: found.0.iter().map(|problem| problem.message.clone()).collect(),
         problems: found.0,
         ..status

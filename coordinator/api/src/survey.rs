@@ -5,7 +5,7 @@
 //! In a large cluster, the web pages show the result of an earlier survey instead of waiting for a
 //! new one.
 
-use probity_api::Problem;
+use probity_api::{Problem, ZoneGap};
 use probity_coordinator_node::{Live, ProposeError};
 use probity_core::State;
 use probity_core::account::AccountView;
@@ -19,13 +19,14 @@ use crate::incremental::{StateReader, fold, fold_kind};
 use crate::problems::{FirstLines, Found};
 use crate::scope::Scope;
 
-/// Two parts of the cluster status: the problems with routing alerts to receivers, and the total
-/// run counts. Both are slow to compute, because they require reading all probes.
+/// The parts of the cluster status that are slow to compute, because they read all probes.
 #[derive(Debug, Clone, Default)]
 pub struct Survey {
     /// Warnings about how alerts are routed to receivers. Examples are a `Route` resource that
     /// matches no alert, and an alert that reaches no receiver.
     pub(crate) routing: Vec<Problem>,
+    /// The zones that checks lack.
+    pub(crate) zone_gaps: Vec<ZoneGap>,
     /// The sum of the runs.
     pub runs: AccountView,
 }

@@ -18,7 +18,9 @@ pub fn of_probe(state: &State, namespace: &str, probe: &str) -> Timing {
     let prefix = key::prefix(&[namespace]);
     let down = state.episodes.prefix(&prefix).filter(|episode| {
         let problem = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
-        matches!(problem, Some(Problem::Down(_))) && news::probe_of(state, episode) == Some(probe)
+        matches!(problem, Some(Problem::Down(_)))
+            && !is_regional(episode)
+            && news::probe_of(state, episode) == Some(probe)
     });
     let runs = account::of_check(state, &first.check, state.now());
     let silences = runs.bad_by_reason.get(&(Reason::JobSilent as u32)).copied().unwrap_or(0);
@@ -32,6 +34,13 @@ pub fn of_probe(state: &State, namespace: &str, probe: &str) -> Timing {
         down: down.flat_map(|episode| outage::periods(state, episode)).map(period).collect(),
         outages: outages(state, namespace, probe).into_iter().map(period).collect(),
     }
+}
+
+/// Whether the target worked in some zones. Such an outage costs only its share of the runs.
+fn is_regional(episode: &EpisodeRecord) -> bool {
+    episode.evidence.as_ref().is_some_and(|evidence| {
+        evidence.is_regional || evidence.observed.iter().any(|seen| !seen.working_zones.is_empty())
+    })
 }
 
 /// Whether an alert counts slow runs. These are good, and so are not downtime.

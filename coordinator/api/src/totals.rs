@@ -10,6 +10,7 @@ use probity_core::alerting;
 use probity_core::verdict::{self, Finding};
 use probity_core::{State, assign, maintenance, pair_key};
 use probity_proto::v1::*;
+use probity_proto::zone;
 
 use crate::as_of::as_of;
 use crate::checks;
@@ -18,6 +19,7 @@ use crate::problems::TOLD;
 use crate::scope::Scope;
 use crate::status::{self, Overview, Part, Seen};
 use crate::survey::{Survey, routing_problems};
+use crate::zones::{gaps, names};
 
 /// Builds the response for `/api/v1/status`. The caller supplies the part that is slow to compute,
 /// usually by calling [`survey`].
@@ -35,12 +37,12 @@ pub(crate) async fn status(
     Ok(Answer { as_of, body: status::combine(head, overview, seen, survey.await?) })
 }
 
-/// Computes two parts of the cluster status: the problems with routing alerts to receivers, and the
-/// total run counts. This is slow, because it reads every probe.
+/// Computes the slow parts of the cluster status: routing problems, missing zones and run counts.
 pub(crate) async fn survey(node: &impl StateReader, scope: &Scope) -> Result<Survey, ProposeError> {
     let routing = routing_problems(node, scope.clone()).await?;
+    let zone_gaps = gaps::read(node, scope.clone()).await?;
     let now_us = node.read_state("api::survey", |_, live| live.now_us).await?;
-    Ok(Survey { routing, runs: total(node, now_us).await? })
+    Ok(Survey { routing, zone_gaps, runs: total(node, now_us).await? })
 }
 
 /// The checks that some prober sees as down. One pass over the votes is much faster than a search
@@ -143,6 +145,7 @@ impl Seen {
                 if let Finding::PathBroken { zones, probers } = finding {
                     self.broken += 1;
                     if self.first_broken.len() < TOLD {
+                        let zones = names::failing_pools(state, check, &probers).unwrap_or(zones);
                         self.first_broken.push(broken(check, &zones, &probers));
                     }
                 }
@@ -178,9 +181,12 @@ fn blocked(check: &CheckRecord, reason: Reason) -> Problem {
 
 fn down(state: &State, check: &CheckRecord) -> Problem {
     let name = &check.check;
+    let place = names::of_regional_outage(state, check).map_or(String::new(), |zones| {
+        format!(" from {}", Vec::from_iter(zones.iter().map(|name| zone::shown(name))).join(", "))
+    });
     let message = match alerting::is_unnotified(state, &check.namespace, &check.probe) {
-        false => format!("{name} is down"),
-        true => format!("{name} is down, and nobody is notified: {}", alerting::ADD_ALERT),
+        false => format!("{name} is down{place}"),
+        true => format!("{name} is down{place}, and nobody is notified: {}", alerting::ADD_ALERT),
     };
     of_probe(check, message)
 }

@@ -277,7 +277,7 @@ pub(crate) fn outage(probe: &Object<Probe>, now: Now<'_>) -> String {
 ///   location to name.
 pub(crate) fn place(probe: &Probe) -> String {
     let cut_off =
-        probe.cut_off().map(|v| v.zone.as_deref().filter(|z| !z.is_empty()).unwrap_or(&v.prober));
+        probe.cut_off().map(|v| v.voting_zone().filter(|z| !z.is_empty()).unwrap_or(&v.prober));
     let cut_off: BTreeSet<&str> = cut_off.collect();
     if probe.verdict == Verdict::Up && !cut_off.is_empty() {
         return format!("from {} only", names(cut_off));
@@ -286,12 +286,12 @@ pub(crate) fn place(probe: &Probe) -> String {
     let voters: Vec<_> = checks.flat_map(|check| &check.probers).collect();
     let zones = |is_down: bool| -> BTreeSet<&str> {
         let of = voters.iter().filter(|voter| (voter.voice == Verdict::Down) == is_down);
-        of.filter_map(|voter| voter.zone.as_deref()).filter(|zone| !zone.is_empty()).collect()
+        of.filter_map(|voter| voter.voting_zone()).filter(|zone| !zone.is_empty()).collect()
     };
     let (down, others) = (zones(true), zones(false));
     match (down.len(), others.is_empty()) {
         (0, _) | (1, true) => String::new(),
-        // These are the zones of `probity up`, which are all on one host.
+        // These are the zones of `probity up --demo`, which are all on one host.
         (_, true) if down == BTreeSet::from(["a", "b", "c"]) => String::new(),
         (count, true) => format!("in all {count}\u{a0}zones"),
         // Naming some zones would say that the others work.

@@ -42,7 +42,7 @@ fn is_healthy(prober: &Prober) -> bool {
 }
 
 fn zone(prober: &Prober) -> &str {
-    prober.zone.as_deref().unwrap_or_default()
+    prober.voting_zone().unwrap_or_default()
 }
 
 /// The kinds of faults that the prober's host allows, such as `proxy.reset`.
@@ -78,7 +78,7 @@ pub fn fleet(site: &Site, fleet: &Fleet) -> String {
         (PROBERS.section("Not healthy", &troubled, row))
         @if !zones.is_empty() {
             section {
-                h2 { "Probers by zone" }
+                div.hh { h2 { "Probers by zone" } a href="/zones" { "Checks by zone" } }
                 @for (zone, probers) in zones.iter().take(LISTED_MAX) {
                     details.zone open[found.len() <= UNFOLDED_MAX || zones.len() == 1] {
                         (zone_summary(zone, probers))

@@ -67,7 +67,8 @@ pub use healthy::{Group, TRENDS_MAX};
 pub use incident::{Incident, Link, incident};
 pub use lists::table::contains_words;
 pub use lists::{
-    PROBES_PER_PAGE, ProbeList, ProbeRow, ProbeState, drills, gamedays, incidents, probes, slos,
+    PROBES_PER_PAGE, ProbeList, ProbeRow, ProbeState, confined_advice, drills, gamedays, incidents,
+    probes, slos, zones, zones_sentence,
 };
 pub use login::{Login, login};
 pub use maintenance_form::new_maintenance;

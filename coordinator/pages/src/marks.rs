@@ -100,8 +100,10 @@ fn bad_runs(runs: &[Class]) -> String {
 pub(crate) fn runs_by_prober(site: &Site, voters: &[Voter]) -> Markup {
     const ROWS: usize = 8;
     // A zone is a better label than a prober's name, unless several probers share the zone.
-    let label = |voter: &Voter| match voter.zone.as_deref() {
-        Some(zone) if voters.iter().filter(|v| v.zone == voter.zone).count() == 1 => text(zone),
+    let label = |voter: &Voter| match voter.voting_zone() {
+        Some(zone) if voters.iter().filter(|v| v.voting_zone() == Some(zone)).count() == 1 => {
+            text(zone)
+        }
         _ => text(&voter.prober),
     };
     html! {

@@ -156,7 +156,7 @@ fn editor_form(editor: &ProbeEditor) -> Markup {
 
 /// These fields have no `name`, so they are not saved: the script has them written into the YAML.
 fn settings(editor: &ProbeEditor) -> Markup {
-    let ProbeSettings { name, target, interval, text, down_for, any_certificate, slo } =
+    let ProbeSettings { name, target, interval, check_from, text, down_for, any_certificate, slo } =
         &editor.settings;
     let field = |key: &str, label: &str, value: &Option<String>, help: &str| {
         html! {
@@ -174,6 +174,8 @@ fn settings(editor: &ProbeEditor) -> Markup {
                 (field("name", "Name", name, "It cannot change later: the history belongs to it."))
             } @else { (field("target", "Address", target, "")) }
             (field("interval", "Check every", interval, "Such as 30s or 5m"))
+            (field("checkFrom", "Check from", check_from,
+                "“all” zones, some such as “office, frankfurt”, or “1 prober”. Empty: the default"))
             (field("text", "The answer must contain", text, "Empty: no text is required"))
             (field("downFor", "Alert when down for", down_for, "Such as 1m. Empty: no such alert"))
             (field("slo", "SLO", slo, "Good runs in 30 days, such as 99.9%. Empty: none"))

@@ -66,9 +66,16 @@ impl AddedFile {
         self
     }
 
-    /// Replaces the probe, and adds the document `policy` unless the file has it.
-    pub(crate) fn stage_edit(self, probe: &Resource, policy: &str) -> Result<Staged, Status> {
-        let probe = yaml::rewrite(&self.probe, &parse::document_of(probe));
+    /// Replaces the probe, and adds the document `policy` unless the file has it. A policy for one
+    /// prober follows a probe that no longer has a count.
+    pub(crate) fn stage_edit(mut self, probe: &Resource, policy: &str) -> Result<Staged, Status> {
+        let new = parse::document_of(probe);
+        if let Some(index) = self.policy
+            && new["spec"]["placement"]["count"].is_null()
+        {
+            self.others[index] = proposal::slo_policy_for_zones(&self.others[index]);
+        }
+        let probe = yaml::rewrite(&self.probe, &new);
         let policy = if self.has_policy() { "" } else { policy };
         self.stage(&[&probe, policy, &self.others.concat()].concat())
     }

@@ -4,6 +4,7 @@
 //! each field that it does not show.
 
 pub(crate) mod added_file;
+mod check_from;
 pub(crate) mod parse;
 pub(crate) mod settings;
 pub(crate) mod yaml;

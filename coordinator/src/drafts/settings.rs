@@ -6,6 +6,8 @@ use probity_resources::{DEFAULT_INTERVAL, owned_slo, proposal};
 use serde_json::{Value, json};
 use tonic::Status;
 
+use super::check_from;
+
 const BODY: &[&str] = &["http", "expect", "body"];
 
 /// Reads the settings that a probe of this kind has.
@@ -16,10 +18,12 @@ pub(crate) fn read(document: &Value) -> ProbeSettings {
     let text = list(spec, BODY).iter().find_map(required_text).unwrap_or_default();
     let down_for = list(spec, &["alerts"]).iter().find_map(|alert| shown(&alert["downFor"]));
     let interval = shown(&spec["interval"]).unwrap_or_else(|| DEFAULT_INTERVAL.to_owned());
+    let from = if spec["push"].is_null() { check_from::read(&spec["placement"]) } else { None };
     ProbeSettings {
         name: shown(&document["metadata"]["name"]),
         target: shown(&spec["target"]),
         interval: spec["push"].is_null().then_some(interval),
+        check_from: from.filter(|text| !text.contains(is_active)),
         text: has_one_body.then_some(text),
         down_for: Some(down_for.unwrap_or_default()),
         any_certificate: trust_path(spec).map(|path| *get(spec, &path) == true),
@@ -29,7 +33,8 @@ pub(crate) fn read(document: &Value) -> ProbeSettings {
 
 /// Writes the given settings, and leaves all else alone. The parser then checks their values.
 pub(super) fn write(document: &mut Value, settings: ProbeSettings) -> Result<(), Status> {
-    let ProbeSettings { name, target, interval, text, down_for, any_certificate, slo } = settings;
+    let ProbeSettings { name, target, interval, check_from, text, down_for, any_certificate, slo } =
+        settings;
     let before = read(document);
     let lacks = |key| Status::invalid_argument(format!("this kind of probe has no setting {key}"));
     let old_name = before.name.unwrap_or_default();
@@ -48,6 +53,11 @@ pub(super) fn write(document: &mut Value, settings: ProbeSettings) -> Result<(),
         set(spec, &["sloPolicy"], None);
     } else if has_own_policy {
         spec["sloPolicy"] = json!(owned_slo::name_for(&name));
+    }
+    if let Some(typed) = check_from {
+        before.check_from.ok_or_else(|| lacks("checkFrom"))?;
+        let placement = check_from::write(&spec["placement"], &typed);
+        set(spec, &["placement"], placement);
     }
     if let Some(text) = text {
         before.text.ok_or_else(|| lacks("text"))?;

@@ -33,7 +33,7 @@ impl OperatorService {
             )));
         }
         let _turn = self.node.own_resources().take_turn().await;
-        let policy = self.missing_policy(&probe).await?;
+        let policy = self.generated_policy(&probe).await?;
         let ends_line = policy.is_empty() || definition.ends_with('\n');
         let text = [definition.as_str(), if ends_line { "" } else { "\n" }, &policy].concat();
         if let Some(stored) = self.find(KIND, &namespace, &name).await?
@@ -118,15 +118,16 @@ impl OperatorService {
         self.find(ResourceKind::BurnRatePolicy, &probe.namespace, &name).await
     }
 
-    /// The alert rules that `add --slo` writes, if the probe names them and they do not exist yet.
-    async fn missing_policy(&self, probe: &Resource) -> Result<String, Status> {
-        const PROBERS_USUAL: u32 = 3;
+    /// The alert rules that `add --slo` writes, if the probe names them and no file has them.
+    /// They are written at each save, so that they follow the number of probers.
+    async fn generated_policy(&self, probe: &Resource) -> Result<String, Status> {
         let spec = &document_of(probe)["spec"];
         let is_named = spec["sloPolicy"] == owned_slo::name_for(&probe.name);
-        if !is_named || self.own_policy(probe).await?.is_some() {
+        if !is_named || self.own_policy(probe).await?.is_some_and(|policy| !policy.from_browser) {
             return Ok(String::new());
         }
-        let probers = spec["placement"]["count"].as_u64().map_or(PROBERS_USUAL, |n| n as u32);
+        let probers =
+            spec["placement"]["count"].as_u64().map_or(proposal::PROBERS_USUAL, |n| n as u32);
         Ok(proposal::slo_policy_yaml(&probe.name, probers))
     }
 }

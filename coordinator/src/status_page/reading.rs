@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use jiff::tz::TimeZone;
 use probity_coordinator_api as api;
+use probity_coordinator_api::zones::names;
 use probity_coordinator_node::dates;
 use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::alerting::dependents;
@@ -98,7 +99,7 @@ fn service(state: &State, page: &Page, service: &PublicService) -> Service {
     let mut zones = BTreeSet::new();
     let worst = probes(service).map(|probe| probe_state(state, probe, &mut zones)).max();
     // If a broken zone has no public name, name none: users would think an unlisted zone works.
-    let regions: Option<BTreeSet<_>> = zones.iter().map(|zone| page.0.regions.get(zone)).collect();
+    let regions: Option<BTreeSet<_>> = zones.iter().map(|zone| region(state, page, zone)).collect();
     let troubled_since = probes(service).filter_map(|probe| troubled_since_us(state, probe)).min();
     Service {
         name: service.name.clone(),
@@ -106,9 +107,18 @@ fn service(state: &State, page: &Page, service: &PublicService) -> Service {
         state: worst.unwrap_or(ServiceState::Unknown),
         when_down: service.when_down.clone(),
         regions: regions.into_iter().flatten().cloned().collect(),
+        is_regional: !zones.is_empty(),
         troubled_since: troubled_since.map(dates::timestamp),
         ..Service::default()
     }
+}
+
+/// The public name of a zone. The zone of `up` can also get it from a label of its probers.
+fn region<'a>(state: &State, page: &'a Page, zone: &str) -> Option<&'a String> {
+    page.0.regions.get(zone).or_else(|| {
+        let mut labels = names::pools_by_label(state).into_iter().filter(|(_, pool)| pool == zone);
+        labels.find_map(|(label, _)| page.0.regions.get(&label))
+    })
 }
 
 /// Returns when the present bad runs of a probe began, even if they are too few for a verdict.
@@ -171,22 +181,31 @@ fn shown_verdict(state: &State, check: &CheckRecord) -> Verdict {
 
 /// Returns a probe's status for the status page, such as working or down.
 ///
-/// A target can be up and still be unreachable from some zones. This function adds those zones to
+/// With any verdict, a target can fail in only some zones. This function adds those zones to
 /// `broken`. It looks for them only in the first `TARGETS_IN_DETAIL` targets.
 fn probe_state(state: &State, probe: (&str, &str), broken: &mut BTreeSet<String>) -> ServiceState {
     let (namespace, name) = probe;
     let (mut up, mut down, mut is_cut_off) = (0, 0, false);
     for (i, check) in checks::records_of_probe(state, namespace, name).enumerate() {
         let verdict = shown_verdict(state, check);
+        if i < TARGETS_IN_DETAIL
+            && verdict == Verdict::Down
+            && let Some(zones) = names::of_regional_outage(state, check)
+        {
+            up += 1;
+            is_cut_off = true;
+            broken.extend(zones);
+            continue;
+        }
         up += usize::from(verdict == Verdict::Up);
         down += usize::from(verdict == Verdict::Down);
         if i >= TARGETS_IN_DETAIL || check.verdict() == Verdict::Down {
             continue;
         }
         for finding in verdict::findings(state, &check.check) {
-            if let Finding::PathBroken { zones, .. } = finding {
+            if let Finding::PathBroken { zones, probers } = finding {
                 is_cut_off = true;
-                broken.extend(zones);
+                broken.extend(names::failing_pools(state, check, &probers).unwrap_or(zones));
             }
         }
     }

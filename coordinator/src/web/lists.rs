@@ -6,6 +6,7 @@ use axum::extract::{Path, Query};
 use axum::routing::get;
 use probity_api::ErrorCode;
 use probity_coordinator_api as api;
+use probity_coordinator_api::zones::TableQuery;
 use probity_pages::{Fleet, ProbeList};
 use serde::Deserialize;
 
@@ -17,6 +18,7 @@ use crate::status_page;
 pub(super) fn router() -> Router<Shared> {
     Router::new()
         .route("/probes", get(probes))
+        .route("/zones", get(zones))
         .route("/slos", get(slos))
         .route("/incidents", get(incidents))
         .route("/incidents/{namespace}/{number}/news", get(news))
@@ -38,6 +40,14 @@ page!(probes(reader, Query(filter) => Query<Filter>) {
     let _slot = api::slot(&reader.scope).await?;
     let list = api::probe_list(&reader.shared.node, &reader.scope, filter.q, filter.page).await?;
     Ok(probity_pages::probes(&reader.site, &ProbeList { alerts, ..list }))
+});
+
+page!(zones(reader, Query(filter) => Query<Filter>) {
+    let alerts = reader.all().await?;
+    let _slot = api::slot(&reader.scope).await?;
+    let query = TableQuery { namespace: None, words: filter.q.clone(), page: filter.page };
+    let table = api::zone_table(&reader.shared.node, &reader.scope, query).await?;
+    Ok(probity_pages::zones(&reader.site, &table.body, &alerts, &filter.q))
 });
 
 page!(slos(reader, Query(filter) => Query<Filter>) {

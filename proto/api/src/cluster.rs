@@ -58,6 +58,9 @@ pub struct Status {
     /// dropped some in the last hour.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub span_exports: Vec<SpanExport>,
+    /// The zones that checks lack, by cause. At most 20, and those that count come first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub zone_gaps: Vec<crate::zones::ZoneGap>,
     /// The problems that a person should look at, at most 20 of each kind. The wording can change.
     pub degraded: Vec<String>,
     /// The same problems as in `degraded`, each with the object that it is about.
@@ -352,6 +355,9 @@ pub struct Prober {
     /// Its label `zone`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
+    /// The zone in which it votes, if that differs from the label, as for the probers of `up`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pool: Option<String>,
     /// The version of its program.
     pub version: String,
     /// The number of checks that it runs.
@@ -375,6 +381,13 @@ pub struct Prober {
     /// Only if the leader answers: the runs whose reports the prober had to drop.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dropped_slots: Option<u64>,
+}
+
+impl Prober {
+    /// The zone in which the prober votes.
+    pub fn voting_zone(&self) -> Option<&str> {
+        self.pool.as_deref().or(self.zone.as_deref())
+    }
 }
 
 /// A kind of probe or fault.

@@ -145,6 +145,10 @@ pub struct ProbeSettings {
     /// The time between runs, such as `30s`. Empty: the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub interval: Option<String>,
+    /// The zones that run the probe: `all`, names with commas between them, or a count such as
+    /// `1 prober` or `all probers`. Empty: the default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub check_from: Option<String>,
     /// A text that the body must contain. Empty: none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,

@@ -24,6 +24,9 @@ pub struct History {
     pub total: Series,
     /// One series for each zone in which probers run the probe.
     pub zones: Vec<Series>,
+    /// Like `zones`, with the probers of `up` as one zone. Absent if there are no such probers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pools: Vec<Series>,
     /// How many targets are left out, because the probe has more than 500.
     pub targets_left_out: usize,
     /// How many files of this period are missing on this coordinator. 0 if the answer is complete.

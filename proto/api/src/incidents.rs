@@ -112,6 +112,8 @@ words! {
         Unacknowledged = "unacknowledged",
         /// A person wrote a note.
         Note = "note",
+        /// A prober came or went, or its health changed.
+        Prober = "prober",
         /// The runs succeed again.
         Recovered = "recovered",
         /// An alert began to cool down.

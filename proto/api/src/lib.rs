@@ -32,6 +32,7 @@ mod slo_sensitivity;
 mod slos;
 mod time;
 mod words;
+mod zones;
 
 pub use alerts::*;
 pub use applies::*;
@@ -54,6 +55,7 @@ pub use scenarios::*;
 pub use slo_reports::*;
 pub use slo_sensitivity::*;
 pub use slos::*;
+pub use zones::*;
 
 #[cfg(test)]
 mod tests {

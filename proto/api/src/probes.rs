@@ -266,6 +266,9 @@ pub struct Finding {
     /// With `path_broken`: the zones in which no prober reaches the target.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub zones: Option<Vec<String>>,
+    /// Like `zones`, with the probers of `up` as one zone. Absent if none of these fails.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pools: Option<Vec<String>>,
     /// With `prober_sick`: why the prober is sick.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
@@ -292,6 +295,9 @@ pub struct Voter {
     /// The prober's label `zone`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
+    /// The zone in which it votes, if that differs from the label, as for the probers of `up`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pool: Option<String>,
     /// True if the prober is sick, so that its runs do not count.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sick: bool,

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use probity_resources::chat::Format;
@@ -147,10 +147,11 @@ impl Folder {
         known
     }
 
-    /// Plans a new text for a file that is still as `add` wrote it.
+    /// Plans a new text for a file that `add` wrote.
     pub(super) fn plan_replacement(&mut self, known: &Known, yaml: String) {
         let next = PathBuf::from(format!("{}.{}.new", known.file, std::process::id()));
-        self.planned.push((next.clone(), yaml, 0o666));
+        let mode = std::fs::metadata(&known.file).map_or(0o666, |old| old.mode() & 0o777);
+        self.planned.push((next.clone(), yaml, mode));
         self.renames.push((next, known.file.clone().into()));
     }
 
@@ -191,8 +192,9 @@ pub(super) fn exists(path: &Path) -> bool {
 }
 
 fn create(path: &Path, mode: u32) -> std::io::Result<std::fs::File> {
+    let is_replacement = path.extension().is_some_and(|ending| ending == "new");
     match path.parent() {
-        Some(dir) if mode == 0o600 => probity_server::private_dir::create(dir)?,
+        Some(dir) if mode == 0o600 && !is_replacement => probity_server::private_dir::create(dir)?,
         Some(dir) => std::fs::create_dir_all(dir)?,
         None => {}
     }

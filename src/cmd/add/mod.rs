@@ -1,6 +1,7 @@
 //! The command `add`: looks at targets, and writes their probes and a receiver into files.
 //! `up TARGET` does the same before it starts.
 
+mod all_zones;
 mod columns;
 mod folder;
 mod list;
@@ -17,7 +18,9 @@ use probity_prober::ProbeContext;
 use probity_prober::kinds::ContextConfig;
 use probity_prober::policy::AddressPolicy;
 use probity_resources::chat::Chat;
-use probity_resources::proposal::{GUESSED_HTTPS, Options, Sample, Subject, propose};
+use probity_resources::proposal::{
+    GUESSED_HTTPS, Options, Sample, Subject, propose, with_present_placement,
+};
 use serde::Serialize;
 
 use crate::api::Api;
@@ -92,6 +95,13 @@ pub(super) async fn run(args: AddArgs, global: &Global) -> Outcome {
     if global.namespace.as_ref().is_some_and(|name| name != "default") {
         print_err!("warning: the files name no namespace: pass it to `probity apply`");
     }
+    let next = |added: &Added| match is_one_host {
+        true => next_step(&args, added),
+        false => format!("Next: {} apply -f {}", invoked(), args.new.dir.display()),
+    };
+    if args.all_zones {
+        return all_zones::run(&args.new.dir, next(&Added::default()), global.output.format());
+    }
     let surroundings = Surroundings {
         secrets_dir: &args.secrets_dir,
         other_files: &[],
@@ -102,7 +112,6 @@ pub(super) async fn run(args: AddArgs, global: &Global) -> Outcome {
     let added = write_files(&args.new, &surroundings).await?;
     print_result(global.output.format(), &serde_json::json!(added), || {
         let mut lines = added.lines();
-        let dir = args.new.dir.display();
         lines.extend(added.receivers.iter().map(|one| format!("Alerts go to {}.", one.service)));
         if added.receivers.iter().any(|one| !one.file.is_empty()) {
             let copy =
@@ -117,10 +126,7 @@ pub(super) async fn run(args: AddArgs, global: &Global) -> Outcome {
         if !args.new.dir.exists() {
             return lines;
         }
-        lines.push(match is_one_host {
-            true => next_step(&args, &added),
-            false => format!("Next: {} apply -f {dir}", invoked()),
-        });
+        lines.push(next(&added));
         lines
     });
     Ok(ExitCode::SUCCESS)
@@ -272,9 +278,10 @@ fn wrong_guess(
 /// Whether a file is still the plain probe that `add` writes for a target that fails.
 fn is_plain(known: &Known, subject: &Subject, options: &Options) -> bool {
     let resources = |text: &str| text.split_once("\napiVersion:").map(|(_, rest)| rest.to_owned());
-    Subject::parse(subject.url()).is_ok_and(|verified| {
-        resources(&known.text()) == resources(&propose(&verified, &[], options).yaml)
-    })
+    let text = known.text();
+    let text = with_present_placement(&text).map_or(text, |(new, _)| new);
+    Subject::parse(subject.url())
+        .is_ok_and(|verified| resources(&text) == resources(&propose(&verified, &[], options).yaml))
 }
 
 async fn look_at(

@@ -8,3 +8,4 @@ mod one_shot;
 mod push;
 mod spool;
 mod traces;
+mod zones;

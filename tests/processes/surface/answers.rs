@@ -121,6 +121,7 @@ fn add_fields(path: &str, value: &Value, lines: &mut Lines) {
 fn add_api(system: &System, lines: &mut Lines) {
     let others = [
         "overview",
+        "zones",
         "budget/default/web",
         "compliance",
         "sensitivity/default/web",

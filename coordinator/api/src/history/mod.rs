@@ -21,6 +21,7 @@ use sums::Sums;
 use crate::as_of::as_of;
 use crate::error::{ViewError, not_found};
 use crate::incremental::StateReader;
+use crate::zones::names::pools_by_label;
 
 /// Maximum number of checks whose history is read for a single request. If the request names
 /// several probes, each probe gets an equal share of this limit.
@@ -51,10 +52,22 @@ impl HistoryOf {
 }
 
 /// Reads one history for each of `probes`, in their order. The caller must check access rights.
+/// The probers of `up` are one zone.
 pub(crate) async fn histories(
     node: &impl StateReader,
     probes: Vec<HistoryOf>,
     period: Period,
+) -> Result<Vec<History>, ProposeError> {
+    let pools = node.read_state("history", |state, _| pools_by_label(state)).await?;
+    read(node, probes, period, pools).await
+}
+
+/// `pools` renames stored zones, and merges those that get the same name.
+async fn read(
+    node: &impl StateReader,
+    probes: Vec<HistoryOf>,
+    period: Period,
+    pools: BTreeMap<String, String>,
 ) -> Result<Vec<History>, ProposeError> {
     let select = move |state: &State, live: &Live<'_>| {
         let limit = (CHECKS_MAX / probes.len().max(1)).max(1);
@@ -73,6 +86,7 @@ pub(crate) async fn histories(
         let mut sums: Vec<Sums> = left_out.iter().map(|_| Sums::default()).collect();
         let load = |hash| files.as_ref()?.read(hash);
         let missing_files = selection.read(load, |check, zone, cells| {
+            let zone = pools.get(zone).map_or(zone, String::as_str);
             for place in owners.get(check).into_iter().flatten() {
                 sums[*place].add(steps, zone, cells);
             }
@@ -100,6 +114,15 @@ pub(crate) async fn answer(
         let HistoryOf { namespace, probe, .. } = of;
         return Ok(Err(not_found(format!("no probe {probe:?} in namespace {namespace:?}"))));
     };
-    let body = histories(node, vec![of], period).await?.pop().unwrap_or_default();
+    let by_label = read(node, vec![of.clone()], period, BTreeMap::new());
+    let mut body = by_label.await?.pop().unwrap_or_default();
+    let pools = node.read_state("history", |state, _| pools_by_label(state)).await?;
+    if !pools.is_empty() {
+        let pooled = read(node, vec![of], period, pools).await?.pop().unwrap_or_default();
+        // A new step may have begun between the two reads.
+        if pooled.from == body.from {
+            body.pools = pooled.zones;
+        }
+    }
     Ok(Ok(Answer { as_of, body }))
 }

@@ -9,9 +9,11 @@ mod incidents;
 mod probes;
 mod slos;
 pub(crate) mod table;
+mod zones;
 
 pub use drills::drills;
 pub use game_days::gamedays;
 pub use incidents::incidents;
 pub use probes::{PROBES_PER_PAGE, ProbeList, ProbeRow, ProbeState, probes};
 pub use slos::slos;
+pub use zones::{confined_advice, zones, zones_sentence};

@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use probity_api::{Alert, List, Metadata, Outage, Outcome, Voter};
 use probity_proto::text::shorten;
 
-use super::table::{Columns, filter};
+use super::table::{Columns, filter, pager};
 use crate::attention::Handling;
 use crate::controls::add_probe_link;
 use crate::fields::result_area;
@@ -114,16 +114,12 @@ pub fn probes(site: &Site, list: &ProbeList) -> String {
             @let (title, _) = rows[0].state.title_and_mark();
             (COLUMNS.section(title, rows, |probe| row(probe, site.now())))
         }
-        @if pages > 1 {
-            form.pager {
-                input type="hidden" name="q" value=(list.words);
-                @if list.page > 1 { button.btn name="page" value=(list.page - 1) { "Previous" } }
-                span { "Page " (list.page) " of " (pages) }
-                @if list.page < pages { button.btn name="page" value=(list.page + 1) { "Next" } }
-            }
-        }
+        (pager(&list.words, list.page, pages))
     };
     let mut head = Head::new(Section::Probes, tone, "probes", sentence);
+    if !site.is_one_host {
+        head.more = html! { a href="/zones" { "See them by zone" } };
+    }
     head.actions = add_probe_link(&site.may);
     document(site, &head, &main)
 }

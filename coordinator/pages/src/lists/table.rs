@@ -32,6 +32,20 @@ pub(crate) fn filter(things: &str, words: &str, found: usize) -> Markup {
     }
 }
 
+/// The buttons that lead to the other pages of a filtered list.
+pub(super) fn pager(words: &str, page: usize, pages: usize) -> Markup {
+    html! {
+        @if pages > 1 {
+            form.pager {
+                input type="hidden" name="q" value=(words);
+                @if page > 1 { button.btn name="page" value=(page - 1) { "Previous" } }
+                span { "Page " (page) " of " (pages) }
+                @if page < pages { button.btn name="page" value=(page + 1) { "Next" } }
+            }
+        }
+    }
+}
+
 /// The columns of a table. The first field is a CSS class that sets the column widths. The second
 /// field holds the column headers.
 pub(crate) struct Columns(pub(crate) &'static str, pub(crate) &'static [&'static str]);

@@ -80,6 +80,9 @@ pub struct Service {
     pub when_down: String,
     /// The regions from which the service cannot be reached.
     pub regions: Vec<String>,
+    /// Whether it fails in whole zones, even if these have no public names.
+    #[serde(skip)]
+    pub is_regional: bool,
     /// The share of the watched time in `days` in which the service worked. `None` if the page does
     /// not show it, or if there were no runs.
     #[serde(skip_serializing_if = "Option::is_none")]

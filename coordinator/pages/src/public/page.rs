@@ -151,7 +151,10 @@ fn downtime(day: &Day) -> Option<Downtime> {
 }
 
 fn service(service: &Service) -> Markup {
-    let regions = format!("Not working in {}", names(service.regions.iter().map(String::as_str)));
+    let regions = match service.regions.as_slice() {
+        [] => "Not working in some regions".to_owned(),
+        named => format!("Not working in {}", names(named.iter().map(String::as_str))),
+    };
     let (colour, shape) = match service.state {
         ServiceState::Working => ("", "up"),
         ServiceState::Maintenance => ("", "past"),
@@ -159,7 +162,8 @@ fn service(service: &Service) -> Markup {
         ServiceState::Partly => ("warn-t", "path"),
         ServiceState::Down => ("bad-t", "down"),
     };
-    let is_regional = service.state == ServiceState::Partly && !service.regions.is_empty();
+    let is_regional = service.state == ServiceState::Partly
+        && (service.is_regional || !service.regions.is_empty());
     let words = if is_regional { &regions } else { service.state.words() };
     let total = match service.days.iter().filter_map(downtime).reduce(Downtime::plus) {
         None => "no data yet".to_owned(),
