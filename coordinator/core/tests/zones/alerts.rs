@@ -72,6 +72,16 @@ fn outage_everywhere_pages_although_one_zone_has_paged() {
 }
 
 #[test]
+fn prober_that_is_replaced_as_an_outage_begins_causes_no_second_page() {
+    let mut places = Places::healthy(&["fra", "sin-1"], shop());
+    places.world.leave(&["sin-1"]);
+    places.fail(&[""]);
+    assert_told(places.run(40), &["FIRING: shop is down ("]);
+    places.join("sin-2");
+    assert_eq!(places.run(120), NOTHING);
+}
+
+#[test]
 fn silent_zone_keeps_its_failing_vote_until_its_prober_is_deleted() {
     let mut places = Places::healthy(&["fra", "sin"], shop());
     places.fail(&["sin"]);
@@ -203,4 +213,29 @@ fn silence_of_the_ticket_does_not_mute_the_page() {
     assert_eq!(places.run(60), NOTHING);
     places.fail(&[""]);
     assert_told(places.run(60), &["FIRING: shop is down ("]);
+}
+
+#[test]
+fn further_zones_do_not_lower_the_evidence_of_a_burn_alert() {
+    for fleet in [&SIX[..1], &SIX] {
+        let evidence = Some(Evidence { bad_runs: 5, probers: 2 });
+        let policy = BurnRatePolicySpec {
+            rules: vec![paging_rule("page", 30 * S)],
+            evidence,
+            ..Default::default()
+        };
+        let mut objective = slo("uptime", "shop", 0);
+        if let Some(Spec::Slo(spec)) = &mut objective.spec {
+            spec.policy = "own".to_owned();
+        }
+        let probe = site("shop", |spec| {
+            spec.alerts.clear();
+            spec.placement.get_or_insert_default().all_zones = true;
+        });
+        let policy = resource("BurnRatePolicy", "own", Spec::BurnRatePolicy(policy));
+        let mut places = Places::healthy(fleet, vec![probe, policy, objective]);
+        places.fail(&[""]);
+        assert_eq!(places.run(39), NOTHING, "{fleet:?}");
+        assert_told(places.run(20), &["FIRING"]);
+    }
 }

@@ -17,6 +17,8 @@ use crate::table::{Key, Record};
 
 /// A partial outage has become full after this many bad runs in a row from a quorum of probers.
 const FULL_RUNS: u32 = 10;
+/// A zone keeps its vote "works" through a silence of this length.
+const RESTART_US: i64 = 60 * 1_000_000;
 
 /// Whether `episode` stands for the present failure of `outage`.
 pub(crate) fn stands_for(episode: &EpisodeRecord, outage: &OutageRecord) -> bool {
@@ -87,7 +89,8 @@ fn further_zones(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
     }
     let check = subjects::check(state, subject).filter(|c| c.verdict() == Verdict::Down)?;
     let told = subjects::present_episodes(state, outage).filter(|episode| episode.is_ongoing());
-    let told_us = told.min_by_key(|e| (!e.is_urgent(), e.fired_at_us))?.fired_at_us;
+    let told = told.min_by_key(|e| (!e.is_urgent(), e.fired_at_us))?;
+    let told_us = told.fired_at_us;
     let panel = Panel::of(state, &check.check);
     let failing = panel.seats.iter().filter(|seat| seat.fails());
     let (old, new): (Vec<_>, Vec<_>) = failing.partition(|s| s.zone.failing_since_us <= told_us);
@@ -107,10 +110,21 @@ fn further_zones(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
             && (working_since_us < told_us
                 || failing_since_us - working_since_us >= ending::CALM_MAX_US);
         has_worked
+            && failing_since_us > covered_until_us(told, check)
             && failing_since_us.abs_diff(first_us) > check.interval_us
             && seat.agrees(|a| u64::from(panel.newest_failures(a, 0)) >= runs_min)
     });
     results::recent(state, subject, news.map(|seat| seat.zone.failing_since_us).max()?)
+}
+
+/// An alert that has called no zone working also stands for a zone that sees the failure late,
+/// because its prober was being restarted or replaced.
+fn covered_until_us(told: &EpisodeRecord, check: &CheckRecord) -> i64 {
+    let observed = told.evidence.as_ref().and_then(|evidence| evidence.observed.as_ref());
+    if observed.is_some_and(|observed| !observed.working_zones.is_empty()) {
+        return told.fired_at_us;
+    }
+    (told.fired_at_us + RESTART_US).saturating_add_unsigned(check.interval_us)
 }
 
 /// Copies the newest period of an episode on points into its outage.
