@@ -1,5 +1,5 @@
-//! Runs a little of the benchmark `weather`. This build must meet the aims of rule R18, and the
-//! judge must see the faults of the last release.
+//! Runs a little of the benchmark `weather`. This build must meet the aims of rules R18 and R19.
+//! The judge must see the faults of the last release, and the put-back bugs about zones.
 //!
 //! The tests need the program `probity`: the one in `PROBITY`, or else the one that Cargo built.
 
@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
 use clap::ValueEnum;
+use probity_sim::Bug;
 use probity_sim::weather::{Benchmark, Climate, Kind, Monitor, Pace, Period, Score, Setup};
 
 const SETUPS: [Setup; 3] = [Setup::Plain, Setup::Slo, Setup::ThreeProbers];
@@ -19,7 +20,7 @@ const MINUTE_US: i64 = 60_000_000;
 static BENCHMARK: LazyLock<Benchmark> = LazyLock::new(|| {
     let built = Path::new(env!("CARGO_BIN_EXE_probity-sim")).with_file_name("probity");
     let program = std::env::var_os("PROBITY").map_or(built, PathBuf::from);
-    Benchmark::prepare(&program, &SETUPS).expect("`probity add` writes the files")
+    Benchmark::prepare(&program, Setup::value_variants()).expect("`probity add` writes the files")
 });
 
 fn score(setup: Setup, monitor: Monitor, seed: u64, spells: usize, kinds: &[Kind]) -> Score {
@@ -27,8 +28,15 @@ fn score(setup: Setup, monitor: Monitor, seed: u64, spells: usize, kinds: &[Kind
 }
 
 fn score_in(case: (Setup, Climate, Monitor), seed: u64, spells: usize, kinds: &[Kind]) -> Score {
-    let period = Period { seeds: seed..seed + 1, spells, kinds: kinds.to_vec(), pace: Pace::Fast };
-    BENCHMARK.run(&[case], &period, 1).remove(&case).expect("a score")
+    run(case, &period(seed, spells, kinds))
+}
+
+fn period(seed: u64, spells: usize, kinds: &[Kind]) -> Period {
+    Period { seeds: seed..seed + 1, spells, kinds: kinds.to_vec(), pace: Pace::Fast, bug: None }
+}
+
+fn run(case: (Setup, Climate, Monitor), period: &Period) -> Score {
+    BENCHMARK.run(&[case], period, 1).remove(&case).expect("a score")
 }
 
 fn option_value(value: &impl ValueEnum) -> String {
@@ -38,7 +46,8 @@ fn option_value(value: &impl ValueEnum) -> String {
 #[test]
 fn each_outage_wakes_a_person_once_and_the_weather_does_not() {
     for (seed, setup) in (0..).zip(SETUPS) {
-        let kinds = if setup == Setup::Plain { Kind::value_variants() } else { &FEW_KINDS };
+        let all = period(seed, 0, &[]).kinds_in(setup);
+        let kinds = if setup == Setup::Plain { &all[..] } else { &FEW_KINDS };
 
         let score = score(setup, Monitor::ThisBuild, seed, kinds.len(), kinds);
 
@@ -81,20 +90,48 @@ fn two_percent_of_random_failures_wake_nobody() {
 }
 
 #[test]
-fn judge_sees_the_faults_of_the_last_release() {
-    let kinds = [Kind::Down, Kind::Proxy, Kind::LinkGone, Kind::FlapsFast, Kind::MixedCertificates];
+fn each_event_in_several_places_is_told_rightly() {
+    // `FAULTS` has the other kinds.
+    let in_two = [Kind::ProberJoins, Kind::FarProberJoins, Kind::LossyLine, Kind::DownInDyingZone];
+    for (seed, setup, kinds) in [
+        (0, Setup::TwoZones, &in_two[..]),
+        (1, Setup::ThreeZones, &[Kind::ProberRestarts]),
+        (2, Setup::SixZones, &[Kind::ProberReplaced, Kind::DownMeanwhile]),
+    ] {
+        let score = score(setup, Monitor::ThisBuild, seed, kinds.len(), kinds);
 
-    let score = score(Setup::Plain, Monitor::LastRelease, 0, kinds.len(), &kinds);
+        assert_eq!(score.complaints(), [""; 0], "{setup:?}, seed {seed}, {kinds:?}");
+    }
+}
 
-    let down = score.of(Some(Kind::Down));
-    assert_eq!((down.untold, down.pages), (0, down.events), "plain outages were right: {down:?}");
-    let proxy = score.of(Some(Kind::Proxy));
-    assert!(proxy.pages >= 20 * proxy.events, "each site behind the proxy paged: {proxy:?}");
-    assert_eq!(proxy.misnamed, proxy.events, "no page named all sites: {proxy:?}");
-    let link = score.of(Some(Kind::LinkGone));
-    assert!(link.needless_pages > 0, "a lost link paged for each site: {link:?}");
-    let flapping = score.of(Some(Kind::FlapsFast));
-    assert!(flapping.early_resolves > 0, "a flapping site was resolved: {flapping:?}");
-    let certificate = score.of(Some(Kind::MixedCertificates));
-    assert!(certificate.notices > certificate.events, "notices repeated: {certificate:?}");
+/// The faults of the last release: each with its put-back bug, its weather, and the complaint.
+const FAULTS: [(Bug, Setup, Kind, u64, &str); 6] = [
+    (Bug::OneZoneIsNoise, Setup::TwoZones, Kind::DownInZone, 0, "untold"),
+    (Bug::AnswersMakeSick, Setup::ThreeZones, Kind::EdgeFails, 1, "untold"),
+    (Bug::BurnNeedsTwoZones, Setup::ThreeZonesSlo, Kind::StaysDownInZone, 0, "untold"),
+    (Bug::NewZoneCounts, Setup::ThreeZones, Kind::ZoneDies, 0, "a needless page"),
+    (Bug::ProbersOfUpVoteApart, Setup::ThreeZones, Kind::DownInTwoZones, 0, "all its sites"),
+    (Bug::ReturningProberWaits, Setup::ThreeZones, Kind::DownAfterCuts, 0, "untold"),
+];
+
+#[test]
+fn judge_finds_each_fault_in_the_last_release_and_as_a_put_back_bug() {
+    let mut wrong = Vec::new();
+    for (bug, setup, kind, seed, complaint) in FAULTS {
+        for (monitor, bug, is_expected) in [
+            (Monitor::LastRelease, None, true),
+            (Monitor::ThisBuild, Some(bug), true),
+            (Monitor::ThisBuild, None, false),
+        ] {
+            let period = Period { bug, ..period(seed, 1, &[kind]) };
+
+            let score = run((setup, Climate::Usual, monitor), &period);
+
+            let all = score.complaints();
+            if all.iter().any(|text| !is_expected || text.contains(complaint)) != is_expected {
+                wrong.push(format!("{setup:?}, {kind:?}, {monitor:?}, {bug:?}: {all:?}"));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
 }

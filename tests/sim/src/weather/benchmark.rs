@@ -7,13 +7,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use clap::ValueEnum;
 use probity_core::{COMMAND_VERSION, LAST_RELEASE_VERSION};
+use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::Resource;
 
 use super::cluster::Pace;
-use super::files::{self, Setup};
+use super::event::Kind;
+use super::files::{Files, Setup};
 use super::log::Log;
 use super::score::Score;
-use super::script::{Climate, Kind, Weather};
+use super::script::{Climate, Weather};
 use super::{cluster, judge, prometheus};
 
 /// A column of the table.
@@ -37,31 +39,45 @@ pub struct Period {
     pub seeds: std::ops::Range<u64>,
     /// The length of each weather, in spells of 80 minutes.
     pub spells: usize,
-    /// The kinds of event. Empty: all.
+    /// The kinds of event. Empty: all that the fleet can have.
     pub kinds: Vec<Kind>,
     /// How quiet times are spent.
     pub pace: Pace,
+    /// A known bug to switch on in the core.
+    pub bug: Option<Bug>,
 }
 
 impl Period {
-    pub(super) fn weather(&self, seed: u64, climate: Climate) -> Weather {
+    /// The chosen kinds that can happen in a set-up.
+    pub fn kinds_in(&self, setup: Setup) -> Vec<Kind> {
         let kinds = if self.kinds.is_empty() { Kind::value_variants() } else { &self.kinds };
-        Weather::new(seed, climate, kinds, self.spells)
+        kinds.iter().copied().filter(|kind| kind.can_happen_in(setup.fleet())).collect()
+    }
+
+    pub(super) fn weather(&self, seed: u64, setup: Setup, climate: Climate) -> Weather {
+        Weather::new(seed, setup.fleet(), climate, &self.kinds_in(setup), self.spells)
     }
 }
 
 /// The resources that `probity add` has written for each set-up.
 #[derive(Debug)]
 pub struct Benchmark {
-    resources: BTreeMap<Setup, Vec<Resource>>,
+    /// By set-up and command version.
+    resources: BTreeMap<(Setup, u32), Vec<Resource>>,
 }
 
 impl Benchmark {
     /// Runs `add` of this program for each set-up, which takes about ten seconds.
     pub fn prepare(program: &Path, setups: &[Setup]) -> io::Result<Benchmark> {
-        let load = |setup: &Setup| Ok((*setup, files::resources(program, *setup)?));
-        let loaded: Vec<io::Result<_>> = in_parallel(setups, setups.len(), load);
-        Ok(Benchmark { resources: loaded.into_iter().collect::<io::Result<_>>()? })
+        let written = in_parallel(setups, setups.len(), |setup| Files::write(program, *setup));
+        let mut resources = BTreeMap::new();
+        for (setup, files) in setups.iter().zip(written) {
+            let files = files?;
+            for version in [LAST_RELEASE_VERSION, COMMAND_VERSION] {
+                resources.insert((*setup, version), files.resources(*setup, version)?);
+            }
+        }
+        Ok(Benchmark { resources })
     }
 
     pub(super) fn observe(
@@ -69,9 +85,15 @@ impl Benchmark {
         weather: &Weather,
         setup: Setup,
         monitor: Monitor,
-        pace: Pace,
+        period: &Period,
     ) -> Log {
-        let run = |version| cluster::run(weather, setup, &self.resources[&setup], version, pace);
+        let run = |version| {
+            bugs::set(period.bug);
+            let log =
+                cluster::run(weather, &self.resources[&(setup, version)], version, period.pace);
+            bugs::set(None);
+            log
+        };
         match monitor {
             Monitor::LastRelease => run(LAST_RELEASE_VERSION),
             Monitor::ThisBuild => run(COMMAND_VERSION),
@@ -84,8 +106,8 @@ impl Benchmark {
         let with_seeds = |case: &Case| period.seeds.clone().zip(std::iter::repeat(*case));
         let runs: Vec<(u64, Case)> = cases.iter().flat_map(with_seeds).collect();
         let scores = in_parallel(&runs, threads, |&(seed, (setup, climate, monitor))| {
-            let weather = period.weather(seed, climate);
-            let log = self.observe(&weather, setup, monitor, period.pace);
+            let weather = period.weather(seed, setup, climate);
+            let log = self.observe(&weather, setup, monitor, period);
             judge::score(seed, &weather, &log, setup.budget_ppm())
         });
         let mut sums: BTreeMap<Case, Score> = BTreeMap::new();

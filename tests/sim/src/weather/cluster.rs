@@ -8,17 +8,21 @@ use std::collections::BTreeMap;
 
 use clap::ValueEnum;
 use probity_core::State;
-use probity_core::alerting::outbox;
+use probity_core::alerting::{outbox, words};
 use probity_proto::severity::is_urgent;
 use probity_proto::times::SECOND_US;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use super::files::{PAGER, Setup};
+use super::event::Event;
+use super::files::PAGER;
 use super::log::{Channel, Log, Message, Status, Topic};
-use super::probers::{self, Probers};
-use super::script::{Act, Event, JOB, JOB_EVERY_US, NAMES, Sites, Weather};
+use super::probers::Probers;
+use super::script::{Act, JOB_EVERY_US, Weather};
+use super::sites::{JOB, NAMES, Sites};
+use super::zone_events::Link;
+use super::{fleet, roster};
 use crate::clock::EPOCH_US;
 
 const NAMESPACE: &str = "default";
@@ -81,13 +85,7 @@ struct Cluster<'a> {
 }
 
 /// Returns what a cluster at this command version sends in the weather.
-pub(super) fn run(
-    weather: &Weather,
-    setup: Setup,
-    resources: &[Resource],
-    version: u32,
-    pace: Pace,
-) -> Log {
+pub(super) fn run(weather: &Weather, resources: &[Resource], version: u32, pace: Pace) -> Log {
     let mut cluster = Cluster {
         pace,
         backlog: Backlog::default(),
@@ -97,10 +95,10 @@ pub(super) fn run(
         index: 0,
         now_us: 0,
         last_batch_us: 0,
-        probers: Probers::new(weather, setup.probers()),
+        probers: Probers::new(weather),
         log: Log::default(),
     };
-    cluster.set_up(setup, version);
+    cluster.set_up(version);
     for (at_us, act) in weather.acts() {
         cluster.run_until(at_us);
         cluster.act(act);
@@ -141,14 +139,13 @@ impl Cluster<'_> {
         self.probers.follow(&self.state);
     }
 
-    fn set_up(&mut self, setup: Setup, version: u32) {
+    fn set_up(&mut self, version: u32) {
         let cluster_id = "weather".to_owned();
         self.apply(Op::InitCluster(InitCluster { cluster_id, version, ..Default::default() }));
         let leader = LeaderStarted { member: 1, term: 1, command_version: version };
         self.apply(Op::LeaderStarted(leader));
-        let hello = |p| Some(ProberHello { name: probers::name(p), ..ProberHello::default() });
-        let joined = (0..setup.probers()).map(|p| ProberJoined { hello: hello(p) }).collect();
-        self.apply(Op::FleetChange(FleetChange { joined, ..FleetChange::default() }));
+        let fleet = self.weather.fleet;
+        self.act(Act::Link(Link::Join(fleet.hosts_in(0..fleet.zones))));
         self.put(self.resources.clone());
     }
 
@@ -211,6 +208,12 @@ impl Cluster<'_> {
                 self.apply(Op::PushReport(report));
             }
             Act::Edit(sites) => self.edit(sites),
+            Act::Link(link) => {
+                for op in roster::change(&mut self.probers.roster, self.weather.fleet, link) {
+                    self.apply(op);
+                }
+                self.probers.follow(&self.state);
+            }
             Act::Acknowledge => {
                 for key in self.log.acknowledge(self.now_us) {
                     // The core can have forgotten a key, and the pager ignores the answer.
@@ -268,7 +271,7 @@ impl Cluster<'_> {
             });
         }
         for alerts in messages.values() {
-            self.log.receive(message(self.now_us, alerts));
+            self.log.receive(message(&self.state, self.now_us, alerts));
         }
         if !done.is_empty() {
             self.apply(Op::EffectsDone(EffectsDone { done }));
@@ -288,6 +291,7 @@ fn topic(episode: &EpisodeRecord) -> Topic {
     match label(episode, "alertname") {
         "ProbityErrorBudgetBurn" => Topic::Budget,
         "ProbityCertificateExpires" => Topic::Certificate,
+        "ProbityZoneNotCounted" => Topic::UncountedZone,
         name if name.starts_with("ProbityProbe") && !name.starts_with("ProbityProber") => {
             Topic::Failure
         }
@@ -296,7 +300,7 @@ fn topic(episode: &EpisodeRecord) -> Topic {
 }
 
 /// Makes one message of `alerts`, which must not be empty.
-fn message(at_us: i64, alerts: &[(&OutboxRecord, &EpisodeRecord)]) -> Message {
+fn message(state: &State, at_us: i64, alerts: &[(&OutboxRecord, &EpisodeRecord)]) -> Message {
     let (row, first) = alerts[0];
     let status = match row.notice() {
         _ if row.resolved => Status::Resolved,
@@ -310,6 +314,7 @@ fn message(at_us: i64, alerts: &[(&OutboxRecord, &EpisodeRecord)]) -> Message {
         episodes().map(|e| format!("{}/{}", label(e, "alertname"), e.rule)).collect();
     rules.sort();
     rules.dedup();
+    let titles: Vec<String> = episodes().map(|episode| words::of(state, episode).heading).collect();
     Message {
         at_us,
         channel: if row.receiver == PAGER { Channel::Pager } else { Channel::Chat },
@@ -318,6 +323,7 @@ fn message(at_us: i64, alerts: &[(&OutboxRecord, &EpisodeRecord)]) -> Message {
         is_urgent: episodes().any(|episode| is_urgent(episode.severity_text())),
         topic: episodes().map(topic).find(|t| *t == Topic::Failure).unwrap_or(topic(first)),
         sites: names.map(Sites::named_in).fold(Sites::default(), Sites::with),
-        text: rules.join(" "),
+        zones: titles.iter().flat_map(|title| fleet::zones_blamed_in(title)).collect(),
+        text: format!("{} {:?}", rules.join(" "), titles[0]),
     }
 }

@@ -7,12 +7,14 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use clap::{Args, ValueEnum};
+use probity_proto::bugs::{BUGS, Bug};
 
 use super::benchmark::{Benchmark, Case, Monitor, Period};
 use super::cluster::Pace;
+use super::event::Kind;
 use super::files::Setup;
 use super::score::Score;
-use super::script::{Climate, Kind, SPELL_US, SPELLS_PER_DAY};
+use super::script::{Climate, SPELL_US, SPELLS_PER_DAY};
 use super::story;
 use super::table::{self, name};
 
@@ -37,6 +39,12 @@ pub struct Arguments {
     /// Only these kinds of event
     #[arg(long, value_delimiter = ',')]
     only: Vec<Kind>,
+    /// Only these columns
+    #[arg(long, value_delimiter = ',')]
+    columns: Vec<Monitor>,
+    /// Turn on a known bug, of which the judge must complain
+    #[arg(long, value_parser = find_bug)]
+    bug: Option<(&'static str, Bug)>,
     /// How to spend quiet times
     #[arg(long, default_value = "fast")]
     pace: Pace,
@@ -66,25 +74,31 @@ impl Arguments {
     /// Runs the benchmark, and prints its result.
     pub fn run(&self) -> io::Result<()> {
         let beside = std::env::current_exe()?.with_file_name("probity");
-        let setups = chosen_or_all(&self.setup);
-        let benchmark = Benchmark::prepare(self.program.as_ref().unwrap_or(&beside), &setups)?;
         let mut period = Period {
             seeds: self.from..self.from + self.seeds,
             spells: usize::from(self.days) * SPELLS_PER_DAY,
             kinds: self.only.clone(),
             pace: self.pace,
+            bug: self.bug.map(|(_, bug)| bug),
         };
+        let mut setups = chosen_or_all(&self.setup);
+        setups.retain(|setup| !period.kinds_in(*setup).is_empty());
+        if setups.is_empty() {
+            return Err(io::Error::other("these events need zones: try --setup three-zones"));
+        }
+        let benchmark = Benchmark::prepare(self.program.as_ref().unwrap_or(&beside), &setups)?;
         let climates = chosen_or_all(&self.climate);
         if let Some(spell) = self.story {
             period.spells = spell + 2;
-            let weather = period.weather(self.from, climates[0]);
-            let log = benchmark.observe(&weather, setups[0], self.monitor, self.pace);
+            let weather = period.weather(self.from, setups[0], climates[0]);
+            let log = benchmark.observe(&weather, setups[0], self.monitor, &period);
             print!("{}", story::of_spell(&weather, &log, spell));
             return Ok(());
         }
         let start = Instant::now();
         for setup in setups {
-            let with_monitors = |climate: &Climate| monitors().map(|m| (setup, *climate, m));
+            let with_monitors =
+                |&climate: &Climate| self.monitors().map(move |m| (setup, climate, m));
             let cases: Vec<Case> = climates.iter().flat_map(with_monitors).collect();
             let scores = benchmark.run(&cases, &period, self.threads);
             for climate in &climates {
@@ -96,13 +110,23 @@ impl Arguments {
         Ok(())
     }
 
+    /// The chosen columns, and the subject of the complaints.
+    fn monitors(&self) -> impl Iterator<Item = Monitor> {
+        let mut chosen = self.columns.clone();
+        if self.complaints && !chosen.is_empty() {
+            chosen.push(self.monitor);
+        }
+        chosen_or_all(&chosen).into_iter()
+    }
+
     fn print(&self, scores: &BTreeMap<Case, Score>, setup: Setup, climate: Climate) {
-        let columns = monitors().map(|monitor| &scores[&(setup, climate, monitor)]);
+        let columns =
+            Vec::from_iter(self.monitors().map(|monitor| &scores[&(setup, climate, monitor)]));
         let title = format!("== {}, climate {}", name(&setup), name(&climate));
-        print!("{}", table::line(&title, ["last release", "this build", "Prometheus model"]));
-        print!("{}", table::summary(columns));
+        print!("{}", table::line(&title, self.monitors().map(|monitor| name(&monitor))));
+        print!("{}", table::summary(&columns));
         if climate == Climate::Usual || !self.climate.is_empty() {
-            print!("{}", table::kinds(columns));
+            print!("{}", table::kinds(&columns));
         }
         println!();
         if !self.complaints {
@@ -114,6 +138,7 @@ impl Arguments {
             options += " --pace exact";
         }
         options.extend(self.only.iter().map(|kind| format!(" --only {}", name(kind))));
+        options.extend(self.bug.map(|(name, _)| format!(" --bug {name}")));
         for complaint in &scores[&(setup, climate, self.monitor)].complaints {
             println!("{}  {}", story::time(complaint.at_us), complaint.text);
             let spell = complaint.at_us / SPELL_US;
@@ -123,6 +148,7 @@ impl Arguments {
     }
 }
 
-fn monitors() -> [Monitor; 3] {
-    [Monitor::LastRelease, Monitor::ThisBuild, Monitor::PrometheusModel]
+fn find_bug(name: &str) -> io::Result<(&'static str, Bug)> {
+    let found = BUGS.iter().copied().find(|(known, _)| *known == name);
+    found.ok_or_else(|| io::Error::other("`probity-sim --bug list` prints the known bugs"))
 }

@@ -1,16 +1,18 @@
-//! Judges a monitor by rules R17 and R18, from the weather and from what the receivers got. It uses
+//! Judges a monitor by rules R17 to R19, from the weather and from what the receivers got. It uses
 //! no state, rule or constant of the product.
 //!
-//! A page or a chat message belongs to the event that began last among those whose sites it names.
+//! A page or a chat message belongs to the last event of its spell whose sites it names.
 //! If there is none, the random failures have caused it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::times::{DAY_US, HOUR_US, MINUTE_US, SECOND_US};
 
+use super::event::{Event, Kind};
 use super::log::{Channel, Log, Message, Page, Status, Topic};
 use super::score::{Complaint, Right, Score, Tally};
-use super::script::{Event, Kind, SITES, SPELL_US, Sites, Weather};
+use super::script::{SPELL_US, Weather};
+use super::sites::{SITES, Sites};
 
 /// A page that comes this soon after the repair has still told of the outage.
 const TOLD_WITHIN_US: i64 = MINUTE_US;
@@ -46,6 +48,7 @@ pub(super) fn score(seed: u64, weather: &Weather, log: &Log, budget_ppm: Option<
         judge.tally(kind).chat_messages += 1;
         judge.tally(kind).notices += u64::from(message.status == Status::Firing);
     }
+    judge.judge_blame();
     for event in weather.spells.iter().flatten() {
         judge.tally(Some(event.kind)).events += 1;
         match Right::of(event.kind) {
@@ -53,15 +56,44 @@ pub(super) fn score(seed: u64, weather: &Weather, log: &Log, budget_ppm: Option<
             Right::OnePage => judge.judge_outage(event),
             Right::OneNotice => judge.judge_certificate(event),
             Right::AtMostOnePage => judge.judge_lost_link(event),
+            Right::OneMessage if is_half_of_fleet(weather) => judge.judge_outage(event),
+            Right::OneMessage => judge.judge_ticket(event),
+            Right::NewsOfZone => judge.judge_dead_zone(event),
         }
     }
     judge.score.complaints.sort_by_key(|complaint| complaint.at_us);
     judge.score
 }
 
+/// Whether an outage in one zone must page.
+fn is_half_of_fleet(weather: &Weather) -> bool {
+    weather.fleet.zones <= 2
+}
+
+/// Whether the zone that dies is the only one that reaches the private sites.
+fn blinds(event: &Event) -> bool {
+    event.hosts.has(0)
+}
+
+fn has_widened(weather: &Weather, event: &Event, at_us: i64) -> bool {
+    let is_wider = |other: &Event| other.kind == Kind::DownMeanwhile && other.from_us <= at_us;
+    Right::of(event.kind) == Right::OneMessage && weather.around(at_us).iter().any(is_wider)
+}
+
+fn may_page(weather: &Weather, event: &Event, page: &Page) -> bool {
+    match Right::of(event.kind) {
+        Right::Nothing | Right::OneNotice => false,
+        Right::OnePage | Right::AtMostOnePage => true,
+        Right::OneMessage => is_half_of_fleet(weather),
+        Right::NewsOfZone => blinds(event) && page.topic == Topic::Monitor,
+    }
+}
+
 /// Whether an event can be the reason for news about these sites and this topic.
 fn explains(event: &Event, sites: Sites, topic: Topic) -> bool {
-    let is_at_monitor = matches!(event.kind, Kind::Suspend | Kind::LinkGone | Kind::UplinkGone);
+    let is_at_monitor = matches!(event.kind, Kind::Suspend | Kind::LinkGone | Kind::UplinkGone)
+        || event.kind.needs_zones()
+            && matches!(Right::of(event.kind), Right::Nothing | Right::NewsOfZone);
     let is_certificate = Right::of(event.kind) == Right::OneNotice;
     (event.sites.overlaps(sites) || sites.is_empty() && is_at_monitor)
         && is_certificate == (topic == Topic::Certificate)
@@ -125,9 +157,10 @@ impl<'a> Judge<'a> {
     }
 
     fn count_page(&mut self, page: &Page) {
-        let kind = cause_of_page(self.weather, page).map(|event| event.kind);
+        let cause = cause_of_page(self.weather, page);
+        let kind = cause.map(|event| event.kind);
         self.tally(kind).pages += 1;
-        if matches!(kind.map(Right::of), Some(Right::OnePage | Right::AtMostOnePage)) {
+        if cause.is_some_and(|event| may_page(self.weather, event, page)) {
             return;
         }
         if self.excuse_as_burn(page) {
@@ -170,12 +203,16 @@ impl<'a> Judge<'a> {
         let ringing = self.log.pages.iter();
         let ringing: Vec<(i64, &Page)> =
             ringing.filter_map(|page| Some((ringing_since_us(page, event)?, page))).collect();
-        let Some(told_us) = ringing.iter().map(|(since_us, _)| *since_us).min() else {
+        // A page that came only when the outage had widened has not told of it.
+        let told_us = ringing.iter().map(|(since_us, _)| *since_us).min();
+        let Some(told_us) = told_us.filter(|at_us| !has_widened(self.weather, event, *at_us))
+        else {
             self.tally(kind).untold += 1;
             self.tally(kind).untold_us.push(event.until_us - event.from_us);
             return self.complain_of(event, "untold");
         };
         self.tally(kind).to_page_us.push(told_us - event.from_us);
+        self.judge_place(event);
         if !names_all_sites(&ringing, event) {
             self.tally(kind).misnamed += 1;
             self.complain_of(event, "no page names all its sites");
@@ -197,6 +234,89 @@ impl<'a> Judge<'a> {
         if early > 0 {
             self.complain_of(event, &format!("early resolves: {early}"));
         }
+    }
+
+    /// The messages in the chat about an event, up to a minute after its end.
+    fn chat_about(&self, event: &Event, status: Status) -> Vec<&'a Message> {
+        let is_its = |message: &&Message| {
+            message.channel == Channel::Chat
+                && message.status == status
+                && message.topic != Topic::UncountedZone
+                && message.at_us <= event.until_us + TOLD_WITHIN_US
+                && cause_of_message(self.weather, message)
+                    .is_some_and(|cause| std::ptr::eq(cause, event))
+        };
+        self.log.messages.iter().filter(is_its).collect()
+    }
+
+    /// The messages about an event in some zones must name each of these.
+    fn judge_place(&mut self, event: &Event) {
+        let told = self.chat_about(event, Status::Firing);
+        let is_named = |zone: &&str| told.iter().any(|message| message.zones.contains(zone));
+        if !self.weather.fleet.zone_names(event.hosts).iter().all(is_named) {
+            self.tally(Some(event.kind)).unplaced += 1;
+            self.complain_of(event, "no message names the zone");
+        }
+    }
+
+    /// No message may blame a site when a prober comes or goes, not even in the chat.
+    fn judge_blame(&mut self) {
+        let chat = self.log.messages.iter().filter(|message| message.channel == Channel::Chat);
+        for message in chat.filter(|m| m.status == Status::Firing && m.topic == Topic::Failure) {
+            if let Some(event) = cause_of_message(self.weather, message)
+                && event.kind.needs_zones()
+                && event.kind != Kind::LossyLine
+                && matches!(Right::of(event.kind), Right::Nothing | Right::NewsOfZone)
+            {
+                self.complain_of(event, &format!("a message blames {:?}", message.sites));
+            }
+        }
+    }
+
+    /// Judges whether the chat has read of an event, under one key and with its zone.
+    fn judge_news(&mut self, event: &Event, told: &[&Message]) {
+        let tally = self.tally(Some(event.kind));
+        let Some(first) = told.first() else {
+            tally.untold += 1;
+            return self.complain_of(event, "untold");
+        };
+        tally.to_page_us.push(first.at_us - event.from_us);
+        self.judge_place(event);
+        let tickets = told.iter().filter(|message| !message.is_urgent);
+        let tickets = BTreeSet::from_iter(tickets.map(|message| message.key)).len();
+        if tickets > 1 {
+            self.complain_of(event, &format!("{tickets} tickets"));
+        }
+    }
+
+    fn judge_ticket(&mut self, event: &Event) {
+        let told = self.chat_about(event, Status::Firing);
+        self.judge_news(event, &told);
+        let named = told.iter().map(|message| message.sites).fold(Sites::default(), Sites::with);
+        if !told.is_empty() && named.with(event.sites) != named {
+            self.tally(Some(event.kind)).misnamed += 1;
+            self.complain_of(event, "the messages do not name all its sites");
+        }
+        let resolves = self.chat_about(event, Status::Resolved);
+        let early = resolves.iter().filter(|message| message.at_us < event.until_us).count();
+        let is_its_end = |m: &&Message| {
+            m.status == Status::Resolved && told.iter().any(|first| first.key == m.key)
+        };
+        let last = self.log.messages.iter().rfind(is_its_end);
+        self.count_resolves(event, early, last.map(|message| message.at_us));
+    }
+
+    fn judge_dead_zone(&mut self, event: &Event) {
+        let mut pages = self.pages_of(event);
+        pages.retain(|page| may_page(self.weather, event, page));
+        if pages.len() > 1 {
+            self.tally(Some(event.kind)).needless_pages += pages.len() as u64 - 1;
+            self.complain_of(event, &format!("{} pages", pages.len()));
+        }
+        let mut told = self.chat_about(event, Status::Firing);
+        let lacks_page = blinds(event) && pages.is_empty();
+        told.retain(|message| message.topic == Topic::Monitor && !lacks_page);
+        self.judge_news(event, &told);
     }
 
     fn judge_certificate(&mut self, event: &Event) {

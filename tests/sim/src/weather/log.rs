@@ -1,11 +1,11 @@
 //! What can be seen of a monitor from outside: the messages at its receivers, and its requests that
 //! failed. The pager works as PagerDuty does: a trigger opens a page unless its key is open.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::v1::Repeats;
 
-use super::script::Sites;
+use super::sites::Sites;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Channel {
@@ -29,6 +29,8 @@ pub(super) enum Topic {
     Failure,
     Budget,
     Certificate,
+    /// Some checks have never worked in a zone.
+    UncountedZone,
     /// A trouble of the monitor itself.
     Monitor,
 }
@@ -42,7 +44,9 @@ pub(super) struct Message {
     pub(super) is_urgent: bool,
     pub(super) topic: Topic,
     pub(super) sites: Sites,
-    /// The names of its alerts, for the story.
+    /// The zones that its titles blame.
+    pub(super) zones: BTreeSet<&'static str>,
+    /// The names of its alerts and the first title, for the story.
     pub(super) text: String,
 }
 

@@ -3,7 +3,8 @@
 //! As on a real prober, a run takes its time, and a bad or slow run is reported at once, like the
 //! five runs after a bad one. Other runs wait for the next batch. Only the real `Session` is left
 //! out, because its spool would make a month take hours. Second looks repeat their runs by the real
-//! rules, but have no findings.
+//! rules, but have no findings. The endless failures of a private site in other zones go with the
+//! batches, after the first minutes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,24 +14,26 @@ use probity_proto::slots::Schedule;
 use probity_proto::times::SECOND_US;
 use probity_proto::v1::*;
 
-use probity_session::looks::{Address, Budget, Pace, Watch};
+use probity_session::looks::{Address, Pace, Watch};
 
 use super::looks;
-use super::script::{Answer, NAMES, Sites, Weather};
+use super::roster::{Connection, Prober};
+use super::script::{Answer, Weather};
+use super::sites::{NAMES, Sites};
 use crate::clock::EPOCH_US;
 
 /// The good runs after a bad one that are still reported at once.
 const UNSTEADY_RUNS: u32 = 5;
 const FAILURE_US: i64 = 20_000;
-
-pub(super) fn name(prober: usize) -> String {
-    format!("p{prober}")
-}
+/// For this long, a prober reports at once that a private site does not answer it.
+const SHUT_OUT_NEWS_US: i64 = 180 * SECOND_US;
 
 /// An assignment, as its prober knows it.
 struct Lane {
     prober: usize,
     site: usize,
+    /// When the prober learnt of it.
+    known_us: i64,
     schedule: Schedule,
     end_n: u64,
     timeout_us: i64,
@@ -57,10 +60,7 @@ pub(super) struct Probers<'a> {
     endings: BTreeSet<(i64, u64)>,
     /// The looks under way and the numbers of their requests, by their ends and assignments.
     looks: BTreeMap<(i64, u64), (SecondLook, u32)>,
-    /// One for each prober.
-    budgets: Vec<Budget>,
-    /// The number of each prober's last row.
-    sequences: Vec<u64>,
+    pub(super) roster: Vec<Prober>,
     /// The time and the site of each request that failed.
     pub(super) failed: Vec<(i64, usize)>,
     /// The end, the site and the outcomes of each look.
@@ -68,14 +68,14 @@ pub(super) struct Probers<'a> {
 }
 
 impl<'a> Probers<'a> {
-    pub(super) fn new(weather: &'a Weather, count: usize) -> Probers<'a> {
+    pub(super) fn new(weather: &'a Weather) -> Probers<'a> {
         Probers {
             looks: BTreeMap::new(),
-            budgets: (0..count).map(|_| Budget::default()).collect(),
+            roster: Vec::new(),
             weather,
             lanes: BTreeMap::new(),
             endings: BTreeSet::new(),
-            sequences: vec![0; count],
+
             failed: Vec::new(),
             looked: Vec::new(),
         }
@@ -91,9 +91,11 @@ impl<'a> Probers<'a> {
                 lane.thresholds_us.clone_from(&a.thresholds_us);
                 continue;
             }
-            let prober = (0..self.sequences.len()).find(|prober| name(*prober) == a.prober);
+            let is_its = |p: &Prober| p.connection == Connection::Open && p.hello.name == a.prober;
+            let Some(prober) = self.roster.iter().position(is_its) else { continue };
             let lane = Lane {
-                prober: prober.expect("only these probers have joined"),
+                prober,
+                known_us: state.now() - EPOCH_US,
                 site: Sites::named_in(&a.check).iter().next().expect("a check names its site"),
                 schedule: assign::schedule(a),
                 end_n: assign::last_end_n(a),
@@ -116,7 +118,9 @@ impl<'a> Probers<'a> {
     /// A request of a lane at this time. The result lacks its slot.
     fn request(&self, lane: &Lane, at_us: i64) -> RunDetail {
         let mut run = RunDetail { started_at_us: EPOCH_US + at_us, ..RunDetail::default() };
-        let (reason, duration_us) = match self.weather.answer(lane.site, lane.prober, at_us) {
+        let host = self.roster[lane.prober].host;
+        let (reason, duration_us) = match self.weather.answer(lane.site, host, at_us) {
+            _ if at_us < lane.known_us => (Reason::AssignedLate, 0),
             Answer::Good { duration_us, certificate_expires_us } => {
                 run.certificate_expires_s = (EPOCH_US + certificate_expires_us) / SECOND_US;
                 (Reason::Good, duration_us)
@@ -151,7 +155,7 @@ impl<'a> Probers<'a> {
         if reason.class() == Class::Bad {
             lane.failure = reason;
         }
-        let budget = self.budgets.get_mut(lane.prober)?;
+        let budget = &mut self.roster[lane.prober].budget;
         let pace = lane.watch.on_run(reason, Address::First, at_us)?;
         if !budget.begin(NAMES[lane.site], at_us) {
             return None;
@@ -175,10 +179,12 @@ impl<'a> Probers<'a> {
     fn end_look(&mut self) -> Option<(i64, u64)> {
         let ((at_us, id), (look, requests)) = self.looks.pop_first()?;
         let lane = self.lanes.get_mut(&id)?;
-        self.budgets[lane.prober].end(NAMES[lane.site], requests, at_us);
+        self.roster[lane.prober].budget.end(NAMES[lane.site], requests, at_us);
         let repeats = look.repeats.unwrap_or_default();
         lane.watch.end(repeats);
-        self.looked.push((at_us, lane.site, repeats));
+        if !self.weather.shuts_out(lane.site, self.roster[lane.prober].host) {
+            self.looked.push((at_us, lane.site, repeats));
+        }
         lane.look = Some(Box::new(look));
         Some((at_us, id))
     }
@@ -201,27 +207,32 @@ impl<'a> Probers<'a> {
             if n >= lane.end_n {
                 continue;
             }
-            if lane.running.reason().class() == Class::Bad {
+            let is_shut_out = self.weather.shuts_out(lane.site, self.roster[lane.prober].host);
+            let is_routine = is_shut_out && at_us > lane.known_us + SHUT_OUT_NEWS_US;
+            if lane.running.reason().class() == Class::Bad && !is_shut_out {
                 self.failed.push((lane.running.started_at_us - EPOCH_US, lane.site));
             }
             self.start_look(id, at_us);
             let is_urgent = self.lanes.get_mut(&id)?.finish_run();
             self.start_run(id, n + 1);
-            if is_urgent {
+            if is_urgent && !is_routine {
                 return Some((at_us, id));
             }
         }
     }
 
     pub(super) fn take_row(&mut self, id: u64) -> Option<ReportRow> {
-        self.lanes.get_mut(&id)?.take_row(id, &mut self.sequences)
+        self.lanes.get_mut(&id)?.take_row(id, &mut self.roster)
     }
 
     pub(super) fn take_all_rows(&mut self) -> Vec<ReportRow> {
         let lanes = self.lanes.iter_mut();
-        let rows = lanes.filter_map(|(id, lane)| lane.take_row(*id, &mut self.sequences)).collect();
+        let rows = lanes.filter_map(|(id, lane)| lane.take_row(*id, &mut self.roster)).collect();
         let has_look = |id: &u64| self.looks.keys().any(|(_, own)| own == id);
-        self.lanes.retain(|id, lane| lane.running.n < lane.end_n || has_look(id));
+        self.lanes.retain(|id, lane| {
+            let is_cut = self.roster[lane.prober].connection == Connection::Cut;
+            lane.running.n < lane.end_n || has_look(id) || is_cut
+        });
         self.endings.retain(|(_, id)| self.lanes.contains_key(id));
         rows
     }
@@ -252,8 +263,10 @@ impl Lane {
         class == Class::Bad || class == Class::Good && (was_unsteady || slower_than > 0)
     }
 
-    fn take_row(&mut self, assignment: u64, sequences: &mut [u64]) -> Option<ReportRow> {
-        if self.outcomes.is_empty() && self.look.is_none() {
+    fn take_row(&mut self, assignment: u64, roster: &mut [Prober]) -> Option<ReportRow> {
+        let prober = &mut roster[self.prober];
+        if prober.connection != Connection::Open || self.outcomes.is_empty() && self.look.is_none()
+        {
             return None;
         }
         let mut details = std::mem::take(&mut self.details);
@@ -261,12 +274,11 @@ impl Lane {
             run.peer = format!("192.0.2.{}:443", self.site + 1);
             run.message = run.reason().label();
         }
-        sequences[self.prober] += 1;
-        let prober = name(self.prober);
+        prober.sequence += 1;
         Some(ReportRow {
-            spool_id: prober.clone(),
-            prober,
-            sequence: sequences[self.prober],
+            spool_id: prober.hello.name.clone(),
+            prober: prober.hello.name.clone(),
+            sequence: prober.sequence,
             assignment,
             first_n: std::mem::replace(&mut self.first_n, self.running.n),
             outcomes: std::mem::take(&mut self.outcomes),

@@ -8,7 +8,8 @@
 use probity_proto::times::{DAY_US, MINUTE_US, SECOND_US};
 
 use super::log::{Channel, Log, Message, Status, Topic};
-use super::script::{Act, Answer, JOB, JOB_EVERY_US, NAMES, SITES, Sites, Weather};
+use super::script::{Act, Answer, JOB_EVERY_US, Weather};
+use super::sites::{JOB, NAMES, SITES, Sites};
 
 const SCRAPE_US: i64 = 30 * SECOND_US;
 const TIMEOUT_US: i64 = 10 * SECOND_US;
@@ -67,6 +68,7 @@ impl Rule {
             is_urgent: self.topic == Topic::Failure,
             topic: self.topic,
             sites: if firing.is_empty() { before } else { firing },
+            zones: [].into(),
             text: String::new(),
         };
         if message.is_urgent {
@@ -107,7 +109,7 @@ pub(super) fn run(weather: &Weather) -> Log {
                     awake_us = until_us;
                     reported_us += until_us - at_us;
                 }
-                Act::Edit(_) => {}
+                Act::Edit(_) | Act::Link(_) => {}
             }
         }
         if now_us < awake_us {

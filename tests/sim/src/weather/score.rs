@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::script::Kind;
+use super::event::Kind;
 
 /// What a monitor should do about an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -12,6 +12,10 @@ pub(super) enum Right {
     /// One message in the chat, and no page.
     OneNotice,
     AtMostOnePage,
+    /// One message that names the zone. It pages if that zone is half of the fleet.
+    OneMessage,
+    /// One page if some sites can no longer be seen, otherwise a ticket. No site is blamed.
+    NewsOfZone,
 }
 
 impl Right {
@@ -25,6 +29,12 @@ impl Right {
             Kind::Proxy | Kind::Database => Right::OnePage,
             Kind::Certificate | Kind::MixedCertificates => Right::OneNotice,
             Kind::LinkGone | Kind::UplinkGone => Right::AtMostOnePage,
+            Kind::ProberJoins | Kind::FarProberJoins | Kind::ProberRestarts => Right::Nothing,
+            Kind::ProberReplaced | Kind::ShortCuts | Kind::LossyLine => Right::Nothing,
+            Kind::DownInZone | Kind::StaysDownInZone => Right::OneMessage,
+            Kind::EdgeFails | Kind::DownInDyingZone => Right::OneMessage,
+            Kind::DownInTwoZones | Kind::DownAfterCuts | Kind::DownMeanwhile => Right::OnePage,
+            Kind::ZoneDies => Right::NewsOfZone,
         }
     }
 }
@@ -50,6 +60,8 @@ pub struct Tally {
     pub early_resolves: u64,
     /// The outages of which no page named all sites, and the lost links that were blamed on sites.
     pub misnamed: u64,
+    /// The events in some zones that were told without the names of these.
+    pub unplaced: u64,
     /// The time to the page for each outage that was told.
     pub to_page_us: Vec<i64>,
     /// The length of each outage that was not.
@@ -69,6 +81,7 @@ impl Tally {
         self.notices += other.notices;
         self.early_resolves += other.early_resolves;
         self.misnamed += other.misnamed;
+        self.unplaced += other.unplaced;
         self.to_page_us.extend(&other.to_page_us);
         self.untold_us.extend(&other.untold_us);
         self.to_resolve_us.extend(&other.to_resolve_us);
@@ -116,6 +129,16 @@ impl Score {
     /// The events of one kind, or with `None` the random failures.
     pub fn of(&self, kind: Option<Kind>) -> Tally {
         self.sum(|other| other == kind)
+    }
+
+    /// What the monitor did wrong, in words.
+    pub fn complaints(&self) -> Vec<&str> {
+        self.complaints.iter().map(|complaint| complaint.text.as_str()).collect()
+    }
+
+    /// The outages that only one zone sees.
+    pub fn outages_in_one_zone(&self) -> Tally {
+        self.sum(|kind| kind.map(Right::of) == Some(Right::OneMessage))
     }
 
     /// All events and the random failures.

@@ -5,7 +5,8 @@ use probity_proto::times::{DAY_US, HOUR_US, MINUTE_US, SECOND_US};
 use probity_proto::v1::Repeats;
 
 use super::log::{Log, Message};
-use super::script::{NAMES, SPELL_US, Weather};
+use super::script::{SPELL_US, Weather};
+use super::sites::NAMES;
 
 /// The story includes this much time before and after its spell.
 const MARGIN_US: i64 = 10 * MINUTE_US;
@@ -22,8 +23,11 @@ pub(super) fn of_spell(weather: &Weather, log: &Log, spell: usize) -> String {
     let period = start_us - MARGIN_US..start_us + SPELL_US + MARGIN_US;
     let mut lines = Vec::new();
     for event in weather.around(start_us) {
-        lines.push((event.from_us, format!("{:?} of {:?} begins", event.kind, event.sites)));
-        lines.push((event.until_us, format!("{:?} of {:?} ends", event.kind, event.sites)));
+        let name = format!("{:?} of {:?}", event.kind, event.sites);
+        let zones = weather.fleet.zone_names(event.hosts).join(" and ");
+        let place = if zones.is_empty() { "all zones" } else { &zones };
+        lines.push((event.from_us, format!("{name} begins in {place}")));
+        lines.push((event.until_us, format!("{name} ends")));
     }
     for message in log.messages.iter().filter(|message| period.contains(&message.at_us)) {
         let Message { at_us, channel, key, status, sites, text, .. } = message;

@@ -1,11 +1,11 @@
-//! Prints the scores of the three monitors side by side: first the totals, then each kind of event.
+//! Prints the scores of the monitors side by side: first the totals, then each kind of event.
 //! Below a kind, a line that would have only zeros is left out.
 
 use clap::ValueEnum;
 use probity_proto::times::{DAY_US, SECOND_US};
 
+use super::event::Kind;
 use super::score::{Right, Score, Tally};
-use super::script::Kind;
 
 const NONE: &str = "-";
 
@@ -14,8 +14,8 @@ pub(super) fn name(value: &impl ValueEnum) -> String {
     value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }
 
-pub(super) fn line(label: &str, [first, second, third]: [impl AsRef<str>; 3]) -> String {
-    format!("{label:<44}{:>18}{:>18}{:>18}\n", first.as_ref(), second.as_ref(), third.as_ref())
+pub(super) fn line(label: &str, cells: impl Iterator<Item = String>) -> String {
+    cells.fold(format!("{label:<44}"), |line, cell| format!("{line}{cell:>18}")) + "\n"
 }
 
 fn median_and_worst(times_us: &[i64]) -> String {
@@ -31,14 +31,14 @@ fn per_event(count: u64, tally: &Tally) -> String {
 
 /// The lines about some events.
 struct Block {
-    tallies: [Tally; 3],
+    tallies: Vec<Tally>,
     months: f64,
     text: String,
 }
 
 impl Block {
-    fn new(title: &str, scores: [&Score; 3], choose: impl Fn(&Score) -> Tally) -> Block {
-        let tallies = scores.map(choose);
+    fn new(title: &str, scores: &[&Score], choose: impl Fn(&Score) -> Tally) -> Block {
+        let tallies = Vec::from_iter(scores.iter().copied().map(choose));
         let text = match tallies[0].events {
             0 => format!("{title}\n"),
             events => format!("{title} ({events})\n"),
@@ -47,7 +47,7 @@ impl Block {
     }
 
     fn add(&mut self, label: &str, cell: impl Fn(&Tally) -> String) {
-        self.text += &line(&format!("  {label}"), self.tallies.each_ref().map(cell));
+        self.text += &line(&format!("  {label}"), self.tallies.iter().map(cell));
     }
 
     fn add_if_any(&mut self, label: &str, count: impl Fn(&Tally) -> u64) {
@@ -82,11 +82,17 @@ impl Block {
         self.add_messages();
         self.add_if_any("needless pages", |tally| tally.needless_pages);
         self.add_if_any("early resolves", |tally| tally.early_resolves);
+        self.add_if_any("the zone is not named", |tally| tally.unplaced);
         match Right::of(kind) {
             Right::Nothing => {}
             Right::OnePage => {
                 self.add_if_any("no page names all sites", |tally| tally.misnamed);
                 self.add_times("page");
+            }
+            Right::OneMessage | Right::NewsOfZone => {
+                self.add("notices for each", |tally| per_event(tally.notices, tally));
+                self.add_if_any("a site is not named", |tally| tally.misnamed);
+                self.add_times("message");
             }
             Right::OneNotice => {
                 self.add("notices for each", |tally| per_event(tally.notices, tally));
@@ -103,7 +109,7 @@ impl Block {
 }
 
 /// The totals, and the random failures.
-pub(super) fn summary(scores: [&Score; 3]) -> String {
+pub(super) fn summary(scores: &[&Score]) -> String {
     let mut all = Block::new("all weather", scores, |score| Tally { events: 0, ..score.total() });
     all.add_noise();
     let mut outages = Block::new("outages, without fails-partly", scores, Score::outages);
@@ -115,10 +121,19 @@ pub(super) fn summary(scores: [&Score; 3]) -> String {
     let mut random = Block::new("random failures", scores, |score| score.of(None));
     random.add_noise();
     random.add_monthly("chat messages", |tally| tally.chat_messages);
-    all.text + &outages.text + &random.text
+    all.text + &outages.text + &in_one_zone(scores) + &random.text
 }
 
-pub(super) fn kinds(scores: [&Score; 3]) -> String {
+fn in_one_zone(scores: &[&Score]) -> String {
+    let mut block = Block::new("outages in one zone", scores, Score::outages_in_one_zone);
+    if block.tallies[0].events == 0 {
+        return String::new();
+    }
+    block.add_kind(Kind::DownInZone);
+    block.text
+}
+
+pub(super) fn kinds(scores: &[&Score]) -> String {
     let mut text = String::new();
     for kind in scores[0].tallies.keys().flatten() {
         let mut block = Block::new(&name(kind), scores, |score| score.of(Some(*kind)));
