@@ -103,7 +103,7 @@ step_units() {
 step_core() { rust --test core --; }
 step_replica() { rust --test replica --; }
 step_resources() { rust --test resources --; }
-step_seeds() { PROBITY_SEEDS=${PROBITY_SEEDS:-30} rust --test seeds -- --skip put_back_bugs::; }
+step_seeds() { rust --test seeds -- --skip put_back_bugs::; }
 step_weather() {
     need_program
     rust --test weather --
@@ -135,7 +135,7 @@ step_host_faults() { rust --test host_faults --; }
 step_prober() { rust --test prober --test hostile --; }
 step_parsers() { rust --test fuzz --; }
 step_custom_resources() { rust --test repository -- custom_resources::; }
-step_more_seeds() { rust --test seeds -- --skip put_back_bugs::; }
+step_more_seeds() { PROBITY_SEEDS=${PROBITY_SEEDS:-full} step_seeds; }
 step_put_back_bugs() { rust --test seeds -- put_back_bugs::; }
 step_examples() {
     need_program

@@ -11,6 +11,7 @@ mod game_days;
 pub(crate) mod history;
 mod notifications;
 mod progress;
+mod rare_cases;
 mod rows;
 mod trials;
 mod truth;
@@ -274,6 +275,7 @@ impl Checks {
                 if let Some(detail) = self.rows.counted_once(state) {
                     self.violate(now, "R2", format!("at index {applied}: {detail}"));
                 }
+                rare_cases::count(state, &mut self.truth.counts);
                 let statement = self.truth.false_statement(state);
                 let statement = statement.or_else(|| self.false_pass(state));
                 if let Some(detail) = statement.or_else(|| self.false_delivery(state)) {

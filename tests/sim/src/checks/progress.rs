@@ -142,6 +142,7 @@ impl World {
             clocks_set: self.plan.has(Fault::ClockJump),
             spools_lost: self.probers.iter().any(|p| p.wiped > 0),
             skipped_max: self.probers.iter().map(|p| p.skipped_max).sum(),
+            early_failures: self.checks.truth.count_early_failures(),
         };
         let Some(leader) = self.leader() else { return };
         let Some(node) = &self.members[leader].node else { return };

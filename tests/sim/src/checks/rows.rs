@@ -136,13 +136,15 @@ impl Rows {
 }
 
 /// Returns how many runs the cluster has counted. Besides good and bad runs, this includes the runs
-/// of sick probers. It also includes unplanned runs, such as a run after its assignment has ended.
+/// of sick probers, and the failures in zones that do not count yet. It also includes unplanned
+/// runs, such as a run after its assignment has ended.
 fn counted(state: &State) -> u64 {
     let total = account::total(state, state.now());
-    let sick = total.missed.get(&(Reason::ProberSick as u32)).copied().unwrap_or(0);
+    let missed = |reason: Reason| total.missed.get(&(reason as u32)).copied().unwrap_or(0);
+    let set_aside = missed(Reason::ProberSick) + missed(Reason::NeverWorked);
     // No prober makes the runs of a job.
     let job = account::of_check(state, super::trials::JOB, state.now());
-    total.good + total.bad + total.extra + sick - (job.good + job.bad)
+    total.good + total.bad + total.extra + set_aside - (job.good + job.bad)
 }
 
 /// Whether an operator removed the prober at some time.
@@ -162,13 +164,15 @@ pub(crate) struct Excuses {
     /// An upper bound on the slots that probers skipped because their estimate of cluster time
     /// jumped ahead.
     pub(crate) skipped_max: u64,
+    /// The reported bad runs before the first good run of their assignment.
+    pub(crate) early_failures: u64,
 }
 
 /// Checks that every missed slot has a known cause, such as a stopped prober (R9). `excuses` says
 /// which causes occurred in this simulation. Returns an error message if more slots were missed
 /// than these causes explain.
 pub(crate) fn unexplained_misses(state: &State, excuses: Excuses) -> Option<String> {
-    let Excuses { probers_stopped, clocks_set, spools_lost, skipped_max } = excuses;
+    let Excuses { probers_stopped, clocks_set, spools_lost, skipped_max, early_failures } = excuses;
     let removed = state.probers.iter().any(|p| was_removed(state, &p.name));
     let total = account::total(state, state.now());
     let at_most = |reason: Reason| match reason {
@@ -179,6 +183,7 @@ pub(crate) fn unexplained_misses(state: &State, excuses: Excuses) -> Option<Stri
         Reason::SpoolDropped if clocks_set || spools_lost => u64::MAX,
         Reason::ProberLost if removed => u64::MAX,
         Reason::Overloaded => skipped_max,
+        Reason::NeverWorked => early_failures,
         _ => 0,
     };
     let found = total.missed.iter().find(|(reason, n)| **n > at_most(from_number(**reason as i32)));
@@ -193,7 +198,7 @@ pub(crate) fn unexplained_misses(state: &State, excuses: Excuses) -> Option<Stri
 }
 
 /// R10: the ledger of an SLO must agree with the account of its probe. Missing runs are neither
-/// good nor bad.
+/// good nor bad. A ledger leaves out those of a zone in which the probe has only failed so far.
 pub(crate) fn ledger_differs(state: &State, probe: &str) -> Option<String> {
     let ledger = state.ledgers.get(&format!("default/{probe}"))?;
     // If the probe is older than its SLO, the account also has runs from before the ledger existed.
@@ -212,6 +217,9 @@ pub(crate) fn ledger_differs(state: &State, probe: &str) -> Option<String> {
         good += bucket.good;
         bad += bucket.bad;
         missed += bucket.missed;
+    }
+    if account.missed.contains_key(&(Reason::NeverWorked as u32)) {
+        missed = account.missed_total().max(missed);
     }
     let (ledger, account) =
         ((good, bad, missed), (account.good, account.bad, account.missed_total()));

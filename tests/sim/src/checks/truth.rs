@@ -4,7 +4,7 @@
 //! runs that were reported. A statement must never contradict the truth, and must follow the runs
 //! that the cluster has counted. Times may be off by one interval of the probe.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use probity_core::alerting::outage::{self, Outage, Status};
 use probity_core::alerting::{AlertSource, HasSource, incidents};
@@ -48,6 +48,8 @@ pub(crate) struct Truth {
     /// For each assignment and slot: whether its committed report says that the run was bad. A
     /// prober that restarts can run a slot again, with another result.
     reported: BTreeMap<(u64, u64), bool>,
+    /// The assignments and slots that were handed out while no fault was active, until they start.
+    pub(crate) undisturbed: BTreeSet<(u64, u64)>,
     pub(crate) counts: Counts,
 }
 
@@ -68,6 +70,20 @@ impl Truth {
         let runs = self.runs.get(&(probe.to_owned(), String::new())).into_iter().flatten();
         let runs = runs.filter(|run| time.contains(&run.due_us));
         (runs.clone().filter(|run| !run.is_bad).count(), runs.filter(|run| run.is_bad).count())
+    }
+
+    /// How many bad runs were reported before the first good run of their assignment. Only these
+    /// can be from a zone in which the check has never worked.
+    pub(super) fn count_early_failures(&self) -> u64 {
+        let mut working = None;
+        let mut count = 0;
+        for ((assignment, _), is_bad) in &self.reported {
+            if !is_bad {
+                working = Some(assignment);
+            }
+            count += u64::from(working != Some(assignment));
+        }
+        count
     }
 
     pub(super) fn committed(&mut self, op: Option<&Op>) {
@@ -116,6 +132,13 @@ impl Truth {
             let newest = outage::newest(state, episode).unwrap_or(outage);
             if let Some(wrong) = wrong.or_else(|| self.wrong_status(state, &newest, &runs, &open)) {
                 return Some(format!("{}: {wrong}: {outage:?}", episode.id));
+            }
+            if newest.status == Status::Failing
+                && !open.is_empty()
+                && open.iter().all(|a| self.is_convincing(state, a, false))
+                && is_scattered(&runs, newest.last_bad_us)
+            {
+                self.counts.add("rare: good runs do not yet end scattered failures");
             }
             let incident = incidents::current_number(episode);
             if outage.status == Status::Failing

@@ -12,6 +12,9 @@ impl World {
         if let Some(broken) = self.checks.rows.started((p, life), slot.assignment, slot.n) {
             return self.violate("R1", broken);
         }
+        if self.probers[p].process.as_ref().is_some_and(|process| !process.engine.disturbs()) {
+            self.checks.truth.undisturbed.insert((slot.assignment, slot.n));
+        }
         let at_us = slot.due_us.max(cluster);
         let starts = Event::RunStarts { p, life, slot: Box::new(slot), at_us };
         self.after((at_us - cluster) as u64, starts);
@@ -23,6 +26,9 @@ impl World {
             return;
         }
         let disturbed = prober.process.as_ref().is_some_and(|q| q.engine.disturbs());
+        if self.checks.truth.undisturbed.remove(&(slot.assignment, slot.n)) && disturbed {
+            self.counts.add("rare: a fault begins just before a run is due");
+        }
         let (reason, took) = match (self.targets_up, disturbed) {
             _ if prober.is_sick => (Reason::ProberSick, 500),
             _ if !prober.has_secret => (Reason::SecretMissing, 500),

@@ -253,8 +253,18 @@ impl Shift {
                 Act::Edit => "shift: a probe was edited",
                 Act::Delete => "shift: a probe was deleted",
             });
+            if act == Act::Acknowledge && self.is_about_to_relapse(&family) {
+                self.counts.add("rare: a relapse just after the acknowledgement of a recovery");
+            }
             self.log.acts.push((self.second, act, family));
         }
+    }
+
+    /// Whether a family of probes has worked for 10 s, and fails again within 5 s.
+    fn is_about_to_relapse(&self, name: &str) -> bool {
+        let own = self.script.failures.iter().filter(|failure| family(failure.thing.0) == name);
+        let next = own.filter(|failure| failure.until_s + 10 > self.second).map(|f| f.from_s).min();
+        next.is_some_and(|from_s| (self.second..=self.second + 5).contains(&from_s))
     }
 
     /// Returns how a closed incident has changed.
