@@ -85,7 +85,7 @@ pub(super) fn check_rule_name(name: &str, here: &Here, mistakes: &mut Mistakes) 
 
 fields! {
     struct EvidenceFields {
-        /// An alert needs this many bad runs.
+        /// An alert needs this many bad runs; with `placement.zones`, from each failing prober.
         bad_runs: u32 = int(1..=1_000).or("2"),
         /// The bad runs must come from this many probers, or from all if fewer are assigned.
         probers: u32 = int(1..=1_000).or("2"),

@@ -135,7 +135,7 @@ fn limits_follow_what_was_seen() {
 #[test]
 fn slo_pages_only_after_ten_bad_runs_of_each_prober() {
     for (target, one_prober, bad_runs) in
-        [("nas.lan", true, 10), ("nas.lan", false, 30), ("shop.test", true, 30)]
+        [("nas.lan", true, 10), ("nas.lan", false, 30), ("shop.test", true, 10)]
     {
         let options = Options { name: "shop".into(), slo: Some("99.9%".into()), one_prober };
 

@@ -72,6 +72,7 @@ impl AddedFile {
         let new = parse::document_of(probe);
         if let Some(index) = self.policy
             && new["spec"]["placement"]["count"].is_null()
+            && new["spec"]["placement"]["zones"].is_null()
         {
             self.others[index] = proposal::slo_policy_for_zones(&self.others[index]);
         }

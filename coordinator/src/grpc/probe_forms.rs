@@ -126,8 +126,9 @@ impl OperatorService {
         if !is_named || self.own_policy(probe).await?.is_some_and(|policy| !policy.from_browser) {
             return Ok(String::new());
         }
-        let probers =
+        let count =
             spec["placement"]["count"].as_u64().map_or(proposal::PROBERS_USUAL, |n| n as u32);
+        let probers = if spec["placement"]["zones"].is_null() { count } else { 1 };
         Ok(proposal::slo_policy_yaml(&probe.name, probers))
     }
 }

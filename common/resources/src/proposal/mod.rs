@@ -89,10 +89,10 @@ pub struct Options {
 }
 
 impl Options {
-    /// The line of the placement, and the number of probers that the SLO's alerts must expect.
+    /// The line of the placement, and the number of probers whose bad runs an SLO adds up.
     fn placement(&self, subject: &Subject) -> (Option<&'static str>, u32) {
         match Vantage::of(subject.check()) {
-            Vantage::AllZones => (Some(places::ALL_ZONES), PROBERS_USUAL),
+            Vantage::AllZones => (Some(places::ALL_ZONES), 1),
             Vantage::OneZone if !self.one_prober => (None, PROBERS_USUAL),
             Vantage::OneZone | Vantage::OneHost => (Some(places::ONE_PROBER), 1),
         }

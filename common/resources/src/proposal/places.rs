@@ -13,7 +13,7 @@ use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::resource::Spec;
 
 use super::editing::FIRST_LINE;
-use super::slo_policy;
+
 use super::subject::place_of;
 use crate::{SourceFile, parse};
 
@@ -82,7 +82,7 @@ pub fn with_present_placement(text: &str) -> Option<(String, Vantage)> {
     let checks = probe.targets.iter().flat_map(|target| lower::check_spec(probe, target));
     let vantage = checks.map(|check| Vantage::of(&check)).min()?;
     let new = match vantage {
-        Vantage::AllZones => slo_policy::for_zones(&text.replacen(EARLIER, ALL_ZONES, 1)),
+        Vantage::AllZones => text.replacen(EARLIER, ALL_ZONES, 1),
         Vantage::OneZone | Vantage::OneHost => text.replacen(EARLIER, ONE_PROBER, 1),
     };
     Some((new, vantage))

@@ -53,7 +53,7 @@ spec:
                 nullable: true
                 properties:
                   badRuns:
-                    description: "An alert needs this many bad runs. Range: 1 to 1000. Default: 2."
+                    description: "An alert needs this many bad runs; with `placement.zones`, from each failing prober. Range: 1 to 1000. Default: 2."
                     nullable: true
                     type: integer
                   probers:

@@ -9,11 +9,11 @@ use std::collections::BTreeSet;
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
-use crate::checks;
 use crate::checks::zones::panel::{Panel, Pattern};
 use crate::checks::zones::record;
 use crate::slo::{burn, policy};
 use crate::state::State;
+use crate::{checks, ranking};
 
 /// Loss on a line rarely fails this many runs in a row.
 const LASTING_RUNS: u32 = 4;
@@ -114,4 +114,21 @@ fn is_narrow(panel: &Panel<'_>, spec: &SloSpec, witnesses: &[&AssignmentRecord])
             .iter()
             .any(|seat| seat.voters.iter().any(is_plain) && !panel.is_excused(seat))
         && !bugs::is_active(Bug::BurnNeedsTwoZones)
+}
+
+/// How many times a policy's `badRuns` are needed. With `placement.zones`, the number of probers
+/// grows with the fleet, so each one that sees the failures must contribute as many.
+pub(super) fn evidence_factor(
+    state: &State,
+    namespace: &str,
+    spec: &SloSpec,
+    rule: &BurnRateRule,
+) -> u64 {
+    let since_us = state.now() - rule.long_us as i64;
+    let all = checks::records_of_probe(state, namespace, &spec.probe);
+    let growing =
+        all.take_while(|check| check.placement.as_ref().is_some_and(ranking::names_zones));
+    let counts =
+        growing.map(|c| witnesses(&Panel::of(state, &c.check), spec, rule, since_us).len());
+    counts.fold(1, usize::max) as u64
 }

@@ -64,7 +64,10 @@ pub(super) fn enough_evidence(
 ) -> bool {
     let evidence = policy.evidence.unwrap_or_default();
     let least = match slo::unit(spec) {
-        CountUnit::Runs => u64::from(evidence.bad_runs),
+        CountUnit::Runs => {
+            u64::from(evidence.bad_runs)
+                * burn_zones::evidence_factor(state, &record.namespace, spec, rule)
+        }
         CountUnit::MilliEvents => u64::from(evidence.bad_runs) * 1_000,
         CountUnit::Time => 0,
     };
@@ -72,7 +75,8 @@ pub(super) fn enough_evidence(
         && burn_zones::extent(state, &record.namespace, spec, rule) != Extent::Unproved
 }
 
-/// The severity that the alert of a rule has, or would fire with now. It never falls while it fires.
+/// The severity that the alert of a rule has, or would fire with now. It never falls while it
+/// fires.
 pub(super) fn severity<'a>(
     state: &State,
     record: &LedgerRecord,
