@@ -15,7 +15,6 @@ labels:
   role: {{ last . }}
   {{ include "probity.proberLabel" $root }}
 {{- if eq (last .) "injector" }}
-faultsOnly: true
 faults: {allow: {{ toJson $root.Values.injector.allow }}}
 {{- end }}
 {{- end }}
