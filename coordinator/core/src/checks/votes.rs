@@ -179,6 +179,16 @@ pub(crate) fn abstain(state: &mut State, prober: &str) {
     }
 }
 
+/// Withdraws what a prober has seen fail while it was sick. Its zone alone could raise an alert.
+pub(crate) fn forget_failure(state: &mut State, check: &str, prober: &str) {
+    let Some(voter) = state.voters.get_mut(&pair_key(check, prober)) else { return };
+    if voter.voice() == Verdict::Down {
+        voter.set_voice(Verdict::Unknown);
+    }
+    voter.bad_streak = 0;
+    voter.failing_since_us = 0;
+}
+
 /// Withdraws the votes on a check whose probers have no recent result. A sick prober keeps its
 /// vote, which does not count, but shows when the prober recovers.
 pub(crate) fn withdraw_stale(state: &mut State, check: &str) {

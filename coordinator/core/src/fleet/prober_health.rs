@@ -25,17 +25,10 @@ use super::{blindness, rebalance, unanswered};
 use crate::alerting::built_in::{self, BuiltInAlert};
 use crate::alerting::conditions::probe_alerts;
 use crate::checks::assign::{self, SlotSpan};
-use crate::checks::verdict;
+use crate::checks::{verdict, votes};
 use crate::gameday::run_evidence;
 use crate::state::{State, events, hosts};
 use crate::{history, pair_key, slo};
-
-/// The start and end of the prober's newest sickness. The end is `i64::MAX` while the prober is
-/// sick.
-pub(crate) fn sick_period(state: &State, prober: &str) -> Option<(i64, i64)> {
-    let prober = state.probers.get(prober).filter(|p| p.sick_since_us != 0)?;
-    Some((prober.sick_since_us, if prober.sick { i64::MAX } else { prober.sick_until_us }))
-}
 
 /// Stores the result of a self-check, in which a prober tests its own network. A prober is sick
 /// while its self-check fails.
@@ -118,16 +111,6 @@ fn follow_answers(state: &mut State, name: &str) {
     }
 }
 
-/// Has a prober examined that was unanswered, and has now got an answer.
-pub(super) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
-    let a = span.assignment;
-    if unanswered::is_answer(span.reason)
-        && state.probers.get(&a.prober).is_some_and(|prober| prober.unanswered)
-    {
-        state.current.turned.insert(a.check.clone());
-    }
-}
-
 /// Decides from the flags in `prober` whether the prober is sick, and stores the record.
 ///
 /// If the prober has just become sick or recovered, records an event and updates the verdicts of
@@ -165,15 +148,18 @@ fn update_sickness(state: &mut State, mut prober: ProberRecord, since_us: i64, r
         .filter(|a| a.until_us == 0)
         .map(|a| a.check.clone())
         .collect();
+    let has_zones = hosts::has_zones(state);
     for check in checks {
         if is {
             recount_since_onset(state, &check, &name, onset);
+        } else if has_zones {
+            votes::forget_failure(state, &check, &name);
         }
         verdict::update(state, &check, now, 0);
         blindness::update(state, &check);
     }
     // Another prober of its zone stands in for a sick one.
-    if hosts::has_zones(state) {
+    if has_zones {
         rebalance::place_all(state);
     }
 }

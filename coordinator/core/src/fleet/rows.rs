@@ -13,7 +13,7 @@ use probity_proto::reason::{self, Class};
 use probity_proto::v1::*;
 use prost::Message;
 
-use super::{blindness, closing, prober_health, standings};
+use super::{blindness, closing, standings, unanswered};
 use crate::alerting::alerts::observations;
 use crate::alerting::conditions::{firing, probe_alerts};
 use crate::alerting::outages;
@@ -254,7 +254,7 @@ fn count_slots(state: &mut State, a: &AssignmentRecord, slots: Range<u64>, outco
     if slots.is_empty() {
         return;
     }
-    let sick = match prober_health::sick_period(state, &a.prober) {
+    let sick = match sick_period(state, &a.prober) {
         Some((since, until)) if outcome.reason.class() != Class::Missed => {
             let schedule = assign::schedule(a);
             let first = schedule.first_at_or_after(since).clamp(slots.start, slots.end);
@@ -327,10 +327,17 @@ fn count_as(
         state.record_fact(Fact::BadRun { check, prober, ended, reason });
     }
     votes::on_slots(state, &for_vote, reported.row);
-    if reason == Reason::ProberSick {
-        prober_health::on_slots(state, &for_vote);
+    if reason != Reason::Good {
+        unanswered::on_slots(state, &for_vote);
     }
     if reason.class() != Class::Missed && blindness::is_blind(state, &a.check) {
         blindness::update(state, &a.check);
     }
+}
+
+/// The start and end of the prober's newest sickness. The end is `i64::MAX` while the prober is
+/// sick.
+fn sick_period(state: &State, prober: &str) -> Option<(i64, i64)> {
+    let prober = state.probers.get(prober).filter(|p| p.sick_since_us != 0)?;
+    Some((prober.sick_since_us, if prober.sick { i64::MAX } else { prober.sick_until_us }))
 }

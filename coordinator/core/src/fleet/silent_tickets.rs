@@ -1,5 +1,5 @@
-//! Opens the tickets about silent probers. Those of a whole zone fire together, so that they are one
-//! message, and name the checks that other zones have taken over.
+//! Opens the tickets about silent probers. Those of a whole zone fire together, so that they are
+//! one message, and name the checks that other zones have taken over.
 
 use probity_proto::v1::alert_evidence::{ProberSilent, Problem};
 use probity_proto::v1::*;

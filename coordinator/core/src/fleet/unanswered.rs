@@ -1,7 +1,8 @@
 //! Finds a prober that has lost its network although its self-check works.
 //!
 //! Such a prober gets no answer from any host, while several unrelated hosts answer another zone. A
-//! prober that gets any answer, even an error, has a network: its failures are an outage in its zone.
+//! prober that gets any answer, even an error, has a network: its failures are an outage in its
+//! zone.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -11,13 +12,16 @@ use probity_proto::v1::*;
 use probity_proto::zone;
 
 use crate::alerting::alerts::catalog::PROBER_NAMESPACE;
+use crate::checks::assign::{self, SlotSpan};
+use crate::checks::verdict;
 use crate::checks::zones::record;
-use crate::checks::{assign, verdict};
 use crate::state::State;
 use crate::{addresses, pair_key};
 
 /// So many hosts with different domains or addresses rarely share a fault.
 const SITES_MIN: usize = 3;
+/// The good runs of other zones are reported later, so a silence is examined for this many runs.
+const EXAMINED_RUNS: u64 = 5;
 /// The ticket names this many probes.
 const NAMED_MAX: usize = 5;
 
@@ -59,7 +63,7 @@ fn is_silence(reason: Reason) -> bool {
     )
 }
 
-pub(super) fn is_answer(reason: Reason) -> bool {
+fn is_answer(reason: Reason) -> bool {
     reason.class() != Class::Missed && !is_silence(reason)
 }
 
@@ -71,15 +75,23 @@ fn votes<'a>(
     open.filter_map(|a| Some((a, state.voters.get(&pair_key(&a.check, &a.prober))?)))
 }
 
+/// How many of the newest runs in a row have got no answer.
+fn silent_runs(voter: &VoterRecord) -> u64 {
+    let newest = voter.recent.iter().rev().take_while(|run| is_silence(run.reason()));
+    newest.map(|run| u64::from(run.count)).sum()
+}
+
 /// Examines a prober that has a vote for "down".
 pub(super) fn find(state: &State, prober: &ProberRecord) -> Option<Unanswered> {
     let ran = votes(state, &prober.name).filter(|(_, v)| v.last_reason().class() != Class::Missed);
-    let (mut failing, answered): (Vec<_>, Vec<_>) =
+    let (silent, answered): (Vec<_>, Vec<_>) =
         ran.partition(|(_, voter)| is_silence(voter.last_reason()));
-    failing.sort_by_key(|(_, voter)| voter.failing_since_us);
+    let mut failing = Vec::from_iter(silent.into_iter().map(|(a, voter)| {
+        (a, voter.last_at_us - (silent_runs(voter).saturating_sub(1) * a.interval_us) as i64)
+    }));
+    failing.sort_by_key(|(_, since_us)| *since_us);
     // The oldest failures can have causes of their own.
-    let (middle, voter) = *failing.get(failing.len() / 2)?;
-    let most_failed_us = voter.failing_since_us;
+    let (middle, most_failed_us) = *failing.get(failing.len() / 2)?;
     // A good run can wait for its report, so each run that is due may still be an answer.
     let may_be_answered = |(a, voter): &(&AssignmentRecord, &VoterRecord)| {
         voter.last_at_us > most_failed_us || a.interval_us <= middle.interval_us
@@ -90,10 +102,9 @@ pub(super) fn find(state: &State, prober: &ProberRecord) -> Option<Unanswered> {
     let answers = answered.iter().map(|(_, voter)| voter.last_at_us);
     let from_us =
         answers.fold(most_failed_us.saturating_sub_unsigned(middle.interval_us), i64::max);
-    failing.retain(|(_, voter)| voter.failing_since_us >= from_us);
-    let since_us = failing.first()?.1.failing_since_us;
-    failing
-        .retain(|(a, voter)| works_elsewhere(state, a, zone::of(prober), voter.failing_since_us));
+    failing.retain(|(_, since_us)| *since_us >= from_us);
+    let since_us = failing.first()?.1;
+    failing.retain(|(a, since_us)| works_elsewhere(state, a, zone::of(prober), *since_us));
     let checks: Vec<_> = failing.iter().filter_map(|(a, _)| state.checks.get(&a.check)).collect();
     let targets: Vec<String> = checks.iter().map(|check| addresses::target_of(check)).collect();
     let sites = targets.iter().map(|target| addresses::site(addresses::host_and_port(target).0));
@@ -121,4 +132,19 @@ pub(super) fn has_ended(state: &State, prober: &ProberRecord) -> bool {
     let all = || votes(state, &prober.name).map(|(_, voter)| voter);
     all().any(|voter| is_answer(voter.last_reason()) && voter.last_at_us > prober.sick_since_us)
         || all().all(|voter| voter.bad_streak == 0)
+}
+
+/// Has a prober examined whose answers have just ceased or returned. Call this after the vote.
+pub(super) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
+    let a = span.assignment;
+    let is_news = if is_silence(span.reason) {
+        let voter = state.voters.get(&pair_key(&a.check, &a.prober));
+        voter.is_some_and(|voter| (2..=EXAMINED_RUNS).contains(&silent_runs(voter)))
+            && state.checks.get(&a.check).is_some_and(|check| record::all(check).len() > 1)
+    } else {
+        is_answer(span.reason) && state.probers.get(&a.prober).is_some_and(|p| p.unanswered)
+    };
+    if is_news {
+        state.current.turned.insert(a.check.clone());
+    }
 }

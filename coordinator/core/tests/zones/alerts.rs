@@ -18,7 +18,7 @@ fn two_zones_or_half_of_them_page_and_fewer_are_a_ticket() {
         (
             with_up(&["vps"]),
             &["vps"][..],
-            "FIRING: shop is down from vps (connect_refused). It works from office.",
+            "FIRING: shop is down from vps (connect_refused). It works from office",
         ),
         (with_up(&["fra", "sin"]), &["fra", "sin"], "FIRING: shop is down from fra, sin ("),
         (with_up(&["fra", "sin"]), &["local"], "NOTICE: shop is down from office ("),
@@ -159,7 +159,9 @@ fn prober_is_sick_only_if_no_host_answers_it() {
         assert_eq!(messages.len(), 1, "{messages:?}");
         assert_told(messages.concat(), told);
         places.fail(&[]);
-        assert_eq!(pages(places.run(60)), NOTHING);
+        let episodes = places.world.state.episodes.len();
+        places.run(60);
+        assert_eq!(places.world.state.episodes.len(), episodes, "the recovery fires nothing");
         assert!(places.world.state.probers.iter().all(|prober| !prober.sick));
     }
 }
@@ -237,5 +239,51 @@ fn further_zones_do_not_lower_the_evidence_of_a_burn_alert() {
         places.fail(&[""]);
         assert_eq!(places.run(39), NOTHING, "{fleet:?}");
         assert_told(places.run(20), &["FIRING"]);
+    }
+}
+
+#[test]
+fn zone_that_falls_silent_in_a_wider_outage_leaves_a_ticket() {
+    let mut places = Places::healthy(&THREE, shop());
+    places.fail(&["sin", "fra"]);
+    places.run(60);
+    places.world.leave(&["sin"]);
+    places.fail(&[]);
+    assert_told(places.run(100), &["NOTICE: the state of shop is unknown: it failed from sin"]);
+    places.join("sin");
+    places.run(300);
+    assert_eq!(places.world.state.outages.len(), 0);
+}
+
+#[test]
+fn zone_keeps_its_failing_vote_when_it_cannot_run_the_check_any_more() {
+    let mut places = Places::healthy(&["fra", "sin"], shop());
+    places.fail(&["sin"]);
+    places.run(60);
+    places.set("sin", "", Reason::SecretMissing);
+    assert_eq!(places.run(400), NOTHING);
+}
+
+#[test]
+fn earlier_failures_do_not_hide_that_no_host_answers() {
+    let sites = ["shop", "blog", "docs"].map(|name| site(name, |_| {}));
+    let mut places = Places::healthy(&THREE, sites.into());
+    places.set("sin", "shop", Reason::StatusMismatch);
+    places.run(60);
+    places.fail(&[]);
+    places.set("sin", "", Reason::ConnectTimeout);
+    assert_told(places.run(300), &["NOTICE: prober sin is sick"]);
+}
+
+#[test]
+fn relapse_everywhere_pages_although_the_page_about_some_zones_is_open() {
+    for (relapse, told) in [(&[""][..], &["FIRING: shop is down ("][..]), (&["sin", "fra"], &[])] {
+        let mut places = Places::healthy(&THREE, shop());
+        places.fail(&["sin", "fra"]);
+        places.run(60);
+        places.fail(&[]);
+        assert_eq!(places.run(100), NOTHING);
+        places.fail(relapse);
+        assert_told(places.run(100), told);
     }
 }

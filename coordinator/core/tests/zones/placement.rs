@@ -60,7 +60,7 @@ fn only_a_new_address_clears_the_record() {
     let mut places = Places::healthy(&["fra", "sin"], shop());
     places.fail(&["sin"]);
     places.run(60);
-    places.world.put(vec![site("shop", |spec| spec.timeout_us += 1)]);
+    places.world.put(vec![site("shop", |spec| spec.targets[0].address += "/health")]);
     assert_eq!(places.run(300), NOTHING);
     assert_eq!(places.world.verdict(SHOP), Verdict::Down);
     places.world.put(vec![site("shop", |spec| spec.targets[0].address = "nas:1".to_owned())]);

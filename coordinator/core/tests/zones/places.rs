@@ -1,4 +1,5 @@
-//! A fleet in several zones, whose probers report what a test says, and a chat that gets all alerts.
+//! A fleet in several zones, whose probers report what a test says, and a chat that gets all
+//! alerts.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,8 @@
-//! The notice `ProbityZoneNotCounted`: some checks do not work from a zone, or are always slow there.
+//! The notice `ProbityZoneNotCounted`: some checks do not work from a zone, or are always slow
+//! there.
 //!
-//! Each receiver that would get a ticket of these probes gets one notice for the zone. The notice is
-//! an episode without an alert, because a private target needs no repair. `past_tickets.rs` ends
+//! Each receiver that would get a ticket of these probes gets one notice for the zone. The notice
+//! is an episode without an alert, because a private target needs no repair. `past_tickets.rs` ends
 //! it, and `status` goes on naming the checks.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -36,8 +36,7 @@ pub(super) fn add(
             bad_runs::is_partial(outage) || matches!(evidence.problem, Some(Problem::Burn(_)));
         for check in checks {
             let panel = Panel::of(state, &check.check);
-            let heard = panel.seats.iter().filter(|seat| !seat.voters.is_empty());
-            let seeing = heard.filter(|seat| {
+            let seeing = panel.seats.iter().filter(|seat| {
                 seat.fails() || is_scattered && observed.zones.contains(&seat.zone.name)
             });
             failing.extend(seeing.map(|seat| seat.zone.name.clone()));

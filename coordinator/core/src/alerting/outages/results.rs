@@ -202,6 +202,9 @@ fn firing_ppm(state: &State, outage: &OutageRecord) -> Option<u64> {
 pub(super) fn recent(state: &State, subject: &OutageSubject, since_us: i64) -> Option<BadRuns> {
     let check = subjects::check(state, subject)?;
     let mut spans = checks::votes::recent_spans(state, &check.check, since_us);
+    if !subject.rule.is_empty() && subject.limit_us == 0 {
+        spans.retain(|span| record::speaks_for_failing(state, check, &span.assignment.prober));
+    }
     // A prober that still reaches the target does not make its outage a partial one.
     let failed = spans.iter().filter(|span| class_of(span, subject.limit_us) == Class::Bad);
     let witnesses: Vec<u64> = failed.map(|span| span.assignment.id).collect();

@@ -11,6 +11,7 @@ use crate::alerting::alerts::definitions;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::checks::verdict;
 use crate::checks::zones::panel::Panel;
+use crate::checks::zones::record;
 use crate::slo::bad_runs;
 use crate::state::State;
 use crate::table::{Key, Record};
@@ -125,6 +126,26 @@ fn covered_until_us(told: &EpisodeRecord, check: &CheckRecord) -> i64 {
         return told.fired_at_us;
     }
     (told.fired_at_us + RESTART_US).saturating_add_unsigned(check.interval_us)
+}
+
+/// Whether `new` is a relapse in all zones, while the message about `told` said that some work.
+/// Without a recovery in between, [`further_zones`] decides.
+pub(crate) fn has_returned_everywhere(
+    state: &State,
+    outage: &OutageRecord,
+    told: &EpisodeRecord,
+    new: &EpisodeRecord,
+) -> bool {
+    let Some(check) = subjects::check(state, subjects::of(outage)) else { return false };
+    let mut zones = working_zones(told).iter().filter_map(|zone| record::find(check, zone));
+    zones.any(|zone| zone.vote() == ZoneVote::Fails)
+        && working_zones(new).is_empty()
+        && (!told.is_ongoing() || subjects::burn(new).is_none())
+}
+
+fn working_zones(episode: &EpisodeRecord) -> &[String] {
+    let observed = episode.evidence.as_ref().and_then(|evidence| evidence.observed.as_ref());
+    observed.map_or(&[], |observed| &observed.working_zones)
 }
 
 /// Copies the newest period of an episode on points into its outage.

@@ -104,6 +104,10 @@ pub fn of(state: &State, episode: &EpisodeRecord) -> Words {
     if is_resolved {
         own.remove(NEXT_STEP);
         say_resolved(&mut words, episode, outage, own.contains_key(SUMMARY));
+        let failing = zones::still_failing(state, episode);
+        if !failing.is_empty() && episode.ending() == Ending::Recovered {
+            words.summary += &format!("; no recovery was seen from {failing} yet");
+        }
         if let Some(title) = say_unrepaired(&mut words, episode) {
             own.entry(SUMMARY.to_owned()).and_modify(|summary| *summary = title);
         }
@@ -302,6 +306,7 @@ fn say_status(words: &mut Words, episode: &EpisodeRecord, outage: &Outage, state
     let (subject, length) = (problem::subject(episode), outage.length_text());
     let fired = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
     let has_runs = !matches!(fired, Some(Problem::Burn(burn)) if burn.probe.is_empty());
+    let silent = zones::still_failing(state, episode);
     let (headline, detail, consequence) = match outage.status {
         Status::Failing if seems_over(episode) => {
             let last = state.calendar().moment(outage.last_bad_us, state.now());
@@ -329,6 +334,12 @@ fn say_status(words: &mut Words, episode: &EpisodeRecord, outage: &Outage, state
             let last = state.calendar().moment(outage.last_bad_us, state.now());
             let detail = format!("no recent events are known, and failures went on until {last}");
             (format!("the state of {subject} is unknown"), detail, "the alert stays for now")
+        }
+        Status::Unknown if !silent.is_empty() => {
+            let detail = format!("it failed from {silent} when the last runs came from there");
+            let consequence =
+                "the alert stays until that zone has good runs, or its probers are deleted";
+            (format!("the state of {subject} is unknown"), detail, consequence)
         }
         Status::Unknown => {
             let last = state.calendar().moment(outage.last_bad_us, state.now());
@@ -395,6 +406,11 @@ fn say_unrepaired(words: &mut Words, episode: &EpisodeRecord) -> Option<String> 
             words.headline = format!("the alert of {subject} was deleted while it fired");
             words.summary = format!("{}, so the problem may go on", words.headline);
             "DELETED"
+        }
+        Ending::Replaced if regional::is_ticket(episode) => {
+            words.summary =
+                format!("a later alert about {subject} has taken the place of this ticket");
+            "REPLACED"
         }
         Ending::Replaced => {
             words.summary =

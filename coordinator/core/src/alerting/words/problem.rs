@@ -37,7 +37,7 @@ pub(super) struct Parts {
     pub(super) why: String,
     /// What the person who gets the alert should do.
     pub(super) next_step: String,
-    /// Where the problem is not seen: `It works from office.`
+    /// Where the problem is not seen: `It works from office`.
     pub(super) elsewhere: String,
 }
 
@@ -53,7 +53,7 @@ impl Parts {
             let place = format!(" from {}", zones::list(&observed.failing_zones));
             self.present += &place;
             self.past += &place;
-            self.elsewhere = format!(". It works from {}.", zones::list(&observed.working_zones));
+            self.elsewhere = format!(". It works from {}", zones::list(&observed.working_zones));
         }
         self
     }
@@ -110,23 +110,7 @@ pub(super) fn describe(
         Some(Problem::Certificate(c)) => return certificate(&subject, c.expires_at_us, now),
         Some(Problem::CommandWarning(runs)) => return command_warning(&subject, runs, show_runs),
         Some(Problem::Burn(b)) => return burn(episode, b, &observed, state).in_zones(&observed),
-        Some(Problem::NoData(missing)) if missing.source_error.starts_with(PARTIAL) => {
-            format!("SLO {name} may lack data: {}", missing.source_error)
-        }
-        Some(Problem::NoData(missing)) if missing.source_error.starts_with(IMPOSSIBLE) => {
-            format!("SLO {name} has an uncertain budget: {}", missing.source_error)
-        }
-        Some(Problem::NoData(missing)) if !missing.source_error.is_empty() => {
-            format!("SLO {name} has no data: {}", missing.source_error)
-        }
-        Some(Problem::NoData(missing)) if missing.of_job => format!(
-            "the last result of job {} is unknown: Probity could not listen for its report",
-            missing.probe
-        ),
-        Some(Problem::NoData(missing)) => {
-            let (share, probe) = (missing.missing_ppm / 10_000, &missing.probe);
-            format!("{share}% of the probers report nothing for {probe}")
-        }
+        Some(Problem::NoData(missing)) => no_data(name, missing),
         Some(Problem::ProberSick(sick)) => {
             format!("prober {name} is sick, its runs do not count: {}", sick.reason)
         }
@@ -163,6 +147,23 @@ pub(super) fn describe(
         None => format!("{} of {subject} fires", episode.rule),
     };
     Parts { present, ..Parts::default() }
+}
+
+fn no_data(name: &str, missing: &alert_evidence::NoData) -> String {
+    let alert_evidence::NoData { probe, source_error, .. } = missing;
+    if source_error.starts_with(PARTIAL) {
+        format!("SLO {name} may lack data: {source_error}")
+    } else if source_error.starts_with(IMPOSSIBLE) {
+        format!("SLO {name} has an uncertain budget: {source_error}")
+    } else if !source_error.is_empty() {
+        format!("SLO {name} has no data: {source_error}")
+    } else if missing.of_job {
+        format!(
+            "the last result of job {probe} is unknown: Probity could not listen for its report"
+        )
+    } else {
+        format!("{}% of the probers report nothing for {probe}", missing.missing_ppm / 10_000)
+    }
 }
 
 /// When a problem began that is not about runs, if the alert waited before it fired.

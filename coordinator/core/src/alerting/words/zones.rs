@@ -6,7 +6,10 @@ use probity_proto::v1::alert_evidence::ProberSilent;
 use probity_proto::v1::*;
 use probity_proto::zone;
 
+use crate::alerting::HasSource;
+use crate::alerting::outages::subjects;
 use crate::checks::assign;
+use crate::checks::zones::record;
 use crate::state::State;
 
 /// A list names this many zones.
@@ -85,4 +88,16 @@ pub(super) fn prober_silent(
          run `probity delete prober {prober}`",
         duration((now - silent.since_us).max(0) as u64)
     )
+}
+
+/// The zones that an alert has named, and whose failure of that time has not ended. Can be empty.
+pub(super) fn still_failing(state: &State, episode: &EpisodeRecord) -> String {
+    let observed = episode.evidence.as_ref().and_then(|evidence| evidence.observed.as_ref());
+    let mut named = observed.map(|observed| observed.failing_zones.clone()).unwrap_or_default();
+    named.retain(|name| {
+        let checks = subjects::checks_of(state, &episode.namespace, episode.source());
+        let mut zones = checks.into_iter().filter_map(|check| record::find(check, name));
+        zones.any(|zone| (1..=episode.fired_at_us).contains(&zone.failing_since_us))
+    });
+    list(&named)
 }

@@ -1,8 +1,8 @@
 //! The zone is the unit (rule R19): a check runs in each zone, and each zone has one vote.
 //!
 //! `record` says which zones count for a check, and `learning` follows the runs that change that.
-//! `panel` has the threshold that verdicts, alerts, drills and game days share. `excuses` knows when
-//! one zone alone raises no alert, and `view` reads all this for people.
+//! `panel` has the threshold that verdicts, alerts, drills and game days share. `excuses` knows
+//! when one zone alone raises no alert, and `view` reads all this for people.
 
 pub(crate) mod excuses;
 pub(crate) mod learning;

@@ -1,12 +1,13 @@
 //! The threshold: whether the probers that see a problem are enough for its written severity.
 //!
 //! A zone fails if two of its probers do, or its only one. A check is down if two zones fail, or
-//! half of them, or all that are heard. With one zone, or with a written quorum, probers are counted.
+//! half of them, or all that are heard. With one zone, or with a written quorum, probers are
+//! counted.
 //!
 //! | Zones (x fails, . works, s silent for a minute) | Enough |
 //! |---|---|
 //! | `x .` | yes: half |
-//! | `x . .`, `x . s` | no: the loss of a zone is no news about the target |
+//! | `x . .`, `x . s` | no: the loss of a zone says nothing about the target |
 //! | `x x . . . .` | yes: two |
 //! | `x s s` | yes: all that are heard |
 //!

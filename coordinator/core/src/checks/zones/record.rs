@@ -34,9 +34,10 @@ fn has_written_quorum(probe: &Resource, spec: &ProbeSpec) -> bool {
         || objects.any(|keys| keys.contains(r#""quorum":"#) && !keys.contains(r#""quorum":null"#))
 }
 
-/// Lets an edited check keep what it has learnt. Only a new address clears that.
+/// Lets an edited check keep what it has learnt. Only a new host or port clears that.
 pub(crate) fn inherit(new: &mut CheckRecord, old: &CheckRecord) {
-    let is_same_target = addresses::target_of(new) == addresses::target_of(old);
+    let [target, former] = [&*new, old].map(addresses::target_of);
+    let is_same_target = addresses::host_and_port(&target) == addresses::host_and_port(&former);
     if is_same_target && let Some((own, known)) = new.zones.as_mut().zip(old.zones.as_ref()) {
         own.all.clone_from(&known.all);
         own.hosts.clone_from(&known.hosts);

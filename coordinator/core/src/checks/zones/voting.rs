@@ -68,16 +68,15 @@ fn vote_of(state: &State, check: &CheckRecord, seat: &Seat<'_>) -> ZoneVote {
     }
 }
 
-/// Whether a failing vote came from a prober that was sick by then, or that can no longer run the
-/// check. Such a vote could never be corrected.
+/// Whether a failing vote came from a prober that was sick by then.
 fn is_withdrawn(state: &State, check: &CheckRecord, seat: &Seat<'_>) -> bool {
     let mut open = assign::of_check(state, &check.check).filter(|a| a.until_us == 0);
     open.any(|a| {
         let Some(prober) = state.probers.get(&a.prober) else { return false };
         let began_us = seat.zone.failing_since_us.saturating_add_unsigned(a.interval_us);
         probity_proto::zone::of(prober) == seat.zone.name
-            && (prober.sick && prober.sick_since_us <= began_us
-                || a.standing() == Standing::Excluded && seat.voters.is_empty())
+            && prober.sick
+            && prober.sick_since_us <= began_us
     })
 }
 
@@ -98,7 +97,7 @@ pub(crate) fn verdict(state: &State, check: &CheckRecord, panel: &Panel<'_>) -> 
     match check.verdict() {
         Verdict::Down if still_fails && has_votes => Verdict::Down,
         Verdict::Down | Verdict::Unknown if still_fails => Verdict::Unknown,
-        // A zone without a vote is no news about the target.
+        // A zone without a vote says nothing about the target.
         Verdict::Up
             if panel.counts_zones() && panel.seats.iter().any(|s| s.vote(voice) == Verdict::Up) =>
         {

@@ -1,8 +1,8 @@
 //! Finds out, at the upgrade, in which zones each check has worked.
 //!
-//! The present votes are not enough: a zone that fails during the upgrade would look as if the check
-//! had never worked there. So the counts of the assignments, the history that the state holds, and
-//! the firing alerts count too.
+//! The present votes are not enough: a zone that fails during the upgrade would look as if the
+//! check had never worked there. So the counts of the assignments, the history that the state
+//! holds, and the firing alerts count too.
 
 use std::collections::BTreeSet;
 

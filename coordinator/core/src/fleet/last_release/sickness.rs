@@ -1,4 +1,5 @@
-//! The exception by which 0.4.0 tells a broken zone from a sick prober, and what a drill makes of it.
+//! The exception by which 0.4.0 tells a broken zone from a sick prober, and what a drill makes of
+//! it.
 
 use probity_proto::v1::*;
 

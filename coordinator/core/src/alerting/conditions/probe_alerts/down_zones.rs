@@ -50,7 +50,7 @@ pub(super) fn evaluate(
     let Some(seat) = present.min_by_key(|seat| seat.zone.failing_since_us) else {
         return match returning::in_some_zone(state, &panel, check, for_us, Awaited::Waits) {
             Some(runs) => Evidence::Holds { since_us: runs.first_us, fires_at_us: now },
-            None => ABSENT,
+            None => of_silent_zones(state, &panel, record),
         };
     };
     let since_us = seat.zone.failing_since_us;
@@ -67,6 +67,18 @@ pub(super) fn evaluate(
     Evidence::Holds { since_us, fires_at_us: if waits { now + CONFIRM_US } else { due_us } }
 }
 
+/// A zone that fell silent during a wider outage has not seen its end.
+fn of_silent_zones(state: &State, panel: &Panel<'_>, check: &CheckRecord) -> Evidence {
+    let mut silent = failing(panel).filter(|seat| seat.has_left_vote());
+    match silent.find(|seat| seat.zone.failing_since_us < check.verdict_since_us) {
+        Some(seat) if seat.is_heard => Evidence::Absent { until_us: state.now() + CONFIRM_US },
+        Some(seat) => {
+            Evidence::Holds { since_us: seat.zone.failing_since_us, fires_at_us: state.now() }
+        }
+        None => ABSENT,
+    }
+}
+
 fn failing<'p, 'a>(panel: &'p Panel<'a>) -> impl Iterator<Item = &'p Seat<'a>> {
     panel.seats.iter().filter(|seat| seat.fails() && !panel.is_excused(seat))
 }
@@ -76,14 +88,24 @@ pub(crate) fn runs(state: &State, check: &str, for_us: u64) -> Option<BadRuns> {
     let panel = Panel::of(state, check);
     let voters = failing(&panel).flat_map(|seat| &seat.voters).filter_map(|a| panel.voter(a));
     let voters: Vec<&VoterRecord> = voters.filter(|voter| voter.failing_since_us != 0).collect();
+    let interval_us = state.checks.get(check)?.interval_us;
     if voters.is_empty() {
-        return returning::in_some_zone(state, &panel, check, for_us, Awaited::Counts);
+        let scattered = returning::in_some_zone(state, &panel, check, for_us, Awaited::Counts);
+        // Of a silent zone, only the start is known.
+        let start_us = failing(&panel).map(|seat| seat.zone.failing_since_us).min();
+        return scattered.or(start_us.map(|first_us| BadRuns {
+            first_us,
+            last_us: first_us,
+            bad: 1,
+            interval_us,
+            ..BadRuns::default()
+        }));
     }
     Some(BadRuns {
         first_us: voters.iter().map(|voter| voter.failing_since_us).min()?,
         last_us: voters.iter().map(|voter| voter.last_bad_at_us).max()?,
         bad: voters.iter().map(|voter| u64::from(voter.bad_streak)).sum(),
-        interval_us: state.checks.get(check)?.interval_us,
+        interval_us,
         ..BadRuns::default()
     })
 }

@@ -49,8 +49,8 @@ pub(crate) enum Awaited {
     Waits,
 }
 
-/// The bad runs of a check, if enough of its probers see its failures keep returning. One lossy line
-/// must not fire the alert, but a zone whose outage has fired it can keep it.
+/// The bad runs of a check, if enough of its probers see its failures keep returning. One lossy
+/// line must not fire the alert, but a zone whose outage has fired it can keep it.
 pub(crate) fn failures(
     state: &State,
     check: &str,
@@ -70,8 +70,8 @@ pub(crate) fn failures(
     sum(spans)
 }
 
-/// Like [`failures`], for a single zone. To fire, it must fail now, and another zone must have had no
-/// bad run meanwhile.
+/// Like [`failures`], for a single zone. To fire, it must fail now, and another zone must have had
+/// no bad run meanwhile.
 pub(super) fn in_some_zone(
     state: &State,
     panel: &Panel<'_>,

@@ -1,5 +1,5 @@
-//! Evaluates `slowerThan` in each zone that was once fast, so that a far zone neither fires the rule
-//! nor hides a slow one.
+//! Evaluates `slowerThan` in each zone that was once fast, so that a far zone neither fires the
+//! rule nor hides a slow one.
 //!
 //! Only the slow runs are counted by zone, so a healthy check needs no further memory. A zone has
 //! its probers' share of all runs.
