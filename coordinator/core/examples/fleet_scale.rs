@@ -92,6 +92,7 @@ impl Core {
                 interval_us: 30_000_000,
                 timeout_us: 1_000_000,
                 targets: targets.collect(),
+                placement: Some(Placement { count: 3, ..Placement::default() }),
                 kind: Some(CheckKind { kind: Some(Kind::Tcp(tcp)) }),
                 ..ProbeSpec::default()
             };
@@ -129,7 +130,7 @@ fn core() -> Core {
     };
     core.apply(Op::InitCluster(InitCluster {
         cluster_id: "scale".to_owned(),
-        version: 1,
+        version: probity_core::COMMAND_VERSION,
         ..InitCluster::default()
     }));
     core.apply(Op::LeaderStarted(LeaderStarted { member: 1, term: 1, command_version: 0 }));
