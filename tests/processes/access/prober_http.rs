@@ -171,7 +171,9 @@ fn prober_refuses_a_port_that_would_be_open_to_others() {
     let dir = tempfile::tempdir().expect("a directory");
     let check = |more: &str| {
         let file = dir.path().join("e1.yaml");
-        let config = format!("name: e1\ncoordinators: [\"127.0.0.1:9\"]\ndataDir: ./e1\n{more}\n");
+        let data = text(&dir.path().join("e1"));
+        let config =
+            format!("name: e1\ncoordinators: [\"127.0.0.1:9\"]\ndataDir: {data}\n{more}\n");
         std::fs::write(&file, config).expect("a file");
         run(&["prober", "--check", "--insecure", "--config", &text(&file)])
     };
