@@ -113,8 +113,9 @@ class Workload:
             missing = set(self.expected) - set(self.notifications())
             require_equal("notifications that did not arrive", missing, set())
             sources = {source for source, _ in self.expected}
+            # Failures that begin together share a key at a pager, whose resolve waits for the last.
             return all(
-                receiver["delivered"]
+                receiver["delivered"] or (receiver["resolved"] and receiver["suppressed"])
                 for episode in self.cluster.statuses("episodes").values()
                 if sources & {episode["labels"].get("slo"), episode["labels"].get("probe")}
                 for receiver in episode.get("receivers", [])
