@@ -29,7 +29,7 @@ const EVENT_COLUMNS: &[Column<Event>] =
 /// The columns of the table that lists a check's probers.
 const VOTER_COLUMNS: &[Column<Voter>] = &[
     ("PROBER", |v| cell(&v.prober)),
-    ("ZONE", |v| optional(&v.voting_zone())),
+    ("ZONE", |v| optional(&v.zone)),
     ("SAYS", |v| cell(&v.voice)),
     ("LAST RUN", |v| optional(&v.last_reason)),
     ("TOOK", |v| duration(v.last_duration_seconds)),

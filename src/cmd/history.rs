@@ -33,8 +33,7 @@ fn lines(name: &str, history: &History) -> Vec<Line> {
     let mut runs = Table::new(&["ZONE", "SHARE OF BAD RUNS", "UPTIME", "BAD", "MISSED"]);
     let mut latency = Table::new(&["ZONE", "P95 OF GOOD RUNS", "LOWEST", "HIGHEST"]);
     runs.row(runs_row("all".to_owned(), &history.total));
-    let zones = if history.pools.is_empty() { &history.zones } else { &history.pools };
-    for series in zones {
+    for series in &history.zones {
         runs.row(runs_row(cell(&series.zone), series));
         latency.row(latency_row(series));
     }

@@ -217,7 +217,7 @@ pub(super) const MAINTENANCES: Layout<maintenance_cells::Status> = Layout::of(&[
 const PROBERS: Layout<Prober> = Layout::of(&[
     ("PROBER", name),
     ("ALIVE", |p| yes_no(p.status.alive)),
-    ("ZONE", |p| optional(&p.status.voting_zone())),
+    ("ZONE", |p| optional(&p.status.zone)),
     ("CHECKS", |p| cell(p.status.checks)),
     ("SEEN", |p| duration(p.status.last_heartbeat_seconds)),
     ("SPOOLED", |p| optional(&p.status.spooled_rows)),
