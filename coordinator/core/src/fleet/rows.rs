@@ -288,7 +288,9 @@ fn count_as(
     let (first_n, count) = (slots.start, slots.end - slots.start);
     let span =
         SlotSpan { assignment: a, first_n, count, reason, slower_than: reported.slower_than };
-    standings::on_slots(state, &span);
+    // Even the good run of a sick prober shows that the check works from its zone.
+    let shown = if reported.reason == Reason::Good { Reason::Good } else { reason };
+    standings::on_slots(state, &SlotSpan { reason: shown, ..span });
     // The vote uses the reported reason even while the prober is sick. This is how a recovery is
     // noticed.
     let for_vote = learning::as_counted(state, SlotSpan { reason: reported.reason, ..span });

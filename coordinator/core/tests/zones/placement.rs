@@ -139,3 +139,16 @@ fn prober_for_faults_takes_only_the_checks_that_select_it() {
         assert_eq!(places.world.runners(SHOP), [runner]);
     }
 }
+
+#[test]
+fn good_run_counts_for_its_zone_if_it_is_reported_after_an_edit() {
+    let mut places = Places::healthy(&["fra"], shop());
+    places.join("sin");
+    let a = places.world.open(SHOP, "sin").expect("an assignment");
+    places.world.pass(11 * S);
+    places.world.put(vec![site("shop", |spec| spec.timeout_us += 1)]);
+    let row = places.world.next_row("sin", a.id, a.next_n, &[(1, Reason::Good)]);
+    places.world.rows(vec![row]);
+    places.fail(&["sin"]);
+    assert_told(places.run(60), &["FIRING: shop is down from sin"]);
+}

@@ -7,6 +7,7 @@ use probity_proto::reason::Class;
 use probity_proto::run_steps::RunStep;
 use probity_proto::v1::*;
 use probity_proto::zone;
+use prost::Message;
 
 use super::record;
 use crate::checks::assign::{self, SlotSpan};
@@ -19,9 +20,24 @@ const HOSTS_MAX: usize = 64;
 /// Notes what the runs of `span` show. Returns whether the check must be placed again.
 pub(crate) fn learn(state: &mut State, span: &SlotSpan<'_>) -> bool {
     let a = span.assignment;
-    let check = state.checks.get(&a.check).filter(|check| check.generation == a.generation);
+    let check = state.checks.get(&a.check);
     let Some((check, prober)) = check.zip(state.probers.get(&a.prober)) else { return false };
-    let Some(known) = record::find(check, zone::of(prober)) else { return false };
+    let is_good = span.reason == Reason::Good;
+    if check.zones.is_none()
+        || check.generation != a.generation && !(is_good && had_same_target(state, check, a))
+    {
+        return false;
+    }
+    // A good run can be reported after its zone has lost the check.
+    let former;
+    let known = match record::find(check, zone::of(prober)) {
+        Some(known) => known,
+        None if is_good => {
+            former = ZoneRecord { name: zone::of(prober).to_owned(), ..ZoneRecord::default() };
+            &former
+        }
+        None => return false,
+    };
     let has_run = span.reason.class() != Class::Missed;
     if !has_run && !span.reason.is_inability() {
         return false;
@@ -41,7 +57,7 @@ pub(crate) fn learn(state: &mut State, span: &SlotSpan<'_>) -> bool {
     let Some(zones) = state.checks.get_mut(&a.check).and_then(|c| c.zones.as_mut()) else {
         return false;
     };
-    zones.is_searching = (zones.is_searching || begins_search) && span.reason != Reason::Good;
+    zones.is_searching = (zones.is_searching || begins_search) && !is_good;
     match host {
         Some(reason) => zones.hosts.insert(host_name, reason as i32),
         None => zones.hosts.remove(&host_name),
@@ -51,6 +67,13 @@ pub(crate) fn learn(state: &mut State, span: &SlotSpan<'_>) -> bool {
         *stored = zone;
     }
     must_place
+}
+
+/// Whether an assignment from before an edit had the check's present host and port.
+fn had_same_target(state: &State, check: &CheckRecord, a: &AssignmentRecord) -> bool {
+    let stored = state.assignments.get(&number_key(a.id));
+    let spec = stored.and_then(|a| CheckSpec::decode(&a.spec[..]).ok());
+    record::is_same_target(check, &CheckRecord { spec, ..CheckRecord::default() })
 }
 
 /// What to remember of the prober's host.
@@ -120,7 +143,9 @@ pub(crate) fn as_counted<'a>(state: &State, span: SlotSpan<'a>) -> SlotSpan<'a> 
     }
     let Some(check) = state.checks.get(&a.check) else { return span };
     let zone = record::zone_of(state, &a.prober);
-    if span.reason.class() == Class::Bad && !record::counts(check, zone) {
+    // The record can be younger than the assignment, as after the return of a removed target.
+    let has_worked = state.assignments.get(&number_key(a.id)).is_some_and(|a| a.good > 0);
+    if span.reason.class() == Class::Bad && !has_worked && !record::counts(check, zone) {
         return SlotSpan { reason: Reason::NeverWorked, slower_than: 0, ..span };
     }
     let exceeded = a.thresholds_us.iter().take(span.slower_than as usize).next_back();

@@ -36,9 +36,9 @@ fn has_written_quorum(probe: &Resource, spec: &ProbeSpec) -> bool {
 
 /// Lets an edited check keep what it has learnt. Only a new host or port clears that.
 pub(crate) fn inherit(new: &mut CheckRecord, old: &CheckRecord) {
-    let [target, former] = [&*new, old].map(addresses::target_of);
-    let is_same_target = addresses::host_and_port(&target) == addresses::host_and_port(&former);
-    if is_same_target && let Some((own, known)) = new.zones.as_mut().zip(old.zones.as_ref()) {
+    if is_same_target(new, old)
+        && let Some((own, known)) = new.zones.as_mut().zip(old.zones.as_ref())
+    {
         own.all.clone_from(&known.all);
         own.hosts.clone_from(&known.hosts);
         own.is_searching = known.is_searching;
@@ -46,6 +46,11 @@ pub(crate) fn inherit(new: &mut CheckRecord, old: &CheckRecord) {
             own.hosts.retain(|_, reason| *reason == Reason::Good as i32);
         }
     }
+}
+
+pub(crate) fn is_same_target(one: &CheckRecord, other: &CheckRecord) -> bool {
+    let [one, other] = [one, other].map(addresses::target_of);
+    addresses::host_and_port(&one) == addresses::host_and_port(&other)
 }
 
 /// The zone of a known prober.
