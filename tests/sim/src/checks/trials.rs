@@ -96,10 +96,16 @@ fn describe(state: &State) -> String {
 
 /// A check must not count as blind while all probers work.
 pub(super) fn false_blindness(state: &State) -> Option<String> {
-    let all_work = state.probers.iter().all(|prober| prober.alive && !prober.sick);
+    // A prober that has just joined gets its checks in batches.
+    let all_work = state.passes.is_empty() && state.probers.iter().all(|p| p.alive && !p.sick);
     let is_placed = |check: &str| state.checks.get(check).is_none_or(|check| !check.unsettled);
     let blind = state.blind_checks.iter().find(|blind| all_work && is_placed(&blind.check))?;
-    Some(format!("{} counts as blind, although all probers work", blind.check))
+    let zones = state.checks.get(&blind.check).map(|check| &check.zones);
+    Some(format!(
+        "{} counts as blind, although all probers work: {zones:?}, {}",
+        blind.check,
+        describe(state)
+    ))
 }
 
 impl World {
