@@ -23,8 +23,10 @@ use crate::state::{Rule, State};
 /// Maximum number of checks that one command places: about 50 ms of work.
 const PLACED_PER_COMMAND: usize = 1_000;
 /// Maximum number of checks that one command examines to see whether they need different probers.
-/// Most of them keep their probers, which takes less work.
-const EXAMINED_PER_COMMAND: usize = 2_000;
+/// Each is compared with the whole fleet.
+const EXAMINED_PER_COMMAND: usize = 500;
+/// The same limit in the last release, which could skip most checks.
+const FORMER_EXAMINED_PER_COMMAND: usize = 2_000;
 /// If more probers join at once, each examined check counts as placed.
 const COMPARED_NEWCOMERS_MAX: usize = 16;
 /// If more than an eighth of the probers are new, every check is placed from scratch. Most checks
@@ -100,9 +102,11 @@ pub(crate) fn continue_rebalance(state: &mut State) {
     let many_newcomers = pass.newcomers.len() > COMPARED_NEWCOMERS_MAX
         || pass.newcomers.len() * bugs::batch_size(PLACE_ALL_SHARE) > fleet.ready();
     let all = pass.everything || many_newcomers;
+    let examined_max =
+        if state.follows(Rule::Zones) { EXAMINED_PER_COMMAND } else { FORMER_EXAMINED_PER_COMMAND };
     let (mut placements_left, mut examinations_left) = (
         bugs::batch_size(PLACED_PER_COMMAND).saturating_sub(state.current.placed_now),
-        bugs::batch_size(EXAMINED_PER_COMMAND),
+        bugs::batch_size(examined_max),
     );
     let mut to_place = Vec::new();
     let mut finished = true;
