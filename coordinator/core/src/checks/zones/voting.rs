@@ -44,7 +44,12 @@ pub(crate) fn update(state: &mut State, name: &str) {
             ZoneVote::Works => new.working_since_us = state.now(),
             ZoneVote::Fails => {
                 let voters = seat.iter().flat_map(|s| &s.voters).filter_map(|a| panel.voter(a));
-                let starts = voters.map(|voter| voter.failing_since_us).filter(|at| *at != 0);
+                // A vote outlasts its streak by a good run.
+                let down = voters.filter(|voter| voter.voice() == Verdict::Down);
+                let starts = down.map(|voter| match voter.failing_since_us {
+                    0 => voter.last_bad_at_us,
+                    since_us => since_us,
+                });
                 new.failing_since_us = starts.max().unwrap_or(state.now());
             }
         }
