@@ -78,7 +78,8 @@ pub fn fleet(site: &Site, fleet: &Fleet) -> String {
         (PROBERS.section("Not healthy", &troubled, row))
         @if !zones.is_empty() {
             section {
-                div.hh { h2 { "Probers by zone" } a href="/zones" { "Checks by zone" } }
+                h2 { "Probers by zone" }
+                p.note { a href="/zones" { "Checks by zone" } " shows what each zone sees." }
                 @for (zone, probers) in zones.iter().take(LISTED_MAX) {
                     details.zone open[found.len() <= UNFOLDED_MAX || zones.len() == 1] {
                         (zone_summary(zone, probers))
