@@ -45,7 +45,7 @@ pub fn incident(site: &Site, view: &Incident) -> String {
                 @if view.is_over() { section hidden {} } @else { (advice(view)) }
                 (why(site, view))
                 (recording(site, view))
-                (timeline(view, &note_form(&site.may, &view.whole), now))
+                (timeline(site, view, &note_form(&site.may, &view.whole)))
             }
             div {
                 @if view.probe.is_some() { (for_whom(site, view)) } @else { section hidden {} }

@@ -5,7 +5,8 @@ use maud::{Markup, html};
 use probity_api::{IncidentEvent, IncidentEventKind};
 
 use super::view::Incident;
-use crate::times::{Now, clock};
+use crate::shell::Site;
+use crate::times::clock;
 use crate::words::{capitalized, text};
 
 /// The timeline includes the changes of this many seconds before the incident.
@@ -20,10 +21,13 @@ fn sentence(event: &IncidentEvent) -> String {
     }
 }
 
-/// Draws the timeline, newest entry first.
-pub(super) fn timeline(view: &Incident, form: &Markup, now: Now<'_>) -> Markup {
+/// Draws the timeline, newest entry first. The pages of one host leave out the fleet.
+pub(super) fn timeline(site: &Site, view: &Incident, form: &Markup) -> Markup {
+    let now = site.now();
     let incident = &view.whole.status;
-    let mut all: Vec<_> = incident.timeline.iter().rev().map(|e| (e.at, sentence(e))).collect();
+    let entries = incident.timeline.iter().rev();
+    let entries = entries.filter(|e| !site.is_one_host || e.kind != IncidentEventKind::Prober);
+    let mut all: Vec<_> = entries.map(|e| (e.at, sentence(e))).collect();
     let changes = view.around.events.iter().filter(|event| {
         event.kind.is_change()
             && event.from.as_second() > view.began().as_second() - BEFORE_S
