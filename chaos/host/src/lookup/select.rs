@@ -187,7 +187,10 @@ mod tests {
         // The program gets a unique name, because other tests also start `sleep`.
         let directory = tempfile::tempdir().expect("a directory");
         let program = directory.path().join("nap-for-a-test");
-        std::fs::copy("/bin/sleep", &program).expect("sleep exists");
+        // Another process copies it. A child of this one could inherit the open file, and Linux
+        // does not run a program that is open for writing.
+        let copy = std::process::Command::new("cp").arg("/bin/sleep").arg(&program).status();
+        assert!(copy.expect("cp runs").success());
         let start = || std::process::Command::new(&program).arg("60").spawn().expect("it runs");
         let mut children = [start(), start()];
         let ids = children.each_ref().map(|child| child.id() as i32);
