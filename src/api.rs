@@ -53,8 +53,8 @@ impl Api {
         // An address that can never work is a usage error. Unusable TLS files are reported later,
         // by the first call to a coordinator.
         for server in &settings.server {
-            if let Err(e @ (AddressError::Invalid(_) | AddressError::PlainText(_))) =
-                channel(server, tls.as_ref())
+            if let Err(e) = channel(server, tls.as_ref())
+                && !matches!(e, AddressError::Tls(_))
             {
                 return Err(Fail::of(exit::MISUSE, &e));
             }

@@ -91,8 +91,8 @@ pub(crate) struct Cli {
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Global options")]
 pub(crate) struct Global {
-    /// gRPC addresses of coordinators, host:port, separated by commas [default: from the context,
-    /// or 127.0.0.1:7601]
+    /// gRPC addresses of coordinators, host:port, separated by commas, or the web address [default:
+    /// from the context, or 127.0.0.1:7601]
     #[arg(long, global = true, env = "PROBITY_SERVER", value_name = "ADDR", value_delimiter = ',')]
     pub(crate) server: Vec<String>,
     /// Directory with ca.crt, tls.crt and tls.key, as `probity ca init` writes them; without it

@@ -33,7 +33,7 @@ use crate::proxy::{Proxy, ProxyAddress};
 use crate::toxiproxy::{Api, Registry, Settings};
 pub use announcement::Announcement;
 use interface::Order;
-pub use interface::{EngineConfig, FaultEvent, FaultOrder};
+pub use interface::{ControlPath, EngineConfig, FaultEvent, FaultOrder};
 use task::Task;
 
 /// How long a starting engine waits for the injector to undo a fault of the previous prober

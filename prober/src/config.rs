@@ -12,13 +12,16 @@ use probity_proto::commands::{ALLOWED_MAX, AllowedCommand};
 use probity_proto::docs::FieldRow;
 use probity_proto::names;
 use probity_rpc::config::{
-    ConfigValue, HostPort, ListenAddress, SecretRef, Size, Time, TlsDir, file_docs,
+    ConfigValue, CoordinatorAddress, HostPort, ListenAddress, SecretRef, Size, Time, TlsDir,
+    file_docs,
 };
 use probity_rpc::config_object;
 use probity_rpc::tls::{TlsFiles, is_loopback};
+use probity_rpc::tunnel::first_hops;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 
+use crate::known_members::KnownMembers;
 use crate::policy::AddressPolicy;
 use crate::scrape_token::ScrapeToken;
 use crate::selfcheck::SelfCheckConfig;
@@ -107,9 +110,9 @@ config_object! {
         /// Name of the prober, unique in the cluster. With TLS, it must equal the common name in
         /// the prober's certificate.
         name: Option<String> => "the host's name",
-        /// gRPC addresses of the coordinators.
-        /// The prober uses one, and changes to another if it fails.
-        coordinators: Vec<HostPort>,
+        /// gRPC addresses of coordinators, or the web address of the cluster.
+        /// The prober learns of the other members, and changes to another if one fails.
+        coordinators: Vec<CoordinatorAddress>,
         /// Labels of this prober, for example `{zone: a, role: edge}`. Probes select probers by
         /// label in `placement`, and game days do so in `targets`.
         labels: BTreeMap<String, String> = "{}",
@@ -319,7 +322,13 @@ impl ProberConfig {
             Some(format!("{}:{}", url.host()?, url.port_u16().unwrap_or(usual_port)))
         };
         let collectors = ["", "TRACES_", "METRICS_"].into_iter().filter_map(collector);
-        self.coordinators.iter().cloned().chain(collectors).collect()
+        let hops = self.coordinators.iter().flat_map(|address| first_hops(address, &variable));
+        hops.chain(collectors).collect()
+    }
+
+    /// The configured coordinators, and the members that the prober has learnt of.
+    pub fn known_members(&self) -> KnownMembers {
+        KnownMembers::new(&self.coordinators, &self.data_dir)
     }
 
     /// Returns the token with which a metrics scraper can authenticate to the prober's HTTP server.

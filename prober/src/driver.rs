@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::BoxFuture;
-use probity_chaos::{Engine, EngineConfig, FaultEvent};
+use probity_chaos::{ControlPath, Engine, EngineConfig, FaultEvent};
 use probity_os::Alarm;
 use probity_proto::reason::Class;
 use probity_proto::v1::prober_message::Message as ToCoordinator;
@@ -228,6 +228,8 @@ struct Services {
 impl Services {
     async fn start(self) -> Result<(Arc<ProbeContext>, Engine, mpsc::Receiver<FaultEvent>), Error> {
         let Services { config, health, doubt, events, checks, stop } = self;
+        let configured = config.control_path(|name| std::env::var(name).ok());
+        let members = config.known_members();
         let engine_config = EngineConfig {
             journal_dir: config.data_dir.clone(),
             proxies: config.proxies.clone(),
@@ -235,7 +237,7 @@ impl Services {
             commands: config.faults_commands.clone(),
             secrets_dir: config.secrets_dir.clone(),
             injector: config.injector.clone(),
-            control_path: config.control_path(|name| std::env::var(name).ok()),
+            control_path: ControlPath::new(move || [configured.clone(), members.spared()].concat()),
             toxic_age_max: config.toxiproxy.map_or(Duration::ZERO, |toxiproxy| toxiproxy.age_max),
         };
         let (engine, fault_events) = Engine::open(engine_config).await?;
@@ -262,7 +264,7 @@ impl Services {
         }
         tokio::spawn(stream::run(
             config.name.clone(),
-            config.coordinators.clone(),
+            config.known_members(),
             config.tls.clone(),
             events,
             stop.clone(),

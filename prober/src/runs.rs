@@ -77,7 +77,7 @@ pub(crate) fn context_config(config: &ProberConfig) -> ContextConfig {
         secrets_need_allow: config.secrets_need_allow,
         coordinators: Some(crate::team_secrets::Coordinators {
             prober: config.name.clone(),
-            addresses: config.coordinators.clone(),
+            members: config.known_members(),
             tls: config.tls.clone(),
         }),
         own_secrets: config.http_token.iter().cloned().collect(),

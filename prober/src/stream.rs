@@ -4,15 +4,20 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use probity_proto::v1::{CoordinatorMessage, ProberMessage, coordinator_message};
+use probity_proto::v1::coordinator_message::Message;
+use probity_proto::v1::{CoordinatorMessage, ProberMessage};
 use probity_rpc::MESSAGE_BYTES_MAX;
 use probity_rpc::client::{cause, channel};
 use probity_rpc::tls::TlsFiles;
+use probity_rpc::tunnel::to_member;
 use probity_rpc::v1::fleet_client::FleetClient;
 use rand::Rng;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
+
+use crate::address_order::AddressOrder;
+use crate::known_members::KnownMembers;
 
 /// How many messages can be queued for sending. The driver keeps the ones that do not fit.
 const OUTGOING_MAX: usize = 64;
@@ -76,26 +81,23 @@ pub(crate) enum StreamEvent {
 /// to `events`. Reconnects whenever the stream ends. Returns when `stop` is cancelled.
 pub(crate) async fn run(
     prober: String,
-    addresses: Vec<String>,
+    known: KnownMembers,
     tls: Option<TlsFiles>,
     events: mpsc::Sender<StreamEvent>,
     stop: CancellationToken,
 ) {
     let mut rejections = RejectionLog::new(prober);
-    let mut turn = 0;
+    let mut order = AddressOrder::new(known, tls.clone());
     let mut hint: Option<String> = None;
     let mut failures = 0u32;
     loop {
-        let address = hint.take().unwrap_or_else(|| {
-            turn += 1;
-            addresses[(turn - 1) % addresses.len()].clone()
-        });
+        let address = hint.take().unwrap_or_else(|| order.next());
         let leave = CancellationToken::new();
         let end = tokio::select! {
             () = stop.cancelled() => return,
-            end = run_once(&address, tls.as_ref(), &events, &leave) => end,
+            end = run_once(&address, tls.as_ref(), &events, &leave, &mut order) => end,
             () = leave.cancelled() => {
-                turn += usize::from(addresses[turn % addresses.len()] == address);
+                order.avoid(&address);
                 End::Gone("it acknowledges nothing".to_owned(), false)
             }
         };
@@ -109,7 +111,7 @@ pub(crate) async fn run(
                         "it is not the leader and does not know of one: the cluster has no quorum",
                     );
                 }
-                hint = leader;
+                hint = leader.map(|leader| to_member(&address, &leader));
             }
             End::Gone(reason, served) => {
                 failures = if served { 0 } else { failures.saturating_add(1) };
@@ -153,6 +155,7 @@ async fn run_once(
     tls: Option<&TlsFiles>,
     events: &mpsc::Sender<StreamEvent>,
     leave: &CancellationToken,
+    order: &mut AddressOrder,
 ) -> End {
     let channel = match channel(address, tls) {
         Ok(channel) => channel,
@@ -187,13 +190,17 @@ async fn run_once(
             }
         };
         match message {
-            Ok(Some(CoordinatorMessage {
-                message: Some(coordinator_message::Message::NotLeader(not)),
-            })) => {
+            Ok(Some(CoordinatorMessage { message: Some(Message::NotLeader(not)) })) => {
                 let _ = events
                     .send(StreamEvent::Disconnected(format!("{address}: it is not the leader")))
                     .await;
                 return End::NotLeader(Some(not.leader_address).filter(|a| !a.is_empty()), served);
+            }
+            Ok(Some(CoordinatorMessage { message: Some(Message::Members(members)) })) => {
+                order.learn(members, address);
+            }
+            Ok(Some(CoordinatorMessage { message: Some(Message::AskToVouch(asked)) })) => {
+                crate::vouch::call(&asked, address, tls);
             }
             Ok(Some(message)) => {
                 served = true;

@@ -10,6 +10,8 @@ use probity_rpc::v1::ReadSecretRequest;
 use probity_rpc::v1::peer_client::PeerClient;
 use tonic::Code;
 
+use crate::known_members::KnownMembers;
+
 /// Longer than a coordinator waits for the API server.
 const CALL_TIMEOUT: Duration = Duration::from_secs(8);
 
@@ -17,7 +19,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(8);
 #[derive(Debug, Clone)]
 pub struct Coordinators {
     pub(crate) prober: String,
-    pub(crate) addresses: Vec<String>,
+    pub(crate) members: KnownMembers,
     pub(crate) tls: Option<TlsFiles>,
 }
 
@@ -33,7 +35,7 @@ impl Source for Coordinators {
             name: name.to_owned(),
         };
         let mut calls = tokio::task::JoinSet::new();
-        for address in &self.addresses {
+        for address in &self.members.all() {
             let Ok(channel) = channel(address, self.tls.as_ref()) else { continue };
             let request = request.clone();
             let call = async move { PeerClient::new(channel).read_secret(request).await };

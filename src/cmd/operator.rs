@@ -42,7 +42,12 @@ pub(super) async fn run(args: OperatorArgs, global: &Global) -> Outcome {
         let enrol = super::service_account::keep_enrolled(&settings.server, dir, files, &stop);
         enrol_or_report(&config, enrol).await?;
     }
-    server::keep_renewed(settings.server, tls.filter(TlsFiles::has_own).as_ref(), false, &stop);
+    server::keep_renewed(
+        move || settings.server.clone(),
+        tls.filter(TlsFiles::has_own).as_ref(),
+        false,
+        &stop,
+    );
     probity_kubernetes::run(&config, coordinators, &stop).await.map_err(Fail::misuse)?;
     Ok(std::process::ExitCode::SUCCESS)
 }

@@ -112,8 +112,8 @@ pub(super) async fn coordinator(args: ServerArgs) -> Outcome {
     complete_renewal(config.tls.as_ref())?;
     let stop = stop_on_signal();
     let members = config.initial_members.values().filter(|a| **a != config.advertise).cloned();
-    let addresses = std::iter::once(config.advertise.clone()).chain(members).collect();
-    keep_renewed(addresses, config.tls.as_ref(), false, &stop);
+    let addresses: Vec<_> = std::iter::once(config.advertise.clone()).chain(members).collect();
+    keep_renewed(move || addresses.clone(), config.tls.as_ref(), false, &stop);
     let running =
         probity_coordinator::start(config, stop).await.map_err(|e| Fail::of(exit::NO, &e))?;
     tracing::info!(
@@ -163,7 +163,7 @@ pub(super) fn complete_renewal(tls: Option<&TlsFiles>) -> Result<(), Fail> {
 /// Renews the certificate of a server for as long as the server runs. If the certificate comes from
 /// another authority, the cluster cannot renew it, and the log says so once.
 pub(super) fn keep_renewed(
-    addresses: Vec<String>,
+    addresses: impl Fn() -> Vec<String> + Send + 'static,
     tls: Option<&TlsFiles>,
     at_once: bool,
     stop: &CancellationToken,
@@ -296,7 +296,8 @@ pub(super) async fn prober(args: ProberArgs) -> Outcome {
              the coordinators' issuer.crt with `probity ca sign`)"
         );
     }
-    keep_renewed(config.coordinators.clone(), config.tls.as_ref(), at_once, &stop);
+    let members = config.known_members();
+    keep_renewed(move || members.all(), config.tls.as_ref(), at_once, &stop);
     probity_prober::run(config, stop).await.map_err(|e| Fail::of(exit::NO, &e))?;
     tracing::info!(prober = name, "prober stopped");
     Ok(ExitCode::SUCCESS)

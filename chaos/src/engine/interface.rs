@@ -1,6 +1,8 @@
 //! The types that a prober exchanges with its fault engine: configuration, orders and events.
 
+use std::fmt;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use probity_proto::commands::AllowedCommand;
@@ -30,7 +32,34 @@ pub struct EngineConfig {
     /// faults.
     pub injector: PathBuf,
     /// HOST:PORT of the coordinators and collectors that no fault may cut off (rule R8).
-    pub control_path: Vec<String>,
+    pub control_path: ControlPath,
+}
+
+/// Lists the peers of a prober when a fault starts, because members come and go.
+#[derive(Clone)]
+pub struct ControlPath(Arc<dyn Fn() -> Vec<String> + Send + Sync>);
+
+impl ControlPath {
+    /// `list` returns HOST:PORT of each peer.
+    pub fn new(list: impl Fn() -> Vec<String> + Send + Sync + 'static) -> ControlPath {
+        ControlPath(Arc::new(list))
+    }
+
+    pub(crate) fn peers(&self) -> Vec<String> {
+        self.0()
+    }
+}
+
+impl Default for ControlPath {
+    fn default() -> ControlPath {
+        ControlPath::new(Vec::new)
+    }
+}
+
+impl fmt::Debug for ControlPath {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.peers().fmt(f)
+    }
 }
 
 /// An order to inject a fault.

@@ -291,7 +291,7 @@ impl Task {
             parameters: spec.params.clone(),
             length_us: us(active.order.not_after),
             undo: spec.undo(),
-            coordinators: self.config.control_path.clone(),
+            coordinators: self.config.control_path.peers(),
             label: id.to_owned(),
             ..Wish::default()
         };

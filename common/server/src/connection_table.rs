@@ -9,7 +9,7 @@
 //! The table does not use sockets or clocks: [`crate::connections`] does.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -63,19 +63,22 @@ pub enum Owner {
     Bearer(String),
     /// The holder of a client certificate.
     Certified(Arc<Certified>),
+    /// One of the two sockets of a tunnel. Only the gRPC port at its end knows the client.
+    Tunnel,
 }
 
 impl Owner {
     fn certified(&self) -> Option<&Certified> {
         match self {
             Owner::Certified(certified) => Some(certified),
-            Owner::Anybody | Owner::Bearer(_) => None,
+            Owner::Anybody | Owner::Bearer(_) | Owner::Tunnel => None,
         }
     }
 
     fn kind(&self) -> Kind {
         match self {
             Owner::Anybody => Kind::Anybody,
+            Owner::Tunnel => Kind::Tunnel,
             Owner::Bearer(name) => Kind::Name(name.clone()),
             Owner::Certified(certified)
                 if certified.grants.iter().any(|g| g.role == Role::Coordinator) =>
@@ -95,6 +98,7 @@ enum Kind {
     Anybody,
     Name(String),
     Member,
+    Tunnel,
 }
 
 #[derive(Debug)]
@@ -189,6 +193,7 @@ impl Table {
             Kind::Member => members < self.shares.members,
             Kind::Name(_) => others_fit && count(kind) < self.shares.each_name,
             Kind::Anybody => others_fit,
+            Kind::Tunnel => others_fit && count(kind) < self.shares.known / 2,
         }
     }
 
@@ -209,6 +214,14 @@ impl Table {
             self.known.insert(id, Known { owner, silent_since: Some(idle_since), close });
         }
         true
+    }
+
+    /// Counts an outsider under one address that all tunnels share. Otherwise a flood of them would
+    /// compete with the handshakes of the member that passes them on.
+    pub(crate) fn on_tunnelled(&mut self, id: u64) {
+        if let Some(outsider) = self.outsiders.get_mut(&id) {
+            outsider.host = Ipv4Addr::UNSPECIFIED.into();
+        }
     }
 
     pub(crate) fn on_request(&mut self, id: u64, now: Instant) {
@@ -407,5 +420,23 @@ mod tests {
         assert_eq!((table.len(), table.closing), (5, 1));
         table.remove(0);
         assert_eq!((table.len(), table.closing), (4, 0));
+    }
+
+    #[test]
+    fn tunnels_leave_room_for_direct_clients_and_members() {
+        let limits = ConnectionLimits { outsiders: 4, known: 8, each_name: 8, members: 1 };
+        let mut table = Table::new(limits);
+        let member = IpAddr::from([10, 0, 0, 2]);
+        let now = Instant::now();
+        let (own, closed, _) = table.add(member, now).expect("room");
+        let mut tunnels = 0;
+        for _ in 0..20 {
+            let (id, ..) = table.add(member, now).expect("an older tunnel makes room");
+            table.on_tunnelled(id);
+            tunnels += usize::from(table.make_known(id, Owner::Tunnel));
+        }
+        assert_eq!(tunnels, 4);
+        assert!(!closed.is_cancelled());
+        assert!(table.make_known(own, Owner::Bearer("anna".to_owned())));
     }
 }

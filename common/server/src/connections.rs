@@ -152,6 +152,10 @@ pub(crate) struct Usage {
 }
 
 impl Usage {
+    pub(crate) fn on_tunnelled(&self) {
+        self.connections.table().on_tunnelled(self.id);
+    }
+
     pub(crate) fn on_request(&self) {
         if !self.settled.load(Ordering::Relaxed) {
             self.connections.table().on_request(self.id, Instant::now());

@@ -19,4 +19,7 @@ pub mod metrics;
 pub mod panics;
 pub mod preflight;
 pub mod private_dir;
+mod server_tls;
+pub mod tunnel;
+mod tunnel_preface;
 pub mod web;

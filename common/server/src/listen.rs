@@ -7,14 +7,15 @@
 //! response.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use probity_rpc::tls::{Certified, Stamp, TlsError, TlsFiles};
+use probity_rpc::access::Role;
+use probity_rpc::tls::Certified;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -25,7 +26,8 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 use crate::coalescing_stream::CoalescingStream;
 use crate::connections::{Connections, Owner, Place, Usage};
-use crate::handshakes;
+pub use crate::server_tls::{ServerTls, TlsSource};
+use crate::{handshakes, tunnel_preface};
 
 /// How long a client can take to send its first byte. In a TLS handshake, the client speaks first.
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -47,6 +49,9 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 pub struct Link {
     /// The address of the client.
     pub address: SocketAddr,
+    /// For a tunnel, whose `address` is a member's: the address that the client is said to have.
+    /// It is not proved, so it may only be shown.
+    pub tunnelled_from: Option<IpAddr>,
     /// The identity in the client's certificate.
     pub certified: Option<Arc<Certified>>,
     /// Reports the connection's activity to the server, which closes idle connections. `None` if
@@ -59,7 +64,7 @@ impl Link {
     /// Creates a `Link` for a client whose request was forwarded by another coordinator. The
     /// arguments describe the original client, not the forwarding coordinator.
     pub fn forwarded(address: SocketAddr, certified: Option<Arc<Certified>>) -> Link {
-        Link { address, certified, usage: None }
+        Link { address, tunnelled_from: None, certified, usage: None }
     }
 
     /// Returns a token that closes the client's connection when cancelled. Returns `None` if the
@@ -91,64 +96,6 @@ impl Link {
         if let Some(usage) = &self.usage {
             usage.on_admitted(owner);
         }
-    }
-}
-
-/// The TLS configuration of a server.
-#[derive(Debug)]
-pub struct ServerTls(Arc<dyn TlsSource>);
-
-/// Where a server gets its TLS configuration from.
-pub trait TlsSource: std::fmt::Debug + Send + Sync {
-    /// The configuration for the next handshake.
-    fn current(&self) -> Arc<rustls::ServerConfig>;
-}
-
-/// The TLS files of a cluster's member. They are read again if they change.
-#[derive(Debug)]
-struct MemberTls {
-    files: TlsFiles,
-    protocols: &'static [&'static str],
-    loaded: Mutex<(Stamp, Arc<rustls::ServerConfig>)>,
-}
-
-impl ServerTls {
-    /// Reads the TLS files. `protocols` are offered by ALPN.
-    pub fn load(
-        files: TlsFiles,
-        protocols: &'static [&'static str],
-    ) -> Result<ServerTls, TlsError> {
-        let stamp = files.stamp();
-        let config = Arc::new(files.server(protocols)?);
-        Ok(ServerTls(Arc::new(MemberTls { files, protocols, loaded: Mutex::new((stamp, config)) })))
-    }
-
-    /// For a server whose certificate does not come from the cluster.
-    pub fn from_source(source: Arc<dyn TlsSource>) -> ServerTls {
-        ServerTls(source)
-    }
-}
-
-impl TlsSource for MemberTls {
-    /// Returns the TLS configuration, and reloads it if the files have changed. If the new files
-    /// are not usable, logs one warning and keeps the last usable configuration.
-    fn current(&self) -> Arc<rustls::ServerConfig> {
-        let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
-        let stamp = self.files.stamp();
-        if stamp != loaded.0 {
-            loaded.0 = stamp;
-            match self.files.server(self.protocols) {
-                Ok(config) => {
-                    tracing::info!(dir = %self.files.dir.display(), "loaded the changed TLS files");
-                    loaded.1 = Arc::new(config);
-                }
-                Err(e) => {
-                    tracing::warn!(error = %e, "cannot use the changed TLS files; keeping the old \
-                        ones")
-                }
-            }
-        }
-        loaded.1.clone()
     }
 }
 
@@ -358,12 +305,14 @@ impl Acceptor {
     async fn admit(self: Arc<Self>, stream: TcpStream, address: SocketAddr, place: Place) {
         let _ = stream.set_nodelay(true);
         let close = place.0.close.clone();
+        let mut link =
+            Link { address, tunnelled_from: None, certified: None, usage: Some(place.0.clone()) };
         let Some(tls) = &self.tls else {
-            return self.enter(Stream::Plain(stream), address, None, place).await;
+            return self.enter(Stream::Plain(stream), link, place).await;
         };
         let done = tokio::select! {
             () = close.cancelled() => return,
-            done = handshake(tls, stream) => done,
+            done = handshake(tls, stream, &mut link) => done,
         };
         let stream = match done {
             Ok(stream) => stream,
@@ -380,24 +329,24 @@ impl Acceptor {
             .peer_certificates()
             .and_then(|chain| Certified::of_chain(chain).ok())
             .map(Arc::new);
+        let mut grants = certified.iter().flat_map(|certified| &certified.grants);
+        if link.tunnelled_from.is_some() && grants.any(|grant| grant.role == Role::Coordinator) {
+            tracing::warn!(%address, "rejected a coordinator in a tunnel: Raft needs gRPC's port");
+            return;
+        }
         if let Some(certified) = &certified
             && !place.0.make_known(Owner::Certified(certified.clone()))
         {
             return;
         }
-        self.enter(Stream::Tls(Box::new(stream)), address, certified, place).await;
+        link.certified = certified;
+        self.enter(Stream::Tls(Box::new(stream)), link, place).await;
     }
 
-    async fn enter(
-        &self,
-        stream: Stream,
-        address: SocketAddr,
-        certified: Option<Arc<Certified>>,
-        place: Place,
-    ) {
+    async fn enter(&self, stream: Stream, link: Link, place: Place) {
         let conn = Conn {
             stream: CoalescingStream::new(Socket { stream, stalled: None }),
-            link: Link { address, certified, usage: Some(place.0.clone()) },
+            link,
             closed: Box::pin(place.0.close.clone().cancelled_owned()),
             place,
         };
@@ -407,9 +356,18 @@ impl Acceptor {
 }
 
 /// Performs a handshake. There is a time limit for the first byte, and one for the whole handshake.
-async fn handshake(tls: &ServerTls, mut stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+async fn handshake(
+    tls: &ServerTls,
+    mut stream: TcpStream,
+    link: &mut Link,
+) -> io::Result<TlsStream<TcpStream>> {
     let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
     tokio::time::timeout(FIRST_BYTE_TIMEOUT, handshakes::wait_for_hello(&mut stream)).await??;
+    link.tunnelled_from =
+        tokio::time::timeout_at(deadline, tunnel_preface::read(&mut stream)).await??;
+    if link.tunnelled_from.is_some() {
+        link.usage.iter().for_each(Usage::on_tunnelled);
+    }
     tokio::time::timeout_at(deadline, TlsAcceptor::from(tls.0.current()).accept(stream)).await?
 }
 

@@ -83,7 +83,7 @@ async fn serve_until(mut conns: mpsc::Receiver<Conn>, router: Router, stop: Canc
             request.extensions_mut().insert(link.clone());
             router.clone().call(request)
         });
-        let serving = builder.serve_connection(TokioIo::new(conn), service);
+        let serving = builder.serve_connection(TokioIo::new(conn), service).with_upgrades();
         let stop = stop.clone();
         tasks.spawn(async move {
             tokio::pin!(serving);

@@ -3,6 +3,7 @@
 //! are committed.
 
 mod hellos;
+mod member_addresses;
 mod spool_turns;
 
 use std::collections::BTreeSet;
@@ -224,6 +225,7 @@ impl FleetService {
             end = self.listen(&mut incoming, tx, &prober, rows_tx) => end,
             end = self.commit_rows(rows_rx, tx, &prober, &spool_id) => end,
             end = self.tell_desired(tx, &prober, follows) => end,
+            end = member_addresses::tell(&self.node, tx) => end,
         }
     }
 

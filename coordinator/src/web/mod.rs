@@ -6,6 +6,7 @@
 //! - [`resources`] applies and deletes resources.
 //! - [`webhooks`] handles calls from receivers, which have their own credentials.
 //! - [`push`] handles the reports of jobs, which have their own tokens.
+//! - [`tunnel`] passes connections to a gRPC port, which checks their credentials.
 //!
 //! If TLS files are configured, the server uses the certificate that `http_tls` chooses, and
 //! requires a credential. It accepts three kinds: client certificates, Probity tokens and OpenID
@@ -42,6 +43,7 @@ mod resources;
 mod shared;
 mod sub_path;
 mod surveys;
+mod tunnel;
 mod viewers;
 pub(crate) mod webhooks;
 
@@ -122,6 +124,7 @@ pub(crate) fn router(
         // and whether it is ready.
         .route("/healthz", get(readiness::health))
         .route("/readyz", get(readiness::answer))
+        .route(probity_rpc::tunnel::PATH, get(tunnel::open))
         .merge(assets::router())
         .layer(RequestBodyLimitLayer::new(BODY_BYTES_MAX))
         .merge(login::router())

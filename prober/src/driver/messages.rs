@@ -98,16 +98,16 @@ impl Driver {
                 self.runs.set_ahead(reply.ahead_us);
                 self.session.on_heartbeat(&reply, now);
             }
-            FromCoordinator::AskToVouch(asked) => {
-                crate::vouch::call(&asked, self.config.tls.as_ref())
-            }
             FromCoordinator::Trial(order) => {
                 if let Some(outgoing) = &self.outgoing {
                     self.trials.start(order, self.now(), outgoing.downgrade());
                 }
             }
             FromCoordinator::FaultAck(ack) => self.session.faults.on_ack(&ack),
-            FromCoordinator::NotLeader(_) => {}
+            // The stream handles these itself.
+            FromCoordinator::NotLeader(_)
+            | FromCoordinator::AskToVouch(_)
+            | FromCoordinator::Members(_) => {}
         }
     }
 }

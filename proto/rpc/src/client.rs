@@ -8,21 +8,25 @@ use base64::engine::general_purpose::{GeneralPurpose, NO_PAD};
 use tonic::Status;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::service::interceptor::InterceptedService;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::{Channel, Endpoint, Uri};
 
 use crate::MESSAGE_BYTES_MAX;
 use crate::attempts::Attempts;
-use crate::connect::{self, Trust};
+use crate::connect::{self, Route, Trust};
 use crate::refusal::{LEADER_KEY, Refusal};
 pub use crate::status::{cause, connection_broke, is_certificate_error};
 use crate::tls::{TlsError, TlsFiles, is_loopback};
+use crate::tunnel::{WebAddress, to_member};
 use crate::v1::operator_client::OperatorClient;
 
 /// Why an address cannot be dialled.
 #[derive(Debug, thiserror::Error)]
 pub enum AddressError {
-    /// The address is not host:port.
-    #[error("invalid address {0:?}: expected host:port, for example 127.0.0.1:7601")]
+    /// The address is neither host:port nor a web address.
+    #[error(
+        "invalid address {0:?}: expected host:port, for example 127.0.0.1:7601, or a web \
+         address"
+    )]
     Invalid(String),
     /// The address is not a loopback address, so it requires TLS, but no TLS files are configured.
     #[error(
@@ -30,6 +34,12 @@ pub enum AddressError {
          loopback only"
     )]
     PlainText(String),
+    /// A tunnel always has TLS inside, but no TLS files are configured.
+    #[error(
+        "the web address {0} needs --tls-dir, with at least the cluster's ca.crt (`probity ca \
+         enrol` writes it)"
+    )]
+    TunnelWithoutTls(String),
     /// The TLS files cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
@@ -57,41 +67,62 @@ pub fn request_id() -> String {
     SORTABLE_BASE64.encode(id)
 }
 
-/// A channel to `address` (host:port). It connects at the first call, and again after the
-/// connection broke. Each new connection reads the TLS files, so it uses renewed certificates.
+/// A channel to `address`, which is host:port or a web address. It connects at the first call, and
+/// again after the connection broke. Each new connection reads the TLS files, so it uses renewed
+/// certificates.
 pub fn channel(address: &str, tls: Option<&TlsFiles>) -> Result<Channel, AddressError> {
-    let trust = match tls {
-        Some(files) => {
-            // Unusable files are an error before anything is dialled.
-            files.client()?;
-            Trust::Files(files.clone())
-        }
-        None => Trust::Loopback,
-    };
-    channel_with(address, trust)
+    if let Some(files) = tls {
+        // Unusable files are an error before anything is dialled.
+        files.client()?;
+    }
+    channel_with(address, trust_of(tls))
+}
+
+/// Whether a coordinator at `address` accepts a connection now.
+pub async fn is_reachable(address: &str, tls: Option<&TlsFiles>) -> bool {
+    let trust = trust_of(tls);
+    let Ok(route) = route_of(address, &trust) else { return false };
+    matches!(tokio::time::timeout(route.timeout(), connect::dial(route, trust)).await, Ok(Ok(_)))
+}
+
+fn trust_of(tls: Option<&TlsFiles>) -> Trust {
+    tls.cloned().map_or(Trust::Loopback, Trust::Files)
 }
 
 fn host_and_port(address: &str) -> &str {
     address.strip_prefix("http://").or_else(|| address.strip_prefix("https://")).unwrap_or(address)
 }
 
+fn route_of(address: &str, trust: &Trust) -> Result<Route, AddressError> {
+    let is_plain = matches!(trust, Trust::Loopback);
+    let direct = match WebAddress::parse(address) {
+        Some(web) if !is_plain => return Ok(Route::Web(web)),
+        Some(web) => {
+            web.as_direct().ok_or_else(|| AddressError::TunnelWithoutTls(address.to_owned()))?
+        }
+        None => address.to_owned(),
+    };
+    if !format!("http://{direct}").parse::<Uri>().is_ok_and(|uri| uri.port().is_some()) {
+        return Err(AddressError::Invalid(direct));
+    }
+    if is_plain && !is_loopback(&direct) {
+        return Err(AddressError::PlainText(direct));
+    }
+    Ok(Route::Direct(direct))
+}
+
 /// Like [`channel`], but `trust` says how to verify the coordinator's identity.
 pub(crate) fn channel_with(address: &str, trust: Trust) -> Result<Channel, AddressError> {
-    let address = host_and_port(address);
+    let route = route_of(address, &trust)?;
     // The scheme only completes the URI. The connector adds TLS.
-    let endpoint = Endpoint::from_shared(format!("http://{address}"))
-        .ok()
-        .filter(|e| e.uri().port_u16().is_some() && e.uri().host().is_some())
-        .ok_or_else(|| AddressError::Invalid(address.to_owned()))?
-        .connect_timeout(Duration::from_secs(2))
+    let endpoint = Endpoint::from_shared(format!("http://{}", route.server()))
+        .map_err(|_| AddressError::Invalid(address.to_owned()))?
+        .connect_timeout(route.timeout())
         // Detects a peer that vanished within 3 s.
         .http2_keep_alive_interval(Duration::from_secs(1))
         .keep_alive_timeout(Duration::from_secs(2))
         .keep_alive_while_idle(true);
-    if matches!(trust, Trust::Loopback) && !is_loopback(address) {
-        return Err(AddressError::PlainText(address.to_owned()));
-    }
-    Ok(endpoint.connect_with_connector_lazy(connect::connector(address.to_owned(), trust)))
+    Ok(endpoint.connect_with_connector_lazy(connect::connector(route, trust)))
 }
 
 /// A client for the gRPC API that operators use. It knows several coordinators, and finds the
@@ -258,7 +289,10 @@ impl Operator {
                 return Err(attempts.final_error());
             }
             match refusal {
-                Some(Refusal::NotLeader(Some(leader))) if leader != address && !late => {
+                Some(Refusal::NotLeader(Some(leader)))
+                    if to_member(&address, &leader) != address && !late =>
+                {
+                    let leader = to_member(&address, &leader);
                     let via =
                         self.dial(&leader).map_err(|e| Status::invalid_argument(describe(&e)))?;
                     self.current = Some((leader, via));

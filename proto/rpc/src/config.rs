@@ -265,15 +265,27 @@ text_types! {
             )),
         }
     };
+    /// The gRPC address of a coordinator, or the web address of its cluster.
+    CoordinatorAddress(String): "host:port or URL", |text| {
+        if is_host_and_port(text) || crate::tunnel::WebAddress::parse(text).is_some() {
+            return Ok(text.to_owned());
+        }
+        let expected = "expected HOST:PORT, for example c1.example.com:7601, or a web address";
+        Err(format!("invalid address {text:?}: {expected}"))
+    };
     /// A host name or IP address with a port, to connect to.
     HostPort(String): "host:port", |text| {
-        let expected = "expected HOST:PORT, for example c1.example.com:7601";
-        let is_port = |port: &str| port.parse::<u16>().is_ok();
-        match text.rsplit_once(':') {
-            Some((host, port)) if !host.is_empty() && is_port(port) => Ok(text.to_owned()),
-            _ => Err(format!("invalid address {text:?}: {expected}")),
+        if is_host_and_port(text) {
+            return Ok(text.to_owned());
         }
+        let expected = "expected HOST:PORT, for example c1.example.com:7601";
+        Err(format!("invalid address {text:?}: {expected}"))
     };
+}
+
+fn is_host_and_port(text: &str) -> bool {
+    text.rsplit_once(':')
+        .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
 }
 
 /// Parses `IP:PORT` as Go does: `:PORT` without a host means all addresses of this host.

@@ -1,19 +1,51 @@
-//! Opens one connection to a coordinator: TCP, then TLS with the current certificate files.
+//! Opens one connection to a coordinator: TCP or a tunnel, then TLS with the current files.
 //!
 //! It also translates TLS errors into messages that say what to fix.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use rustls::{AlertDescription, CertificateError, ClientConfig};
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio_rustls::TlsConnector;
 use tonic::transport::Uri;
 use tower::Service;
 
 use crate::tls::{TlsFiles, pinned_client};
+use crate::tunnel::WebAddress;
+use crate::tunnel::open::{Io, OpenError, open};
+use crate::verifiers::{Authority, Verifier};
+
+/// The time limit for a connection to a gRPC port.
+const DIRECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// A tunnel through a proxy takes up to eight round trips.
+const TUNNEL_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// The way to a coordinator.
+#[derive(Debug, Clone)]
+pub(crate) enum Route {
+    /// HOST:PORT of its gRPC port.
+    Direct(String),
+    Web(WebAddress),
+}
+
+impl Route {
+    pub(crate) fn server(&self) -> String {
+        match self {
+            Route::Direct(address) => address.clone(),
+            Route::Web(web) => web.server(),
+        }
+    }
+
+    pub(crate) fn timeout(&self) -> Duration {
+        match self {
+            Route::Direct(_) => DIRECT_TIMEOUT,
+            Route::Web(_) => TUNNEL_TIMEOUT,
+        }
+    }
+}
 
 /// How the client verifies the identity of the coordinator.
 #[derive(Debug, Clone)]
@@ -32,33 +64,70 @@ pub(crate) enum Trust {
 #[error("{0}")]
 pub(crate) struct Untrusted(String);
 
-pub(crate) trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
-
 type Connection = TokioIo<Box<dyn Io>>;
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// A connector for tonic. It always dials `address` and ignores the URI.
+/// A connector for tonic. It always takes `route` and ignores the URI.
 pub(crate) fn connector(
-    address: String,
+    route: Route,
     trust: Trust,
 ) -> impl Service<Uri, Response = Connection, Error = Failure, Future: Send> + Send + 'static {
-    tower::service_fn(move |_: Uri| dial(address.clone(), trust.clone()))
+    tower::service_fn(move |_: Uri| dial(route.clone(), trust.clone()))
 }
 
-async fn dial(address: String, trust: Trust) -> Result<Connection, Failure> {
-    let (config, authority) = match &trust {
-        Trust::Loopback => (None, String::new()),
-        Trust::Files(files) => {
-            (Some(files.client()?), format!("the authority in {}", files.path("ca.crt").display()))
+pub(crate) async fn dial(route: Route, trust: Trust) -> Result<Connection, Failure> {
+    match route {
+        Route::Direct(address) => dial_direct(address, &trust).await,
+        Route::Web(web) => Box::pin(dial_web(web, &trust)).await,
+    }
+}
+
+async fn dial_direct(address: String, trust: &Trust) -> Result<Connection, Failure> {
+    let stream = crate::last_addresses::connect(&address).await?;
+    secure(&Route::Direct(address), Box::new(stream), trust).await
+}
+
+/// `https://HOST:PORT` can also name a gRPC port. That is tried first, until a tunnel has opened.
+async fn dial_web(web: WebAddress, trust: &Trust) -> Result<Connection, Failure> {
+    static LAST_TUNNEL: Mutex<Option<Uri>> = Mutex::new(None);
+    let last_tunnel = || LAST_TUNNEL.lock().unwrap_or_else(PoisonError::into_inner);
+    let is_web_port = last_tunnel().as_ref() == Some(&web.url);
+    let mut direct_error = None;
+    if !is_web_port && let Some(address) = web.as_direct() {
+        match tokio::time::timeout(DIRECT_TIMEOUT, dial_direct(address, trust)).await {
+            Ok(Ok(connection)) => return Ok(connection),
+            Ok(Err(error)) => direct_error = Some(error),
+            Err(elapsed) => direct_error = Some(elapsed.into()),
         }
-        Trust::Pinned(root) => {
-            (Some(pinned_client(root)), format!("the authority with the fingerprint {root:.16}..."))
-        }
+    }
+    let stream = match (open(&web).await, direct_error) {
+        (Ok(stream), _) => stream,
+        (Err(OpenError::NoWebServer(_)), Some(error)) => return Err(error),
+        (Err(error), _) => return Err(error.into()),
     };
-    let stream = TcpStream::connect(&*crate::last_addresses::resolve(&address).await?).await?;
-    stream.set_nodelay(true)?;
-    let Some(config) = config else { return Ok(TokioIo::new(Box::new(stream))) };
+    *last_tunnel() = Some(web.url.clone());
+    secure(&Route::Web(web), stream, trust).await
+}
+
+async fn secure(route: &Route, stream: Box<dyn Io>, trust: &Trust) -> Result<Connection, Failure> {
+    let (mut config, roots, authority) = match trust {
+        Trust::Loopback => return Ok(TokioIo::new(stream)),
+        Trust::Files(files) => (
+            files.client()?,
+            Authority::Known(files.roots()?),
+            format!("the authority in {}", files.path("ca.crt").display()),
+        ),
+        Trust::Pinned(root) => (
+            pinned_client(root),
+            Authority::Pinned(root.clone()),
+            format!("the authority with the fingerprint {root:.16}..."),
+        ),
+    };
+    if let Route::Web(_) = route {
+        // Any member may answer, and its certificate need not have the web server's name.
+        config.dangerous().set_certificate_verifier(Arc::new(Verifier::Coordinator(roots)));
+    }
+    let address = route.server();
     let mut stream = BufReader::new(start_tls(&address, stream, config, &authority).await?);
     // In TLS 1.3 the server checks our certificate after our side of the handshake has finished. An
     // HTTP/2 server sends its first bytes without being asked, so they show that it accepted us. By
@@ -80,10 +149,10 @@ async fn dial(address: String, trust: Trust) -> Result<Connection, Failure> {
 
 async fn start_tls(
     address: &str,
-    stream: TcpStream,
+    stream: Box<dyn Io>,
     config: ClientConfig,
     authority: &str,
-) -> Result<tokio_rustls::client::TlsStream<TcpStream>, Failure> {
+) -> Result<tokio_rustls::client::TlsStream<Box<dyn Io>>, Failure> {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
     let name = ServerName::try_from(host.to_owned()).map_err(|_| {
         Untrusted(format!(
@@ -120,6 +189,9 @@ fn explain(address: &str, error: &rustls::Error, authority: &str) -> String {
         }
         InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }) => {
             format!("{address}: its certificate has expired; check the clock of this host too")
+        }
+        InvalidCertificate(CertificateError::ApplicationVerificationFailure) => {
+            format!("{address}: the certificate behind this web address is not a coordinator's")
         }
         InvalidMessage(_) => format!(
             "{address}: does not speak TLS; is this the gRPC port of a coordinator that has tls \

@@ -206,6 +206,7 @@ async fn request_certificate(
             Ok(Ok(reply)) => return Ok(reply.into_inner()),
             Ok(Err(status)) => match Refusal::of(&status) {
                 Some(Refusal::NotLeader(Some(leader))) => {
+                    let leader = crate::tunnel::to_member(&address, &leader);
                     queue.retain(|a| *a != leader);
                     queue.insert(0, leader);
                 }
@@ -332,7 +333,7 @@ pub fn renewal_is_due(own: &Certified, now_s: i64) -> bool {
 /// With `at_once`, the first renewal does not wait for its time. `report` receives each result, for
 /// the log.
 pub async fn keep_renewed(
-    addresses: Vec<String>,
+    addresses: impl Fn() -> Vec<String> + Send,
     files: TlsFiles,
     mut at_once: bool,
     report: impl Fn(Result<&Certified, &str>) + Send,
@@ -341,6 +342,7 @@ pub async fn keep_renewed(
         let now_s = jiff::Timestamp::now().as_second();
         match files.own() {
             Ok(own) if at_once || renewal_is_due(&own, now_s) => {
+                let addresses = addresses();
                 match renew(&addresses, &files).await {
                     Ok(own) => {
                         at_once = false;

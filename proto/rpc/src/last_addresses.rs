@@ -9,6 +9,8 @@ use std::net::SocketAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use tokio::net::TcpStream;
+
 /// Leaves half of a connection's time limit for TCP and TLS.
 const PATIENCE: Duration = Duration::from_secs(1);
 /// More than the members of any cluster.
@@ -19,8 +21,15 @@ fn known() -> MutexGuard<'static, BTreeMap<String, Vec<SocketAddr>>> {
     KNOWN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Opens a TCP connection to `host:port`, at its last known address if DNS fails.
+pub async fn connect(address: &str) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect(&*resolve(address).await?).await?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
 /// Looks up `host:port`. If that fails or is slow, returns its last result.
-pub(crate) async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
+async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
     let last = known().get(address).cloned();
     let Some(last) = last else { return look_up(address.to_owned()).await };
     // A slow lookup goes on, so that the next connection has its result.

@@ -20,7 +20,11 @@ pub mod refusal;
 pub mod secrets;
 mod status;
 pub mod tls;
+pub mod tunnel;
+mod verifiers;
 pub mod yaml;
+
+pub use last_addresses::connect as connect_tcp;
 
 /// The services and their messages, documented in `schema/api.proto`.
 #[allow(missing_docs, clippy::all, rustdoc::all)]

@@ -11,19 +11,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use rustls::client::WebPkiServerVerifier;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
-use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, ServerConfig,
-    SignatureScheme,
-};
+use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
 use crate::access::{Grant, Role};
 pub use crate::certified::{Certified, hex};
 use crate::issued_by_probity;
+pub use crate::verifiers::fingerprint;
+use crate::verifiers::{Authority, Verifier};
 
 /// A directory with `ca.crt`, `tls.crt` and `tls.key`, all PEM.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -314,75 +311,10 @@ impl TlsFiles {
     }
 }
 
-/// SHA-256 of a certificate, hexadecimal.
-pub fn fingerprint(certificate: &[u8]) -> String {
-    hex(ring::digest::digest(&ring::digest::SHA256, certificate).as_ref())
-}
-
 /// The TLS configuration of a client that knows only the fingerprint of the root certificate. The
 /// server must send that root certificate, and a chain from its own certificate to the root.
 pub fn pinned_client(root_fingerprint: &str) -> ClientConfig {
-    let verifier = Arc::new(PinnedRoot(root_fingerprint.to_ascii_lowercase()));
-    let mut config = ClientConfig::builder()
-        .dangerous()
-        .with_custom_certificate_verifier(verifier)
-        .with_no_client_auth();
-    config.alpn_protocols = vec![b"h2".to_vec()];
-    config
-}
-
-#[derive(Debug)]
-struct PinnedRoot(String);
-
-fn algorithms() -> rustls::crypto::WebPkiSupportedAlgorithms {
-    rustls::crypto::ring::default_provider().signature_verification_algorithms
-}
-
-impl ServerCertVerifier for PinnedRoot {
-    fn verify_server_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        let root = intermediates
-            .iter()
-            .find(|c| fingerprint(c) == self.0)
-            .ok_or(Error::InvalidCertificate(CertificateError::UnknownIssuer))?;
-        let mut roots = RootCertStore::empty();
-        roots.add(root.clone().into_owned())?;
-        let inner = WebPkiServerVerifier::builder_with_provider(
-            Arc::new(roots),
-            Arc::new(rustls::crypto::ring::default_provider()),
-        )
-        .build()
-        .map_err(|e| Error::General(e.to_string()))?;
-        inner.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        rustls::crypto::verify_tls12_signature(message, cert, dss, &algorithms())
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        rustls::crypto::verify_tls13_signature(message, cert, dss, &algorithms())
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        algorithms().supported_schemes()
-    }
+    Verifier::Named(Authority::Pinned(root_fingerprint.to_owned())).into_client("h2")
 }
 
 /// Whether `address` (host:port) can only be reached from this host. Connections without TLS are

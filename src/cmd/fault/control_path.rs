@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use probity_host_faults::{ProcessView, Wish};
 use probity_prober::ProberConfig;
+use probity_rpc::tunnel::first_hops;
 
 /// Reads are limited, because any user can start a process that looks like a prober.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -17,7 +18,8 @@ const LOOKUP_TIME: Duration = Duration::from_secs(5);
 /// Adds the addresses that the fault must not cut off: `servers`, the coordinators given with
 /// `--server`, and the coordinators and OTLP collectors of each prober on this host.
 pub(super) fn add_to(wish: &mut Wish, servers: &[String]) {
-    wish.coordinators.extend_from_slice(servers);
+    let variable = |name: &str| std::env::var(name).ok();
+    wish.coordinators.extend(servers.iter().flat_map(|server| first_hops(server, &variable)));
     for entry in std::fs::read_dir("/proc").into_iter().flatten().flatten() {
         let process = ProcessView(entry.path());
         let Some(peers) = coordinators_of(&process) else { continue };
@@ -75,7 +77,9 @@ fn coordinators_of(process: &ProcessView) -> Option<Vec<String>> {
         let mut entries = environment.split('\0').filter_map(|entry| entry.split_once('='));
         entries.find(|(key, _)| *key == name).map(|(_, value)| value.to_owned())
     };
-    Some(config.control_path(variable))
+    let members = config.known_members();
+    let learnt = process.read(&members.path.to_string_lossy(), FILE_BYTES_MAX).unwrap_or_default();
+    Some([config.control_path(variable), members.spared_in(&learnt)].concat())
 }
 
 fn config_of_prober<'a>(arguments: &[&'a str]) -> Option<&'a str> {

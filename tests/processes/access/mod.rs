@@ -18,4 +18,5 @@ mod redated;
 mod renewal;
 mod roles;
 mod secrets;
+mod tunnel;
 mod validity;

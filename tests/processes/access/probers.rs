@@ -99,7 +99,7 @@ fn prober_cannot_report_for_another_prober() {
 
 /// Starts a TLS server that poses as a coordinator, but has the certificate of a prober. Returns
 /// its address.
-fn listen_as_prober(tls: &Path) -> String {
+pub(super) fn listen_as_prober(tls: &Path) -> String {
     let certificates = CertificateDer::pem_file_iter(tls.join("tls.crt"))
         .and_then(Iterator::collect::<Result<Vec<_>, _>>)
         .expect("certificates");

@@ -313,7 +313,11 @@ impl World {
                 }
             }
             Some(FromCoordinator::Heartbeat(reply)) => self.prober_hears_time(p, &reply),
-            Some(FromCoordinator::AskToVouch(_) | FromCoordinator::Trial(_)) => {}
+            Some(
+                FromCoordinator::AskToVouch(_)
+                | FromCoordinator::Trial(_)
+                | FromCoordinator::Members(_),
+            ) => {}
             Some(FromCoordinator::FaultAck(ack)) => process.session.faults.on_ack(&ack),
             Some(FromCoordinator::NotLeader(not)) => {
                 let hint = not.leader_address.strip_prefix('c').and_then(|n| n.parse().ok());

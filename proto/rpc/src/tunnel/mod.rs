@@ -1,0 +1,13 @@
+//! Reaches a coordinator through its web address.
+//!
+//! The client opens a WebSocket, and the member that answers passes its bytes to a member's gRPC
+//! port. The usual mutual TLS runs inside, so proxies on the way can neither read nor forge a call.
+
+mod address;
+pub(crate) mod open;
+mod proxy;
+mod stream;
+
+pub use address::{PATH, WebAddress, to_member};
+pub use proxy::first_hops;
+pub use stream::ByteStream;
