@@ -83,6 +83,7 @@ pub fn assemble(
         own_traces: settings.otel.enabled().then(|| settings.links.clone()),
         applying: watch::Sender::new(false),
         peer_connections: Default::default(),
+        stretch: Default::default(),
     });
     let node = Node {
         requests: requests_tx,

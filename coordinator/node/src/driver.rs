@@ -24,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 use crate::agenda::Agenda;
 use crate::dates;
 use crate::disk::SyncTimes;
+use crate::rare_warning::RareWarning;
 use crate::ticker::{TICK, Ticker};
 use crate::{Caller, Event, Live, Node, Peers, ProposeError, Query, Request};
 
@@ -33,8 +34,6 @@ const REPORT_EVERY: Duration = Duration::from_secs(1);
 /// A step that takes longer than this is logged. This member sends no heartbeats during a step, and
 /// the other members elect a new leader after twice this time.
 const SLOW_STEP: Duration = Duration::from_millis(250);
-/// Warnings that could repeat endlessly are logged at most once per interval.
-const WARN_EVERY: Duration = Duration::from_secs(10);
 
 /// How long one iteration of the main loop may spend on queries. Proposals can be slow too, so they
 /// get a second budget of the same length. Any remaining work waits for the next iteration.
@@ -75,20 +74,6 @@ fn start_applier(messages: mpsc::Sender<Event>) -> std::io::Result<impl FnMut(Ap
     })?;
     // The thread ends only with the driver, or with the process if it panics.
     Ok(move |job| drop(jobs.send(job)))
-}
-
-/// Allows a warning at most once per [`WARN_EVERY`].
-#[derive(Default)]
-struct RareWarning(Option<Instant>);
-
-impl RareWarning {
-    fn is_due(&mut self) -> bool {
-        let due = self.0.is_none_or(|at| at.elapsed() > WARN_EVERY);
-        if due {
-            self.0 = Some(Instant::now());
-        }
-        due
-    }
 }
 
 /// The state of the thread that owns the replica.
@@ -292,14 +277,15 @@ impl ReplicaThread {
         let now = self.node.shared.clock.host_time();
         let actions = self.driver.step(now, events, || began.elapsed() < LOOKS)?;
         let took = began.elapsed();
-        if took > SLOW_STEP && self.slow_step.is_due() {
+        if took > self.node.stretched(SLOW_STEP) && self.slow_step.is_due() {
             tracing::warn!(
                 took_ms = took.as_millis() as u64,
                 "a step of the replica was slow: this host is busy, or its disk is slow; in a \
-                 cluster, the others elect a new leader after 500 ms"
+                 cluster on a LAN, the others elect a new leader after 500 ms"
             );
         }
         let more = actions.more;
+        self.node.shared.stretch.send_replace(self.driver.replica().stretch());
         self.dispatch(actions);
         if let Some(ticks) = self.driver.replica().silent_ticks() {
             let silence = TICK.saturating_mul(u32::try_from(ticks).unwrap_or(u32::MAX));

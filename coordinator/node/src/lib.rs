@@ -28,12 +28,15 @@ pub mod look_timer;
 mod outcome;
 pub mod overdue;
 pub mod own_resources;
+pub mod packing;
 mod peer_connections;
+mod peer_line;
 pub mod peer_runtime;
 mod peers;
 mod propose_error;
 pub mod pulse;
 pub mod query_times;
+mod rare_warning;
 mod shared;
 pub mod span_exports;
 pub mod tasks;
@@ -257,7 +260,7 @@ impl Node {
         request: impl FnOnce(Outcome) -> Request,
     ) -> Result<Applied, ProposeError> {
         let applying = self.shared.applying.subscribe();
-        outcome_in_time(applying, PROPOSE_TIMEOUT, self.answer(request)).await
+        outcome_in_time(applying, self.stretched(PROPOSE_TIMEOUT), self.answer(request)).await
     }
 
     async fn answer(
@@ -320,7 +323,8 @@ impl Node {
                 (Err(_), _) => Err(ProposeError::Stopping),
             }
         };
-        outcome_in_time(self.shared.applying.subscribe(), PROPOSE_TIMEOUT, done).await
+        outcome_in_time(self.shared.applying.subscribe(), self.stretched(PROPOSE_TIMEOUT), done)
+            .await
     }
 
     /// A command with only its operation set. The driver adds the version and the time.
@@ -368,7 +372,7 @@ impl Node {
         let mut last = ProposeError::Refusal(Refusal::NoQuorum);
         for _ in 0..4 {
             let reply = self.send(Request::Read).await?;
-            match tokio::time::timeout(READ_TRY, reply).await {
+            match tokio::time::timeout(self.stretched(READ_TRY), reply).await {
                 Ok(Ok(Ok(()))) => return Ok(()),
                 Ok(Ok(Err(e))) => {
                     last = e;
@@ -388,6 +392,11 @@ impl Node {
             live.status.role == probity_replica::Role::Leader && live.status.term == term
         };
         self.read_index().await.is_ok() && self.query(leads).await.unwrap_or(false)
+    }
+
+    /// Adapts a time-out that suits a LAN to the network between the members.
+    pub fn stretched(&self, timeout: Duration) -> Duration {
+        self.shared.stretch.borrow().time(timeout)
     }
 
     /// The work that the state has for the leader's tasks.

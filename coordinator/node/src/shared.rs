@@ -70,4 +70,6 @@ pub struct Shared {
     pub own_traces: Option<LinkConfig>,
     /// Whether this member is applying a large change, which can take many seconds.
     pub applying: watch::Sender<bool>,
+    /// By how much the network stretches the time-outs between members.
+    pub stretch: watch::Sender<probity_replica::Stretch>,
 }

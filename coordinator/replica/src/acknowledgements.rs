@@ -9,7 +9,7 @@ use raft::{RawNode, StateRole};
 
 use crate::store::Store;
 
-/// A follower that lacks entries must get further within this many ticks: 10 s.
+/// A follower that lacks entries must get further within this many slow ticks: 10 s on a LAN.
 const PROGRESS_TICKS: u64 = 200;
 /// The same for the first entry of a new leader, so that an election hides no trouble for long.
 const FIRST_ENTRY_TICKS: u64 = 40;

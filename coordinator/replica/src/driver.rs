@@ -242,6 +242,7 @@ impl<C> Driver<C> {
                 DriverEvent::Persistence { p99_us } => Input::Persistence { p99_us },
                 DriverEvent::Peer(message) => Input::Peer(message),
                 DriverEvent::Unreachable(id) => Input::Unreachable(id),
+                DriverEvent::Measured(id, stretch) => Input::Measured(id, stretch),
                 DriverEvent::Applied(job) => Input::Applied(job),
                 DriverEvent::Propose(proposal, caller) => {
                     self.proposals.push((proposal, caller));

@@ -7,6 +7,7 @@ use probity_proto::v1::*;
 
 use crate::apply_job::AppliedJob;
 use crate::state_chunks::PIECE_BYTES;
+use crate::stretch::Stretch;
 
 /// The size limits and timing settings of a member. One tick is 50 ms in production.
 #[derive(Debug, Clone)]
@@ -14,7 +15,7 @@ pub struct Config {
     /// The member id to use if the store is new. An existing store keeps the id that it has.
     pub new_id: u64,
     /// A follower without a leader starts an election after this many ticks, or up to twice as
-    /// many.
+    /// many. A wide network stretches this time.
     pub election_ticks: usize,
     /// The leader sends a heartbeat after this many ticks.
     pub heartbeat_ticks: usize,
@@ -148,6 +149,8 @@ pub enum Input {
     },
     /// The member with this id cannot be reached now.
     Unreachable(u64),
+    /// The transport has measured the round trip to the member with this id.
+    Measured(u64, Stretch),
     /// The result of a slow command that was applied on another thread.
     Applied(Box<AppliedJob>),
 }

@@ -139,7 +139,7 @@ impl Replica {
     /// Returns the number of ticks after which this member forgets a `Claim` that is not repeated.
     /// A claim is another member's statement that this member was removed or has lost log entries.
     fn claim_ticks(&self) -> u64 {
-        FORGOTTEN_ELECTIONS * self.config.election_ticks as u64
+        FORGOTTEN_ELECTIONS * self.election_ticks()
     }
 
     /// Handles a "not a member" reply, which suggests that this member was removed from the Raft
@@ -153,7 +153,7 @@ impl Replica {
         if self.joining() || led || told.applied < self.applied || told.applied > NUMBER_MAX {
             return Ok(());
         }
-        let elections = REMOVED_ELECTIONS * self.config.election_ticks as u64;
+        let elections = REMOVED_ELECTIONS * self.election_ticks();
         let forgotten = self.claim_ticks();
         if self.said_removed.record(self.ticks, elections, forgotten) {
             return Err(Fatal::Removed { index: told.applied });
@@ -308,10 +308,10 @@ impl Replica {
     /// crate clears that flag at regular intervals, and every member then looks silent for a
     /// moment.
     pub(crate) fn answers(&self, id: u64) -> bool {
-        let lately = 2 * self.config.election_ticks as u64;
+        let lately = 2 * self.election_ticks();
         let is_heard =
             self.heard.get(&id).is_some_and(|at| self.ticks.saturating_sub(*at) <= lately);
-        let is_stalled = self.acknowledgements.is_stalled(id, self.ticks);
+        let is_stalled = self.acknowledgements.is_stalled(id, self.slow.ticks);
         is_heard && (!is_stalled || bugs::is_active(Bug::AnyMessageCounts))
     }
 

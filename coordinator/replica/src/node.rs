@@ -24,10 +24,12 @@ use crate::apply_job::Beside;
 use crate::clock_quorum::{ClockQuorum, HostTime};
 use crate::disk_latencies::Disks;
 use crate::interface::{Config, Input, Outputs, Reply};
+use crate::log_search::LogSearch;
 use crate::medium::{Full, Medium, is_full};
 use crate::repair_progress::Repair;
 use crate::save_schedule::SaveSchedule;
 use crate::segments::Segments;
+use crate::slow_clock::SlowClock;
 use crate::snapshot::SnapshotDownload;
 use crate::state_hashes::Comparer;
 use crate::store::{OpenError, Store, StoreFiles};
@@ -108,6 +110,8 @@ pub struct Replica {
     /// Grows with each attempt to repair the state, so that each one asks another member.
     pub(crate) repair_attempts: usize,
     pub(crate) ticks: u64,
+    pub(crate) slow: SlowClock,
+    pub(crate) log_search: LogSearch,
     pub(crate) staging: Option<SnapshotDownload>,
     /// A complete snapshot that raft is about to accept.
     pub(crate) staged: Option<(SnapshotManifest, Box<State>, Vec<Vec<u8>>)>,
@@ -195,6 +199,8 @@ impl Replica {
             repair: None,
             repair_attempts: 0,
             ticks: 0,
+            slow: SlowClock::default(),
+            log_search: LogSearch::default(),
             staging: None,
             staged: None,
             reads: Vec::new(),
@@ -399,14 +405,14 @@ impl Replica {
                 out.replies.push((tag, Reply::Busy));
             }
             Input::Tick => {
-                raft.tick();
+                self.slow.tick(raft);
                 if raft.raft.leader_id != raft::INVALID_ID {
                     self.said_removed.refute();
                 }
                 self.ticks_since_flush += 1;
                 self.applied_at_tick = self.applied;
                 self.ticks += 1;
-                self.acknowledgements.tick(raft, self.ticks);
+                self.acknowledgements.tick(raft, self.slow.ticks);
                 if self.ticks.is_multiple_of(SNAPSHOT_RETRY_TICKS) {
                     retry_snapshots(raft);
                 }
@@ -435,6 +441,7 @@ impl Replica {
             Input::Transfer { tag, to } => self.transfer(tag, to, out),
             Input::Persistence { p99_us } => self.on_persistence(p99_us, out),
             Input::Unreachable(id) => raft.report_unreachable(id),
+            Input::Measured(id, stretch) => self.slow.set_stretch(id, stretch),
         }
         Ok(())
     }

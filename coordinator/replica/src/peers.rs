@@ -54,8 +54,10 @@ impl Replica {
                 self.on_snapshot_offer(message, manifest, out);
             }
             Some(Peer::Pull(pull)) => {
-                self.acknowledgements.on_pull(message.from, pull.chunk, self.ticks);
                 let chunk = SnapshotSource::answer(raft.mut_store().source.as_mut(), &pull)?;
+                if !chunk.gone {
+                    self.acknowledgements.on_pull(message.from, pull.chunk, self.slow.ticks);
+                }
                 let reply = PeerMessage {
                     cluster_id: message.cluster_id,
                     from: message.to,
@@ -73,7 +75,7 @@ impl Replica {
             Some(Peer::StateOffer(manifest)) => self.on_state_offer(message, manifest),
             Some(Peer::SegmentPull(pull)) => self.on_segment_pull(message.from, pull, out),
             Some(Peer::SegmentData(segment)) => self.on_segment_data(segment),
-            Some(Peer::Raft(_)) | None => {}
+            Some(Peer::Raft(_) | Peer::Packed(_)) | None => {}
         }
         Ok(())
     }
@@ -90,7 +92,8 @@ impl Replica {
         if manifest.index <= self.applied {
             return self.on_raft_message(message, out);
         }
-        if self.staging.as_ref().is_some_and(|s| s.manifest == manifest) {
+        let is_complete = self.staged.as_ref().is_some_and(|(whole, ..)| *whole == manifest);
+        if is_complete || self.staging.as_ref().is_some_and(|s| s.manifest == manifest) {
             return;
         }
         if self.convert_raft_message(message.clone(), out).is_some() {
@@ -127,6 +130,7 @@ impl Replica {
     /// mean that raft ignored the message.
     fn on_raft_message(&mut self, message: PeerMessage, out: &mut Outputs) {
         if let (Some(m), Some(raft)) = (self.convert_raft_message(message, out), &mut self.raft) {
+            self.log_search.on_message(&mut raft.raft, &m);
             drop(raft.step(m));
         }
     }

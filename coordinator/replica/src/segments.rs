@@ -11,6 +11,8 @@ use std::collections::{BTreeSet, VecDeque};
 use probity_core::{State, history};
 use probity_proto::v1::*;
 
+use crate::stretch::Stretch;
+
 /// The interval at which the segment files are compared with the list of segments in the state.
 const COMPARE_TICKS: u64 = 600;
 /// How long a member waits for a segment before it asks the next member.
@@ -79,7 +81,12 @@ impl Segments {
     /// Does one tick's work on the segment files: compares them with the list in the state, removes
     /// an obsolete file, and fetches a missing one. If a fetch is due, returns the id of the member
     /// to ask and the request to send.
-    pub(crate) fn tick(&mut self, state: &State, own_id: u64) -> Option<(u64, SegmentPull)> {
+    pub(crate) fn tick(
+        &mut self,
+        state: &State,
+        own_id: u64,
+        stretch: Stretch,
+    ) -> Option<(u64, SegmentPull)> {
         if self.ticks_to_compare == 0 {
             self.compare(state);
         }
@@ -101,7 +108,7 @@ impl Segments {
             self.end_fetch();
             return None;
         }
-        self.waiting_ticks = PULL_TICKS;
+        self.waiting_ticks = stretch.count(PULL_TICKS);
         Some((others[self.turn % others.len()], SegmentPull { hash }))
     }
 

@@ -6,6 +6,10 @@
 //! A snapshot costs the leader one extra save of its state. The leader then reads the chunks
 //! straight from its disk, through a read transaction that does not see later writes (MVCC). So it
 //! keeps no copy in memory for a slow follower.
+//!
+//! No timer can tell a lost chunk from a slow one. So a follower that waits sends a marker: a
+//! request for a chunk that does not exist. The answers keep their order, so a chunk is lost if the
+//! answer to a later marker arrives first. Only then is it requested again.
 
 use probity_core::State;
 use probity_proto::v1::*;
@@ -17,8 +21,8 @@ use crate::store::tables::read_piece;
 
 /// How many chunks a follower requests at once.
 const PULLS: usize = 4;
-/// A chunk is requested again if it has not arrived after this many ticks.
-const PULL_TICKS: u32 = 20;
+/// The interval of the markers.
+const MARKER_TICKS: u32 = 20;
 /// The leader drops its snapshot if no follower has pulled from it for this many ticks. While the
 /// snapshot exists, the store cannot free the pages that the snapshot's read transaction uses.
 const IDLE_TICKS: u32 = 1_200;
@@ -87,8 +91,10 @@ pub(crate) struct SnapshotDownload {
     pub(crate) message: PeerMessage,
     pub(crate) manifest: SnapshotManifest,
     chunks: Vec<Option<Vec<u8>>>,
-    asked: Vec<u32>,
-    now: u32,
+    /// For each chunk that is on its way, the number of the first marker after its request.
+    asked: Vec<Option<u32>>,
+    next_marker: u32,
+    ticks_since_marker: u32,
 }
 
 /// The state of a download after a chunk has arrived.
@@ -108,26 +114,31 @@ impl SnapshotDownload {
             message,
             manifest,
             chunks: vec![None; n],
-            asked: vec![0; n],
-            now: PULL_TICKS,
+            asked: vec![None; n],
+            next_marker: n as u32,
+            ticks_since_marker: 0,
         }
     }
 
     pub(crate) fn tick(&mut self) {
-        self.now += 1;
+        self.ticks_since_marker += 1;
     }
 
-    /// Returns the chunk requests to send now. Only the first few missing chunks are requested. A
-    /// request is repeated if its chunk has not arrived after `PULL_TICKS` ticks.
+    /// Returns the chunk requests to send now. Only the first few missing chunks are requested.
     pub(crate) fn pulls(&mut self) -> Vec<SnapshotPull> {
         let mut pulls = Vec::new();
         let missing: Vec<usize> =
             (0..self.chunks.len()).filter(|i| self.chunks[*i].is_none()).take(PULLS).collect();
         for i in missing {
-            if self.now.saturating_sub(self.asked[i]) >= PULL_TICKS {
-                self.asked[i] = self.now;
+            if self.asked[i].is_none() {
+                self.asked[i] = Some(self.next_marker);
                 pulls.push(SnapshotPull { snapshot: self.manifest.id, chunk: i as u32 });
             }
+        }
+        if self.ticks_since_marker >= MARKER_TICKS {
+            pulls.push(SnapshotPull { snapshot: self.manifest.id, chunk: self.next_marker });
+            self.next_marker += 1;
+            self.ticks_since_marker = 0;
         }
         pulls
     }
@@ -137,13 +148,18 @@ impl SnapshotDownload {
         if chunk.snapshot != self.manifest.id {
             return Staged::Waiting;
         }
+        let i = chunk.chunk as usize;
+        let Some(expected) = self.manifest.chunk_crc32c.get(i) else {
+            for asked in &mut self.asked {
+                asked.take_if(|marker| *marker <= chunk.chunk);
+            }
+            return Staged::Waiting;
+        };
         if chunk.gone {
             return Staged::Broken;
         }
-        let i = chunk.chunk as usize;
-        let Some(expected) = self.manifest.chunk_crc32c.get(i) else { return Staged::Waiting };
         if crc32c::crc32c(&chunk.data) != *expected {
-            self.asked[i] = 0;
+            self.asked[i] = None;
             return Staged::Waiting;
         }
         self.chunks[i] = Some(chunk.data);
@@ -158,5 +174,30 @@ impl SnapshotDownload {
             true => Staged::Whole(Box::new(loader.state()), chunks),
             false => Staged::Broken,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pulls_of_a_second(download: &mut SnapshotDownload) -> Vec<u32> {
+        (0..MARKER_TICKS).for_each(|_| download.tick());
+        download.pulls().iter().map(|pull| pull.chunk).collect()
+    }
+
+    #[test]
+    fn chunk_is_requested_again_only_if_a_later_marker_overtakes_it() {
+        let manifest = SnapshotManifest { chunk_crc32c: vec![0; 2], ..Default::default() };
+        let mut download = SnapshotDownload::new(PeerMessage::default(), manifest);
+        let marker = |chunk| SnapshotChunk { chunk, gone: true, ..Default::default() };
+
+        assert_eq!(pulls_of_a_second(&mut download), [0, 1, 2]);
+        assert_eq!(pulls_of_a_second(&mut download), [3], "the chunks may be slow");
+        download.take(SnapshotChunk::default());
+        download.take(marker(2));
+        assert_eq!(pulls_of_a_second(&mut download), [1, 4], "chunk 1 was lost");
+        download.take(marker(3));
+        assert_eq!(pulls_of_a_second(&mut download), [5], "that marker is older than the request");
     }
 }

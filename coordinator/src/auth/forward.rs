@@ -24,7 +24,7 @@ use probity_coordinator_node::Node;
 use probity_otel::work;
 use probity_proto::v1::PushReport;
 use probity_rpc::access::Grant;
-use probity_rpc::client::{cause, channel, connection_broke};
+use probity_rpc::client::{cause, channel, connection_broke, patient_channel};
 use probity_rpc::refusal::{LEADER_KEY, Refusal};
 use probity_rpc::tls::{Certified, Stamp, TlsFiles};
 use probity_rpc::v1::operator_client::OperatorClient;
@@ -119,7 +119,7 @@ type Dialled = (Option<Stamp>, Channel);
 pub(crate) struct Forward {
     node: Node,
     tls: Option<TlsFiles>,
-    channels: Arc<Mutex<HashMap<String, Dialled>>>,
+    channels: Arc<Mutex<HashMap<(String, bool), Dialled>>>,
     enrolments: Arc<Semaphore>,
 }
 
@@ -152,19 +152,22 @@ impl Forward {
     /// replaced. So a renewed certificate is in use before the old certificate expires.
     fn channel(&self, address: &str) -> Result<Channel, Status> {
         let stamp = self.tls.as_ref().map(TlsFiles::stamp);
+        let is_wide = self.node.shared.stretch.borrow().is_wide();
+        let key = (address.to_owned(), is_wide);
         let mut channels = self.channels.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
-        if let Some((known, channel)) = channels.get(address)
+        if let Some((known, channel)) = channels.get(&key)
             && *known == stamp
         {
             return Ok(channel.clone());
         }
-        let fresh = channel(address, self.tls.as_ref()).map_err(|e| {
+        let open = if is_wide { patient_channel } else { channel };
+        let fresh = open(address, self.tls.as_ref()).map_err(|e| {
             Status::unavailable(format!("cannot reach the leader at {address}: {e}"))
         })?;
         if channels.len() >= CHANNELS_MAX {
             channels.clear();
         }
-        channels.insert(address.to_owned(), (stamp, fresh.clone()));
+        channels.insert(key, (stamp, fresh.clone()));
         Ok(fresh)
     }
 

@@ -205,7 +205,9 @@ impl OperatorService {
             }
             self.node.propose(Node::command(Op::Tick(Tick {}))).await.is_ok()
         };
-        tokio::time::timeout(CHANGE_TIMEOUT, known).await.is_ok_and(|known| known)
+        tokio::time::timeout(self.node.stretched(CHANGE_TIMEOUT), known)
+            .await
+            .is_ok_and(|known| known)
     }
 
     /// Handles `cluster backup`. Normally only the leader answers, and the backup contains every
@@ -285,13 +287,12 @@ impl OperatorService {
         }
         let mut leadership = self.node.leadership();
         self.node.transfer(to).await.map_err(Status::from)?;
-        match tokio::time::timeout(TRANSFER_TIMEOUT, leadership.wait_for(|l| l.leader == Some(to)))
-            .await
-        {
+        let limit = self.node.stretched(TRANSFER_TIMEOUT);
+        match tokio::time::timeout(limit, leadership.wait_for(|l| l.leader == Some(to))).await {
             Ok(Ok(_)) => Ok(TransferLeaderReply { leader: name }),
             _ => Err(failed_precondition(format!(
                 "{name} did not take over within {} s; the leader may be the same as before",
-                TRANSFER_TIMEOUT.as_secs()
+                limit.as_secs()
             ))),
         }
     }

@@ -130,12 +130,13 @@ impl FleetDuties {
     async fn report_changes(&mut self, node: &Node) {
         let asked = Instant::now();
         let grace = node.shared.fleet.grace_from();
+        let silent_after = node.stretched(SILENT);
         let see = move |seen: &mut Seen, _: &State, live: &Live<'_>, prober: &ProberRecord| {
             if prober.alive {
                 let heard = live.fleet.get(&prober.name);
                 let last = heard.map(|heard| heard.at).max(grace);
                 seen.is_overdue |= last.is_some_and(|at| at.elapsed() > RECENT);
-                if last.is_some_and(|at| at.elapsed() > SILENT) {
+                if last.is_some_and(|at| at.elapsed() > silent_after) {
                     seen.silent.push(prober.name.clone());
                 }
                 seen.sickness.extend(heard.and_then(|heard| changed_sickness(prober, heard)));

@@ -141,7 +141,7 @@ async fn announce(node: &Node, own: &MemberRecord, leader: u64, tls: Option<&Tls
             let mut client = PeerClient::new(channel);
             // The report counts as delivered only when the state contains it.
             let _ = tokio::time::timeout(
-                CALL_TIMEOUT,
+                node.stretched(CALL_TIMEOUT),
                 client.announce(AnnounceRequest { member: Some(own.clone()), span_export }),
             )
             .await;

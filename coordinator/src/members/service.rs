@@ -1,7 +1,7 @@
 //! The gRPC service that other coordinators call. It receives their raft messages, and their
-//! requests to form or join a cluster. `node/src/peers.rs` is the sending side.
+//! requests to form or join a cluster. `node/src/peer_line.rs` is the sending side.
 
-use probity_coordinator_node::{DISK_FULL, Event, Live, Node, Peers};
+use probity_coordinator_node::{DISK_FULL, Event, Live, Node, Peers, packing};
 use probity_core::State;
 use probity_proto::v1::{MemberRecord, PeerMessage, SentLate};
 use probity_rpc::kept_secrets::NoValue;
@@ -57,6 +57,7 @@ impl Peer for PeerService {
         let mut stream = request.into_inner();
         let mut from = None;
         while let Some(message) = stream.message().await? {
+            let message = packing::unpack(message).await?;
             if from != Some(message.from) {
                 self.verify_sender(&admitted, message.from).await?;
                 from = Some(message.from);
@@ -66,7 +67,7 @@ impl Peer for PeerService {
                 break;
             }
         }
-        Ok(Response::new(DeliverReply {}))
+        Ok(Response::new(DeliverReply { takes_packed: true }))
     }
 
     async fn read_secret(

@@ -71,7 +71,12 @@ pub(crate) async fn look_after(node: Node, tls: Option<TlsFiles>, stop: Cancella
                 members: group.members.clone(),
             };
             let Ok(channel) = channel(&member.address, tls.as_ref()) else { continue };
-            match tokio::time::timeout(CALL_TIMEOUT, PeerClient::new(channel).join(request)).await {
+            match tokio::time::timeout(
+                node.stretched(CALL_TIMEOUT),
+                PeerClient::new(channel).join(request),
+            )
+            .await
+            {
                 Ok(Ok(_)) => {}
                 Ok(Err(e)) => tracing::warn!(
                     member = member.name,

@@ -40,7 +40,10 @@ const SURVEY_DELAY: Duration = Duration::from_millis(500);
 /// Whether a quorum confirms that this coordinator's state is up to date. Waits at most
 /// `FRESH_TIMEOUT` for the confirmation.
 pub(super) async fn is_live(node: &Node) -> bool {
-    matches!(tokio::time::timeout(FRESH_TIMEOUT, node.read_index()).await, Ok(Ok(())))
+    matches!(
+        tokio::time::timeout(node.stretched(FRESH_TIMEOUT), node.read_index()).await,
+        Ok(Ok(()))
+    )
 }
 
 /// Whether the cluster has one coordinator, and all its probers share a host.

@@ -113,14 +113,29 @@ fn route_of(address: &str, trust: &Trust) -> Result<Route, AddressError> {
 
 /// Like [`channel`], but `trust` says how to verify the coordinator's identity.
 pub(crate) fn channel_with(address: &str, trust: Trust) -> Result<Channel, AddressError> {
+    // Detects a peer that vanished within 3 s.
+    open_channel(address, trust, Duration::from_secs(1), Duration::from_secs(2))
+}
+
+/// Like [`channel`], for large messages on a thin line, where a ping waits for seconds behind them.
+/// It detects a peer that vanished only within 20 s.
+pub fn patient_channel(address: &str, tls: Option<&TlsFiles>) -> Result<Channel, AddressError> {
+    open_channel(address, trust_of(tls), Duration::from_secs(5), Duration::from_secs(15))
+}
+
+fn open_channel(
+    address: &str,
+    trust: Trust,
+    ping_every: Duration,
+    timeout: Duration,
+) -> Result<Channel, AddressError> {
     let route = route_of(address, &trust)?;
     // The scheme only completes the URI. The connector adds TLS.
     let endpoint = Endpoint::from_shared(format!("http://{}", route.server()))
         .map_err(|_| AddressError::Invalid(address.to_owned()))?
-        .connect_timeout(route.timeout())
-        // Detects a peer that vanished within 3 s.
-        .http2_keep_alive_interval(Duration::from_secs(1))
-        .keep_alive_timeout(Duration::from_secs(2))
+        .connect_timeout(route.timeout().max(timeout))
+        .http2_keep_alive_interval(ping_every)
+        .keep_alive_timeout(timeout)
         .keep_alive_while_idle(true);
     Ok(endpoint.connect_with_connector_lazy(connect::connector(route, trust)))
 }

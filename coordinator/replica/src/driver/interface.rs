@@ -7,6 +7,7 @@ use crate::apply_job::AppliedJob;
 use crate::clock::ClusterClock;
 use crate::interface::{Handover, Repaired, Reply};
 use crate::propose::Draft;
+use crate::stretch::Stretch;
 
 /// An event for a member. `C` is the type of a caller, which gets the reply to its request.
 #[derive(Debug)]
@@ -24,6 +25,8 @@ pub enum DriverEvent<C> {
     Peer(PeerMessage),
     /// The member with this id cannot be reached now.
     Unreachable(u64),
+    /// The transport has measured the round trip to the member with this id.
+    Measured(u64, Stretch),
     /// Another thread has finished applying a slow command, and returns the state with the result.
     /// See [`crate::Replica::apply_beside`].
     Applied(Box<AppliedJob>),

@@ -32,6 +32,7 @@ impl Replica {
                 return Ok(());
             }
             let cluster_id = raft.store().identity.cluster_id.clone();
+            self.log_search.empty_appends(&mut raft.raft);
             let mut ready = raft.ready();
             let early = ready.take_messages();
             match &mut self.early {

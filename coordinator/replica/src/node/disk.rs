@@ -92,6 +92,7 @@ impl Replica {
     ) -> Result<(), Fatal> {
         for input in inputs {
             match input {
+                Input::Measured(id, stretch) => self.slow.set_stretch(id, stretch),
                 Input::Propose { tag, .. }
                 | Input::Read { tag }
                 | Input::Configure { tag, .. }

@@ -29,7 +29,10 @@ impl Replica {
             return;
         }
         let own_id = self.identity().id;
-        if let Some((to, pull)) = self.segments.as_mut().and_then(|s| s.tick(&self.state, own_id)) {
+        let stretch = self.stretch();
+        if let Some((to, pull)) =
+            self.segments.as_mut().and_then(|s| s.tick(&self.state, own_id, stretch))
+        {
             self.send_to(to, Peer::SegmentPull(pull), out);
         }
     }

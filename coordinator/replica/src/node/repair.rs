@@ -49,7 +49,7 @@ impl Replica {
                 }
                 None => Step::Waiting,
             },
-            _ if waited > STALLED_TICKS => return Ok(()),
+            _ if waited > self.stretch().count(STALLED_TICKS) => return Ok(()),
             Step::Asking { from, index_min } => {
                 if waited % ASK_TICKS == 1 {
                     self.send_to(from, Peer::StateRequest(StateRequest { index_min }), out);
@@ -123,10 +123,12 @@ impl Replica {
     pub(crate) fn on_state_chunk(&mut self, from: u64, chunk: SnapshotChunk, out: &mut Outputs) {
         let is_from =
             |r: &mut Repair| matches!(&r.step, Step::Downloading(d) if d.message.from == from);
-        let Some(Step::Downloading(mut download)) = self.repair.take_if(is_from).map(|r| r.step)
+        let Some(Repair { step: Step::Downloading(mut download), progress_at }) =
+            self.repair.take_if(is_from)
         else {
             return;
         };
+        let progress_at = if chunk.gone { progress_at } else { self.ticks };
         let step = match download.take(chunk) {
             Staged::Broken => return,
             Staged::Whole(state, _) => {
@@ -137,7 +139,7 @@ impl Replica {
                 Step::Downloading(download)
             }
         };
-        self.repair = Some(Repair { step, progress_at: self.ticks });
+        self.repair = Some(Repair { step, progress_at });
     }
 
     fn can_swap(&self, index: u64) -> bool {

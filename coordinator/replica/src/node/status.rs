@@ -7,6 +7,7 @@ use raft::StateRole;
 
 use super::Replica;
 use crate::interface::{HandoverReason, Identity, Progress, Role, Status};
+use crate::stretch::Stretch;
 
 impl Replica {
     /// The id of this member, and the id of its cluster.
@@ -141,7 +142,17 @@ impl Replica {
     /// that check, so the leader's result can be up to one time-out too low.
     pub fn silent_ticks(&self) -> Option<u64> {
         let inner = &self.raft.as_ref()?.raft;
-        (inner.leader_id != 0).then_some(inner.election_elapsed as u64)
+        (inner.leader_id != 0).then_some(self.stretch().count(inner.election_elapsed as u64))
+    }
+
+    /// By how much the network stretches this member's time-outs.
+    pub fn stretch(&self) -> Stretch {
+        self.slow.stretch()
+    }
+
+    /// The shortest election time-out on this network.
+    pub(crate) fn election_ticks(&self) -> u64 {
+        self.stretch().count(self.config.election_ticks as u64)
     }
 
     /// The size of the entries in the log, in bytes.

@@ -152,6 +152,8 @@ impl Replica {
 
     fn begin_round(&mut self) {
         let compared = self.is_comparable();
+        // The stored changes can be larger than the state, and need a round trip for every few.
+        self.whole_due |= self.snapshot_due && self.stretch().is_wide();
         let Some(store) = raft_store(&mut self.raft) else { return };
         let round = Round {
             index: self.applied,
@@ -171,7 +173,11 @@ impl Replica {
     fn write_piece(&mut self) -> Result<(), Fatal> {
         let Some(store) = raft_store(&mut self.raft) else { return Ok(()) };
         let Config { log_entries_max, log_bytes_max, piece_bytes, .. } = self.config;
-        let log_bytes_max = log_bytes_max.min(store.pieces.whole_bytes.max(LOG_BYTES_MIN));
+        // A follower that pulls a snapshot needs the log after it, or it has to begin again.
+        let log_bytes_max = match store.source {
+            Some(_) => log_bytes_max,
+            None => log_bytes_max.min(store.pieces.whole_bytes.max(LOG_BYTES_MIN)),
+        };
         let (changes, last) = self.state.drain(piece_bytes);
         let piece = state_chunks::encode(changes);
         let Some(round) = self.round.take_if(|_| last) else {
