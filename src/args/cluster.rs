@@ -80,6 +80,12 @@ pub(crate) enum ClusterCommand {
         #[arg(long, conflicts_with_all = ["length", "reason"])]
         end: bool,
     },
+    /// Continue after all coordinators have returned to an old image of their machines
+    ///
+    /// Running game days end, probers start afresh, and new alerts get unused ids. The page
+    /// ProbityWentBack and its halt end.
+    #[command(after_help = "Examples:\n  probity cluster repair")]
+    Repair,
     /// Write a consistent backup of all committed data to a file; the cluster keeps running
     #[command(after_help = "Examples:\n  probity cluster backup probity-$(date +%F).backup\n  \
             probity cluster backup /var/backups/probity --keep 14")]

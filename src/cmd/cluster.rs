@@ -13,7 +13,7 @@ use probity_coordinator::restore::Restored;
 use probity_proto::v1::{AnnounceStop, MemberRecord};
 use probity_rpc::v1::{
     AnnounceStopRequest, BackupRequest, InitClusterRequest, JoinMemberRequest, MembershipReply,
-    RemoveMemberRequest, TransferLeaderRequest,
+    RemoveMemberRequest, RepairClusterRequest, TransferLeaderRequest,
 };
 use serde_json::json;
 
@@ -84,6 +84,7 @@ pub(super) async fn run(
                 Some(_) | None => check_backup(&file),
             }
         }
+        ClusterCommand::Repair => repair(api, format).await,
         ClusterCommand::Status => status(api, format).await,
     }
 }
@@ -222,6 +223,25 @@ async fn announce_stop(api: &mut Api, stop: AnnounceStop, format: Format) -> Out
         let length = probity_proto::times::duration(for_us);
         print_out!("for {length}, missing coordinators and probers page nobody");
         print_out!("a heartbeat stops with the cluster: pause its alarm at the other service");
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn repair(api: &mut Api, format: Format) -> Outcome {
+    let request = RepairClusterRequest { request_id: request_id() };
+    let reply = api.call(async |mut c| c.repair_cluster(request.clone()).await).await?;
+    if format == Format::Json {
+        print_json(&json!({"receiversToCheck": reply.receivers_to_check}));
+    } else {
+        print_out!("the cluster continues from this copy of its data: apply later changes again");
+    }
+    print_err!(
+        "warning: tokens and certificates that were revoked after the copy are valid again: \
+         repeat `probity ca revoke` for them"
+    );
+    if !reply.receivers_to_check.is_empty() {
+        let receivers = reply.receivers_to_check.join(", ");
+        print_err!("warning: alerts of the lost time get no resolve: close them at {receivers}");
     }
     Ok(ExitCode::SUCCESS)
 }

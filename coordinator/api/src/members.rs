@@ -4,6 +4,7 @@ use probity_api::{Member, MemberRole, MemberState, Upgrade};
 use probity_coordinator_node::has_lost_files;
 use probity_coordinator_node::{DISK_FULL, Live};
 use probity_core::alerting::stop;
+use probity_core::alerting::words::copies;
 use probity_core::alerting::words::warning;
 use probity_core::state_differences::{self, is_unaligned};
 use probity_core::{State, number_key, silent_members};
@@ -181,6 +182,12 @@ pub(crate) fn of_members(state: &State, live: &Live<'_>) -> Found {
             found.add(format!("the last backup of member {} failed: {}", m.name, m.backup_error));
         }
     }
+    if let Some(went_back) = &state.meta().went_back {
+        found.add(copies::went_back(went_back));
+    }
+    found.some(state.meta().prober_copies.iter(), "probers have a copy", |copy| {
+        copies::prober_copy(copy)
+    });
     if let Some(until_us) = stop::until_us(state) {
         let left = duration(until_us.saturating_sub(live.now_us).max(0) as u64);
         found.add(format!(

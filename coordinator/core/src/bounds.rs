@@ -16,6 +16,7 @@
 
 mod notifications;
 mod plans;
+mod probers;
 mod slos;
 mod texts;
 
@@ -370,12 +371,6 @@ impl FieldChecks {
         self.at_most("the episode", id.len(), EPISODE_BYTES_MAX, "bytes")
     }
 
-    fn accept_rows(&mut self, op: &AcceptRows) {
-        for row in &op.rows {
-            self.name("the name of a prober", &row.prober).id("the spool id", &row.spool_id);
-        }
-    }
-
     fn op(&mut self, op: &Op) {
         match op {
             Op::Tick(_)
@@ -383,6 +378,7 @@ impl FieldChecks {
             | Op::OnwardAnswer(_)
             | Op::LeaderStarted(_)
             | Op::AnnounceStop(_)
+            | Op::RepairCluster(_)
             | Op::SetHalt(_)
             | Op::LiftHalt(_)
             | Op::SetClusterVersion(_)
@@ -391,6 +387,7 @@ impl FieldChecks {
             Op::InitCluster(op) => self.init_cluster(op),
             Op::StatesCompared(op) => self.states_compared(op),
             Op::MembersSilent(op) => self.members_silent(op),
+            Op::ProberCopy(op) => self.prober_copy(op),
             Op::StartDrill(op) => self.drill(&op.namespace, &op.probes, op.options.as_ref()),
             Op::AbortDrill(op) => self.drill(&op.namespace, &op.probes, None),
             Op::UnscheduleDrill(op) => self.drill(&op.namespace, &op.probes, None),

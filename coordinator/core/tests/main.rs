@@ -14,6 +14,7 @@ mod budget;
 mod clocks;
 mod commands;
 mod common;
+mod copies;
 mod desired;
 mod discovery;
 mod drills;

@@ -134,7 +134,7 @@ impl<'a> Firing<'a> {
     }
 
     pub(crate) fn is_blindness(&self) -> bool {
-        source(&self.alert.metadata).0 == AlertSource::Fleet
+        matches!(source(&self.alert.metadata), (AlertSource::Fleet, rule) if rule != "went-back")
     }
 
     pub(crate) fn is_about(&self, probe: &Object<Probe>) -> bool {

@@ -2,5 +2,6 @@
 //! `start/restore.rs` restores one.
 
 pub mod file;
+pub(crate) mod open_alerts;
 pub(crate) mod regular;
 pub mod rotation;

@@ -2,14 +2,18 @@
 //! leader's memory. Result rows and fault reports become commands, and are acknowledged once they
 //! are committed.
 
+mod copies;
+mod fault_orders;
 mod hellos;
 mod member_addresses;
-mod spool_turns;
+mod report_queue;
+mod turns;
 
-use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::time::Duration;
 
+pub(crate) use copies::Copies;
+use fault_orders::FaultOrders;
 pub(crate) use hellos::HelloBatcher;
 use probity_coordinator_api::TimeSlice;
 use probity_coordinator_node::pulse::STUCK;
@@ -17,20 +21,19 @@ use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::State;
 use probity_core::bounds::{check_hello, truncate};
 use probity_core::desired::{WholeSet, desired_since, is_news, knows_changes};
+use probity_core::fleet::lineage;
 use probity_core::gameday::LEASE_US;
-use probity_otel::work::{WORK, header_of, join};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::coordinator_message::Message as ToProber;
 use probity_proto::v1::prober_message::Message as FromProber;
 use probity_proto::v1::*;
 use probity_rpc::v1::fleet_server::Fleet;
-use spool_turns::SpoolTurns;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::{Request, Response, Status, Streaming};
-use tracing::{Span, info_span};
+use turns::Turn;
 
 use crate::auth::Admitted;
 use crate::pods::config::KubernetesConfig;
@@ -42,9 +45,6 @@ pub(crate) const HEARTBEAT: Duration = Duration::from_secs(1);
 pub(crate) const SILENT: Duration = Duration::from_secs(3);
 /// Maximum number of messages that wait for one prober's stream.
 const OUTGOING: usize = 64;
-/// How many reports from one prober may queue up to be committed. While the queue is full, the
-/// prober keeps further rows in its spool.
-const ROWS_WAITING: usize = 4;
 
 /// The gRPC service for probers.
 #[derive(Debug, Clone)]
@@ -55,44 +55,9 @@ pub(crate) struct FleetService {
     pub(crate) trace_ppm: u32,
     pub(crate) kubernetes: Option<KubernetesConfig>,
     pub(crate) joins: HelloBatcher,
-    pub(crate) spool_turns: SpoolTurns,
+    pub(crate) copies: Copies,
     pub(crate) tasks: TaskTracker,
     pub(crate) stop: CancellationToken,
-}
-
-/// The ids of the faults that one prober has already been told to inject. The coordinator sends
-/// these instructions repeatedly, but starts a trace span only the first time.
-#[derive(Debug, Default)]
-struct FaultOrders(BTreeSet<String>);
-
-impl FaultOrders {
-    /// Begins a span for each newly ordered fault, and writes the span's id into the order, so that
-    /// the prober's spans become its children. Each desired set repeats all faults, so faults that
-    /// were ordered before are skipped.
-    fn begin(&mut self, prober: &str, faults: &mut [FaultWish]) -> Vec<Span> {
-        let before = std::mem::take(&mut self.0);
-        let mut spans = Vec::new();
-        for fault in faults.iter_mut().filter(|fault| fault.wanted) {
-            self.0.insert(fault.fault_id.clone());
-            if before.contains(&fault.fault_id) {
-                continue;
-            }
-            let order = info_span!(
-                target: WORK,
-                parent: None,
-                "order a fault",
-                otel.kind = "producer",
-                probity.fault.id = fault.fault_id,
-                probity.prober = prober
-            );
-            join(&order, &fault.traceparent);
-            if let Some(own) = header_of(&order) {
-                fault.traceparent = own;
-            }
-            spans.push(order);
-        }
-        spans
-    }
 }
 
 /// What to send to a prober about its desired set.
@@ -101,6 +66,8 @@ enum DesiredUpdate {
     Changes(DesiredSet),
     /// The changes since the prober's revision are not known, so the prober needs the whole set.
     Whole,
+    /// The prober must drop its set, which it does at the welcome of its next stream.
+    FreshStart,
 }
 
 type Outgoing = mpsc::Sender<Result<CoordinatorMessage, Status>>;
@@ -122,6 +89,7 @@ impl Fleet for FleetService {
         if self.node.shared.pulse.is_stuck() {
             return Err(Status::unavailable(STUCK));
         }
+        let host = copies::host_of(&request);
         let incoming = request.into_inner();
         let (tx, rx) = mpsc::channel(OUTGOING);
         let service = self.clone();
@@ -130,7 +98,7 @@ impl Fleet for FleetService {
             tokio::select! {
                 () = stop.cancelled() => {}
                 () = async {
-                    if let Err(status) = service.serve(incoming, &tx, &admitted).await {
+                    if let Err(status) = service.serve(incoming, &tx, &admitted, host).await {
                         let _ = tx.send(Err(status)).await;
                     }
                 } => {}
@@ -146,6 +114,7 @@ impl FleetService {
         mut incoming: Streaming<ProberMessage>,
         tx: &Outgoing,
         admitted: &Admitted,
+        host: String,
     ) -> Result<(), Status> {
         let Some(ProberMessage { message: Some(FromProber::Hello(mut hello)) }) =
             incoming.message().await?
@@ -169,9 +138,9 @@ impl FleetService {
             self.present(&name, zones::add(&self.node, config, &mut hello)).await;
             check_hello(&hello).map_err(|refused| Status::invalid_argument(refused.message))?;
         }
-        let turn = self.spool_turns.take(&hello.name, &hello.spool_id).await;
+        let turn = self.copies.admit(&hello.name, host, self.node.stretched(SILENT)).await?;
         tokio::select! {
-            end = self.serve_spool(hello, incoming, tx) => end,
+            end = self.serve_spool(hello, incoming, tx, &turn) => end,
             () = turn.is_over() => Err(Status::aborted("a newer stream of this prober took over")),
         }
     }
@@ -181,6 +150,7 @@ impl FleetService {
         hello: ProberHello,
         mut incoming: Streaming<ProberMessage>,
         tx: &Outgoing,
+        turn: &Turn,
     ) -> Result<(), Status> {
         let prober = hello.name.clone();
         let spool_id = hello.spool_id.clone();
@@ -199,12 +169,12 @@ impl FleetService {
         tracing::info!(prober, "prober connected");
         let cluster_id = self
             .node
-            .query(|state, _| state.meta().cluster_id.clone())
+            .query(|state, _| lineage::id(state))
             .await
             .map_err(|e| Status::unavailable(e.to_string()))?;
         let follows = if of_cluster == cluster_id { follows } else { 0 };
         let welcome = Welcome {
-            cluster_id,
+            cluster_id: cluster_id.clone(),
             member: self.member.clone(),
             heartbeat_us: HEARTBEAT.as_micros() as u64,
             flush_us: self.flush.as_micros() as u64,
@@ -220,12 +190,12 @@ impl FleetService {
             .await
             .map_err(|e| Status::unavailable(e.to_string()))?;
         let _ = tx.send(message(ToProber::Ack(position))).await;
-        let (rows_tx, rows_rx) = mpsc::channel(ROWS_WAITING);
+        let (rows_tx, rows_rx) = report_queue::new();
         tokio::select! {
-            end = self.listen(&mut incoming, tx, &prober, rows_tx) => end,
+            end = self.listen(&mut incoming, tx, &prober, rows_tx, turn) => end,
             end = self.commit_rows(rows_rx, tx, &prober, &spool_id) => end,
-            end = self.tell_desired(tx, &prober, follows) => end,
             end = member_addresses::tell(&self.node, tx) => end,
+            end = self.tell_desired(tx, &prober, follows, &cluster_id) => end,
         }
     }
 
@@ -262,10 +232,12 @@ impl FleetService {
         incoming: &mut Streaming<ProberMessage>,
         tx: &Outgoing,
         prober: &str,
-        rows: mpsc::Sender<FromProber>,
+        rows: report_queue::Sender,
+        turn: &Turn,
     ) -> Result<(), Status> {
         let trials = self.node.shared.fleet.trials.open(prober, tx.clone());
         while let Some(next) = incoming.message().await? {
+            turn.on_message();
             match next.message {
                 Some(FromProber::Heartbeat(mut heartbeat)) => {
                     let sent_us = heartbeat.sent_us;
@@ -315,7 +287,7 @@ impl FleetService {
                 Some(other @ (FromProber::Rows(_) | FromProber::Fault(_))) => {
                     // On a thin uplink, the heartbeats wait behind the reports.
                     self.node.shared.fleet.mark_alive(prober);
-                    if self.present(prober, rows.send(other)).await.is_err() {
+                    if self.present(prober, rows.send(other)).await.is_none() {
                         return Ok(());
                     }
                 }
@@ -341,7 +313,7 @@ impl FleetService {
     /// Commits the prober's reports in their order, and acknowledges each once it is committed.
     async fn commit_rows(
         &self,
-        mut reports: mpsc::Receiver<FromProber>,
+        mut reports: report_queue::Receiver,
         tx: &Outgoing,
         prober: &str,
         spool_id: &str,
@@ -415,7 +387,13 @@ impl FleetService {
     ///
     /// If the coordinator does not know those changes, it sends the whole set. This happens, for
     /// example, if the prober has no set yet or is too far behind.
-    async fn tell_desired(&self, tx: &Outgoing, prober: &str, follows: u64) -> Result<(), Status> {
+    async fn tell_desired(
+        &self,
+        tx: &Outgoing,
+        prober: &str,
+        follows: u64,
+        cluster_id: &str,
+    ) -> Result<(), Status> {
         let woken = self.node.shared.fleet.listen(prober);
         let mut leadership = self.node.leadership();
         let (mut told, mut told_halted) = (follows, None);
@@ -423,7 +401,11 @@ impl FleetService {
         loop {
             let (name, trace_ppm, latched) =
                 (prober.to_owned(), self.trace_ppm, self.node.halt_latched());
+            let welcomed_to = cluster_id.to_owned();
             let look = move |state: &State, live: &Live<'_>| {
+                if lineage::id(state) != welcomed_to {
+                    return DesiredUpdate::FreshStart;
+                }
                 let halted = latched || state.meta().halt.is_some();
                 if !knows_changes(state, &name, told) {
                     return DesiredUpdate::Whole;
@@ -439,6 +421,9 @@ impl FleetService {
             let unavailable = |e: ProposeError| Status::unavailable(e.to_string());
             let next = match self.node.query(look).await.map_err(unavailable)? {
                 DesiredUpdate::None => None,
+                DesiredUpdate::FreshStart => {
+                    return Err(Status::aborted("all probers start afresh"));
+                }
                 DesiredUpdate::Changes(set) => Some(set),
                 DesiredUpdate::Whole => {
                     Some(self.whole_set(prober, latched).await.map_err(unavailable)?)

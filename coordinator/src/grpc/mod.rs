@@ -28,6 +28,7 @@ mod reads;
 mod receiver_forms;
 mod receiver_test;
 mod recordings;
+mod repair;
 pub(crate) mod review;
 mod service;
 mod stop;
@@ -400,6 +401,13 @@ impl Operator for OperatorService {
         request: Request<AnnounceStopRequest>,
     ) -> Result<Response<AnnounceStopReply>, Status> {
         self.commit_stop(request).await.map(Response::new)
+    }
+
+    async fn repair_cluster(
+        &self,
+        request: Request<RepairClusterRequest>,
+    ) -> Result<Response<RepairClusterReply>, Status> {
+        self.commit_repair(request).await.map(Response::new)
     }
 
     async fn transfer_leader(

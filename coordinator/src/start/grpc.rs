@@ -19,7 +19,7 @@ use super::Member;
 use crate::auth::forward::Forward;
 use crate::auth::{AuthorizedServices, Authorizer};
 use crate::config::CoordinatorConfig;
-use crate::fleet::{FleetService, HelloBatcher};
+use crate::fleet::{Copies, FleetService, HelloBatcher};
 use crate::grpc::{AccessService, OperatorService};
 use crate::members::service::PeerService;
 
@@ -40,7 +40,7 @@ impl Member {
             node: self.node.clone(),
             member: config.name.clone(),
             flush: config.flush,
-            spool_turns: Default::default(),
+            copies: Copies::start(self.node.clone(), &self.tasks, self.stop.clone()),
             trace_ppm: config.trace_ppm,
             kubernetes: config.kubernetes.clone(),
             joins: HelloBatcher::start(self.node.clone(), &self.tasks, self.stop.clone()),

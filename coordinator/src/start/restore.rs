@@ -10,13 +10,11 @@ use probity_coordinator_node::history_files::HistoryFiles;
 use probity_core::State;
 use probity_core::alerting::no_quorum;
 use probity_core::alerting::urgent::UrgentReceivers;
-use probity_proto::ResourceKind;
-use probity_proto::receiver_kind::Audience;
-use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{BackupHeader, MemberRecord, QuorumPages};
 use probity_replica::Medium;
 
 use crate::backups::file::{FileError, read, read_with};
+use crate::backups::open_alerts::receivers_that_keep_alerts;
 use crate::config::CoordinatorConfig;
 use crate::notify::page_file;
 
@@ -43,17 +41,6 @@ fn quorum_resolves(state: &State, member: &str, now_us: i64) -> QuorumPages {
         page.resolved_at_us = now_us;
     }
     QuorumPages { pages, unled_us: 0 }
-}
-
-/// The receivers at which an alert stays open until its resolve. In Alertmanager, it expires.
-fn receivers_that_keep_alerts(state: &State) -> Vec<String> {
-    let all = state.resources.prefix(&probity_proto::key::prefix(&[ResourceKind::Receiver.name()]));
-    let keeping = all.filter(|resource| {
-        let Some(Spec::Receiver(spec)) = &resource.spec else { return false };
-        let audience = spec.receiver.as_ref().map(|receiver| receiver.audience());
-        matches!(audience, Some(Audience::Pager | Audience::Webhook))
-    });
-    keeping.map(|resource| format!("{}/{}", resource.namespace, resource.name)).collect()
 }
 
 /// Restores a backup into the data directory of `config`, as the first member of a new cluster.

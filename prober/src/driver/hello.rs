@@ -49,6 +49,7 @@ impl Driver {
             proxies: self.engine.proxies(),
             cluster_id: self.session.cluster_id().to_owned(),
             acknowledged: self.session.acknowledged(),
+            fence: self.session.fence(),
         }
     }
 }

@@ -376,6 +376,7 @@ pub const RULES: &[Rule] = &[
     write("Operator/JoinMember", ADMINISTER, Scope::Cluster),
     write("Operator/RemoveMember", ADMINISTER, Scope::Cluster),
     write("Operator/AnnounceStop", ADMINISTER, Scope::Cluster),
+    write("Operator/RepairCluster", ADMINISTER, Scope::Cluster),
     write("Operator/TransferLeader", ADMINISTER, Scope::Cluster),
     write("Operator/AcceptTargets", CHANGE, Scope::Namespace),
     write("Operator/TestReceiver", CHANGE, Scope::Namespace),

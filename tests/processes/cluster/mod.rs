@@ -2,6 +2,7 @@
 
 mod auto_members;
 mod clocks;
+mod copies;
 mod failing_disk;
 mod failover;
 mod forming;

@@ -6,6 +6,7 @@
 
 pub mod deadline;
 pub mod invariants;
+mod old_copy;
 pub mod restore;
 pub(crate) mod workload;
 
@@ -96,7 +97,9 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::Tick(_) => {}
         Op::SetClock(op) => set_clock(state, op),
         Op::ApplyResources(op) => applied.changes = resources::apply(state, command, op)?,
-        Op::FleetChange(op) => fleet::change(state, op),
+        Op::FleetChange(op) => change_fleet(state, op),
+        Op::ProberCopy(op) => fleet::copies::record(state, op),
+        Op::RepairCluster(_) => old_copy::repair(state, command),
         Op::AcceptRows(op) => rows::accept(state, &op.rows, drills::take_row),
         Op::PushReport(op) => push::report(state, op)?,
         Op::PlanPushChecks(op) => push::plan(state, &op.plans),
@@ -168,6 +171,11 @@ fn use_token(
         token: Some(Box::new(token)),
         ..Applied::default()
     })
+}
+
+fn change_fleet(state: &mut State, op: &FleetChange) {
+    old_copy::check_hellos(state, op);
+    fleet::change(state, op);
 }
 
 fn remove_prober(state: &mut State, command: &Command, name: &str) -> Result<(), Refused> {

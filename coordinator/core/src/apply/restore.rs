@@ -28,7 +28,7 @@ use crate::state::{State, audit, events};
 pub const INDEX_JUMP: u64 = 1_000_000_000;
 /// The amount that a restore adds to the counter for episode ids. The old cluster may have issued
 /// more ids after the backup, and the new cluster must not reuse them.
-const EPISODE_JUMP: u64 = 1_000_000;
+pub(super) const EPISODE_JUMP: u64 = 1_000_000;
 
 /// Turns the state of a backup, taken at log index `index`, into the first state of cluster
 /// `cluster_id`. Its only member is `member`. `restored_at_us` is the present time.
@@ -98,7 +98,7 @@ pub fn into_new_cluster(
 }
 
 /// Records the open faults as ended, but not as undone.
-fn end_open_faults(state: &mut State, reason: &str) {
+pub(super) fn end_open_faults(state: &mut State, reason: &str) {
     let now = state.now();
     let unknown: Vec<ProberFaultReport> = state
         .faults

@@ -17,7 +17,9 @@ pub mod blindness;
 mod choice;
 pub(crate) mod closing;
 mod comparison;
+pub mod copies;
 pub(crate) mod last_release;
+pub mod lineage;
 pub(crate) mod lost_slots;
 pub mod placement;
 pub(crate) mod prober_health;
@@ -345,10 +347,7 @@ fn join(state: &mut State, hello: &ProberHello) {
         // acknowledgement.
         (prober.spool_id, prober.last_sequence, prober.retired_spools) =
             (gone.spool_id, gone.last_sequence, gone.retired_spools);
-    } else if !was_known
-        && !hello.cluster_id.is_empty()
-        && hello.cluster_id == state.meta().cluster_id
-    {
+    } else if !was_known && !hello.cluster_id.is_empty() && hello.cluster_id == lineage::id(state) {
         // The prober was away so long that its record was dropped, but it still has its spool. Its
         // rows continue after the last one that it knows as acknowledged.
         (prober.spool_id, prober.last_sequence) = (hello.spool_id.clone(), hello.acknowledged);

@@ -42,4 +42,6 @@ rules! {
     /// The zone is the unit of placement and of votes. `fleet/last_release/` has the rules that
     /// this replaces.
     Zones = 5;
+    /// The cluster notices copies of machines: of a prober, and old ones of its own.
+    Copies = 5;
 }

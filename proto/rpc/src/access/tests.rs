@@ -52,6 +52,7 @@ fn access_by_method_and_role_is_as_documented() {
         ("Peer/ReadSecret", "      .     y    .    .    .     .       .   .   .   .    .   . "),
         ("Operator/Diagnose", "    .     .    y    y    y     y       y   y   y   y    .   . "),
         ("Operator/AnnounceStop", ".     .    .    .    .     y       .   .   .   .    .   . "),
+        ("Operator/RepairCluster", ".     .    .    .    .     y       .   .   .   .    .   . "),
         ("Operator/Apply", "       .     .    .    y    .     y       .   y   .   y    .   . "),
         ("Operator/Delete", "      .     .    .    y    .     y       .   y   .   y    .   . "),
         ("Operator/Read", "        .     .    y    y    y     y       y   y   y   y    .   . "),

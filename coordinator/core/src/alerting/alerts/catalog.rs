@@ -23,6 +23,10 @@ pub(crate) enum BuiltInAlert<'a> {
     ProberSick { prober: &'a str },
     /// A prober has been silent for some time.
     ProberSilent { prober: &'a str },
+    /// Two processes use the name of one prober.
+    ProberCopied { prober: &'a str },
+    /// The coordinators run on an old copy of their data.
+    WentBack { namespace: &'a str },
     /// No working prober runs some checks.
     Blind { namespace: &'a str },
     /// A member has not answered the leader for some time.
@@ -60,6 +64,12 @@ impl<'a> BuiltInAlert<'a> {
             }
             Self::ProberSilent { prober } => {
                 (PROBER_NAMESPACE, Prober(prober), ("silent", "ProbityProberSilent"), TICKET)
+            }
+            Self::ProberCopied { prober } => {
+                (PROBER_NAMESPACE, Prober(prober), ("copied", "ProbityProberCopied"), TICKET)
+            }
+            Self::WentBack { namespace } => {
+                (namespace, Fleet, ("went-back", "ProbityWentBack"), PAGE)
             }
             Self::Blind { namespace } => (namespace, Fleet, ("blind", "ProbityBlind"), PAGE),
             Self::ZoneNotCounted { namespace, .. } => {
@@ -177,6 +187,8 @@ pub(crate) fn can_have(namespace: &str, wanted: &Labels) -> bool {
         BuiltInAlert::ProberSick { prober },
         BuiltInAlert::ProberSilent { prober },
         BuiltInAlert::Blind { namespace },
+        BuiltInAlert::ProberCopied { prober },
+        BuiltInAlert::WentBack { namespace },
         BuiltInAlert::ZoneNotCounted {
             namespace,
             zone: wanted.get(zone::LABEL).map_or("", String::as_str),

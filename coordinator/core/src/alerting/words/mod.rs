@@ -6,6 +6,7 @@
 //! do. The annotations of a policy take precedence over these words.
 
 mod context;
+pub mod copies;
 mod fact;
 mod finding;
 mod mark;

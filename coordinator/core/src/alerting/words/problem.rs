@@ -10,7 +10,7 @@ use probity_proto::v1::alert_evidence::{
 };
 use probity_proto::v1::*;
 
-use super::{warning, zones};
+use super::{copies, warning, zones};
 use crate::alerting::built_in::blind::lacks_network;
 use crate::alerting::outages::subjects;
 use crate::alerting::{AlertSource, HasSource};
@@ -115,6 +115,11 @@ pub(super) fn describe(
             format!("prober {name} is sick, its runs do not count: {}", sick.reason)
         }
         Some(Problem::ProberSilent(silent)) => zones::prober_silent(name, silent, now, state),
+        Some(Problem::ProberCopy(first)) => {
+            let mut known = state.iter().flat_map(|state| &state.meta().prober_copies);
+            copies::prober_copy(known.find(|copy| copy.prober == name).unwrap_or(first))
+        }
+        Some(Problem::WentBack(found)) => copies::went_back(found),
         Some(Problem::UncountedZone(notice)) => zones::not_counted(notice),
         Some(Problem::TargetsHeld(TargetsHeld { found, kept })) => format!(
             "discovery found {found} targets for probe {name} instead of {kept}: the {kept} are \
