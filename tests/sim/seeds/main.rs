@@ -8,7 +8,7 @@ mod search;
 
 use std::ops::Range;
 
-use probity_sim::{BUGS, Bug, Counts, Report, run, run_bad_day, run_shift};
+use probity_sim::{BUGS, Bug, Counts, Report, run, run_bad_day, run_shift, run_wide};
 
 use pins::Pin;
 use search::Simulation;
@@ -154,6 +154,11 @@ fn same_seed_gives_the_same_run() {
 #[test]
 fn each_outage_of_a_shift_wakes_a_person_once() {
     assert_no_violation(run_shift, chosen_seeds(FEW), "--shifts");
+}
+
+#[test]
+fn wide_network_causes_no_election_and_no_flood() {
+    assert_no_violation(run_wide, search::seeds(4), "--wide");
 }
 
 mod bad_days {

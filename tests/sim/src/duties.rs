@@ -77,9 +77,10 @@ impl World {
             return;
         }
         let last = |name: &str| node.heard.get(name).copied().unwrap_or(0).max(node.grace_from);
+        let silent_us = node.replica().stretch().count(SILENT_US);
         let alive = node.replica().state().probers.iter().filter(|p| p.alive);
         let left: Vec<String> = alive
-            .filter(|p| mono.saturating_sub(last(&p.name)) > SILENT_US)
+            .filter(|p| mono.saturating_sub(last(&p.name)) > silent_us)
             .map(|p| p.name.clone())
             .collect();
         if left.is_empty() {

@@ -16,7 +16,7 @@ use crate::member::{ProberInput, Request, Waiter, command};
 use crate::net::Host;
 use crate::world::{Event, World};
 
-/// How many reports a coordinator queues for each prober. The reports wait there to be committed.
+/// How many commits a coordinator queues for each prober. The reports wait there to be committed.
 /// When the queue is full, the coordinator stops reading from that prober.
 const ROWS_WAITING: usize = 4;
 /// The time between two heartbeats of a prober.
@@ -203,7 +203,9 @@ impl World {
                 Some(FromProber::Heartbeat(heartbeat)) => {
                     self.heartbeat_heard(m, stream, &heartbeat)
                 }
-                Some(report) if session.waiting.len() < ROWS_WAITING => {
+                Some(report)
+                    if session.waiting.len() < ROWS_WAITING * self.plan.reports_per_commit =>
+                {
                     session.waiting.push_back(report);
                     self.commit_next(m, stream);
                 }
@@ -286,7 +288,7 @@ impl World {
         }
     }
 
-    /// Commits the reports of a prober in order, one at a time.
+    /// Commits the reports of a prober in order, with one commit at a time.
     fn commit_next(&mut self, m: usize, stream: u64) {
         let Some(session) = self.members[m].node.as_mut().and_then(|n| n.sessions.get_mut(&stream))
         else {
@@ -299,7 +301,12 @@ impl World {
         session.committing = true;
         let prober = session.prober.clone();
         let (op, said) = match report {
-            FromProber::Rows(rows) => {
+            FromProber::Rows(mut rows) => {
+                for _ in 1..self.plan.reports_per_commit {
+                    let Some(FromProber::Rows(more)) = session.waiting.front_mut() else { break };
+                    rows.rows.append(&mut more.rows);
+                    session.waiting.pop_front();
+                }
                 (Op::AcceptRows(AcceptRows { rows: rows.rows }), ProberInput::Rows)
             }
             FromProber::Fault(report) => {

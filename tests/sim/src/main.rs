@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use clap::{Parser, Subcommand};
-use probity_sim::{BUGS, Bug, Counts, Report, run, run_bad_day, run_shift, weather};
+use probity_sim::{BUGS, Bug, Counts, Report, run, run_bad_day, run_shift, run_wide, weather};
 
 /// Simulates clusters of coordinators, probers and operators under faults, and checks that every
 /// rule holds
@@ -36,6 +36,9 @@ struct Arguments {
     /// Simulate overlapping outages and the people on call, and judge their pages
     #[arg(long, conflicts_with = "bad_days")]
     shifts: bool,
+    /// Simulate members that are far apart, on thin lines and slow disks
+    #[arg(long, conflicts_with_all = ["bad_days", "shifts"])]
+    wide: bool,
     /// Number of seeds that run at the same time
     #[arg(
         long,
@@ -100,6 +103,8 @@ fn simulate(arguments: &Arguments) -> ExitCode {
                 " --bad-days"
             } else if arguments.shifts {
                 " --shifts"
+            } else if arguments.wide {
+                " --wide"
             } else {
                 ""
             };
@@ -137,6 +142,8 @@ fn run_all(arguments: &Arguments, bug: Option<Bug>) -> (Counts, Vec<Report>, u64
                         run_bad_day
                     } else if arguments.shifts {
                         run_shift
+                    } else if arguments.wide {
+                        run_wide
                     } else {
                         run
                     };

@@ -141,6 +141,8 @@ pub(crate) struct Plan {
     pub(crate) halt_at_the_end: bool,
     /// Whether a route groups, reminds and escalates.
     pub(crate) has_timed_route: bool,
+    /// How many reports of a prober share a commit. 1 is the case of reports that fill one alone.
+    pub(crate) reports_per_commit: usize,
 }
 
 impl Plan {
@@ -187,6 +189,7 @@ impl Plan {
             changes_bytes_min: rng.skewed(1_000, 8 << 20),
             apply_bytes: rng.skewed(100, 512 << 10),
             has_timed_route: false,
+            reports_per_commit: 1,
         };
         plan.faults.extend(LIMITS.iter().filter(|_| rng.percent(40)));
         plan.faults.extend(rng.percent(40).then_some(Fault::StateDamage));
@@ -207,6 +210,18 @@ impl Plan {
             flush_ticks: 200,
             piece_bytes: 512 << 10,
             ..Plan::new(seed)
+        }
+    }
+
+    /// The plan for a wide network.
+    pub(crate) fn wide(seed: u64) -> Plan {
+        Plan {
+            early: true,
+            sync_us: 300_000,
+            log_entries_max: 2_000,
+            apply_bytes: 64 << 10,
+            reports_per_commit: 256,
+            ..Plan::without_faults(seed, 3)
         }
     }
 

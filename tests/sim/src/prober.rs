@@ -247,6 +247,7 @@ impl World {
             desired_revision: process.session.revision(),
             cluster_id: process.session.cluster_id().to_owned(),
             acknowledged: process.session.acknowledged(),
+            fence: process.session.fence(),
             name: self.probers[p].name.clone(),
             labels: [("zone".to_owned(), format!("z{}", p % 3))].into(),
             ..ProberHello::default()

@@ -80,6 +80,9 @@ impl World {
         if let Some(script) = &script {
             return self.begin_bad_day(script);
         }
+        if self.wide.is_some() {
+            return self.begin_wide();
+        }
         let mut first = base();
         if self.plan.has(Fault::Inventory) {
             first.extend([found(&mut self.rng.clients), slo_of(PROBE)]);
@@ -234,7 +237,7 @@ pub(crate) fn policy(long_s: u64, short_s: u64) -> Resource {
 
 /// The resources of every simulation: a probe with an SLO, a policy with short windows, and a
 /// pager.
-fn base() -> Vec<Resource> {
+pub(crate) fn base() -> Vec<Resource> {
     let route = RouteSpec { receivers: vec!["pager".to_owned()], ..RouteSpec::default() };
     vec![
         policy(10, 3),

@@ -72,7 +72,8 @@ impl World {
         };
         node.waiting.insert(ticket, waiter);
         node.inbox.push_back(event);
-        self.after(PROPOSE_TIMEOUT_US, Event::Expire { m, life, ticket });
+        let timeout_us = node.replica().stretch().count(PROPOSE_TIMEOUT_US);
+        self.after(timeout_us, Event::Expire { m, life, ticket });
         self.schedule_step(m);
     }
 
@@ -259,7 +260,14 @@ impl World {
 
     fn send_to_peers(&mut self, m: usize, messages: Vec<PeerMessage>) {
         for message in messages {
-            if let Some(to) = self.member_of(message.to) {
+            let Some(to) = self.member_of(message.to) else { continue };
+            if let Some(wide) = &mut self.wide {
+                // No connection leads to a member that is down.
+                if self.members[to].node.is_some() {
+                    let at = wide.send(m, to, &message, self.now);
+                    self.at(at, Event::Peer { m: to, message });
+                }
+            } else {
                 self.send(Host::Member(m), Host::Member(to), || Event::Peer {
                     m: to,
                     message: message.clone(),

@@ -24,6 +24,7 @@ use crate::plan::Plan;
 use crate::prober::Prober;
 use crate::report::{Counts, Report, Trace, Violation};
 use crate::rng::Rng;
+use crate::wide::Wide;
 use probity_session::{RunDone, SlotStart};
 
 /// Something that is scheduled to happen in the simulation.
@@ -67,6 +68,7 @@ pub(crate) enum Event {
     Undo(crate::nemesis::Undo),
     Progress,
     BadDay,
+    Wide,
 }
 
 struct Scheduled {
@@ -116,6 +118,13 @@ pub(crate) enum Phase {
     Done,
 }
 
+/// The kinds of simulation.
+pub(crate) enum Mode {
+    Faults,
+    BadDay(Script),
+    Wide,
+}
+
 /// The complete simulation.
 pub(crate) struct World {
     pub(crate) seed: u64,
@@ -147,13 +156,17 @@ pub(crate) struct World {
     pub(crate) receivers_up: bool,
     pub(crate) inventory: Inventory,
     pub(crate) bad_day: Option<BadDay>,
+    pub(crate) wide: Option<Wide>,
 }
 
 impl World {
-    pub(crate) fn new(seed: u64, script: Option<Script>) -> World {
-        let plan = match &script {
-            Some(script) => Plan::without_faults(seed, script.members),
-            None => Plan::new(seed),
+    pub(crate) fn new(seed: u64, mode: Mode) -> World {
+        let (plan, bad_day, wide) = match mode {
+            Mode::Faults => (Plan::new(seed), None, None),
+            Mode::BadDay(script) => {
+                (Plan::without_faults(seed, script.members), Some(BadDay::new(script)), None)
+            }
+            Mode::Wide => (Plan::wide(seed), None, Some(Wide::new(seed))),
         };
         let stream = |name: &str| Rng::new(seed, name);
         let rng = Streams {
@@ -186,7 +199,8 @@ impl World {
             targets_up: true,
             receivers_up: true,
             inventory: Inventory::new(),
-            bad_day: script.map(BadDay::new),
+            bad_day,
+            wide,
             plan,
         };
         world.set_up();
@@ -287,6 +301,7 @@ impl World {
             | Event::Operator
             | Event::Undo(_)
             | Event::BadDay
+            | Event::Wide
             | Event::Progress => None,
         }
     }
@@ -356,6 +371,7 @@ impl World {
             Event::Operator => self.operator_turn(),
             Event::Undo(undo) => self.undo(undo),
             Event::BadDay => self.bad_day_turn(),
+            Event::Wide => self.wide_turn(),
             Event::Progress => self.progress_turn(),
         }
     }

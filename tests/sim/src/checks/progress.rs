@@ -156,6 +156,7 @@ impl World {
             ("R2", checks.rows.counted_once(state)),
             ("R4", checks.missing_notification(state)),
             ("R15", trials::false_blindness(state)),
+            ("R15", state.meta().went_back.as_ref().map(|found| format!("a false {found:?}"))),
             ("R9", unexplained_misses(state, excuses)),
             ("R10", ledger_differs(state, "steady")),
             ("R10", ledger_differs(state, crate::inventory::PROBE)),
