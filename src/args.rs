@@ -16,6 +16,7 @@ pub(crate) mod help;
 mod history;
 mod import;
 mod incident;
+mod join;
 mod maintenance;
 mod operator;
 mod output;
@@ -40,7 +41,7 @@ pub(crate) use blackbox::{BlackboxArgs, BlackboxImportArgs, Level, LogFormat};
 pub(crate) use ca::{
     CaCommand, CaEnrolArgs, CaInitArgs, CaIssueArgs, CaRevokeArgs, CaSignArgs, CaTokenArgs,
 };
-pub(crate) use cluster::{ClusterCommand, ClusterCreateArgs};
+pub(crate) use cluster::{ClusterCommand, ClusterCreateArgs, ClusterGrowArgs};
 pub(crate) use drill::{DrillArgs, Every};
 pub(crate) use explore::ExploreArgs;
 pub(crate) use fault::{FaultCommand, FaultRunArgs, InjectorArgs};
@@ -51,6 +52,7 @@ pub(crate) use gameday::{
 pub(crate) use history::HistoryArgs;
 pub(crate) use import::{ImportCommand, PrometheusImportArgs, SloImportArgs};
 pub(crate) use incident::IncidentCommand;
+pub(crate) use join::{InviteArgs, JoinArgs};
 pub(crate) use maintenance::{MaintenanceCommand, MaintenanceStartArgs};
 pub(crate) use operator::OperatorArgs;
 pub(crate) use output::{Format, Output};
@@ -121,6 +123,10 @@ pub(crate) enum Command {
     Up(Box<UpArgs>),
     /// Look at targets, and write a probe for each; needs no server
     Add(AddArgs),
+    /// Print the command with which a host in another place joins as a prober
+    Invite(InviteArgs),
+    /// Join a server with the command that `invite` or `cluster grow` has printed
+    Join(JoinArgs),
     /// Run a coordinator from a configuration file
     #[command(
         after_help = "Example:\n  probity coordinator --config coordinator.yaml --check\n  probity \

@@ -109,7 +109,7 @@ config_object! {
     struct File {
         /// Name of the prober, unique in the cluster. With TLS, it must equal the common name in
         /// the prober's certificate.
-        name: Option<String> => "the host's name",
+        name: Option<String> => "the name in its certificate, or the host's name",
         /// gRPC addresses of coordinators, or the web address of the cluster.
         /// The prober learns of the other members, and changes to another if one fails.
         coordinators: Vec<CoordinatorAddress>,
@@ -421,8 +421,9 @@ impl ProberConfig {
 
 impl File {
     fn into_config(self) -> ProberConfig {
+        let certified = || Some(TlsFiles::new(&self.tls.as_ref()?.dir).own().ok()?.name);
         ProberConfig {
-            name: self.name.unwrap_or_else(probity_os::host_name),
+            name: self.name.or_else(certified).unwrap_or_else(probity_os::host_name),
             coordinators: self.coordinators.into_iter().map(|address| address.0).collect(),
             labels: self.labels,
             faults_only: self.faults_only,

@@ -140,6 +140,15 @@ pub fn group_words(labels: &std::collections::BTreeMap<String, String>) -> Strin
     labels.iter().map(pair).collect::<Vec<_>>().join(", ")
 }
 
+/// Quotes a word of a command that a person pastes into a shell, if it needs quotes.
+pub fn shell_word(word: &str) -> String {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:@,=".contains(&byte);
+    if !word.is_empty() && word.bytes().all(is_plain) {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', r"'\''"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

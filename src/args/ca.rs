@@ -193,6 +193,9 @@ pub(crate) struct CaRevokeArgs {
     /// Treat the argument as a name, even if it looks like a serial number
     #[arg(long)]
     pub(crate) name: bool,
+    /// For the id of an invitation: also revoke the probers that have joined by it
+    #[arg(long, conflicts_with_all = ["name", "serial"])]
+    pub(crate) with_probers: bool,
     /// Reason for the revocation, which the audit log shows
     #[arg(long, default_value = "requested by the admin")]
     pub(crate) reason: String,

@@ -16,6 +16,10 @@ pub(crate) enum ClusterCommand {
             probity-data/tls     adds hosts to a running `probity up`"
     )]
     Create(ClusterCreateArgs),
+    /// Add hosts as coordinators and probers: prints one command for each, and waits until all
+    /// members can send alerts
+    #[command(after_help = "Example:\n  probity cluster grow b.example.com c.example.com")]
+    Grow(ClusterGrowArgs),
     /// Form the cluster from a coordinator's initialMembers; needed only once
     #[command(after_help = "Example:\n  probity cluster init --server 127.0.0.1:7601 --tls-dir \
             ./tls/admin")]
@@ -147,4 +151,23 @@ pub(crate) struct ClusterCreateArgs {
     /// Prepare the hosts to join the running cluster at --server. DIR has its ca.crt and ca.key
     #[arg(long, value_name = "DIR")]
     pub(crate) join: Option<PathBuf>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ClusterGrowArgs {
+    /// Name or address by which the members reach a new host. NAME is that of its coordinator and
+    /// prober [default: the first part of HOST]. The web pages use the port before PORT [default:
+    /// 7601]
+    #[arg(required = true, value_name = "[NAME=]HOST[:PORT]")]
+    pub(crate) hosts: Vec<String>,
+    /// Zone of the new probers, if their hosts stand in one place [default: a zone for each host]
+    #[arg(long, value_name = "NAME")]
+    pub(crate) zone: Option<String>,
+    /// Directory with ca.crt and ca.key [default: the one above --tls-dir]
+    #[arg(long, value_name = "DIR")]
+    pub(crate) authority: Option<PathBuf>,
+    /// Domain or address for which the new members may issue certificates; repeatable [default:
+    /// any]
+    #[arg(long, value_name = "DOMAIN")]
+    pub(crate) domain: Vec<String>,
 }

@@ -35,9 +35,13 @@ pub(crate) struct ProberArgs {
     /// Add a label to those of the configuration file, as in node=worker-3; repeatable
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_label)]
     pub(crate) label: Vec<(String, String)>,
+    /// Continue `probity join`: say what works from here, and also run the coordinator.yaml beside
+    /// the configuration file, if there is one
+    #[arg(long, conflicts_with_all = ["check", "insecure"])]
+    pub(crate) joined: bool,
 }
 
-fn parse_label(text: &str) -> Result<(String, String), &'static str> {
+pub(super) fn parse_label(text: &str) -> Result<(String, String), &'static str> {
     let pair = text.split_once('=').filter(|(key, _)| !key.is_empty());
     let (key, value) = pair.ok_or("expected KEY=VALUE, for example node=worker-3")?;
     Ok((key.to_owned(), value.to_owned()))

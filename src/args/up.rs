@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
-use probity_rpc::config::{WebUrl, listen_address};
+use probity_rpc::config::{HostPort, WebUrl, listen_address};
 
 use super::add::NewFiles;
 use super::{fault, proxy};
@@ -71,6 +71,10 @@ pub(crate) struct UpArgs {
     /// URL at which people open the web page, which may have a path; turns on --login
     #[arg(long, value_name = "URL", value_parser = web_url)]
     pub(crate) external_url: Option<WebUrl>,
+    /// Address at which further coordinators reach this one, such as a.example.com:7601. Opens that
+    /// port to other hosts, and turns on --login
+    #[arg(long, value_name = "HOST:PORT", value_parser = host_port)]
+    pub(crate) advertise: Option<HostPort>,
     /// Require a token or a certificate, from now on. Creates a certificate authority in the data
     /// directory
     #[arg(long)]
@@ -89,5 +93,9 @@ fn address(text: &str) -> Result<SocketAddr, &'static str> {
 }
 
 pub(super) fn web_url(text: &str) -> Result<WebUrl, serde_json::Error> {
+    serde_json::from_value(text.into())
+}
+
+fn host_port(text: &str) -> Result<HostPort, serde_json::Error> {
     serde_json::from_value(text.into())
 }

@@ -4,12 +4,12 @@
 use std::path::Path;
 use std::time::Duration;
 
-use probity_rpc::pki::{Authority, LIFETIME_MAX};
+use probity_rpc::pki::{Authority, Checked, LIFETIME_MAX};
 
 use super::ca::{Part, cannot, make, write};
 use crate::Fail;
 
-const YEAR: Duration = Duration::from_secs(365 * 86_400);
+pub(super) const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
 pub(super) struct Root {
     authority: Authority,
@@ -35,6 +35,17 @@ impl Root {
         let authority = Authority::load(&certificate, &read("ca.key")?)
             .map_err(|e| cannot(&format!("cannot use the authority in {}", dir.display()), &e))?;
         Ok(Root { authority, certificate })
+    }
+
+    /// Signs the request of a coordinator for its issuing certificate.
+    pub(super) fn sign_issuer(
+        &self,
+        name: &str,
+        request: &str,
+        domains: &[String],
+    ) -> Result<String, Fail> {
+        let sign = |key| self.authority.intermediate(key, name, domains, 5 * YEAR);
+        Ok(Checked::read(request).and_then(sign).map_err(|e| cannot(name, &e))?.chain_pem)
     }
 
     /// Writes the TLS files of `part`. tls.crt comes last: if it fits its key, all are complete.

@@ -1,5 +1,5 @@
-//! The command `ca`: creates a certificate authority whose root key stays with the operator, admits
-//! hosts and people, and revokes their access.
+//! The command `ca`: creates a certificate authority whose root key stays with the operator, and
+//! admits hosts and people.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -14,17 +14,19 @@ use probity_rpc::enrol::{
 use probity_rpc::pki::{Authority, Checked, LIFETIME_MAX, PkiError, Subject, new_serial, request};
 use probity_rpc::tls::{TlsFiles, format_time};
 use probity_rpc::v1::access_client::AccessClient;
-use probity_rpc::v1::{CreateTokenRequest, RevokeRequest};
+use probity_rpc::v1::{CreateTokenRequest, EnrolReply};
 use serde_json::json;
 
 use crate::api::{Api, request_id};
-use crate::args::{CaEnrolArgs, CaInitArgs, CaRevokeArgs, CaSignArgs, CaTokenArgs, Format};
+use crate::args::{CaEnrolArgs, CaInitArgs, CaSignArgs, CaTokenArgs, Format};
 use crate::output::{print_err, print_json, print_out};
 use crate::settings::Settings;
 use crate::{Fail, Outcome, exit};
 
 /// Limit for the bytes of a token file: a token and some whitespace. A longer file is not a token.
 const TOKEN_BYTES_MAX: u64 = 4_096;
+const NO_TLS: &str = "tokens need TLS: set --tls-dir to the certificate of an admin; if `probity \
+    up` runs without a login, first restart it with --login, --listen or --external-url";
 
 /// A participant in the cluster, such as a coordinator, a prober, a person or a program. Each
 /// participant gets its own certificate or token.
@@ -247,9 +249,7 @@ pub(super) async fn token(
         _ if args.login.is_some() => TokenUse::Login,
         _ => TokenUse::Enrol,
     };
-    let files = settings.tls_dir.as_ref().map(TlsFiles::new).ok_or_else(|| {
-        Fail::misuse("tokens need TLS: set --tls-dir to the certificate of an admin")
-    })?;
+    let files = settings.tls_dir.as_ref().map(TlsFiles::new).ok_or_else(|| Fail::misuse(NO_TLS))?;
     // The secret is created here. The cluster only receives its hash.
     let (id, (secret, hash)) = (new_id(), new_secret());
     let token = match token_use {
@@ -346,7 +346,8 @@ fn how_to_use_token(token_use: TokenUse, part: &Part) -> &'static str {
     } else if token_use == TokenUse::Login {
         "enter it on the login page, or use it as `Authorization: Bearer TOKEN` or in PROBITY_TOKEN"
     } else if part.grants == [Grant::everywhere(Role::Prober)] {
-        "on its host: probity prober --config FILE --token-file FILE"
+        "on its host: probity prober --config FILE --token-file FILE (`probity invite` needs no \
+         file, and checks that other hosts can join)"
     } else {
         "on its host: probity ca enrol --token-file FILE --dir DIR --server ADDRESS"
     }
@@ -377,19 +378,18 @@ pub(super) fn read_join_token(path: &Path) -> Result<JoinToken, Fail> {
 /// Enrols a host: requests its certificate from `servers`, and writes the files.
 pub(super) async fn enrol_with(
     servers: &[String],
-    token_file: &Path,
+    token: &JoinToken,
+    name: &str,
     files: &TlsFiles,
-) -> Result<String, Fail> {
-    let token = read_join_token(token_file)?;
-    let reply = enrol(servers, &token, files).await.map_err(|e| {
+) -> Result<EnrolReply, Fail> {
+    enrol(servers, token, name, files).await.map_err(|e| {
         let code = if matches!(e, enrol::EnrolError::Unreachable(_)) {
             exit::UNREACHABLE
         } else {
             exit::NO
         };
         Fail::of(code, &e)
-    })?;
-    Ok(enrol::described(&reply))
+    })
 }
 
 pub(super) async fn enrol_here(settings: &Settings, args: CaEnrolArgs) -> Outcome {
@@ -400,7 +400,9 @@ pub(super) async fn enrol_here(settings: &Settings, args: CaEnrolArgs) -> Outcom
             files.path("tls.crt").display()
         )));
     }
-    let who = enrol_with(&settings.server, &args.token_file, &files).await?;
+    let token = read_join_token(&args.token_file)?;
+    let reply = enrol_with(&settings.server, &token, &probity_os::host_name(), &files).await?;
+    let who = enrol::described(&reply);
     print_out!("enrolled {who}: {}", args.dir.display());
     if files.path("issuer.csr").exists() {
         print_out!(
@@ -430,37 +432,6 @@ pub(super) fn sign(args: CaSignArgs) -> Outcome {
         args.name,
         format_time(issued.not_after_s)
     );
-    Ok(ExitCode::SUCCESS)
-}
-
-pub(super) async fn revoke(api: &mut Api, args: CaRevokeArgs) -> Outcome {
-    let kind = match (args.serial, args.name) {
-        (true, _) => "serial",
-        (_, true) => "name",
-        _ => "",
-    };
-    let message = RevokeRequest {
-        request_id: request_id(),
-        what: args.what.clone(),
-        reason: args.reason,
-        kind: kind.to_owned(),
-    };
-    let reply = api
-        .operator
-        .call_via(async |via| AccessClient::new(via).revoke(message.clone()).await)
-        .await
-        .map_err(|s| api.fail(&s))?;
-    match reply.kind.as_str() {
-        "token" => print_out!("token {} is revoked", args.what),
-        "serial" => {
-            print_out!("certificate {} is revoked, and all certificates that it issued", args.what)
-        }
-        _ => print_out!(
-            "all existing certificates of {:?} are revoked, and its login tokens; a new token \
-             restores access",
-            args.what
-        ),
-    }
     Ok(ExitCode::SUCCESS)
 }
 

@@ -17,8 +17,9 @@ use probity_rpc::v1::{
 };
 use serde_json::json;
 
+use super::cluster_grow::Growth;
 use crate::api::{Api, parse, print_answer, request_id};
-use crate::args::{ClusterCommand, Format};
+use crate::args::{ClusterCommand, ClusterGrowArgs, Format};
 use crate::cells::{cell, optional, yes_no};
 use crate::output::{Column, Table, print_err, print_json, print_out};
 use crate::settings::Settings;
@@ -55,6 +56,7 @@ pub(super) async fn run(
         ClusterCommand::Create(args) => {
             super::cluster_create::run(api, settings.tls_dir.as_deref(), args, format).await
         }
+        ClusterCommand::Grow(args) => grow(api, settings, args, format).await,
         ClusterCommand::Init => init(api, format).await,
         ClusterCommand::Join { address, no_wait } => {
             add(api, address, String::new(), no_wait, format).await
@@ -87,6 +89,23 @@ pub(super) async fn run(
         ClusterCommand::Repair => repair(api, format).await,
         ClusterCommand::Status => status(api, format).await,
     }
+}
+
+async fn grow(
+    api: &mut Api,
+    settings: &Settings,
+    args: ClusterGrowArgs,
+    format: Format,
+) -> Outcome {
+    if matches!(format, Format::Json | Format::Yaml) {
+        return Err(Fail::misuse("`cluster grow` has no -o: scripts use `cluster create --join`"));
+    }
+    let growth = Growth::plan(api, settings, args).await?;
+    // All hosts are ready before the first one votes, because two members survive no loss.
+    for address in growth.prepare_hosts(api).await? {
+        add(api, address, String::new(), false, format).await?;
+    }
+    growth.finish(api).await
 }
 
 async fn init(api: &mut Api, format: Format) -> Outcome {

@@ -5,64 +5,21 @@
 //! are on loopback, the cluster is a trial, and runs from the folders themselves.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use probity_api::{List, Prober, Status};
 use probity_rpc::access::Role;
 use probity_rpc::tls::{TlsFiles, is_loopback};
-use rustls::pki_types::ServerName;
 use serde_json::{Value, json};
 
 use super::authority::Root;
 use super::ca::{Part, write};
+use super::member_host::Host;
 use crate::api::Api;
 use crate::args::{ClusterCreateArgs, Format};
 use crate::output::{print_result, yaml_text};
 use crate::{Fail, Outcome};
-
-const GRPC_PORT: u16 = 7601;
-
-#[derive(Debug)]
-struct Host {
-    name: String,
-    port: u16,
-    /// The number in the names of its servers.
-    number: usize,
-}
-
-impl Host {
-    fn parse(text: &str, number: usize) -> Result<Host, Fail> {
-        let is_bare = text.ends_with(']') || text.parse::<Ipv6Addr>().is_ok();
-        let (name, port) = match text.trim().rsplit_once(':') {
-            Some((name, port)) if !is_bare => (name, port.parse().unwrap_or(0)),
-            Some(_) | None => (text.trim(), GRPC_PORT),
-        };
-        let name = name.trim_matches(['[', ']']).to_ascii_lowercase();
-        let is_any = name.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
-        if port < 2 || is_any || ServerName::try_from(name.as_str()).is_err() {
-            return Err(Fail::misuse(format!(
-                "--hosts: invalid host {text:?}: expected HOST[:PORT], for example a.example.com"
-            )));
-        }
-        Ok(Host { name, port, number })
-    }
-
-    fn at(&self, port: u16) -> String {
-        let name = &self.name;
-        if name.contains(':') { format!("[{name}]:{port}") } else { format!("{name}:{port}") }
-    }
-
-    fn grpc(&self) -> String {
-        self.at(self.port)
-    }
-
-    fn folder(&self) -> String {
-        let name = self.name.replace(':', "_");
-        if self.port == GRPC_PORT { name } else { format!("{name}-{}", self.port) }
-    }
-}
 
 /// The names of a host's coordinator and prober.
 fn server_names(number: usize) -> [String; 2] {
@@ -107,7 +64,7 @@ pub(super) async fn run(
 }
 
 /// Loads the authority in `dir`, which must be the one that this command trusts.
-fn root_of_cluster(dir: &Path, tls: Option<&Path>) -> Result<Root, Fail> {
+pub(super) fn root_of_cluster(dir: &Path, tls: Option<&Path>) -> Result<Root, Fail> {
     let Some(tls) = tls else {
         return Err(Fail::no(
             "the cluster has no TLS: first restart `up` with --listen or --login",
@@ -117,7 +74,7 @@ fn root_of_cluster(dir: &Path, tls: Option<&Path>) -> Result<Root, Fail> {
     let [given, used] = [dir, tls].map(|dir| TlsFiles::new(dir).root_fingerprint().ok());
     if given != used {
         let (dir, tls) = (dir.display(), tls.display());
-        return Err(Fail::misuse(format!("--join: {dir} has another authority than {tls}/ca.crt")));
+        return Err(Fail::misuse(format!("{dir} has another authority than {tls}/ca.crt")));
     }
     Ok(root)
 }

@@ -16,8 +16,10 @@ mod blackbox;
 mod blackbox_log;
 mod ca;
 mod ca_issue;
+mod ca_revoke;
 mod cluster;
 mod cluster_create;
+mod cluster_grow;
 mod context;
 mod demo;
 mod describe;
@@ -33,10 +35,13 @@ mod halt;
 mod history;
 pub(crate) mod import;
 mod incident;
+mod invite;
+mod join;
 mod junit;
 pub(crate) mod look_lines;
 mod maintenance;
 mod maintenance_cells;
+mod member_host;
 mod operator;
 pub(crate) mod own_runner;
 mod probe;
@@ -81,7 +86,9 @@ pub(crate) async fn run(cli: Cli, commit: Option<&str>) -> Outcome {
         Command::Up(args) => return up::run(*args).await,
         Command::Add(args) => return add::run(args, &global).await,
         Command::Coordinator(args) => return server::coordinator(args).await,
+        Command::Prober(args) if args.joined => return join::serve(args).await,
         Command::Prober(args) => return server::prober(args).await,
+        Command::Join(args) => return join::run(args).await,
         Command::Operator(args) => return operator::run(args, &global).await,
         Command::Shop(args) => return shop::run(args).await,
         Command::Probe(args) if !args.files.file.is_empty() => {
@@ -172,14 +179,16 @@ async fn run_on_cluster(
         Command::Annotate(args) => annotate::annotate(api, args, format).await,
         Command::Maintenance(command) => maintenance::run(api, command, format).await,
         Command::Halt(args) => halt::run(api, args, format).await,
+        Command::Invite(args) => invite::run(api, settings, args, format).await,
         Command::Cluster(command) => cluster::run(api, settings, command, format).await,
         Command::Ca(CaCommand::Token(args)) => ca::token(api, settings, args, format).await,
         Command::Ca(CaCommand::Enrol(args)) => ca::enrol_here(settings, args).await,
-        Command::Ca(CaCommand::Revoke(args)) => ca::revoke(api, args).await,
+        Command::Ca(CaCommand::Revoke(args)) => ca_revoke::revoke(api, args).await,
         Command::Up(_)
         | Command::Add(_)
         | Command::Coordinator(_)
         | Command::Prober(_)
+        | Command::Join(_)
         | Command::Operator(_)
         | Command::Shop(_)
         | Command::Probe(_)

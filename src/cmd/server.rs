@@ -49,11 +49,14 @@ pub(super) fn stop_on_signal() -> CancellationToken {
 }
 
 /// The first steps of every server: sets up logging and tracing, makes any panic end the process,
-/// and raises the limit of open files.
+/// and raises the limit of open files. Of several servers in one process, the first call counts.
 pub(super) fn begin(log_level: &str, otel: &Otel) {
-    // `LogWriter` hides secrets, because libraries log whole requests.
-    otel.start_logging(BoxMakeWriter::new(|| LogWriter(log::writer())), log_level);
-    begin_after_logging();
+    static BEGUN: std::sync::Once = std::sync::Once::new();
+    BEGUN.call_once(|| {
+        // `LogWriter` hides secrets, because libraries log whole requests.
+        otel.start_logging(BoxMakeWriter::new(|| LogWriter(log::writer())), log_level);
+        begin_after_logging();
+    });
 }
 
 /// The rest of [`begin`], for a server with a log format of its own.
@@ -247,7 +250,7 @@ fn check_prober(
 }
 
 pub(super) async fn prober(args: ProberArgs) -> Outcome {
-    let ProberArgs { server: args, token_file, service_account, label } = args;
+    let ProberArgs { server: args, token_file, service_account, label, .. } = args;
     let mut config = ProberConfig::load(&args.config, args.insecure).map_err(Fail::misuse)?;
     config.labels.extend(label);
     config.otel = otel("probity-prober", &config.name)?;
@@ -264,7 +267,6 @@ pub(super) async fn prober(args: ProberArgs) -> Outcome {
         return print_report(&args.config, &server, &report);
     }
     begin("info", &config.otel);
-    let name = config.name.clone();
     complete_renewal(config.tls.as_ref())?;
     let stop = stop_on_signal();
     if let Some(files) = &config.tls {
@@ -276,8 +278,11 @@ pub(super) async fn prober(args: ProberArgs) -> Outcome {
         }
         match token_file {
             Some(token_file) if files.needs_enrolment() => {
-                let who = super::ca::enrol_with(&config.coordinators, &token_file, files).await?;
-                tracing::info!(who, "enrolled");
+                let token = super::ca::read_join_token(&token_file)?;
+                let reply =
+                    super::ca::enrol_with(&config.coordinators, &token, &config.name, files)
+                        .await?;
+                tracing::info!(who = probity_rpc::enrol::described(&reply), "enrolled");
             }
             Some(_) => {
                 tracing::info!(dir = %files.dir.display(), "ignoring the token: there is already a \
@@ -285,8 +290,14 @@ pub(super) async fn prober(args: ProberArgs) -> Outcome {
             }
             None => {}
         }
+        if files.own().is_ok_and(|own| own.name != config.name) {
+            // Without the key `name`, the new certificate decides.
+            config.name =
+                ProberConfig::load(&args.config, args.insecure).map_err(Fail::misuse)?.name;
+        }
         check_prober_certificate(files, &config)?;
     }
+    let name = config.name.clone();
     tracing::info!(prober = name, "prober started");
     let at_once = lacks_prober_host(&config);
     if at_once {

@@ -54,7 +54,7 @@ async fn enrol_unless_valid(servers: &[String], dir: &Path, files: &TlsFiles) ->
     }
     loop {
         // The kubelet replaces the token, so each attempt reads it again.
-        match enrol::enrol(servers, &read_token(dir)?, files).await {
+        match enrol::enrol(servers, &read_token(dir)?, "", files).await {
             Ok(reply) => {
                 tracing::info!(who = enrol::described(&reply), "enrolled");
                 return Ok(());

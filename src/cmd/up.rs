@@ -134,6 +134,7 @@ fn read_config(args: &UpArgs) -> Result<UpFile, Fail> {
         data_dir: args.data_dir.clone(),
         listen: args.listen,
         external_url: args.external_url.clone(),
+        advertise: args.advertise.clone(),
         login: args.login,
     };
     let mut file = UpFile::read(args.config.as_deref(), flags).map_err(Fail::misuse)?;

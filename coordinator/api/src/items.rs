@@ -301,6 +301,12 @@ pub(crate) fn token(t: &TokenRecord) -> Object<wire::Token> {
         used_at: time(t.used_at_us),
         used_from: text(&t.used_from),
         revoked_at: time(t.revoked_at_us),
+        invitation: t.invitation.as_ref().map(|terms| wire::InvitationTerms {
+            labels: terms.labels.clone(),
+            pool: terms.pool,
+            kubernetes_secrets: terms.kubernetes_secrets,
+            probers_revoked: terms.probers_revoked,
+        }),
     })
 }
 

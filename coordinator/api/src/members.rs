@@ -1,5 +1,7 @@
 //! The members of the cluster in the read API: their roles, their lag, and their problems.
 
+use std::collections::BTreeMap;
+
 use probity_api::{Member, MemberRole, MemberState, Upgrade};
 use probity_coordinator_node::has_lost_files;
 use probity_coordinator_node::{DISK_FULL, Live};
@@ -204,4 +206,27 @@ pub(crate) fn of_members(state: &State, live: &Live<'_>) -> Found {
         format!("member {} {}", m.name, m.cannot_issue)
     });
     found
+}
+
+/// Names the settings that would change with the leader. Digests are comparable only within one
+/// version of the program.
+pub(crate) fn differing_settings(state: &State) -> Vec<String> {
+    let mut holders: BTreeMap<_, BTreeMap<&str, Vec<&str>>> = BTreeMap::new();
+    for member in state.members.iter() {
+        for (key, value) in &member.settings {
+            let values = holders.entry((key, &member.software_version)).or_default();
+            values.entry(value).or_default().push(&member.name);
+        }
+    }
+    // Without a balancer, each member rightly links to its own pages.
+    let is_own_address = |key: &str| {
+        let mut members = state.members.iter();
+        members.all(|m| m.settings.get(key).is_none_or(|url| url.ends_with(&m.http_address)))
+    };
+    holders.retain(|(key, _), values| values.len() > 1 && !is_own_address(key));
+    let lines = holders.into_iter().map(|((key, _), values)| {
+        let groups: Vec<_> = values.values().map(|names| names.join(" and ")).collect();
+        format!("the setting {key} differs: one value on {}", groups.join(", another on "))
+    });
+    lines.collect()
 }

@@ -7,13 +7,13 @@ use probity_api::{self as wire, Problem};
 use probity_coordinator_node::Live;
 use probity_core::alerting::holds::{self, Mute};
 use probity_core::alerting::{AlertSource, HasSource};
-use probity_core::{Key, State, gameday, number_key};
+use probity_core::{Key, State, gameday, invited, number_key};
 use probity_proto::v1::*;
 
 use crate::alerts::AlertSum;
 use crate::broken_receivers::BrokenReceivers;
 use crate::convert::{runs, text, timestamp};
-use crate::members::{member, member_name, of_members};
+use crate::members::{differing_settings, member, member_name, of_members};
 use crate::problems::{FirstLines, Found, TOLD};
 use crate::scope::Scope;
 use crate::span_exports;
@@ -89,10 +89,13 @@ impl Overview {
         }
     }
 
-    pub(crate) fn prober(&mut self, live: &Live<'_>, p: &ProberRecord) {
+    pub(crate) fn prober(&mut self, state: &State, live: &Live<'_>, p: &ProberRecord) {
         self.probers.total += 1;
         self.probers.alive += u64::from(p.alive);
         self.probers.sick += u64::from(p.sick);
+        if !p.alive && invited::may_leave(state, p) {
+            return;
+        }
         if !p.alive {
             let name = &p.name;
             self.silent.add(|| {
@@ -263,6 +266,7 @@ pub(crate) fn head(state: &State, live: &Live<'_>, scope: &Scope) -> Head {
         halt,
         muted: mutes.map(to_mute).collect(),
         span_exports: span_exports::of_members(state, live),
+        differing_settings: differing_settings(state),
         ..wire::Status::default()
     };
     let mut members = of_members(state, live);

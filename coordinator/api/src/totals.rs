@@ -64,7 +64,9 @@ impl IncrementalRead for Overview {
         while let Some(part) = self.part {
             let (part_after, turn) = (&mut after, &*turn);
             let over = match part {
-                Part::Probers => walk(&state.probers, part_after, turn, |p| self.prober(live, p)),
+                Part::Probers => {
+                    walk(&state.probers, part_after, turn, |p| self.prober(state, live, p))
+                }
                 Part::Alerts => walk(&state.alerts, part_after, turn, |a| self.alert(state, a)),
                 Part::Discoveries => {
                     walk(&state.discoveries, part_after, turn, |d| self.discovery(d))

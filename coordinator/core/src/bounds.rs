@@ -19,6 +19,7 @@ mod plans;
 mod probers;
 mod slos;
 mod texts;
+mod tokens;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -163,6 +164,7 @@ impl FieldChecks {
             .actor("the address of a coordinator", &member.address)
             .actor("the HTTP address of a coordinator", &member.http_address)
             .id("the software version of a coordinator", &member.software_version)
+            .labels("the settings of a coordinator", &member.settings)
             .at_most("a coordinator", member.warnings.len(), WARNINGS_MAX, "warnings")
             .at_most(
                 "a coordinator",
@@ -207,20 +209,6 @@ impl FieldChecks {
             self.name("the name of a fault proxy", &proxy.name)
                 .actor("the address of a fault proxy", &proxy.listen)
                 .actor("the upstream of a fault proxy", &proxy.upstream);
-        }
-    }
-
-    fn token(&mut self, token: &TokenRecord) {
-        self.id("the id of a token", &token.id)
-            .at_most("the hash of a token", token.hash.len(), ID_BYTES_MAX, "bytes")
-            .valid(names::check_party(&token.name))
-            .actor("the creator of a token", &token.created_by)
-            .actor("the user of a token", &token.used_from)
-            .at_most("the hash of a key", token.used_key.len(), ID_BYTES_MAX, "bytes")
-            .at_most("a token", token.grants.len(), GRANTS_MAX, "roles")
-            .at_most("a token", token.hosts.len(), GRANTS_MAX, "hosts");
-        for text in token.grants.iter().chain(&token.hosts) {
-            self.actor("a role or host of a token", text);
         }
     }
 
@@ -301,13 +289,6 @@ impl FieldChecks {
         self.name("the probe", &op.probe);
         self.valid(Name::check(&op.namespace)).name("the headline", &op.headline);
         self.at_most("the text", op.text.len(), ANNOTATION_BYTES_MAX, "bytes");
-    }
-
-    fn use_token(&mut self, op: &UseToken) {
-        self.id("the id of a token", &op.id)
-            .id("the serial number", &op.serial)
-            .at_most("the hash of a token", op.hash.len(), ID_BYTES_MAX, "bytes")
-            .at_most("the hash of a key", op.key.len(), ID_BYTES_MAX, "bytes");
     }
 
     fn record_issue(&mut self, op: &RecordIssue) {

@@ -28,6 +28,7 @@ fn enrol(world: &mut World, id: &str, hash: u8, key: u8) -> Result<TokenRecord, 
         hash: vec![hash; 32],
         key: vec![key; 32],
         serial: "5f".to_owned(),
+        name: String::new(),
     };
     match world.command(Command {
         version: 1,

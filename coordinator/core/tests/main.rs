@@ -29,6 +29,7 @@ mod gameday_strict;
 mod history;
 mod holds;
 mod incidents;
+mod invitations;
 mod late_runs;
 mod launches;
 mod maintenance;

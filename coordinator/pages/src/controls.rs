@@ -49,6 +49,8 @@ pub struct Permissions {
     pub drill: Namespaces,
     /// Where the viewer may start game days.
     pub start_faults: Namespaces,
+    /// Whether the viewer may invite probers.
+    pub invite: bool,
 }
 
 /// A button that sends the name of an object to `path`. Its id keeps a live update from turning it

@@ -131,6 +131,9 @@ fn head(site: &Site, fleet: &Fleet) -> Head {
             None => "No coordinator leads.",
         }
     };
+    if site.may.invite {
+        head.actions = html! { p.act { a.btn href="/fleet/invite" { "Invite a prober" } } };
+    }
     head
 }
 

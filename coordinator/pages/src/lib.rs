@@ -26,6 +26,7 @@ mod gameday_start;
 pub mod gameday_words;
 mod healthy;
 mod incident;
+mod invitation_form;
 mod lists;
 mod login;
 mod maintenance_form;
@@ -65,6 +66,7 @@ pub use gameday::{gameday, gameday_report};
 pub use gameday_start::plan_notes;
 pub use healthy::{Group, TRENDS_MAX};
 pub use incident::{Incident, Link, incident};
+pub use invitation_form::new_invitation;
 pub use lists::table::contains_words;
 pub use lists::{
     PROBES_PER_PAGE, ProbeList, ProbeRow, ProbeState, confined_advice, drills, gamedays, incidents,

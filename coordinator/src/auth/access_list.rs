@@ -12,8 +12,8 @@ use std::time::Duration;
 use probity_coordinator_api as api;
 use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::access::revoked_until_us;
-use probity_core::{State, access};
-use probity_proto::v1::{RevocationRecord, TokenRecord, TokenUse};
+use probity_core::{State, access, invited};
+use probity_proto::v1::{InvitedProberRecord, RevocationRecord, TokenRecord, TokenUse};
 use probity_rpc::access::{Caller, Credential, Grant, READ, Role};
 use probity_rpc::enrol::secret_hash;
 use probity_rpc::tls::{Certified, format_time};
@@ -36,6 +36,8 @@ pub(super) struct AccessList {
     /// The revocations of names.
     names: HashMap<String, RevocationRecord>,
     serials: HashSet<String>,
+    /// The probers that were revoked with their invitation.
+    uninvited: HashSet<String>,
     /// The bearer tokens, which clients send with each request.
     bearers: HashMap<String, TokenRecord>,
 }
@@ -81,6 +83,13 @@ impl AccessList {
             _ => {}
         };
         let list = api::fold(node, |state| &state.revocations, list, revoked).await?;
+        let prober =
+            |list: &mut AccessList, state: &State, _: &Live<'_>, p: &InvitedProberRecord| {
+                if invited::terms(state, &p.name).is_some_and(|terms| terms.probers_revoked) {
+                    list.uninvited.insert(p.name.clone());
+                }
+            };
+        let list = api::fold(node, |state| &state.invited, list, prober).await?;
         let token = |list: &mut AccessList, _: &State, _: &Live<'_>, t: &TokenRecord| {
             if matches!(t.r#use(), TokenUse::Read | TokenUse::Annotate | TokenUse::Login) {
                 list.bearers.insert(t.id.clone(), t.clone());
@@ -98,6 +107,13 @@ impl AccessList {
             return Some(format!(
                 "the certificate of {:?} ({}) was revoked",
                 certified.name, certified.serial
+            ));
+        }
+        let Certified { name, grants, .. } = certified;
+        if self.uninvited.contains(name) && grants.contains(&Grant::everywhere(Role::Prober)) {
+            return Some(format!(
+                "prober {name:?} was revoked with its invitation (`probity ca revoke {name}` frees \
+                 the name for a new token)"
             ));
         }
         if let Some(issuer) = certified.issuer_serials.iter().find(|s| self.serials.contains(*s)) {

@@ -1,6 +1,7 @@
 //! The configuration of a coordinator. It comes from `coordinator.yaml`, or `probity up` builds it.
 
 mod secrets;
+mod shared;
 mod up;
 
 use std::collections::BTreeMap;
@@ -25,7 +26,7 @@ use probity_rpc::config::{
 };
 use probity_rpc::config_object;
 use probity_rpc::tls::{TlsFiles, is_loopback};
-pub use up::{UpConfig, UpFile, UpFlags};
+pub use up::{Grown, UpConfig, UpFile, UpFlags};
 
 const TLS_MISSING: &str = "tls is not set (`probity ca init` writes the files; --insecure allows \
                            plain text on loopback)";
@@ -97,6 +98,8 @@ pub struct CoordinatorConfig {
     pub trace_ppm: u32,
     /// Where spans and metrics are sent.
     pub otel: Otel,
+    /// The keys as the owner wrote them, for a further member.
+    pub written: serde_json::Value,
 }
 
 /// The settings of an HTTP proxy.
@@ -300,10 +303,13 @@ impl Heartbeat {
     }
 }
 
-fn read_file(path: &Path) -> Result<File, String> {
+/// Returns the parsed keys, and the same keys as they were written.
+fn read_file(path: &Path) -> Result<(File, serde_json::Value), String> {
     let text = probity_rpc::yaml::read(path)
         .map_err(|e| format!("cannot read {}: {e}", path.display()))?;
-    probity_rpc::yaml::parse(&text).map_err(|e| format!("{}:{e}", path.display()))
+    let invalid = |e| format!("{}:{e}", path.display());
+    let file = probity_rpc::yaml::parse(&text).map_err(invalid)?;
+    Ok((file, probity_rpc::yaml::parse(&text).unwrap_or_default()))
 }
 
 /// Returns the value of a key that only the file of `probity up` may leave out.
@@ -315,7 +321,8 @@ impl CoordinatorConfig {
     /// Reads a configuration file. The error has one line for each problem. A configuration without
     /// TLS is rejected unless `insecure` is true (the option `--insecure`).
     pub fn load(path: &Path, insecure: bool) -> Result<CoordinatorConfig, String> {
-        CoordinatorConfig::of_file(read_file(path)?, path, insecure)
+        let (file, written) = read_file(path)?;
+        Ok(CoordinatorConfig { written, ..CoordinatorConfig::of_file(file, path, insecure)? })
     }
 
     fn of_file(file: File, path: &Path, insecure: bool) -> Result<CoordinatorConfig, String> {
@@ -359,6 +366,7 @@ impl CoordinatorConfig {
             flush: Duration::from_secs(10),
             trace_ppm: file.trace_good_runs.map_or(TRACE_PPM, |share| share.0),
             otel: Otel::default(),
+            written: serde_json::Value::Null,
         };
         problems.extend(config.problems(insecure));
         if problems.is_empty() {

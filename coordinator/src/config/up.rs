@@ -7,9 +7,11 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use probity_rpc::config::{HostPort, ListenAddress, Share, TlsDir, WebUrl};
+use probity_rpc::config::{HostPort, ListenAddress, Share, TlsDir, WebUrl, listen_address};
 use probity_rpc::tls::is_loopback;
 use probity_rpc::yaml;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::{CoordinatorConfig, File, read_file};
 use crate::http_tls::HttpTls;
@@ -23,14 +25,33 @@ pub struct UpFlags {
     pub listen: Option<SocketAddr>,
     /// Overrides `externalUrl`.
     pub external_url: Option<WebUrl>,
+    /// Overrides `advertise`, and opens the gRPC port to other hosts.
+    pub advertise: Option<HostPort>,
     /// Requires a login on loopback too.
     pub login: bool,
+}
+
+/// What `cluster grow` leaves beside the root key of an `up`. With it, a start without
+/// `--advertise` stays in its cluster, and a start without a store forms no second one.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Grown {
+    /// The address at which the other members know this one.
+    pub advertise: String,
+    /// The default of `otherMembers`.
+    pub other_members: Vec<String>,
+}
+
+impl Grown {
+    /// The name of the file.
+    pub const FILE: &str = "members.yaml";
 }
 
 /// The settings as the user wrote them.
 #[derive(Debug)]
 pub struct UpFile {
     file: File,
+    written: Value,
     path: Option<PathBuf>,
     login: bool,
 }
@@ -51,19 +72,53 @@ pub struct UpConfig {
 impl UpFile {
     /// Reads the file, if there is one.
     pub fn read(path: Option<&Path>, flags: UpFlags) -> Result<UpFile, String> {
-        let mut file = path.map_or_else(|| yaml::parse("{}"), read_file)?;
+        let (mut file, written) = match path {
+            Some(path) => read_file(path)?,
+            None => (yaml::parse("{}")?, Value::Null),
+        };
         file.data_dir = flags.data_dir.or(file.data_dir);
         file.listen.http = flags.listen.map(ListenAddress).or(file.listen.http);
         file.external_url = flags.external_url.or(file.external_url);
         if let Some(path) = path.filter(|_| !file.initial_members.is_empty()) {
             return Err(format!(
-                "{}: initialMembers is not for `up`, which starts alone (`probity cluster create \
-                 --join` adds members)",
+                "{}: initialMembers is not for `up`, which starts alone (`probity cluster grow` \
+                 or `cluster create --join` adds members)",
                 path.display()
             ));
         }
         file.external_url.as_ref().map_or(Ok(()), check_external_url)?;
-        Ok(UpFile { file, path: path.map(Path::to_owned), login: flags.login })
+        let mut up = UpFile { file, written, path: path.map(Path::to_owned), login: flags.login };
+        if let Some(address) = flags.advertise {
+            up.advertise(address);
+        }
+        let grown = up.authority().join(Grown::FILE);
+        if let Ok(text) = yaml::read(&grown) {
+            up.stay_in_cluster(yaml::parse(&text).map_err(|e| format!("{}:{e}", grown.display()))?);
+        }
+        Ok(up)
+    }
+
+    fn authority(&self) -> PathBuf {
+        self.file.tls.as_ref().map_or_else(|| self.data_dir().join("tls"), |tls| tls.dir.clone())
+    }
+
+    fn advertise(&mut self, address: HostPort) {
+        let port = address.0.rsplit(':').next().unwrap_or_default();
+        if self.file.listen.grpc.is_none() && !is_loopback(&address.0) {
+            self.file.listen.grpc = listen_address(&format!(":{port}")).map(ListenAddress);
+        }
+        self.file.advertise = Some(address);
+    }
+
+    fn stay_in_cluster(&mut self, grown: Grown) {
+        if self.file.other_members.is_empty() {
+            self.file.other_members = grown.other_members.into_iter().map(HostPort).collect();
+        }
+        let [http, grpc] = self.listen();
+        let is_specific = |a: SocketAddr| !a.ip().is_loopback() && !a.ip().is_unspecified();
+        if self.file.advertise.is_none() && !grpc.or(http).is_some_and(is_specific) {
+            self.advertise(HostPort(grown.advertise));
+        }
     }
 
     /// The directory for all data.
@@ -122,7 +177,11 @@ impl UpFile {
         [http, grpc]: [SocketAddr; 2],
     ) -> Result<UpConfig, String> {
         let (data_dir, login, is_server) = (self.data_dir(), self.needs_login(), self.is_server());
-        let mut file = self.file;
+        let authority = self.authority();
+        let UpFile { mut file, mut written, .. } = self;
+        written["externalUrl"] = file.external_url.as_ref().map(|url| url.0.as_str()).into();
+        let public_name = public_name(&file, http);
+        let host = public_name.as_deref().unwrap_or(host);
         let reached_at = |address: SocketAddr| match address.ip().is_unspecified() {
             true => format!("{host}:{}", address.port()),
             false => address.to_string(),
@@ -130,7 +189,6 @@ impl UpFile {
         let is_plain =
             http.ip().is_loopback() && file.tls.is_none() && file.http_certificate.is_none();
         let scheme = if is_plain { "http" } else { "https" };
-        let authority = file.tls.take().map_or_else(|| data_dir.join("tls"), |tls| tls.dir);
         let authority = login.then_some(authority);
         let member = file.name.get_or_insert_with(|| format!("{name}-1"));
         file.tls = authority.as_ref().map(|dir| TlsDir { dir: dir.join(member) });
@@ -142,7 +200,7 @@ impl UpFile {
         file.external_url.get_or_insert_with(|| WebUrl(format!("{scheme}://{}", reached_at(http))));
         file.secrets_dir.get_or_insert_with(|| data_dir.join("secrets"));
         file.targets_dir.get_or_insert_with(|| data_dir.join("targets"));
-        file.allow_loopback.get_or_insert(true);
+        written["allowLoopback"] = (*file.allow_loopback.get_or_insert(true)).into();
         // People who may apply probes must not get the cloud credentials of this host.
         file.allow_link_local.get_or_insert(!login);
         if is_server {
@@ -151,6 +209,7 @@ impl UpFile {
         }
         let path = self.path.unwrap_or_else(|| "up".into());
         let mut coordinator = CoordinatorConfig::of_file(file, &path, !login)?;
+        coordinator.written = written;
         coordinator.auto_init = coordinator.other_members.is_empty();
         if is_plain {
             coordinator.http_tls = HttpTls::Off;
@@ -180,6 +239,17 @@ impl UpConfig {
         };
         bound.map(ToString::to_string).chain(named).filter_map(host_of).collect()
     }
+}
+
+/// The name by which other hosts know this one. An external URL shows it only if that leads
+/// straight to the web port of a single server: a proxy or a balancer can be another host.
+fn public_name(file: &File, http: SocketAddr) -> Option<String> {
+    let url = url::Url::parse(&file.external_url.as_ref()?.0).ok()?;
+    let host = url.host_str()?;
+    let is_direct = url.port_or_known_default() == Some(http.port())
+        && file.other_members.is_empty()
+        && !is_loopback(&format!("{host}:0"));
+    is_direct.then(|| host.to_owned())
 }
 
 fn check_external_url(WebUrl(text): &WebUrl) -> Result<(), String> {

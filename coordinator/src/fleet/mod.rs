@@ -23,6 +23,7 @@ use probity_core::bounds::{check_hello, truncate};
 use probity_core::desired::{WholeSet, desired_since, is_news, knows_changes};
 use probity_core::fleet::lineage;
 use probity_core::gameday::LEASE_US;
+use probity_core::invited;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::coordinator_message::Message as ToProber;
 use probity_proto::v1::prober_message::Message as FromProber;
@@ -132,6 +133,10 @@ impl FleetService {
         if !self.node.leadership.borrow().leading {
             self.not_leader(tx).await;
             return Ok(());
+        }
+        let name = hello.name.clone();
+        if self.node.query(move |state, _| invited::is_pool_full(state, &name)).await? {
+            return Err(Status::unavailable("the pool of this prober's invitation is full"));
         }
         if let Some(config) = &self.kubernetes {
             let name = hello.name.clone();

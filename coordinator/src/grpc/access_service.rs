@@ -13,7 +13,7 @@
 use std::time::Duration;
 
 use probity_coordinator_node::ProposeError;
-use probity_core::access;
+use probity_core::{access, invitations};
 use probity_proto::names;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
@@ -35,9 +35,9 @@ use crate::pods::accounts::{Pod, identify_pod};
 
 /// The longest time for which a join token can be valid. A client uses this token to enrol, that
 /// is, to get its first certificate. Until then the token lies in a file, so it should expire soon.
-const ENROL_VALID_MAX: Duration = Duration::from_secs(7 * 86_400);
+pub(super) const ENROL_VALID_MAX: Duration = Duration::from_secs(7 * 86_400);
 /// The longest validity of a bearer token: a bit more than a year.
-const BEARER_VALID_MAX: Duration = Duration::from_secs(400 * 86_400);
+pub(super) const BEARER_VALID_MAX: Duration = Duration::from_secs(400 * 86_400);
 /// The maximum length of two lists in a token request: the roles, and the host names for the
 /// certificate.
 const LIST_MAX: usize = 16;
@@ -140,7 +140,7 @@ impl AccessService {
     }
 
     /// Loads the issuing certificate from this coordinator's files, as they are now.
-    fn authority(&self) -> Result<Authority, Status> {
+    pub(super) fn authority(&self) -> Result<Authority, Status> {
         let files = self.files()?;
         let name = &self.operator.config.name;
         let read =
@@ -227,6 +227,7 @@ impl AccessService {
             not_after_us: issued.not_after_s.saturating_mul(1_000_000),
             name: subject.name.clone(),
             grants: subject.grants.iter().map(ToString::to_string).collect(),
+            ..EnrolReply::default()
         })
     }
 }
@@ -281,7 +282,7 @@ fn to_revocation(asked: RevokeRequest) -> Result<Revoke, Status> {
             "{what:?} is not a serial number (want hexadecimal digits, with or without colons)"
         ))),
         ("serial", Some(serial)) => Ok(Revoke { what: serial, reason, kind }),
-        ("name", _) => Ok(Revoke { what, reason, kind }),
+        ("name" | invitations::WITH_PROBERS, _) => Ok(Revoke { what, reason, kind }),
         ("", Some(serial)) if looks_so => {
             Ok(Revoke { what: serial, reason, kind: "serial".to_owned() })
         }
@@ -310,6 +311,7 @@ impl Access for AccessService {
             id: id.to_owned(),
             hash: secret_hash(secret),
             key: csr.key_hash(),
+            name: asked.name.clone(),
             serial: serial.clone(),
         };
         // Check the token before the proposal. So a client that guesses secrets causes neither log
@@ -346,7 +348,9 @@ impl Access for AccessService {
             after_s,
             valid_from_s,
         };
-        self.issue(&authority, csr, &subject, &serial).await.map(Response::new)
+        let reply = self.issue(&authority, csr, &subject, &serial).await?;
+        let labels = token.invitation.unwrap_or_default().labels;
+        Ok(Response::new(EnrolReply { labels, ..reply }))
     }
 
     async fn renew(&self, request: Request<RenewRequest>) -> Result<Response<EnrolReply>, Status> {

@@ -19,9 +19,12 @@ mod from_pages;
 mod game_day_notes;
 mod game_days;
 mod halt;
+mod invitations;
 mod maintenance_start;
 mod members;
 mod observed;
+mod own_host;
+mod own_zone;
 mod owned_slos;
 mod probe_forms;
 mod reads;
@@ -394,6 +397,34 @@ impl Operator for OperatorService {
         let op = Op::RemoveProber(RemoveProber { name: asked.name });
         self.node.propose(admitted.command(&asked.request_id, op)).await.map_err(Status::from)?;
         Ok(Response::new(RemoveProberReply {}))
+    }
+
+    async fn invite(
+        &self,
+        request: Request<InviteRequest>,
+    ) -> Result<Response<InviteReply>, Status> {
+        self.create_invitation(request).await.map(Response::new)
+    }
+
+    async fn describe_zone(
+        &self,
+        request: Request<DescribeZoneRequest>,
+    ) -> Result<Response<DescribeZoneReply>, Status> {
+        own_zone::describe(&self.node, Admitted::of(&request)?.caller.name).await.map(Response::new)
+    }
+
+    async fn describe_host(
+        &self,
+        request: Request<DescribeHostRequest>,
+    ) -> Result<Response<DescribeHostReply>, Status> {
+        self.describe_own_host(request.into_inner()).await.map(Response::new)
+    }
+
+    async fn install_issuer(
+        &self,
+        request: Request<InstallIssuerRequest>,
+    ) -> Result<Response<InstallIssuerReply>, Status> {
+        self.store_issuer(request).map(Response::new)
     }
 
     async fn announce_stop(

@@ -2,7 +2,7 @@
 //! requests to form or join a cluster. `node/src/peer_line.rs` is the sending side.
 
 use probity_coordinator_node::{DISK_FULL, Event, Live, Node, Peers, packing};
-use probity_core::State;
+use probity_core::{State, invited};
 use probity_proto::v1::{MemberRecord, PeerMessage, SentLate};
 use probity_rpc::kept_secrets::NoValue;
 use probity_rpc::v1::peer_server::Peer;
@@ -87,6 +87,14 @@ impl Peer for PeerService {
             None => return Err(Status::unavailable("this member does not know the prober")),
             Some(false) => return Err(Status::not_found("no stored check of this prober has it")),
             Some(true) => {}
+        }
+        let prober = asked.prober;
+        if !self
+            .node
+            .query(move |state, _| invited::gets_kubernetes_secrets(state, &prober))
+            .await?
+        {
+            return Err(Status::not_found("this prober was invited without --kubernetes-secrets"));
         }
         match self.endpoints.secrets.read_in_kubernetes(&asked.name, &asked.namespace).await {
             Ok(value) => Ok(Response::new(ReadSecretReply { value })),

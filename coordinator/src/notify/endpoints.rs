@@ -275,7 +275,7 @@ impl Endpoints {
     }
 
     /// Checks whether this host has everything that a notification needs, without sending one.
-    async fn check(&self, namespace: &str, receiver: &Receiver) -> Result<(), String> {
+    pub(super) async fn check(&self, namespace: &str, receiver: &Receiver) -> Result<(), String> {
         let hidden = Redactor::default();
         let resolved = self.resolve(namespace, receiver, &hidden).await;
         resolved.map(drop).map_err(|error| hidden.text(error))

@@ -18,6 +18,7 @@ pub(crate) mod no_quorum;
 mod notification_trace;
 mod notifications;
 pub(crate) mod notifier;
+pub(crate) mod obstacles;
 pub(crate) mod page_file;
 mod private_file;
 mod queue;

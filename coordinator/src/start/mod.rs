@@ -340,7 +340,8 @@ impl Member {
         self.spawn(watch_receivers(node.clone(), endpoints.clone(), stop.clone()));
         self.spawn(crate::members::own_clock::watch(node.clone(), stop.clone()));
         self.spawn(upkeep::look_after(node.clone(), tls(), stop.clone()));
-        let (own, stop) = (own.clone(), stop.clone());
+        let own = MemberRecord { settings: config.setting_digests(), ..own.clone() };
+        let stop = stop.clone();
         self.spawn(keep_own_record(node.clone(), own, tls(), endpoints, unreachable, stop));
     }
 

@@ -98,6 +98,11 @@ impl Page {
 }
 
 impl StatusPageConfig {
+    /// The settings without the address, which belongs to one host.
+    pub(crate) fn content(&self) -> &dyn std::fmt::Debug {
+        &self.source
+    }
+
     /// Returns what the page shows, or `None` if its resource does not exist.
     pub(super) fn page(&self, state: &State) -> Option<Page> {
         let (namespace, name) = match &self.source {

@@ -12,10 +12,15 @@ use axum::middleware::Next;
 use axum::response::Response;
 use probity_api::{
     Changed, ErrorCode, GameDayStart, NewAbort, NewAcknowledgement, NewAnnotation, NewDrill,
-    NewHalt, NewNews, NewSilence,
+    NewHalt, NewInvitation, NewNews, NewSilence,
 };
+use probity_proto::text::shell_word;
+use probity_proto::times::HOUR_US;
 use probity_proto::units::parse_duration;
+use probity_proto::v1::Invitation;
+use probity_proto::zone;
 use probity_rpc::client::request_id;
+use probity_rpc::enrol::{JoinToken, new_id, new_secret};
 use probity_rpc::v1::operator_server::Operator;
 use probity_rpc::v1::*;
 use tonic::Status;
@@ -43,6 +48,7 @@ pub(super) fn all() -> impl Iterator<Item = Post> {
         route::<NewAbort>("/api/v1/aborts", "Abort a game day"),
         route::<NewHalt>("/api/v1/halts", "Halt all faults"),
         route::<NewDrill>(DRILLS, "Start a quick drill of all probes of a namespace"),
+        route::<NewInvitation>("/api/v1/invitations", "Invite a prober"),
         route::<NewNews>("/api/v1/news", "Publish news on the status page"),
     ];
     own.into_iter().chain(alerting_changes::all()).chain(probe_changes::all())
@@ -173,6 +179,34 @@ impl Change for NewDrill {
             ..Default::default()
         };
         on_leader!(on.start_drill(asked, by)).await.map(|_| Changed::default())
+    }
+}
+
+impl Change for NewInvitation {
+    const METHOD: &str = "Invite";
+    const EXAMPLE: (&str, &str) = ("invitation", r#"{"zone": "singapore"}"#);
+
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        let id = new_id();
+        let (secret, hash) = new_secret();
+        let labels = [(zone::LABEL.to_owned(), self.zone.trim().to_owned())].into();
+        let asked = InviteRequest {
+            request_id: request_id(),
+            id: id.clone(),
+            hash,
+            invitation: Some(Invitation { labels, ..Invitation::default() }),
+            valid_us: HOUR_US as u64,
+            address: String::new(),
+        };
+        let InviteReply { address, root_fingerprint, .. } =
+            on_leader!(on.invite(asked, by)).await?;
+        let token = JoinToken { token: format!("{id}.{secret}"), root_fingerprint }.describe();
+        Ok(Changed {
+            name: Some(id),
+            message: Some("Run this on the new host within an hour:".to_owned()),
+            notes: vec![format!("probity join {} {token}", shell_word(&address))],
+            ..Changed::default()
+        })
     }
 }
 

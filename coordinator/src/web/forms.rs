@@ -32,6 +32,7 @@ pub(super) fn router() -> Router<Shared> {
         .route("/alerting", get(alerting))
         .route("/alerting/maintenance", get(new_maintenance))
         .route("/alerting/receiver", get(new_receiver))
+        .route("/fleet/invite", get(new_invitation))
         .route("/incidents/news", get(news))
 }
 
@@ -123,6 +124,10 @@ page!(alerting(reader, Query(asked) => Query<Asked>) {
     let lost = lost.map(|(of, _)| [of.namespace.clone(), of.name.clone()]).collect();
     let view = Alerting { words: asked.q, maintenances, silences, receivers, lost };
     Ok(probity_pages::alerting(&reader.site, &view))
+});
+
+page!(new_invitation(reader) {
+    Ok(probity_pages::new_invitation(&reader.site))
 });
 
 page!(news(reader) {

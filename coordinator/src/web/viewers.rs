@@ -7,7 +7,7 @@ use axum::http::{HeaderMap, StatusCode};
 use probity_api::Page;
 use probity_coordinator_api::{Item, Rights, Scope, Survey};
 use probity_pages::{Namespaces, Permissions, Site, Zone};
-use probity_rpc::access::{ANNOTATE, CHANGE, Caller, END_FAULTS, START_FAULTS};
+use probity_rpc::access::{ADMINISTER, ANNOTATE, CHANGE, Caller, END_FAULTS, START_FAULTS};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -64,6 +64,7 @@ impl Viewer {
             end_faults: Namespaces(actor.namespaces(END_FAULTS)),
             drill: Namespaces(actor.namespaces(START_FAULTS)),
             start_faults: Namespaces(reader.namespaces(START_FAULTS)),
+            invite: reader.may_everywhere(ADMINISTER),
         };
         Viewer {
             scope: Scope::of(reader).nameless(),

@@ -61,6 +61,9 @@ pub struct Status {
     /// The zones that checks lack, by cause. At most 20, and those that count come first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub zone_gaps: Vec<crate::zones::ZoneGap>,
+    /// One sentence for each setting that the members should share, but do not.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub differing_settings: Vec<String>,
     /// The problems that a person should look at, at most 20 of each kind. The wording can change.
     pub degraded: Vec<String>,
     /// The same problems as in `degraded`, each with the object that it is about.

@@ -232,3 +232,11 @@ pub struct TriedRun {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
+
+/// Invites one prober for an hour, like `probity invite`. The answer's note is the command to run.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct NewInvitation {
+    /// The zone of the prober.
+    pub zone: String,
+}

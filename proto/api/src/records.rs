@@ -113,6 +113,23 @@ pub struct Token {
     /// When it was revoked.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub revoked_at: Option<Timestamp>,
+    /// Present if the token is an invitation. `for` is then its zone.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub invitation: Option<InvitationTerms>,
+}
+
+/// The terms on which the probers of an invitation work.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct InvitationTerms {
+    /// The labels of the probers.
+    pub labels: std::collections::BTreeMap<String, String>,
+    /// How many may be connected at a time. 0: the invitation works once.
+    pub pool: u32,
+    /// Whether they get the Secrets of Kubernetes that their checks name.
+    pub kubernetes_secrets: bool,
+    /// Whether they were revoked with the invitation.
+    pub probers_revoked: bool,
 }
 
 words! {

@@ -65,8 +65,8 @@ impl JoinToken {
     pub fn parse(text: &str) -> Result<JoinToken, String> {
         let invalid = || {
             format!(
-                "not a join token: expected {PREFIX}ID.SECRET.FINGERPRINT, as `probity ca token` \
-                 prints it"
+                "not a join token: expected {PREFIX}ID.SECRET.FINGERPRINT, as `probity invite` \
+                 or `probity ca token` prints it"
             )
         };
         let rest = text.trim().strip_prefix(PREFIX).ok_or_else(invalid)?;
@@ -146,18 +146,22 @@ pub enum EnrolError {
 }
 
 /// Exchanges a join token for a certificate at one of `addresses`, and writes ca.crt, tls.crt and
-/// tls.key.
+/// tls.key. The host proposes `name`, which counts only for an invitation.
 pub async fn enrol(
     addresses: &[String],
     token: &JoinToken,
+    name: &str,
     files: &TlsFiles,
 ) -> Result<EnrolReply, EnrolError> {
     let request = pki::request("enrols")?;
     // Write the key before the token is used. If writing failed after the reply, the single-use
     // token would be wasted.
     write(&files.path("tls.key.new"), &request.key_pem, 0o600)?;
-    let access_request =
-        AccessRequest::Enrol(EnrolRequest { token: token.token.clone(), csr_pem: request.csr_pem });
+    let access_request = AccessRequest::Enrol(EnrolRequest {
+        token: token.token.clone(),
+        csr_pem: request.csr_pem,
+        name: name.to_owned(),
+    });
     let reply = request_certificate(
         addresses,
         &Trust::Pinned(token.root_fingerprint.clone()),

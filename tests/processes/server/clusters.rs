@@ -8,7 +8,7 @@ use crate::harness::{
 };
 
 /// A gRPC address on loopback. The port before it is free too.
-fn host() -> String {
+pub(super) fn host() -> String {
     let ports = wait_for("two ports", || Some(free_ports(2)).filter(|p| p[0] + 1 == p[1]));
     format!("127.0.0.1:{}", ports[1])
 }

@@ -6,6 +6,7 @@ mod containers;
 mod files;
 mod first_hour;
 mod full_disk;
+mod joining;
 mod login;
 mod one_command;
 mod own_network;

@@ -18,6 +18,7 @@ use crate::alerting::muting::{holds, silences};
 use crate::alerting::{AlertSource, HasSource};
 use crate::checks::{self, account, assign, votes};
 use crate::cluster::access;
+use crate::cluster::invitations::INVITED_KEPT;
 use crate::fleet::DEPARTED_KEPT;
 use crate::fleet::rows::RETIRED_SPOOLS_KEPT;
 use crate::resources::{capacity, check_sync, windows};
@@ -373,6 +374,7 @@ fn bounds(state: &State, found: &mut Found) {
     found.at_most("resources", state.resources.len(), capacity::CLUSTER_RESOURCES_MAX);
     found.at_most("answered requests", state.requests.len(), requests::REQUESTS_KEPT);
     found.at_most("tokens", state.tokens.len(), access::TOKENS_KEPT);
+    found.at_most("invited probers", state.invited.len(), INVITED_KEPT);
     found.at_most("revocations", state.revocations.len(), access::REVOCATIONS_KEPT);
     found.at_most("silences", state.silences.len(), silences::SILENCES_MAX);
     found.at_most("windows of maintenances", state.maintenance_windows.len(), windows::WINDOWS_MAX);

@@ -129,7 +129,7 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::RemoveProber(op) => remove_prober(state, command, &op.name)?,
         Op::CreateToken(op) => applied.token = Some(Box::new(access::create(state, command, op)?)),
         Op::UseToken(op) => applied = use_token(state, index, command, op)?,
-        Op::Revoke(op) => applied.name = access::revoke(state, command, op)?.to_owned(),
+        Op::Revoke(op) => applied.name = revoke(state, command, op)?,
         Op::DiscoverTargets(op) => discovery::apply_discovery(state, op)?,
         Op::AcceptTargets(op) => discovery::accept(state, command, op)?,
         Op::StartDrill(op) => applied.name = drills::start(state, command, op)?.to_string(),
@@ -176,6 +176,12 @@ fn use_token(
 fn change_fleet(state: &mut State, op: &FleetChange) {
     old_copy::check_hellos(state, op);
     fleet::change(state, op);
+}
+
+fn revoke(state: &mut State, command: &Command, op: &Revoke) -> Result<String, Refused> {
+    let kind = access::revoke(state, command, op)?;
+    fleet::remove_leavers(state);
+    Ok(kind.to_owned())
 }
 
 fn remove_prober(state: &mut State, command: &Command, name: &str) -> Result<(), Refused> {

@@ -4,8 +4,11 @@
 //! This module does not verify the signatures of certificates or certificate requests. The
 //! coordinator does that before it proposes a command.
 
+use std::collections::BTreeSet;
+
 use probity_proto::v1::*;
 
+use super::invitations;
 use crate::refusal::refused;
 use crate::state::{State, audit};
 
@@ -59,12 +62,13 @@ pub(crate) fn create(
         ));
     }
     let kind = use_word(token.r#use());
-    let after = format!(
+    let mut after = format!(
         "{kind} as {} ({}) until {}",
         token.name,
         token.grants.join(", "),
         token.expires_at_us
     );
+    after.extend(token.invitation.as_ref().map(invitations::describe));
     audit::record(state, command, "create", &format!("Token/{}", token.id), "", &after);
     state.tokens.put(token.clone());
     state.meta_mut().access_revision += 1;
@@ -82,11 +86,16 @@ pub fn use_word(token_use: TokenUse) -> &'static str {
 }
 
 /// Deletes the tokens that have been expired for longer than [`TOKEN_KEPT_US`]. If a token's first
-/// use is later than its expiry, the time counts from that use instead.
+/// use is later than its expiry, the time counts from that use instead. An invitation stays as long
+/// as its probers.
 fn drop_old_tokens(state: &mut State) {
     let now = state.now();
-    let old =
-        |t: &&TokenRecord| now.saturating_sub(t.expires_at_us.max(t.used_at_us)) > TOKEN_KEPT_US;
+    invitations::drop_expired(state);
+    let in_use: BTreeSet<&String> = state.invited.iter().map(|prober| &prober.token).collect();
+    let old = |t: &&TokenRecord| {
+        now.saturating_sub(t.expires_at_us.max(t.used_at_us)) > TOKEN_KEPT_US
+            && !in_use.contains(&t.id)
+    };
     let gone: Vec<String> = state.tokens.iter().filter(old).map(|t| t.id.clone()).collect();
     for id in gone {
         state.tokens.remove(&id);
@@ -120,6 +129,9 @@ pub fn check_use(state: &State, op: &UseToken, now: i64) -> Result<TokenRecord, 
             ),
         ));
     };
+    if token.invitation.is_some() {
+        return invitations::check_use(state, token, op, now).map(|_| token.clone());
+    }
     let is_retry =
         token.used_at_us != 0 && token.used_key == op.key && now <= token.used_at_us + RETRY_US;
     if token.used_at_us != 0 && !is_retry {
@@ -162,18 +174,24 @@ pub(crate) fn use_token(
 ) -> Result<TokenRecord, Refused> {
     let now = state.now();
     let token = check_use(state, op, now)?;
-    // A retry does not change the time of first use. Otherwise retries could go on for ever.
-    let used_at_us = if token.used_at_us == 0 { now } else { token.used_at_us };
-    let used = TokenRecord {
-        used_at_us,
-        used_from: command.origin.clone(),
-        used_key: op.key.clone(),
-        ..token
+    let used = if token.invitation.is_some() {
+        invitations::admit(state, command, token, op)?
+    } else {
+        // A retry does not change the time of first use. Otherwise retries could go on for ever.
+        let used_at_us = if token.used_at_us == 0 { now } else { token.used_at_us };
+        let used = TokenRecord {
+            used_at_us,
+            used_from: command.origin.clone(),
+            used_key: op.key.clone(),
+            ..token
+        };
+        invitations::release_name(state, &used.name);
+        state.tokens.put(used.clone());
+        used
     };
     let after = format!("certificate {} ({})", op.serial, used.grants.join(", "));
     let enrolment = Command { actor: used.name.clone(), ..command.clone() };
     audit::record(state, &enrolment, "enrol", &format!("Certificate/{}", used.name), "", &after);
-    state.tokens.put(used.clone());
     state.meta_mut().access_revision += 1;
     Ok(used)
 }
@@ -202,6 +220,9 @@ pub(crate) fn revoke(
                 op.what.len()
             ),
         ));
+    }
+    if op.kind == invitations::WITH_PROBERS {
+        return invitations::revoke(state, command, op).map(|()| invitations::WITH_PROBERS);
     }
     if op.kind.is_empty()
         && let Some(token) = state.tokens.get_mut(&op.what)
@@ -284,6 +305,7 @@ pub(crate) fn record_issue(
             format!("the certificate of {:?} ({}) was revoked", op.name, op.shown_serial),
         ));
     }
+    invitations::on_renewal(state, &op.name);
     audit::record(
         state,
         command,

@@ -46,7 +46,7 @@ use crate::refusal::refused;
 use crate::state::presence::{
     FORGET_AFTER_US, UNTIL_ANY_RETURNS, eligible, forget_at, keeps_checks, silent_alert_at,
 };
-use crate::state::{Rule, State, events, hosts};
+use crate::state::{Rule, State, events, hosts, invited};
 
 /// When a silent prober comes back, it must stay alive this long before it gets checks again. The
 /// wait doubles each time the prober drops out and comes back, up to `RETURN_MAX_US`.
@@ -88,6 +88,7 @@ pub(crate) fn apply_due_changes(state: &mut State, before: i64) {
     if turned.is_empty() {
         return;
     }
+    remove_leavers(state);
     let passed = |at: i64| at > before && at <= now;
     let mut placed = Vec::new();
     for prober in
@@ -101,7 +102,8 @@ pub(crate) fn apply_due_changes(state: &mut State, before: i64) {
         if !prober.alive && passed(prober.awaited_until_us) {
             votes::abstain(state, &prober.name);
         }
-        if !prober.alive && passed(silent_alert_at(&prober)) {
+        if !prober.alive && passed(silent_alert_at(&prober)) && !invited::may_leave(state, &prober)
+        {
             silent_tickets::open(state, &prober);
         }
         if !prober.alive && passed(forget_at(&prober)) {
@@ -136,6 +138,17 @@ fn forget(state: &mut State, prober: ProberRecord) {
         &format!("Prober/{}", prober.name),
         "was silent for a week, its record is removed".to_owned(),
     );
+}
+
+/// Removes the invited probers that are not missed, when others would get a ticket.
+pub(crate) fn remove_leavers(state: &mut State) {
+    let has_left = |prober: &&ProberRecord| {
+        !prober.alive && silent_alert_at(prober) <= state.now() && invited::may_leave(state, prober)
+    };
+    for name in Vec::from_iter(state.probers.iter().filter(has_left).map(|p| p.name.clone())) {
+        // A prober whose assignments are just ending goes with the next change of the fleet.
+        let _ = remove(state, &name);
+    }
 }
 
 fn is_zone_silent(state: &State, prober: &ProberRecord) -> bool {
@@ -238,6 +251,7 @@ pub(crate) fn change(state: &mut State, op: &FleetChange) {
     let mut newcomers = Vec::new();
     let mut relabelled = false;
     for hello in op.joined.iter().filter_map(|j| j.hello.as_ref()) {
+        let Some(hello) = invited::admit(state, hello) else { continue };
         let old = state.probers.get(&hello.name);
         let same = |p: &ProberRecord| {
             p.labels == hello.labels
@@ -252,7 +266,7 @@ pub(crate) fn change(state: &mut State, op: &FleetChange) {
         if old.is_none_or(|p| !p.alive) {
             newcomers.push(hello.name.clone());
         }
-        join(state, hello);
+        join(state, &hello);
     }
     if state.probers.iter().all(|p| !p.alive) {
         keep_absent(state, UNTIL_ANY_RETURNS);
@@ -274,6 +288,7 @@ pub(crate) fn change(state: &mut State, op: &FleetChange) {
     } else if !newcomers.is_empty() {
         rebalance::compare_newcomers(state, newcomers);
     }
+    remove_leavers(state);
 }
 
 fn keep_absent(state: &mut State, until: i64) {

@@ -9,6 +9,7 @@ pub(crate) mod facts;
 pub(crate) mod guarded;
 pub(crate) mod hosts;
 pub(crate) mod index;
+pub mod invited;
 pub(crate) mod log_gap;
 pub(crate) mod presence;
 pub mod requests;
@@ -271,6 +272,8 @@ state! {
     tokens: TokenRecord = 40, key |r| Key::from(&r.id);
     /// Credentials that are rejected.
     revocations: RevocationRecord = 41, key |r| Key::from(&r.subject);
+    /// The probers that have joined by an invitation.
+    invited: InvitedProberRecord = 42, key |r| Key::from(&r.name);
     /// The targets that were discovered for a probe.
     discoveries: DiscoveryRecord = 70, key |r| path_key([&r.namespace, &r.probe]);
     /// The outcome totals of checks whose target was removed from its probe. If the target returns,

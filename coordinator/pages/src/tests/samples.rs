@@ -101,6 +101,7 @@ pub(super) fn site() -> Site {
             end_faults: Namespaces(None),
             drill: Namespaces(None),
             start_faults: Namespaces(None),
+            invite: true,
         },
         ..Site::default()
     }

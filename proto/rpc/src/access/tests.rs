@@ -72,6 +72,8 @@ fn access_by_method_and_role_is_as_documented() {
         ("Operator/Annotate", "    .     .    .    y    y     y       .   y   y   y     y   y "),
         ("Operator/SilenceAlerts", ".    .    .    y    .     y       .   y   .   y    .   . "),
         ("Operator/EndSilence", "   .     .    .    y    .     y       .   y   .   y    .   . "),
+        ("Operator/Invite", "      .     .    .    .    .     y       .   .   .   .    .   . "),
+        ("Operator/DescribeHost", "y     .    .    .    .     y       .   .   .   .    .   . "),
         ("Access/Enrol", "         y     y    y    y    y     y       y   y   y   y    y   y "),
         ("Access/Renew", "         y     y    y    y    y     y       y   y   y   y    y   y "),
         ("Access/CreateToken", "   .     .    .    .    .     y       .   .   .   .    .   . "),
@@ -99,8 +101,10 @@ fn access_by_method_and_role_is_as_documented() {
             }
         }
     }
-    // Rules that are not listed above must at least refuse callers without a role, and allow
-    // some role.
+}
+
+#[test]
+fn each_rule_needs_a_role_and_allows_one() {
     for rule in RULES.iter().filter(|r| r.scope != Scope::Open) {
         assert!(caller(&[]).admitted(rule).is_err(), "{} by nobody", rule.method);
         assert!(!rule.roles.is_empty(), "{}", rule.method);

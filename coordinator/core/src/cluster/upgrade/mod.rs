@@ -17,6 +17,7 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use prost::Message as _;
 
+use crate::cluster::invitations;
 use crate::fleet::last_release::migration;
 use crate::fleet::rebalance;
 use crate::gameday;
@@ -33,7 +34,13 @@ pub const LAST_RELEASE_VERSION: u32 = COMMAND_VERSION - 1;
 /// the command its own command version, so that the members of both releases refuse it.
 pub fn waits_for_upgrade(command: &[u8]) -> bool {
     !last_release::can_store(command)
-        || Command::decode(command).is_ok_and(|c| matches!(c.op, Some(Op::StartGameDay(_))))
+        || Command::decode(command).is_ok_and(|c| c.op.as_ref().is_some_and(needs_new_rules))
+}
+
+fn needs_new_rules(op: &Op) -> bool {
+    matches!(op, Op::StartGameDay(_))
+        || matches!(op, Op::CreateToken(op) if op.token.iter().any(|t| t.invitation.is_some()))
+        || matches!(op, Op::Revoke(op) if op.kind == invitations::WITH_PROBERS)
 }
 
 /// Refuses a command that needs a newer command version than the cluster's.

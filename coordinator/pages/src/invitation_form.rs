@@ -1,0 +1,32 @@
+//! The page that invites a prober, and shows the command for its host.
+
+use maud::html;
+
+use crate::fields::result_area;
+use crate::shell::{Head, Section, Site, Tone, document};
+
+/// Builds the page.
+pub fn new_invitation(site: &Site) -> String {
+    let sentence = "Where does the new prober stand?".to_owned();
+    let mut head = Head::new(Section::Fleet, Tone::Fine, "invite a prober", sentence);
+    head.is_still = true;
+    head.more = html! { "You get one command for its host, which works once." };
+    if !site.may.invite {
+        let refusal = html! { p { "This needs a token or a certificate with the role admin." } };
+        return document(site, &head, &refusal);
+    }
+    let main = html! {
+        form #invitation .fields data-post="/api/v1/invitations" data-result="command"
+            method="post" {
+            label {
+                "Zone"
+                input name="zone" required autocapitalize="off" spellcheck="false"
+                    placeholder="singapore";
+                small { "Probers in one place share a zone, and have one vote together." }
+            }
+            button.btn.main { "Show the command" }
+        }
+        (result_area("command"))
+    };
+    document(site, &head, &main)
+}
