@@ -20,7 +20,7 @@ full_cheap=(repository custom-resources examples)
 system_waiting=(real-weather quiet-hour)
 system_alone=(deny new-seeds fuzz upgrade bad-days game-day-kills differences vm
     drills explore tutorial packages crates cross kubernetes live-burn-alerts journeys second-look
-    dashboard playwright failover own-traffic)
+    dashboard playwright failover own-traffic places)
 declare -A steps_of=(
     [basic]="build repository ${basic_real_time[*]} ${basic_pure[*]} ${basic_busy[*]}"
     [full]="install full-build ${full_cheap[*]} ${full_real_time[*]} ${full_browser[*]}
@@ -224,6 +224,7 @@ step_game_day_kills() { with python3 tests/game_day_kills.py "${PROBITY:-$built_
 step_drills() { with "prometheus-alertmanager openssl python3" tests/drills/run; }
 step_explore() { with "python3 nginx dnsmasq redis-server" tests/explore/run; }
 step_failover() { with "python3 ip redis-server redis-cli" tests/failover/run; }
+step_places() { with "python3 ip nft nginx squid dnsmasq openssl curl" tests/places/run; }
 step_own_traffic() { with "python3 ip dnsmasq dig" tests/failover/own-traffic; }
 step_journeys() { with "npm chromium" tests/runner/run test_cells test_projects test_example; }
 step_playwright() { with "npm chromium openssl" tests/runner/run test_comparison; }
