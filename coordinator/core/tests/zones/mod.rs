@@ -1,6 +1,7 @@
 //! Each further place makes it better (rule R19): where checks run, and who is told what.
 
 mod alerts;
+mod game_days;
 mod placement;
 mod places;
 mod upgrade;
