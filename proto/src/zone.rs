@@ -17,12 +17,14 @@ pub const FAULTS_ONLY: &str = "probe/only-selected";
 
 /// The zone of a prober. The probers without a label share the zone with the empty name.
 pub fn of(prober: &ProberRecord) -> &str {
-    let label = prober.labels.get(LABEL).map_or("", String::as_str);
     let is_of_up = matches!(prober.name.split_once('-'), Some(("local" | "demo", "a" | "b" | "c")));
-    match prober.labels.get(HOST_LABEL) {
-        Some(host) if is_of_up && !bugs::is_active(Bug::ProbersOfUpVoteApart) => host,
-        Some(_) | None => label,
+    if is_of_up
+        && !bugs::is_active(Bug::ProbersOfUpVoteApart)
+        && let Some(host) = prober.labels.get(HOST_LABEL)
+    {
+        return host;
     }
+    prober.labels.get(LABEL).map_or("", String::as_str)
 }
 
 /// The host of a prober. A prober without the label `host` has a host of its own.

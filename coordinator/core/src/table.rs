@@ -45,8 +45,11 @@ pub fn number_key(n: u64) -> Key {
     for digit in digits.iter_mut().rev() {
         *digit += (rest % 10) as u8;
         rest /= 10;
+        if rest == 0 {
+            break;
+        }
     }
-    Key::from_utf8_lossy(&digits)
+    Key::from_utf8(digits).expect("digits are text")
 }
 
 /// Joins `parts` into one key, for example `shop/web`. Different lists of parts always give

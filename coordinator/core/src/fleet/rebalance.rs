@@ -17,10 +17,11 @@ use super::blindness;
 use super::placement::{self, Fleet};
 use super::push;
 use crate::checks::verdict;
+use crate::checks::zones::record::weight;
 
 use crate::state::{Rule, State};
 
-/// Maximum number of checks that one command places: about 50 ms of work.
+/// Maximum number of checks that one command places, by their [`weight`]: about 50 ms of work.
 const PLACED_PER_COMMAND: usize = 1_000;
 /// Maximum number of checks that one command examines to see whether they need different probers.
 /// Each is compared with the whole fleet.
@@ -37,8 +38,8 @@ const PLACE_ALL_SHARE: usize = 8;
 /// marks the check for a later rebalancing pass instead.
 pub(crate) fn place_or_defer(state: &mut State, fleet: &Fleet, check: &str) {
     if state.current.placed_now < bugs::batch_size(PLACED_PER_COMMAND) {
-        state.current.placed_now += 1;
         place_now(state, fleet, check, true);
+        state.current.placed_now += state.checks.get(check).map_or(1, weight);
         return;
     }
     // The mark must be replicated state, because the assignments do not show which checks wait.
@@ -119,9 +120,11 @@ pub(crate) fn continue_rebalance(state: &mut State) {
             finished = false;
             break;
         }
-        examinations_left -= 1;
+        examinations_left = examinations_left.saturating_sub(weight(record));
         let due = all || pass.owed && record.unsettled;
-        placements_left -= usize::from(due);
+        if due {
+            placements_left = placements_left.saturating_sub(weight(record));
+        }
         if due || !pass.newcomers.is_empty() {
             to_place.push((check.clone(), due));
         }

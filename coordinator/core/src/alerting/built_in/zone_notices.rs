@@ -53,8 +53,13 @@ pub(crate) fn tell(state: &mut State, name: &str) {
 /// A quick test, because each round asks about all checks.
 fn may_need_notice(check: &CheckRecord) -> bool {
     let mut untold = record::all(check).iter().filter(|zone| zone.is_placed && !zone.is_told);
+    let mut hosts = check.zones.iter().flat_map(|zones| zones.hosts.values());
+    let has_unable_host = hosts.any(|reason| *reason != Reason::Good as i32);
+    let is_hindered = |zone: &ZoneRecord| {
+        zone.vote() == ZoneVote::None && (has_unable_host || zone.obstacle() != Reason::Good)
+    };
     check.verdict() == Verdict::Up
-        && untold.any(|zone| zone.vote() == ZoneVote::None || is_far(check, &zone.name))
+        && untold.any(|zone| is_hindered(zone) || is_far(check, &zone.name))
 }
 
 fn is_far(check: &CheckRecord, zone: &str) -> bool {

@@ -143,6 +143,11 @@ pub(crate) fn speaks_for_failing(state: &State, check: &CheckRecord, prober: &st
         || failing.any(|zone| zone.name == zone_of(state, prober))
 }
 
+/// How much of a command's batch a check takes: one share for each three zones.
+pub(crate) fn weight(check: &CheckRecord) -> usize {
+    all(check).iter().filter(|zone| zone.is_placed).count().div_ceil(3).max(1)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -16,6 +16,7 @@ use probity_proto::v1::*;
 
 use crate::alerting::built_in::{blind, past_tickets, zone_notices};
 use crate::checks::recency;
+use crate::checks::zones::record::weight;
 use crate::checks::{assign, verdict, votes};
 use crate::maintenance;
 use crate::state::State;
@@ -162,9 +163,15 @@ pub(crate) fn continue_round(state: &mut State) {
         return;
     }
     let mut watch = state.meta().watch.clone().unwrap_or_default();
-    let batch_size = bugs::batch_size(EXAMINED_PER_COMMAND);
-    let batch = state.checks.after(&watch.after).take(batch_size);
-    let batch: Vec<String> = batch.map(|check| check.check.clone()).collect();
+    let mut room = bugs::batch_size(EXAMINED_PER_COMMAND);
+    let mut batch = Vec::new();
+    for check in state.checks.after(&watch.after) {
+        batch.push(check.check.clone());
+        room = room.saturating_sub(weight(check));
+        if room == 0 {
+            break;
+        }
+    }
     let mut probes = blind::NewProbes::default();
     for check in &batch {
         // A new check that still waits for its placement has no probers yet.
