@@ -3,9 +3,8 @@
 
 # How a step uses the processors decides what may run beside it; tests/README.md has the rules.
 # No clock can fail these steps, so they can run on spare time. The longest are first.
-pure=(core replica resources)
-basic_pure=(seeds "${pure[@]}")
-full_pure=(more-seeds put-back-bugs "${pure[@]}")
+basic_pure=(core seeds replica resources)
+full_pure=(put-back-bugs "${basic_pure[@]}")
 # These keep the processors busy too, but also have time-outs.
 basic_busy=(weather)
 full_busy=(weather parsers)
@@ -18,7 +17,7 @@ full_waiting=(operator burn-alerts traces alert-sources alertmanager blackbox to
     odd-servers receivers)
 full_cheap=(repository custom-resources examples)
 system_waiting=(real-weather quiet-hour)
-system_alone=(deny new-seeds fuzz upgrade bad-days game-day-kills differences vm
+system_alone=(deny more-seeds new-seeds fuzz upgrade bad-days game-day-kills differences vm
     drills explore tutorial packages crates cross kubernetes live-burn-alerts journeys second-look
     dashboard playwright failover own-traffic places)
 declare -A steps_of=(
@@ -135,7 +134,6 @@ step_host_faults() { rust --test host_faults --; }
 step_prober() { rust --test prober --test hostile --; }
 step_parsers() { rust --test fuzz --; }
 step_custom_resources() { rust --test repository -- custom_resources::; }
-step_more_seeds() { PROBITY_SEEDS=${PROBITY_SEEDS:-full} step_seeds; }
 step_put_back_bugs() { rust --test seeds -- put_back_bugs::; }
 step_examples() {
     need_program
@@ -187,6 +185,7 @@ step_odd_servers() { with python3 tests/odd_servers/run; }
 
 # Cargo builds the program for any test of its package, and this test is the smallest.
 step_program() { cargo_test --no-run --quiet --test upgrade; }
+step_more_seeds() { PROBITY_SEEDS=${PROBITY_SEEDS:-full} step_seeds; }
 step_new_seeds() {
     export PROBITY_FIRST_SEED=${PROBITY_FIRST_SEED:-$(seed_of_commit)}
     echo "PROBITY_FIRST_SEED=$PROBITY_FIRST_SEED"
