@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use probity_prober::copies::Copies;
@@ -36,7 +37,9 @@ async fn run(copies: &Copies, spec: &CheckSpec, mode: DrillMode, n: u64) -> RunR
 async fn assert_blind(rows: &[(&str, &[DrillMode])]) {
     let copies = &copies(AddressPolicy::Anywhere);
     let closed = closed_port().await;
-    let rows = rows.iter().map(|(yaml, wanted)| async move {
+    let rows = rows.iter().zip(0..).map(|((yaml, wanted), place)| async move {
+        // Hundreds of handshakes at once would stall this thread, and the runs would be missed.
+        tokio::time::sleep(Duration::from_millis(500) * place).await;
         let yaml = yaml.replace("PIN", PIN).replace("CLOSED", &closed.to_string());
         let spec =
             &check(&format!("timeout: 6s\nresolver: {{servers: ['tcp://{closed}']}}\n{yaml}"));

@@ -1,6 +1,7 @@
 //! Compressed bodies.
 
 use std::io::Write;
+use std::sync::LazyLock;
 
 use probity_proto::v1::Reason;
 
@@ -32,6 +33,9 @@ fn zstd_bomb(blocks: usize) -> Vec<u8> {
 
 #[tokio::test]
 async fn compressed_bodies_are_decoded_within_limits() {
+    // The server shares the probe's thread, so packing this during a run would stall that run.
+    static BOMB: LazyLock<Vec<u8>> = LazyLock::new(|| gzip(&vec![b'x'; 30 << 20]));
+    LazyLock::force(&BOMB);
     let a = start_server(|request| {
         let path = request.split(' ').nth(1).unwrap_or_default();
         let text = b"hello";
@@ -47,10 +51,8 @@ async fn compressed_bodies_are_decoded_within_limits() {
             "/plain" => ok_with(text, ""),
             "/odd" => ok_with(text, "content-encoding: odd\r\n"),
             "/broken" => ok_with(text, "content-encoding: gzip\r\n"),
-            "/gzip-bomb" => ok_with(&gzip(&vec![b'x'; 30 << 20]), "content-encoding: gzip\r\n"),
-            "/nested-bomb" => {
-                ok_with(&gzip(&gzip(&vec![b'x'; 30 << 20])), "content-encoding: gzip, gzip\r\n")
-            }
+            "/gzip-bomb" => ok_with(&BOMB, "content-encoding: gzip\r\n"),
+            "/nested-bomb" => ok_with(&gzip(&BOMB), "content-encoding: gzip, gzip\r\n"),
             "/zstd-bomb" => ok_with(&zstd_bomb(300), "content-encoding: zstd\r\n"),
             "/zstd-fine" => ok_with(&zstd_bomb(3), "content-encoding: zstd\r\n"),
             // The frame asks for a window of 2 TiB.
