@@ -9,10 +9,13 @@ use std::net::SocketAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use tokio::net::TcpStream;
 
 /// Leaves half of a connection's time limit for TCP and TLS.
 const PATIENCE: Duration = Duration::from_secs(1);
+/// How long an address is tried before the next one is tried too (RFC 8305, section 5).
+const HEAD_START: Duration = Duration::from_millis(250);
 /// More than the members of any cluster.
 const NAMES_MAX: usize = 64;
 
@@ -23,9 +26,25 @@ fn known() -> MutexGuard<'static, BTreeMap<String, Vec<SocketAddr>>> {
 
 /// Opens a TCP connection to `host:port`, at its last known address if DNS fails.
 pub async fn connect(address: &str) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect(&*resolve(address).await?).await?;
+    let stream = connect_to_any(resolve(address).await?).await?;
     stream.set_nodelay(true)?;
     Ok(stream)
+}
+
+/// One name can lead to all members, so a dead host must not use up the time of the others.
+async fn connect_to_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
+    let mut waiting = addresses.into_iter();
+    let mut attempts = FuturesUnordered::new();
+    let mut last_error = io::Error::other("the name has no address");
+    loop {
+        attempts.extend(waiting.next().map(TcpStream::connect));
+        match tokio::time::timeout(HEAD_START, attempts.next()).await {
+            Ok(Some(Ok(stream))) => return Ok(stream),
+            Ok(Some(Err(error))) => last_error = error,
+            Ok(None) => return Err(last_error),
+            Err(_) => {}
+        }
+    }
 }
 
 /// Looks up `host:port`. If that fails or is slow, returns its last result.
@@ -49,4 +68,27 @@ async fn look_up(address: String) -> io::Result<Vec<SocketAddr>> {
         }
     }
     Ok(found)
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use tokio::net::{TcpListener, TcpSocket};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn silent_address_does_not_hide_the_next() -> io::Result<()> {
+        // Linux does not answer while the queue of a listener is full.
+        let silent = TcpSocket::new_v4()?;
+        silent.bind(([127, 0, 0, 1], 0).into())?;
+        let silent = silent.listen(0)?;
+        let _queued = TcpStream::connect(silent.local_addr()?).await?;
+        let working = TcpListener::bind("127.0.0.1:0").await?;
+
+        let attempt = connect_to_any(vec![silent.local_addr()?, working.local_addr()?]);
+        let stream = tokio::time::timeout(Duration::from_secs(60), attempt).await??;
+
+        assert_eq!(stream.peer_addr()?, working.local_addr()?);
+        Ok(())
+    }
 }
