@@ -1,4 +1,4 @@
-//! A cluster of three coordinators as real processes on loopback.
+//! A cluster of three coordinators as real processes.
 
 use std::path::Path;
 use std::process::{Child, Stdio};
@@ -9,6 +9,8 @@ use probity_rpc::tls::TlsFiles;
 use probity_rpc::v1::{ApplyReply, ApplyRequest, ReadRequest, SourceFile};
 use serde_json::Value;
 use tempfile::TempDir;
+
+use crate::network::Network;
 
 type Error = Box<dyn std::error::Error>;
 
@@ -26,6 +28,7 @@ impl Drop for Process {
 #[derive(Debug)]
 pub(crate) struct Cluster {
     dir: TempDir,
+    network: Network,
     files: Box<probity_test_support::Cluster>,
     pub(crate) members: Vec<Process>,
     pub(crate) servers: Vec<String>,
@@ -34,24 +37,32 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Starts a cluster in plain text.
     pub(crate) async fn start(probity: &Path) -> Result<Cluster, Error> {
-        Cluster::start_with(probity, false)
+        Cluster::start_with(probity, false, Network::Loopback)
     }
 
     /// Starts a cluster with mutual TLS.
     pub(crate) async fn start_secure(probity: &Path) -> Result<Cluster, Error> {
-        Cluster::start_with(probity, true)
+        Cluster::start_with(probity, true, Network::Loopback)
     }
 
-    fn start_with(probity: &Path, is_secure: bool) -> Result<Cluster, Error> {
+    /// Starts a cluster on `network`. Beyond loopback it must use TLS.
+    pub(crate) fn start_on(probity: &Path, network: &Network) -> Result<Cluster, Error> {
+        Cluster::start_with(probity, network.is_wide(), network.clone())
+    }
+
+    fn start_with(probity: &Path, is_secure: bool, network: Network) -> Result<Cluster, Error> {
         let dir = tempfile::tempdir()?;
         std::fs::create_dir(dir.path().join("secrets"))?;
-        let mut builder =
-            probity_test_support::Cluster::builder(dir.path()).program(probity).members(3);
+        let mut builder = probity_test_support::Cluster::builder(dir.path())
+            .program(probity)
+            .members(3)
+            .hosts((0..3).map(|i| network.address(i)));
         if is_secure {
             builder = builder.tls(&[]);
         }
         let files = Box::new(builder.prepare());
-        let mut cluster = Cluster { dir, members: Vec::new(), servers: files.addresses(), files };
+        let mut cluster =
+            Cluster { dir, network, members: Vec::new(), servers: files.addresses(), files };
         for i in 0..3 {
             let process = cluster.spawn(i)?;
             cluster.members.push(process);
@@ -63,8 +74,8 @@ impl Cluster {
     fn spawn(&self, i: usize) -> Result<Process, Error> {
         let log = std::fs::File::create(self.dir.path().join(format!("c{}.log", i + 1)))?;
         let child = self
-            .files
-            .coordinator_command(i)
+            .network
+            .on(i, self.files.coordinator_command(i))
             .env("RUST_LOG", "warn")
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use crate::cluster::{self, Cluster};
 use crate::etcd::{self, Etcd};
+use crate::network::{Kind, Network};
 use crate::stats::{cpu_seconds, median, percentile, print_table, rss_mib};
 
 type Error = Box<dyn std::error::Error>;
@@ -38,18 +39,14 @@ struct Measured {
 
 pub(crate) async fn run(
     probity: &Path,
+    network: Kind,
     seconds: u64,
     clients: &[usize],
     rounds: usize,
 ) -> Result<(), Error> {
-    let cluster = Cluster::start(probity).await?;
-    let etcd = Etcd::start().await?;
-    if etcd.is_none() {
-        println!(
-            "etcd is not installed (Debian: apt-get install etcd-server), so only Probity is \
-             measured"
-        );
-    }
+    let network = Network::start(network)?;
+    let cluster = Cluster::start_on(probity, &network)?;
+    let etcd = Etcd::start(&network).await?;
     let mut rows = vec![
         ["clients", "system", "changes/s", "p50", "p99", "cpu/change", "errors", "ratio"]
             .map(str::to_owned)
@@ -181,8 +178,9 @@ async fn probity_round(cluster: &Cluster, clients: usize, seconds: u64) -> Resul
 }
 
 async fn etcd_round(etcd: &Etcd, clients: usize, seconds: u64) -> Result<Measured, Error> {
+    let members = etcd.members_for_clients().await?;
     let connections = (0..clients.div_ceil(PER_CONNECTION))
-        .map(|i| etcd.channel(i % 3))
+        .map(|i| etcd.channel(members[i % members.len()]))
         .collect::<Result<Vec<_>, _>>()?;
     let pids: Vec<u32> = etcd.members.iter().map(|m| m.0.id()).collect();
     measure(clients, seconds, &pids, |i, stop| {

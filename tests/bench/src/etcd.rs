@@ -1,4 +1,4 @@
-//! A cluster of three etcd members (Debian's etcd-server) as real processes on loopback. Writes use
+//! A cluster of three etcd members (Debian's etcd-server) as real processes. Writes use
 //! etcd's own gRPC API.
 
 use std::process::{Command, Stdio};
@@ -9,6 +9,7 @@ use tempfile::TempDir;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::cluster::Process;
+use crate::network::Network;
 
 type Error = Box<dyn std::error::Error>;
 
@@ -25,16 +26,33 @@ pub(crate) struct PutRequest {
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct PutResponse {}
 
+/// The used fields of etcdserverpb.StatusResponse.
+#[derive(Clone, PartialEq, prost::Message)]
+struct StatusResponse {
+    #[prost(message, optional, tag = "1")]
+    header: Option<ResponseHeader>,
+    #[prost(uint64, tag = "4")]
+    leader: u64,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct ResponseHeader {
+    #[prost(uint64, tag = "2")]
+    member_id: u64,
+}
+
 #[derive(Debug)]
 pub(crate) struct Etcd {
-    _dir: TempDir,
+    dir: TempDir,
+    network: Network,
     pub(crate) members: Vec<Process>,
-    pub(crate) clients: Vec<String>,
+    clients: Vec<String>,
+    peers: Vec<String>,
 }
 
 impl Etcd {
     /// Starts the cluster; `None` if etcd is not installed.
-    pub(crate) async fn start() -> Result<Option<Etcd>, Error> {
+    pub(crate) async fn start(network: &Network) -> Result<Option<Etcd>, Error> {
         if Command::new("etcd")
             .arg("--version")
             .stdout(Stdio::null())
@@ -42,52 +60,74 @@ impl Etcd {
             .status()
             .is_err()
         {
+            println!("etcd is not installed (Debian: etcd-server), so only Probity is measured");
             return Ok(None);
         }
         let dir = tempfile::tempdir()?;
         let ports = free_ports(6);
-        let peers: Vec<String> =
-            (0..3).map(|i| format!("e{i}=http://127.0.0.1:{}", ports[3 + i])).collect();
+        let url = |i: usize| format!("http://{}:{}", network.address(i % 3), ports[i]);
         let mut etcd = Etcd {
-            _dir: dir,
+            dir,
+            network: network.clone(),
             members: Vec::new(),
-            clients: ports[..3].iter().map(|p| format!("http://127.0.0.1:{p}")).collect(),
+            clients: (0..3).map(url).collect(),
+            peers: (3..6).map(url).collect(),
         };
-        for i in 0..3 {
-            let (client, peer) = (&etcd.clients[i], format!("http://127.0.0.1:{}", ports[3 + i]));
-            let child = Command::new("etcd")
-                .args([
-                    "--name",
-                    &format!("e{i}"),
-                    "--data-dir",
-                    &etcd._dir.path().join(format!("e{i}")).display().to_string(),
-                ])
-                .args(["--listen-client-urls", client, "--advertise-client-urls", client])
-                .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
-                .args([
-                    "--initial-cluster",
-                    &peers.join(","),
-                    "--initial-cluster-state",
-                    "new",
-                    "--log-level",
-                    "error",
-                ])
-                .env("ETCD_UNSUPPORTED_ARCH", "arm64")
-                .stdin(Stdio::null())
-                .stdout(Stdio::null())
-                .stderr(Stdio::null())
-                .spawn()?;
-            etcd.members.push(Process(child));
-        }
-        let deadline = Instant::now() + Duration::from_secs(20);
+        etcd.members = (0..3).map(|i| etcd.spawn(i)).collect::<Result<_, _>>()?;
+        let deadline = Instant::now() + Duration::from_secs(60);
         let mut client = etcd.channel(0)?;
         while put(&mut client, b"ready".to_vec(), b"1".to_vec()).await.is_err() {
             if Instant::now() > deadline {
-                return Err("etcd did not form a cluster within 20 s".into());
+                return Err("etcd did not form a cluster within 60 s".into());
             }
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
         Ok(Some(etcd))
+    }
+
+    /// Starts a member on its data.
+    pub(crate) fn spawn(&self, i: usize) -> Result<Process, Error> {
+        let name = format!("e{i}");
+        let client = &self.clients[i];
+        let peer = &self.peers[i];
+        let all: Vec<String> = (0..3).map(|i| format!("e{i}={}", self.peers[i])).collect();
+        let mut command = Command::new("etcd");
+        command
+            .args(["--name", &name, "--data-dir"])
+            .arg(self.dir.path().join(&name))
+            .args(["--listen-client-urls", client, "--advertise-client-urls", client])
+            .args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer])
+            .args(["--initial-cluster", &all.join(","), "--log-level", "error"])
+            .env("ETCD_UNSUPPORTED_ARCH", "arm64");
+        if self.network.is_wide() {
+            // etcd advises one round trip between heartbeats, and ten for an election.
+            command.args(["--heartbeat-interval", "250", "--election-timeout", "2500"]);
+        }
+        let mut command = self.network.on(i, command);
+        Ok(Process(
+            command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?,
+        ))
+    }
+
+    /// The index of the leader.
+    pub(crate) async fn leader(&self) -> Result<usize, Error> {
+        for i in 0..3 {
+            let mut grpc = tonic::client::Grpc::new(self.channel(i)?);
+            grpc.ready().await?;
+            let codec = tonic_prost::ProstCodec::<(), StatusResponse>::default();
+            let path = http::uri::PathAndQuery::from_static("/etcdserverpb.Maintenance/Status");
+            let status = grpc.unary(tonic::Request::new(()), path, codec).await?.into_inner();
+            if status.header.is_some_and(|header| header.member_id == status.leader) {
+                return Ok(i);
+            }
+        }
+        Err("etcd has no leader".into())
+    }
+
+    /// On loopback all members share the clients. On a wide network, a follower would add a round
+    /// trip that Probity's clients avoid.
+    pub(crate) async fn members_for_clients(&self) -> Result<Vec<usize>, Error> {
+        Ok(if self.network.is_wide() { vec![self.leader().await?] } else { vec![0, 1, 2] })
     }
 
     pub(crate) fn channel(&self, member: usize) -> Result<Channel, Error> {

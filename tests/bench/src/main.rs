@@ -15,6 +15,7 @@ mod drill;
 mod etcd;
 mod everyday;
 mod failover;
+mod network;
 mod notify;
 mod pages;
 mod pause;
@@ -60,6 +61,9 @@ enum Benchmark {
     /// Committed changes per second and their latency, with three members on this machine; compared
     /// with etcd if it is installed
     Control {
+        /// The network between the members
+        #[arg(long, value_enum, default_value = "loopback")]
+        network: network::Kind,
         /// Seconds per measurement
         #[arg(long, default_value_t = 5)]
         seconds: u64,
@@ -72,6 +76,9 @@ enum Benchmark {
     },
     /// Time from killing the leader to the first commit under the next leader
     Failover {
+        /// The network between the members
+        #[arg(long, value_enum, default_value = "loopback")]
+        network: network::Kind,
         /// How many times the leader is killed
         #[arg(long, default_value_t = 30)]
         kills: usize,
@@ -260,12 +267,12 @@ async fn bench(cli: Cli) -> ExitCode {
         return ExitCode::from(2);
     }
     let done = match cli.benchmark {
-        Benchmark::Control { seconds, clients, rounds } => {
+        Benchmark::Control { network, seconds, clients, rounds } => {
             tokio::task::LocalSet::new()
-                .run_until(control::run(&probity, seconds, &clients, rounds))
+                .run_until(control::run(&probity, network, seconds, &clients, rounds))
                 .await
         }
-        Benchmark::Failover { kills } => failover::run(&probity, kills).await,
+        Benchmark::Failover { network, kills } => failover::run(&probity, network, kills).await,
         Benchmark::Notify { alerts, only_storm } => notify(&probity, alerts, only_storm).await,
         Benchmark::Drill { probes, rounds } => drill::run(&probity, probes.max(1), rounds).await,
         Benchmark::Slos(options) => slos::run(&probity, options).await,
