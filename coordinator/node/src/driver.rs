@@ -7,6 +7,8 @@
 //!
 //! A slow command is applied on a second thread, which owns the state during that time.
 
+mod follow_ups;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
@@ -167,9 +169,12 @@ impl ReplicaThread {
         // Whether the last step left work to do.
         let mut more = false;
         self.learn_addresses();
-        while let Some(events) = self.gather(&stop, &mut ticks, more).await? {
+        let mut held = Vec::new();
+        while let Some(mut events) = self.gather(&stop, &mut ticks, more).await? {
             let has_ticked = matches!(events.first(), Some(Event::Tick));
             let has_work = more || !events.is_empty() || !self.backups.is_empty();
+            events.splice(..0, held);
+            let began = Instant::now();
             more = self.step(events)?;
             if has_work {
                 ticks.put_off(self.driver.ticks_to_spare());
@@ -183,7 +188,8 @@ impl ReplicaThread {
                 std::mem::replace(applying, is_applying) != is_applying
             });
             self.answer_backups();
-            self.answer_queries();
+            held = self.answer_with_follow_ups(began.elapsed()).await?;
+            more |= !held.is_empty();
             more |= !self.queries.is_empty() && !self.driver.replica().is_applying();
         }
         self.driver.replica_mut().flush()
