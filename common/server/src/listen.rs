@@ -373,7 +373,7 @@ async fn handshake(
 
 #[cfg(test)]
 mod tests {
-    use std::sync::mpsc as blocking;
+    use std::sync::{Mutex, mpsc as blocking};
 
     use rustls::server::{ClientHello, ResolvesServerCert};
     use rustls::sign::CertifiedKey;
@@ -406,6 +406,12 @@ mod tests {
         }
     }
 
+    impl TlsSource for Arc<ServerConfig> {
+        fn current(&self) -> Arc<ServerConfig> {
+            self.clone()
+        }
+    }
+
     fn client_hello() -> Vec<u8> {
         let config = ClientConfig::builder()
             .with_root_certificates(RootCertStore::empty())
@@ -430,9 +436,7 @@ mod tests {
             Blocking { begun: begun_tx, continued: continued_tx, allowed: Mutex::new(allowed) };
         let config =
             ServerConfig::builder().with_no_client_auth().with_cert_resolver(Arc::new(resolver));
-        let files = TlsFiles::new("absent");
-        let loaded = Mutex::new((files.stamp(), Arc::new(config)));
-        let tls = ServerTls(Arc::new(MemberTls { files, protocols: &[], loaded }));
+        let tls = ServerTls::from_source(Arc::new(Arc::new(config)));
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("its address");
         let stop = CancellationToken::new();
