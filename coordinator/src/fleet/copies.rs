@@ -2,7 +2,7 @@
 //!
 //! A short overlap is normal, for example while a pod is replaced. So the ticket opens only if the
 //! refusals go on, and ends when they have stopped. Meanwhile the working host keeps the name as
-//! long as the prober counts as alive, also across an election.
+//! long as the prober counts as alive, also across an election or a short cut.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -25,6 +25,9 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 const OPENS_AFTER: Duration = Duration::from_secs(30);
 /// The copy is gone after this long without a refusal. A prober tries every few seconds.
 const GONE_AFTER: Duration = Duration::from_secs(25);
+
+/// A restart of a proxy cuts both processes off. The copy must not win the race that follows.
+const AWAITED_US: i64 = 20 * 1_000_000;
 
 #[derive(Debug)]
 struct Refusals {
@@ -65,7 +68,11 @@ impl Copies {
         silence: Duration,
     ) -> Result<Turn, Status> {
         let name = prober.to_owned();
-        let keeper = self.node.query(move |state, _| copies::keeper(state, &name)).await?;
+        let now_us = self.node.now_us();
+        let keeper = self.node.query(move |state, _| {
+            copies::keeper(state, &name).or_else(|| awaited_host(state, &name, now_us))
+        });
+        let keeper = keeper.await?;
         let turn = match keeper.filter(|keeper| *keeper != host) {
             Some(host) => Err(Taken { host }),
             None => self.turns.take(prober, &host, silence).await,
@@ -125,6 +132,13 @@ impl Copies {
     fn lock(&self) -> MutexGuard<'_, HashMap<String, Refusals>> {
         self.refusals.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// The working host of a copied prober, if it has only just fallen silent.
+fn awaited_host(state: &State, prober: &str, now_us: i64) -> Option<String> {
+    let silent_us = now_us - state.probers.get(prober)?.since_us;
+    let known = copies::find(state, prober)?;
+    (silent_us < AWAITED_US).then(|| known.working.clone())
 }
 
 /// The address of a prober's host. In a tunnel it is not proved, but it only tells apart two
