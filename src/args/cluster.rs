@@ -84,7 +84,7 @@ pub(crate) enum ClusterCommand {
         #[arg(long, conflicts_with_all = ["length", "reason"])]
         end: bool,
     },
-    /// Continue after all coordinators have returned to an old image of their machines
+    /// Continue after all coordinators have returned to an old image of their machines.
     ///
     /// Running game days end, probers start afresh, and new alerts get unused ids. The page
     /// ProbityWentBack and its halt end.

@@ -107,6 +107,7 @@ impl Growth {
                 self.invite(api, new).await?;
             }
         }
+        print_out!("Where an earlier `probity join` runs in a terminal, stop it first.");
         let mut copies = Vec::new();
         for NewHost { name, host } in &self.hosts {
             let mut found = self.wait_for(name, &host.grpc(), &question, |_| None).await?;
@@ -189,6 +190,7 @@ impl Growth {
         let addresses: Vec<_> = members.iter().map(|member| member.address.as_str()).collect();
         print_out!("Done: each of the {} members can send alerts.", members.len());
         print_out!("Let your web address and status page lead to all of them.");
+        print_out!("Copy the secrets of probes too: a check runs only on hosts that have them.");
         print_out!(
             "Keep a safe copy of {}: no other host has the root key, or an admin's certificate.",
             self.authority.display()
