@@ -139,3 +139,24 @@ fn ticket_names_both_hosts_and_the_working_one_keeps_the_name_while_it_lives() {
     world.apply(Op::ProberCopy(ProberCopy { refused: String::new(), ..copy }));
     assert_eq!(firing(&world, "copied"), []);
 }
+
+#[test]
+fn alert_that_fires_in_the_copy_is_sent_once_more_under_a_new_id() {
+    for is_noticed in [true, false] {
+        let mut stage = Stage::new();
+        stage.broken = Some("shop");
+        stage.play(30);
+
+        if is_noticed {
+            show_later_fence(&mut stage.world);
+            stage.play(15);
+        }
+        stage.world.apply(Op::RepairCluster(RepairCluster {}));
+        stage.play(15);
+
+        let id = &firing(&stage.world, "down")[0].id;
+        let row = stage.world.state.outbox.iter().find(|row| row.episode == *id).expect("a row");
+        assert_eq!((row.reminders, row.delivered_revision), (1, row.revision), "{row:?}");
+        assert!(row.revision > 1_000, "{row:?}");
+    }
+}

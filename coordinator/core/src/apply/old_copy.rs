@@ -12,10 +12,13 @@ use probity_proto::v1::*;
 
 use super::restore::{EPISODE_JUMP, INDEX_JUMP, end_open_faults};
 use crate::alerting::built_in::{self, BuiltInAlert};
+use crate::alerting::pages::reminders;
 use crate::fleet::lineage;
 use crate::gameday;
 use crate::state::{Rule, State, audit, desired_changes, events};
 
+/// More than the messages that one alert can have caused in the lost time.
+const REVISION_JUMP: u64 = 1_000_000;
 const REASON: &str = "the cluster continues from an old copy of its data";
 
 /// Looks for a prober that knows a later state. Runs before the hellos change the fleet.
@@ -26,6 +29,7 @@ pub(super) fn check_hellos(state: &mut State, op: &FleetChange) {
     let mut hellos = op.joined.iter().flat_map(|joined| &joined.hello);
     let Some(hello) = hellos.find(|hello| lineage::is_ahead(state, hello)) else { return };
     start_afresh(state);
+    repeat_alerts(state);
     let found = WentBack { witness: hello.name.clone() };
     for namespace in &built_in::namespaces_to_page(state, BuiltInAlert::WentBack { namespace: "" })
     {
@@ -42,6 +46,9 @@ pub(super) fn check_hellos(state: &mut State, op: &FleetChange) {
 /// may be in the same image.
 pub(super) fn repair(state: &mut State, command: &Command) {
     start_afresh(state);
+    if state.meta().went_back.is_none() {
+        repeat_alerts(state);
+    }
     let meta = state.meta_mut();
     meta.went_back = None;
     meta.halt.take_if(|halt| halt.reason == REASON);
@@ -51,6 +58,12 @@ pub(super) fn repair(state: &mut State, command: &Command) {
         built_in::resolve(state, BuiltInAlert::WentBack { namespace });
     }
     audit::record(state, command, "repair", "Cluster/cluster", "", "");
+}
+
+fn repeat_alerts(state: &mut State) {
+    // The time makes the revisions differ after a second return to the same copy.
+    let seconds = state.now().unsigned_abs() / 1_000_000;
+    reminders::repeat_all(state, (REVISION_JUMP + seconds % REVISION_JUMP) as u32);
 }
 
 /// Leaves behind the ids that the lost history may have used, and ends all faults.

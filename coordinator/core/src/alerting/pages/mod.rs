@@ -14,7 +14,7 @@ mod gathering;
 mod lines;
 mod messages;
 pub(crate) mod opening;
-mod reminders;
+pub(crate) mod reminders;
 mod resolves;
 mod rows;
 mod timers;

@@ -41,7 +41,27 @@ pub(crate) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], tim
     let due_groups: BTreeSet<_> = due_groups.map(|(row, _)| (&row.receiver, row.group)).collect();
     let due =
         rows.iter().filter(|(r, is_due)| *is_due || due_groups.contains(&(&r.receiver, r.group)));
-    let due: Vec<_> = due.map(|(row, _)| (row.episode.clone(), row.receiver.clone())).collect();
+    let due = due.map(|(row, _)| (row.episode.clone(), row.receiver.clone())).collect();
+    send(state, due);
+}
+
+/// Repeats each firing alert, after a return to old data: its receivers may have got a resolve in
+/// the lost time. The revisions, which are a part of most messages' ids, skip those of that time.
+pub(crate) fn repeat_all(state: &mut State, skipped: u32) {
+    let known = state.outbox.iter().filter(|row| !row.resolved && row.delivered_revision != 0);
+    let firing = known.filter(|row| state.episodes.get(&row.episode).is_some_and(|e| !e.is_over()));
+    let due: Vec<_> = firing.map(|row| (row.episode.clone(), row.receiver.clone())).collect();
+    for (episode, receiver) in &due {
+        if let Some(row) = state.outbox.get_mut(&pair_key(episode, receiver)) {
+            row.revision = row.revision.saturating_add(skipped);
+            row.delivered_revision = row.delivered_revision.saturating_add(skipped);
+        }
+    }
+    send(state, due);
+}
+
+/// Queues a reminder for each pair of an episode and a receiver.
+fn send(state: &mut State, due: Vec<(String, String)>) {
     for (episode, receiver) in due {
         let key = pair_key(&episode, &receiver);
         outbox::send_notice(state, &key, Notice::Reminder);
