@@ -37,6 +37,10 @@ impl LogSearch {
 
     /// Ends the search if `m` confirms the position. raft does so only if the position is new.
     pub(crate) fn on_message(&mut self, raft: &mut Raft<Store>, m: &Message) {
+        if m.msg_type == MessageType::MsgAppendResponse && self.0.contains(&m.from) {
+            // Repeats from earlier in this step could not be recognised once the search has ended.
+            self.empty_appends(raft);
+        }
         if m.msg_type == MessageType::MsgAppendResponse
             && !m.reject
             && m.term == raft.term
