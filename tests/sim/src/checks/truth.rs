@@ -194,7 +194,10 @@ impl Truth {
             !open.is_empty() && open.iter().all(|a| self.is_convincing(state, a, is_bad))
         };
         match outage.status {
-            Status::Recovered { .. } if all_say(true) => {
+            // Late reports of the present probers do not refute a newer good run of a former one.
+            Status::Recovered { since_us }
+                if all_say(true) && runs.iter().any(|run| run.is_bad && run.due_us > since_us) =>
+            {
                 Some("it has recovered, but all runs fail")
             }
             Status::Recovered { since_us } => {
