@@ -94,12 +94,20 @@ fn describe(state: &State) -> String {
     format!("open {open:?}, {blind:?}, {silent:?}, {probers:?}, {checks:?}, {runs:?}")
 }
 
+/// Whether a check has no reported run, and has moved less than an interval ago.
+fn awaits_first_run(state: &State, check: &str) -> bool {
+    let all = || probity_core::assign::of_check(state, check);
+    all().all(|a| a.next_n == a.first_n)
+        && all().any(|a| a.until_us == 0 && state.now() - a.from_us < a.interval_us as i64)
+}
+
 /// A check must not count as blind while all probers work.
 pub(super) fn false_blindness(state: &State) -> Option<String> {
     // A prober that has just joined gets its checks in batches.
     let all_work = state.passes.is_empty() && state.probers.iter().all(|p| p.alive && !p.sick);
     let is_placed = |check: &str| state.checks.get(check).is_none_or(|check| !check.unsettled);
-    let blind = state.blind_checks.iter().find(|blind| all_work && is_placed(&blind.check))?;
+    let is_judged = |check: &str| all_work && is_placed(check) && !awaits_first_run(state, check);
+    let blind = state.blind_checks.iter().find(|blind| is_judged(&blind.check))?;
     let zones = state.checks.get(&blind.check).map(|check| &check.zones);
     Some(format!(
         "{} counts as blind, although all probers work: {zones:?}, {}",
