@@ -395,6 +395,7 @@ impl FieldChecks {
             Op::Revoke(op) => {
                 self.name("the item to revoke", &op.what).id("the kind", &op.kind);
             }
+            Op::RecoverInvitation(op) => self.recover_invitation(op),
             Op::RecordIssue(op) => self.record_issue(op),
             Op::DiscoverTargets(op) => {
                 self.resource(&op.namespace, &op.probe).targets(&op.targets);

@@ -78,6 +78,7 @@ fn describe_client(link: &Link, authorization: Option<&str>) -> OnBehalfOf {
         not_before_s: c.not_before_s,
         not_after_s: c.not_after_s,
         lifetime_s: c.lifetime_s,
+        invitation: None,
     });
     let authorization = authorization.unwrap_or_default().to_owned();
     OnBehalfOf { origin: link.address.to_string(), certificate, authorization }

@@ -148,10 +148,11 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::Annotate(op) => applied.name = annotations::add(state, command, op).to_string(),
         Op::PublishNews(op) => news::publish(state, command, op)?,
         Op::RecordTrial(op) => fleet::trials::record(state, command, op),
+        Op::RecoverInvitation(op) => access::recover_invitation(state, command, op)?,
         Op::RecordIssue(op) => {
             access::record_issue(state, command, op)?;
-            (applied.owed_since_us, applied.name_revoked_us) =
-                (state.now(), access::name_revoked_us(state, &op.name));
+            applied.owed_since_us = state.now();
+            applied.name_revoked_us = access::name_revoked_us(state, &op.name);
         }
     }
     Ok(applied)

@@ -16,11 +16,21 @@ impl FieldChecks {
             .at_most("a token", token.grants.len(), GRANTS_MAX, "roles")
             .at_most("a token", token.hosts.len(), GRANTS_MAX, "hosts");
         if let Some(terms) = &token.invitation {
-            self.labels("the invitation", &terms.labels).name("the name of a prober", &terms.name);
+            self.terms(terms);
         }
         for text in token.grants.iter().chain(&token.hosts) {
             self.actor("a role or host of a token", text);
         }
+    }
+
+    fn terms(&mut self, terms: &Invitation) {
+        self.labels("the invitation", &terms.labels).name("the name of a prober", &terms.name);
+    }
+
+    pub(super) fn recover_invitation(&mut self, op: &RecoverInvitation) {
+        let CertifiedInvitation { id, terms } = op.invitation.clone().unwrap_or_default();
+        self.id("the id of a token", &id).valid(names::check_party(&op.prober));
+        self.terms(&terms.unwrap_or_default());
     }
 
     pub(super) fn use_token(&mut self, op: &UseToken) {

@@ -75,6 +75,45 @@ pub(crate) fn create(
     Ok(token)
 }
 
+/// Binds a prober to the invitation in its certificate. If the token is lost too, its record
+/// returns without a secret, and so admits no further host.
+pub(crate) fn recover_invitation(
+    state: &mut State,
+    command: &Command,
+    op: &RecoverInvitation,
+) -> Result<(), Refused> {
+    let now = state.now();
+    let CertifiedInvitation { id, terms } = op.invitation.clone().unwrap_or_default();
+    if state.tokens.len() >= TOKENS_KEPT || state.invited.len() >= invitations::INVITED_KEPT {
+        let message = format!("cannot recover invitation {id}: too many tokens or invited probers");
+        return Err(refused(RefusalCode::Invalid, message));
+    }
+    let terms = terms.unwrap_or_default();
+    let after = format!("from the certificate of {}{}", op.prober, invitations::describe(&terms));
+    audit::record(state, command, "recover", &format!("Token/{id}"), "", &after);
+    let token = state.tokens.get(&id).cloned().unwrap_or_else(|| TokenRecord {
+        id: id.clone(),
+        r#use: TokenUse::Enrol.into(),
+        name: terms.labels.get(probity_proto::zone::LABEL).cloned().unwrap_or_default(),
+        grants: vec!["prober".to_owned()],
+        created_at_us: now,
+        expires_at_us: now,
+        invitation: Some(terms),
+        ..TokenRecord::default()
+    });
+    state.tokens.put(TokenRecord { used_at_us: now, used_from: command.origin.clone(), ..token });
+    let certified_us = state.calendar().date_us(now);
+    state.invited.put(InvitedProberRecord {
+        name: op.prober.clone(),
+        token: id,
+        key: Vec::new(),
+        joined_at_us: now,
+        certified_us,
+    });
+    state.meta_mut().access_revision += 1;
+    Ok(())
+}
+
 /// The name of a token's purpose: `enrol`, `read`, `annotate` or `login`.
 pub fn use_word(token_use: TokenUse) -> &'static str {
     match token_use {
