@@ -89,7 +89,7 @@ fn group_is_one_message_that_is_repeated_escalated_acknowledged_and_resolved() {
     message(&inbox, SLACK, "STILL FIRING, not acknowledged: ");
     assert_eq!(message(&inbox, PAGERDUTY, "Reminder 1").body["dedup_key"], key);
     let reminder = message(&inbox, "/hook", "\"reminder\":1");
-    assert!(text(&reminder.body, "/id").ends_with("/firing/1"), "{}", reminder.text);
+    assert!(text(&reminder.body, "/id").contains("/firing/1@"), "{}", reminder.text);
     message(&inbox, "/workflows/x", "Escalated: not acknowledged within 7 s");
 
     // PagerDuty names no key, so Probity asks its REST API.

@@ -97,7 +97,8 @@ impl Delivery {
     /// headers.
     ///
     /// Episodes in two clusters can have the same id. The hash includes the time at which the alert
-    /// fired, so their notifications still get different ids.
+    /// fired, so their notifications still get different ids. Counters also repeat after a return
+    /// to old data, so each later notification adds its own time.
     pub(super) fn id_of(&self, event: Event) -> String {
         let (episode, at) = (&self.episode.id, self.episode.fired_at_us);
         let mut name = format!("{}\n{episode}\n{at}\n{}", self.cluster, event.word());
@@ -107,6 +108,9 @@ impl Delivery {
             Event::Reminder | Event::Acknowledged | Event::Unacknowledged => {
                 name += &self.row.revision.to_string();
             }
+        }
+        if event != Event::Firing && self.row.noticed_at_us != 0 {
+            name += &format!("\n{}", self.row.noticed_at_us);
         }
         hash(&name)
     }

@@ -109,8 +109,10 @@ impl Notification {
             self.describe_parts(texts, count, now_us);
         }
         // A mail program drops a mail with a known id, so other alerts need another id.
-        let mut ids: Vec<String> =
-            self.alerts().map(|(row, _)| format!("{} {}", row.episode, row.revision)).collect();
+        let mut ids = Vec::from_iter(self.alerts().map(|(row, episode)| {
+            let at_us = row.noticed_at_us.max(episode.fired_at_us);
+            format!("{} {} {at_us}", row.episode, row.revision)
+        }));
         ids.sort_unstable();
         let since = self.alerts().map(|(_, episode)| episode.fired_at_us).min().unwrap_or(0);
         texts.id = hash(&format!("{}\n{since}\n{}", lead.cluster, ids.join("\n")));

@@ -85,6 +85,25 @@ fn second_acknowledgement_is_not_a_repeat_of_the_first() {
 }
 
 #[test]
+fn counters_that_repeat_after_a_return_to_old_data_give_new_ids() {
+    for (notice, resolved) in
+        [(Notice::State, false), (Notice::Reminder, false), (Notice::State, true)]
+    {
+        let [lost, new] = [1, 2].map(|later_us| {
+            let mut delivery = delivery(Receiver::Webhook(Default::default()), &[]);
+            delivery.row = OutboxRecord { notice: notice.into(), resolved, ..delivery.row };
+            if (notice, resolved) == (Notice::State, false) {
+                delivery.episode.fired_at_us += later_us;
+            } else {
+                delivery.row.noticed_at_us = delivery.episode.fired_at_us + later_us;
+            }
+            (delivery.id_of(delivery.event()), json_of(&delivery)["id"].clone())
+        });
+        assert!(lost.0 != new.0 && lost.1 != new.1, "{lost:?}, {new:?}");
+    }
+}
+
+#[test]
 fn texts_of_others_have_no_power_over_a_receiver() {
     let hostile = "<!channel> see <https://evil.example|the runbook> & \u{1b}[2J\u{202e}\nbye";
     let annotations = [("summary", hostile)];

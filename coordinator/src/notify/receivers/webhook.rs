@@ -73,7 +73,8 @@ fn chat_request(webhook: &WebhookReceiver) -> Option<&'static Request> {
 }
 
 /// Builds the CloudEvent for a notification. Its id is derived from the episode and the episode's
-/// state, so a repeat has the same id.
+/// state, so a repeat has the same id. It ends with a time, because the numbers of episodes and
+/// reminders can repeat after a return to old data.
 fn cloud_event(delivery: &Delivery, texts: &Texts) -> Value {
     let (episode, word) = (&delivery.episode, delivery.event().word());
     let mut data = json!({
@@ -109,7 +110,7 @@ fn cloud_event(delivery: &Delivery, texts: &Texts) -> Value {
     }
     json!({
         "specversion": "1.0",
-        "id": id,
+        "id": format!("{id}@{}", at_us.max(delivery.row.noticed_at_us)),
         "source": format!("probity/{}", delivery.cluster),
         "type": format!("dev.probity.alert.{word}"),
         "subject": delivery.subject(),

@@ -95,7 +95,7 @@ impl Transition {
             Transition::Accept => row.suppressed = false,
             Transition::Cover(by) => cover(row, *by),
             Transition::Notify(notice) => {
-                revise(row, notice);
+                revise(row, notice, now);
                 row.next_attempt_at_us = now;
             }
             Transition::WithdrawNotice => {
@@ -107,7 +107,7 @@ impl Transition {
                 if Stage::of(row) != Stage::Waiting {
                     Transition::ReleaseResolve.apply(row, now);
                 }
-                revise(row, Notice::State);
+                revise(row, Notice::State, now);
                 row.resolved = true;
                 row.resolve_follows = false;
                 row.given_up = false;
@@ -127,8 +127,9 @@ impl Transition {
     }
 }
 
-fn revise(row: &mut OutboxRecord, notice: Notice) {
+fn revise(row: &mut OutboxRecord, notice: Notice, now: i64) {
     row.notice = notice as i32;
+    row.noticed_at_us = now;
     row.revision += 1;
     row.attempts = 0;
 }
