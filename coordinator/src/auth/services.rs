@@ -2,8 +2,10 @@
 //! leader or passes it to the service.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use probity_rpc::access::Credential;
+use probity_rpc::refusal::STRETCH_KEY;
 use probity_server::listen::Link;
 use probity_server::{grpc, web};
 use tonic::Code;
@@ -21,6 +23,17 @@ pub(crate) struct AuthorizedServices {
     pub(crate) gate: Authorizer,
     pub(crate) forward: Forward,
     pub(crate) services: Routes,
+}
+
+impl AuthorizedServices {
+    /// Tells the client if elections take longer on this network, so that it waits for their end.
+    fn with_stretch<B>(&self, mut answer: http::Response<B>) -> http::Response<B> {
+        let factor = self.gate.node.stretched(Duration::from_secs(1)).as_secs();
+        if factor > 1 {
+            answer.headers_mut().insert(STRETCH_KEY, factor.into());
+        }
+        answer
+    }
 }
 
 impl grpc::Handler for AuthorizedServices {
@@ -52,7 +65,7 @@ impl grpc::Handler for AuthorizedServices {
                     {
                         let answer = Box::pin(forward.forward(&leader, &link, request)).await;
                         request_trace::end(&work, answer.headers());
-                        return Ok(unread::watched(answer, &link, None));
+                        return Ok(unread::watched(self.with_stretch(answer), &link, None));
                     }
                     if admitted.rule.method == "Operator/Watch" {
                         let (gate, link) = (gate.clone(), link.clone());
@@ -68,6 +81,7 @@ impl grpc::Handler for AuthorizedServices {
                     // `Routes` is always ready for a call.
                     let answer = services.clone().call(request).instrument(work.clone()).await?;
                     request_trace::end(&work, answer.headers());
+                    let answer = self.with_stretch(answer);
                     Ok(unread::watched(replaced_body::replaced(answer), &link, reader))
                 }
                 Err(status) => {

@@ -13,7 +13,7 @@ use tonic::transport::{Channel, Endpoint, Uri};
 use crate::MESSAGE_BYTES_MAX;
 use crate::attempts::Attempts;
 use crate::connect::{self, Route, Trust};
-use crate::refusal::{LEADER_KEY, Refusal};
+use crate::refusal::{LEADER_KEY, Refusal, stretch_of};
 pub use crate::status::{cause, connection_broke, is_certificate_error};
 use crate::tls::{TlsError, TlsFiles, is_loopback};
 use crate::tunnel::{WebAddress, to_member};
@@ -149,6 +149,7 @@ fn open_channel(
 ///
 /// The timeout starts again the first time that a coordinator fails in the middle of a call.
 /// Otherwise a large change could use up the whole timeout and leave no time for a retry.
+/// It also grows with the time-outs of members on a wide network.
 ///
 /// The client skips coordinators that do not belong to a cluster. Such a coordinator has lost its
 /// data or is waiting to join.
@@ -266,7 +267,8 @@ impl Operator {
     where
         F: AsyncFn(OperatorChannel) -> Result<tonic::Response<T>, Status>,
     {
-        let mut deadline = Instant::now() + self.patience;
+        let mut waits_since = Instant::now();
+        let mut patience = self.patience;
         let mut has_failed_at_work = false;
         let mut turn = 0;
         loop {
@@ -294,12 +296,13 @@ impl Operator {
             let refusal = Refusal::of(&status);
             if !has_failed_at_work && failed_at_work(&status, began.elapsed()) {
                 has_failed_at_work = true;
-                deadline = Instant::now() + self.patience;
+                waits_since = Instant::now();
             }
+            patience = patience.max(self.patience * stretch_of(&status));
             attempts.add(&address, status)?;
             // Ask each coordinator once, even after the deadline: coordinators that hang can use up
             // the time before a healthy one is asked.
-            let late = Instant::now() >= deadline;
+            let late = waits_since.elapsed() >= patience;
             if late && turn >= self.addresses.len() || attempts.all_outside(&self.addresses) {
                 return Err(attempts.final_error());
             }

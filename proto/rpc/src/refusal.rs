@@ -7,6 +7,16 @@ const CODE_KEY: &str = "probity-code";
 /// The metadata key for the leader's address. It is in refusals, and in replies to forwarded
 /// requests.
 pub const LEADER_KEY: &str = "probity-leader";
+/// The metadata key for the factor by which a wide network lengthens elections, if it is above 1.
+pub const STRETCH_KEY: &str = "probity-stretch";
+/// A client believes no larger factor.
+const STRETCH_MAX: u32 = 10;
+
+/// By which factor a client should wait longer for a leader, according to this answer.
+pub(crate) fn stretch_of(status: &Status) -> u32 {
+    let text = status.metadata().get(STRETCH_KEY).and_then(|value| value.to_str().ok());
+    text.and_then(|text| text.parse().ok()).unwrap_or(1).clamp(1, STRETCH_MAX)
+}
 
 /// The reason why a coordinator refused a gRPC call. A client uses the reason to decide what to do
 /// next, for example to retry at the leader.
