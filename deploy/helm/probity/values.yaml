@@ -65,9 +65,8 @@ coordinator:
   affinity: {}
 
 prober:
-  # With three, one bad node is outvoted. If your nodes stand in exactly two zones, each of which
-  # can page, also make the probers one pool: config: {labels: {zone: NAME}}.
-  replicas: 3
+  # With four, one bad node is outvoted, also in exactly two zones, each of which can page.
+  replicas: 4
   # Further keys of prober.yaml. This value, secrets, env and volumes also apply to the injector's probers.
   config: {}
   # Secrets for probes, like coordinator.secrets.

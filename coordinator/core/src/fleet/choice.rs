@@ -3,6 +3,7 @@
 //! By default the check gets the best prober of each zone, and further ones until three count. With
 //! a written count, it gets the best prober of each zone first, then the second best, and so on.
 //! Zones in which it has worked come first, so it never leaves one because another has joined.
+//! With exactly two zones, each can page alone, and so gets two probers if it has two hosts.
 //!
 //! | Fleet | Default | `zones: all` | `count: 1` |
 //! |---|---|---|---|
@@ -19,6 +20,9 @@ use probity_proto::zone::{self, ZONES_MAX};
 
 use crate::checks::zones::record;
 use crate::ranking::{self, Candidate, DEFAULT_COUNT, Presence};
+
+/// The chart gives each prober this label.
+const NODE_LABEL: &str = "node";
 
 /// The probers that should run a check.
 #[derive(Debug, Default)]
@@ -56,6 +60,8 @@ struct Offer<'a> {
     aptitude: Aptitude,
     /// It has just come back, and may drop out again.
     waits: bool,
+    /// A better prober stands on the same node of Kubernetes, and would fail with it.
+    shares_node: bool,
     /// How many better probers have the same value of the label `spreadBy`.
     round: usize,
     merit: Merit,
@@ -65,8 +71,9 @@ struct Offer<'a> {
 impl<'a> Offer<'a> {
     /// The best offer has the lowest rank.
     fn rank(&self) -> impl Ord + use<'a> {
-        let Offer { prober, aptitude, waits, round, merit, score } = *self;
-        (aptitude == Aptitude::Unable, waits, round, aptitude, merit, Reverse(score), &prober.name)
+        let Offer { prober, aptitude, waits, shares_node, round, merit, score } = *self;
+        let drawbacks = (aptitude == Aptitude::Unable, waits, shares_node);
+        (drawbacks, round, aptitude, merit, Reverse(score), &prober.name)
     }
 
     fn is_promising(&self) -> bool {
@@ -197,6 +204,7 @@ impl<'a> Chooser<'a, '_> {
                 prober,
                 aptitude: self.aptitude(prober),
                 waits: prober.presence == Presence::Waiting && merit != Merit::Fails,
+                shares_node: false,
                 round: 0,
                 merit,
                 score: prober.score(hash),
@@ -204,6 +212,9 @@ impl<'a> Chooser<'a, '_> {
             if label == zone::LABEL && own.len() > needed {
                 own.select_nth_unstable_by_key(needed, Offer::rank);
                 own.truncate(needed);
+            }
+            if label == zone::LABEL {
+                mark_shared_nodes(&mut own);
             }
             all.append(&mut own);
         }
@@ -243,7 +254,32 @@ impl<'a> Chooser<'a, '_> {
                 filled += 1;
             }
         }
+        self.add_second_witnesses(&mut chosen, offers);
         chosen
+    }
+
+    /// One of two zones is enough for a page, so one bad host must not speak for its zone.
+    fn add_second_witnesses(&self, chosen: &mut Vec<Offer<'a>>, offers: &[Offer<'a>]) {
+        let zones = self.suitable.chunk_by(|a, b| a.zone == b.zone);
+        if zones.filter(|zone| self.merit(&zone[0].zone) != Merit::NeverWorked).count() != 2 {
+            return;
+        }
+        for offer in offers.iter().filter(|offer| offer.is_promising() && !offer.shares_node) {
+            let mut own = chosen.iter().filter(|known| known.prober.zone == offer.prober.zone);
+            let is_elsewhere = |first: &Offer<'_>| first.prober.host != offer.prober.host;
+            if own.next().is_some_and(is_elsewhere) && own.next().is_none() {
+                chosen.push(*offer);
+            }
+        }
+    }
+}
+
+fn mark_shared_nodes(zone: &mut [Offer<'_>]) {
+    zone.sort_unstable_by_key(Offer::rank);
+    let mut taken = BTreeSet::new();
+    for offer in zone {
+        let node = offer.prober.value_of(NODE_LABEL);
+        offer.shares_node = !node.is_empty() && !taken.insert(node);
     }
 }
 

@@ -152,3 +152,30 @@ fn good_run_counts_for_its_zone_if_it_is_reported_after_an_edit() {
     places.fail(&["sin"]);
     assert_told(places.run(60), &["FIRING: shop is down from sin"]);
 }
+
+#[test]
+fn one_bad_node_wakes_nobody_with_the_probers_of_the_chart() {
+    let values = include_str!("../../../../deploy/helm/probity/values.yaml");
+    let of_prober = values.split_once("\nprober:").expect("its values").1;
+    let replicas = of_prober.lines().find_map(|line| line.strip_prefix("  replicas: "));
+    let replicas = replicas.expect("a key").parse().expect("a number");
+    for nodes in [&["a-1", "a-2", "a-3"][..], &["a-1", "b-1", "a-2", "b-2"], &["a-1", "b-1", "c-1"]]
+    {
+        let sites = (0..4).map(|n| site(&format!("site-{n}"), |_| {})).collect();
+        let mut places = Places::of(World::new(), &[], sites);
+        for (pod, node) in nodes.iter().cycle().take(replicas).enumerate() {
+            let labels = [("node".to_owned(), node.to_string())].into();
+            places.greet(&format!("{node}-{pod}"), ProberHello { labels, ..Default::default() });
+        }
+        for node in nodes {
+            places.fail(&[]);
+            places.run(60);
+            // Other sites answer, so the prober is not found sick.
+            places.set(node, "site-0", Reason::ConnectRefused);
+            places.set(node, "site-1", Reason::ConnectRefused);
+            assert_eq!(pages(places.run(90)), NOTHING, "{node} of {nodes:?}");
+        }
+        places.fail(&[""]);
+        assert_eq!(pages(places.run(90)).len(), 4, "{nodes:?}");
+    }
+}

@@ -88,13 +88,16 @@ impl Places {
     }
 
     pub(super) fn join_with(&mut self, name: &str, capabilities: Vec<Capability>) {
+        self.greet(name, ProberHello { capabilities, ..Default::default() });
+    }
+
+    pub(super) fn greet(&mut self, name: &str, mut hello: ProberHello) {
         let labels = match name.split_once('-') {
             Some(("local", zone)) => vec![("zone", zone), ("host", "office")],
             other => vec![("zone", other.map_or(name, |(zone, _)| zone))],
         };
-        let labels = labels.iter().map(|(k, v)| (k.to_string(), v.to_string())).collect();
-        let hello =
-            ProberHello { name: name.to_owned(), labels, capabilities, ..Default::default() };
+        hello.labels.extend(labels.iter().map(|(k, v)| (k.to_string(), v.to_string())));
+        hello.name = name.to_owned();
         self.world.spools.entry(name.to_owned()).or_insert_with(|| (name.to_owned(), 0));
         let joined = vec![ProberJoined { hello: Some(hello) }];
         self.world.apply(Op::FleetChange(FleetChange { joined, ..FleetChange::default() }));

@@ -97,7 +97,12 @@ proptest::proptest! {
             let mut others = with.iter().filter(|p| *p != gone);
             proptest::prop_assert!(others.all(|p| without.contains(p)));
             let new = without.iter().filter(|p| !with.contains(p)).count();
-            proptest::prop_assert!(new <= usize::from(with.contains(gone)));
+            // The last two zones each get a second prober.
+            let left = fleet.iter().filter(|p| &p.name != gone).map(|p| &p.zone);
+            let left = std::collections::BTreeSet::from_iter(left);
+            let is_third = left.len() == 2 && fleet.iter().any(|p| !left.contains(&p.zone));
+            let seconds = usize::from(count == 0 && is_third);
+            proptest::prop_assert!(new <= usize::from(with.contains(gone)) + seconds);
             // How many probers of a zone run the check, or do not.
             let count = |zone: &str, runs: bool| {
                 let in_zone = fleet.iter().filter(|p| p.zone == zone);
