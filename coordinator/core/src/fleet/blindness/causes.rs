@@ -35,15 +35,15 @@ pub(super) fn find(state: &State, check: &CheckRecord) -> Option<BlindCheckRecor
         cause_of_age(state, check)?
     };
     let known = state.blind_checks.get(&check.check).cloned();
+    if known.as_ref().is_some_and(|known| (known.cause(), known.reason()) == (cause, reason)) {
+        return known;
+    }
     let record = known.unwrap_or_else(|| BlindCheckRecord {
         check: check.check.clone(),
         since_us: result_us.saturating_add_unsigned(check.interval_us).min(now),
         tell_at_us: expiry_us.min(now + RECENT_MIN_US),
         ..BlindCheckRecord::default()
     });
-    if (record.cause(), record.reason()) == (cause, reason) {
-        return Some(record);
-    }
     let error =
         shorten(&error_of(state, check, cause, reason).unwrap_or_default(), ERROR_BYTES_MAX);
     let (cause, reason) = (cause as i32, reason as i32);
