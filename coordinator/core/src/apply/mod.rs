@@ -279,7 +279,7 @@ fn leader_started(state: &mut State, index: u64, op: &LeaderStarted) {
     if op.command_version > state.meta().version {
         gameday::mark_cut_by_upgrade(state);
     }
-    restore::give_up_lost_runs(state);
+    restore::make_up_for_lost_time(state);
     silent_members::on_new_leader(state, op.member);
     blindness::on_new_leader(state);
     push::on_new_leader(state);

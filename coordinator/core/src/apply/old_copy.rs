@@ -11,25 +11,26 @@ use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
 use super::restore::{EPISODE_JUMP, INDEX_JUMP, end_open_faults};
-use crate::alerting::built_in::{self, BuiltInAlert};
+use crate::alerting::built_in::{self, BuiltInAlert, zone_notices};
 use crate::alerting::pages::reminders;
 use crate::fleet::lineage;
 use crate::gameday;
 use crate::state::{Rule, State, audit, desired_changes, events};
 
-/// More than the messages that one alert can have caused in the lost time.
-const REVISION_JUMP: u64 = 1_000_000;
 const REASON: &str = "the cluster continues from an old copy of its data";
 
 /// Looks for a prober that knows a later state. Runs before the hellos change the fleet.
 pub(super) fn check_hellos(state: &mut State, op: &FleetChange) {
+    let mut hellos = op.joined.iter().flat_map(|joined| &joined.hello);
+    if hellos.clone().any(|hello| lineage::is_of_other_history(state, hello)) {
+        zone_notices::prolong_doubt(state);
+    }
     if !state.follows(Rule::Copies) || state.meta().went_back.is_some() {
         return;
     }
-    let mut hellos = op.joined.iter().flat_map(|joined| &joined.hello);
     let Some(hello) = hellos.find(|hello| lineage::is_ahead(state, hello)) else { return };
     start_afresh(state);
-    repeat_alerts(state);
+    make_up_for_lost_time(state);
     let found = WentBack { witness: hello.name.clone() };
     for namespace in &built_in::namespaces_to_page(state, BuiltInAlert::WentBack { namespace: "" })
     {
@@ -47,7 +48,7 @@ pub(super) fn check_hellos(state: &mut State, op: &FleetChange) {
 pub(super) fn repair(state: &mut State, command: &Command) {
     start_afresh(state);
     if state.meta().went_back.is_none() {
-        repeat_alerts(state);
+        make_up_for_lost_time(state);
     }
     let meta = state.meta_mut();
     meta.went_back = None;
@@ -60,10 +61,9 @@ pub(super) fn repair(state: &mut State, command: &Command) {
     audit::record(state, command, "repair", "Cluster/cluster", "", "");
 }
 
-fn repeat_alerts(state: &mut State) {
-    // The time makes the revisions differ after a second return to the same copy.
-    let seconds = state.now().unsigned_abs() / 1_000_000;
-    reminders::repeat_all(state, (REVISION_JUMP + seconds % REVISION_JUMP) as u32);
+fn make_up_for_lost_time(state: &mut State) {
+    reminders::repeat_all(state);
+    zone_notices::begin_doubt(state);
 }
 
 /// Leaves behind the ids that the lost history may have used, and ends all faults.

@@ -14,13 +14,14 @@
 
 use probity_proto::v1::*;
 
-use crate::alerting::built_in::warnings;
+use crate::alerting::built_in::{warnings, zone_notices};
+use crate::alerting::pages::reminders;
 use crate::checks::assign;
 use crate::cluster::{silent_members, state_differences, upgrade};
 use crate::fleet::{closing, rows};
 use crate::gameday;
 use crate::refusal::refused;
-use crate::state::{State, audit, events};
+use crate::state::{Rule, State, audit, events};
 
 /// How far the log index of a restored cluster jumps ahead of the backup. Fences and revisions jump
 /// with it. The jump must be larger than the old cluster's progress after the backup, so that no
@@ -88,9 +89,10 @@ pub fn into_new_cluster(
     end_open_faults(state, &reason);
     crate::alerting::examine_all(state);
     let command = Command { actor: "restore".to_owned(), ..Command::default() };
-    // These two records get the present time. The state's clock goes back afterwards, because only
+    // These records get the present time. The state's clock goes back afterwards, because only
     // a command may advance it: the timers that have expired since the backup must run then.
     state.meta_mut().time_us = at_us;
+    zone_notices::begin_doubt(state);
     audit::record(state, &command, "restore", "Cluster/cluster", &old, cluster_id);
     events::record(state, "cluster", "", "Cluster/cluster", reason);
     state.meta_mut().time_us = now;
@@ -120,9 +122,9 @@ pub(super) fn end_open_faults(state: &mut State, reason: &str) {
 }
 
 /// Counts the runs between a backup and the start of its new cluster as missed, with the reason
-/// `prober_lost`. Call this before a new leader is recorded: it acts only for a cluster's first
-/// one.
-pub(crate) fn give_up_lost_runs(state: &mut State) {
+/// `prober_lost`, and repeats the firing alerts. Call this before a new leader is recorded: it acts
+/// only for a cluster's first one.
+pub(crate) fn make_up_for_lost_time(state: &mut State) {
     if state.meta().leader_id != 0 {
         return;
     }
@@ -130,5 +132,8 @@ pub(crate) fn give_up_lost_runs(state: &mut State) {
     for a in state.assignments.iter().map(assign::outline).collect::<Vec<_>>() {
         rows::count_missed(state, &a, a.next_n..assign::end_n(&a, now), Reason::ProberLost);
         closing::fold_if_done(state, a.id);
+    }
+    if state.follows(Rule::Copies) {
+        reminders::repeat_all(state);
     }
 }

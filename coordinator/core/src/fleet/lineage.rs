@@ -17,6 +17,11 @@ pub fn id(state: &State) -> String {
     }
 }
 
+/// Whether a prober has last worked under another id.
+pub(crate) fn is_of_other_history(state: &State, hello: &ProberHello) -> bool {
+    !hello.cluster_id.is_empty() && hello.cluster_id != id(state)
+}
+
 /// Whether a prober has seen a commit that this state lacks.
 ///
 /// Call this only while the hello is applied. All that the prober has seen was committed before

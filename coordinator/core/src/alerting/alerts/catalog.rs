@@ -44,7 +44,7 @@ pub(crate) enum BuiltInAlert<'a> {
     /// An outage was over before it could be reported.
     PastOutage { namespace: &'a str, probe: &'a str },
     /// Some checks have never worked from a zone, or cannot run there.
-    ZoneNotCounted { namespace: &'a str, zone: &'a str },
+    ZoneNotCounted { namespace: &'a str, zone: &'a str, is_urgent: bool },
 }
 
 /// What identifies a built-in alert, and how urgent it is.
@@ -72,8 +72,9 @@ impl<'a> BuiltInAlert<'a> {
                 (namespace, Fleet, ("went-back", "ProbityWentBack"), PAGE)
             }
             Self::Blind { namespace } => (namespace, Fleet, ("blind", "ProbityBlind"), PAGE),
-            Self::ZoneNotCounted { namespace, .. } => {
-                (namespace, Fleet, ("zone-not-counted", "ProbityZoneNotCounted"), TICKET)
+            Self::ZoneNotCounted { namespace, is_urgent, .. } => {
+                let severity = if is_urgent { PAGE } else { TICKET };
+                (namespace, Fleet, ("zone-not-counted", "ProbityZoneNotCounted"), severity)
             }
             Self::MemberSilent { namespace, member } => {
                 (namespace, Member(member), ("silent", "ProbityMemberSilent"), TICKET)
@@ -192,6 +193,7 @@ pub(crate) fn can_have(namespace: &str, wanted: &Labels) -> bool {
         BuiltInAlert::ZoneNotCounted {
             namespace,
             zone: wanted.get(zone::LABEL).map_or("", String::as_str),
+            is_urgent: wanted.get("severity").is_some_and(|severity| severity == PAGE),
         },
     ];
     let mut all = of_member(namespace, wanted).chain(of_fleet);

@@ -4,10 +4,16 @@
 //! Each receiver that would get a ticket of these probes gets one notice for the zone. The notice
 //! is an episode without an alert, because a private target needs no repair. `past_tickets.rs` ends
 //! it, and `status` goes on naming the checks.
+//!
+//! After a restore or a return to an old copy, a check may have worked in a zone during the lost
+//! time. Its notice is then a page (rule R17). The zone still does not count, or a private target
+//! would be down for good.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use probity_proto::severity::TICKET;
+use probity_proto::reason::Class;
+use probity_proto::severity::{self, TICKET};
+use probity_proto::times::DAY_US;
 use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::uncounted_zone::Example;
 use probity_proto::v1::*;
@@ -28,6 +34,39 @@ use crate::table::Record;
 const GATHER_US: i64 = 120 * 1_000_000;
 /// A single run can fail by chance.
 const RUNS_MIN: u32 = 3;
+/// How long new assignments are doubted after a loss of data. People apply lost probes meanwhile.
+const DOUBT_US: i64 = DAY_US;
+
+/// Tells once more of each zone in which a check has never worked, after a loss of data.
+pub(crate) fn begin_doubt(state: &mut State) {
+    state.meta_mut().zones_doubted_until_us = state.now() + DOUBT_US;
+    let mut told = Vec::new();
+    for check in state.checks.iter() {
+        let zones = record::all(check).iter().filter(|zone| zone.is_told && zone.worked_at_us == 0);
+        told.extend(zones.map(|zone| (check.check.clone(), zone.name.clone())));
+    }
+    for (check, zone) in told {
+        record::change(state, &check, &zone, |known| known.is_told = false);
+    }
+}
+
+/// Covers a prober that returns late from the lost time.
+pub(crate) fn prolong_doubt(state: &mut State) {
+    if state.meta().zones_doubted_until_us != 0 {
+        state.meta_mut().zones_doubted_until_us = state.now() + DOUBT_US;
+    }
+}
+
+/// Whether the failures of a check in a zone may be an outage that would have paged.
+fn is_doubted(state: &State, check: &CheckRecord, zone: &str) -> bool {
+    let is_early = |a: &AssignmentRecord| {
+        a.from_us < state.meta().zones_doubted_until_us && record::zone_of(state, &a.prober) == zone
+    };
+    assign::of_check(state, &check.check).any(is_early)
+        && blind::own_alerts(state, &check.namespace, &check.probe, &check.target_key)
+            .iter()
+            .any(|alert| alert.labels.get("severity").is_some_and(|s| severity::is_urgent(s)))
+}
 
 /// Adds a check to the notices about its zones, once for each zone.
 pub(crate) fn tell(state: &mut State, name: &str) {
@@ -41,8 +80,10 @@ pub(crate) fn tell(state: &mut State, name: &str) {
     }
     let check = check.clone();
     for (zone, reason) in untold {
-        for receiver in audiences(state, &check, &zone) {
-            let id = open_notice(state, &check.namespace, &zone, receiver);
+        let is_doubted = reason.class() == Class::Bad && is_doubted(state, &check, &zone);
+        let about = UncountedZone { zone: zone.clone(), is_doubted, ..Default::default() };
+        for receiver in audiences(state, &check, &about) {
+            let id = open_notice(state, &check.namespace, &about, receiver);
             let example = Example { probe: check.probe.clone(), reason: reason as i32 };
             observations::add_uncounted_check(state, &id, example);
         }
@@ -87,28 +128,41 @@ fn reason(state: &State, check: &CheckRecord, view: &ZoneView<'_>) -> Option<Rea
     }
 }
 
+fn alert_of<'a>(namespace: &'a str, about: &'a UncountedZone) -> BuiltInAlert<'a> {
+    BuiltInAlert::ZoneNotCounted { namespace, zone: &about.zone, is_urgent: about.is_doubted }
+}
+
 /// The receivers that need a notice of their own. The empty name stands for the routes that match
 /// the notice itself.
-fn audiences(state: &State, check: &CheckRecord, zone: &str) -> BTreeSet<String> {
+fn audiences(state: &State, check: &CheckRecord, about: &UncountedZone) -> BTreeSet<String> {
     let namespace = &check.namespace;
     let receivers = |labels: &Labels| -> BTreeSet<String> {
         let matching = routes::matching_now(state, namespace, labels).into_iter();
         matching.flat_map(|(_, route)| route.receivers.iter().cloned()).collect()
     };
-    let general = receivers(&BuiltInAlert::ZoneNotCounted { namespace, zone }.labels());
+    let general = receivers(&alert_of(namespace, about).labels());
     let mut all = BTreeSet::from([String::new()]);
     for mut alert in blind::own_alerts(state, namespace, &check.probe, &check.target_key) {
-        alert.labels.insert("severity".to_owned(), TICKET.to_owned());
+        if !about.is_doubted {
+            alert.labels.insert("severity".to_owned(), TICKET.to_owned());
+        }
         all.extend(receivers(&alert.labels).difference(&general).cloned());
     }
     all
 }
 
 /// Finds or opens the notice for a receiver, and returns its id.
-fn open_notice(state: &mut State, namespace: &str, zone: &str, receiver: String) -> String {
-    let notice = BuiltInAlert::ZoneNotCounted { namespace, zone };
+fn open_notice(
+    state: &mut State,
+    namespace: &str,
+    about: &UncountedZone,
+    receiver: String,
+) -> String {
+    let notice = alert_of(namespace, about);
+    let zone = &about.zone;
+    let kind = if about.is_doubted { "doubted-zone" } else { "zone" };
     // The name of a zone can be any text.
-    let slo = format!("fleet:zone-{:x}", ranking::score(zone, &receiver));
+    let slo = format!("fleet:{kind}-{:x}", ranking::score(zone, &receiver));
     let alert = AlertRecord { slo, ..notice.record() };
     let prefix = format!("{}#", &*alert.key());
     if let Some(open) = state.episodes.prefix(&prefix).find(|e| e.resolved_at_us == 0) {
@@ -118,8 +172,7 @@ fn open_notice(state: &mut State, namespace: &str, zone: &str, receiver: String)
     if !receiver.is_empty() {
         labels.insert("receiver".to_owned(), receiver.clone());
     }
-    let problem =
-        Problem::UncountedZone(UncountedZone { zone: zone.to_owned(), ..Default::default() });
+    let problem = Problem::UncountedZone(about.clone());
     let id = episodes::open(state, &alert, labels, BTreeMap::new(), problem.into());
     let inheritance = Inheritance { receiver, routes: Vec::new(), round: zone.to_owned() };
     decisions::inherit(state, &id, Vec::new(), inheritance);

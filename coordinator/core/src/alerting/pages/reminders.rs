@@ -46,17 +46,11 @@ pub(crate) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], tim
 }
 
 /// Repeats each firing alert, after a return to old data: its receivers may have got a resolve in
-/// the lost time. The revisions, which are a part of most messages' ids, skip those of that time.
-pub(crate) fn repeat_all(state: &mut State, skipped: u32) {
+/// the lost time.
+pub(crate) fn repeat_all(state: &mut State) {
     let known = state.outbox.iter().filter(|row| !row.resolved && row.delivered_revision != 0);
     let firing = known.filter(|row| state.episodes.get(&row.episode).is_some_and(|e| !e.is_over()));
     let due: Vec<_> = firing.map(|row| (row.episode.clone(), row.receiver.clone())).collect();
-    for (episode, receiver) in &due {
-        if let Some(row) = state.outbox.get_mut(&pair_key(episode, receiver)) {
-            row.revision = row.revision.saturating_add(skipped);
-            row.delivered_revision = row.delivered_revision.saturating_add(skipped);
-        }
-    }
     send(state, due);
 }
 

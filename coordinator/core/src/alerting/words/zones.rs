@@ -37,10 +37,19 @@ pub(super) fn not_counted(notice: &UncountedZone) -> String {
         reason if reason.is_inability() => {
             format!("{} (cannot run there: {})", example.probe, reason.label())
         }
+        reason if notice.is_doubted => format!("{} ({})", example.probe, reason.label()),
         reason => format!("{} (never worked there: {})", example.probe, reason.label()),
     });
     let examples = Vec::from_iter(examples).join(", ");
     let lead = if notice.checks > notice.examples.len() as u64 { ", such as" } else { ":" };
+    if notice.is_doubted {
+        return format!(
+            "zone {} may have an outage of {}{lead} {examples}; Probity has lost data, and cannot \
+             tell what has worked there before",
+            name(&notice.zone),
+            checks(notice.checks)
+        );
+    }
     format!(
         "zone {} does not count for {}{lead} {examples}",
         name(&notice.zone),
