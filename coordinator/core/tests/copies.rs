@@ -133,9 +133,11 @@ fn ticket_names_both_hosts_and_the_working_one_keeps_the_name_while_it_lives() {
 
     let summary = &world.texts(&firing(&world, "copied")[0])["summary"];
     assert!(summary.contains(&copy.working) && summary.contains(&copy.refused), "{summary}");
-    assert_eq!(copies::keeper(&world.state, "p"), Some(copy.working.clone()));
+    assert_eq!(copies::keeper(&world.state, "p", world.time_us + HOUR), Some(copy.working.clone()));
     world.leave(&["p"]);
-    assert_eq!(copies::keeper(&world.state, "p"), None);
+    let after = |seconds| copies::keeper(&world.state, "p", world.time_us + seconds * S);
+    assert_eq!(after(19), Some(copy.working.clone()), "a cut of both must not swap them");
+    assert_eq!(after(21), None);
     world.apply(Op::ProberCopy(ProberCopy { refused: String::new(), ..copy }));
     assert_eq!(firing(&world, "copied"), []);
 }
@@ -157,6 +159,6 @@ fn alert_that_fires_in_the_copy_is_sent_once_more_under_a_new_id() {
         let id = &firing(&stage.world, "down")[0].id;
         let row = stage.world.state.outbox.iter().find(|row| row.episode == *id).expect("a row");
         assert_eq!((row.reminders, row.delivered_revision), (1, row.revision), "{row:?}");
-        assert!(row.revision > 1_000, "{row:?}");
+        assert!(row.noticed_at_us > row.first_delivered_at_us, "{row:?}");
     }
 }

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use probity_core::desired::Touched;
-use probity_proto::v1::{Heartbeat, Pod};
+use probity_proto::v1::{Heartbeat, Pod, PodList};
 use prost::Message;
 use tokio::sync::Notify;
 
@@ -23,6 +23,8 @@ const PODS_BYTES_MAX: usize = 256 << 10;
 pub struct LastHeartbeat {
     /// When the heartbeat arrived.
     pub at: Instant,
+    /// When its stream began.
+    pub connected_at: Instant,
     /// The numbers that the prober reported about itself.
     pub heartbeat: Heartbeat,
     /// The pods that the prober announced most recently.
@@ -87,6 +89,15 @@ fn limit_pods(prober: &str, pods: Vec<Pod>) -> Arc<[Pod]> {
 }
 
 impl FleetMemory {
+    /// Notes a new stream of a prober, which has announced no pods yet.
+    pub fn record_hello(&self, prober: &str) {
+        let without_pods = Heartbeat { pods: Some(PodList::default()), ..Heartbeat::default() };
+        self.record_heartbeat(prober, without_pods);
+        if let Some(heard) = self.lock().get_mut(prober) {
+            heard.connected_at = heard.at;
+        }
+    }
+
     /// Keeps a prober's heartbeat as its newest.
     pub fn record_heartbeat(&self, prober: &str, mut heartbeat: Heartbeat) {
         let announced = heartbeat.pods.take().map(|list| limit_pods(prober, list.pods));
@@ -96,7 +107,9 @@ impl FleetMemory {
         if before.is_none_or(|before| before.sent_us == 0 || before.sick != heartbeat.sick) {
             self.sickness_changed.notify_one();
         }
-        heard.insert(prober.to_owned(), LastHeartbeat { at: Instant::now(), heartbeat, pods });
+        let at = Instant::now();
+        let connected_at = heard.get(prober).map_or(at, |last| last.connected_at);
+        heard.insert(prober.to_owned(), LastHeartbeat { at, connected_at, heartbeat, pods });
     }
 
     /// Sets the time of the prober's last heartbeat to now. The coordinator calls this when it is

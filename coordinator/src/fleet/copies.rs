@@ -26,9 +26,6 @@ const OPENS_AFTER: Duration = Duration::from_secs(30);
 /// The copy is gone after this long without a refusal. A prober tries every few seconds.
 const GONE_AFTER: Duration = Duration::from_secs(25);
 
-/// A restart of a proxy cuts both processes off. The copy must not win the race that follows.
-const AWAITED_US: i64 = 20 * 1_000_000;
-
 #[derive(Debug)]
 struct Refusals {
     newest: ProberCopy,
@@ -69,9 +66,7 @@ impl Copies {
     ) -> Result<Turn, Status> {
         let name = prober.to_owned();
         let now_us = self.node.now_us();
-        let keeper = self.node.query(move |state, _| {
-            copies::keeper(state, &name).or_else(|| awaited_host(state, &name, now_us))
-        });
+        let keeper = self.node.query(move |state, _| copies::keeper(state, &name, now_us));
         let keeper = keeper.await?;
         let turn = match keeper.filter(|keeper| *keeper != host) {
             Some(host) => Err(Taken { host }),
@@ -132,13 +127,6 @@ impl Copies {
     fn lock(&self) -> MutexGuard<'_, HashMap<String, Refusals>> {
         self.refusals.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// The working host of a copied prober, if it has only just fallen silent.
-fn awaited_host(state: &State, prober: &str, now_us: i64) -> Option<String> {
-    let silent_us = now_us - state.probers.get(prober)?.since_us;
-    let known = copies::find(state, prober)?;
-    (silent_us < AWAITED_US).then(|| known.working.clone())
 }
 
 /// The address of a prober's host. In a tunnel it is not proved, but it only tells apart two

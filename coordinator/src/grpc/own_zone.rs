@@ -19,9 +19,11 @@ use super::own_host::add_secrets;
 const NAMED_MAX: usize = 5;
 
 pub(super) async fn describe(node: &Node, prober: String) -> Result<DescribeZoneReply, Status> {
+    let age = node.shared.fleet.lock().get(&prober).map(|last| last.connected_at.elapsed());
     let begin = node.query(move |state, _| {
         let prober = state.probers.get(&prober).filter(|prober| prober.alive)?;
         let reply = DescribeZoneReply {
+            connected_for_us: age?.as_micros() as u64,
             is_placed: state.passes.is_empty(),
             sick_reason: if prober.sick { prober.sick_reason.clone() } else { String::new() },
             ..DescribeZoneReply::default()

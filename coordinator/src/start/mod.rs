@@ -207,6 +207,10 @@ fn load_tls(
 }
 
 fn issuer_warning(config: &CoordinatorConfig) -> Option<String> {
+    // `cluster grow` signs the request of a new member. If not, `status` says so.
+    if !config.other_members.is_empty() && !config.tls.as_ref()?.path("issuer.crt").exists() {
+        return None;
+    }
     let cannot = cannot_issue(config.tls.as_ref(), &config.name);
     (!cannot.is_empty()).then(|| format!("this coordinator {cannot}"))
 }

@@ -400,7 +400,8 @@ pub const RULES: &[Rule] = &[
     write("Operator/Annotate", ANNOTATE, Scope::Namespace),
     rule("Operator/Backup", ADMINISTER, Scope::Cluster),
     write("Operator/Invite", ADMINISTER, Scope::Cluster),
-    rule("Operator/DescribeZone", &[Role::Prober], Scope::Cluster),
+    // Only the leader knows the streams of the probers.
+    write("Operator/DescribeZone", &[Role::Prober], Scope::Cluster),
     rule("Operator/DescribeHost", &[Role::Coordinator, Role::Admin], Scope::Cluster),
     rule("Operator/InstallIssuer", ADMINISTER, Scope::Cluster),
     write("Access/Enrol", &[], Scope::Open),

@@ -8,7 +8,7 @@ mod service;
 
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use probity_prober::ProberConfig;
 use probity_rpc::access::Role;
@@ -42,8 +42,9 @@ pub(super) async fn run(args: JoinArgs) -> Outcome {
     let enrolled = enrol(&home, Role::Prober, &args, &token).await?;
     let config = configuration::write_prober(&home, &args, enrolled)?;
     if home == Home::Package {
+        let started = Instant::now();
         service::start(roles)?;
-        return report::print(&config).await;
+        return report::print(&config, started).await;
     }
     print_out!(
         "Running from {}. Ctrl-C stops, and the same command continues.",
@@ -61,6 +62,7 @@ pub(super) async fn serve(args: ProberArgs) -> Outcome {
     let config = ProberConfig::load(&args.server.config, false).map_err(Fail::misuse)?;
     let member = args.server.config.with_file_name("coordinator.yaml");
     server::begin("warn", &server::otel("probity-prober", &config.name)?);
+    let started = Instant::now();
     let prober = server::prober(args);
     let coordinator = async {
         if !member.exists() {
@@ -70,7 +72,7 @@ pub(super) async fn serve(args: ProberArgs) -> Outcome {
     };
     // The prober goes on without a server, so a failed report does not end it.
     let report = async {
-        if let Err(fail) = report::print(&config).await {
+        if let Err(fail) = report::print(&config, started).await {
             print_out!("{}", fail.message);
         }
         std::future::pending().await

@@ -14,8 +14,11 @@ use crate::{Fail, Outcome, exit};
 /// Enough for a first run of the checks that run each minute.
 const PATIENCE: Duration = Duration::from_secs(75);
 const ASK_EVERY: Duration = Duration::from_secs(1);
+/// A restarted prober replaces its old stream within this time, also on a wide network.
+const TAKEOVER: Duration = Duration::from_secs(20);
 
-pub(super) async fn print(config: &ProberConfig) -> Outcome {
+/// `started` is a moment before the start of the prober.
+pub(super) async fn print(config: &ProberConfig, started: Instant) -> Outcome {
     let ProberConfig { name, coordinators, tls, labels, .. } = config;
     let zone = zone::shown(labels.get(zone::LABEL).map_or("", String::as_str));
     let mut server = Operator::new(coordinators.clone(), tls.clone(), Duration::ZERO);
@@ -25,6 +28,14 @@ pub(super) async fn print(config: &ProberConfig) -> Outcome {
     while Instant::now() < deadline && found.as_ref().is_none_or(|found| found.pending > 0) {
         tokio::time::sleep(ASK_EVERY).await;
         match server.read(async |mut c| c.describe_zone(DescribeZoneRequest {}).await).await {
+            Ok(reply) if Duration::from_micros(reply.connected_for_us) > started.elapsed() => {
+                obstacle = "another process works under this name; on a copy of a host, join with \
+                            a new invitation and --name"
+                    .to_owned();
+                if started.elapsed() > TAKEOVER {
+                    break;
+                }
+            }
             Ok(reply) if reply.is_placed => {
                 if found.is_none() {
                     let next = if reply.pending > 0 { " Waiting for its first runs." } else { "" };

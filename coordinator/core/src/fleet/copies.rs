@@ -10,15 +10,19 @@ use crate::state::{Rule, State};
 
 /// Further copies are refused too, but get no ticket.
 const COPIES_MAX: usize = 100;
+/// A restart of a proxy cuts both processes off. The copy must not win the race that follows.
+const AWAITED_US: i64 = 20 * 1_000_000;
 
 /// The known copy of a prober.
 pub fn find<'s>(state: &'s State, prober: &str) -> Option<&'s ProberCopy> {
     state.meta().prober_copies.iter().find(|copy| copy.prober == prober)
 }
 
-/// The only host that may connect as `prober`, if the prober has a copy and is alive.
-pub fn keeper(state: &State, prober: &str) -> Option<String> {
-    let record = state.probers.get(prober).filter(|record| record.alive)?;
+/// The only host that may connect as `prober`, if the prober has a copy, and is alive or has only
+/// just fallen silent.
+pub fn keeper(state: &State, prober: &str, now_us: i64) -> Option<String> {
+    let record =
+        state.probers.get(prober).filter(|p| p.alive || now_us - p.since_us < AWAITED_US)?;
     find(state, &record.name).map(|copy| copy.working.clone())
 }
 
