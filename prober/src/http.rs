@@ -217,6 +217,7 @@ mod tests {
             not_before_s: 0,
             not_after_s: 100,
             lifetime_s: 100,
+            invitation: None,
         })
     }
 

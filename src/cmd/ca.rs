@@ -130,6 +130,7 @@ pub(super) fn make_with_issuer(
         lifetime,
         after_s: 0,
         valid_from_s: i64::MAX,
+        invitation: None,
     };
     let issued = root.issue(Checked::read(&keys.csr_pem)?, &subject, &new_serial())?;
     let mut files = vec![("tls.crt", issued.chain_pem, 0o644), ("tls.key", keys.key_pem, 0o600)];

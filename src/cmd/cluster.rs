@@ -258,11 +258,6 @@ async fn repair(api: &mut Api, format: Format) -> Outcome {
         "warning: tokens and certificates that were revoked after the copy are valid again: \
          repeat `probity ca revoke` for them"
     );
-    print_err!(
-        "warning: probers that joined after the copy have lost the terms of their invitations, so \
-         revoke them by name; their zones count for a check only when it has worked there again \
-         (see `probity zones`)"
-    );
     if !reply.receivers_to_check.is_empty() {
         let receivers = reply.receivers_to_check.join(", ");
         print_err!("warning: alerts of the lost time get no resolve: close them at {receivers}");

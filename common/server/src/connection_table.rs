@@ -304,6 +304,7 @@ mod tests {
             not_before_s: 0,
             not_after_s: 1,
             lifetime_s: 1,
+            invitation: None,
         }))
     }
 

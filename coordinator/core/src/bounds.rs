@@ -392,9 +392,7 @@ impl FieldChecks {
             Op::RemoveProber(op) => _ = self.name("the name of a prober", &op.name),
             Op::CreateToken(op) => op.token.iter().for_each(|token| self.token(token)),
             Op::UseToken(op) => self.use_token(op),
-            Op::Revoke(op) => {
-                self.name("the item to revoke", &op.what).id("the kind", &op.kind);
-            }
+            Op::Revoke(op) => self.revoke(op),
             Op::RecoverInvitation(op) => self.recover_invitation(op),
             Op::RecordIssue(op) => self.record_issue(op),
             Op::DiscoverTargets(op) => {

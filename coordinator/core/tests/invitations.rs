@@ -59,7 +59,15 @@ fn assert_refused(world: &mut World, name: &str, why: &str) {
     assert!(said.contains(why), "{name}: {said}");
 }
 
-fn revocation(what: &str, kind: &str) -> Op {
+/// What the leader commits for a certificate of the zone `sin` that the state does not know.
+pub(crate) fn recovery(id: &str, prober: &str) -> Op {
+    let labels = [("zone".to_owned(), "sin".to_owned())].into();
+    let terms = Some(Invitation { labels, ..Invitation::default() });
+    let invitation = Some(CertifiedInvitation { id: id.to_owned(), terms });
+    Op::RecoverInvitation(RecoverInvitation { prober: prober.to_owned(), invitation })
+}
+
+pub(crate) fn revocation(what: &str, kind: &str) -> Op {
     Op::Revoke(Revoke { what: what.to_owned(), kind: kind.to_owned(), ..Revoke::default() })
 }
 
@@ -97,6 +105,18 @@ fn terms_hold_for_as_long_as_the_certificate() {
     assert_eq!(enrol(&mut world, "t-2", "gone", 3), "gone");
     for (name, gets) in [("vps", false), ("gone", true), ("home", true)] {
         assert_eq!(invited::gets_kubernetes_secrets(&world.state, name), gets, "{name}");
+    }
+}
+
+#[test]
+fn recovered_invitation_binds_its_prober_and_admits_no_other() {
+    for (mut world, why) in [(World::new(), "is not known"), (with_pool(0), "works once")] {
+        world.apply(recovery("t-1", "vps"));
+        world.join("vps", "office");
+
+        assert_eq!(world.state.probers.get("vps").expect("joined").labels["zone"], "sin");
+        assert!(!invited::gets_kubernetes_secrets(&world.state, "vps"));
+        assert_refused(&mut world, "second", why);
     }
 }
 

@@ -38,6 +38,8 @@ pub(super) struct AccessList {
     serials: HashSet<String>,
     /// The probers that were revoked with their invitation.
     uninvited: HashSet<String>,
+    /// Whether the probers of each known invitation are revoked.
+    invitations: HashMap<String, bool>,
     /// The bearer tokens, which clients send with each request.
     bearers: HashMap<String, TokenRecord>,
 }
@@ -91,6 +93,9 @@ impl AccessList {
             };
         let list = api::fold(node, |state| &state.invited, list, prober).await?;
         let token = |list: &mut AccessList, _: &State, _: &Live<'_>, t: &TokenRecord| {
+            if let Some(terms) = &t.invitation {
+                list.invitations.insert(t.id.clone(), terms.probers_revoked);
+            }
             if matches!(t.r#use(), TokenUse::Read | TokenUse::Annotate | TokenUse::Login) {
                 list.bearers.insert(t.id.clone(), t.clone());
             }
@@ -110,7 +115,14 @@ impl AccessList {
             ));
         }
         let Certified { name, grants, .. } = certified;
-        if self.uninvited.contains(name) && grants.contains(&Grant::everywhere(Role::Prober)) {
+        // `ca revoke` takes the id of a lost invitation for a name.
+        let is_uninvited = certified.invitation.as_ref().is_some_and(|invitation| {
+            let known = self.invitations.get(&invitation.id).copied();
+            known.unwrap_or_else(|| self.names.contains_key(&invitation.id))
+        });
+        if is_uninvited
+            || self.uninvited.contains(name) && grants.contains(&Grant::everywhere(Role::Prober))
+        {
             return Some(format!(
                 "prober {name:?} was revoked with its invitation (`probity ca revoke {name}` frees \
                  the name for a new token)"
@@ -227,6 +239,7 @@ mod tests {
             not_before_s,
             not_after_s: not_before_s + 1_000,
             lifetime_s: 1_000,
+            invitation: None,
         }
     }
 
@@ -257,6 +270,25 @@ mod tests {
                 .is_some_and(|why| why.contains("issuer (1551)")),
             "what it issued goes with it"
         );
+    }
+
+    #[test]
+    fn revoked_invitation_locks_out_a_prober_that_the_state_has_lost() {
+        let mut prober = certified("vps", "5f", 100);
+        prober.invitation.get_or_insert_default().id = "t-1".to_owned();
+        for (known, is_named, is_refused) in [
+            (None, false, false),
+            (None, true, true),
+            (Some(true), false, true),
+            (Some(false), true, false),
+        ] {
+            let mut list = AccessList::default();
+            list.invitations.extend(known.map(|revoked| ("t-1".to_owned(), revoked)));
+            if is_named {
+                list.names.insert("t-1".to_owned(), RevocationRecord::default());
+            }
+            assert_eq!(list.refuses(&prober, 200).is_some(), is_refused, "{list:?}");
+        }
     }
 
     #[test]

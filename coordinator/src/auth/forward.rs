@@ -78,7 +78,7 @@ fn describe_client(link: &Link, authorization: Option<&str>) -> OnBehalfOf {
         not_before_s: c.not_before_s,
         not_after_s: c.not_after_s,
         lifetime_s: c.lifetime_s,
-        invitation: None,
+        invitation: c.invitation.clone(),
     });
     let authorization = authorization.unwrap_or_default().to_owned();
     OnBehalfOf { origin: link.address.to_string(), certificate, authorization }
@@ -106,6 +106,7 @@ pub(crate) fn read(header: &[u8]) -> Result<Sender, String> {
             not_before_s: c.not_before_s,
             not_after_s: c.not_after_s,
             lifetime_s: c.lifetime_s,
+            invitation: c.invitation,
         })
     });
     let authorization = (!said.authorization.is_empty()).then_some(said.authorization);
@@ -339,6 +340,7 @@ mod tests {
             not_before_s: 100,
             not_after_s: 200,
             lifetime_s: 3_600,
+            invitation: Some(Default::default()),
         };
         for certified in [None, Some(Arc::new(certified))] {
             let address = "192.0.2.7:4711".parse().expect("an address");

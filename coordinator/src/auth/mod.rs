@@ -7,6 +7,7 @@
 
 mod access_list;
 pub(crate) mod forward;
+pub(crate) mod invitation;
 pub(crate) mod issuer;
 pub(crate) mod openid;
 pub(crate) mod replaced_body;

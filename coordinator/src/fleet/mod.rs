@@ -36,7 +36,7 @@ use tokio_util::task::TaskTracker;
 use tonic::{Request, Response, Status, Streaming};
 use turns::Turn;
 
-use crate::auth::Admitted;
+use crate::auth::{Admitted, invitation};
 use crate::pods::config::KubernetesConfig;
 use crate::pods::zones;
 
@@ -91,6 +91,7 @@ impl Fleet for FleetService {
             return Err(Status::unavailable(STUCK));
         }
         let host = copies::host_of(&request);
+        let invitation = invitation::of(&request);
         let incoming = request.into_inner();
         let (tx, rx) = mpsc::channel(OUTGOING);
         let service = self.clone();
@@ -99,7 +100,8 @@ impl Fleet for FleetService {
             tokio::select! {
                 () = stop.cancelled() => {}
                 () = async {
-                    if let Err(status) = service.serve(incoming, &tx, &admitted, host).await {
+                    let served = service.serve(incoming, &tx, &admitted, host, invitation);
+                    if let Err(status) = served.await {
                         let _ = tx.send(Err(status)).await;
                     }
                 } => {}
@@ -116,6 +118,7 @@ impl FleetService {
         tx: &Outgoing,
         admitted: &Admitted,
         host: String,
+        invitation: Option<CertifiedInvitation>,
     ) -> Result<(), Status> {
         let Some(ProberMessage { message: Some(FromProber::Hello(mut hello)) }) =
             incoming.message().await?
@@ -133,6 +136,9 @@ impl FleetService {
         if !self.node.leadership.borrow().leading {
             self.not_leader(tx).await;
             return Ok(());
+        }
+        if let Some(invitation) = invitation {
+            invitation::recover(&self.node, admitted, invitation).await?;
         }
         let name = hello.name.clone();
         if self.node.query(move |state, _| invited::is_pool_full(state, &name)).await? {
@@ -160,8 +166,7 @@ impl FleetService {
         let prober = hello.name.clone();
         let spool_id = hello.spool_id.clone();
         let (follows, of_cluster) = (hello.desired_revision, hello.cluster_id.clone());
-        let without_pods = Heartbeat { pods: Some(PodList::default()), ..Heartbeat::default() };
-        self.node.shared.fleet.record_heartbeat(&prober, without_pods);
+        self.node.shared.fleet.record_hello(&prober);
         match self.present(&prober, self.joins.join(hello)).await {
             // The commit may have taken long, and the prober's heartbeats were not read meanwhile.
             Ok(()) => self.node.shared.fleet.mark_alive(&prober),

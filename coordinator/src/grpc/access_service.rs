@@ -187,7 +187,15 @@ impl AccessService {
         let applied = self.operator.node.propose(command).await.map_err(refused_as_stranger)?;
         let (valid_from_s, after_s) = commit_and_revocation_s(&applied);
         let lifetime = config.certificate_lifetime;
-        let subject = Subject { name, grants, hosts: Vec::new(), lifetime, after_s, valid_from_s };
+        let subject = Subject {
+            name,
+            grants,
+            hosts: Vec::new(),
+            lifetime,
+            after_s,
+            valid_from_s,
+            invitation: None,
+        };
         self.issue(&authority, request, &subject, &serial).await
     }
 
@@ -340,10 +348,14 @@ impl Access for AccessService {
             Duration::from_micros(token.lifetime_us)
         };
         let grants = token.grants.iter().filter_map(|g| Grant::parse(g).ok()).collect();
+        let terms = token.invitation.clone();
+        let id = token.id;
+        let invitation = terms.map(|terms| CertifiedInvitation { id, terms: Some(terms) });
         let subject = Subject {
             name: token.name,
             grants,
             hosts: token.hosts,
+            invitation,
             lifetime,
             after_s,
             valid_from_s,
@@ -397,6 +409,7 @@ impl Access for AccessService {
             name: own.name.clone(),
             grants: own.grants.clone(),
             hosts: own.hosts.clone(),
+            invitation: own.invitation.clone(),
             lifetime,
             after_s,
             valid_from_s,

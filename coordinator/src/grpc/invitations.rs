@@ -9,11 +9,15 @@ use probity_proto::{names, zone};
 use probity_rpc::access::Role;
 use probity_rpc::tls::is_loopback;
 use probity_rpc::v1::{InviteReply, InviteRequest};
+use prost::Message;
 use tonic::{Request, Status};
 
 use super::access_service::{AccessService, BEARER_VALID_MAX, ENROL_VALID_MAX};
 use super::service::OperatorService;
 use crate::auth::Admitted;
+
+/// The terms travel in each certificate, and in a header of each forwarded request.
+const TERMS_BYTES_MAX: usize = 2_048;
 
 fn cannot_be_joined(why: &str) -> Status {
     Status::failed_precondition(format!(
@@ -32,6 +36,8 @@ fn check_terms(terms: &Invitation, valid: Duration) -> Result<String, Status> {
         format!("invalid zone {zone:?}: expected up to 63 letters, digits, -, . and _")
     } else if terms.pool > POOL_MAX {
         format!("a pool of {} is too large: expected at most {POOL_MAX}", terms.pool)
+    } else if terms.encoded_len() > TERMS_BYTES_MAX {
+        format!("the labels are too long: expected at most {TERMS_BYTES_MAX} bytes in all")
     } else if !(Duration::from_secs(1)..=valid_max).contains(&valid) {
         format!("this invitation can be valid for 1 s to {} days", valid_max.as_secs() / 86_400)
     } else {

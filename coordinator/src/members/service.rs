@@ -75,6 +75,7 @@ impl Peer for PeerService {
         request: Rpc<ReadSecretRequest>,
     ) -> Result<Response<ReadSecretReply>, Status> {
         let admitted = Admitted::of(&request)?;
+        let terms = crate::auth::invitation::of(&request).and_then(|invitation| invitation.terms);
         let asked = request.into_inner();
         if !admitted.is(&asked.prober) {
             return Err(Status::permission_denied("the certificate is for another prober"));
@@ -89,11 +90,9 @@ impl Peer for PeerService {
             Some(true) => {}
         }
         let prober = asked.prober;
-        if !self
-            .node
-            .query(move |state, _| invited::gets_kubernetes_secrets(state, &prober))
-            .await?
-        {
+        let is_granted =
+            self.node.query(move |state, _| invited::gets_kubernetes_secrets(state, &prober));
+        if !is_granted.await? || terms.is_some_and(|terms| !terms.kubernetes_secrets) {
             return Err(Status::not_found("this prober was invited without --kubernetes-secrets"));
         }
         match self.endpoints.secrets.read_in_kubernetes(&asked.name, &asked.namespace).await {

@@ -1,11 +1,12 @@
 //! Reads the name, the roles and the validity of a peer from its certificate. The TLS handshake
 //! has verified the chain before.
 
+use probity_proto::v1::CertifiedInvitation;
 use rustls::pki_types::CertificateDer;
 use x509_parser::extensions::GeneralName;
 
 use crate::access::Grant;
-use crate::issued_by_probity;
+use crate::{certified_invitation, issued_by_probity};
 
 /// The prefix of a URI that Probity puts into a certificate to record the intended lifetime in
 /// seconds. The URI is added only if the actual validity period has a different length, for example
@@ -22,7 +23,7 @@ pub fn hex(bytes: &[u8]) -> String {
 }
 
 /// The identity in a verified chain of certificates.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Certified {
     /// Common name.
     pub name: String,
@@ -41,7 +42,12 @@ pub struct Certified {
     /// The intended lifetime of the certificate, in seconds. The actual validity period can be
     /// shorter, if the issuer's certificate expires earlier.
     pub lifetime_s: i64,
+    /// The invitation by which a prober has joined.
+    pub invitation: Option<CertifiedInvitation>,
 }
+
+// prost does not derive this for a message with a map.
+impl Eq for Certified {}
 
 impl Certified {
     /// Reads the identity from a certificate chain that begins with the leaf certificate. The error
@@ -84,6 +90,9 @@ impl Certified {
             units.chain(uris).chain(unprefixed.iter().map(String::as_str)).collect();
         let meant_s =
             values.iter().find_map(|v| v.strip_prefix(LIFETIME_PREFIX)?.parse::<i64>().ok());
+        let invitation = values.iter().find_map(|v| v.strip_prefix(certified_invitation::PREFIX));
+        let invitation = invitation
+            .map(|text| certified_invitation::parse(text).ok_or("its invitation cannot be read"));
         let mut grants: Vec<Grant> =
             values.iter().filter_map(|value| Grant::of_certificate(value)).collect();
         grants.sort();
@@ -102,6 +111,7 @@ impl Certified {
             hosts,
             serial: hex(serial(&leaf)),
             issuer_serials,
+            invitation: invitation.transpose()?,
             not_before_s,
             not_after_s,
             lifetime_s: meant_s

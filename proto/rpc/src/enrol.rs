@@ -437,6 +437,7 @@ mod tests {
                 lifetime: LIFETIME,
                 after_s: 0,
                 valid_from_s: i64::MAX,
+                invitation: None,
             };
             let issued = root
                 .issue(Checked::read(&keys.csr_pem).expect("a request"), &subject, &new_serial())

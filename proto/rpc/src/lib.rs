@@ -5,6 +5,7 @@ pub mod access;
 pub mod address;
 mod attempts;
 mod certified;
+mod certified_invitation;
 pub mod client;
 pub mod codec;
 pub mod config;

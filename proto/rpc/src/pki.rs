@@ -14,6 +14,7 @@ mod tests;
 
 use std::time::{Duration, SystemTime};
 
+use probity_proto::v1::CertifiedInvitation;
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, CertificateSigningRequestParams, CidrSubnet,
     DnType, ExtendedKeyUsagePurpose, GeneralSubtree, IsCa, Issuer, KeyPair, KeyUsagePurpose,
@@ -26,6 +27,7 @@ use x509_parser::extensions::GeneralName;
 
 use crate::access::{Grant, Role};
 use crate::certified::{LIFETIME_PREFIX, hex};
+use crate::certified_invitation;
 use crate::issued_by_probity::{ISSUER_NAME_PREFIX, ROOT_NAME_PREFIX};
 
 /// The default lifetime of certificates.
@@ -109,6 +111,8 @@ pub struct Subject {
     /// validity began at signing, a delayed certificate could escape a revocation made after its
     /// request.
     pub valid_from_s: i64,
+    /// The invitation by which a prober has joined.
+    pub invitation: Option<CertifiedInvitation>,
 }
 
 /// A new certificate.
@@ -282,6 +286,7 @@ impl Authority {
             // expires earlier. Record the intended lifetime, so that the renewal can use it.
             values.push(format!("{LIFETIME_PREFIX}{lifetime_s}"));
         }
+        values.extend(subject.invitation.as_ref().map(certified_invitation::to_uri));
         for value in values {
             params.subject_alt_names.push(SanType::URI(value.try_into()?));
         }

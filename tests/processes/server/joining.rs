@@ -73,6 +73,39 @@ fn invited_host_probes_on_the_terms_of_its_invitation_until_it_is_revoked() {
 }
 
 #[test]
+fn terms_of_an_invitation_survive_the_restore_of_an_earlier_backup() {
+    let up = Up::new();
+    let mut server = up.start(&["--login"]);
+    let admin = up.admin();
+    succeed(&admin, &["cluster", "backup", &up.text("early.backup")]);
+    let made = admin.json(&["invite", "--zone", "sin", "--url", &admin.server]).expect("made");
+    let [id, command] = ["id", "command"].map(|key| made[key].as_str().expect(key));
+    let line = format!("{command} --name vps");
+    let mut vps = start(&up, &line, "vps");
+    vps.wait_for_line("vps has joined");
+    assert_eq!(vps.stop(), 0);
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let files = probity_rpc::tls::TlsFiles::new(up.path("vps/tls/prober"));
+    let renewal = probity_rpc::enrol::renew(std::slice::from_ref(&admin.server), &files);
+    tokio::runtime::Runtime::new().expect("a runtime").block_on(renewal).expect("renewed");
+    assert_eq!(server.stop(), 0);
+    let written = std::fs::read_to_string(up.path("vps/prober.yaml")).expect("a file");
+    up.write("vps/prober.yaml", &written.replace("zone: sin", "zone: office"));
+    std::fs::remove_dir_all(up.path("data/coordinator")).expect("removed");
+    let restored = up.command(&["--restore", "early.backup"]).output().expect("it runs");
+    assert!(restored.status.success(), "{restored:?}");
+
+    let _server = up.start(&["--login"]);
+    let vps = start(&up, &line, "vps");
+
+    let get = ["get", "prober", "vps"];
+    let prober = admin.wait_json("its return", &get, |prober| prober["status"]["alive"] == true);
+    assert_eq!(prober["metadata"]["labels"]["zone"], "sin", "{prober}");
+    succeed(&admin, &["ca", "revoke", id, "--with-probers"]);
+    vps.wait_for_line("was revoked with its invitation");
+}
+
+#[test]
 fn prober_without_a_name_takes_that_of_its_token() {
     let up = Up::new();
     let _server = up.start(&["--login"]);
@@ -110,7 +143,7 @@ fn grown_members_get_the_settings_and_are_not_done_until_they_can_send() {
     let [b, c] = hosts.each_ref().map(|(name, address)| format!("{name}={address}"));
 
     let mut grow = Server::spawn(admin.command(&["cluster", "grow", &b, &c]), &up.path("grow.log"));
-    let _hosts = hosts.map(|(name, address)| {
+    let hosts = hosts.map(|(name, address)| {
         start(&up, &grow.wait_for_line(&format!("--coordinator {address}")), name)
     });
     let copy = |name: &str| {
@@ -124,6 +157,7 @@ fn grown_members_get_the_settings_and_are_not_done_until_they_can_send() {
     copy("b");
 
     assert_eq!(wait_for("its end", || grow.ended()), 0, "{}", grow.log());
+    assert!(!hosts[0].log().contains("ca sign"), "{}", hosts[0].log());
     for (file, exists) in [("secrets/beat", true), ("secrets/unused", false), ("tls/ca.key", false)]
     {
         assert_eq!(up.path("c").join(file).exists(), exists, "{file}");

@@ -33,6 +33,10 @@ impl FieldChecks {
         self.terms(&terms.unwrap_or_default());
     }
 
+    pub(super) fn revoke(&mut self, op: &Revoke) {
+        self.name("the item to revoke", &op.what).id("the kind", &op.kind);
+    }
+
     pub(super) fn use_token(&mut self, op: &UseToken) {
         self.id("the id of a token", &op.id)
             .id("the serial number", &op.serial)

@@ -1,7 +1,8 @@
 //! Decides which hosts an invitation admits, and under which names.
 //!
-//! An invitation is a join token whose host proposes its own name. A certificate has only that name
-//! and a role, so a record binds the name to the invitation until the certificate has expired.
+//! An invitation is a join token whose host proposes its own name. A record binds that name to the
+//! invitation until the certificate has expired. The certificate has a copy of the terms, from
+//! which `access.rs` recovers a lost record.
 //! `state/invited.rs` reads the terms for a prober that has joined.
 
 use probity_proto::names::{self, NAME_BYTES_MAX};
@@ -175,8 +176,11 @@ pub(super) fn revoke(state: &mut State, command: &Command, op: &Revoke) -> Resul
     let Some(TokenRecord { invitation: Some(terms), revoked_at_us, .. }) =
         state.tokens.get_mut(&op.what)
     else {
-        let message =
-            format!("{:?} is not the id of an invitation: see `probity get tokens`", op.what);
+        let message = format!(
+            "{:?} is not the id of an invitation: see `probity get tokens`; if a restore has \
+             lost it, leave out --with-probers, which locks out its probers too",
+            op.what
+        );
         return Err(refused(RefusalCode::NotFound, message));
     };
     terms.probers_revoked = true;

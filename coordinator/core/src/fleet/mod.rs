@@ -140,10 +140,14 @@ fn forget(state: &mut State, prober: ProberRecord) {
     );
 }
 
-/// Removes the invited probers that are not missed, when others would get a ticket.
+/// Removes the invited probers that are not missed, when others would get a ticket. A revoked one
+/// cannot return, so it goes at once, with its last votes.
 pub(crate) fn remove_leavers(state: &mut State) {
     let has_left = |prober: &&ProberRecord| {
-        !prober.alive && silent_alert_at(prober) <= state.now() && invited::may_leave(state, prober)
+        let is_revoked = || invited::terms(state, &prober.name).is_some_and(|t| t.probers_revoked);
+        !prober.alive
+            && (silent_alert_at(prober) <= state.now() || is_revoked())
+            && invited::may_leave(state, prober)
     };
     for name in Vec::from_iter(state.probers.iter().filter(has_left).map(|p| p.name.clone())) {
         // A prober whose assignments are just ending goes with the next change of the fleet.

@@ -13,6 +13,11 @@ pub fn terms<'s>(state: &'s State, prober: &str) -> Option<&'s Invitation> {
     state.tokens.get(&state.invited.get(prober)?.token)?.invitation.as_ref()
 }
 
+/// Whether the state knows that a prober has joined by the invitation `id`.
+pub fn is_bound(state: &State, prober: &str, id: &str) -> bool {
+    state.invited.get(prober).is_some_and(|known| known.token == id)
+}
+
 /// Whether a prober may read the Secrets of Kubernetes that its checks name.
 pub fn gets_kubernetes_secrets(state: &State, prober: &str) -> bool {
     terms(state, prober).is_none_or(|terms| terms.kubernetes_secrets)

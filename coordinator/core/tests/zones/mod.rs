@@ -2,6 +2,7 @@
 
 mod alerts;
 mod game_days;
+mod losses;
 mod placement;
 mod places;
 mod upgrade;

@@ -9,6 +9,7 @@ fn subject(name: &str, grants: &[&str], hosts: &[&str]) -> Subject {
         lifetime: Duration::from_secs(3_600),
         after_s: 0,
         valid_from_s: i64::MAX,
+        invitation: None,
     }
 }
 
