@@ -47,7 +47,7 @@ use crate::{Fail, Outcome, exit};
 use certificates::{ADMIN, Certificates};
 use resources::Resources;
 use screen::CommandHints;
-use waiting::{wait_for_port, wait_for_probers};
+use waiting::{wait_for_cluster, wait_for_port, wait_for_probers};
 
 /// How long the probers of `probity up` may keep good outcomes. Each report costs a sync.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
@@ -268,7 +268,7 @@ struct System {
 
 impl System {
     async fn run(mut self, resources: Resources, started: Instant, node: Node) -> Result<(), Fail> {
-        let outcome = self.serve(resources, started).await;
+        let outcome = self.serve(resources, started, &node).await;
         if outcome.is_err() {
             node.page_if_disk_is_full().await;
         }
@@ -325,7 +325,12 @@ impl System {
         Ok(())
     }
 
-    async fn serve(&mut self, mut resources: Resources, started: Instant) -> Result<(), Fail> {
+    async fn serve(
+        &mut self,
+        mut resources: Resources,
+        started: Instant,
+        node: &Node,
+    ) -> Result<(), Fail> {
         new_files::create_secrets_dir(&self.config);
         let _announcement = self.announce();
         let _paths = if self.args.demo && self.args.file.is_empty() {
@@ -344,6 +349,7 @@ impl System {
         let needs_files = self.needs_files;
         let added = std::mem::take(&mut self.added);
         self.run_until_stopped(async {
+            wait_for_cluster(node).await;
             // Without this wait, apply would warn about each probe, because no prober could run it.
             wait_for_probers(&mut api, ZONES.len()).await;
             match resources.apply(&mut api, resources.read()).await {

@@ -1,15 +1,24 @@
-//! Waits for the probers of `up` to start.
+//! Waits for the coordinator and the probers of `up` to start.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use probity_api::Status;
+use probity_coordinator::Node;
 
 use crate::Fail;
 use crate::api::Api;
 
 /// How long `up` waits for the probers to join.
 const PROBERS_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Waits until the coordinator belongs to a cluster. There is no time limit: a member that has lost
+/// its data must keep running until a person has typed `cluster replace`.
+pub(super) async fn wait_for_cluster(node: &Node) {
+    while node.query(|state, _| state.meta().cluster_id.is_empty()).await.unwrap_or(false) {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+}
 
 /// Waits until all probers have joined. Stops waiting after a time limit.
 pub(super) async fn wait_for_probers(api: &mut Api, count: usize) {
