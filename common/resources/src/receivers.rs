@@ -41,6 +41,8 @@ fn kind(f: KindFields, _: &mut Mistakes) -> Option<Receiver> {
 fields! {
     struct ReceiverFields {
         kind: Option<Receiver> = inline(kind),
+        /// The time zone of the times in texts. Without it they are in UTC.
+        time_zone: String = text_like("Europe/Berlin"),
         /// Custom notification texts, in Jinja syntax (values, if blocks and for loops). The values
         /// are status, summary, description, next_step, severity, alertname, namespace, service,
         /// slo, rule, labels, annotations, starts_at, ends_at, cluster, receiver, heading, text,
@@ -53,7 +55,11 @@ fields! {
 
 /// The `spec` of a receiver.
 pub(super) fn spec() -> Type<ReceiverSpec> {
-    object(|f: ReceiverFields, _| ReceiverSpec { receiver: f.kind, template: f.template })
+    object(|f: ReceiverFields, _| ReceiverSpec {
+        receiver: f.kind,
+        template: f.template,
+        time_zone: f.time_zone,
+    })
 }
 
 fields! {

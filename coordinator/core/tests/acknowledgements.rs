@@ -23,7 +23,7 @@ fn firing() -> World {
         resource(
             "Receiver",
             name,
-            Spec::Receiver(ReceiverSpec { receiver: Some(receiver), template: None }),
+            Spec::Receiver(ReceiverSpec { receiver: Some(receiver), ..Default::default() }),
         )
     };
     let receivers = ["pagerduty", "slack"].map(str::to_owned).to_vec();

@@ -27,7 +27,7 @@ fn receiver(name: &str, kind: Receiver) -> Resource {
     resource(
         "Receiver",
         name,
-        Spec::Receiver(ReceiverSpec { receiver: Some(kind), template: None }),
+        Spec::Receiver(ReceiverSpec { receiver: Some(kind), ..Default::default() }),
     )
 }
 

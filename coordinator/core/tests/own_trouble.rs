@@ -33,7 +33,7 @@ fn team_probe(name: &str, team: &str, severity: &str) -> Resource {
 fn route(world: &mut World, name: &str, (label, value): (&str, &str), receiver: Receiver) {
     let r#match = [(label.to_owned(), value.to_owned())].into();
     let route = RouteSpec { r#match, receivers: vec![name.to_owned()], ..RouteSpec::default() };
-    let receiver = ReceiverSpec { receiver: Some(receiver), template: None };
+    let receiver = ReceiverSpec { receiver: Some(receiver), ..Default::default() };
     world.put(vec![
         resource("Receiver", name, Spec::Receiver(receiver)),
         resource("Route", name, Spec::Route(route)),

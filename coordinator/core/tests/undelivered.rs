@@ -11,7 +11,7 @@ use probity_proto::v1::*;
 use crate::common::*;
 
 fn pager(receiver: Receiver) -> Resource {
-    let spec = ReceiverSpec { receiver: Some(receiver), template: None };
+    let spec = ReceiverSpec { receiver: Some(receiver), ..Default::default() };
     resource("Receiver", "pager", Spec::Receiver(spec))
 }
 

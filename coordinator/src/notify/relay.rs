@@ -50,7 +50,10 @@ pub(super) async fn ask(
     let request = RelayRequest {
         namespace: delivery.row.namespace.clone(),
         receiver: delivery.row.receiver.clone(),
-        spec: Some(ReceiverSpec { receiver: Some(delivery.receiver.clone()), template: None }),
+        spec: Some(ReceiverSpec {
+            receiver: Some(delivery.receiver.clone()),
+            ..Default::default()
+        }),
         firing: notifications::firing(notification).episodes,
         doublings: message.doublings,
         id: message.id,

@@ -130,7 +130,7 @@ pub(crate) fn holder(key: &str, value: &str) -> Resource {
         document_json: value.to_owned(),
         spec: Some(Spec::Receiver(ReceiverSpec {
             receiver: Some(Receiver::Webhook(webhook)),
-            template: None,
+            ..Default::default()
         })),
         ..Resource::default()
     }

@@ -42,6 +42,10 @@ rules! {
     /// The zone is the unit of placement and of votes. `fleet/last_release/` has the rules that
     /// this replaces.
     Zones = 5;
+    /// The history records uptime, which changes the content of its segments.
+    Uptime = 5;
+    /// The resolve for a chat also waits for outages with relapses that end within a minute.
+    ResolvesTogether = 5;
     /// The cluster notices copies of machines: of a prober, and old ones of its own.
     Copies = 5;
 }

@@ -29,7 +29,7 @@ fn state(receivers: &[(&str, &str)], rows: &[(&str, &str, u32)]) -> State {
         let url = "http://127.0.0.1:1/".to_owned();
         let webhook = WebhookReceiver { url, url_secret_ref, ..WebhookReceiver::default() };
         let receiver = Some(Receiver::Webhook(webhook));
-        let receiver = ReceiverSpec { receiver, template: None };
+        let receiver = ReceiverSpec { receiver, ..Default::default() };
         state.resources.put(resource("Receiver", Spec::Receiver(receiver)));
         state.resources.put(resource("Route", Spec::Route(route)));
     }

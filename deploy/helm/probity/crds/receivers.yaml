@@ -577,6 +577,10 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              timeZone:
+                description: The time zone of the times in texts. Without it they are in UTC.
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
               webhook:
                 description: A URL that receives CloudEvents 1.0 as structured JSON.
                 nullable: true
