@@ -54,5 +54,6 @@ mod sickness;
 mod slo_sources;
 mod undelivered;
 mod upgrade;
+mod uptime;
 mod with_session;
 mod zones;

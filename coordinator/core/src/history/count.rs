@@ -6,28 +6,20 @@
 
 use std::ops::Range;
 
-use probity_proto::ResourceKind;
 use probity_proto::reason::Class;
 use probity_proto::slots::Schedule;
 use probity_proto::v1::*;
 
 use super::cell::Counts;
-use super::open::{Zone, read_zones, write_zones};
+use super::open::{ZONES_MAX, Zone, read_zones, write_zones};
+use super::records::{ensure_record, probe_of};
 use super::tally::Tally;
 use super::tier::Tier;
-use crate::checks;
+use super::uptime;
 use crate::checks::assign::{self, SlotSpan};
 use crate::maintenance;
-use crate::state::{State, resource_key};
+use crate::state::State;
 
-/// Maximum number of zones of a check. Runs from further zones count under the empty zone name.
-const ZONES_MAX: usize = 16;
-/// A deleted check stays in the history table until a daily job moves its history to files. This
-/// number makes room for such checks: the table may hold this many entries more than there are
-/// existing checks.
-///
-/// While the table is full, a new check gets no history.
-const GONE_CHECKS_MAX: usize = 100_000;
 /// Older missed slots are not drawn, so that the work after a pause does not grow with its length.
 const MISSED_AGE_US_MAX: i64 = Tier::MINUTES.kept_us;
 
@@ -43,6 +35,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
         row.latency.as_ref().zip(newest.filter(|run| slots(span).contains(&run.n)))
     });
     add(state, span, &parts(state, span), durations);
+    uptime::on_slots(state, span);
 }
 
 /// Recounts slots as "missed", and subtracts them from the count of their earlier outcome.
@@ -53,6 +46,7 @@ pub(crate) fn recount_as_missed(state: &mut State, span: &SlotSpan<'_>) {
     }
     parts.push((slots(span), Counts { missed: 1, ..Counts::default() }));
     add(state, span, &parts, None);
+    uptime::take_back(state, span.assignment, assign::schedule(span.assignment).due(span.first_n));
 }
 
 fn slots(span: &SlotSpan<'_>) -> Range<u64> {
@@ -70,9 +64,7 @@ fn parts(state: &State, span: &SlotSpan<'_>) -> Vec<Part> {
             vec![(first.max(span.first_n)..slots(span).end, Counts { missed: 1, ..none })]
         }
         Class::Bad => {
-            let probe = checks::probe_of(state, &span.assignment.check)
-                .map(|(namespace, name)| resource_key(ResourceKind::Probe.name(), namespace, name))
-                .and_then(|key| state.resources.get(&key));
+            let probe = probe_of(state, &span.assignment.check);
             let excused = probe.iter().flat_map(|p| maintenance::excluded_slots(state, p, span));
             let excused = excused.map(|slots| (slots, Counts { bad: -1, excused: 1, ..none }));
             excused.chain([(slots(span), Counts { bad: 1, ..none })]).collect()
@@ -87,7 +79,13 @@ fn add(
     durations: Option<(&LatencySketch, &RunDetail)>,
 ) {
     let (a, now) = (span.assignment, state.now());
-    if span.count == 0 || !ensure_record(state, span) {
+    if span.count == 0 {
+        return;
+    }
+    if !ensure_record(state, &a.check) {
+        if let Some(sweep) = state.history_sweeps.get_mut(Tier::HOURS.key()) {
+            sweep.dropped_slots += span.count;
+        }
         return;
     }
     let Some(record) = state.open_history.get_mut(&a.check) else { return };
@@ -108,23 +106,6 @@ fn add(
         buckets.store(tier, tallies, schedule.due(slots(span).end - 1));
     }
     record.zones = write_zones(&zones);
-}
-
-/// Makes sure that the state has a record for the recent history of the span's check. Returns false
-/// if the record is missing and the table has no room for it.
-fn ensure_record(state: &mut State, span: &SlotSpan<'_>) -> bool {
-    let check = &span.assignment.check;
-    if state.open_history.holds(check) {
-        return true;
-    }
-    if state.open_history.len() >= state.checks.len() + GONE_CHECKS_MAX {
-        if let Some(sweep) = state.history_sweeps.get_mut(Tier::HOURS.key()) {
-            sweep.dropped_slots += span.count;
-        }
-        return false;
-    }
-    state.open_history.put(OpenHistoryRecord { check: check.clone(), zones: Vec::new() });
-    true
 }
 
 fn find_zone<'z, 'a>(zones: &'z mut Vec<Zone<'a>>, name: &'a [u8]) -> &'z mut Zone<'a> {

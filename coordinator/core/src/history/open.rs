@@ -15,6 +15,8 @@ use super::coding::{put_field, take_field};
 use super::tally::Tally;
 use super::tier::Tier;
 
+/// Maximum number of zones of a check. Runs from further zones count under the empty zone name.
+pub(super) const ZONES_MAX: usize = 16;
 /// How long a time bucket stays open after its end, so that the probers have time to report.
 pub(super) const GRACE_US: i64 = 30_000_000;
 

@@ -8,10 +8,11 @@ use std::ops::{Bound, Range};
 use probity_proto::v1::*;
 
 use super::cell::{self, Cell};
-use super::coding::take_field;
+use super::coding::pairs;
 use super::open::read_zones;
 use super::tally::Tally;
 use super::tier::Tier;
+use super::uptime::{self, TimeCell, Times};
 use crate::state::State;
 
 /// Everything that a history query needs from the state. It holds a copy of the newest buckets of
@@ -23,6 +24,16 @@ pub struct Selection {
     checks: BTreeSet<String>,
     open: Vec<OpenHistoryRecord>,
     segments: Vec<u64>,
+    now: i64,
+}
+
+/// A piece of the history of one check.
+#[derive(Debug, Clone, Copy)]
+pub enum Piece<'a> {
+    /// The label `zone` of some probers, and their runs.
+    Runs(&'a str, &'a [Cell]),
+    /// The uptime.
+    Times(&'a Times),
 }
 
 impl Selection {
@@ -40,7 +51,7 @@ impl Selection {
         let segments = state.history_segments.prefix(tier.key()).filter(is_needed);
         let segments = segments.map(|segment| segment.hash).collect();
         let open = checks.iter().filter_map(|c| state.open_history.get(c)).cloned().collect();
-        Selection { tier, time_us, checks, open, segments }
+        Selection { tier, time_us, checks, open, segments, now: state.now() }
     }
 
     /// Reads the selected history. Returns the number of segments that could not be loaded.
@@ -50,26 +61,34 @@ impl Selection {
     /// bucket. A bucket can have several cells, which may arrive in separate calls.
     pub fn read(
         &self,
-        mut load: impl FnMut(u64) -> Option<Vec<u8>>,
+        load: impl FnMut(u64) -> Option<Vec<u8>>,
         mut visit: impl FnMut(&str, &str, &[Cell]),
     ) -> usize {
-        let mut visit = |check: &str, zone: &[u8], mut cells: Vec<Cell>| {
-            cells.retain(|c| self.time_us.contains(&c.index.saturating_mul(self.tier.width_us)));
-            if !cells.is_empty() {
-                visit(check, &String::from_utf8_lossy(zone), &cells);
-            }
-        };
+        self.read_pieces(load, |check, piece| match piece {
+            Piece::Runs(zone, cells) => visit(check, zone, cells),
+            Piece::Times(_) => {}
+        })
+    }
+
+    /// Like [`Selection::read`], and with the uptime.
+    pub fn read_pieces(
+        &self,
+        mut load: impl FnMut(u64) -> Option<Vec<u8>>,
+        mut visit: impl FnMut(&str, Piece<'_>),
+    ) -> usize {
         let mut missing = 0;
         for hash in &self.segments {
             let data = load(*hash);
             missing += usize::from(data.is_none());
             for (check, zones) in pairs(&data.unwrap_or_default()) {
                 let check = str::from_utf8(check).unwrap_or_default();
-                if self.checks.contains(check) {
-                    for (zone, cells) in pairs(zones) {
-                        visit(check, zone, cell::unpack(cells).collect());
-                    }
+                if !self.checks.contains(check) {
+                    continue;
                 }
+                for (zone, cells) in pairs(zones).filter(|(name, _)| !uptime::is_lane(name)) {
+                    self.visit_runs(zone, cell::unpack(cells).collect(), |runs| visit(check, runs));
+                }
+                visit(check, Piece::Times(&self.selected(Times::read(zones))));
             }
         }
         for record in &self.open {
@@ -77,13 +96,39 @@ impl Selection {
                 let buckets = &zone.tiers[self.tier.id as usize];
                 let mut cells: Vec<Cell> = cell::unpack(&buckets.cells).collect();
                 cells.extend(buckets.tallies().iter().map(Tally::to_cell));
-                visit(&record.check, zone.name, cells);
+                self.visit_runs(zone.name, cells, |runs| visit(&record.check, runs));
             }
+            let times = uptime::read_open(record, self.tier, self.now);
+            visit(&record.check, Piece::Times(&self.selected(times)));
         }
         missing
     }
-}
 
-fn pairs(mut bytes: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
-    std::iter::from_fn(move || Some((take_field(&mut bytes)?, take_field(&mut bytes)?)))
+    fn has_bucket(&self, index: i64) -> bool {
+        self.time_us.contains(&index.saturating_mul(self.tier.width_us))
+    }
+
+    fn visit_runs(&self, zone: &[u8], mut cells: Vec<Cell>, visit: impl FnOnce(Piece<'_>)) {
+        cells.retain(|cell| self.has_bucket(cell.index));
+        if !cells.is_empty() {
+            visit(Piece::Runs(&String::from_utf8_lossy(zone), &cells));
+        }
+    }
+
+    /// Cuts off what lies outside the selected time.
+    fn selected(&self, mut times: Times) -> Times {
+        for cells in times.zones.values_mut().chain([&mut times.total]) {
+            cells.retain(|cell: &TimeCell| self.has_bucket(cell.index));
+        }
+        times.zones.retain(|_, cells| !cells.is_empty());
+        times.outages.retain_mut(|span| {
+            let whole_ms = i128::from(span.until_ms) - i128::from(span.from_ms);
+            span.from_ms = span.from_ms.max(self.time_us.start / 1_000);
+            span.until_ms = span.until_ms.min(self.time_us.end / 1_000);
+            let kept_ms = i128::from(span.until_ms.saturating_sub(span.from_ms));
+            span.down_ms = (i128::from(span.down_ms) * kept_ms / whole_ms.max(1)) as i64;
+            kept_ms > 0
+        });
+        times
+    }
 }

@@ -9,7 +9,7 @@
 //! check, a query needs only one segment from each sweep.
 //!
 //! Inside a segment, each check's name is followed by its history. The history is split by the
-//! probers' zones: each zone's name is followed by its compressed buckets.
+//! probers' zones: each zone's name is followed by its compressed buckets. The uptime comes last.
 
 use std::hash::Hasher;
 
@@ -20,6 +20,7 @@ use super::cell;
 use super::coding::put_field;
 use super::open::{GRACE_US, read_zones, write_zones};
 use super::tier::Tier;
+use super::uptime::{self, Future};
 use crate::state::{State, log_gap};
 use crate::table::Record;
 
@@ -136,7 +137,17 @@ fn take_cells(
         put_field(&mut taken, &cells);
     }
     record.zones = write_zones(&zones);
-    if record.zones.is_empty() {
+    let future = match state.checks.get(check) {
+        Some(check) => Future::Runs { interval_us: check.interval_us },
+        None => Future::Deleted,
+    };
+    let times = uptime::take_settled(record, tier, future, now);
+    if let Some(oldest) = times.total.first() {
+        segment.from_us = segment.from_us.min(oldest.index.saturating_mul(tier.width_us));
+        segment.until_us = now;
+        taken.extend(times.write());
+    }
+    if record.zones.is_empty() && record.timeline.is_empty() && record.times.is_empty() {
         state.open_history.remove(check);
     }
     Some(taken)

@@ -1,0 +1,170 @@
+//! Turns the timeline of a check into times for each bucket, and into outages.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use probity_proto::times::{HOUR_US, MINUTE_US};
+use probity_proto::v1::OpenHistoryRecord;
+
+use super::timeline::{Stretch, Timeline};
+use super::times::{DownSpan, TimeCell, Times};
+use crate::history::coding::{put_field, take_field};
+use crate::history::open::ZONES_MAX;
+use crate::history::tier::Tier;
+
+/// For this long and two intervals, another prober can add its results, or turn out to be sick.
+const OPEN_US: i64 = 15 * MINUTE_US;
+/// The outages of one check between two sweeps of a tier. Further ones are joined with the last.
+const OUTAGES_MAX: usize = 100;
+const WHOLE_PPM: i64 = 1_000_000;
+
+/// Whether a check can get further results.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Future {
+    Runs { interval_us: u64 },
+    Deleted,
+}
+
+/// Settles what is old enough, and takes the times of one tier out of the record.
+pub(crate) fn take_settled(
+    record: &mut OpenHistoryRecord,
+    tier: Tier,
+    future: Future,
+    now: i64,
+) -> Times {
+    match future {
+        Future::Runs { interval_us } => {
+            // The clock does not count: after a time without coordinators, all reports are late.
+            let stretches = Timeline::read(&record.timeline).stretches;
+            let newest_us = stretches.iter().map(|s| s.last_us).max().unwrap_or(0).min(now);
+            let open_us = OPEN_US.saturating_add_unsigned(interval_us.saturating_mul(2));
+            settle(record, newest_us.saturating_sub(open_us) / HOUR_US * HOUR_US);
+        }
+        Future::Deleted => {
+            settle(record, now);
+            record.timeline = Vec::new();
+        }
+    }
+    let mut tiers = read_tiers(&record.times);
+    let taken = std::mem::take(&mut tiers[tier.id as usize]);
+    record.times = write_tiers(&tiers);
+    taken
+}
+
+/// The times of a record until `now`, with those that are not settled yet.
+pub(crate) fn read_open(record: &OpenHistoryRecord, tier: Tier, now: i64) -> Times {
+    let mut times = std::mem::take(&mut read_tiers(&record.times)[tier.id as usize]);
+    count(&mut times, tier, &Timeline::read(&record.timeline), now);
+    times
+}
+
+/// Moves the time before `until_us` from the timeline into the times.
+pub(super) fn settle(record: &mut OpenHistoryRecord, until_us: i64) {
+    let mut timeline = Timeline::read(&record.timeline);
+    if timeline.stretches.is_empty() || until_us <= timeline.settled_us {
+        return;
+    }
+    let mut tiers = read_tiers(&record.times);
+    for (tier, times) in Tier::ALL.into_iter().zip(&mut tiers) {
+        count(times, tier, &timeline, until_us);
+    }
+    timeline.settled_us = until_us;
+    record.times = write_tiers(&tiers);
+    record.timeline = timeline.write();
+}
+
+fn read_tiers(mut bytes: &[u8]) -> [Times; 2] {
+    Tier::ALL.map(|_| Times::read(take_field(&mut bytes).unwrap_or_default()))
+}
+
+fn write_tiers(tiers: &[Times; 2]) -> Vec<u8> {
+    let mut out = Vec::new();
+    if tiers.iter().any(|times| !times.total.is_empty()) {
+        tiers.iter().for_each(|times| put_field(&mut out, &times.write()));
+    }
+    out.shrink_to_fit();
+    out
+}
+
+/// Counts each period in which no result changes.
+fn count(times: &mut Times, tier: Tier, timeline: &Timeline<'_>, until_us: i64) {
+    let from_us = timeline.settled_us.max(until_us - tier.kept_us);
+    let stretches = timeline.aligned();
+    let edges = stretches.iter().flat_map(|stretch| [stretch.from_us, stretch.until_us]);
+    let mut edges: Vec<i64> = edges.map(|at_us| at_us.max(from_us).min(until_us)).collect();
+    edges.sort_unstable();
+    edges.dedup();
+    for pair in edges.windows(2) {
+        let standing = stretches.iter().filter(|s| (s.from_us..s.until_us).contains(&pair[0]));
+        count_period(times, tier, standing, pair[0] / 1_000..pair[1] / 1_000);
+    }
+}
+
+/// The probers of one zone that have a result.
+#[derive(Default)]
+struct Probers {
+    all: i64,
+    bad: i64,
+    in_outage: i64,
+}
+
+impl Probers {
+    fn add(&mut self, stretch: &Stretch<'_>) {
+        self.all += 1;
+        self.bad += i64::from(stretch.is_bad);
+        self.in_outage += i64::from(stretch.is_outage());
+    }
+
+    fn down_ppm(&self) -> i64 {
+        WHOLE_PPM * self.bad / self.all
+    }
+}
+
+fn count_period<'a>(
+    times: &mut Times,
+    tier: Tier,
+    standing: impl Iterator<Item = &'a Stretch<'a>>,
+    period_ms: Range<i64>,
+) {
+    let mut zones: BTreeMap<&[u8], Probers> = BTreeMap::new();
+    let mut labels: BTreeMap<&[u8], Probers> = BTreeMap::new();
+    for stretch in standing {
+        zones.entry(stretch.zone).or_default().add(stretch);
+        labels.entry(stretch.label).or_default().add(stretch);
+    }
+    if zones.is_empty() || period_ms.is_empty() {
+        return;
+    }
+    let down_ppm = zones.values().map(Probers::down_ppm).sum::<i64>() / zones.len() as i64;
+    let down_ms = spread(&mut times.total, tier, &period_ms, down_ppm);
+    for (label, probers) in labels {
+        let label = String::from_utf8_lossy(label).into_owned();
+        if times.zones.len() < ZONES_MAX || times.zones.contains_key(&label) {
+            spread(times.zones.entry(label).or_default(), tier, &period_ms, probers.down_ppm());
+        }
+    }
+    if zones.values().any(|probers| 2 * probers.in_outage > probers.all) {
+        let span = DownSpan { from_ms: period_ms.start, until_ms: period_ms.end, down_ms };
+        span.add_to(&mut times.outages, OUTAGES_MAX);
+    }
+}
+
+/// Adds a period to its buckets, and returns its downtime.
+fn spread(cells: &mut Vec<TimeCell>, tier: Tier, period_ms: &Range<i64>, down_ppm: i64) -> i64 {
+    let width_ms = tier.width_us / 1_000;
+    let mut sum_ms = 0;
+    for index in period_ms.start / width_ms..=(period_ms.end - 1) / width_ms {
+        let start_ms = index * width_ms;
+        let watched_ms = period_ms.end.min(start_ms + width_ms) - period_ms.start.max(start_ms);
+        let down_ms = (watched_ms * down_ppm + WHOLE_PPM / 2) / WHOLE_PPM;
+        sum_ms += down_ms;
+        match cells.last_mut().filter(|cell| cell.index == index) {
+            Some(cell) => {
+                cell.watched_ms += watched_ms;
+                cell.down_ms += down_ms;
+            }
+            None => cells.push(TimeCell { index, watched_ms, down_ms }),
+        }
+    }
+    sum_ms
+}
