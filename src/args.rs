@@ -29,6 +29,7 @@ mod slo;
 mod slo_export;
 #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 mod up;
+mod uptime;
 mod zones;
 
 use std::path::PathBuf;
@@ -64,6 +65,7 @@ pub(crate) use server::{ProberArgs, ServerArgs};
 pub(crate) use slo::SloCommand;
 pub(crate) use slo_export::SloExportCommand;
 pub(crate) use up::UpArgs;
+pub(crate) use uptime::UptimeArgs;
 pub(crate) use zones::ZonesArgs;
 
 /// Check services from several places, alert when they fail too often, and test the alerts with
@@ -176,6 +178,8 @@ pub(crate) enum Command {
     Zones(ZonesArgs),
     /// Show the bad runs and the latency of a probe over time
     History(HistoryArgs),
+    /// Show the uptime and the outages of all probes in a month
+    Uptime(UptimeArgs),
     /// Delete resources
     #[command(
         after_help = "Examples:\n  probity delete probe shop-http shop-tcp\n  probity delete \

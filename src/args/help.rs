@@ -10,7 +10,17 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Start", &["up", "add", "probe", "status", "top", "zones", "get", "describe"]),
     (
         "Alerts",
-        &["incident", "alert", "maintenance", "receiver", "slo", "history", "annotate", "events"],
+        &[
+            "incident",
+            "alert",
+            "maintenance",
+            "receiver",
+            "slo",
+            "history",
+            "uptime",
+            "annotate",
+            "events",
+        ],
     ),
     ("Files", &["apply", "diff", "validate", "delete", "explain", "import", "targets"]),
     ("Test alerts with failures", &["drill", "gameday", "fault", "halt", "proxy", "shop"]),

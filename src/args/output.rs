@@ -16,7 +16,7 @@ pub(crate) enum Output {
     Junit,
     /// Markdown; only for the report of a game day
     Markdown,
-    /// CSV; only for `slo report`
+    /// CSV; only for `slo report` and `uptime`
     Csv,
 }
 

@@ -2,8 +2,7 @@
 
 use std::process::ExitCode;
 
-use probity_api::{History, Series};
-use probity_proto::percent;
+use probity_api::{History, Series, uptime_percent};
 
 use crate::Outcome;
 use crate::api::{Api, encode, print_answer};
@@ -57,8 +56,7 @@ fn lines(name: &str, history: &History) -> Vec<Line> {
 
 fn runs_row(zone: String, series: &Series) -> [String; 5] {
     let [bad, missed] = [&series.bad, &series.missed].map(|n| cell(n.iter().sum::<u64>()));
-    let uptime_ppm = series.uptime(usize::MAX).map(|up| percent::round((up * 1e6) as u64, 3));
-    let uptime = uptime_ppm.map(|ppm| format!("{:.3}%", ppm as f64 / 1e4));
+    let uptime = series.uptime(usize::MAX).map(|share| uptime_percent(share) + "%");
     [zone, sparkline(series.bad_shares().into_iter()), optional(&uptime), bad, missed]
 }
 

@@ -62,6 +62,7 @@ mod targets;
 mod test_panic;
 mod top;
 mod up;
+mod uptime;
 mod watch;
 mod zones;
 
@@ -128,8 +129,10 @@ pub(crate) async fn run(cli: Cli, commit: Option<&str>) -> Outcome {
 
 /// Refuses the formats of reports for a command that prints none.
 fn check_output(command: &Command, output: Output) -> Result<(), Fail> {
-    if output == Output::Csv && !matches!(command, Command::Slo(SloCommand::Report { .. })) {
-        return Err(Fail::misuse("-o csv is for slo report"));
+    if output == Output::Csv
+        && !matches!(command, Command::Slo(SloCommand::Report { .. }) | Command::Uptime(_))
+    {
+        return Err(Fail::misuse("-o csv is for slo report and uptime"));
     }
     if output == Output::Junit && matches!(command, Command::Probe(p) if !p.files.file.is_empty()) {
         return Ok(());
@@ -160,6 +163,7 @@ async fn run_on_cluster(
         Command::Describe(args) => describe::describe(api, args, format).await,
         Command::Zones(args) => zones::show(api, args, format).await,
         Command::History(args) => history::show(api, args, format).await,
+        Command::Uptime(args) => uptime::show(api, args, output).await,
         Command::Delete(args) => apply::delete(api, args).await,
         Command::Status => status::status(api, format).await,
         Command::Top { words } => top::top(api, words, format).await,

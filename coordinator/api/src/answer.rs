@@ -17,7 +17,7 @@ use crate::read_slots::{ReadSlots, Slot, WAITING_PER_CALLER_MAX};
 use crate::request::{ReadRequest, parse_request};
 use crate::scope::Scope;
 use crate::slos::verify::source::MetricSources;
-use crate::{history, listing, lists, overview_answer, slos, totals, zones};
+use crate::{history, listing, lists, overview_answer, slos, totals, uptime_report, zones};
 
 /// Maximum number of long API reads, such as lists, that this coordinator runs at once. Further
 /// reads wait. Waiting callers are served in turn.
@@ -112,6 +112,10 @@ async fn read<T: Send + 'static>(
         ReadRequest::History(of, period) => {
             let found = history::answer(node, of, period).await?;
             found.map(|history| (Content::History(Box::new(history.body)), history.as_of))
+        }
+        ReadRequest::Uptime(query) => {
+            let found = uptime_report::read(node, scope, query).await?;
+            found.map(|report| (Content::Json(to_json(&report.body)), report.as_of))
         }
         ReadRequest::Report(report, namespace, name) => {
             slos::report(node, sources, report, namespace, name).await?

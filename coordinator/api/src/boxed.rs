@@ -15,6 +15,7 @@ use probity_proto::v1::Verdict;
 
 use crate::history::{HistoryOf, Period};
 use crate::slos::compliance::Asked;
+use crate::uptime_report::{self, UptimeQuery};
 use crate::zones::table::{self, TableQuery};
 use crate::{Answer, Incident, Item, MetricSources, PageSize, Scope, Survey, ViewError, Wall};
 
@@ -116,4 +117,13 @@ pub fn zone_table<'a>(
     query: TableQuery,
 ) -> Read<'a, wire::Answer<wire::ZoneTable>> {
     Box::pin(table::read(node, scope, query))
+}
+
+/// Reads one page of the report about a month's uptime.
+pub fn uptime<'a>(
+    node: &'a Node,
+    scope: &'a Scope,
+    query: UptimeQuery,
+) -> Read<'a, Result<wire::Answer<wire::UptimeReport>, ViewError>> {
+    Box::pin(uptime_report::read(node, scope, query))
 }

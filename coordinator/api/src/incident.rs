@@ -77,7 +77,7 @@ fn find(state: &State, namespace: &str, number: u64, scope: &Scope) -> Option<In
             .into_iter()
             .chain(others)
             .take(RELATED_MAX)
-            .map(|episode| crate::runbooks::add(state, episode.clone()))
+            .map(|episode| crate::owner_texts::add(state, episode.clone()))
             .collect(),
     })
 }

@@ -33,6 +33,7 @@ mod maintenance;
 mod members;
 mod overview;
 mod overview_answer;
+pub mod owner_texts;
 mod page;
 mod probe_edits;
 mod probe_list;
@@ -40,7 +41,6 @@ mod problems;
 mod read_slots;
 mod request;
 mod routes;
-pub mod runbooks;
 mod scenarios;
 mod scope;
 pub mod slos;
@@ -54,6 +54,7 @@ pub mod surroundings;
 mod survey;
 pub mod timing;
 mod totals;
+mod uptime_report;
 mod waiting;
 pub mod zones;
 
@@ -61,7 +62,7 @@ pub use alerts::receiver;
 pub use answer::{Answer, slot};
 pub use boxed::{
     Read, answer, compliance, histories, incident, newest_runs, objects, probe_list, status,
-    survey, total, verdicts, wall, zone_table,
+    survey, total, uptime, verdicts, wall, zone_table,
 };
 pub use checks::detail as run_detail;
 pub use convert::rfc3339;
@@ -84,3 +85,4 @@ pub use scope::{Rights, Scope};
 pub use slos::status::of as slo_status;
 pub use slos::verify::source::{MetricSources, Points};
 pub use survey::Survey;
+pub use uptime_report::UptimeQuery;

@@ -15,6 +15,7 @@ use crate::page::{Form, PageSize};
 use crate::routes::{HISTORY_EXPECTED, PREFIX, Route, SloReport, slo_expected};
 use crate::scope::Scope;
 use crate::slos::compliance::{Asked, parse_month};
+use crate::uptime_report::UptimeQuery;
 use crate::zones::table::TableQuery;
 
 /// Limit for a path with its parameters.
@@ -65,6 +66,7 @@ impl Query {
 pub(crate) enum ReadRequest {
     Status,
     History(HistoryOf, Period),
+    Uptime(UptimeQuery),
     /// A report, with the namespace and the name of its SLO.
     Report(SloReport, String, String),
     Compliance(Asked),
@@ -111,6 +113,7 @@ pub(crate) fn parse_request(
             Ok(ReadRequest::Zones(query))
         }
         Route::History => parse_history(names, query, scope),
+        Route::Uptime => apply(query, &OF_UPTIME, UptimeQuery::default()).map(ReadRequest::Uptime),
         Route::Report(report) => {
             let [namespace, name] = names else { return Err(slo_expected(word)) };
             scope.must_see(namespace)?;
@@ -255,6 +258,18 @@ const OF_COMPLIANCE: [Setter<Asked>; 3] = [
     (CONTINUE, |asked, value| set(&mut asked.from, Some(value))),
 ];
 
+const OF_UPTIME: [Setter<UptimeQuery>; 4] = [
+    (NAMESPACE, |query, value| set(&mut query.namespace, Some(value))),
+    (parameter("month", "string", "Such as `2026-11`. Default: last month."), |query, value| {
+        set(&mut query.month, Some(parse_month(&value)?))
+    }),
+    (
+        parameter("timeZone", "string", "The time zone of the month. Default: `UTC`."),
+        |query, value| set(&mut query.time_zone, value),
+    ),
+    (CONTINUE, |query, value| set(&mut query.from, Some(value))),
+];
+
 const OF_ZONES: [Setter<TableQuery>; 3] = [
     (NAMESPACE, |query, value| set(&mut query.namespace, Some(value))),
     (WORDS, |query, value| set(&mut query.words, value)),
@@ -338,6 +353,7 @@ pub fn parameters(route: Route) -> Vec<Parameter> {
         Route::List(_) => OF_LISTS.map(|(parameter, _)| parameter).into(),
         Route::History => OF_HISTORY.map(|(parameter, _)| parameter).into(),
         Route::Compliance => OF_COMPLIANCE.map(|(parameter, _)| parameter).into(),
+        Route::Uptime => OF_UPTIME.map(|(parameter, _)| parameter).into(),
         Route::ComplianceOfOne => vec![MONTH.0],
         Route::Overview => vec![WORDS],
         Route::Zones => OF_ZONES.map(|(parameter, _)| parameter).into(),

@@ -22,6 +22,8 @@ pub enum Route {
     Zones,
     /// The past runs of a probe.
     History,
+    /// The uptime of all probes in a month.
+    Uptime,
     /// A report about one SLO.
     Report(SloReport),
     /// The periods of all SLOs.
@@ -57,6 +59,7 @@ impl Route {
             Route::Overview,
             Route::Zones,
             Route::History,
+            Route::Uptime,
             Route::Compliance,
             Route::ComplianceOfOne,
         ]
@@ -89,6 +92,7 @@ impl Route {
             Route::Overview => "overview",
             Route::Zones => "zones",
             Route::History => "history",
+            Route::Uptime => "uptime",
             Route::Report(SloReport::Budget) => "budget",
             Route::Report(SloReport::Sensitivity) => "sensitivity",
             Route::Report(SloReport::Verification) => "verification",
@@ -100,9 +104,12 @@ impl Route {
     /// The parameters that the further segments of the path stand for.
     pub fn names(self) -> &'static [&'static str] {
         match self {
-            Route::Status | Route::Overview | Route::Zones | Route::Compliance | Route::List(_) => {
-                &[]
-            }
+            Route::Status
+            | Route::Overview
+            | Route::Zones
+            | Route::Uptime
+            | Route::Compliance
+            | Route::List(_) => &[],
             Route::Report(_) | Route::ComplianceOfOne => &["namespace", "slo"],
             Route::History => &["namespace", "probe"],
             Route::One(kind) => kind.names(),
@@ -116,6 +123,7 @@ impl Route {
             Route::Overview => "Get a summary of the probes".to_owned(),
             Route::Zones => "Get how each check stands in each zone".to_owned(),
             Route::History => "Get the history of a probe".to_owned(),
+            Route::Uptime => "List the uptime and the outages of probes in a month".to_owned(),
             Route::Report(SloReport::Budget) => "Get what spent the budget of an SLO".to_owned(),
             Route::Report(SloReport::Sensitivity) => "Get the outages that would page".to_owned(),
             Route::Report(SloReport::Verification) => "Recompute the counts of an SLO".to_owned(),
@@ -133,6 +141,7 @@ impl Route {
             Route::Overview => return schemas.subschema_for::<Answer<Overview>>(),
             Route::Zones => return schemas.subschema_for::<Answer<ZoneTable>>(),
             Route::History => return schemas.subschema_for::<Answer<History>>(),
+            Route::Uptime => return schemas.subschema_for::<Answer<UptimeReport>>(),
             Route::Report(SloReport::Budget) => return list::<BudgetUse>(schemas),
             Route::Report(SloReport::Sensitivity) => return list::<Sensitivity>(schemas),
             Route::Report(SloReport::Verification) => return list::<Verification>(schemas),

@@ -44,7 +44,7 @@ pub fn of_probe(state: &State, namespace: &str, name: &str) -> Surroundings {
     events.sort_by_key(|event| Reverse(event.from));
     Surroundings {
         events,
-        timing: super::timing::of_probe(state, namespace, name),
+        interval_seconds: super::timing::interval_seconds(state, namespace, name),
         fine_neighbours: down.map(|check| fine_neighbours(state, check)).unwrap_or_default(),
         trace_url: String::new(),
     }

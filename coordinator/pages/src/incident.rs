@@ -88,7 +88,7 @@ fn for_whom(site: &Site, view: &Incident) -> Markup {
             } @else if let Some(probe) = view.present() {
                 h2 { (title) small { (place(probe)) } }
                 (runs_by_prober(site, failing_check(view.checks(probe))))
-                @let interval = duration(view.around.timing.interval_seconds);
+                @let interval = duration(view.around.interval_seconds);
                 p.note { "A run every " (interval) ", newest last." }
             } @else {
                 @let bad = view.outage().map(|outage| outage.bad_runs).filter(|bad| *bad > 0);

@@ -51,6 +51,7 @@ mod times;
 mod trends;
 mod trial;
 mod troubled;
+mod uptime_report;
 mod urgent;
 mod words;
 
@@ -58,7 +59,7 @@ pub use alerting::{Alerting, alerting};
 pub use charts::start_of_data;
 pub use controls::{Namespaces, Permissions};
 pub use digest::{Digest, digest};
-pub use downtime::{Downtime, Timing};
+pub use downtime::Downtime;
 pub use fields::Choices;
 pub use findings::Overview;
 pub use fleet::{Fleet, fleet};
@@ -85,13 +86,15 @@ pub use slo::{SloPage, slo, slo_report};
 pub use times::Zone;
 pub use trends::{FEW_PROBES, Trend};
 pub use trial::trial_result;
+pub use uptime_report::uptime_report;
 
 /// The style sheet of all pages.
 pub const STYLE: &str = concat!(
     include_str!("style.css"),
     include_str!("charts.css"),
     include_str!("site.css"),
-    include_str!("drills.css")
+    include_str!("drills.css"),
+    include_str!("print.css")
 );
 /// The script of all pages. It adds live updates, keyboard shortcuts, and the sending of forms.
 pub const SCRIPT: &str = concat!(

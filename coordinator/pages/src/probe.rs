@@ -97,7 +97,7 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
         (result_area("result"))
         (buttons::pause_dialog(&site.may, &view.probe.metadata))
         (of_history(view, "history", || html! {
-            (past::uptime(&view.hours, &view.around.timing, began, now))
+            (past::uptime(&view.hours, began, now))
             (past::gaps(if view.chosen.missing_files > 0 { &view.chosen } else { &view.hours }))
             (past::chart(&view.chosen, view.range, &view.around.events, began, now))
         }))
@@ -187,7 +187,7 @@ fn head(site: &Site, view: &ProbePage) -> Head {
         @if view.source == ProbeSource::LostFile { b { (view.source.sentence()) } " " }
         @if is_job(probe) { (job::schedule(probe)) } @else {
             @if !probe.target.contains("://") { (text(&probe.kind)) " " }
-            (text(&probe.target)) ", every " (duration(view.around.timing.interval_seconds))
+            (text(&probe.target)) ", every " (duration(view.around.interval_seconds))
             @if !site.is_one_host { " from " (count(probe.prober_count as u64, "prober")) } "."
         }
         @if let ([check], 1) = (probe.checks(), probe.check_count)

@@ -4,16 +4,14 @@
 use jiff::Timestamp;
 use probity_api::{Outage, OutageState};
 
-use crate::downtime::Timing;
-
 /// Background on one probe that helps to explain its failures, such as its incidents, maintenances
 /// and recent deployments.
 #[derive(Debug, Clone, Default)]
 pub struct Surroundings {
     /// Its events, newest first.
     pub events: Vec<Event>,
-    /// How often the probe runs, and when its outages were.
-    pub timing: Timing,
+    /// The time between two runs of the probe on one prober.
+    pub interval_seconds: f64,
     /// Other probes in the same namespace that test the same address and are up. Empty unless this
     /// probe is down.
     pub fine_neighbours: Vec<String>,

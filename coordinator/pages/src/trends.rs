@@ -8,7 +8,6 @@ use maud::{Markup, html};
 use probity_api::{GameDay, GameDayPhase, List, Series};
 
 use crate::charts::{Shown, strip};
-use crate::downtime::Timing;
 use crate::marks::{Mark, mark};
 use crate::search::Grouping;
 use crate::shell::{Site, game_day_path, probe_path};
@@ -32,11 +31,9 @@ pub struct Trend {
     /// The remaining share of the error budget, for the probe's worst SLO. `None` if the probe has
     /// no SLO.
     pub budget_left: Option<f64>,
-    /// The share of good runs in the last 30 days. It is calculated only for a small overview, with
+    /// The uptime in the last 30 days. It is calculated only for a small overview, with
     /// at most [`FEW_PROBES`] probes. On a larger overview it is `None`.
     pub uptime: Option<f64>,
-    /// For a push check: the facts that make `uptime` a share of time, because its runs are uneven.
-    pub job: Option<Timing>,
     /// Whether an urgent alert of this probe can reach a receiver. Only a small overview page needs
     /// the answer. If the page has charts for more than [`FEW_PROBES`] probes, the field is always
     /// false.

@@ -10,20 +10,16 @@ use jiff::{Timestamp, ToSpan};
 use probity_api::History;
 use probity_coordinator_api::histories;
 use probity_coordinator_api::history::{HistoryOf, Period};
-use probity_coordinator_api::timing;
 use probity_coordinator_node::dates;
 use probity_coordinator_node::{Node, ProposeError};
+use probity_pages::Downtime;
 use probity_pages::public::Day;
-use probity_pages::{Downtime, Timing};
 use probity_proto::v1::{GameDayRecord, ProbeAccount, PublicService};
 
 use super::config::probes;
 
 const DAYS: i64 = 90;
 const HOUR_S: i64 = 3_600;
-/// If a probe has fewer bad runs than this in an hour, and no incident, that hour shows no
-/// downtime. The value is 2 because, by default, a prober also needs two bad runs to vote "down".
-const BAD_RUNS_MIN: u64 = 2;
 
 /// Reads the downtime of a service for each day, oldest first, and its uptime in all these days.
 pub(super) async fn read(
@@ -39,14 +35,13 @@ pub(super) async fn read(
     let found = histories(node, of.collect(), Period::newest(DAYS * 24 * HOUR_S, HOUR_S)).await?;
     let service = service.clone();
     let look = node.query(move |state, _| {
-        let timings = probes(&service).map(|(of, probe)| timing::of_probe(state, of, probe));
         let felt = state.game_days.iter().filter(|day| was_felt(day, &service));
         let game_days: Vec<i64> = felt.map(|day| day.injected_at_us).collect();
-        (state.now(), timings.collect::<Vec<_>>(), game_days)
+        (state.now(), game_days)
     });
-    let (now_us, timings, game_days) = look.await?;
+    let (now_us, game_days) = look.await?;
     let now = dates::timestamp(now_us);
-    let (mut days, uptime) = sum_days(&found, &timings, now, zone);
+    let (mut days, uptime) = sum_days(&found, now, zone);
     for at_us in game_days {
         if let Some(day) = day_of(&days, dates::date_us(at_us) / 1_000_000) {
             days[day].had_game_day = true;
@@ -69,58 +64,32 @@ fn day_of(days: &[Day], at_s: i64) -> Option<usize> {
     days.partition_point(|day| day.start.as_second() <= at_s).checked_sub(1)
 }
 
-fn sum_days(
-    probes: &[History],
-    timings: &[Timing],
-    now: Timestamp,
-    zone: &TimeZone,
-) -> (Vec<Day>, Option<f64>) {
+fn sum_days(probes: &[History], now: Timestamp, zone: &TimeZone) -> (Vec<Day>, Option<f64>) {
     let today = zone.to_datetime(now).date();
     let dates = (0..DAYS).rev().map(|back| today.saturating_sub(back.days()));
     let starts = dates.filter_map(|date| date.to_zoned(zone.clone()).ok());
     let mut days: Vec<_> =
         starts.map(|at| Day { start: at.timestamp(), ..Day::default() }).collect();
     let Some(first) = probes.first() else { return (days, None) };
-    let downtimes: Vec<_> = probes.iter().zip(timings).map(|(p, t)| downtimes(p, t)).collect();
+    let all = Vec::from_iter(probes);
+    let mut total = Downtime::default();
     let mut sums: Vec<Option<Downtime>> = vec![None; days.len()];
-    for hour in 0..first.total.good.len() {
-        let from_s = first.from.as_second() + hour as i64 * HOUR_S;
-        let of_probes = downtimes.iter().map(|hours| *hours.get(hour)?).zip(timings);
-        let known: Vec<_> = of_probes.filter_map(|(down, timing)| Some((down?, timing))).collect();
-        if let (Some(down), Some(day)) = (of_service(&known, from_s), day_of(&days, from_s)) {
-            sums[day] = Some(sums[day].unwrap_or_default().plus(down));
-        }
+    for hour in 0..first.total.watched_seconds.len() {
+        let Some(down) = Downtime::of_any(&all, hour) else { continue };
+        total = total.plus(down);
+        let Some(day) = day_of(&days, first.from.as_second() + hour as i64 * HOUR_S) else {
+            continue;
+        };
+        // A single bad run costs uptime, but users are not told of an outage.
+        let felt = Vec::from_iter(probes.iter().filter(|probe| !Downtime::is_blip(probe, hour)));
+        let shown = Downtime::of_any(&felt, hour).unwrap_or_default();
+        sums[day] = Some(sums[day].unwrap_or_default().plus(shown));
     }
     for (day, sum) in days.iter_mut().zip(&sums) {
         day.down_seconds = sum.map(Downtime::whole_seconds);
         day.is_estimate = sum.is_some_and(|sum| sum.is_estimate);
     }
-    let total = sums.into_iter().flatten().reduce(Downtime::plus);
-    // The run of a daily job stands for the same day as the hours of the other probes.
-    let watched = downtimes.iter().map(|of| of.iter().flatten().map(|h| h.watched_seconds).sum());
-    let watched_seconds = watched.fold(0.0, f64::max);
-    (days, total.map(|total| Downtime { watched_seconds, ..total }.uptime()))
-}
-
-/// The downtime of a service in the hour that begins at `from_s`, from that of its probes.
-fn of_service(probes: &[(Downtime, &Timing)], from_s: i64) -> Option<Downtime> {
-    let worst =
-        probes.iter().map(|(down, _)| *down).max_by(|a, b| a.seconds.total_cmp(&b.seconds))?;
-    let exact = probes.iter().filter(|(down, _)| down.seconds > 0.0 && !down.is_estimate);
-    let exact: Vec<&Timing> = exact.map(|(_, timing)| *timing).collect();
-    let seconds = Timing::any_down_seconds(&exact, from_s as f64).max(worst.seconds);
-    Some(Downtime { seconds, ..worst })
-}
-
-/// The downtime of a probe in each hour, without the single bad runs of probers.
-fn downtimes(probe: &History, timing: &Timing) -> Vec<Option<Downtime>> {
-    let without_single = |(down, bad): (Option<Downtime>, &u64)| match down? {
-        down if down.is_estimate && !timing.is_job && *bad < BAD_RUNS_MIN => {
-            Some(Downtime { watched_seconds: down.watched_seconds, ..Downtime::default() })
-        }
-        down => Some(down),
-    };
-    timing.downtimes(probe).into_iter().zip(&probe.total.bad).map(without_single).collect()
+    (days, probity_api::uptime(total.seconds, total.watched_seconds))
 }
 
 #[cfg(test)]
@@ -129,47 +98,49 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn one_failed_run_of_a_daily_job_costs_a_day() {
-        let from = "2026-12-13T00:00:00Z".parse::<Timestamp>().expect("a time");
-        let at = |hours: &[usize]| (0..96).map(|hour| u64::from(hours.contains(&hour))).collect();
-        let job = Series { good: at(&[0, 24, 72]), bad: at(&[48]), ..Series::default() };
-        let web = Series { good: vec![60; 96], bad: vec![0; 96], ..Series::default() };
-        let probes = [web, job].map(|total| History { from, total, ..History::default() });
-        let daily = Timing { interval_seconds: 86_400.0, is_job: true, ..Timing::default() };
-        let timings = [Timing::default(), daily];
-
-        let (_, uptime) = sum_days(&probes, &timings, from + 96.hours(), &TimeZone::UTC);
-
-        assert_eq!(uptime.map(|share| (share * 1e3).round()), Some(750.0));
+    /// Three hours of a probe that runs each minute.
+    fn probe(good: [u64; 3], bad: [u64; 3]) -> History {
+        let total = Series {
+            watched_seconds: good
+                .iter()
+                .zip(bad)
+                .map(|(good, bad)| (60 * (good + bad)) as f64)
+                .collect(),
+            down_seconds: bad.map(|bad| (60 * bad) as f64).into(),
+            bad: bad.into(),
+            ..Series::default()
+        };
+        let from = "2026-12-16T21:00:00Z".parse().expect("a time");
+        History { from, step_seconds: HOUR_S, total, ..History::default() }
     }
 
-    #[test]
-    fn service_is_down_while_any_of_its_probes_is() {
-        let at = |second| Timestamp::from_second(second).expect("a time");
-        let [first, second] = [at(0)..at(100), at(60)..at(160)]
-            .map(|outage| Timing { outages: vec![outage], ..Timing::default() });
-        let down = Downtime { seconds: 100.0, ..Downtime::default() };
-
-        let both = of_service(&[(down, &first), (down, &second)], 0);
-
-        assert_eq!(both.map(Downtime::whole_seconds), Some(160));
+    fn newest_days(probes: &[History]) -> (Vec<Option<u64>>, Option<f64>) {
+        let zone = TimeZone::fixed(jiff::tz::offset(1));
+        let (days, uptime) = sum_days(probes, probes[0].from + 130.minutes(), &zone);
+        (days[87..].iter().map(|day| day.down_seconds).collect(), uptime)
     }
 
     #[test]
     fn worst_probe_of_each_hour_counts_on_its_local_day() {
-        let at = |text: &str| text.parse::<Timestamp>().expect("a time");
-        let probe = |good: [u64; 3], bad: [u64; 3]| History {
-            from: at("2026-12-16T21:00:00Z"),
-            total: Series { good: good.into(), bad: bad.into(), ..Series::default() },
-            ..History::default()
-        };
-        let probes = [probe([59, 54, 0], [1, 6, 10]), probe([60, 57, 10], [0, 3, 0])];
-        let zone = TimeZone::fixed(jiff::tz::offset(1));
-        let timings = [Timing::default(), Timing::default()];
-        let (days, uptime) = sum_days(&probes, &timings, at("2026-12-16T23:10:00Z"), &zone);
-        let newest: Vec<_> = days[87..].iter().map(|day| day.down_seconds).collect();
-        assert_eq!(newest, [None, Some(360), Some(600)]);
-        assert_eq!(uptime.map(|share| (share * 1e3).round()), Some(877.0), "16 of 130 minutes");
+        let (days, uptime) =
+            newest_days(&[probe([59, 54, 0], [1, 6, 10]), probe([60, 57, 10], [0, 3, 0])]);
+
+        assert_eq!(days, [None, Some(360), Some(600)]);
+        assert_eq!(uptime.map(|share| (share * 1e3).round()), Some(869.0), "17 of 130 minutes");
+    }
+
+    #[test]
+    fn service_has_the_uptime_of_its_only_probe() {
+        let probes = [probe([59, 54, 0], [1, 6, 10])];
+
+        assert_eq!(newest_days(&probes).1, probes[0].total.uptime(3));
+    }
+
+    #[test]
+    fn only_run_counts_if_it_is_bad() {
+        let (days, uptime) = newest_days(&[probe([0; 3], [0, 0, 1])]);
+
+        assert_eq!(days, [None, None, Some(60)]);
+        assert_eq!(uptime, Some(0.0));
     }
 }

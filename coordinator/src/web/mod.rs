@@ -44,6 +44,7 @@ mod shared;
 mod sub_path;
 mod surveys;
 mod tunnel;
+mod uptime;
 mod viewers;
 pub(crate) mod webhooks;
 
@@ -111,6 +112,7 @@ pub(crate) fn router(
     let routes = Router::new()
         .merge(pages::router())
         .merge(lists::router())
+        .merge(uptime::router())
         .merge(forms::router())
         .route_layer(middleware::from_fn_with_state(shared.clone(), live::deliver))
         .route("/metrics", get(prometheus))

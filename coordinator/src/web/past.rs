@@ -16,7 +16,7 @@ use probity_core::alerting::reach::{self, Answers};
 use probity_core::history::Tier;
 use probity_core::{State, checks, resource_key, slo};
 use probity_pages::surroundings::{Spending, Surroundings};
-use probity_pages::{Downtime, FEW_PROBES, Grouping, RANGES, TargetUptime, Trend, shown_targets};
+use probity_pages::{FEW_PROBES, Grouping, RANGES, TargetUptime, Trend, shown_targets};
 use probity_proto::check::CheckName;
 use probity_proto::severity::is_urgent;
 use probity_proto::v1::EpisodeRecord;
@@ -213,18 +213,10 @@ impl Reader {
             probe.is_first_day = length_s < 24 * HOUR_S;
         }
         if probes.len() <= FEW_PROBES && probes.iter().any(|probe| !probe.groups.is_empty()) {
-            let period = Period::newest(30 * 24 * HOUR_S, 24 * HOUR_S);
+            let period = Period::newest(30 * 24 * HOUR_S, HOUR_S);
             let months = histories(node, probes.iter().map(of).collect(), period).await?;
             for (probe, month) in probes.iter_mut().zip(months) {
-                probe.uptime = match probe.job.clone() {
-                    None => month.total.uptime(30),
-                    Some(timing) => {
-                        let period = Period::newest(30 * 24 * HOUR_S, HOUR_S);
-                        let hours = histories(node, vec![of(probe)], period).await?;
-                        let all = hours.iter().flat_map(|hours| timing.downtimes(hours));
-                        all.flatten().reduce(Downtime::plus).map(Downtime::uptime)
-                    }
-                };
+                probe.uptime = month.total.uptime(30 * 24);
             }
         }
         Ok(probes)
@@ -251,8 +243,6 @@ fn describe(state: &State, probe: &mut Trend) {
 
     probe.budget_left = spent.max().map(|ppm| 1.0 - ppm as f64 / 1e6);
     let first = checks::records_of_probe(state, namespace, name).next();
-    let job = first.and_then(checks::push_spec);
-    probe.job = job.map(|_| api::timing::of_probe(state, namespace, name));
     if let Some((kind, target)) =
         first.and_then(|c| c.spec.as_ref()?.kind.as_ref()).map(lower::describe)
     {

@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::time::Time;
+use crate::uptime::{DownPeriod, uptime};
 
 /// The history of a probe. Counts are exact, even if a prober reports hours later. The durations in
 /// a bucket are accurate to within 4 %. If a step combines several buckets, targets or late
@@ -27,6 +28,9 @@ pub struct History {
     /// Like `zones`, with the probers of `up` as one zone. Absent if there are no such probers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pools: Vec<Series>,
+    /// The outages in this period, oldest first.
+    #[serde(default)]
+    pub outages: Vec<DownPeriod>,
     /// How many targets are left out, because the probe has more than 500.
     pub targets_left_out: usize,
     /// How many files of this period are missing on this coordinator. 0 if the answer is complete.
@@ -51,6 +55,13 @@ pub struct Series {
     pub missed: Vec<u64>,
     /// The runs that failed during a maintenance with `budget: exclude`.
     pub excused: Vec<u64>,
+    /// The time for which a good or a bad result stood.
+    #[serde(default)]
+    pub watched_seconds: Vec<f64>,
+    /// The part of that time in which the probe was down. While only some of its zones or targets
+    /// fail, their share of the time counts.
+    #[serde(default)]
+    pub down_seconds: Vec<f64>,
     /// The median duration of the good runs.
     pub p50_seconds: Durations,
     /// The 95th percentile of the durations of the good runs.
@@ -70,11 +81,14 @@ impl Series {
         self.good.iter().zip(&self.bad).map(share).collect()
     }
 
-    /// Returns good / (good + bad) for the newest `steps` steps. Returns `None` if these steps have
-    /// neither good nor bad runs.
+    /// The uptime in the newest `steps` steps. `None` if they have no results.
     pub fn uptime(&self, steps: usize) -> Option<f64> {
-        let sum = |counts: &[u64]| counts.iter().rev().take(steps).sum::<u64>() as f64;
-        let (good, bad) = (sum(&self.good), sum(&self.bad));
-        (good + bad > 0.0).then(|| good / (good + bad))
+        if self.watched_seconds.is_empty() {
+            // A coordinator before 0.5.0 sends only the counts.
+            let sum = |counts: &[u64]| counts.iter().rev().take(steps).sum::<u64>() as f64;
+            return uptime(sum(&self.bad), sum(&self.good) + sum(&self.bad));
+        }
+        let sum = |seconds: &[f64]| seconds.iter().rev().take(steps).sum();
+        uptime(sum(&self.down_seconds), sum(&self.watched_seconds))
     }
 }

@@ -12,6 +12,7 @@ mod alerts;
 mod applies;
 mod changes;
 mod cluster;
+pub mod csv;
 mod daily_work;
 mod drills;
 mod evidence;
@@ -31,6 +32,7 @@ mod slo_reports;
 mod slo_sensitivity;
 mod slos;
 mod time;
+mod uptime;
 mod words;
 mod zones;
 
@@ -55,6 +57,7 @@ pub use scenarios::*;
 pub use slo_reports::*;
 pub use slo_sensitivity::*;
 pub use slos::*;
+pub use uptime::*;
 pub use zones::*;
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use probity_api::csv::text;
 use probity_api::{Compliance, List, Object, PeriodResult, compliance_summary};
 use probity_proto::percent;
 use probity_proto::units::decimal;
@@ -89,11 +90,4 @@ fn lines(all: &List<Compliance>, has_namespaces: bool, is_wide: bool) -> Vec<Lin
 
 fn ratio(ppm: Option<impl Into<u64>>) -> String {
     ppm.map(|ppm| decimal(ppm.into(), 1_000_000)).unwrap_or_default()
-}
-
-/// A CSV cell that a spreadsheet does not take for a formula. Each text is quoted, because some
-/// spreadsheets also split a line at semicolons.
-fn text(text: &str) -> String {
-    let guard = if text.trim_start().starts_with(['=', '+', '-', '@']) { "'" } else { "" };
-    format!("\"{guard}{}\"", text.replace('"', "\"\""))
 }

@@ -51,7 +51,15 @@ fn outage_is_in_the_budget_the_gate_the_report_and_the_history() {
     assert_says(client, "slo report door -o csv", 0, r#""default","door","'=1+""a""","#);
     assert_says(client, "slo report --month 2020-01", 0, "No period has data.");
     assert_says(client, "slo sensitivity door", 0, "pages if it lasts 8.6 s.");
+    let month = jiff::Timestamp::now().strftime("%Y-%m").to_string();
+    client.wait_json("the outage", &["uptime", "--month", &month], |report| {
+        report["items"][0]["outageCount"].as_u64() > Some(0)
+    });
+    assert_says(client, &format!("uptime --month {month}"), 0, "1 probe had an outage");
+    assert_says(client, &format!("uptime --month {month} -o csv"), 0, r#""UTC",0."#);
+    assert_says(client, &format!("uptime --month {month} --outages -o csv"), 0, r#""door",20"#);
     for (command, code, words) in [
+        ("uptime --month 2020-01", 0, "No probe has results in 2020-01."),
         ("slo report --month 2026-13", 2, "expected YYYY-MM"),
         ("slo budget door -o csv", 2, "-o csv is for slo report"),
         ("slo budget door --min-left 20", 2, "expected for example 50%"),

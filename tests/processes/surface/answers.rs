@@ -124,6 +124,7 @@ fn add_api(system: &System, lines: &mut Lines) {
         "zones",
         "budget/default/web",
         "compliance",
+        "uptime",
         "sensitivity/default/web",
         "verification/default/web",
         "history/default/web",

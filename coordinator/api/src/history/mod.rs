@@ -5,18 +5,20 @@
 
 mod period;
 mod sums;
+mod uptime;
 
 use std::collections::BTreeMap;
 
 pub use period::Period;
 use probity_api::{Answer, History};
 use probity_coordinator_node::{Live, ProposeError};
-use probity_core::history::Selection;
+use probity_core::history::{Piece, Selection};
 use probity_core::{State, checks, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::check::CheckName;
 use probity_replica::SegmentFiles;
 use sums::Sums;
+use uptime::{Timing, Uptime};
 
 use crate::as_of::as_of;
 use crate::error::{ViewError, not_found};
@@ -25,7 +27,7 @@ use crate::zones::names::pools_by_label;
 
 /// Maximum number of checks whose history is read for a single request. If the request names
 /// several probes, each probe gets an equal share of this limit.
-const CHECKS_MAX: usize = 500;
+pub(crate) const CHECKS_MAX: usize = 500;
 
 /// A probe, or one of its targets.
 #[derive(Debug, Clone, Default)]
@@ -62,6 +64,13 @@ pub(crate) async fn histories(
     read(node, probes, period, pools).await
 }
 
+/// What has been read of one probe.
+struct Reading {
+    sums: Sums,
+    uptime: Uptime,
+    targets_left_out: usize,
+}
+
 /// `pools` renames stored zones, and merges those that get the same name.
 async fn read(
     node: &impl StateReader,
@@ -71,32 +80,38 @@ async fn read(
 ) -> Result<Vec<History>, ProposeError> {
     let select = move |state: &State, live: &Live<'_>| {
         let limit = (CHECKS_MAX / probes.len().max(1)).max(1);
-        let (mut owners, mut left_out) = (BTreeMap::<String, Vec<usize>>::new(), Vec::new());
+        let steps = period.steps(live.now_us);
+        let mut owners = BTreeMap::<String, Vec<usize>>::new();
+        let mut readings = Vec::new();
         for (place, probe) in probes.iter().enumerate() {
-            let (checks, more) = probe.checks(state, limit);
+            let (checks, targets_left_out) = probe.checks(state, limit);
+            let uptime = Uptime::new(steps, Timing::of(state, checks.first()), checks.len());
             checks.into_iter().for_each(|check| owners.entry(check).or_default().push(place));
-            left_out.push(more);
+            readings.push(Reading { sums: Sums::default(), uptime, targets_left_out });
         }
-        let (steps, checks) = (period.steps(live.now_us), owners.keys().cloned().collect());
-        (Selection::of(state, steps.tier, checks, steps.time_us()), steps, owners, left_out)
+        let checks = owners.keys().cloned().collect();
+        (Selection::of(state, steps.tier, checks, steps.time_us()), steps, owners, readings)
     };
-    let (selection, steps, owners, left_out) = node.read_state("history", select).await?;
+    let (selection, steps, owners, mut readings) = node.read_state("history", select).await?;
     let files = node.history_files();
     node.run_blocking(move || {
-        let mut sums: Vec<Sums> = left_out.iter().map(|_| Sums::default()).collect();
         let load = |hash| files.as_ref()?.read(hash);
-        let missing_files = selection.read(load, |check, zone, cells| {
-            let zone = pools.get(zone).map_or(zone, String::as_str);
+        let missing_files = selection.read_pieces(load, |check, piece| {
             for place in owners.get(check).into_iter().flatten() {
-                sums[*place].add(steps, zone, cells);
+                let Reading { sums, uptime, .. } = &mut readings[*place];
+                uptime.add(piece, &pools);
+                if let Piece::Runs(zone, cells) = piece {
+                    sums.add(steps, pools.get(zone).map_or(zone, String::as_str), cells);
+                }
             }
         });
-        let finish = |(sums, targets_left_out): (Sums, usize)| History {
-            targets_left_out,
-            missing_files,
-            ..sums.into_history(steps)
+        let finish = |Reading { sums, uptime, targets_left_out }| {
+            let mut history =
+                History { targets_left_out, missing_files, ..sums.into_history(steps) };
+            uptime.fill(&mut history);
+            history
         };
-        sums.into_iter().zip(left_out).map(finish).collect()
+        readings.into_iter().map(finish).collect()
     })
     .await
 }

@@ -55,6 +55,10 @@ fn parts_of(whole: i64, part: i64) -> i64 {
 }
 
 impl Steps {
+    pub(super) fn buckets_per_step(self) -> usize {
+        (self.step_us / self.tier.width_us) as usize
+    }
+
     pub(super) fn time_us(self) -> std::ops::Range<i64> {
         self.from_us..self.from_us + self.step_us * self.count as i64
     }

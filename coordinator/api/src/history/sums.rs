@@ -95,6 +95,7 @@ fn series(zone: String, steps: &[Step]) -> Series {
         p95_seconds: seconds(1),
         p99_seconds: seconds(2),
         phase_seconds: phases.map(|(name, column)| (name.to_owned(), seconds(column))).collect(),
+        ..Series::default()
     }
 }
 

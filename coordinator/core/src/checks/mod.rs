@@ -50,7 +50,7 @@ pub fn records_of_probe<'a>(
 
 /// Returns how many probers run a check while none of them is silent. Unlike the number of
 /// assignments, this number stays the same when probers die. The job of a push check counts as one.
-pub fn usual_probers(state: &State, check: &CheckRecord) -> usize {
+pub(crate) fn usual_probers(state: &State, check: &CheckRecord) -> usize {
     if push_spec(check).is_some() {
         return 1;
     }

@@ -117,9 +117,10 @@ pub fn probes(site: &Site, list: &ProbeList) -> String {
         (pager(&list.words, list.page, pages))
     };
     let mut head = Head::new(Section::Probes, tone, "probes", sentence);
-    if !site.is_one_host {
-        head.more = html! { a href="/zones" { "See them by zone" } };
-    }
+    head.more = html! {
+        @if !site.is_one_host { a href="/zones" { "See them by zone" } ". " }
+        a href="/probes/uptime" { "Uptime by month" } "."
+    };
     head.actions = add_probe_link(&site.may);
     document(site, &head, &main)
 }

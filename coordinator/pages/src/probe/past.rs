@@ -8,7 +8,7 @@ use probity_api::{Durations, History, Series};
 use probity_proto::run_steps::PHASES;
 
 use crate::charts::{Axis, Plot, Shown, lane, readout, round_top, strip};
-use crate::downtime::{Downtime, Timing};
+use crate::downtime::Downtime;
 use crate::surroundings::Event;
 use crate::times::{Now, moment};
 use crate::words::{count, duration, percent, text, thousands, zone_name};
@@ -25,23 +25,24 @@ pub const RANGES: [(&str, &str, i64); 7] = [
 ];
 /// The page gives the uptime for the ranges of at least this many minutes.
 const UPTIME_MINUTES_MIN: i64 = 24 * 60;
-/// A day is red if at least this share of its runs is bad. That is about 3 minutes of outage.
+/// A day is red if at least this share of it is downtime. That is about 3 minutes of outage.
 const BAD_DAY: f64 = 0.002;
+const HOUR_S: f64 = 3_600.0;
 
 /// Draws the uptime over four periods, and a strip with one cell per day. `hours` covers 90 days in
 /// steps of an hour.
-pub(super) fn uptime(hours: &History, timing: &Timing, began: Timestamp, now: Now<'_>) -> Markup {
+pub(super) fn uptime(hours: &History, began: Timestamp, now: Now<'_>) -> Markup {
     let total = &hours.total;
-    let by_day = |counts: &[u64]| counts.chunks(24).map(|day| day.iter().sum()).collect();
-    let days = Series { good: by_day(&total.good), bad: by_day(&total.bad), ..Series::default() };
-    let shares = days.bad_shares();
+    let days = total.down_seconds.chunks(24).zip(total.watched_seconds.chunks(24));
+    let uptimes = days.map(|(down, all)| probity_api::uptime(down.iter().sum(), all.iter().sum()));
+    let shares: Vec<_> = uptimes.map(|up| Some(1.0 - up?)).collect();
     let value = readout("each day", &shares, |bad| format!("{} up", percent(1.0 - bad)));
     let axis = Axis::of(hours, began, now);
     let day_count = ((axis.to - axis.from) / 86_400.0).ceil() as u64;
     let name = count(day_count, "day");
     let lanes = lane(&html! { (name) }, &strip(&shares, axis.shown, BAD_DAY, 28, &name), &value);
-    let known_hours = total.bad_shares().iter().skip_while(|share| share.is_none()).count();
-    let downtimes = timing.downtimes(hours);
+    let downtimes: Vec<_> =
+        (0..total.watched_seconds.len()).map(|hour| Downtime::of_step(hours, hour)).collect();
     let periods = RANGES.into_iter().filter(|(.., minutes)| *minutes >= UPTIME_MINUTES_MIN);
     html! {
         dl.uptime {
@@ -49,17 +50,17 @@ pub(super) fn uptime(hours: &History, timing: &Timing, began: Timestamp, now: No
                 div { dt { (name) } dd {
                     @let newest = downtimes.iter().rev().take(steps).flatten().copied();
                     @let down = newest.reduce(Downtime::plus);
-                    // The runs of a job are not evenly spread, so their share is not one of time.
-                    @let of_job = down.filter(|_| timing.is_job).map(Downtime::uptime);
-                    b { (of_job.or(total.uptime(steps)).map_or("–".to_owned(), percent)) }
+                    b { (total.uptime(steps).map_or("–".to_owned(), percent)) }
                     small {
                         @match down {
                             None => "no runs",
                             Some(down) if down.seconds > 0.0 => { "down " (down.words()) }
                             Some(_) => "no bad run",
                         }
-                        @if (1..steps * 9 / 10).contains(&known_hours) {
-                            ", data of " (timing.span_of_data(hours, known_hours))
+                        @let watched = down.map_or(0.0, |down| down.watched_seconds);
+                        @if watched > 0.0 && watched < 0.9 * HOUR_S * steps as f64 {
+                            ", data of " @if watched < HOUR_S { "less than " }
+                            (duration(watched.max(HOUR_S)))
                         }
                     }
                 } }

@@ -16,7 +16,7 @@ const SHOWN: usize = 100;
 const COLUMNS: [&str; 6] =
     ["Target", "For", "Up in 24 h", "Up in 30 days", "Certificate", "Newest bad run"];
 
-/// The share of good runs of one target. `None`: there were no runs.
+/// The uptime of one target. `None`: there were no runs.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct TargetUptime {
     /// In the last 24 hours.

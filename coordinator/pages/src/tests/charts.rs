@@ -23,7 +23,7 @@ fn probe_shows_its_uptime_its_events_and_the_details_of_bad_runs() {
         ..ProbePage::default()
     };
     let expected = [
-        "<b>96 %</b><small>down about 8 min, data of 4 h",
+        "<b>96 %</b><small>down about 8 min, data of 3 h 20 min",
         "class=\"band maintenance\" x=\"62.50%\" width=\"15.6",
         "class=\"band gameday\" x=\"31.25%\" width=\"3.1",
         "<b data-values=\"20 ms||30 ms|40 ms\">40 ms</b> p50",

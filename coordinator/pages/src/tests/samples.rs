@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::surroundings::{Event, EventKind, Spending, Surroundings};
-use crate::{Group, Incident, Namespaces, Overview, Permissions, Site, SloPage, Timing, Trend};
+use crate::{Group, Incident, Namespaces, Overview, Permissions, Site, SloPage, Trend};
 
 const NOW: &str = "2026-12-23T03:12:00Z";
 const BEGAN: &str = "2026-12-23T03:04:00Z";
@@ -297,7 +297,7 @@ pub(super) fn around(name: &str) -> Surroundings {
     ];
     Surroundings {
         events: events.map(event).into(),
-        timing: Timing { interval_seconds: 30.0, ..Timing::default() },
+        interval_seconds: 30.0,
         fine_neighbours: vec![name.to_owned()],
         trace_url: "https://traces.example.com/{traceId}".to_owned(),
     }
@@ -310,6 +310,8 @@ pub(super) fn history(zone: &str) -> History {
         zone: zone.to_owned(),
         good: vec![240, 240, 240, 48],
         bad: vec![0, 0, 0, 32],
+        watched_seconds: vec![3_600.0, 3_600.0, 3_600.0, 1_200.0],
+        down_seconds: vec![0.0, 0.0, 0.0, 480.0],
         p50_seconds: durations.clone(),
         p95_seconds: durations.clone(),
         phase_seconds: [("connect".into(), durations.clone()), ("tls".into(), durations)].into(),

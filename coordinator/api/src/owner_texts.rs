@@ -1,0 +1,64 @@
+//! Gives an alert what the owner of its SLO or its probe has written about it: a description, steps
+//! and a runbook. They are read from the stored document whenever the alert is shown, so a
+//! correction applies at once.
+
+use probity_core::{State, resource_key, slo};
+use probity_proto::ResourceKind;
+use probity_proto::alert_source::{AlertSource, HasSource};
+use probity_proto::v1::EpisodeRecord;
+use serde_json::Value;
+
+/// The annotation of an alert with the `summary` and the `description` of its resource.
+pub const ABOUT: &str = "about";
+/// The annotation with the instructions.
+pub const STEPS: &str = "steps";
+const RUNBOOK: &str = "runbook_url";
+
+/// Adds the annotations that the alert's policy lacks. Those of an SLO go before its probe's.
+pub fn add(state: &State, mut episode: EpisodeRecord) -> EpisodeRecord {
+    for written in annotations(state, &episode).into_iter().flatten() {
+        for (name, keys) in
+            [(ABOUT, &["summary", "description"][..]), (STEPS, &[STEPS]), (RUNBOOK, &[RUNBOOK])]
+        {
+            let texts = keys.iter().filter_map(|key| written[key].as_str()).map(str::trim);
+            let text = Vec::from_iter(texts).join("\n");
+            if !text.is_empty() {
+                episode.annotations.entry(name.to_owned()).or_insert(text);
+            }
+        }
+    }
+    episode
+}
+
+fn annotations(state: &State, episode: &EpisodeRecord) -> [Option<Value>; 2] {
+    let of = |kind: ResourceKind, name: &str| {
+        let resource = state.resources.get(&resource_key(kind.name(), &episode.namespace, name))?;
+        // A list of targets makes a large document, and most have no annotations.
+        if !resource.document_json.contains("annotations") {
+            return None;
+        }
+        let Document { metadata } = serde_json::from_str(&resource.document_json).ok()?;
+        metadata.get("annotations").cloned()
+    };
+    match episode.source() {
+        AlertSource::Probe { probe, .. } => [None, of(ResourceKind::Probe, probe)],
+        AlertSource::Slo(name) => {
+            let found = slo::find(state, &episode.namespace, name);
+            [
+                of(ResourceKind::Slo, slo::slo_name(name)),
+                found.and_then(|(_, spec)| of(ResourceKind::Probe, &spec.probe)),
+            ]
+        }
+        AlertSource::Targets(_)
+        | AlertSource::Drills(_)
+        | AlertSource::Scenario(_)
+        | AlertSource::Prober(_)
+        | AlertSource::Fleet
+        | AlertSource::Member(_) => [None, None],
+    }
+}
+
+#[derive(serde::Deserialize)]
+struct Document {
+    metadata: Value,
+}

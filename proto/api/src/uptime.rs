@@ -1,0 +1,216 @@
+//! Uptime, and the report about it for one month. The web page and the command share its words and
+//! its CSV.
+
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use probity_proto::percent;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::csv;
+use crate::objects::Metadata;
+use crate::time::Time;
+
+/// The share of the watched time without downtime. `None` if nothing was watched. Each page,
+/// command and report takes its uptime from here.
+pub fn uptime(down_seconds: f64, watched_seconds: f64) -> Option<f64> {
+    (watched_seconds > 0.0).then(|| (1.0 - down_seconds / watched_seconds).clamp(0.0, 1.0))
+}
+
+/// An uptime in per cent, with three decimals. It is `100.000` only without any downtime.
+pub fn uptime_percent(share: f64) -> String {
+    format!("{:.3}", percent::round((share * 1e6) as u64, 3) as f64 / 1e4)
+}
+
+/// A period in which a probe failed in at least one zone.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DownPeriod {
+    /// The first bad run, or the start of the requested period.
+    #[schemars(with = "Time")]
+    pub start: Timestamp,
+    /// The next good run, or the end of what is known in the requested period.
+    #[schemars(with = "Time")]
+    pub end: Timestamp,
+    /// The downtime. It is less than the length if some zones or targets worked.
+    pub down_seconds: f64,
+    /// Whether only counts of runs are stored. The outage then lies between the two times.
+    pub is_estimate: bool,
+}
+
+impl DownPeriod {
+    /// Whether all zones and targets are known to have failed from the start to the end.
+    pub fn is_whole(&self) -> bool {
+        let length = self.end.duration_since(self.start).as_secs_f64();
+        !self.is_estimate && self.down_seconds >= length - 0.001
+    }
+
+    /// Says why the downtime differs from the length. Can be empty.
+    pub fn remark(&self) -> &'static str {
+        if self.is_estimate {
+            "estimated from counts of runs"
+        } else if self.is_whole() {
+            ""
+        } else {
+            "failed in part"
+        }
+    }
+}
+
+/// The uptime of probes in one month.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct UptimeReport {
+    /// The month, such as `2026-11`.
+    pub month: String,
+    /// The time zone in which the month begins and ends.
+    pub time_zone: String,
+    /// Whether the month is not over yet.
+    pub is_open: bool,
+    /// The probes, by namespace and name.
+    pub items: Vec<ProbeUptime>,
+    /// The value of the parameter `continue` for the next page. Absent on the last page.
+    #[serde(rename = "continue", default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
+}
+
+/// The uptime of one probe in a month.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ProbeUptime {
+    /// The namespace and the name of the probe.
+    pub metadata: Metadata,
+    /// The share of the watched time without downtime. Absent without results.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uptime: Option<f64>,
+    /// The time for which a good or a bad result stood.
+    pub watched_seconds: f64,
+    /// The share of the month, or of its past part, that was watched.
+    pub covered: f64,
+    /// The downtime, with that of single bad runs.
+    pub down_seconds: f64,
+    /// The number of outages.
+    pub outage_count: usize,
+    /// The 20 outages with the most downtime, oldest first.
+    pub outages: Vec<DownPeriod>,
+    /// How many targets are left out, because the probe has more than 500.
+    pub targets_left_out: usize,
+    /// Whether this coordinator lacks files that may hold a part of this history.
+    pub lacks_files: bool,
+}
+
+impl ProbeUptime {
+    /// The downtime of the worst outage.
+    pub fn longest_seconds(&self) -> Option<f64> {
+        self.outages.iter().map(|outage| outage.down_seconds).reduce(f64::max)
+    }
+
+    /// Says what the numbers lack. Can be empty.
+    pub fn remarks(&self) -> String {
+        let mut all = Vec::new();
+        if self.uptime.is_none() {
+            all.push("no results".to_owned());
+        } else if self.covered < 0.01 {
+            all.push("watched for under 1% of the time".to_owned());
+        } else if self.covered < 0.99 {
+            all.push(format!("watched for {:.0}% of the time", self.covered * 100.0));
+        }
+        if self.outages.iter().any(|outage| outage.is_estimate) {
+            all.push("partly estimated".to_owned());
+        }
+        if self.targets_left_out > 0 {
+            all.push(format!("without {} of its targets", self.targets_left_out));
+        }
+        if self.lacks_files {
+            all.push("this coordinator lacks files of the history".to_owned());
+        }
+        all.join("; ")
+    }
+}
+
+impl UptimeReport {
+    /// Answers in one sentence how many probes had an outage.
+    pub fn summary(&self) -> String {
+        let so_far = if self.is_open { " so far" } else { "" };
+        let when = format!("in {}{so_far}", self.month);
+        let watched = self.items.iter().filter(|probe| probe.uptime.is_some()).count();
+        let failed = self.items.iter().filter(|probe| probe.outage_count > 0).count();
+        match (failed, watched) {
+            (_, 0) => format!("No probe has results {when}."),
+            (0, _) => format!("No probe had an outage {when}."),
+            (_, 1) => format!("1 probe had an outage {when}."),
+            (_, _) => format!("{failed} of {watched} probes had an outage {when}."),
+        }
+    }
+
+    /// The probes by their uptime, the lowest first. Those without results come last.
+    pub fn worst_first(&self) -> Vec<&ProbeUptime> {
+        let rank = |probe: &ProbeUptime| probe.uptime.unwrap_or(f64::INFINITY);
+        let mut all = Vec::from_iter(&self.items);
+        all.sort_by(|a, b| rank(a).total_cmp(&rank(b)));
+        all
+    }
+
+    /// The listed outages of all probes, oldest first.
+    pub fn outages(&self) -> Vec<(&Metadata, &DownPeriod)> {
+        let mut all = Vec::new();
+        for probe in &self.items {
+            all.extend(probe.outages.iter().map(|outage| (&probe.metadata, outage)));
+        }
+        all.sort_by_key(|(_, outage)| outage.start);
+        all
+    }
+
+    /// How many outages the probes had, also those that are not listed.
+    pub fn outage_count(&self) -> usize {
+        self.items.iter().map(|probe| probe.outage_count).sum()
+    }
+
+    /// Writes a time for people, in the time zone of the report.
+    pub fn local_time(&self, at: Timestamp) -> String {
+        let zone = TimeZone::get(&self.time_zone).unwrap_or(TimeZone::UTC);
+        at.to_zoned(zone).strftime("%-d %b %T %Z").to_string()
+    }
+
+    /// The lines of a CSV file with one row for each probe.
+    pub fn csv(&self) -> Vec<String> {
+        let row = |probe: &ProbeUptime| {
+            // Rounding up could hide an outage.
+            let ratio = |share: f64| format!("{:.6}", (share * 1e6).floor() / 1e6);
+            let cells = [
+                csv::name(&probe.metadata.namespace),
+                csv::name(&probe.metadata.name),
+                csv::text(&self.month),
+                csv::text(&self.time_zone),
+                probe.uptime.map(ratio).unwrap_or_default(),
+                format!("{:.3}", probe.down_seconds),
+                format!("{:.3}", probe.watched_seconds),
+                ratio(probe.covered),
+                probe.outage_count.to_string(),
+                format!("{:.3}", probe.longest_seconds().unwrap_or(0.0)),
+                csv::text(&probe.remarks()),
+            ];
+            cells.join(",")
+        };
+        let header = "namespace,probe,month,time_zone,uptime,down_seconds,watched_seconds,covered,\
+                      outages,longest_seconds,note";
+        std::iter::once(header.to_owned()).chain(self.items.iter().map(row)).collect()
+    }
+
+    /// The lines of a CSV file with one row for each listed outage.
+    pub fn outages_csv(&self) -> Vec<String> {
+        let row = |(probe, outage): (&Metadata, &DownPeriod)| {
+            let cells = [
+                csv::name(&probe.namespace),
+                csv::name(&probe.name),
+                format!("{:.0}", outage.start),
+                format!("{:.0}", outage.end),
+                format!("{:.3}", outage.down_seconds),
+                csv::text(outage.remark()),
+            ];
+            cells.join(",")
+        };
+        let header = "namespace,probe,start,end,down_seconds,note";
+        std::iter::once(header.to_owned()).chain(self.outages().into_iter().map(row)).collect()
+    }
+}
