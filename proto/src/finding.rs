@@ -1,7 +1,7 @@
 //! Words for the finding of a second look, which pages and `probity probe` share.
 //!
-//! A sentence says only what the look saw. It names no culprit that it could not see: a silent port
-//! on a host that answers pings is "blocked", by an unknown firewall.
+//! A sentence says only what the look saw. It names no culprit that it could not see: behind a
+//! silent port can be a firewall or a full queue, and behind a late answer a server or a path.
 
 use crate::times::measured;
 use crate::v1::{Cause, LookFinding, LookStep, LookTry, Reason, Repeats, SecondLook};
@@ -76,15 +76,12 @@ impl SecondLook {
             Cause::Unknown => return None,
             Cause::ResolverDown | Cause::ResolverSlow | Cause::ResolverFails => resolver(found),
             Cause::ZoneFails if found.subjects.is_empty() => {
-                format!("DNS at {others} works for other names, but not for {name} ({how}).")
+                format!("DNS at {others} is reachable, and the lookup of {name} fails ({how}).")
             }
             Cause::ZoneFails => {
-                format!("No DNS server of the zone of {name} works: {subjects} ({how}).")
+                format!("The lookup of {name} also fails in its own zone, at {subjects} ({how}).")
             }
-            Cause::NameGone if found.others.is_empty() => format!("DNS has no record of {name}."),
-            Cause::NameGone => {
-                format!("DNS has no record of {name}, not even at its zone's own servers.")
-            }
+            Cause::NameGone => name_gone(found),
             Cause::AddressChanged => format!(
                 "{name} now points to {subjects}, which fail{s} ({how}). The last good run used \
                  {others}."
@@ -98,10 +95,10 @@ impl SecondLook {
                 let (bad, good) = if is_v6 { ("IPv6", "IPv4") } else { ("IPv4", "IPv6") };
                 format!("Only {bad} fails, at {subjects} ({how}). {good} works.")
             }
-            Cause::AllAddresses => format!("All addresses fail alike ({how}): {subjects}."),
+            Cause::AllAddresses => format!("{subjects} all fail alike ({how})."),
             Cause::PortClosed => format!("{subjects} refuse{s} connections to port {port}."),
             Cause::PortFiltered => {
-                format!("{subjects} answers pings, but packets to port {port} are blocked.")
+                format!("Port {port} of {subjects} does not answer, and the host answers pings.")
             }
             Cause::PathEnds => format!(
                 "{subjects} does not answer. The last router on the way that does is {others}, at \
@@ -128,6 +125,15 @@ impl SecondLook {
     }
 }
 
+fn name_gone(found: &LookFinding) -> String {
+    let name = &found.name;
+    match found.subjects.first() {
+        Some(end) => format!("{name} is an alias of {end}, for which the lookup finds nothing."),
+        None if found.others.is_empty() => format!("The lookup of {name} finds nothing."),
+        None => format!("The lookup of {name} finds nothing, not even at its zone's own servers."),
+    }
+}
+
 fn resolver(found: &LookFinding) -> String {
     let (subjects, others, name) = (list(&found.subjects), list(&found.others), &found.name);
     let whose = if found.is_target { "The" } else { "The prober's own" };
@@ -145,7 +151,7 @@ fn resolver(found: &LookFinding) -> String {
     }
     let rest = match found.others.len() {
         0 => String::new(),
-        _ => format!(" {others} work{}.", verb_ending(&found.others)),
+        _ => format!(" {others} answer{}.", verb_ending(&found.others)),
     };
     format!("{servers} give{s} no answer, for other names either.{rest}")
 }
@@ -161,23 +167,26 @@ fn share(found: &LookFinding, Repeats { good, failed }: Repeats) -> String {
 
 fn slow_application(found: &LookFinding) -> String {
     let then = match found.reason() {
-        Reason::TooSlow => "answers slowly",
-        _ => "does not answer in time",
+        Reason::TooSlow => "the answer arrives slowly",
+        Reason::TransferTimeout => "only a part of the answer arrives in time",
+        _ => "no answer arrives in time",
     };
     let usual = match found.usual_us {
         0 => String::new(),
         usual_us => format!(" The last good run took {}.", time(usual_us)),
     };
-    format!("The server connects in {}, and then {then}.{usual}", time(found.duration_us))
+    format!("The connection opens in {}, and then {then}.{usual}", time(found.duration_us))
 }
 
+/// The prober cannot see whether only it gets this answer.
 fn blocked(http_status: u32) -> String {
     let what = match http_status {
-        403 => "refuses the prober's requests",
-        429 => "limits the prober's requests",
-        _ => "asks the prober to wait",
+        403 => "\"forbidden\"",
+        429 => "\"too many requests\"",
+        503 => "\"unavailable, try again later\"",
+        _ => "\"try again later\"",
     };
-    format!("The server {what} (status {http_status}), so the prober did not try again.")
+    format!("The server answers {what}. Users may get the same answer.")
 }
 
 fn time(us: u64) -> String {

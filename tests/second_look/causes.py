@@ -59,6 +59,11 @@ def move(net, _):
     net.set_record("moved", ["10.9.201.1"])
 
 
+def move_and_close_both(net, addresses):
+    net.refuse(["10.9.201.2", *addresses])
+    net.set_record("moved-and-closed", ["10.9.201.2"])
+
+
 def refuse_first_and_break_second(net, addresses):
     net.refuse(addresses[:1])
     net.answer(addresses[1:2], "502")
@@ -154,8 +159,8 @@ case(
 case("share", 3, WEB, {"share": None}, answer("share"), ["status 500"])
 case("slow", 2, WEB, {"slow_application": []}, answer("hang"), ["The last good run took"])
 case("redirect", 1, WEB, {"redirect": ["https://login.test/"]}, answer("redirect"), ["now"])
-case("rate-limit", 3, WEB, {"blocked": []}, answer("429"), ["limits"])
-case("bot-wall", 1, WEB, {"blocked": []}, answer("403"), ["refuses"])
+case("rate-limit", 3, WEB, {"blocked": []}, answer("429"), ["too many requests"])
+case("bot-wall", 1, WEB, {"blocked": []}, answer("403"), ["forbidden"])
 case("certificate", 1, "https://NAME/", {"certificate_changed": [0]}, old_certificate(0), http=TRUST)
 
 # Two troubles at once
@@ -169,3 +174,4 @@ case(
     resolver=resolver(SLOW_RESOLVER),
 )
 case("closed-and-502", 3, WEB, {"port_closed": [0, 1, 2]}, close_port_and_break_second)
+case("moved-and-closed", 1, WEB, {"port_closed": ["10.9.201.2"]}, move_and_close_both)

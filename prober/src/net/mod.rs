@@ -198,7 +198,16 @@ impl Attempt<'_> {
                         skipped.any(|a| !a.ip().is_loopback() && source_for(self.net, *a).is_ok());
                     return Ok(opened);
                 }
-                Err(e) => last = connect_failure(address, &e),
+                Err(e) => {
+                    // An address without a route must not hide how the others fail.
+                    let is_usable = |a: &SocketAddr| source_for(self.net, *a).is_ok();
+                    match addresses.iter().copied().find(is_usable) {
+                        Some(usable) if !is_usable(&address) => {
+                            self.peer = with_port(usable, port).to_string()
+                        }
+                        Some(_) | None => last = connect_failure(address, &e),
+                    }
+                }
             }
         }
     }

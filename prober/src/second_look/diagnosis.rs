@@ -114,6 +114,9 @@ impl Case<'_> {
         let with = |cause, subjects, others, reason: Reason| {
             Some(LookFinding { others, reason: reason as i32, ..self.found(cause, subjects) })
         };
+        if let Some(end) = &self.evidence.alias_of {
+            return with(Cause::NameGone, vec![shorten(end, TEXT_CHARS_MAX)], Vec::new(), how);
+        }
         let have_it = addresses(of_zone.clone().filter(|tried| tried.is_good()));
         if !have_it.is_empty() {
             return with(Cause::ResolverFails, resolvers, have_it, how);
@@ -182,8 +185,11 @@ impl Case<'_> {
             let subjects = vec![shorten(&run.trail.redirect, TEXT_CHARS_MAX)];
             return Some(LookFinding { usual_us, ..self.found(Cause::Redirect, subjects) });
         }
-        if let Some(usual) = changed(Usual::has_moved).filter(|_| !all.is_empty()) {
-            let others = texts(usual.address);
+        // If the former address fails too, the change is not the cause.
+        if let Some(former) =
+            self.evidence.former.as_ref().filter(|t| t.is_good() && !all.is_empty())
+        {
+            let others = texts(former.address);
             return Some(LookFinding { others, ..everywhere(Cause::AddressChanged) });
         }
         if run.reason == Reason::ConnectRefused {
@@ -192,8 +198,9 @@ impl Case<'_> {
         if is_silent(run.reason) {
             return self.of_path().or_else(|| are_alike.then(|| everywhere(Cause::NoAnswer)));
         }
-        let is_of_tls = run.reason.label().starts_with("tls_");
-        if is_of_tls && changed(Usual::has_other_certificate).is_some() {
+        let is_of_certificate = run.reason.label().starts_with("tls_")
+            && !matches!(run.reason, Reason::TlsTimeout | Reason::TlsHandshake);
+        if is_of_certificate && changed(Usual::has_other_certificate).is_some() {
             let peer = peer_of(run)?.ip();
             return Some(self.found(Cause::CertificateChanged, texts([peer])));
         }

@@ -46,6 +46,10 @@ pub(super) struct Evidence {
     /// The addresses of the name that this prober has a route to.
     pub(super) addresses: Vec<IpAddr>,
     pub(super) path: Vec<Hop>,
+    /// The try at the address of the last good run, if the name no longer has it.
+    pub(super) former: Option<Try>,
+    /// The name at which the aliases of a name without a record end.
+    pub(super) alias_of: Option<String>,
 }
 
 impl Evidence {
@@ -69,13 +73,14 @@ impl Evidence {
     pub(super) fn table(&self) -> Vec<LookTry> {
         let key =
             |tried: &Try| (tried.step, tried.address.filter(|_| tried.step != LookStep::Request));
-        let mut keys: Vec<_> = self.tries.iter().map(key).collect();
+        let all = || self.tries.iter().chain(&self.former);
+        let mut keys: Vec<_> = all().map(key).collect();
         keys.sort_unstable();
         keys.dedup();
         let row = |(step, address): (LookStep, Option<IpAddr>)| LookTry {
             step: step as i32,
             subject: address.map(|address| address.to_string()).unwrap_or_default(),
-            ..summary(self.tries.iter().filter(|tried| key(tried) == (step, address)))
+            ..summary(all().filter(|tried| key(tried) == (step, address)))
         };
         let mut rows: Vec<LookTry> = keys.into_iter().take(ROWS_MAX).map(row).collect();
         rows.retain(|row| row.good + row.failed > 0);

@@ -22,6 +22,7 @@ const RESOLVER_TIME: Duration = Duration::from_secs(5);
 const ZONE_STEP_TIME: Duration = Duration::from_millis(2_500);
 const ZONE_SERVERS_MAX: usize = 4;
 const ANCESTORS_MAX: usize = 5;
+const ALIASES_MAX: usize = 8;
 const PORT: u16 = 53;
 
 type Answer = Result<Vec<RData>, Error>;
@@ -71,6 +72,25 @@ impl Tries<'_> {
             span: self.span.child(),
         }
     }
+}
+
+/// The name at which the aliases of a name end. `None` if it is not an alias, or that is not known.
+pub(super) async fn alias_of(question: &Question) -> Option<String> {
+    let resolver = *question.servers.first()?;
+    let deadline = Instant::now() + RESOLVER_TIME;
+    let mut end: Option<String> = None;
+    for _ in 0..ALIASES_MAX {
+        let name = end.as_ref().unwrap_or(&question.name);
+        let time = deadline.duration_since(Instant::now());
+        match ask(resolver, name, RecordType::CNAME, time).await.as_deref() {
+            Ok([RData::CNAME(next), ..]) => {
+                end = Some(next.0.to_ascii().trim_end_matches('.').to_owned())
+            }
+            Err(Error::NoRecords | Error::NoSuchName) => return end,
+            Ok(_) | Err(_) => return None,
+        }
+    }
+    None
 }
 
 /// The addresses of the servers of a name's zone, as the first configured server knows them.

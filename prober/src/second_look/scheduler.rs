@@ -14,7 +14,7 @@ use probity_session::looks::{Address, Budget, Pace, Watch};
 use tokio::sync::Notify;
 
 use super::plan;
-use super::take::{Past, Subject, take};
+use super::take::{Cost, Past, Subject, take};
 use super::usual::Usual;
 use crate::health::{Health, LookOutcome};
 use crate::run::memory::is_memory_scarce;
@@ -89,8 +89,8 @@ impl Looks {
         tokio::spawn(async move {
             let subject =
                 Subject { check: &check, spec: &spec, run: &run, past, pace, ended_at_us };
-            let (look, requests) = take(&ending.looks.context, &subject, &plan).await;
-            ending.set(SecondLook { n, ..look }, requests);
+            let (look, cost) = take(&ending.looks.context, &subject, &plan).await;
+            ending.set(SecondLook { n, ..look }, cost);
         });
         is_awaited
     }
@@ -150,24 +150,27 @@ struct Ending {
     looks: Arc<Looks>,
     assignment: u64,
     host: String,
-    result: Option<(SecondLook, u32)>,
+    result: Option<(SecondLook, Cost)>,
 }
 
 impl Ending {
-    fn set(&mut self, look: SecondLook, requests: u32) {
-        self.result = Some((look, requests));
+    fn set(&mut self, look: SecondLook, cost: Cost) {
+        self.result = Some((look, cost));
     }
 }
 
 impl Drop for Ending {
     fn drop(&mut self) {
-        let (look, requests) = self.result.take().unzip();
-        let requests = requests.unwrap_or(0);
+        let (look, cost) = self.result.take().unzip();
+        let Cost { requests, has_hit_limit } = cost.unwrap_or_default();
         let has_finding = look.as_ref().is_some_and(|look| look.finding.is_some());
         let outcome = if has_finding { LookOutcome::Finding } else { LookOutcome::Nothing };
         self.looks.health.count_look(outcome, requests);
         let mut state = self.looks.state();
         state.budget.end(&self.host, requests, self.looks.now_us());
+        if has_hit_limit {
+            state.budget.spare(&self.host, self.looks.now_us());
+        }
         let known = state.by_assignment.get_mut(&self.assignment);
         if let Some(watch) = known.and_then(|known| known.watch.as_mut()) {
             watch.end(look.as_ref().and_then(|look| look.repeats).unwrap_or_default());

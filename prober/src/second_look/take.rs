@@ -3,12 +3,13 @@
 use futures_util::future::{BoxFuture, OptionFuture};
 use probity_otel::SpanIds;
 use probity_proto::reason::Class;
-use probity_proto::v1::{CheckSpec, NetOptions, Reason, SecondLook};
-use probity_session::looks::Pace;
+use probity_proto::v1::{Cause, CheckSpec, NetOptions, Reason, Repeats, SecondLook};
+use probity_session::looks::{Pace, Sampling};
 use tokio::time::Instant;
 
 use super::diagnosis::Case;
 use super::evidence::Evidence;
+use super::names;
 use super::plan::{self, Plan};
 use super::spans::{self, Place};
 use super::tries::Tries;
@@ -56,13 +57,21 @@ pub fn look_once<'a>(
     })
 }
 
-/// Returns the look without its slot, and the number of its requests to the target.
+/// What a look has meant for its target.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Cost {
+    pub(super) requests: u32,
+    /// Whether the requests seem to have hit a rate limit.
+    pub(super) has_hit_limit: bool,
+}
+
+/// Returns the look without its slot.
 pub(super) async fn take(
     context: &ProbeContext,
     subject: &Subject<'_>,
     plan: &Plan,
-) -> (SecondLook, u32) {
-    let Subject { check, spec, run, past: Past { usual, failure }, pace, ended_at_us } = *subject;
+) -> (SecondLook, Cost) {
+    let Subject { check, run, past: Past { usual, .. }, pace, ended_at_us, .. } = *subject;
     let of_run = SpanIds { trace: run.trace_id, span: run.span_id };
     let parent = (run.reason != Reason::Good).then_some(of_run);
     let tries = Tries {
@@ -74,6 +83,33 @@ pub(super) async fn take(
         is_stopped: false.into(),
         requests: 0.into(),
     };
+    let (sampling, evidence) = gather(&tries, subject, plan).await;
+    let repeats = sampling.repeats();
+    let case = Case { run, usual, question: plan.question.as_ref(), repeats, evidence: &evidence };
+    let mut finding = case.finding().filter(|found| plan.allows(found.cause()));
+    // A limit would not spare some of the addresses.
+    let is_explained = finding
+        .iter()
+        .any(|found| matches!(found.cause(), Cause::SomeAddresses | Cause::OneFamily));
+    let has_hit_limit = sampling.suggests_limit() && !is_explained;
+    finding.take_if(|found| has_hit_limit && found.cause() == Cause::Share);
+    let look = SecondLook {
+        n: 0,
+        reason: run.reason as i32,
+        repeats: Some(if has_hit_limit { Repeats::default() } else { repeats }),
+        finding,
+        tries: evidence.table(),
+    };
+    if context.otel.enabled() && !evidence.tries.is_empty() {
+        let duration = tries.began.elapsed();
+        let place = Place { check, span: tries.span, parent, start_us: ended_at_us, duration };
+        spans::export(&context.otel, &place, &look, &evidence.tries);
+    }
+    (look, Cost { requests: tries.requests.into_inner(), has_hit_limit })
+}
+
+async fn gather(tries: &Tries<'_>, subject: &Subject<'_>, plan: &Plan) -> (Sampling, Evidence) {
+    let Subject { spec, run, past: Past { usual, failure }, .. } = *subject;
     let default = NetOptions::default();
     let net = spec.net.as_ref().unwrap_or(&default);
     let at_addresses = async {
@@ -82,30 +118,33 @@ pub(super) async fn take(
         let tried = OptionFuture::from(each).await.unwrap_or_default();
         (addresses, tried)
     };
-    let (repeated, (addresses, at_addresses), queries, path) = tokio::join!(
+    let at_former = async {
+        let address = usual.filter(|usual| usual.has_moved(run))?.address?;
+        tries.former_address(plan.addresses?, (spec, run), address).await
+    };
+    let alias_of = async {
+        match run.reason {
+            Reason::DnsNxdomain | Reason::DnsNoAddress => {
+                names::alias_of(plan.question.as_ref()?).await
+            }
+            _ => None,
+        }
+    };
+    let (repeated, (addresses, at_addresses), queries, path, former, alias_of) = tokio::join!(
         OptionFuture::from(plan.repeats.then(|| tries.repeat(spec, failure))),
         at_addresses,
         OptionFuture::from(plan.question.as_ref().map(|question| tries.ask_servers(question))),
-        OptionFuture::from(plan.path.map(|to| icmp::path_to(context, net, to))),
+        OptionFuture::from(plan.path.map(|to| icmp::path_to(tries.context, net, to))),
+        at_former,
+        alias_of,
     );
-    let (repeats, repeated) = repeated.unwrap_or_default();
+    let (sampling, repeated) = repeated.unwrap_or_default();
     let evidence = Evidence {
         tries: [repeated, at_addresses, queries.unwrap_or_default()].concat(),
         addresses: if plan.is_behind_proxy { Vec::new() } else { addresses },
         path: path.unwrap_or_default(),
+        former,
+        alias_of,
     };
-    let case = Case { run, usual, question: plan.question.as_ref(), repeats, evidence: &evidence };
-    let look = SecondLook {
-        n: 0,
-        reason: run.reason as i32,
-        repeats: Some(repeats),
-        finding: case.finding().filter(|found| plan.allows(found.cause())),
-        tries: evidence.table(),
-    };
-    if context.otel.enabled() && !evidence.tries.is_empty() {
-        let duration = tries.began.elapsed();
-        let place = Place { check, span: tries.span, parent, start_us: ended_at_us, duration };
-        spans::export(&context.otel, &place, &look, &evidence.tries);
-    }
-    (look, tries.requests.into_inner())
+    (sampling, evidence)
 }

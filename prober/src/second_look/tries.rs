@@ -4,9 +4,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
-use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use probity_dns::Host;
 use probity_otel::SpanIds;
 use probity_proto::reason::Class;
@@ -16,7 +16,7 @@ use probity_session::looks::{Pace, Sampling};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use super::evidence::Try;
-use super::usual::{addresses_of, peer_of};
+use super::usual::{addresses_of, ends_in, peer_of};
 use crate::run::{Attempt, ProbeContext, RunResult};
 use crate::{kinds, net};
 
@@ -84,7 +84,7 @@ impl Tries<'_> {
         &self,
         spec: &CheckSpec,
         failure: (Reason, u16),
-    ) -> (Repeats, Vec<Try>) {
+    ) -> (Sampling, Vec<Try>) {
         let spec = on_new_connection(spec);
         let mut ticks = interval(Duration::from_micros(self.pace.gap_us()));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -94,14 +94,15 @@ impl Tries<'_> {
         while !sampling.is_over() {
             tokio::select! {
                 _ = ticks.tick() => {
-                    if sampling.tick() {
-                        running.push(self.run(LookStep::Request, &spec));
+                    if let Some(number) = sampling.tick() {
+                        running.push(self.run(LookStep::Request, &spec).map(move |t| (number, t)));
                     }
                 }
-                Some(tried) = running.next() => {
+                Some((number, tried)) = running.next() => {
                     let outcome = (tried.reason, tried.http_status);
                     let is_other = tried.has_failed() && outcome != failure;
-                    sampling.count(if is_other { Class::Missed } else { tried.reason.class() });
+                    let class = if is_other { Class::Missed } else { tried.reason.class() };
+                    sampling.count(number, class);
                     ended.push(tried);
                 }
             }
@@ -110,7 +111,7 @@ impl Tries<'_> {
             }
         }
         ended.sort_by_key(|tried| tried.offset);
-        (sampling.repeats(), ended)
+        (sampling, ended)
     }
 
     /// The addresses of the run's name that this host has a route to, with the run's own first.
@@ -132,6 +133,23 @@ impl Tries<'_> {
         found.sort_by_key(|address| (Some(*address) != peer, *address));
         found.dedup();
         found
+    }
+
+    /// Tries the address that the name has lost. It may have a new owner, so it gets no secret.
+    pub(super) async fn former_address(
+        &self,
+        step: LookStep,
+        (spec, run): (&CheckSpec, &RunResult),
+        address: IpAddr,
+    ) -> Option<Try> {
+        let tried = if ends_in(run, "connect") {
+            self.run(LookStep::Connection, &connection_to(spec, run, address)).await
+        } else if step == LookStep::Address && spec.secrets.is_empty() {
+            self.run(step, &pinned(spec, &run.trail.host, address)).await
+        } else {
+            return None;
+        };
+        Some(Try { address: Some(address), ..tried })
     }
 
     /// Tries each address. `step` says whether with the request, or with a bare connection.

@@ -103,6 +103,17 @@ async fn only_repeats_that_fail_as_the_run_did_are_a_share() {
 }
 
 #[tokio::test]
+async fn repeats_that_fail_only_after_the_first_have_worked_prove_nothing() {
+    let heads = [&["503 Error", "200 OK", "200 OK"][..], &["503 Limit"; 30]].concat();
+    let (address, _) = counting(heads.leak()).await;
+
+    let look = look_at(&format!("target: http://{address}/")).await.expect("a look");
+
+    assert!(!look.repeats.unwrap_or_default().fails(), "{look:?}");
+    assert_eq!(look.finding, None);
+}
+
+#[tokio::test]
 async fn look_says_nothing_about_the_address_of_a_proxy() {
     let (target, requests) = counting(&["200 OK"]).await;
     let proxy = closed_port().await;

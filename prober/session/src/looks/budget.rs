@@ -13,6 +13,8 @@ const OF_HOST: Limit = Limit { burst: 100, request_us: 2 * SECOND_US / 3 };
 /// A prober makes 300 requests at once, and then 10 a second.
 const OF_PROBER: Limit = Limit { burst: 300, request_us: SECOND_US / 10 };
 const DEPOSIT: i64 = 8;
+/// Longer than the window of most rate limits.
+const SPARED_US: i64 = 150 * SECOND_US;
 /// Limits memory and sockets.
 const LOOKS_MAX: usize = 32;
 
@@ -62,6 +64,12 @@ impl Budget {
         self.pay(host, (i64::from(requests) - DEPOSIT).max(0), now_us);
     }
 
+    /// Begins no look at `host` for a while, because it seems to limit requests. Otherwise one look
+    /// could make the next run fail, which would get a look too.
+    pub fn spare(&mut self, host: &str, now_us: i64) {
+        self.hosts.insert(host.to_owned(), now_us + OF_HOST.burst * OF_HOST.request_us + SPARED_US);
+    }
+
     fn pay(&mut self, host: &str, requests: i64, now_us: i64) {
         self.hosts.retain(|_, full_at_us| *full_at_us > now_us);
         OF_HOST.pay(self.hosts.entry(host.to_owned()).or_default(), requests, now_us);
@@ -91,6 +99,16 @@ mod tests {
             assert!(requests > 0 && requests * 100 <= RUNS * percent_max, "{requests} requests");
             assert!(budget.hosts.len() < 100, "{} hosts", budget.hosts.len());
         }
+    }
+
+    #[test]
+    fn host_with_a_rate_limit_is_spared_for_a_while() {
+        let mut budget = Budget::default();
+
+        budget.spare("strict", 0);
+
+        assert!(!budget.begin("strict", SPARED_US));
+        assert!(budget.begin("strict", SPARED_US + 1));
     }
 
     #[test]

@@ -3,6 +3,9 @@
 //! The repeats start at a steady pace and overlap, so time-outs do not add up. The look stops early
 //! if the first five fail, or if ten are good and none fails. Otherwise it makes twenty,
 //! and up to three more.
+//!
+//! A rate limit can answer as the failed run did: nginx's `limit_req` sends 503. Its sign is the
+//! order of the answers. The first repeats work, and after them hardly any.
 
 use probity_proto::reason::Class;
 use probity_proto::repeats::REPEATS_MAX;
@@ -12,6 +15,10 @@ const ALL_FAIL_AFTER: u32 = 5;
 const ALL_GOOD_AFTER: u32 = 10;
 /// No repeat starts later than this. In a quick look, that is after 8 s.
 const TICKS_MAX: u32 = 40;
+/// A limit that also refuses a slow look makes at least this many quick repeats fail.
+const LIMITED_MIN: u32 = 8;
+/// It refuses at least this many for each further one that it lets pass.
+const LIMITED_PER_GOOD: u32 = 4;
 
 /// How fast the requests of a look follow each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,7 +47,9 @@ pub struct Sampling {
     ticks: u32,
     started: u32,
     ended: u32,
-    repeats: Repeats,
+    /// One bit for each repeat with this outcome. The lowest is that of the first to start.
+    good: u32,
+    failed: u32,
 }
 
 impl Sampling {
@@ -50,20 +59,20 @@ impl Sampling {
         Sampling { extra: chance % 4, ..Sampling::default() }
     }
 
-    /// Call this at the look's pace. Returns whether to start a repeat now.
-    pub fn tick(&mut self) -> bool {
-        let starts = self.wants_more();
+    /// Call this at the look's pace. Returns the number of the repeat to start now, if any.
+    pub fn tick(&mut self) -> Option<u32> {
+        let number = self.wants_more().then_some(self.started);
         self.ticks += 1;
-        self.started += u32::from(starts);
-        starts
+        self.started += u32::from(number.is_some());
+        number
     }
 
     /// Counts a repeat that has ended. A missed one says nothing about the target.
-    pub fn count(&mut self, outcome: Class) {
+    pub fn count(&mut self, number: u32, outcome: Class) {
         self.ended += 1;
         match outcome {
-            Class::Good => self.repeats.good += 1,
-            Class::Bad => self.repeats.failed += 1,
+            Class::Good => self.good |= 1 << number,
+            Class::Bad => self.failed |= 1 << number,
             Class::Missed => {}
         }
     }
@@ -80,11 +89,19 @@ impl Sampling {
 
     /// The outcomes so far.
     pub fn repeats(&self) -> Repeats {
-        self.repeats
+        Repeats { good: self.good.count_ones(), failed: self.failed.count_ones() }
+    }
+
+    /// Whether the repeats may have failed only because they were so many. They then prove nothing.
+    /// A target that really fails this often has enough bad runs for its alert.
+    pub fn suggests_limit(&self) -> bool {
+        let failed = self.failed.count_ones();
+        let later_good = self.good.unbounded_shr(self.failed.trailing_zeros()).count_ones();
+        failed >= LIMITED_MIN && later_good <= 1 + failed / LIMITED_PER_GOOD
     }
 
     fn wants_more(&self) -> bool {
-        let Repeats { good, failed } = self.repeats;
+        let Repeats { good, failed } = self.repeats();
         let all_fail = good == 0 && self.started >= ALL_FAIL_AFTER;
         let all_work = failed == 0 && good >= ALL_GOOD_AFTER;
         self.ticks < TICKS_MAX && self.started < REPEATS_MAX + self.extra && !all_fail && !all_work
@@ -102,19 +119,59 @@ mod tests {
             let mut answers = answers.chars().cycle();
 
             while !sampling.is_over() {
-                assert!(sampling.tick());
-                sampling.count(if answers.next() == Some('x') { Class::Bad } else { Class::Good });
+                let number = sampling.tick().expect("a repeat");
+                sampling.count(
+                    number,
+                    if answers.next() == Some('x') { Class::Bad } else { Class::Good },
+                );
             }
 
             assert_eq!((sampling.repeats().good, sampling.repeats().failed), expected);
         }
     }
 
+    /// A look at a server that takes `burst` requests at once, and then `per_minute`.
+    fn look_at_limit(pace: Pace, per_minute: u64, burst: u64) -> Sampling {
+        const REQUEST: u64 = 60_000_000;
+        let mut sampling = Sampling::default();
+        let mut credit = (burst - 1) * REQUEST;
+        while let Some(number) = sampling.tick() {
+            let rest = credit.checked_sub(REQUEST);
+            sampling.count(number, if rest.is_some() { Class::Good } else { Class::Bad });
+            credit = (rest.unwrap_or(credit) + per_minute * pace.gap_us()).min(burst * REQUEST);
+        }
+        sampling
+    }
+
+    #[test]
+    fn no_rate_limit_looks_like_a_lasting_share_of_failures() {
+        for per_minute in 2..=300 {
+            for burst in 1..=20 {
+                let looks =
+                    [Pace::Quick, Pace::Slow].map(|pace| look_at_limit(pace, per_minute, burst));
+
+                let is_share =
+                    |look: &Sampling| look.repeats().fails_partly() && !look.suggests_limit();
+                assert!(!looks.iter().all(is_share), "{per_minute} a minute, {burst} at once");
+            }
+        }
+    }
+
+    #[test]
+    fn share_of_time_outs_is_not_a_limit_although_they_end_last() {
+        let mut sampling = Sampling::default();
+
+        (0..20).step_by(2).for_each(|number| sampling.count(number, Class::Good));
+        (1..20).step_by(2).for_each(|number| sampling.count(number, Class::Bad));
+
+        assert!(!sampling.suggests_limit());
+    }
+
     #[test]
     fn target_that_hangs_gets_five_repeats() {
         let mut sampling = Sampling::default();
 
-        let started = (0..100).filter(|_| sampling.tick()).count();
+        let started = (0..100).filter_map(|_| sampling.tick()).count();
 
         assert_eq!(started, 5);
         assert!(!sampling.is_over());

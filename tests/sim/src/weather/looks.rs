@@ -12,22 +12,23 @@ pub(super) fn repeat(
     answer: impl Fn(i64) -> (Class, i64),
 ) -> (Repeats, u32, i64) {
     let mut sampling = Sampling::new((from_us / 1_000_000) as u32);
-    let mut running: Vec<(i64, Class)> = Vec::new();
+    let mut running: Vec<(i64, u32, Class)> = Vec::new();
     let (mut tick_us, mut now_us, mut requests) = (from_us, from_us, 0);
     while !sampling.is_over() {
-        if let Some((end_us, outcome)) = running.pop_if(|(end_us, _)| *end_us <= tick_us) {
+        if let Some((end_us, number, outcome)) = running.pop_if(|(end_us, ..)| *end_us <= tick_us) {
             now_us = end_us;
-            sampling.count(outcome);
+            sampling.count(number, outcome);
             continue;
         }
         now_us = tick_us;
         tick_us += pace.gap_us() as i64;
-        if sampling.tick() {
+        if let Some(number) = sampling.tick() {
             let (outcome, duration_us) = answer(now_us);
             requests += 1;
-            running.push((now_us + duration_us, outcome));
-            running.sort_by_key(|(end_us, _)| -end_us);
+            running.push((now_us + duration_us, number, outcome));
+            running.sort_by_key(|(end_us, ..)| -end_us);
         }
     }
-    (sampling.repeats(), requests, now_us)
+    let repeats = if sampling.suggests_limit() { Repeats::default() } else { sampling.repeats() };
+    (repeats, requests, now_us)
 }
