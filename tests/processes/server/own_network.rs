@@ -4,8 +4,7 @@
 
 use std::net::{TcpListener, UdpSocket};
 use std::process::Command;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
 use probity_test_support::in_own_network;
 use serde_json::Value;
@@ -23,7 +22,8 @@ const WORKING: [(&str, &str); 6] = [
     ("loopback", "target: 'tcp://127.0.0.1:81'"),
 ];
 /// The probes whose targets fail all the time.
-const FAILING: [(&str, &str); 6] = [
+const FAILING: [(&str, &str); 7] = [
+    ("closed", "target: 'tcp://six.test:82'"),
     ("dead-remote", "target: 'tcp://10.30.0.1:80'"),
     ("dead-lan", "target: 'tcp://10.9.0.77:80'"),
     ("dead-loopback", "target: 'tcp://127.0.0.1:82'"),
@@ -32,18 +32,25 @@ const FAILING: [(&str, &str); 6] = [
     ("mute-zone", "target: 'tcp://mute.test:80'"),
 ];
 
+#[derive(Clone, Copy)]
+enum Resolver {
+    Works,
+    OnlyCache,
+    Mute,
+}
+
 struct Host {
     _server: Server,
     /// A process in the network of the router.
     router: Server,
-    is_resolver_mute: Arc<AtomicBool>,
+    resolver: Arc<Mutex<Resolver>>,
     up: Up,
 }
 
 impl Host {
     /// Starts `up` after `prepare`, in a network with a router that is also the resolver.
     fn start(prepare: &str) -> Host {
-        let (up, is_resolver_mute) = (Up::new(), Arc::new(AtomicBool::new(false)));
+        let (up, resolver) = (Up::new(), Arc::new(Mutex::new(Resolver::Works)));
         let thread = std::fs::read_link("/proc/thread-self").expect("a link");
         let thread = thread.file_name().expect("an id").display().to_string();
         let mut router = None;
@@ -51,7 +58,7 @@ impl Host {
             sh(&format!("ip link add lan type veth peer name eth0 netns {thread}"));
             sh("ip addr add 10.9.0.1/24 dev lan; ip addr add 10.20.0.1 dev lo; ip link set lan up");
             accept_all(80);
-            serve_names(is_resolver_mute.clone());
+            serve_names(resolver.clone());
             let mut sleep = Command::new("sleep");
             sleep.arg("600");
             router = Some(Server::spawn(sleep, &up.path("router.log")));
@@ -72,7 +79,7 @@ impl Host {
         let mut unshare = Command::new("unshare");
         unshare.args(["--mount", "sh", "-ec", script, "sh"]).current_dir(&up.dir);
         let server = up.spawn(inside(unshare, &up.command(&[])));
-        Host { _server: server, router: router.expect("a router"), is_resolver_mute, up }
+        Host { _server: server, router: router.expect("a router"), resolver, up }
     }
 
     /// Starts `up`, and waits until it has seen the working targets.
@@ -132,7 +139,7 @@ fn accept_all(port: u16) {
 }
 
 /// Answers by the first letter of the name: `f` is SERVFAIL, `n` is NXDOMAIN, `m` gets no answer.
-fn serve_names(is_mute: Arc<AtomicBool>) {
+fn serve_names(resolver: Arc<Mutex<Resolver>>) {
     let socket = UdpSocket::bind("10.9.0.1:53").expect("a port");
     std::thread::spawn(move || {
         let mut query = [0; 512];
@@ -148,9 +155,19 @@ fn serve_names(is_mute: Arc<AtomicBool>) {
                     answer[7] = 1;
                     answer.extend([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 1, 0, 4, 10, 20, 0, 1]);
                 }
+                b's' if query[end - 3] == 28 && query[13..].starts_with(b"six") => {
+                    answer[7] = 1;
+                    answer.extend([0xc0, 12, 0, 28, 0, 1, 0, 0, 0, 1, 0, 16, 0xfd]);
+                    answer.extend([9; 15]);
+                }
                 _ => {}
             }
-            if !is_mute.load(Ordering::Relaxed) {
+            let answers = match *resolver.lock().expect("whole") {
+                Resolver::Works => true,
+                Resolver::OnlyCache => query[13] == b's',
+                Resolver::Mute => false,
+            };
+            if answers {
                 let _ = socket.send_to(&answer, peer);
             }
         }
@@ -159,7 +176,15 @@ fn serve_names(is_mute: Arc<AtomicBool>) {
 
 #[test]
 fn failures_of_targets_count_while_the_network_works() {
-    in_own_network(|| Host::online().assert_counted("bad", &FAILING.map(|(name, _)| name)));
+    in_own_network(|| {
+        let host = Host::online();
+
+        host.assert_counted("bad", &FAILING.map(|(name, _)| name));
+        // The host has no route to the IPv6 address of this name.
+        host.up.admin().wait_json("a refusal", &["get", "probe", "closed"], |probe| {
+            probe["status"]["lastReason"] == "connect_refused"
+        });
+    });
 }
 
 #[test]
@@ -218,10 +243,23 @@ fn dead_resolver_excuses_lookups_but_not_its_own_probe() {
     in_own_network(|| {
         let host = Host::online();
 
-        host.is_resolver_mute.store(true, Ordering::Relaxed);
+        *host.resolver.lock().expect("whole") = Resolver::Mute;
 
         host.assert_missed(&["named"]);
         host.assert_counted("bad", &["resolver", "dead-remote"]);
+    });
+}
+
+#[test]
+fn router_that_has_only_its_cache_excuses_the_named_hosts_behind_it() {
+    in_own_network(|| {
+        let host = Host::online();
+
+        *host.resolver.lock().expect("whole") = Resolver::OnlyCache;
+        host.on_router("ip addr del 10.20.0.1/32 dev lo");
+
+        host.wait_for_more("/missed/prober_sick", &["named"]);
+        host.assert_counted("bad", &["remote"]);
     });
 }
 

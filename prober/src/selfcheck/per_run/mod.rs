@@ -111,7 +111,14 @@ impl HostNetwork {
         let loss = match need_of(check, result) {
             Need::Unknown => None,
             Need::HostResolver => self.resolver_loss(span).await,
-            Need::AnyOf(addresses) => self.loss_of_all(net, &addresses, span).await,
+            Need::AnyOf(addresses) => match self.loss_of_all(net, &addresses, span).await {
+                // A router without its uplink still gives out its cached names. Once they
+                // expire the run is missed anyway, and the target must not be blamed until then.
+                None if is_silent_by_name(net, result, &addresses) => {
+                    self.resolver_loss(span).await
+                }
+                loss => loss,
+            },
         };
         if let Some(loss) = loss {
             result.message = format!("{loss} ({}: {})", result.reason.label(), result.message);
@@ -284,6 +291,22 @@ impl HostNetwork {
         let test = || self.gateway_answers(gateway, routes::index_of(&interface));
         if self.gateway.was_silent(span, test).await { Some(Loss::Gateway(gateway)) } else { None }
     }
+}
+
+/// Whether a run has looked up a host behind the gateway, and then got no packet from it.
+fn is_silent_by_name(net: &NetOptions, result: &RunResult, addresses: &[SocketAddr]) -> bool {
+    use Reason::{ConnectTimeout, ConnectUnreachable, IcmpNoReply, IcmpUnreachable};
+    let is_silent = matches!(
+        result.reason,
+        ConnectTimeout | ConnectUnreachable | IcmpNoReply | IcmpUnreachable
+    );
+    if !is_silent || !result.needs.has_resolved {
+        return false;
+    }
+    let interfaces = Interfaces::read();
+    addresses.iter().all(|address| {
+        matches!(interfaces.way_to(net, *address), Way::Routed(_) | Way::Tunnel | Way::NoRoute)
+    })
 }
 
 fn is_due(tested_at: Option<Instant>) -> bool {
