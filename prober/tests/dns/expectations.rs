@@ -1,8 +1,12 @@
 //! Tests of the expectations that a probe can set for DNS answers.
 
-use hickory_proto::rr::rdata::SOA;
-use hickory_proto::rr::{RData, Record};
+use hickory_proto::op::ResponseCode;
+use hickory_proto::rr::rdata::{CNAME, SOA};
+use hickory_proto::rr::{RData, Record, RecordType};
+use probity_prober::look;
+use probity_prober::second_look::look_once;
 use probity_proto::v1::Reason;
+use probity_resources::proposal::Subject;
 
 use super::server::{answer_to, encode, name, start_udp_server, zone_answer};
 use crate::common::*;
@@ -183,4 +187,47 @@ async fn serials_of_several_servers_are_compared() {
     let result = probe(&spec(&format!("'{same}', '{other}'"))).await;
     assert_reason(&result, Reason::DnsSerialMismatch);
     assert_eq!(result.message, format!("the serial of example is 7 on {one}, but 8 on {other}"));
+}
+
+fn alias() -> Record {
+    Record::from_rdata(name("shop.example."), 60, RData::CNAME(CNAME(name("lb.cloud.example."))))
+}
+
+#[tokio::test]
+async fn proposed_probe_fails_without_a_record_of_its_type() {
+    for (records, is_good) in [(None, true), (Some(vec![]), false), (Some(vec![alias()]), false)] {
+        let server = start_udp_server(move |query| {
+            let mut answer = zone_answer(query);
+            answer.answers = records.clone().unwrap_or(answer.answers);
+            encode(&answer)
+        })
+        .await;
+        let typed = Subject::parse(&format!("dns://{server}/shop.example")).expect("a target");
+
+        let (_, samples) = look(&context(), &typed).await;
+
+        assert_eq!(samples[0].failure.is_none(), is_good, "{:?}", samples[0]);
+    }
+}
+
+#[tokio::test]
+async fn finding_names_the_missing_end_of_an_alias() {
+    let server = start_udp_server(|query| {
+        let mut answer = answer_to(query);
+        let question = &query.queries[0];
+        if *question.name() == name("shop.example.") && question.query_type() == RecordType::CNAME {
+            answer.add_answer(alias());
+        } else {
+            answer.metadata.response_code = ResponseCode::NXDomain;
+        }
+        encode(&answer)
+    })
+    .await;
+    let spec = format!("target: dns://{server}/shop.example");
+    let run = probe_in(&context(), &spec).await;
+
+    let look = look_once(&context(), &check(&spec), &run).await.expect("a look");
+
+    let sentence = look.sentence().expect("a finding");
+    assert!(sentence.starts_with("shop.example is an alias of lb.cloud.example,"), "{sentence}");
 }

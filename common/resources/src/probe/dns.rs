@@ -229,6 +229,8 @@ fields! {
         equals: Option<Vec<String>> = list(text()),
         /// Records that the section must have, in the format of dig.
         contains: Vec<String> = list(text()),
+        /// A record of this type must be there. An alias alone does not count.
+        has_type: Option<String> = parsed(dns_types::canonical_record_type, "A"),
         /// Regular expressions, each of which a record must match.
         matches: Vec<String> = list(pattern()),
         /// Regular expressions that no record may match.
@@ -257,10 +259,18 @@ fn section(f: SectionFields, _: &mut Mistakes) -> DnsSectionExpect {
         contains: f.contains,
         matches: f.matches,
         not_matches: f.not_matches,
+        records: f.has_type.as_deref().map(of_type),
         ttl_min_s,
         ttl_max_s,
         ..DnsSectionExpect::default()
     }
+}
+
+/// Demands a type by a pattern for whole records, which the probers of all releases check.
+fn of_type(name: &str) -> RecordPatterns {
+    let number = dns_types::record_type_number(name).unwrap_or(0);
+    let pattern = if name == "ANY" { ".".to_owned() } else { format!("\t({name}|TYPE{number})\t") };
+    RecordPatterns { fail_if_none_matches: vec![pattern], ..RecordPatterns::default() }
 }
 
 #[cfg(test)]

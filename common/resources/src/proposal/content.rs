@@ -80,7 +80,30 @@ pub(super) const WRONG_TITLES: [&str; 3] = [
 /// title `acme.test` of a parked domain.
 pub(super) fn any_name(names: &[String]) -> String {
     let any = names.iter().map(|name| regex::escape(name)).collect::<Vec<_>>().join("|");
+    any_of(&any)
+}
+
+fn any_of(any: &str) -> String {
     format!("{any}|(?i)<title[^<]*[^<a-z0-9.-]({any})[^a-z0-9.-]")
+}
+
+/// Writes a pattern for a message. The long ones of this file become what they mean.
+pub fn pattern_words(pattern: &str) -> String {
+    if WRONG_TITLES.contains(&pattern) {
+        return "the title of an error, maintenance or parking page".to_owned();
+    }
+    let names = pattern.split("|(?i)<title").next().filter(|names| any_of(names) == pattern);
+    format!("{:?}", names.unwrap_or(pattern))
+}
+
+/// The title of an HTML page, as it is written there.
+pub fn page_title(page: &str) -> Option<&str> {
+    Some(TITLE.captures(page)?.get(1)?.as_str())
+}
+
+/// The pieces of text that a browser shows of an HTML page, as they are written there.
+pub fn page_texts(page: &str) -> impl Iterator<Item = &str> {
+    MARKUP.split(page)
 }
 
 fn pattern(text: &str) -> Regex {

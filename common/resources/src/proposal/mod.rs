@@ -17,12 +17,12 @@ use probity_proto::units::format_duration;
 use serde::{Deserialize, Serialize};
 
 pub use crate::owned_slo::slo_percent;
-pub use content::{Content, is_only_script};
+pub use content::{Content, is_only_script, page_texts, page_title, pattern_words};
 pub use editing::{FIRST_LINE, names_in, slo_policy_yaml};
 pub use places::{Vantage, with_present_placement};
 pub use slo_policy::{PROBERS_USUAL, for_zones as slo_policy_for_zones};
 pub use subject::Subject;
-use subject::{Trust, kind_lines, quoted};
+use subject::{Trust, quoted};
 
 /// Fewer good runs do not show what stays the same.
 const GOOD_RUNS_MIN: usize = 3;
@@ -137,7 +137,10 @@ pub fn propose(subject: &Subject, samples: &[Sample], options: &Options) -> Prop
     }
     let (placement, probers) = options.placement(subject);
     draft.lines.extend(placement.map(str::to_owned));
-    draft.lines.extend(kind_lines(subject.parts.kind, subject.trust));
+    draft.lines.extend(subject.kind_lines());
+    if let Some(record_type) = &subject.record_type {
+        draft.summary.push(format!("must have a record of type {record_type}"));
+    }
     if subject.parts.kind == ProbeKind::Http {
         draft.add_http(subject, &good);
     }

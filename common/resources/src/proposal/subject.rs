@@ -7,6 +7,7 @@ use probity_proto::lower;
 use probity_proto::probe_kind::ProbeKind;
 use probity_proto::text::is_active;
 use probity_proto::v1::CheckSpec;
+use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::resource::Spec;
 
 use crate::owned_slo::PROBE_NAME_BYTES_MAX;
@@ -65,6 +66,8 @@ pub struct Subject {
     pub(super) parts: TargetUrl,
     check: CheckSpec,
     pub(super) trust: Trust,
+    /// The type of record that a DNS answer must have, unless the URL has expectations of its own.
+    pub(super) record_type: Option<String>,
     /// The name that a list gives the target.
     title: String,
 }
@@ -91,7 +94,8 @@ impl Subject {
         }
         let url = format!("{scheme}://{rest}");
         let parts = TargetUrl::parse(&url)?;
-        let mut parsed = parse(&[plain_file(&url, parts.kind, Trust::Verified)], "default");
+        let mut parsed =
+            parse(&[plain_file(&url, &kind_lines(parts.kind, Trust::Verified, None))], "default");
         parsed.problems.extend(parsed.resources.iter().flat_map(|probe| probe.unusable_targets()));
         match parsed.problems.first() {
             Some(problem) if problem.hint.is_empty() => return Err(problem.message.clone()),
@@ -110,14 +114,23 @@ impl Subject {
         {
             return Err("a new target cannot name a secret: add that to its probe later".to_owned());
         }
-        Ok(Subject {
+        let record_type = match check.kind.as_ref().and_then(|kind| kind.kind.as_ref()) {
+            Some(Kind::Dns(dns)) if dns.expect.is_none() => Some(dns.record_type.clone()),
+            Some(_) | None => None,
+        };
+        let subject = Subject {
+            record_type,
             typed: typed.to_owned(),
             url,
             parts,
             check,
             trust: Trust::Verified,
             title: String::new(),
-        })
+        };
+        if subject.record_type.is_none() {
+            return Ok(subject);
+        }
+        subject.with_new_check().ok_or_else(|| format!("invalid target {typed:?}"))
     }
 
     /// The target as the user wrote it.
@@ -141,10 +154,18 @@ impl Subject {
         if self.trust != Trust::AnyIfNeeded {
             return None;
         }
-        let mut parsed = parse(&[plain_file(&self.url, self.parts.kind, Trust::Any)], "default");
+        Subject { trust: Trust::Any, ..self.clone() }.with_new_check()
+    }
+
+    pub(super) fn kind_lines(&self) -> Vec<String> {
+        kind_lines(self.parts.kind, self.trust, self.record_type.as_deref())
+    }
+
+    fn with_new_check(self) -> Option<Subject> {
+        let mut parsed = parse(&[plain_file(&self.url, &self.kind_lines())], "default");
         let Spec::Probe(probe) = parsed.resources.pop()?.resource.spec? else { return None };
         let check = lower::check_spec(&probe, probe.targets.first()?).ok()?;
-        Some(Subject { check, trust: Trust::Any, ..self.clone() })
+        Some(Subject { check, ..self })
     }
 
     /// What a target with a port and without a scheme may also mean.
@@ -178,7 +199,7 @@ impl Subject {
         &self.url
     }
 
-    /// A check without expectations of its own.
+    /// A check that expects no particular content.
     pub fn check(&self) -> &CheckSpec {
         &self.check
     }
@@ -233,7 +254,7 @@ pub(super) fn place_of(address: &str) -> (&str, &str, &str) {
 }
 
 /// The options that a probe needs to reach its target.
-pub(super) fn kind_lines(kind: ProbeKind, trust: Trust) -> Vec<String> {
+fn kind_lines(kind: ProbeKind, trust: Trust, record_type: Option<&str>) -> Vec<String> {
     let mut lines = Vec::new();
     if kind == ProbeKind::Http {
         lines.push(format!("  followRedirects: {REDIRECTS}"));
@@ -243,18 +264,25 @@ pub(super) fn kind_lines(kind: ProbeKind, trust: Trust) -> Vec<String> {
             if kind == ProbeKind::Tls { "skipVerify: true" } else { "tls: {skipVerify: true}" };
         lines.push(format!("  {line}"));
     }
+    if let Some(record_type) = record_type {
+        // A server answers NOERROR without a record if the name has records of other types.
+        lines.push(format!(
+            "  expect: {{answer: {{minCount: 1, hasType: {}}}}}",
+            quoted(record_type)
+        ));
+    }
     if !lines.is_empty() {
         lines.insert(0, format!("{kind}:"));
     }
     lines
 }
 
-fn plain_file(url: &str, kind: ProbeKind, trust: Trust) -> SourceFile {
+fn plain_file(url: &str, kind_lines: &[String]) -> SourceFile {
     let mut text = format!(
         "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: new}}\nspec:\n  target: {}\n",
         quoted(url)
     );
-    text.extend(kind_lines(kind, trust).iter().map(|line| format!("  {line}\n")));
+    text.extend(kind_lines.iter().map(|line| format!("  {line}\n")));
     SourceFile { name: String::new(), text }
 }
 

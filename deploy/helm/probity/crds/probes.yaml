@@ -308,6 +308,10 @@ spec:
                               x-kubernetes-preserve-unknown-fields: true
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
+                          hasType:
+                            description: A record of this type must be there. An alias alone does not count.
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
                           matches:
                             description: Regular expressions, each of which a record must match.
                             items:
@@ -362,6 +366,10 @@ spec:
                             items:
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          hasType:
+                            description: A record of this type must be there. An alias alone does not count.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           matches:
@@ -425,6 +433,10 @@ spec:
                             items:
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          hasType:
+                            description: A record of this type must be there. An alias alone does not count.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           matches:

@@ -5,6 +5,7 @@ use probity_proto::v1::{
     BodyAssertion, HeaderAssertion, HttpExpect, JsonComparison, JsonPathAssertion, Reason,
     body_assertion, header_assertion,
 };
+use probity_resources::proposal::pattern_words;
 use serde_json::Value;
 
 use super::page::Page;
@@ -166,10 +167,10 @@ fn check_body(
         }
         Some(Assertion::Matches(pattern)) if !body.matches(&*patterns.regex(pattern)?) => {
             check_readable(body, pattern)?;
-            body_mismatch(format!("the body does not match {pattern:?}"))
+            body_mismatch(format!("the body does not match {}", pattern_words(pattern)))
         }
         Some(Assertion::NotMatches(pattern)) if body.matches(&*patterns.regex(pattern)?) => {
-            body_mismatch(format!("the body matches {pattern:?}"))
+            body_mismatch(format!("the body matches {}", pattern_words(pattern)))
         }
         Some(Assertion::JsonPath(assertion)) => {
             let value = json()?;

@@ -95,7 +95,7 @@ async fn run_step(
     if assert::without_bom(&answer.body).len() < answer.body.len() && reads_json(step, expect) {
         attempt.note(Oddity::JsonByteOrderMark);
     }
-    let mut answer = check_body(attempt, expect, answer).await?;
+    let mut answer = check_body(attempt, shared.check, expect, answer).await?;
     for capture in step.captures {
         let capture = &Capture {
             json_path: Place::JsonPath.fill(&capture.json_path, captures, &[])?.into_owned(),
@@ -124,12 +124,21 @@ fn reads_json(step: Step<'_>, expect: &HttpExpect) -> bool {
 /// late.
 async fn check_body(
     attempt: &mut Attempt<'_>,
+    check: &HttpCheck,
     expect: &HttpExpect,
     answer: Answer,
 ) -> Result<Answer, Failure> {
+    let hides_title = check.no_excerpt;
+    let check_page = move |patterns: &Patterns, expect: &HttpExpect, answer: &Answer| {
+        let page = Page::new(&answer.headers, &answer.body);
+        let checked = assert::body(patterns, expect, &page);
+        checked.map_err(
+            |failure| if hides_title { failure } else { error_page::add_title(&page, failure) },
+        )
+    };
     let context = attempt.context;
     if expect.body.is_empty() || answer.body.len() <= INLINE_BODY_BYTES_MAX {
-        assert::body(&context.patterns, expect, &Page::new(&answer.headers, &answer.body))?;
+        check_page(&context.patterns, expect, &answer)?;
         return Ok(answer);
     }
     let (patterns, expect) = (context.patterns.clone(), expect.clone());
@@ -137,7 +146,7 @@ async fn check_body(
     attempt
         .process_large_body(move || {
             let _tree = bodies.map(|bodies| reserve_json(&bodies, &answer.body)).transpose()?;
-            assert::body(&patterns, &expect, &Page::new(&answer.headers, &answer.body))?;
+            check_page(&patterns, &expect, &answer)?;
             Ok(answer)
         })
         .await?

@@ -30,3 +30,19 @@ async fn only_an_error_page_is_quoted_and_never_its_secrets() {
         assert_eq!((result.http_status, result.body_excerpt.as_str()), (status, excerpt), "{spec}");
     }
 }
+
+#[tokio::test]
+async fn page_that_fails_an_assertion_is_named_by_its_title() {
+    let page = "<html><title>Back\n soon</title>";
+    let answer = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{page}", page.len());
+    let address = start_server(move |_| answer.clone().into_bytes()).await;
+    let expect = "{body: [{matches: 'Acme|(?i)<title[^<]*[^<a-z0-9.-](Acme)[^a-z0-9.-]'}]}";
+    for (excerpt, title) in [(true, "the page's title is \"Back soon\"; "), (false, "")] {
+        let spec =
+            format!("http: {{url: 'http://{address}/', excerpt: {excerpt}, expect: {expect}}}");
+
+        let result = probe_in(&context(), &spec).await;
+
+        assert_eq!(result.message, format!("{title}the body does not match \"Acme\""));
+    }
+}
