@@ -21,14 +21,30 @@ const MONTHS: [&str; 12] =
 /// Formats a time for display as the time of day in UTC. Adds the date if the time is two days or
 /// more from `now`.
 pub fn moment(at_us: i64, now: i64) -> String {
-    let at = at_us.max(0) as u64;
-    let minutes = at / (60 * units::SECOND_US) % (24 * 60);
-    let time = format!("{:02}:{:02} UTC", minutes / 60, minutes % 60);
-    if now.abs_diff(at_us) < DATE_AFTER_US {
-        return time;
+    LocalTime::UTC.moment(at_us, now)
+}
+
+/// The time zone of a reader. For a time, the function returns the offset from UTC in seconds, and
+/// a name such as `CET`. A pure crate cannot read the rules of zones itself.
+#[derive(Clone, Copy)]
+pub struct LocalTime<'a>(pub &'a dyn Fn(i64) -> (i32, String));
+
+impl LocalTime<'_> {
+    /// The zone for a reader who has set none.
+    pub const UTC: LocalTime<'static> = LocalTime(&|_| (0, "UTC".to_owned()));
+
+    /// Like [`moment`], in this zone.
+    pub fn moment(self, at_us: i64, now: i64) -> String {
+        let (offset_s, name) = self.0(at_us);
+        let at = at_us.saturating_add(i64::from(offset_s) * SECOND_US).max(0) as u64;
+        let minutes = at / (60 * units::SECOND_US) % (24 * 60);
+        let time = format!("{:02}:{:02} {name}", minutes / 60, minutes % 60);
+        if now.abs_diff(at_us) < DATE_AFTER_US {
+            return time;
+        }
+        let (month, day) = month_and_day(at / units::DAY_US);
+        format!("{day} {} {time}", MONTHS[month])
     }
-    let (month, day) = month_and_day(at / units::DAY_US);
-    format!("{day} {} {time}", MONTHS[month])
 }
 
 /// Converts a number of days since 1 January 1970 to the month (0 to 11) and the day of the month

@@ -124,6 +124,7 @@ fn check_parsed(mut parsed: probity_resources::Parsed) -> Shape {
     probity_coordinator::route_hours::check_time_zones(&mut parsed);
     probity_coordinator::status_page::check_time_zones(&mut parsed);
     probity_coordinator::calendars::check_time_zones(&mut parsed);
+    probity_coordinator::receiver_zones::check_time_zones(&mut parsed);
     let note = |parsed: &probity_resources::ParsedResource| match &parsed.resource.spec {
         Some(Spec::Maintenance(spec)) => {
             let window = maintenance::describe(spec, now);

@@ -10,6 +10,7 @@ use probity_core::alerting::words::copies;
 use probity_core::alerting::words::warning;
 use probity_core::state_differences::{self, is_unaligned};
 use probity_core::{State, number_key, silent_members};
+use probity_proto::times::LocalTime;
 use probity_proto::times::duration;
 use probity_proto::v1::{MemberRecord, MemberWarning, WarningKind};
 use probity_replica::{Comparison, Role};
@@ -177,7 +178,7 @@ pub(crate) fn of_members(state: &State, live: &Live<'_>) -> Found {
             found.add(format!("member {}: {problem}", m.name));
         }
         for one in &m.warnings {
-            let problem = warning::problem(&m.name, one);
+            let problem = warning::problem(&m.name, one, LocalTime::UTC);
             found.add(format!("{problem}; {}", warning::advice(&m.name, one)));
         }
         if !m.backup_error.is_empty() && m.warnings.is_empty() {

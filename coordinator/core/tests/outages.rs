@@ -184,9 +184,24 @@ fn resolve_of_a_cause_names_what_still_fails() {
 
     let state = &on_call.world.state;
     let db = state.episodes.iter().find(|episode| episode.slo == "probe:db").expect("an episode");
-    let mut said = words::of(state, db);
-    words::add_still_failing(state, db, &mut said);
-    assert!(said.heading.ends_with("; STILL FAILING: web"), "{}", said.heading);
+    assert_eq!(words::still_failing(state, db).as_deref(), Some("web"));
+}
+
+#[test]
+fn outages_with_relapses_resolve_in_one_message() {
+    let all = ["a", "b", "c"];
+    let mut on_call =
+        OnCall::new(by_incident(2), all.map(|name| watched(name, "a", 3, &[])).into());
+    for failing in [&all[..], &[], &all, &all[1..], &all[2..]] {
+        on_call.break_(failing);
+        on_call.run(8);
+    }
+
+    on_call.break_(&[]);
+
+    let seconds = (0..120).map(|_| on_call.run(1));
+    let resolves = seconds.filter(|sent| sent.iter().any(|one| one.starts_with("chat resolved")));
+    assert_eq!(resolves.count(), 1);
 }
 
 #[test]

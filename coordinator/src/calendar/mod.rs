@@ -4,5 +4,6 @@
 pub(crate) mod cron;
 pub(crate) mod job_cron;
 pub mod maintenance;
+pub mod receivers;
 pub mod route_hours;
 pub mod slos;

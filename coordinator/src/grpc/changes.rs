@@ -157,6 +157,7 @@ fn parse_request(
     crate::calendar::route_hours::check_time_zones(&mut parsed);
     crate::status_page::check_time_zones(&mut parsed);
     crate::calendar::slos::check_time_zones(&mut parsed);
+    crate::calendar::receivers::check_time_zones(&mut parsed);
     let mut namespaces: BTreeSet<&str> =
         parsed.resources.iter().map(|p| p.resource.namespace.as_str()).collect();
     if asked.prune {

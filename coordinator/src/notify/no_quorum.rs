@@ -245,6 +245,7 @@ async fn send(
         episode,
         receiver: receiver.clone(),
         template: spec.template.unwrap_or_default(),
+        time_zone: spec.time_zone,
         cluster: page.cluster_name.clone(),
         slo: None,
         has_successor: false,

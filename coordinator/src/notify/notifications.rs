@@ -3,6 +3,7 @@
 use probity_coordinator_api as api;
 use probity_core::alerting::{firings, outage, words};
 use probity_core::{Record, State, resource_key};
+use probity_proto::times::LocalTime;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -11,16 +12,17 @@ use probity_proto::{ResourceKind, severity};
 use super::links::Links;
 use super::queue::{Batch, Due, alert_of};
 use super::receivers::{Delivery, Notification, Part, kind};
+use crate::calendar::receivers::offsets;
 use crate::config::LinkConfig;
 
-/// Returns the receiver of a row with its template, unless it was deleted.
+/// Returns the receiver of a row with all its settings, unless it was deleted.
 pub(super) fn receiver<'a>(
     state: &'a State,
     row: &OutboxRecord,
-) -> Option<(&'a Receiver, Option<&'a MessageTemplate>)> {
+) -> Option<(&'a Receiver, &'a ReceiverSpec)> {
     let key = resource_key(ResourceKind::Receiver.name(), &row.namespace, &row.receiver);
     let Some(Spec::Receiver(spec)) = &state.resources.get(&key)?.spec else { return None };
-    Some((spec.receiver.as_ref()?, spec.template.as_ref()))
+    Some((spec.receiver.as_ref()?, spec))
 }
 
 /// Describes a row for the queue of its receiver.
@@ -86,7 +88,7 @@ pub(super) fn delivery(
     mut episode: EpisodeRecord,
     links: &LinkConfig,
 ) -> Option<Delivery> {
-    let (receiver, template) = receiver(state, &row)?;
+    let (receiver, spec) = receiver(state, &row)?;
     let habits = kind(receiver).habits();
     // For people, a burn alert ends with its outage.
     if (row.resolved || row.resolve_follows) && episode.resolved_at_us == 0 {
@@ -99,14 +101,21 @@ pub(super) fn delivery(
         successor = successor.filter(|newer| newer.labels == episode.labels);
         episode = successor.cloned().unwrap_or(episode);
     }
-    let episode = probity_coordinator_api::runbooks::add(state, episode);
-    let mut words = words::of(state, &episode);
+    let episode = probity_coordinator_api::owner_texts::add(state, episode);
+    let mut words = words::in_time_zone(state, &episode, LocalTime(&offsets(&spec.time_zone)));
     if row.resolved && row.group != 0 {
-        words::add_still_failing(state, &episode, &mut words);
+        words.still_failing = words::still_failing(state, &episode);
+    }
+    if words.outage.is_some_and(|outage| outage.status != outage::Status::Failing)
+        && let Some(hint) = words::past_uplink_hint(state, &episode)
+        && let Some(description) = words.annotations.get_mut("description")
+    {
+        *description += &format!("\n{hint}");
     }
     Some(Delivery {
         receiver: receiver.clone(),
-        template: template.cloned().unwrap_or_default(),
+        template: spec.template.clone().unwrap_or_default(),
+        time_zone: spec.time_zone.clone(),
         cluster: state.meta().cluster_name.clone(),
         links: Links::of_present(links, &episode, words.observed.as_ref()),
         words,

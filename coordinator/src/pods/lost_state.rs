@@ -10,6 +10,7 @@ use probity_coordinator_node::{Live, Node};
 use probity_core::State;
 use probity_core::alerting::words::warning::{advice, problem};
 use probity_core::restore::INDEX_JUMP;
+use probity_proto::times::LocalTime;
 use probity_proto::v1::{MemberWarning, WarningKind};
 use probity_proto::{ResourceKind, key};
 use reqwest::Method;
@@ -68,7 +69,8 @@ async fn compare(node: &Node, name: &str) -> Result<bool, String> {
     let detail = format!("kubectl -n {namespace} annotate configmap {name} {ANNOTATION}-");
     let warning = MemberWarning { kind: kind.into(), detail, urgent, ends_at_us: 0 };
     if node.warnings().detail(kind).is_none() {
-        let message = format!("{}; {}", problem("", &warning), advice("", &warning));
+        let message =
+            format!("{}; {}", problem("", &warning, LocalTime::UTC), advice("", &warning));
         tracing::error!(before = %noted, now = id, "{message}");
         events::warn(&server, &map, "StateLost", &message, id).await;
     }

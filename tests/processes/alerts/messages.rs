@@ -133,7 +133,7 @@ fn storm_reaches_people_as_digests() {
         list.to_string().matches("\"firstDeliveredAt\":\"").count() == 80
     });
 
-    message(&inbox, SLACK, "; also branches (");
+    message(&inbox, SLACK, " sites are down: branches (");
     assert!(count(SLACK) < 20, "{} messages", count(SLACK));
     let events = inbox.all().into_iter().filter(|one| one.path == PAGERDUTY);
     let mut keys: Vec<_> = events.map(|one| one.body["dedup_key"].to_string()).collect();

@@ -250,7 +250,7 @@ fn page_says_what_is_broken_and_what_to_do() {
     let slack = find(&firing, "/services/T0/B0/x", "/text");
     let order =
         ["FIRING: door is failing", "Since: ", "How bad: ", "Seen from: 1 of 1 probers, in eu"];
-    let order = [order.as_slice(), &["Why: connect_refused", "What to do: `probity"]].concat();
+    let order = [order.as_slice(), &["Target: ", "What to do: `probity"]].concat();
     for text in [&slack, &mails[0].body] {
         let places: Vec<Option<usize>> = order.iter().map(|part| text.find(part)).collect();
         assert!(places.iter().all(Option::is_some) && places.is_sorted(), "{places:?} in {text}");

@@ -16,6 +16,8 @@ pub(crate) struct Delivery {
     pub(crate) words: Words,
     pub(crate) receiver: Receiver,
     pub(crate) template: MessageTemplate,
+    /// Empty: UTC.
+    pub(crate) time_zone: String,
     pub(crate) cluster: String,
     pub(crate) links: Links,
     /// The state of the alert's SLO, if the receiver shows it.

@@ -8,17 +8,17 @@ use std::collections::BTreeSet;
 
 use probity_core::alerting::incidents;
 use probity_core::alerting::routes::BY_INCIDENT;
-use probity_core::alerting::words::{self, STILL_FAILING};
+use probity_core::alerting::words;
 use probity_proto::text::{printable, shorten};
 use probity_proto::v1::{Ending, EpisodeRecord, OutboxRecord};
 
 use super::delivery::{Delivery, Event, hash};
 use super::texts::{STILL_FIRING, Texts, join_lines, late_note, route_notes};
+use super::titles::{self, Subject};
 
 /// How many parts get a line of their own. These limits keep a digest within 4,000 characters.
 const LINES_MAX: usize = 12;
 const LINE_CHARS_MAX: usize = 170;
-const NAME_CHARS_MAX: usize = 60;
 /// Limit for a list of names.
 const NAMES_CHARS_MAX: usize = 1_400;
 
@@ -80,6 +80,11 @@ impl Notification {
         if count > 1 {
             self.describe_all(&mut texts, count, now_us);
         }
+        if let Some(names) = self.parts().find_map(|part| part.lead.words.still_failing.as_ref())
+            && lead.template.title.is_empty()
+        {
+            texts.heading = format!("STILL FAILING: {}; {}", printable(names), texts.heading);
+        }
         if let Some(group) = self.group() {
             texts.footer += &format!(", {group}");
         }
@@ -123,22 +128,19 @@ impl Notification {
 
     /// Names the other subjects of one incident in the texts of its first alert.
     fn name_all(&self, texts: &mut Texts) {
-        let first = words::subject(&self.lead().episode);
-        let mut known = BTreeSet::from([first.clone()]);
-        let others = self.alerts().map(|(_, episode)| words::subject(episode));
-        let others: Vec<String> = others.filter(|name| known.insert(name.clone())).collect();
-        let names: Vec<&str> = others.iter().map(String::as_str).collect();
-        let Some(second) = names.first().map(|name| shorten(&printable(name), NAME_CHARS_MAX))
-        else {
+        let mut subjects = Vec::new();
+        for Part { lead, others, .. } in self.parts() {
+            subjects.push(Subject::of_lead(lead));
+            subjects.extend(others.iter().map(|(_, episode)| Subject::of(episode)));
+        }
+        let mut known = BTreeSet::new();
+        subjects.retain(|subject| known.insert(subject.name.clone()));
+        if subjects.len() < 2 {
             return;
-        };
-        let more = match names.len() - 1 {
-            0 => format!("; also {second}"),
-            more => format!("; also {second} and {more} more"),
-        };
-        texts.title += &more;
-        let end = texts.heading.rfind(STILL_FAILING).unwrap_or(texts.heading.len());
-        texts.heading.insert_str(end, &more);
+        }
+        titles::name_all(texts, self.lead(), &subjects);
+        let others: Vec<String> = subjects[1..].iter().map(Subject::with_zones).collect();
+        let names: Vec<&str> = others.iter().map(String::as_str).collect();
         if names.len() > 1 {
             texts.text = join_lines(&[texts.text.clone(), format!("Also: {}", list(&names))]);
         }
@@ -147,7 +149,7 @@ impl Notification {
             let is_shared = self.alerts().all(|(_, episode)| words::shared_part(episode) == part);
             let reach = match part.is_some() && is_shared {
                 true => "The finding holds for all of them.".to_owned(),
-                false => format!("The finding is about {}.", printable(&first)),
+                false => format!("The finding is about {}.", subjects[0].name),
             };
             texts.text = join_lines(&[texts.text.clone(), reach]);
         }
@@ -165,7 +167,9 @@ impl Notification {
         }
         texts.title = shorten(&format!("{count} alerts: {}", list(&names)), LINE_CHARS_MAX);
         lines.extend(route_notes(self.lead()));
-        lines.extend(self.alerts().find_map(|(row, _)| late_note(row, now_us)));
+        lines.extend(
+            self.alerts().find_map(|(row, _)| late_note(row, &self.lead().time_zone, now_us)),
+        );
         let word = match self.lead().event() {
             Event::Resolved if self.lead().episode.ending() == Ending::Deleted => "DELETED",
             Event::Resolved => "RESOLVED",

@@ -13,6 +13,7 @@ mod pagerduty;
 mod slack;
 mod teams;
 mod texts;
+mod titles;
 mod webhook;
 
 use probity_proto::v1::receiver_spec::Receiver;

@@ -35,6 +35,7 @@ fn delivery(receiver: Receiver, annotations: &[(&str, &str)]) -> Delivery {
         episode,
         receiver,
         template: MessageTemplate::default(),
+        time_zone: String::new(),
         cluster: "c".to_owned(),
         links: Links::default(),
         slo: None,
@@ -371,4 +372,64 @@ fn alerts_of_one_incident_keep_the_details_of_the_cause() {
         "FIRING: 2 alerts: db, web\n\u{2022} db is down\n\u{2022} web is down\nEscalated: not \
          acknowledged within 15 min\n(2 alerts in shop)"
     );
+}
+
+/// An alert of one incident about a site that answers 502. With a zone, it does so only there.
+fn site_down(name: &str, zone: &str) -> Part {
+    let mut alert = delivery(slack(), &[("about", "Nobody can pay"), ("steps", "Call Ann")]);
+    let message = "status 502, want 200-299".to_owned();
+    let observed = Observed {
+        reasons: vec![Reason::StatusMismatch.into()],
+        target: format!("https://{name}.example/"),
+        run: Some(RunDetail { http_status: 502, message, ..RunDetail::default() }),
+        failing_zones: zone.split_whitespace().map(str::to_owned).collect(),
+        working_zones: vec!["office".to_owned()],
+        ..Observed::default()
+    };
+    let down = alert_evidence::Problem::Down(alert_evidence::Down {});
+    alert.episode.evidence =
+        Some(AlertEvidence { observed: Some(observed), problem: Some(down), ..Default::default() });
+    alert.episode.slo = name.to_owned();
+    alert.episode.incident = 1;
+    alert.words = probity_core::alerting::words::of(&probity_core::State::new(), &alert.episode);
+    part(name, alert)
+}
+
+#[test]
+fn title_counts_the_sites_that_fail_alike_and_names_the_zones_of_others() {
+    for (zones, heading) in [
+        (&["", "", "", ""][..], "4 sites are down: a, b and 2 more"),
+        (&["eu", "eu", "eu"], "3 sites are down from eu: a, b and 1 more"),
+        (&["", "eu", ""], "a is down (status 502); also b from eu, and 1 more"),
+        (
+            &["eu", "us"],
+            "a is down from eu (status 502). It works from office. Also affected: b from us",
+        ),
+    ] {
+        let mut parts =
+            ["a", "b", "c", "d"].iter().zip(zones).map(|(name, zone)| site_down(name, zone));
+        let message = Notification { first: parts.next().expect("a part"), more: parts.collect() };
+
+        assert_eq!(message.texts(0).heading, format!("FIRING: {heading}"));
+    }
+}
+
+#[test]
+fn text_has_the_words_of_the_owner_and_does_not_repeat_the_status() {
+    let text = Notification { first: site_down("a", ""), more: Vec::new() }.texts(0).text;
+
+    assert!(text.starts_with("About: Nobody can pay\n"), "{text}");
+    assert!(text.ends_with("\nSteps: Call Ann"), "{text}");
+    assert!(!text.contains("502"), "{text}");
+}
+
+#[test]
+fn bad_news_leads_a_resolve() {
+    let mut first = site_down("db", "");
+    first.lead.words.heading = "RESOLVED: db".to_owned();
+    first.lead.words.still_failing = Some("web".to_owned());
+
+    let heading = Notification { first, more: Vec::new() }.texts(0).heading;
+
+    assert_eq!(heading, "STILL FAILING: web; RESOLVED: db");
 }

@@ -2,20 +2,27 @@
 
 use std::collections::BTreeMap;
 
+use probity_coordinator_api::owner_texts::{ABOUT, STEPS};
 use probity_coordinator_api::rfc3339;
+use probity_coordinator_node::dates;
 use probity_core::alerting::outage::Status;
-use probity_core::alerting::words::marked;
-use probity_proto::text::{printable, printable_lines};
-use probity_proto::times::duration;
+use probity_core::alerting::words::{FactKind, marked};
+use probity_proto::text::{printable, printable_lines, shorten};
+use probity_proto::times::{LocalTime, duration};
 use probity_proto::v1::*;
 use probity_resources::template;
 use serde_json::json;
 
 use super::delivery::{Delivery, Event};
+use crate::calendar::receivers::offsets;
 
 /// If a notification is still undelivered this long after the first attempt, its text gets a note
 /// that it is late.
 const LATE_US: i64 = 300 * 1_000_000;
+/// An owner's long text must not push the facts out of a short message.
+const OWN_TEXT_CHARS_MAX: usize = 300;
+/// Each receiver shows this much of a title, so the text need not repeat it.
+const TITLE_CHARS_SHOWN: usize = 100;
 /// The words in front of the title of a reminder.
 pub(super) const STILL_FIRING: &str = "STILL FIRING, not acknowledged";
 
@@ -56,7 +63,6 @@ impl Texts {
         let mut annotations = observations(delivery);
         let response = annotations.get("response").cloned().unwrap_or_default();
         annotations.extend(words.annotations.iter().map(|(k, v)| (k.clone(), printable_lines(v))));
-        let annotation = |name: &str| annotations.get(name).cloned().unwrap_or_default();
         let title = printable_lines(&words.summary);
         let heading = match delivery.event() {
             Event::Reminder => format!("{STILL_FIRING}: {title}"),
@@ -64,12 +70,7 @@ impl Texts {
                 printable_lines(&words.heading)
             }
         };
-        let next_step = annotation("next_step");
-        let next_step = match next_step.as_str() {
-            "" => next_step,
-            next_step => format!("What to do: {next_step}"),
-        };
-        let text = join_lines(&[annotation("description"), next_step]);
+        let text = body(delivery, &annotations);
         let mut texts = Texts {
             id: delivery.id_of(delivery.event()),
             title,
@@ -84,7 +85,7 @@ impl Texts {
         let mut notes = texts.apply_template(delivery);
         notes.extend(route_notes(delivery));
         notes.extend(history_notes(delivery));
-        notes.extend(late_note(&delivery.row, now_us));
+        notes.extend(late_note(&delivery.row, &delivery.time_zone, now_us));
         if !notes.is_empty() {
             texts.text = join_lines(&[std::mem::take(&mut texts.text), notes.join("\n")]);
             let description = texts.annotations.entry("description".to_owned()).or_default();
@@ -150,6 +151,34 @@ impl Texts {
     }
 }
 
+/// The default text for people: the owner's description, the facts, and what to do.
+fn body(delivery: &Delivery, annotations: &BTreeMap<String, String>) -> String {
+    let line = |label: &str, name: &str| match annotations.get(name) {
+        Some(text) if !text.is_empty() => format!("{label}{text}"),
+        Some(_) | None => String::new(),
+    };
+    let own = |label, name| match delivery.event() {
+        Event::Resolved => String::new(),
+        Event::Firing | Event::Reminder | Event::Acknowledged | Event::Unacknowledged => {
+            shorten(&line(label, name), OWN_TEXT_CHARS_MAX)
+        }
+    };
+    let mut facts = line("", "description");
+    let why = delivery.words.facts.iter().find(|fact| fact.kind == FactKind::Why);
+    if let Some(why) = why
+        && delivery.template.title.is_empty()
+        && shorten(&delivery.words.summary, TITLE_CHARS_SHOWN).contains(&why.text)
+    {
+        facts = facts.replace(&format!("\n{why}"), "");
+    }
+    join_lines(&[
+        own("About: ", ABOUT),
+        facts,
+        line("What to do: ", "next_step"),
+        own("Steps: ", STEPS),
+    ])
+}
+
 /// Joins texts that are not empty.
 pub(super) fn join_lines(parts: &[String]) -> String {
     let parts: Vec<&str> = parts.iter().map(String::as_str).filter(|p| !p.is_empty()).collect();
@@ -188,12 +217,15 @@ pub(super) fn route_notes(delivery: &Delivery) -> Vec<String> {
 }
 
 /// Returns a note if the receiver has been unreachable for long.
-pub(super) fn late_note(row: &OutboxRecord, now_us: i64) -> Option<String> {
+pub(super) fn late_note(row: &OutboxRecord, time_zone: &str, now_us: i64) -> Option<String> {
     let since_us = row.undelivered_since_us;
     if since_us == 0 || now_us - since_us <= LATE_US {
         return None;
     }
-    let since = rfc3339(since_us);
+    let since = match time_zone {
+        "" => rfc3339(since_us),
+        zone => LocalTime(&offsets(zone)).moment(dates::date_us(since_us), 0),
+    };
     Some(format!("This message is late: its receiver could not be reached since {since}"))
 }
 

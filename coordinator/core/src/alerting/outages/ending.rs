@@ -97,6 +97,14 @@ pub(crate) fn judge(state: &State, outage: &OutageRecord) -> Judgement {
     Judgement { state: OutageState::Recovering, ends_at_us }
 }
 
+/// For how much longer the results of a check must be good before its outage is over.
+pub(crate) fn calm_left_us(state: &State, outage: &OutageRecord) -> Option<i64> {
+    let check = subjects::check(state, subjects::of(outage))?;
+    let calm = outage.calm.filter(|calm| calm.since_us != 0)?;
+    let passed_us = calm.watched_us.min(state.now() - calm.since_us);
+    Some(calm_us(outage, check.interval_us as i64) - passed_us)
+}
+
 fn calm_us(outage: &OutageRecord, interval_us: i64) -> i64 {
     if bugs::is_active(Bug::NoTimeToCalm) {
         return 0;

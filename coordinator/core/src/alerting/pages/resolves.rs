@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use probity_proto::times::MINUTE_US;
 use probity_proto::v1::*;
 
 use super::lines::{Channel, Line, PageKey, Step};
@@ -13,9 +14,9 @@ use super::messages::group_labels;
 use crate::alerting::alerts::definitions;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::muting::holds;
-use crate::alerting::outages::subjects;
+use crate::alerting::outages::{ending, subjects};
 use crate::alerting::outbox::stage::Stage;
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::{Key, Record};
 
 /// Returns the steps for the rows of a channel whose alerts have ended.
@@ -57,10 +58,15 @@ pub(super) fn plan(state: &State, channel: &Channel<'_>) -> Vec<(Key, Step)> {
     steps
 }
 
-/// Whether the outages of an episode recover, and have only the shortest calm time.
+/// Whether the outages of an episode recover, and have the shortest calm time or little of it left.
 fn is_about_to_end(state: &State, episode: &EpisodeRecord) -> bool {
+    let ends_soon = |outage: &OutageRecord| {
+        outage.relapses == 0
+            || state.follows(Rule::ResolvesTogether)
+                && ending::calm_left_us(state, outage).is_some_and(|left_us| left_us <= MINUTE_US)
+    };
     let mut outages = subjects::outages_of(state, episode);
-    outages.all(|outage| outage.state() == OutageState::Recovering && outage.relapses == 0)
+    outages.all(|outage| outage.state() == OutageState::Recovering && ends_soon(outage))
 }
 
 /// Ends the rows whose outages were over before their first message.

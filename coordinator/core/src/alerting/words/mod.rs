@@ -5,20 +5,21 @@
 //! what is broken for users, since when, how bad, who sees it, why, what else happened, and what to
 //! do. The annotations of a policy take precedence over these words.
 
+mod clock;
 mod context;
 pub mod copies;
 mod fact;
 mod finding;
+mod group;
 mod mark;
 mod problem;
 mod uplink;
 pub mod warning;
 mod zones;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use probity_proto::key;
-use probity_proto::times::duration;
+use probity_proto::times::{LocalTime, duration};
 use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
@@ -27,11 +28,13 @@ use crate::alerting::alerts::failure::{self, HasFailure};
 use crate::alerting::alerts::regional;
 use crate::alerting::conditions::evidence;
 use crate::alerting::outages::outage::{self, Outage, Status};
-use crate::slo::bad_runs;
 use crate::state::State;
 pub use fact::{Fact, FactKind};
+use group::seems_over;
+pub use group::{predicate, still_failing};
 pub use mark::marked;
 pub use problem::{since_us, subject};
+pub use uplink::past_uplink_hint;
 
 /// The annotation with the title of an alert.
 pub const SUMMARY: &str = "summary";
@@ -39,9 +42,6 @@ const DESCRIPTION: &str = "description";
 const NEXT_STEP: &str = "next_step";
 /// The annotation with the address of the runbook.
 const RUNBOOK: &str = "runbook_url";
-
-/// After this many relapses, a few good runs are no sign of a recovery.
-const RELAPSES_DOUBTED: usize = 2;
 
 /// Everything that is said about an alert.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -54,6 +54,8 @@ pub struct Words {
     pub label: String,
     /// The title with `FIRING`, `NOTICE` or `RESOLVED` in front.
     pub heading: String,
+    /// For a resolve: what still fails in the same incident. It leads the title of a message.
+    pub still_failing: Option<String>,
     /// The lines of the description.
     pub facts: Vec<Fact>,
     /// How to undo the change that most likely caused the problem.
@@ -72,12 +74,17 @@ pub struct Words {
 
 /// Returns the words about an episode as it is now. The episode does not have to be in the state.
 pub fn of(state: &State, episode: &EpisodeRecord) -> Words {
+    in_time_zone(state, episode, LocalTime::UTC)
+}
+
+/// Like [`of`], for a reader in another time zone.
+pub fn in_time_zone(state: &State, episode: &EpisodeRecord, zone: LocalTime<'_>) -> Words {
     let outage = outage::of(state, episode);
     let is_resolved = episode.resolved_at_us != 0;
     let mut own = episode.annotations.clone();
     own.retain(|name, _| !episode.written_for_older.contains(name));
     let mut words = match &episode.evidence {
-        Some(evidence) => from_evidence(state, episode, evidence, outage, &own),
+        Some(evidence) => from_evidence(state, episode, evidence, outage, &own, zone),
         None => from_stored_texts(episode, &mut own),
     };
     if let Some(text) = own.get(DESCRIPTION) {
@@ -92,7 +99,7 @@ pub fn of(state: &State, episode: &EpisodeRecord) -> Words {
         (words.next_step, words.rollback) = (next_step.clone(), None);
     }
     if let Some(outage) = outage {
-        say_status(&mut words, episode, &outage, state);
+        say_status(&mut words, episode, &outage, state, zone);
     }
     if words.summary.trim().is_empty() {
         words.summary = format!("{}/{}", episode.slo, episode.rule);
@@ -132,37 +139,10 @@ pub fn firing_word(episode: &EpisodeRecord) -> Option<&'static str> {
     Some(if episode.is_urgent() { "FIRING" } else { "NOTICE" })
 }
 
-/// The start of what [`add_still_failing`] adds to a heading.
-pub const STILL_FAILING: &str = "; STILL FAILING: ";
-
-/// Adds to the words about a resolved episode what still fails in its incident. Without that, the
-/// newest message of a chat would say that all is well.
-pub fn add_still_failing(state: &State, episode: &EpisodeRecord, words: &mut Words) {
-    const NAMED_MAX: usize = 5;
-    let others = state.episodes.prefix(&key::prefix(&[&episode.namespace])).filter(|other| {
-        other.incident == episode.incident
-            && other.incident != 0
-            && outage::newest(state, other).is_some_and(|o| o.status == Status::Failing)
-            && !seems_over(other)
-    });
-    let name = |other: &EpisodeRecord| {
-        let found = other.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
-        let how = if matches!(found, Some(Problem::Slow(_))) { " (slow)" } else { "" };
-        format!("{}{how}", problem::subject(other))
-    };
-    let names: BTreeSet<String> = others.map(name).collect();
-    if names.is_empty() {
-        return;
-    }
-    let named: Vec<&str> = names.iter().take(NAMED_MAX).map(String::as_str).collect();
-    let more = if names.len() > NAMED_MAX { " and more" } else { "" };
-    words.heading += &format!("{STILL_FAILING}{}{more}", named.join(", "));
-}
-
 /// Returns the title that an episode had when it fired.
 pub fn summary_at_firing(episode: &EpisodeRecord) -> String {
     let Some(evidence) = &episode.evidence else { return episode.summary.clone() };
-    let parts = problem::describe(episode, evidence, None);
+    let parts = problem::describe(episode, evidence, None, LocalTime::UTC);
     parts.summary(&parts.present)
 }
 
@@ -181,13 +161,14 @@ fn from_evidence(
     stored: &AlertEvidence,
     outage: Option<Outage>,
     own: &BTreeMap<String, String>,
+    zone: LocalTime<'_>,
 ) -> Words {
     let is_present = episode.resolved_at_us == 0
         && outage.is_none_or(|o| o.status == Status::Failing)
         && !seems_over(episode);
     let present = if is_present { evidence::present(state, episode) } else { None };
     let evidence = present.as_ref().unwrap_or(stored);
-    let mut parts = problem::describe(episode, evidence, Some(state).filter(|_| is_present));
+    let mut parts = problem::describe(episode, evidence, Some(state).filter(|_| is_present), zone);
     let began_us = outage.map(|outage| outage.start_us).or(problem::since_us(episode));
     let start_us = began_us.unwrap_or(episode.fired_at_us);
     // The stored evidence of an alert that a later incident took over is about another outage.
@@ -201,7 +182,7 @@ fn from_evidence(
     let (mut facts, rollback) =
         around.map(|c| context::describe(c, start_us, episode.fired_at_us)).unwrap_or_default();
     if began_us.is_some() {
-        facts.push(FactKind::Since.with(since(episode, start_us, outage, state)));
+        facts.push(FactKind::Since.with(since(episode, start_us, outage, state, zone)));
     }
     if episode.reported_late {
         let late = "the runs were reported after the outage, so this alert sent no message";
@@ -231,7 +212,9 @@ fn from_evidence(
     let elsewhere = if is_present { parts.elsewhere.as_str() } else { "" };
     let runbook = own.get(RUNBOOK).filter(|_| !parts.next_step.is_empty());
     Words {
-        summary: parts.summary(&headline) + &worse(state, present.as_ref(), episode) + elsewhere,
+        summary: parts.summary(&headline)
+            + &worse(state, present.as_ref(), episode, zone)
+            + elsewhere,
         label: parts.label(&headline),
         headline,
         facts,
@@ -244,19 +227,30 @@ fn from_evidence(
 }
 
 /// Says what is new about a burn alert that has fired because its outage grew.
-fn worse(state: &State, present: Option<&AlertEvidence>, episode: &EpisodeRecord) -> String {
+fn worse(
+    state: &State,
+    present: Option<&AlertEvidence>,
+    episode: &EpisodeRecord,
+    zone: LocalTime<'_>,
+) -> String {
     let observed = present.and_then(|evidence| evidence.observed.as_ref());
     let Some(observed) = observed.filter(|o| failure::has_spread(episode) && !o.target.is_empty())
     else {
         return String::new();
     };
-    let since = state.calendar().moment(episode.onset(), state.now());
+    let since = clock::moment(state, zone, episode.onset());
     format!("; worse since {since} at {}", observed.target)
 }
 
 /// Says when a problem began, when it last came back, and when it ended.
-fn since(episode: &EpisodeRecord, start_us: i64, outage: Option<Outage>, state: &State) -> String {
-    let moment = |at_us: i64| state.calendar().moment(at_us, state.now());
+fn since(
+    episode: &EpisodeRecord,
+    start_us: i64,
+    outage: Option<Outage>,
+    state: &State,
+    zone: LocalTime<'_>,
+) -> String {
+    let moment = |at_us: i64| clock::moment(state, zone, at_us);
     let first = moment(start_us);
     let end_us = match outage {
         Some(outage) => outage.good_us.map(|_| outage.end_us),
@@ -303,21 +297,27 @@ fn seen_from(observed: &Observed) -> String {
 }
 
 /// Rewrites the words about an open episode whose runs are good again, or missing.
-fn say_status(words: &mut Words, episode: &EpisodeRecord, outage: &Outage, state: &State) {
+fn say_status(
+    words: &mut Words,
+    episode: &EpisodeRecord,
+    outage: &Outage,
+    state: &State,
+    zone: LocalTime<'_>,
+) {
     let (subject, length) = (problem::subject(episode), outage.length_text());
     let fired = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
     let has_runs = !matches!(fired, Some(Problem::Burn(burn)) if burn.probe.is_empty());
     let silent = zones::still_failing(state, episode);
     let (headline, detail, consequence) = match outage.status {
         Status::Failing if seems_over(episode) => {
-            let last = state.calendar().moment(outage.last_bad_us, state.now());
+            let last = clock::moment(state, zone, outage.last_bad_us);
             let detail =
                 format!("the newest runs are good, after a problem of {length} until {last}");
             (format!("{subject} seems to have recovered"), detail, "further runs must confirm it")
         }
         Status::Ended if episode.is_budget_recovering() => {
             (words.rollback, words.next_step) = (None, String::new());
-            let end = state.calendar().moment(outage.end_us, state.now());
+            let end = clock::moment(state, zone, outage.end_us);
             let detail = format!("the problem of {length} ended at {end}");
             words.summary = format!("{subject}, budget recovering: {detail}");
             let consequence = "the alert resolves when the failures have left its window";
@@ -326,13 +326,13 @@ fn say_status(words: &mut Words, episode: &EpisodeRecord, outage: &Outage, state
         Status::Failing | Status::Ended => return,
         Status::Recovered { since_us } => {
             (words.rollback, words.next_step) = (None, String::new());
-            let since = state.calendar().moment(since_us, state.now());
+            let since = clock::moment(state, zone, since_us);
             let detail = format!("good since {since}, after a problem of {length}");
             let consequence = "the alert resolves if that lasts";
             (format!("{subject} has recovered"), detail, consequence)
         }
         Status::Unknown if !has_runs => {
-            let last = state.calendar().moment(outage.last_bad_us, state.now());
+            let last = clock::moment(state, zone, outage.last_bad_us);
             let detail = format!("no recent events are known, and failures went on until {last}");
             (format!("the state of {subject} is unknown"), detail, "the alert stays for now")
         }
@@ -343,7 +343,7 @@ fn say_status(words: &mut Words, episode: &EpisodeRecord, outage: &Outage, state
             (format!("the state of {subject} is unknown"), detail, consequence)
         }
         Status::Unknown => {
-            let last = state.calendar().moment(outage.last_bad_us, state.now());
+            let last = clock::moment(state, zone, outage.last_bad_us);
             let detail = format!("runs are missing or late, and the last bad run was at {last}");
             let consequence = "the alert stays until good runs are reported";
             (format!("the state of {subject} is unknown"), detail, consequence)
@@ -373,7 +373,7 @@ fn say_resolved(words: &mut Words, episode: &EpisodeRecord, outage: Option<Outag
     }
     let since_us = problem::since_us(episode);
     let open_us = (episode.resolved_at_us - since_us.unwrap_or(episode.fired_at_us)).max(0) as u64;
-    let lasted = outage.map_or_else(|| duration(open_us), |outage| outage.length_text());
+    let lasted = outage.map_or_else(|| duration(open_us), lasted);
     let was = std::mem::take(&mut words.summary);
     if outage.is_some() || since_us.is_some() {
         words.summary = format!("resolved after {lasted}: {was}");
@@ -390,12 +390,10 @@ fn say_resolved(words: &mut Words, episode: &EpisodeRecord, outage: Option<Outag
     }
 }
 
-/// Whether the newest runs of a burn alert are good, but too few to prove a recovery.
-fn seems_over(episode: &EpisodeRecord) -> bool {
-    let fired = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
-    matches!(fired, Some(Problem::Burn(burn)) if burn.unit() == CountUnit::Runs)
-        && episode.outage.as_ref().is_some_and(bad_runs::seems_over)
-        && episode.earlier_outages.len() < RELAPSES_DOUBTED
+/// How long users had the problem. Requests can also have failed between the periods of bad runs.
+fn lasted(outage: Outage) -> String {
+    let whole = Outage { relapses: 0, pauses_us: 0, ..outage }.length_text();
+    if outage.relapses == 0 { whole } else { format!("{whole}, on and off") }
 }
 
 /// Rewrites the words about an episode that has ended without a recovery, and returns their title.

@@ -3,14 +3,14 @@
 use probity_proto::check::CheckName;
 use probity_proto::run_steps::RunStep;
 use probity_proto::text::printable;
-use probity_proto::times::{duration, exact, moment};
+use probity_proto::times::{LocalTime, duration, exact};
 use probity_proto::units;
 use probity_proto::v1::alert_evidence::{
-    Blind, Burn, MemberSilent, Problem, Slow, StateDiffers, TargetsHeld,
+    Blind, Burn, MemberSilent, PastOutage, Problem, Slow, StateDiffers, TargetsHeld,
 };
 use probity_proto::v1::*;
 
-use super::{copies, warning, zones};
+use super::{clock, copies, warning, zones};
 use crate::alerting::built_in::blind::lacks_network;
 use crate::alerting::outages::subjects;
 use crate::alerting::{AlertSource, HasSource};
@@ -94,6 +94,7 @@ pub(super) fn describe(
     episode: &EpisodeRecord,
     evidence: &AlertEvidence,
     state: Option<&State>,
+    zone: LocalTime<'_>,
 ) -> Parts {
     let (namespace, name) = (&episode.namespace, episode.source().label().1);
     let (subject, now) =
@@ -107,9 +108,11 @@ pub(super) fn describe(
         Some(Problem::Slow(counted)) => {
             return slow(&subject, counted, show_runs).in_zones(&observed);
         }
-        Some(Problem::Certificate(c)) => return certificate(&subject, c.expires_at_us, now),
+        Some(Problem::Certificate(c)) => return certificate(&subject, c.expires_at_us, now, zone),
         Some(Problem::CommandWarning(runs)) => return command_warning(&subject, runs, show_runs),
-        Some(Problem::Burn(b)) => return burn(episode, b, &observed, state).in_zones(&observed),
+        Some(Problem::Burn(b)) => {
+            return burn(episode, b, &observed, state, zone).in_zones(&observed);
+        }
         Some(Problem::NoData(missing)) => no_data(name, missing),
         Some(Problem::ProberSick(sick)) => {
             format!("prober {name} is sick, its runs do not count: {}", sick.reason)
@@ -126,7 +129,7 @@ pub(super) fn describe(
              kept until `probity targets accept {name} -n {namespace}`"
         ),
         Some(Problem::Warning(found)) => {
-            let present = warning::problem(name, found);
+            let present = warning::problem(name, found, zone);
             return Parts { present, next_step: warning::advice(name, found), ..Parts::default() };
         }
         Some(Problem::DrillRegressed(found)) => format!(
@@ -142,16 +145,20 @@ pub(super) fn describe(
         }
         Some(Problem::StateDiffers(difference)) => state_differs(name, difference),
         Some(Problem::Blind(counted)) => return blind(namespace, counted),
-        Some(Problem::PastOutage(outage)) => format!(
-            "{subject} was down for {} from {}, and has recovered; Probity could not tell in time",
-            duration(outage.until_us.abs_diff(outage.from_us)),
-            moment(outage.from_us, now)
-        ),
+        Some(Problem::PastOutage(outage)) => past_outage(&subject, outage, now, zone),
         Some(Problem::MemberSilent(_)) => return member_silent(name, state),
         // A newer release knows more kinds of problems.
         None => format!("{} of {subject} fires", episode.rule),
     };
     Parts { present, ..Parts::default() }
+}
+
+fn past_outage(subject: &str, outage: &PastOutage, now: i64, zone: LocalTime<'_>) -> String {
+    format!(
+        "{subject} was down for {} from {}, and has recovered; Probity could not tell in time",
+        duration(outage.until_us.abs_diff(outage.from_us)),
+        zone.moment(outage.from_us, now)
+    )
 }
 
 fn no_data(name: &str, missing: &alert_evidence::NoData) -> String {
@@ -228,7 +235,11 @@ fn down(
         true if all == failed => format!("each run fails, {failed} so far"),
         true | false => format!("{failed} runs have failed so far"),
     };
-    if let Some(run) = observed.run.as_ref().filter(|run| !run.message.is_empty()) {
+    // The title has the status already.
+    let says_more = |run: &&RunDetail| {
+        !run.message.is_empty() && run.message != format!("{}, want 200-299", reasons(observed))
+    };
+    if let Some(run) = observed.run.as_ref().filter(says_more) {
         outlook += &format!("; {}", run.message);
     }
     let keeps_returning = is_partial
@@ -284,13 +295,15 @@ pub(super) fn output(evidence: &AlertEvidence) -> String {
     text.lines().map(|line| printable(line.trim())).collect::<Vec<_>>().join(" | ")
 }
 
-fn certificate(subject: &str, expires_at_us: i64, now: i64) -> Parts {
-    let at = moment(expires_at_us, now);
+fn certificate(subject: &str, expires_at_us: i64, now: i64, zone: LocalTime<'_>) -> Parts {
+    let at = zone.moment(expires_at_us, now);
     let (state, outlook) = if expires_at_us > now {
         let left = duration(expires_at_us.abs_diff(now));
         (format!("expires in {left}"), format!("clients reject the connection after {at}"))
     } else {
-        ("has expired".to_owned(), format!("clients have been rejecting it since {at}"))
+        // Seen from 1970, a time has its date. A wrong clock then shows.
+        let today = zone.moment(now, 0);
+        ("has expired".to_owned(), format!("it was valid until {at}; Probity's clock says {today}"))
     };
     let next_step = "renew the certificate, and let the server load it; this alert ends when the \
                      probers see the new one"
@@ -299,7 +312,13 @@ fn certificate(subject: &str, expires_at_us: i64, now: i64) -> Parts {
     Parts { present, outlook, next_step, ..Parts::default() }
 }
 
-fn burn(episode: &EpisodeRecord, b: &Burn, observed: &Observed, state: Option<&State>) -> Parts {
+fn burn(
+    episode: &EpisodeRecord,
+    b: &Burn,
+    observed: &Observed,
+    state: Option<&State>,
+    zone: LocalTime<'_>,
+) -> Parts {
     let (problem, why) = match observed.reasons.is_empty() && b.max_duration_us > 0 {
         true => ("slow", format!("took longer than {}", exact(b.max_duration_us))),
         false => ("failing", reasons(observed)),
@@ -322,12 +341,12 @@ fn burn(episode: &EpisodeRecord, b: &Burn, observed: &Observed, state: Option<&S
         true => format!("`probity slo explain {} -n {namespace}` shows the numbers", episode.slo),
         false => format!("`probity describe probe {probe} -n {namespace}` shows the failed runs"),
     };
-    let outlook = state.and_then(|state| budget(state, episode)).unwrap_or_default();
+    let outlook = state.and_then(|state| budget(state, episode, zone)).unwrap_or_default();
     Parts { extent, outlook, why, next_step, ..Parts::of_state(&b.service, problem) }
 }
 
 /// Says how long the error budget lasts at the present rate.
-fn budget(state: &State, episode: &EpisodeRecord) -> Option<String> {
+fn budget(state: &State, episode: &EpisodeRecord, zone: LocalTime<'_>) -> Option<String> {
     let (namespace, name) = (&episode.namespace, episode.source().label().1);
     let (_, spec) = slo::find(state, namespace, name)?;
     let window =
@@ -336,8 +355,7 @@ fn budget(state: &State, episode: &EpisodeRecord) -> Option<String> {
         return Some(format!("the {window} budget is spent"));
     }
     let (gone_us, now) = (slo::budget_gone_at_us(state, namespace, name)?, state.now());
-    let (left, at) =
-        (duration((gone_us - now).max(0) as u64), state.calendar().moment(gone_us, now));
+    let (left, at) = (duration((gone_us - now).max(0) as u64), clock::moment(state, zone, gone_us));
     Some(format!("at the present rate the {window} budget is gone in {left}, at {at}"))
 }
 
@@ -346,7 +364,7 @@ fn blind(namespace: &str, Blind { checks, examples, .. }: &Blind) -> Parts {
         return blind_slos(namespace, *checks, examples);
     }
     if !examples.is_empty() && examples.iter().all(lacks_network) {
-        return no_network(*checks, &examples[0]);
+        return no_network(&examples[0]);
     }
     let lacks_targets =
         !examples.is_empty() && examples.iter().all(|e| e.cause() == BlindCause::Discovery);
@@ -382,13 +400,15 @@ fn blind(namespace: &str, Blind { checks, examples, .. }: &Blind) -> Parts {
     parts
 }
 
-fn no_network(checks: u64, example: &BlindCheckRecord) -> Parts {
-    let (noun, verb) = if checks == 1 { ("target", "is") } else { ("targets", "are") };
+/// Gives no number: the checks notice the loss one by one, and most of them after the page.
+fn no_network(example: &BlindCheckRecord) -> Parts {
+    // The error of one run follows in brackets.
+    let loss = example.error.split(" (").next().unwrap_or_default();
     Parts {
-        present: format!("Probity's host has no network, so {checks} {noun} {verb} not checked"),
+        present: "Probity's host has no network, so targets that need it are not checked".into(),
         past: "Probity's host had no network".to_owned(),
         outlook: "an outage there would not alert".to_owned(),
-        why: example.error.clone(),
+        why: loss.to_owned(),
         next_step: "check the link, the router and the name servers of that host".to_owned(),
         ..Parts::default()
     }

@@ -1,6 +1,8 @@
 //! Says when the fault may be on Probity's side. A prober can tell that its own link is gone, but
 //! not that the line behind its router is.
 
+use std::collections::BTreeSet;
+
 use probity_proto::v1::*;
 
 use super::fact::{Fact, FactKind};
@@ -17,15 +19,20 @@ const TARGETS_MIN: usize = 3;
 /// One host runs no more checks than this.
 const EXAMINED_MAX: usize = 10_000;
 
-/// Whether a check got no answer at all. A refusal or a wrong status has passed the uplink.
+/// A refusal or a wrong status has passed the uplink, and these have not.
+const SILENCES: [Reason; 6] = [
+    Reason::ConnectTimeout,
+    Reason::ConnectUnreachable,
+    Reason::DnsError,
+    Reason::DnsServfail,
+    Reason::DnsTimeout,
+    Reason::IcmpNoReply,
+];
+
+/// Whether a check got no answer at all.
 fn is_unanswered(state: &State, check: &CheckRecord) -> bool {
-    use Reason::{
-        ConnectTimeout, ConnectUnreachable, DnsError, DnsServfail, DnsTimeout, IcmpNoReply,
-    };
-    let silent =
-        [ConnectTimeout, DnsError, DnsTimeout, IcmpNoReply, ConnectUnreachable, DnsServfail];
     let mut voters = state.voters.prefix(&pair_prefix(&check.check));
-    voters.any(|voter| silent.contains(&voter.last_reason()))
+    voters.any(|voter| SILENCES.contains(&voter.last_reason()))
 }
 
 /// A line for the alert of a failure, if most targets of one host have stopped answering with it.
@@ -41,10 +48,35 @@ pub(super) fn hint(state: &State, episode: &EpisodeRecord) -> Option<Fact> {
             && (check.failing_since_us - episode.onset()).abs() <= TOGETHER_US
             && is_unanswered(state, check)
     });
-    if failing.len() < TARGETS_MIN || failing.len() < others.len() {
+    line(failing.len(), others.len(), "be")
+}
+
+/// The same line for a failure that is over, because a receiver behind the uplink gets its message
+/// only then. This reads all episodes, so lists leave it out.
+pub fn past_uplink_hint(state: &State, episode: &EpisodeRecord) -> Option<Fact> {
+    if unanswered_target(episode).is_none() || !is_one_host(state) {
         return None;
     }
-    let which = if others.is_empty() { "all" } else { "most" };
-    let text = format!("{which} targets stopped answering at once, so it may be Probity's uplink");
+    let probed = state.checks.iter().filter(|check| checks::push_spec(check).is_none());
+    let together = state
+        .episodes
+        .iter()
+        .filter(|other| (other.onset() - episode.onset()).abs() <= TOGETHER_US);
+    let failed = BTreeSet::from_iter(together.filter_map(unanswered_target)).len();
+    line(failed, probed.take(EXAMINED_MAX).count().saturating_sub(failed), "have been")
+}
+
+fn unanswered_target(episode: &EpisodeRecord) -> Option<&str> {
+    let observed = episode.evidence.as_ref()?.observed.as_ref()?;
+    SILENCES.contains(&observed.reasons().next()?).then_some(&observed.target)
+}
+
+fn line(failing: usize, others: usize, verb: &str) -> Option<Fact> {
+    if failing < TARGETS_MIN || failing < others {
+        return None;
+    }
+    let which = if others == 0 { "all" } else { "most" };
+    let text =
+        format!("{which} targets stopped answering at once, so it may {verb} Probity's uplink");
     Some(FactKind::Meanwhile.with(text))
 }

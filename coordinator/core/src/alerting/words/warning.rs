@@ -1,14 +1,14 @@
 //! The words for a warning of a member. Its alert and `probity status` share them.
 
-use probity_proto::times::moment;
+use probity_proto::times::LocalTime;
 use probity_proto::v1::{MemberWarning, WarningKind};
 
 /// Says what is wrong.
-pub fn problem(member: &str, warning: &MemberWarning) -> String {
+pub fn problem(member: &str, warning: &MemberWarning, zone: LocalTime<'_>) -> String {
     let detail = &warning.detail;
     let ends = |what: &str| {
         // Seen from 1970, each time has its date: a ticket may be read days later.
-        let end = moment(warning.ends_at_us, 0);
+        let end = zone.moment(warning.ends_at_us, 0);
         format!("the {what} certificate of member {member} is valid only until {end}")
     };
     match warning.kind() {

@@ -1,0 +1,55 @@
+//! Words for a message that is also about the other alerts of an incident.
+
+use std::collections::BTreeSet;
+
+use probity_proto::key;
+use probity_proto::times::LocalTime;
+use probity_proto::v1::alert_evidence::Problem;
+use probity_proto::v1::*;
+
+use super::problem;
+use crate::alerting::outages::outage::{self, Status};
+use crate::slo::bad_runs;
+use crate::state::State;
+
+/// After this many relapses, a few good runs are no sign of a recovery.
+const RELAPSES_DOUBTED: usize = 2;
+
+/// Whether the newest runs of a burn alert are good, but too few to prove a recovery.
+pub(super) fn seems_over(episode: &EpisodeRecord) -> bool {
+    let fired = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
+    matches!(fired, Some(Problem::Burn(burn)) if burn.unit() == CountUnit::Runs)
+        && episode.outage.as_ref().is_some_and(bad_runs::seems_over)
+        && episode.earlier_outages.len() < RELAPSES_DOUBTED
+}
+
+/// Names what still fails in the incident of a resolved episode. Without that, the newest message
+/// of a chat would say that all is well.
+pub fn still_failing(state: &State, episode: &EpisodeRecord) -> Option<String> {
+    const NAMED_MAX: usize = 5;
+    let others = state.episodes.prefix(&key::prefix(&[&episode.namespace])).filter(|other| {
+        other.incident == episode.incident
+            && other.incident != 0
+            && outage::newest(state, other).is_some_and(|o| o.status == Status::Failing)
+            && !seems_over(other)
+    });
+    let name = |other: &EpisodeRecord| {
+        let found = other.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
+        let how = if matches!(found, Some(Problem::Slow(_))) { " (slow)" } else { "" };
+        format!("{}{how}", problem::subject(other))
+    };
+    let names: BTreeSet<String> = others.map(name).collect();
+    if names.is_empty() {
+        return None;
+    }
+    let named: Vec<&str> = names.iter().take(NAMED_MAX).map(String::as_str).collect();
+    let more = if names.len() > NAMED_MAX { " and more" } else { "" };
+    Some(named.join(", ") + more)
+}
+
+/// What the title of an episode says after its subject, as of its firing: ` is down from eu`.
+pub fn predicate(episode: &EpisodeRecord) -> Option<String> {
+    let parts = problem::describe(episode, episode.evidence.as_ref()?, None, LocalTime::UTC);
+    let headline = if episode.resolved_at_us == 0 { parts.present } else { parts.past };
+    headline.strip_prefix(&problem::subject(episode)).map(str::to_owned)
+}
