@@ -38,7 +38,7 @@ Write a space as %20, and a list as [a,b]. Options are shown with defaults or po
          expect.flags.aa=true expect.minAnswers=0 expect.answers=[...] expect.maxSize
          expect.sameSerialAs=[...] expect.answer.equals=[...]
          expect.answer, expect.authority and expect.additional each take: .minCount .maxCount
-         .equals .contains .matches .notMatches .ttl.min .ttl.max
+         .equals .contains .hasType .matches .notMatches .ttl.min .ttl.max
   ping   count=1 packetInterval=200ms payloadSize=56 dontFragment ttl=64 tos=0 dscp=ef maxLoss=0%
          maxRtt.min maxRtt.mean maxRtt.p95 maxRtt.max maxJitter noDuplicates noReordering trace
   trace  protocol=icmp|udp|tcp port=443 maxHops=30 queries=3 wait=1s
