@@ -144,7 +144,7 @@ impl Tries<'_> {
     ) -> Option<Try> {
         let tried = if ends_in(run, "connect") {
             self.run(LookStep::Connection, &connection_to(spec, run, address)).await
-        } else if step == LookStep::Address && spec.secrets.is_empty() {
+        } else if step == LookStep::Address && is_anonymous(spec) {
             self.run(step, &pinned(spec, &run.trail.host, address)).await
         } else {
             return None;
@@ -223,5 +223,43 @@ fn connection_to(spec: &CheckSpec, run: &RunResult, address: IpAddr) -> CheckSpe
         kind: Some(CheckKind { kind: Some(Kind::Tcp(check)) }),
         net: Some(net),
         ..CheckSpec::default()
+    }
+}
+
+/// Whether a request is known to carry no credentials. Any header or query may hold a key.
+fn is_anonymous(spec: &CheckSpec) -> bool {
+    let is_plain = match spec.kind.as_ref().and_then(|kind| kind.kind.as_ref()) {
+        Some(Kind::Http(http)) => {
+            http.method == "GET"
+                && http.auth.is_none()
+                && http.headers.is_empty()
+                && http.steps.is_empty()
+                && http.body_secret_ref.is_empty()
+                && !http.url.contains(['@', '?'])
+        }
+        Some(Kind::Tls(_) | Kind::Icmp(_)) => true,
+        Some(_) | None => false,
+    };
+    is_plain && spec.secrets.is_empty()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn request_with_credentials_is_not_anonymous() {
+        let get = HttpCheck { method: "GET".to_owned(), ..HttpCheck::default() };
+        for (http, expected) in [
+            (get.clone(), true),
+            (HttpCheck { auth: Some(Box::default()), ..get.clone() }, false),
+            (HttpCheck { headers: vec![Header::default()], ..get.clone() }, false),
+            (HttpCheck { url: "http://shop/?key=1".to_owned(), ..get }, false),
+        ] {
+            let kind = Some(CheckKind { kind: Some(Kind::Http(http)) });
+            let spec = CheckSpec { kind, ..CheckSpec::default() };
+
+            assert_eq!(is_anonymous(&spec), expected, "{spec:?}");
+        }
     }
 }
