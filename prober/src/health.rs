@@ -30,6 +30,8 @@ probity_server::metrics! {
         "Second looks: with a finding, with nothing, or skipped because of their limits.";
     LOOK_REQUESTS: Counter "probity_prober_second_look_requests_total" [prober]
         "Requests that second looks have sent to targets. They are not runs.";
+    EXTRA_RUNS: Counter "probity_prober_extra_runs_total" [prober, outcome]
+        "Ordered extra runs: started, or lapsed because of their limits.";
     ASSIGNMENTS: Gauge "probity_prober_assignments" [prober] "Checks that this prober runs.";
     CONNECTED: Gauge "probity_prober_connected" [prober]
         "Whether the prober is connected to a coordinator.";
@@ -89,6 +91,8 @@ struct Shown {
     /// The number of looks for each [`LookOutcome`].
     looks: [u64; 3],
     look_requests: u64,
+    /// The extra runs that have started, and those that have lapsed.
+    extra_runs: (u64, u64),
     readings: Readings,
 }
 
@@ -142,6 +146,12 @@ impl Health {
         if let Ok(mut shown) = self.0.lock() {
             shown.looks[outcome as usize] += 1;
             shown.look_requests += u64::from(requests);
+        }
+    }
+
+    pub(crate) fn set_extra_runs(&self, totals: (u64, u64)) {
+        if let Ok(mut shown) = self.0.lock() {
+            shown.extra_runs = totals;
         }
     }
 
@@ -211,6 +221,8 @@ impl Health {
         let looks = ["finding", "nothing", "skipped"].into_iter().zip(shown.looks);
         out.add(&LOOKS, looks.map(|(outcome, count)| ([prober, outcome], count)));
         out.add(&LOOK_REQUESTS, [([prober], shown.look_requests)]);
+        let (started, lapsed) = shown.extra_runs;
+        out.add(&EXTRA_RUNS, [([prober, "started"], started), ([prober, "lapsed"], lapsed)]);
         out.add(&ASSIGNMENTS, [([prober], shown.assignments as f64)]);
         out.add(&CONNECTED, [([prober], f64::from(shown.connected))]);
         out.add(&SPOOL_ROWS, [([prober], spool_rows as f64)]);

@@ -216,6 +216,8 @@ impl Runs {
         if self.followed.replace(present) == Some(present) {
             return;
         }
+        // Each extra run ends with a change of its order.
+        self.shared.health.set_extra_runs(session.extra_runs());
         self.shared.looks.keep_only(session.assignments(), session.assignment_ids());
         if let Some(metrics) = self.shared.context.otel.metrics() {
             metrics.set_assignments(session.assignment_ids().collect());
@@ -304,7 +306,7 @@ impl Start {
     }
 
     fn missed(self, reason: Reason, message: String) {
-        if !self.slot.is_copy
+        if self.slot.is_planned()
             && let Ok(prepared) = self.report.shared.prepare(&self.slot)
         {
             self.report.shared.health.count(&prepared.spec.check, reason, 0);
@@ -344,7 +346,7 @@ impl Scheduled for Start {
                 }
             };
             let run = run(shared, &prepared, &self.slot, times).await;
-            if !self.slot.is_copy {
+            if self.slot.is_planned() {
                 shared.health.count(&prepared.spec.check, run.reason, run.duration_us);
                 shared.health.started(run.lag_us, run.failed_attempts.len());
             }
@@ -409,6 +411,7 @@ async fn run(
 pub(crate) fn outcome_of(result: RunResult, started_at_us: i64, lag_us: u64) -> RunDone {
     let path = result.facts.iter().find(|(name, _)| *name == "icmp.path");
     RunDone {
+        pause_us: result.trail.pause_us(),
         journey: result.journey,
         output: excerpt::of_lines(&result.output, probity_proto::runner::OUTPUT_BYTES_MAX),
         is_warning: [Oddity::CommandWarning, Oddity::DomainEndsSoon]

@@ -10,6 +10,7 @@ use probity_proto::check::CheckName;
 use probity_proto::lower;
 use probity_proto::reason::Class;
 use probity_proto::run_steps::RunStep;
+use probity_proto::slots::FIRST_EXTRA_N;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::{CheckKind, CheckSpec, PhaseLimit, Reason};
 
@@ -71,7 +72,10 @@ pub(crate) fn export(
     describe_span: fn(&CheckKind) -> KindSpan,
 ) {
     let otel = &context.otel;
-    if let Some(metrics) = otel.metrics() {
+    // Extra runs change no count.
+    if info.n < FIRST_EXTRA_N
+        && let Some(metrics) = otel.metrics()
+    {
         metrics.record(run_metrics::describe(spec, info, result));
     }
     if !otel.enabled() {
@@ -143,7 +147,11 @@ fn run_attributes(
     let mut attributes = vec![
         KeyValue::new("probity.check", info.check.to_owned()),
         KeyValue::new("probity.prober", info.prober.to_owned()),
-        KeyValue::new("probity.slot", info.n as i64),
+        if info.n < FIRST_EXTRA_N {
+            KeyValue::new("probity.slot", info.n as i64)
+        } else {
+            KeyValue::new("probity.extra_run", true)
+        },
         KeyValue::new("probity.outcome", class.label()),
         KeyValue::new("probity.attempts", i64::from(result.attempts)),
         KeyValue::new("probity.lag_us", info.lag_us as i64),

@@ -108,6 +108,10 @@ pub enum Bug {
     ResolveWithoutAlert,
     /// An attempt after a time-out waits no longer for its answer.
     TimeoutIsRefusal,
+    /// A relapse in the calm time stays on its old page, however long it lasts.
+    RelapseStaysQuiet,
+    /// A failing check waits for its next planned run.
+    NoExtraRuns,
     /// A failure in one zone raises no alert, even if there is only one other zone.
     OneZoneIsNoise,
     /// A prober counts as sick although the failing targets answer it.
@@ -173,6 +177,8 @@ pub const BUGS: &[(&str, Bug)] = &[
     ("repeats-revive", Bug::RepeatsRevive),
     ("resolve-without-alert", Bug::ResolveWithoutAlert),
     ("timeout-is-refusal", Bug::TimeoutIsRefusal),
+    ("relapse-stays-quiet", Bug::RelapseStaysQuiet),
+    ("no-extra-runs", Bug::NoExtraRuns),
     ("one-zone-is-noise", Bug::OneZoneIsNoise),
     ("answers-make-sick", Bug::AnswersMakeSick),
     ("burn-needs-two-zones", Bug::BurnNeedsTwoZones),

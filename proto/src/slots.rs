@@ -5,6 +5,24 @@
 //! All values are integers, so that the coordinators and the probers always agree about which slots
 //! were planned.
 
+/// The capability of a prober that makes extra runs.
+pub const EXTRA_RUNS: &str = "probe/extra-runs";
+/// The default time between extra runs.
+pub const PACE_US: u64 = 30_000_000;
+/// The numbers of extra runs begin here, far above those of slots.
+pub const FIRST_EXTRA_N: u64 = 1 << 62;
+
+/// The number of an extra run that starts at `at_us`. Such a run has no slot, so its number holds
+/// its time.
+pub fn extra_n(at_us: i64) -> u64 {
+    FIRST_EXTRA_N + at_us.max(0) as u64
+}
+
+/// When the extra run `n` started. `None` if `n` is the number of a slot.
+pub fn extra_at_us(n: u64) -> Option<i64> {
+    n.checked_sub(FIRST_EXTRA_N).map(|us| i64::try_from(us).unwrap_or(i64::MAX))
+}
+
 /// The schedule of one check on one prober.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Schedule {
@@ -19,6 +37,11 @@ impl Schedule {
     pub fn due(&self, n: u64) -> i64 {
         i64::try_from(n.saturating_mul(self.interval_us).saturating_add(self.phase_us))
             .unwrap_or(i64::MAX)
+    }
+
+    /// The time of the run `n`, which can be an extra run.
+    pub fn time_of(&self, n: u64) -> i64 {
+        extra_at_us(n).unwrap_or_else(|| self.due(n))
     }
 
     /// Returns the number of the first slot that is due at time `t` or later. Returns 0 if `t` is

@@ -195,6 +195,15 @@ fn probe(item: &Object<Probe>) -> Vec<Line> {
         lines.extend(check.findings.iter().map(|f| Line::from(finding(f)).indented()));
         let probers = Table::of(VOTER_COLUMNS, &check.probers);
         lines.extend(probers.lines().into_iter().map(Line::indented));
+        if let Some(next) = check.probers.iter().filter_map(|voter| voter.next_at).min() {
+            let is_due = next <= jiff::Timestamp::now();
+            let when = if is_due {
+                "is due".to_owned()
+            } else {
+                format!("in {}", crate::cells::remaining(next))
+            };
+            lines.push(format!("  next run {when}").into());
+        }
         lines.extend(sample(check).into_iter().map(Line::from));
         let looks = check.probers.iter().filter_map(|voter| voter.second_look.as_deref());
         lines.extend(looks.flat_map(look_lines::lines));

@@ -222,6 +222,8 @@ pub(crate) fn check(state: &State, c: &CheckRecord) -> wire::Check {
             let assignment = assign::of_check(state, &c.check).find(is_own)?;
             probity_core::checks::looks::present(assignment, voter)
         });
+        let is_running = |a: &&AssignmentRecord| is_own(a) && prober.is_some_and(|p| p.alive);
+        let next = assign::of_check(state, &c.check).find(is_running);
         let unheard = || wire::Voter {
             prober: name.to_owned(),
             voice: wire::Verdict::Unknown,
@@ -231,6 +233,8 @@ pub(crate) fn check(state: &State, c: &CheckRecord) -> wire::Check {
             zone: prober.and_then(|p| p.labels.get("zone")).cloned(),
             pool: prober.and_then(names::pool),
             sick: prober.is_some_and(|p| p.sick),
+            next_at: next
+                .and_then(|a| time(probity_core::checks::pace::next_run_us(a, state.now()))),
             details: record.into_iter().flat_map(details).map(detail).collect(),
             second_look: look.map(evidence::second_look).map(Box::new),
             ..record.map_or_else(unheard, vote)

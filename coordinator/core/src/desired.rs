@@ -10,7 +10,7 @@
 use probity_proto::v1::*;
 use prost::Message;
 
-use crate::checks::assign;
+use crate::checks::{assign, pace};
 use crate::state::State;
 use crate::state::desired_changes::changes;
 pub use crate::state::desired_changes::{Touched, is_news, knows_changes, touched_since};
@@ -150,6 +150,7 @@ fn assignment(
         until_us: a.until_us,
         next_n: a.next_n,
         thresholds_us: a.thresholds_us.clone(),
+        extra_order: pace::order_of(a).cloned(),
         game_day_trace: if disturbed {
             gameday::trace_of_check(state, &a.check)
         } else {

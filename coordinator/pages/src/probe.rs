@@ -189,6 +189,10 @@ fn head(site: &Site, view: &ProbePage) -> Head {
             @if !probe.target.contains("://") { (text(&probe.kind)) " " }
             (text(&probe.target)) ", every " (duration(view.around.interval_seconds))
             @if !site.is_one_host { " from " (count(probe.prober_count as u64, "prober")) } "."
+            @let voters = probe.checks().iter().flat_map(|check| &check.probers);
+            @if let Some(at) = voters.filter_map(|voter| voter.next_at).min() {
+                " Next run: " @if at > now.at { (ago(at, now)) } @else { "due" } "."
+            }
         }
         @if let ([check], 1) = (probe.checks(), probe.check_count)
             && let Some(end) = targets::certificate(check, now)

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use probity_proto::reason::Class;
-use probity_proto::slots::Schedule;
+use probity_proto::slots::{self, FIRST_EXTRA_N, Schedule};
 use probity_proto::v1::*;
 use prost::Message;
 
 use crate::deadlines::Deadline;
-use crate::row::OpenRow;
+use crate::row::{self, OpenRow};
 use crate::run::{RunDone, SlotStart};
 
 /// How late a slot may start. A slot that is delayed for longer counts as missed. So after a pause,
@@ -75,6 +75,8 @@ pub(crate) struct Assignment {
     first_n: u64,
     /// The next slot to start.
     next_n: u64,
+    /// Whether an extra run has started, and is not in a row yet.
+    has_extra_run: bool,
     /// The first slot whose outcome has not yet been added to a row.
     pub(crate) row_n: u64,
     /// Outcomes that cannot be added to a row yet. Each waits for earlier outcomes, or for a test
@@ -104,6 +106,7 @@ impl Assignment {
             is_watched: !spec.game_day_trace.is_empty(),
             first_n: spec.next_n,
             next_n: spec.next_n,
+            has_extra_run: false,
             row_n: spec.next_n,
             finished: BTreeMap::new(),
             row: OpenRow::default(),
@@ -158,9 +161,10 @@ impl Assignment {
     /// - The deadline for adding the row's next outcome, if that outcome is held back. The prober
     ///   can hold back a bad outcome while it tests its own network.
     pub(crate) fn next_row_at(&self, flush_us: u64, unsteady_flush_us: u64) -> Deadline {
-        let doubted =
-            self.finished.get(&self.row_n).and_then(|p| p.held_back).map(|(_, until)| until);
-        doubted.into_iter().chain(self.row_due_at(flush_us, unsteady_flush_us)).min()
+        let extra = self.finished.range(FIRST_EXTRA_N..).map(|(_, piece)| piece);
+        let next = self.finished.get(&self.row_n).into_iter().chain(extra);
+        let doubted = next.filter_map(|piece| piece.held_back).map(|(_, until)| until);
+        doubted.chain(self.row_due_at(flush_us, unsteady_flush_us)).min()
     }
 
     /// Whether this is a real check whose runs are far apart.
@@ -204,6 +208,21 @@ impl Assignment {
         }
     }
 
+    /// Starts an extra run, unless a run is under way, whose result will lead to a new order.
+    pub(crate) fn start_extra_run(&mut self, now_us: i64) -> Option<SlotStart> {
+        if self.has_extra_run || self.row_n < self.next_n {
+            return None;
+        }
+        self.has_extra_run = true;
+        Some(SlotStart {
+            assignment: self.id,
+            n: slots::extra_n(now_us),
+            due_us: now_us,
+            is_copy: false,
+            packed: self.packed.clone(),
+        })
+    }
+
     /// Converts the times of what waits to a clock that has stepped.
     pub(crate) fn shift_times(&mut self, step_us: i64, now_us: i64) {
         self.not_before.0 = self.not_before.0.saturating_add(step_us).min(now_us);
@@ -225,6 +244,7 @@ impl Assignment {
         self.next_n = self.first_n.min(self.schedule.first_at_or_after(now_us));
         self.row_n = self.next_n;
         self.finished.clear();
+        self.has_extra_run = false;
         self.not_before = (now_us, Reason::ProberOff);
     }
 
@@ -239,7 +259,7 @@ impl Assignment {
 
     /// Whether slot `n` was started and has no outcome yet.
     pub(crate) fn waits_for(&self, n: u64) -> bool {
-        n >= self.row_n && n < self.next_n
+        n >= self.row_n && n < self.next_n || n >= FIRST_EXTRA_N && self.has_extra_run
     }
 
     /// Records the outcome of the run in slot `n`. Returns `true` if the outcome is held back while
@@ -258,6 +278,15 @@ impl Assignment {
     /// Moves waiting outcomes from `finished` into the assignment's current row, in slot order.
     /// Stops at the first slot whose outcome is missing or not ready.
     pub(crate) fn move_outcomes_into_row(&mut self, now_us: i64) {
+        let last = self.finished.last_entry();
+        if let Some(extra) = last.filter(|e| *e.key() >= FIRST_EXTRA_N && e.get().is_ready(now_us))
+        {
+            let (n, PendingOutcome { run, .. }) = extra.remove_entry();
+            let slower_than = self.count_exceeded(&run);
+            let run = ExtraRun { detail: Some(row::detail(n, run)), slower_than };
+            self.row.add_extra_run(self.row_n, run, now_us);
+            self.has_extra_run = false;
+        }
         while let Some(next) = self
             .finished
             .first_entry()
@@ -272,13 +301,18 @@ impl Assignment {
         }
     }
 
-    fn add_to_row(&mut self, piece: PendingOutcome, now_us: i64) {
-        let level = match piece.run.reason.class() {
+    /// How many latency thresholds a good run has exceeded.
+    fn count_exceeded(&self, run: &RunDone) -> u32 {
+        match run.reason.class() {
             Class::Good => {
-                self.thresholds_us.iter().filter(|t| piece.run.duration_us > **t).count() as u32
+                self.thresholds_us.iter().filter(|t| run.duration_us > **t).count() as u32
             }
             Class::Bad | Class::Missed => 0,
-        };
+        }
+    }
+
+    fn add_to_row(&mut self, piece: PendingOutcome, now_us: i64) {
+        let level = self.count_exceeded(&piece.run);
         self.row.add(self.row_n, piece.count, level, piece.run, now_us);
         self.row_n += piece.count;
     }

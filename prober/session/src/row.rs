@@ -71,6 +71,15 @@ impl OpenRow {
         open.is_urgent = true;
     }
 
+    /// Adds an extra run. `n` is the next slot that lacks an outcome.
+    pub(crate) fn add_extra_run(&mut self, n: u64, run: ExtraRun, now_us: i64) {
+        let open = open_at(&mut self.open, n, now_us);
+        open.row.extra_run = Some(Box::new(run));
+        open.is_urgent = true;
+        // The next planned run can take the place of an extra run.
+        self.unsteady_runs = self.unsteady_runs.max(1);
+    }
+
     pub(crate) fn add(&mut self, n: u64, count: u64, slower_than: u32, run: RunDone, now_us: i64) {
         let good = run.reason == Reason::Good;
         let Open { row, newest_good, is_urgent, .. } = open_at(&mut self.open, n, now_us);
@@ -246,6 +255,9 @@ pub(crate) fn merge(row: &mut ReportRow, next: &ReportRow) {
         add_to_bucket(row.latency.get_or_insert_default(), *index, *count);
     }
     row.retried += next.retried;
+    if next.extra_run.is_some() {
+        row.extra_run.clone_from(&next.extra_run);
+    }
     if next.look.is_some() {
         row.look.clone_from(&next.look);
     }
@@ -277,6 +289,7 @@ pub(crate) fn without_content(row: &ReportRow) -> ReportRow {
         details: Vec::new(),
         retried: 0,
         look: None,
+        extra_run: None,
         ..row.clone()
     }
 }

@@ -10,7 +10,7 @@ use prost::{DecodeError, Message};
 pub struct SlotStart {
     /// The id of the assignment.
     pub assignment: u64,
-    /// The number of the slot.
+    /// The number of the slot, or of the extra run.
     pub n: u64,
     /// When the slot is due.
     pub due_us: i64,
@@ -22,6 +22,11 @@ pub struct SlotStart {
 }
 
 impl SlotStart {
+    /// Whether the run counts as planned: it is neither an extra run nor a copy.
+    pub fn is_planned(&self) -> bool {
+        !self.is_copy && self.n < probity_proto::slots::FIRST_EXTRA_N
+    }
+
     /// Decodes the assignment.
     pub fn spec(&self) -> Result<AssignmentSpec, DecodeError> {
         AssignmentSpec::decode(&*self.packed)
@@ -78,4 +83,6 @@ pub struct RunDone {
     pub journey: Option<Box<JourneyDetail>>,
     /// Whether a look has begun that an alert should wait for.
     pub is_looked_at: bool,
+    /// The pause that the target has asked for, or 0.
+    pub pause_us: u64,
 }

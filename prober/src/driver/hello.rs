@@ -29,6 +29,7 @@ impl Driver {
         capabilities.push(probe("secrets", ""));
         capabilities.push(probe("drill", ""));
         capabilities.push(probe("trial", ""));
+        capabilities.push(probe("extra-runs", ""));
         capabilities
             .push(probe("old-tls", if cfg!(feature = "openssl") { "" } else { NO_OPENSSL }));
         if self.config.faults_only {

@@ -17,6 +17,8 @@ pub struct Trail {
     pub(crate) http_status: u16,
     /// Whether that response had `Retry-After`.
     pub(crate) has_retry_after: bool,
+    /// Its value, if that is a number of seconds.
+    pub(crate) retry_after_s: Option<u32>,
     /// The start of its `Server` header, filled with zeros. An array saves each run an allocation.
     pub(crate) server: [u8; SERVER_BYTES_MAX],
     /// The `Location` of the last redirect, without user and query.
@@ -28,6 +30,8 @@ impl Trail {
     pub(crate) fn note_response(&mut self, status: StatusCode, headers: &HeaderMap) {
         self.http_status = status.as_u16();
         self.has_retry_after = headers.contains_key(RETRY_AFTER);
+        self.retry_after_s =
+            headers.get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.trim().parse().ok());
         self.server = [0; SERVER_BYTES_MAX];
         let server = headers.get(SERVER).map_or(&[][..], |value| value.as_bytes());
         self.server.iter_mut().zip(server).for_each(|(to, from)| *to = *from);
@@ -39,6 +43,15 @@ impl Trail {
     /// Whether the server does not want further requests.
     pub(crate) fn asks_to_stop(&self) -> bool {
         self.has_retry_after || matches!(self.http_status, 401 | 403 | 429)
+    }
+
+    /// The pause that the server asks for, or 0. Without a number of seconds, it has no end.
+    pub(crate) fn pause_us(&self) -> u64 {
+        match self.retry_after_s {
+            Some(seconds) => u64::from(seconds) * 1_000_000,
+            None if self.has_retry_after || self.http_status == 429 => u64::MAX,
+            None => 0,
+        }
     }
 
     /// The `Server` header as text.

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::probes::Run;
+use crate::runs::Run;
 
 /// Ends a silence.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::probes::Outcome;
+use crate::runs::Outcome;
 use crate::time::{OptionalTime, Time};
 use crate::words::words;
 

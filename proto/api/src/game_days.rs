@@ -8,7 +8,7 @@ use crate::exploration::{Contact, Impact};
 use crate::game_day_plans::{Plan, UndoClass};
 use crate::game_day_results::{GameDayCommand, GameDayOutage, GameDayPage, Measured, Responses};
 use crate::objects::Labels;
-use crate::probes::Outcome;
+use crate::runs::Outcome;
 use crate::time::{OptionalTime, Time};
 use crate::words::words;
 

@@ -4,7 +4,8 @@ use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::probes::{Outcome, Verdict, Voter};
+use crate::probes::{Verdict, Voter};
+use crate::runs::Outcome;
 use crate::time::OptionalTime;
 use crate::words::words;
 

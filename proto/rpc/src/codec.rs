@@ -103,6 +103,7 @@ enum Part {
     Capability,
     Trial,
     Look,
+    ExtraRun,
     Heartbeat,
     Pods,
     /// A message whose own lists are counted, and whose items have none.
@@ -117,7 +118,8 @@ impl Part {
             (Part::Message, 1) => Some(Part::Hello),
             (Part::Message, 3) => Some(Part::Rows),
             (Part::Rows, 1) => Some(Part::Row),
-            (Part::Row, 8) => Some(Part::Detail),
+            (Part::Row, 8) | (Part::ExtraRun, 1) => Some(Part::Detail),
+            (Part::Row, 850) => Some(Part::ExtraRun),
             (Part::Message, 340) => Some(Part::Trial),
             (Part::Trial, 2) => Some(Part::Detail),
             (Part::Hello, 6) => Some(Part::Capability),
@@ -127,7 +129,7 @@ impl Part {
             (Part::Heartbeat, 9) => Some(Part::Pods),
             // A finding, a pod, and the report of a fault.
             (Part::Look, 4) | (Part::Pods, 1) | (Part::Message, 4) => Some(Part::Flat),
-            (Part::Look | Part::Heartbeat | Part::Pods, _) => None,
+            (Part::Look | Part::ExtraRun | Part::Heartbeat | Part::Pods, _) => None,
             (Part::Message | Part::Hello | Part::Rows | Part::Row | Part::Detail, _) => None,
             (Part::Capability | Part::Trial | Part::Flat, _) => None,
         }

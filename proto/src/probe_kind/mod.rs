@@ -119,6 +119,12 @@ impl Kind {
         self.probe_kind().key()
     }
 
+    /// Whether a check can have extra runs. `secondLook: full` declares a request harmless.
+    pub fn allows_extra_runs(&self, look: crate::v1::LookMode) -> bool {
+        !matches!(self, Kind::Push(_))
+            && (self.is_safe_to_repeat() || look == crate::v1::LookMode::Full)
+    }
+
     /// Whether a run can be sent again without harm. Fetching an OAuth token does not count.
     pub fn is_safe_to_repeat(&self) -> bool {
         let Kind::Http(check) = self else { return !self.description().drill().changes_target };

@@ -402,6 +402,7 @@ fn row(
     };
     ReportRow {
         look: None,
+        extra_run: None,
         prober: prober.to_owned(),
         spool_id: spool_id.to_owned(),
         sequence,

@@ -160,3 +160,27 @@ fn page_and_description_name_the_cause_that_a_second_look_has_found() {
         assert!(description.starts_with(&format!("Finding: {sentence}\n")), "{description}");
     }
 }
+
+#[test]
+fn daily_probe_pages_from_its_extra_runs_and_says_when_it_runs_next() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let pager = Recorder::start();
+    let cluster = Cluster::start(dir.path(), 1);
+    let _prober = cluster.prober("e1", "");
+    let resources = format!(
+        "{{apiVersion: probity/v1, kind: Probe, metadata: {{name: db}}, spec: \
+         {{target: 'tcp://127.0.0.1:1', interval: 1d, extraRuns: 1s, \
+         alerts: [{{downFor: 2s}}]}}}}\n---\n\
+         {{apiVersion: probity/v1, kind: Receiver, metadata: {{name: pager}}, spec: \
+         {{webhook: {{url: 'http://{}/'}}}}}}\n---\n\
+         {{apiVersion: probity/v1, kind: Route, metadata: {{name: all}}, spec: \
+         {{receivers: [pager]}}}}\n",
+        pager.address
+    );
+
+    cluster.client.apply(dir.path(), &resources);
+
+    notified(&pager, "ProbityProbeDown", "firing");
+    let described = cluster.client.run(&["describe", "probe", "db"]).out;
+    assert!(described.contains("next run "), "{described}");
+}

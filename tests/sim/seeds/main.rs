@@ -174,7 +174,9 @@ mod put_back_bugs {
     use super::*;
 
     /// The judge of the weather finds these, in tests/sim/tests/weather.rs.
-    const IN_WEATHER: [Bug; 6] = [
+    const IN_WEATHER: [Bug; 8] = [
+        Bug::RelapseStaysQuiet,
+        Bug::NoExtraRuns,
         Bug::OneZoneIsNoise,
         Bug::AnswersMakeSick,
         Bug::BurnNeedsTwoZones,

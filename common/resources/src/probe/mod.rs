@@ -8,6 +8,7 @@ mod dns;
 mod dns_types;
 mod domain;
 mod drill;
+mod extra_runs;
 pub(crate) mod fields;
 mod grpc;
 mod http;
@@ -98,6 +99,9 @@ fields! {
         /// What a prober does when the probe fails. With safe it looks for the cause, and repeats
         /// only requests that change nothing. With full it also repeats a POST or a dialogue.
         second_look: LookMode = words(LOOK_MODES).or("safe"),
+        /// Time between the extra runs that a check makes while it is new or fails, if its interval
+        /// is longer; 0s switches them off. They need a request that secondLook may repeat.
+        extra_runs: Option<u64> = duration_in("0s", "1d").by_default("30s"),
         net: Option<NetOptions> = inline(net::net),
         /// Selects the probers that run the probe.
         placement: Placement = object(placement::placement),
@@ -295,6 +299,7 @@ fn probe(mut f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
         alerts: Vec::new(),
         fail_on: f.fail_on,
         second_look: f.second_look as i32,
+        extra_pace_us: f.extra_runs,
         depends_on: f.depends_on,
         drill: f.drill,
         secrets: Vec::new(),
@@ -308,6 +313,7 @@ fn probe(mut f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
         discovery::dropped_labels(&spec, here, mistakes);
     }
     check_options(&spec, kind, here, mistakes);
+    extra_runs::check(&spec, kind, here, mistakes);
     check_targets(&spec, &f.alerts, here, mistakes);
     Some(spec)
 }

@@ -226,6 +226,7 @@ fn follow_up(state: &mut State, before: i64) {
     if !state.current.facts.is_empty() {
         follow_alerts(state);
     }
+    fleet::extra_runs::plan(state);
     history::advance(state);
     launch::expire_requests(state);
     requests::prune(state);

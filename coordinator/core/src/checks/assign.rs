@@ -10,7 +10,9 @@ use prost::Message;
 
 use super::recency;
 use crate::state::facts::{Fact, LateSlots};
-pub(crate) use crate::state::slots::{GIVEN_UP_AFTER_US, SlotSpan, is_complete, next_action_at};
+pub(crate) use crate::state::slots::{
+    GIVEN_UP_AFTER_US, SlotSpan, is_complete, next_action_at, pace_us,
+};
 pub use crate::state::slots::{SPOOL_AGE_US, end_n, last_end_n, schedule};
 use crate::state::{State, desired_changes};
 use crate::{number_key, ranking};
@@ -31,7 +33,7 @@ pub const JOB: &str = "(job)";
 pub(crate) fn ended_at(a: &AssignmentRecord, row: Option<&ReportRow>, from: u64, to: u64) -> i64 {
     let detail = row.and_then(|r| r.details.iter().find(|d| d.n >= from && d.n < to));
     detail.map_or_else(
-        || schedule(a).due(from),
+        || schedule(a).time_of(from),
         |d| d.started_at_us.saturating_add(d.duration_us as i64),
     )
 }
@@ -53,6 +55,7 @@ pub(crate) fn outline(a: &AssignmentRecord) -> AssignmentRecord {
         first_n,
         thresholds_us,
         stale,
+        extra_plan,
         standing,
         awaited_from_us: _,
         result_us: _,
@@ -78,6 +81,7 @@ pub(crate) fn outline(a: &AssignmentRecord) -> AssignmentRecord {
         next_n: *next_n,
         stale: *stale,
         standing: *standing,
+        extra_plan: extra_plan.clone(),
         timeout_us: *timeout_us,
         thresholds_us: thresholds_us.clone(),
         ..AssignmentRecord::default()

@@ -11,9 +11,9 @@ use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
 use super::assign::{self, SlotSpan};
-use super::verdict;
 use super::witnesses::{self, History};
 use super::zones::panel::{Panel, Pattern};
+use super::{results, verdict};
 use crate::pair_key;
 use crate::state::State;
 
@@ -36,9 +36,18 @@ fn streak(voter: &VoterRecord, a: &AssignmentRecord, rule: &VerdictRule) -> Opti
         first_us: voter.failing_since_us,
         last_us: voter.last_bad_at_us,
         bad: voter.bad_streak.into(),
-        interval_us: a.interval_us,
+        interval_us: spacing_us(voter, a),
         ..BadRuns::default()
     })
+}
+
+/// The mean time between the runs of a prober's present streak.
+fn spacing_us(voter: &VoterRecord, a: &AssignmentRecord) -> u64 {
+    if results::extra_runs(voter).last().is_none_or(|run| run.at_us < voter.failing_since_us) {
+        return a.interval_us;
+    }
+    let length_us = voter.last_bad_at_us.abs_diff(voter.failing_since_us);
+    length_us.checked_div(u64::from(voter.bad_streak) - 1).unwrap_or(assign::pace_us(a))
 }
 
 /// Keeps and returns the streak that `span` ends. Call this before the vote counts `span`.
@@ -51,7 +60,7 @@ pub(super) fn note_end(
     if span.reason.class() != Class::Good || a.prober == assign::JOB {
         return None;
     }
-    let first_good_us = assign::schedule(a).due(span.first_n);
+    let first_good_us = span.first_us();
     // No prober has older runs left to report.
     voter.failures.retain(|streak| first_good_us - streak.last_us < assign::SPOOL_AGE_US);
     let ended = BadRuns { first_good_us, ..streak(voter, a, rule)? };

@@ -9,8 +9,8 @@ use probity_proto::times::{MINUTE_US, SECOND_US};
 use probity_proto::v1::*;
 use prost::Message;
 
-use super::assign;
 use super::zones::panel::{Panel, Pattern};
+use super::{assign, results};
 use crate::pair_key;
 use crate::state::State;
 
@@ -37,15 +37,15 @@ pub(crate) fn keep(state: &mut State, a: &AssignmentRecord, row: &ReportRow) -> 
     let Some(voter) = state.voters.get_mut(&pair_key(&a.check, &a.prober)) else { return false };
     let looks = voter.looks.get_or_insert_default();
     let newest_us = looks.repeated.last().map_or(0, |run| run.at_us);
-    if announced.is_some_and(|run| schedule.due(run.n) > newest_us) {
+    if announced.is_some_and(|run| schedule.time_of(run.n) > newest_us) {
         looks.awaited_until_us = now + AWAITED_US;
     }
     let Some(look) = row.look.as_deref() else { return false };
-    let at_us = schedule.due(look.n);
+    let at_us = schedule.time_of(look.n);
     if at_us <= newest_us || at_us > now + MINUTE_US || look.encoded_len() > LOOK_BYTES_MAX {
         return false;
     }
-    if announced.is_none_or(|run| run.n <= look.n) {
+    if announced.is_none_or(|run| schedule.time_of(run.n) <= at_us) {
         looks.awaited_until_us = 0;
     }
     let surplus = (looks.repeated.len() + 1).saturating_sub(KEPT_RUNS);
@@ -80,7 +80,7 @@ pub(crate) fn awaited_until_us(state: &State, voter: &VoterRecord) -> Option<i64
 /// Whether a prober's newest look shows that a share of the requests fails now.
 pub(crate) fn sees_share(a: &AssignmentRecord, voter: &VoterRecord) -> bool {
     repeats(a, voter).next_back().is_some_and(|(at_us, repeats)| {
-        let age_max_us = REPEATS_AGE_MAX_US.max(a.interval_us as i64);
+        let age_max_us = REPEATS_AGE_MAX_US.max(results::round_us(a, voter) as i64);
         repeats.fails_partly() && voter.last_at_us - at_us <= age_max_us
     })
 }
@@ -104,10 +104,9 @@ pub fn present<'a>(a: &AssignmentRecord, voter: &'a VoterRecord) -> Option<&'a P
         // The run has skipped an address that fails.
         Class::Good => voter.bad_streak == 0 && !look.repeats.is_some_and(Repeats::fails),
         Class::Bad | Class::Missed => {
-            let newest_bad = voter.recent.iter().rfind(|run| run.reason().class() == Class::Bad);
             voter.bad_streak > 0
                 && voter.failing_since_us <= newest.at_us
-                && newest_bad.is_some_and(|run| run.reason == look.reason)
+                && results::newest_failure(voter) == Some(look.reason())
         }
     };
     (voter.last_at_us - newest.at_us <= age_max_us && (is_share || is_same)).then_some(newest)

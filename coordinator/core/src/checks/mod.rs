@@ -9,7 +9,9 @@ mod electorate;
 pub(crate) mod failures;
 pub(crate) mod job_schedule;
 pub mod looks;
+pub mod pace;
 pub(crate) mod recency;
+pub(crate) mod results;
 pub mod verdict;
 pub mod votes;
 pub(crate) mod witnesses;
@@ -126,6 +128,7 @@ pub(crate) fn of_targets(
                 thresholds_us: thresholds_us.clone(),
                 placement: Some(placement),
                 rule: spec.verdict,
+                extra_pace_us: spec.extra_pace_us,
                 zones: zones.clone(),
                 labels: target.labels.clone(),
                 ..CheckRecord::default()

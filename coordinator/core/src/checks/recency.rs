@@ -8,7 +8,7 @@ use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
 use crate::state::State;
-use crate::state::slots::{SlotSpan, schedule};
+use crate::state::slots::SlotSpan;
 use crate::{number_key, pair_key};
 
 /// Outcomes older than this still count for the error budget, but never change a verdict.
@@ -67,7 +67,7 @@ fn is_result(state: &State, span: &SlotSpan<'_>) -> bool {
 /// Notes the newest run of `span`, if it is a result.
 pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     let a = span.assignment;
-    let age_us = state.now() - schedule(a).due(span.first_n + span.count - 1);
+    let age_us = state.now() - span.last_us();
     if age_us > late_us(state, a) || !is_result(state, span) {
         return;
     }

@@ -10,6 +10,7 @@ pub(crate) use super::electorate::{
     counting, deciding, effective_vote, is_trusted, is_witness, probers_down,
 };
 pub use super::electorate::{from_votes, rule};
+use super::pace;
 use super::zones::panel::Panel;
 use super::zones::voting;
 use crate::pair_key;
@@ -19,6 +20,7 @@ use crate::state::{State, events};
 /// Updates the verdict of a check after a change that was observed at `seen_at_us`.
 pub(crate) fn update(state: &mut State, check: &str, seen_at_us: i64, clock_error_us: u64) {
     voting::update(state, check);
+    pace::replan(state, check);
     let Some(record) = state.checks.get(check) else { return };
     let (rule, old) = (rule(state, check), record.verdict());
     let open = || deciding(state, check);

@@ -13,7 +13,7 @@ use prost::Message;
 use super::assign::{self, SlotSpan};
 pub(crate) use super::recency::LATE_US;
 use super::zones::record;
-use super::{failures, recency, verdict, witnesses};
+use super::{failures, recency, results, verdict, witnesses};
 use crate::state::State;
 use crate::{number_key, pair_key, pair_prefix};
 
@@ -50,23 +50,26 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     let Some(voter) = state.voters.get_mut(&key) else { return };
     // Rows of an ended assignment can arrive after the first rows of its successor. They are too
     // old for the vote.
-    if schedule.due(last_n) < voter.last_at_us {
+    if span.last_us() < voter.last_at_us {
         return witnesses::on_former_slots(state, span);
     }
+    results::keep(voter, span);
     voter.last_reason = span.reason as i32;
-    voter.last_n = last_n;
-    voter.last_at_us = schedule.due(last_n);
-    keep_outcome(voter, span);
+    voter.last_at_us = span.last_us();
+    if !span.is_extra() {
+        voter.last_n = last_n;
+        keep_outcome(voter, span);
+    }
     if let Some(ended) = failures::note_end(voter, span, &rule) {
         state.current.ended_failures.push((a.check.clone(), ended));
     }
     match span.reason.class() {
-        Class::Bad if voter.bad_streak == 0 => voter.failing_since_us = schedule.due(span.first_n),
+        Class::Bad if voter.bad_streak == 0 => voter.failing_since_us = span.first_us(),
         Class::Good => voter.failing_since_us = 0,
         Class::Bad | Class::Missed => {}
     }
     let before = voter.voice();
-    let (next, after) = count_streak(voter, span, &rule, schedule.due(last_n));
+    let (next, after) = count_streak(voter, span, &rule, span.last_us());
     if is_late && voter.missed_streak >= MISSED_ABSTAINS {
         let absence = note_absence(voter, a, end_n);
         state.current.ended_failures.push((a.check.clone(), absence));
@@ -138,23 +141,7 @@ pub(crate) fn recent_spans<'a>(state: &'a State, check: &str, since_us: i64) -> 
     let mut spans = Vec::new();
     for assignment in verdict::deciding(state, check) {
         let Some(voter) = state.voters.get(&pair_key(check, &assignment.prober)) else { continue };
-        let schedule = assign::schedule(assignment);
-        if schedule.due(voter.last_n) != voter.last_at_us {
-            // The newest outcome belongs to an earlier assignment.
-            continue;
-        }
-        let oldest_n = schedule.first_at_or_after(since_us).max(assignment.first_n);
-        let mut end_n = voter.last_n + 1;
-        for run in voter.recent.iter().rev() {
-            let first_n = end_n.saturating_sub(run.count.into()).max(oldest_n);
-            if first_n >= end_n {
-                break;
-            }
-            let OutcomeRun { slower_than, .. } = *run;
-            let count = end_n - first_n;
-            spans.push(SlotSpan { assignment, first_n, count, reason: run.reason(), slower_than });
-            end_n = first_n;
-        }
+        spans.extend(results::since(assignment, voter, since_us));
     }
     spans
 }

@@ -4,6 +4,7 @@
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
+use crate::checks::results;
 use crate::checks::zones::record;
 use crate::checks::{assign, verdict};
 use crate::pair_key;
@@ -101,9 +102,7 @@ pub(super) fn compare_votes(state: &State, prober: &str) -> Compared {
         }
         found.down_alone += usize::from(vote.voice() == Verdict::Down);
         if vote.bad_streak > 0 {
-            let first_bad =
-                (vote.last_n + 1).saturating_sub(u64::from(vote.bad_streak)).max(a.first_n);
-            found.failing_since.push(assign::schedule(a).due(first_bad));
+            found.failing_since.push(results::first_bad_us(a, vote));
             found.interval_us = found.interval_us.max(a.interval_us as i64);
         }
     }

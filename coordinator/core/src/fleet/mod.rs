@@ -18,6 +18,7 @@ mod choice;
 pub(crate) mod closing;
 mod comparison;
 pub mod copies;
+pub(crate) mod extra_runs;
 pub(crate) mod last_release;
 pub mod lineage;
 pub(crate) mod lost_slots;

@@ -13,14 +13,14 @@ use probity_proto::reason::{self, Class};
 use probity_proto::v1::*;
 use prost::Message;
 
-use super::{blindness, closing, standings, unanswered};
+use super::{blindness, closing, extra_runs, standings, unanswered};
 use crate::alerting::alerts::observations;
 use crate::alerting::conditions::{firing, probe_alerts};
 use crate::alerting::outages;
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::looks;
 use crate::checks::zones::learning;
-use crate::checks::{recency, votes};
+use crate::checks::{pace, recency, votes};
 use crate::gameday::run_evidence;
 use crate::state::State;
 use crate::state::facts::{Fact, Moment};
@@ -61,7 +61,17 @@ pub fn malformed(row: &ReportRow) -> Option<&'static str> {
     if row.details.iter().any(outside) {
         return Some("a detail lies outside the row's slots, or has an impossible time");
     }
+    let is_odd = |d: &RunDetail| {
+        d.encoded_len() > DETAIL_BYTES_MAX || d.duration_us > LONGEST_US || d.started_at_us < 0
+    };
+    if extra_run(row).is_some_and(is_odd) {
+        return Some("the extra run is too large, or has an impossible time");
+    }
     (row.clock_error_us > LONGEST_US).then_some("the clock error is longer than a day")
+}
+
+fn extra_run(row: &ReportRow) -> Option<&RunDetail> {
+    row.extra_run.as_ref()?.detail.as_ref()
 }
 
 fn slots(row: &ReportRow) -> u64 {
@@ -141,11 +151,17 @@ pub(crate) fn count_row(state: &mut State, row: &ReportRow) -> bool {
         return true;
     };
     let last_n = (row.first_n + slots(row)).saturating_sub(1);
-    if assign::schedule(&a).due(last_n) > state.now().saturating_add(AHEAD_US) {
+    let schedule = assign::schedule(&a);
+    let extra_us = extra_run(row).map_or(0, |run| schedule.time_of(run.n));
+    if schedule.due(last_n).max(extra_us) > state.now().saturating_add(AHEAD_US) {
         return false;
     }
     let good_before = if row.retried > 0 { good_runs(state, a.id) } else { 0 };
     count_gap(state, &a, row);
+    let is_extra_first = extra_us < schedule.due(row.first_n);
+    if is_extra_first {
+        extra_runs::count(state, row);
+    }
     count_outcomes(state, &a, row);
     // `retried` covers only runs that this row added as good. Runs that an earlier row counted, or
     // that count as missed, are left out.
@@ -154,6 +170,17 @@ pub(crate) fn count_row(state: &mut State, row: &ReportRow) -> bool {
         assign::update(state, a.id, |a| a.retried += row.retried.min(added));
     }
     votes::keep_details(state, &a, row);
+    if !is_extra_first {
+        extra_runs::count(state, row);
+    }
+    if a.extra_plan.is_some() {
+        state.current.replanned.insert(a.check.clone());
+    } else if extra_us != 0
+        || row.look.is_some()
+        || row.outcomes.iter().any(|run| run.reason() != Reason::Good)
+    {
+        pace::replan(state, &a.check);
+    }
     let stored = state.assignments.get(&number_key(a.id));
     let counts = stored.is_some_and(|a| a.standing() == Standing::Counts);
     if counts {

@@ -13,8 +13,8 @@ use probity_proto::zone;
 
 use crate::alerting::alerts::catalog::PROBER_NAMESPACE;
 use crate::checks::assign::{self, SlotSpan};
-use crate::checks::verdict;
 use crate::checks::zones::record;
+use crate::checks::{results, verdict};
 use crate::state::State;
 use crate::{addresses, pair_key};
 
@@ -75,10 +75,16 @@ fn votes<'a>(
     open.filter_map(|a| Some((a, state.voters.get(&pair_key(&a.check, &a.prober))?)))
 }
 
-/// How many of the newest runs in a row have got no answer.
-fn silent_runs(voter: &VoterRecord) -> u64 {
+/// How many of the newest runs in a row have got no answer, and the time of the first of them.
+fn silence(a: &AssignmentRecord, voter: &VoterRecord) -> (u64, i64) {
+    if voter.extra_results.is_some() {
+        let all = results::since(a, voter, 0);
+        let newest = all.iter().take_while(|span| is_silence(span.reason));
+        return newest.fold((0, voter.last_at_us), |(runs, _), span| (runs + 1, span.first_us()));
+    }
     let newest = voter.recent.iter().rev().take_while(|run| is_silence(run.reason()));
-    newest.map(|run| u64::from(run.count)).sum()
+    let runs: u64 = newest.map(|run| u64::from(run.count)).sum();
+    (runs, voter.last_at_us - (runs.saturating_sub(1) * a.interval_us) as i64)
 }
 
 /// Examines a prober that has a vote for "down".
@@ -86,9 +92,7 @@ pub(super) fn find(state: &State, prober: &ProberRecord) -> Option<Unanswered> {
     let ran = votes(state, &prober.name).filter(|(_, v)| v.last_reason().class() != Class::Missed);
     let (silent, answered): (Vec<_>, Vec<_>) =
         ran.partition(|(_, voter)| is_silence(voter.last_reason()));
-    let mut failing = Vec::from_iter(silent.into_iter().map(|(a, voter)| {
-        (a, voter.last_at_us - (silent_runs(voter).saturating_sub(1) * a.interval_us) as i64)
-    }));
+    let mut failing = Vec::from_iter(silent.into_iter().map(|(a, voter)| (a, silence(a, voter).1)));
     failing.sort_by_key(|(_, since_us)| *since_us);
     // The oldest failures can have causes of their own.
     let (middle, most_failed_us) = *failing.get(failing.len() / 2)?;
@@ -139,7 +143,7 @@ pub(super) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     let a = span.assignment;
     let is_news = if is_silence(span.reason) {
         let voter = state.voters.get(&pair_key(&a.check, &a.prober));
-        voter.is_some_and(|voter| (2..=EXAMINED_RUNS).contains(&silent_runs(voter)))
+        voter.is_some_and(|voter| (2..=EXAMINED_RUNS).contains(&silence(a, voter).0))
             && state.checks.get(&a.check).is_some_and(|check| record::all(check).len() > 1)
     } else {
         is_answer(span.reason) && state.probers.get(&a.prober).is_some_and(|p| p.unanswered)

@@ -11,7 +11,7 @@ use probity_proto::check::CheckName;
 use probity_proto::v1::*;
 
 use crate::alerting::conditions::probe_alerts;
-use crate::checks::{self, votes};
+use crate::checks::{self, pace, votes};
 use crate::fleet::{blindness, closing, placement, push, rebalance};
 use crate::state::{State, resource_key};
 
@@ -100,7 +100,10 @@ fn put(state: &mut State, fleet: &placement::Fleet, mut new: CheckRecord) {
     }
     let check = new.check.clone();
     let verdict = new.verdict();
+    // The pace may have changed, even to none.
+    pace::replan(state, &check);
     state.checks.put(new);
+    pace::replan(state, &check);
     // A job keeps its vote, because its next run may be a day away.
     push::follow_check(state, &check);
     // Assignments may have ended above, and the rule for verdicts may have changed.

@@ -24,7 +24,17 @@ const RELAPSE_FACTOR: u64 = 15;
 /// How many past outages an episode keeps.
 const EPISODE_OUTAGES_KEPT: usize = 32;
 
+/// The time in which each prober makes a run while the results change.
+pub(crate) fn round_us(outage: &BadRuns) -> i64 {
+    (if outage.pace_us == 0 { outage.interval_us } else { outage.pace_us }) as i64
+}
+
 fn calm_us(outage: &BadRuns) -> i64 {
+    round_us(outage).saturating_mul(CALM_INTERVALS)
+}
+
+/// Planned runs are missing from a longer time without results.
+fn gap_us(outage: &BadRuns) -> i64 {
     (outage.interval_us as i64).saturating_mul(CALM_INTERVALS)
 }
 
@@ -35,7 +45,7 @@ pub(crate) fn is_over(outage: &BadRuns) -> bool {
 
 /// Whether the newest runs are good, although they are still too few to end the outage.
 pub(crate) fn seems_over(outage: &BadRuns) -> bool {
-    let is_full_round = outage.newest_good_us - outage.last_us >= outage.interval_us as i64;
+    let is_full_round = outage.newest_good_us - outage.last_us >= round_us(outage);
     outage.good_after > 0
         && (outage.good_between == 0 || is_full_round && is_beyond_chance(outage, CALM_FACTOR))
 }
@@ -56,7 +66,7 @@ pub(crate) fn is_partial(outage: &BadRuns) -> bool {
 
 /// Whether runs are missing between the last bad run and the first good one.
 pub(crate) fn ends_in_gap(outage: &BadRuns) -> bool {
-    outage.good_after > 0 && outage.first_good_us - outage.last_us > calm_us(outage)
+    outage.good_after > 0 && outage.first_good_us - outage.last_us > gap_us(outage)
 }
 
 /// Whether an outage has gone on long enough to tell the share of bad runs by itself.
@@ -68,8 +78,7 @@ pub(crate) fn is_sustained(outage: &BadRuns) -> bool {
 pub(crate) fn is_stale(outage: &BadRuns, timeout_us: u64, now: i64) -> bool {
     /// The time that a prober gets to report a run.
     const REPORT_US: i64 = 30 * 1_000_000;
-    now - outage.last_us.max(outage.newest_good_us)
-        > calm_us(outage) + timeout_us as i64 + REPORT_US
+    now - outage.last_us.max(outage.newest_good_us) > gap_us(outage) + timeout_us as i64 + REPORT_US
 }
 
 /// Slots of one assignment, with the times of the first and the last.
@@ -77,6 +86,8 @@ pub(crate) fn is_stale(outage: &BadRuns, timeout_us: u64, now: i64) -> bool {
 struct Runs {
     schedule: Schedule,
     interval_us: u64,
+    /// For an extra run, or else 0.
+    pace_us: u64,
     count: u64,
     first_us: i64,
     last_us: i64,
@@ -84,10 +95,15 @@ struct Runs {
 
 impl Runs {
     fn of(span: &SlotSpan<'_>) -> Option<Runs> {
-        let schedule = assign::schedule(span.assignment);
-        let last_us = schedule.due(span.first_n + span.count.checked_sub(1)?);
-        let (interval_us, first_us) = (span.assignment.interval_us, schedule.due(span.first_n));
-        Some(Runs { schedule, interval_us, count: span.count, first_us, last_us })
+        let (schedule, slots) = span.as_slots();
+        Some(Runs {
+            schedule,
+            interval_us: span.assignment.interval_us,
+            pace_us: if span.is_extra() { assign::pace_us(span.assignment) } else { 0 },
+            count: span.count,
+            first_us: schedule.due(slots.start),
+            last_us: schedule.due(slots.last()?),
+        })
     }
 
     /// The slots from `from_us` until before `until_us`.
@@ -109,6 +125,7 @@ fn count_good(outage: &mut BadRuns, runs: Runs) {
     outage.good_after += after.count;
     outage.newest_good_us = outage.newest_good_us.max(after.last_us);
     outage.interval_us = runs.interval_us;
+    outage.pace_us = outage.pace_us.max(runs.pace_us).min(runs.interval_us);
 }
 
 fn count_bad(outage: &mut BadRuns, runs: Runs) {
@@ -116,6 +133,7 @@ fn count_bad(outage: &mut BadRuns, runs: Runs) {
     outage.first_us = outage.first_us.min(runs.first_us);
     outage.last_us = outage.last_us.max(runs.last_us);
     outage.interval_us = runs.interval_us;
+    outage.pace_us = outage.pace_us.max(runs.pace_us).min(runs.interval_us);
     if outage.good_after == 0 || outage.last_us < outage.first_good_us {
         return;
     }
@@ -129,7 +147,7 @@ fn count_bad(outage: &mut BadRuns, runs: Runs) {
     if later == 0 {
         (outage.first_good_us, outage.newest_good_us) = (0, 0);
     } else {
-        outage.first_good_us = outage.newest_good_us.min(outage.last_us + runs.interval_us as i64);
+        outage.first_good_us = outage.newest_good_us.min(outage.last_us + round_us(outage));
     }
 }
 

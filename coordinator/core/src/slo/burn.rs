@@ -20,6 +20,7 @@ use probity_proto::v1::*;
 use super::buckets::{self, scaled};
 use super::open_events::OpenEvents;
 use super::{budget, counts_runs, feed, find, late_counts, ledger, overlap, recency, unit};
+use crate::checks::results;
 use crate::checks::{self, assign, verdict};
 use crate::state::State;
 use crate::table::path_key;
@@ -463,7 +464,7 @@ fn last_slow_us(a: &AssignmentRecord, voter: &VoterRecord, slo: &SloSpec) -> Opt
     let limit = a.thresholds_us.iter().position(|limit| *limit == slo.max_duration_us)?;
     let slow = voter.recent.iter().rposition(|run| run.slower_than as usize > limit)?;
     let later: u64 = voter.recent[slow + 1..].iter().map(|run| u64::from(run.count)).sum();
-    Some(voter.last_at_us - (later * a.interval_us) as i64)
+    Some(results::planned_at_us(voter) - (later * a.interval_us) as i64)
 }
 
 /// Whether a prober has had a run since `since_us` that is bad for the SLO.

@@ -48,4 +48,11 @@ rules! {
     ResolvesTogether = 5;
     /// The cluster notices copies of machines: of a prober, and old ones of its own.
     Copies = 5;
+    /// A check also runs between its slots when an answer is needed.
+    ExtraRuns = 5;
+    /// A relapse that lasts gets one new key, also without an acknowledgement.
+    RelapsesRing = 5;
+    /// An acknowledgement covers only the outages that its person was told of.
+    /// `alerting/incidents/last_release/` has the rule that this replaces.
+    AcknowledgesNamed = 5;
 }

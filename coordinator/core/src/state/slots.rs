@@ -1,6 +1,8 @@
 //! The slots of one assignment: when they are due, and where they end.
 
-use probity_proto::slots::Schedule;
+use std::ops::Range;
+
+use probity_proto::slots::{self, PACE_US, Schedule};
 use probity_proto::v1::*;
 
 /// How long a prober's spool keeps rows. The coordinators wait one hour longer than this for a
@@ -9,7 +11,7 @@ pub const SPOOL_AGE_US: i64 = 24 * 3_600 * 1_000_000;
 
 pub(crate) const GIVEN_UP_AFTER_US: i64 = SPOOL_AGE_US + 3_600 * 1_000_000;
 
-/// Consecutive slots of an assignment that have the same outcome.
+/// Consecutive slots of an assignment that have the same outcome, or one extra run.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SlotSpan<'a> {
     /// The assignment that the slots belong to.
@@ -23,6 +25,38 @@ pub(crate) struct SlotSpan<'a> {
     /// For good runs: how many latency thresholds each run exceeded. With thresholds of 100 ms and
     /// 500 ms, this is 1 for a run of 200 ms.
     pub(crate) slower_than: u32,
+}
+
+impl SlotSpan<'_> {
+    pub(crate) fn is_extra(&self) -> bool {
+        slots::extra_at_us(self.first_n).is_some()
+    }
+
+    /// The time of the first run.
+    pub(crate) fn first_us(&self) -> i64 {
+        schedule(self.assignment).time_of(self.first_n)
+    }
+
+    /// The time of the last run.
+    pub(crate) fn last_us(&self) -> i64 {
+        schedule(self.assignment).time_of(self.first_n + self.count.saturating_sub(1))
+    }
+
+    /// The runs as slots of a schedule. For an extra run, the schedule is shifted to its time.
+    pub(crate) fn as_slots(&self) -> (Schedule, Range<u64>) {
+        let mut schedule = schedule(self.assignment);
+        let mut first_n = self.first_n;
+        if let Some(at_us) = slots::extra_at_us(first_n) {
+            schedule.phase_us = at_us as u64 % schedule.interval_us;
+            first_n = schedule.first_at_or_after(at_us);
+        }
+        (schedule, first_n..first_n + self.count)
+    }
+}
+
+/// The time between the runs of an assignment that has extra runs.
+pub(crate) fn pace_us(a: &AssignmentRecord) -> u64 {
+    a.extra_plan.as_ref().map_or(PACE_US, |plan| plan.pace_us).min(a.interval_us).max(1)
 }
 
 /// The schedule of an assignment.

@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 
 use probity_proto::times::SECOND_US;
 
+use crate::rate_limit::Limit;
+
 /// A host gets 100 requests at once, and then 90 a minute.
 const OF_HOST: Limit = Limit { burst: 100, request_us: 2 * SECOND_US / 3 };
 /// A prober makes 300 requests at once, and then 10 a second.
@@ -17,23 +19,6 @@ const DEPOSIT: i64 = 8;
 const SPARED_US: i64 = 150 * SECOND_US;
 /// Limits memory and sockets.
 const LOOKS_MAX: usize = 32;
-
-#[derive(Debug, Clone, Copy)]
-struct Limit {
-    burst: i64,
-    request_us: i64,
-}
-
-impl Limit {
-    /// A bucket is the time at which it will be full again.
-    fn has_requests(self, full_at_us: i64, now_us: i64) -> bool {
-        full_at_us - now_us < self.burst * self.request_us
-    }
-
-    fn pay(self, full_at_us: &mut i64, requests: i64, now_us: i64) {
-        *full_at_us = now_us.max(*full_at_us) + requests * self.request_us;
-    }
-}
 
 /// The requests that looks may still make. Its times must come from a monotonic clock.
 #[derive(Debug, Default)]

@@ -3,6 +3,7 @@
 
 mod bad_days;
 mod clusters;
+mod extra_runs;
 mod faults;
 mod restarts;
 mod rows;

@@ -126,3 +126,11 @@ pub fn probe_of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Option<&'a 
         | AlertSource::Targets(_) => None,
     }
 }
+
+/// The shortest `downFor` of a check.
+pub(crate) fn down_for_us(state: &State, check: &str) -> Option<u64> {
+    let all = rules_of(state, check).iter().filter_map(|rule| {
+        if let Some(Condition::DownForUs(for_us)) = rule.condition { Some(for_us) } else { None }
+    });
+    all.min()
+}

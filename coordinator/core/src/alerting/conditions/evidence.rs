@@ -26,6 +26,7 @@ use crate::alerting::conditions::probe_alerts::evidence::{
 use crate::alerting::conditions::probe_alerts::{down_zones, returning, warnings};
 use crate::alerting::outages::{outage, subjects};
 use crate::checks::looks;
+use crate::checks::results;
 use crate::checks::zones::record;
 use crate::checks::{assign, verdict};
 use crate::slo::{self, bad_runs, buckets, burn, policy};
@@ -334,8 +335,8 @@ fn observe(
 fn common_reasons(votes: &[(&CheckRecord, &VoterRecord)]) -> Vec<i32> {
     let mut counts: BTreeMap<i32, u32> = BTreeMap::new();
     for (_, voter) in votes {
-        if let Some(run) = voter.recent.iter().rfind(|run| run.reason().class() == Class::Bad) {
-            *counts.entry(run.reason).or_default() += 1;
+        if let Some(reason) = results::newest_failure(voter) {
+            *counts.entry(reason as i32).or_default() += 1;
         }
     }
     let mut reasons: Vec<(i32, u32)> = counts.into_iter().collect();

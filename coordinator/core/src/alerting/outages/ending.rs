@@ -20,7 +20,7 @@ use super::subjects;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::checks;
 use crate::slo::{self, bad_runs, burn};
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::path_key;
 
 /// The calm time of an outage without relapses, and its limit.
@@ -124,7 +124,7 @@ fn has_newest_failed(outage: &OutageRecord, check: Option<&CheckRecord>) -> bool
     let Some(runs) = outage.runs else { return false };
     let is_one_stream = subjects::of(outage).kind() == SubjectKind::Objective
         || check.and_then(checks::push_spec).is_some();
-    let is_full_round = runs.newest_good_us - runs.last_us >= runs.interval_us as i64;
+    let is_full_round = runs.newest_good_us - runs.last_us >= bad_runs::round_us(&runs);
     runs.good_after == 0 || runs.good_between > 0 && !is_full_round && !is_one_stream
 }
 
@@ -148,7 +148,7 @@ pub(crate) fn has_recovered(state: &State, outage: &OutageRecord) -> bool {
         // `slo/bad_times.rs` counts good points only once they are more than chance.
         return runs.good_after > 0;
     }
-    runs.newest_good_us - runs.last_us >= RECOVERY_INTERVALS * runs.interval_us as i64
+    runs.newest_good_us - runs.last_us >= RECOVERY_INTERVALS * bad_runs::round_us(&runs)
         && !looks_fail(state, outage)
         && runs.good_after.saturating_mul(runs.bad.max(1))
             >= runs.good_between.saturating_mul(RECOVERY_FACTOR)
@@ -185,5 +185,14 @@ pub(crate) fn lacks_results(state: &State, outage: &OutageRecord) -> bool {
 /// since the outage that its windows still hold.
 pub(crate) fn is_recovering(state: &State, episode: &EpisodeRecord) -> bool {
     episode.is_echo
+        || is_dealt_with(state, episode)
         || subjects::outages_of(state, episode).all(|o| o.state() == OutageState::Recovering)
+}
+
+/// Whether an episode is only about failures that were acknowledged, and have ended since.
+fn is_dealt_with(state: &State, episode: &EpisodeRecord) -> bool {
+    let mut own = subjects::outages_of(state, episode).filter(|o| o.episodes.contains(&episode.id));
+    state.follows(Rule::AcknowledgesNamed)
+        && episode.acknowledgement.is_some()
+        && own.all(|outage| episode.number < outage.first_episode)
 }

@@ -15,6 +15,7 @@ use super::{ending, subjects};
 use crate::alerting::alerts::definitions::rules_of;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::{AlertSource, HasSource};
+use crate::checks::results;
 use crate::checks::zones::panel::Panel;
 use crate::checks::{self, verdict};
 use crate::slo::{self, bad_runs};
@@ -143,7 +144,7 @@ pub fn of_check(state: &State, check: &str) -> Option<Outage> {
 /// does not date the outage.
 pub(crate) fn of_down_check(state: &State, check: &str, known_us: Option<i64>) -> Option<BadRuns> {
     let record = state.checks.get(check).filter(|c| c.verdict() == Verdict::Down)?;
-    let interval_us = record.interval_us as i64;
+    let interval_us = results::check_round_us(state, record) as i64;
     let streak = |voter: &VoterRecord| match voter.failing_since_us {
         0 => voter.last_bad_at_us - i64::from(voter.bad_streak.saturating_sub(1)) * interval_us,
         since_us => since_us,

@@ -11,11 +11,11 @@ use super::{ending, subjects};
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::alerts::regional;
 use crate::checks;
-use crate::checks::assign::{self, SlotSpan};
+use crate::checks::assign::SlotSpan;
 use crate::checks::zones::panel::{Panel, Pattern};
 use crate::checks::zones::record;
 use crate::slo::{self, bad_runs, budget, ledger};
-use crate::state::{State, outage_key};
+use crate::state::{Rule, State, outage_key};
 use crate::table::{Key, Record, pair_key};
 
 /// If a quorum of probers sees this share of the results fail, the outage goes on.
@@ -100,19 +100,15 @@ fn has_only_past_alerts(state: &State, outage: &OutageRecord) -> bool {
     wide.peek().is_some() && wide.all(|episode| !episode.is_ongoing())
 }
 
-fn last_slot_us(span: &SlotSpan<'_>) -> i64 {
-    assign::schedule(span.assignment).due(span.first_n + span.count.saturating_sub(1))
-}
-
 fn count_good(outage: &mut OutageRecord, span: &SlotSpan<'_>) {
     let calm = outage.calm.get_or_insert_default();
-    let schedule = assign::schedule(span.assignment);
-    let first_n = span.first_n.max(schedule.first_at_or_after(calm.failed_at_us + 1));
-    let Some(count) = (span.first_n + span.count).checked_sub(first_n).filter(|n| *n > 0) else {
+    let (schedule, slots) = span.as_slots();
+    let first_n = slots.start.max(schedule.first_at_or_after(calm.failed_at_us + 1));
+    let Some(count) = slots.end.checked_sub(first_n).filter(|n| *n > 0) else {
         return;
     };
     let first_us = schedule.due(first_n);
-    let until_us = last_slot_us(span).saturating_add_unsigned(span.assignment.interval_us);
+    let until_us = span.last_us().saturating_add_unsigned(span.assignment.interval_us);
     if calm.since_us == 0 {
         calm.since_us = first_us;
     }
@@ -122,7 +118,7 @@ fn count_good(outage: &mut OutageRecord, span: &SlotSpan<'_>) {
 }
 
 fn count_bad(state: &State, outage: &mut OutageRecord, span: &SlotSpan<'_>) {
-    let failed_at_us = last_slot_us(span);
+    let failed_at_us = span.last_us();
     let mut calm = outage.calm.unwrap_or_default();
     if failed_at_us <= calm.failed_at_us {
         return;
@@ -130,7 +126,8 @@ fn count_bad(state: &State, outage: &mut OutageRecord, span: &SlotSpan<'_>) {
     // The pause after a long failure says nothing about the share of the runs that fail.
     if ending::has_recovered(state, outage)
         && has_ended_with_streak(state, outage, span)
-        && subjects::present_episodes(state, outage).next().is_some()
+        && (subjects::present_episodes(state, outage).next().is_some()
+            || state.follows(Rule::RelapsesRing))
         && let Some(runs) = outage.runs.as_mut().filter(|r| r.newest_good_us < failed_at_us)
     {
         *runs = BadRuns { good_after: 0, first_good_us: 0, newest_good_us: 0, ..*runs };
@@ -141,7 +138,9 @@ fn count_bad(state: &State, outage: &mut OutageRecord, span: &SlotSpan<'_>) {
         || firing_ppm(state, outage).is_some_and(|firing_ppm| share_ppm >= firing_ppm);
     if matters {
         let pause_us = if calm.since_us == 0 { 0 } else { failed_at_us - calm.since_us };
-        outage.relapses += u32::from(pause_us > span.assignment.interval_us as i64);
+        let pace_us = outage.runs.map(|runs| runs.pace_us).filter(|us| *us != 0);
+        let round_us = pace_us.unwrap_or(span.assignment.interval_us);
+        outage.relapses += u32::from(pause_us > round_us as i64);
         calm = Calm { failed_at_us, ..Calm::default() };
     }
     outage.calm = Some(calm);
@@ -152,7 +151,7 @@ fn has_ended_with_streak(state: &State, outage: &OutageRecord, span: &SlotSpan<'
     let AssignmentRecord { check, prober, .. } = span.assignment;
     let streak = state.voters.get(&pair_key(check, prober)).and_then(|v| v.failures.last());
     streak.zip(outage.runs).is_some_and(|(streak, runs)| {
-        bad_runs::is_sustained(streak) && runs.last_us - streak.last_us <= runs.interval_us as i64
+        bad_runs::is_sustained(streak) && runs.last_us - streak.last_us <= bad_runs::round_us(&runs)
     })
 }
 

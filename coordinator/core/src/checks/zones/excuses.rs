@@ -8,6 +8,7 @@ use probity_proto::footprint::{self, Failing};
 use probity_proto::v1::*;
 use probity_proto::zone;
 
+use crate::checks::results;
 use crate::pair_key;
 use crate::state::{State, slos};
 
@@ -50,7 +51,7 @@ fn newest_trouble_us(a: &AssignmentRecord, voter: &VoterRecord) -> i64 {
         return voter.last_bad_at_us;
     };
     let later: u64 = voter.recent[slow + 1..].iter().map(|run| u64::from(run.count)).sum();
-    voter.last_bad_at_us.max(voter.last_at_us - (later * a.interval_us) as i64)
+    voter.last_bad_at_us.max(results::planned_at_us(voter) - (later * a.interval_us) as i64)
 }
 
 /// Whether a plan expects a check to go down, or an alert of it to fire.

@@ -130,7 +130,7 @@ impl<'a> Panel<'a> {
         self.state.voters.get(&pair_key(&a.check, &a.prober))
     }
 
-    /// Whether each of a prober's kept results is bad or slower than `limit_us`, with the number of
+    /// Whether each of a prober's planned runs is bad or slower than `limit_us`, with the number of
     /// such runs in a row. The newest come first, and the limit 0 means none.
     pub(crate) fn results(
         &self,
@@ -147,6 +147,9 @@ impl<'a> Panel<'a> {
 
     /// How many of a prober's newest runs in a row are bad, or slower than `limit_us`.
     pub(crate) fn newest_failures(&self, a: &AssignmentRecord, limit_us: u64) -> u32 {
+        if let Some(voter) = self.voter(a).filter(|v| limit_us == 0 && v.extra_results.is_some()) {
+            return voter.bad_streak;
+        }
         self.results(a, limit_us).take_while(|(fails, _)| *fails).map(|(_, count)| count).sum()
     }
 
@@ -186,7 +189,9 @@ impl<'a> Panel<'a> {
     pub(crate) fn are_enough_zones(&self, pattern: Pattern, failing: &[&Seat<'_>]) -> bool {
         let Some(check) = self.check else { return false };
         // A target that has worked nowhere may be private to the zone whose turn comes last.
-        let has_run = |a: &&AssignmentRecord| a.next_n > a.first_n;
+        let has_run = |a: &&AssignmentRecord| {
+            a.next_n > a.first_n || self.voter(a).is_some_and(|v| v.extra_results.is_some())
+        };
         if !record::has_worked(check)
             && !record::is_chosen(check)
             && !self.voters.iter().all(has_run)

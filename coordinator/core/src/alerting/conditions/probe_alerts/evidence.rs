@@ -89,10 +89,8 @@ pub(super) fn down(
 /// verdict changes. With a long probe interval, the gap can be hours.
 fn failing_since_us(state: &State, check: &str) -> i64 {
     let mut failed = Panel::of(state, check).down_since_us(|a, voter| {
-        let first = (voter.last_n + 1).saturating_sub(u64::from(voter.bad_streak));
-        let first_us = assign::schedule(a).due(first.max(a.first_n));
         // A vote outlasts its bad runs: by a good run, or into the prober's next assignment.
-        first_us.min(voter.last_bad_at_us)
+        checks::results::first_bad_us(a, voter).min(voter.last_bad_at_us)
     });
     if failed.is_none() {
         // The probers that saw the failure have handed the check over.

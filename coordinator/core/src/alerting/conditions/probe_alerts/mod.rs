@@ -33,8 +33,8 @@ use crate::state::facts::Fact;
 use crate::state::{Rule, State, resource_key};
 
 use evidence::{BUCKETS, bucket_width_us, runs_of};
-pub(crate) use rules::labels_if_due;
 pub use rules::predicted_us;
+pub(crate) use rules::{down_alerts, labels_if_due};
 
 /// Maximum number of checks that one command evaluates. If a whole site fails, thousands can be due
 /// at the same moment.
@@ -133,6 +133,10 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     if may_return {
         let now = state.now();
         update(state, check, |record| record.evaluate_at_us = record.evaluate_at_us.min(now));
+    }
+    // A percentile is a share of the planned runs.
+    if span.is_extra() {
+        return;
     }
     if counts_slow && span.reason.class() == Class::Good {
         update(state, check, |record| {

@@ -14,7 +14,7 @@ use probity_proto::v1::*;
 
 use crate::checks::votes::LATE_US;
 use crate::checks::zones::panel::{Panel, Pattern};
-use crate::checks::{job_schedule, looks, verdict};
+use crate::checks::{job_schedule, looks, pace, verdict};
 use crate::pair_key;
 use crate::state::State;
 
@@ -26,8 +26,8 @@ const BACKLOG_US: i64 = 2_000_000;
 pub(super) const NEXT_RUN_US: i64 = 60 * 1_000_000;
 
 /// How long after the first bad run a `downFor` alert fires, if all further runs fail.
-pub(super) fn shown_after_us(spec: &ProbeSpec, for_us: u64) -> u64 {
-    let run_us = for_us.next_multiple_of(spec.interval_us.max(1));
+pub(super) fn shown_after_us(spec: &ProbeSpec, round_us: u64, for_us: u64) -> u64 {
+    let run_us = for_us.next_multiple_of(round_us.max(1));
     let is_job = probity_proto::lower::push(spec.kind.as_ref()).is_some();
     let waits = run_us - for_us <= NEXT_RUN_US as u64;
     if waits && !is_job { run_us } else { for_us }
@@ -70,11 +70,16 @@ pub(super) fn confirms(
     if verdict::effective_vote(state, &a.check, &a.prober) != Verdict::Down {
         return false;
     }
-    let next_us = voter.last_bad_at_us.saturating_add_unsigned(a.interval_us);
+    let next_us = if a.extra_plan.is_some() {
+        pace::expected_us(a, voter.last_bad_at_us, state.now())
+    } else {
+        voter.last_bad_at_us.saturating_add_unsigned(a.interval_us)
+    };
     let own_us = voter.failing_since_us.saturating_add_unsigned(for_us);
     let due_us = if voter.failing_since_us == 0 { until_us } else { until_us.min(own_us) };
     let is_next_soon = voter.last_bad_at_us < due_us && next_us - due_us <= NEXT_RUN_US;
-    if voter.bad_streak == 0 || is_next_soon || is_doubted(state, a, voter, for_us) {
+    let round_us = next_us.abs_diff(voter.last_bad_at_us);
+    if voter.bad_streak == 0 || is_next_soon || is_doubted(state, a, voter, for_us, round_us) {
         return false;
     }
     // The next run may be waiting for its time-out, as the last one did.
@@ -95,12 +100,18 @@ pub(super) fn is_up_by_old_votes(state: &State, check: &str, since_us: i64) -> b
 
 /// Whether a prober has just the bad runs that `downFor` needs, and a look doubts one of them or
 /// may still do so. A further bad run ends the doubt, whatever the looks say.
-fn is_doubted(state: &State, a: &AssignmentRecord, voter: &VoterRecord, for_us: u64) -> bool {
+fn is_doubted(
+    state: &State,
+    a: &AssignmentRecord,
+    voter: &VoterRecord,
+    for_us: u64,
+    round_us: u64,
+) -> bool {
     let down_after = verdict::rule(state, &a.check).down_after;
-    let needed = (for_us.div_ceil(a.interval_us.max(1)) + 1).max(down_after.into());
+    let needed = (for_us.div_ceil(round_us.max(1)) + 1).max(down_after.into());
     let is_blip =
         |(at_us, repeats): (i64, Repeats)| at_us >= voter.failing_since_us && repeats.works();
-    let is_next_soon = a.interval_us <= NEXT_RUN_US as u64;
+    let is_next_soon = round_us <= NEXT_RUN_US as u64;
     u64::from(voter.bad_streak) <= needed
         && (looks::awaited_until_us(state, voter).is_some()
             || is_next_soon && looks::repeats(a, voter).any(is_blip))
@@ -114,7 +125,8 @@ pub(super) fn relapsed_at_us(state: &State, check: &str) -> Option<i64> {
     let rule = verdict::rule(state, check);
     let panel = Panel::of(state, check);
     let of_prober = |a: &&AssignmentRecord| {
-        let voter = panel.voter(a)?;
+        // A prober with extra runs reports in time.
+        let voter = panel.voter(a).filter(|voter| voter.extra_results.is_none())?;
         let mut recovery = newest_recovery(voter, a.interval_us as i64, rule.recover_after)?;
         recovery.end = first_bad_us(voter, a.interval_us as i64, recovery.end);
         Some((a.id, recovery))

@@ -27,7 +27,7 @@ use probity_proto::v1::*;
 
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::zones::panel::{Panel, Pattern};
-use crate::checks::{self, looks, verdict, votes};
+use crate::checks::{self, looks, results, verdict};
 use crate::slo::bad_runs;
 use crate::state::State;
 use crate::table::{pair_key, pair_prefix};
@@ -100,21 +100,52 @@ struct Seen<'a> {
 fn look_back<'a>(state: &'a State, check: &str, for_us: u64, awaited: Awaited) -> Option<Seen<'a>> {
     let record = state.checks.get(check).filter(|c| checks::push_spec(c).is_none())?;
     let rule = verdict::rule(state, check);
-    let in_a_row = (for_us.div_ceil(record.interval_us.max(1)) + 1).max(rule.down_after.into());
-    let needed = BAD_RUNS_MIN.max(in_a_row + 1);
+    let in_a_row = |round_us: u64| (for_us.div_ceil(round_us) + 1).max(rule.down_after.into());
     let window_us = (record.interval_us as i64).saturating_mul(WINDOW_RUNS).min(WINDOW_MAX_US);
     // Missing results must not end the alert, so the window ends with the newest result.
     let voters = state.voters.prefix(&pair_prefix(check));
     let newest_us = voters.map(|voter| voter.last_at_us).max()?;
-    let mut spans = votes::recent_spans(state, check, newest_us - window_us + 1);
-    spans.retain(|span| span.reason.class() != Class::Missed);
-    let sees_it = |own: &&[SlotSpan<'_>]| {
+    let since_us = newest_us - window_us + 1;
+    let returns = |own: &[SlotSpan<'_>], round_us| {
         let (failed, failures) = count(state, own, awaited);
-        failures >= FAILURES_MIN && failed >= needed
+        failures >= FAILURES_MIN && failed >= BAD_RUNS_MIN.max(in_a_row(round_us) + 1)
     };
-    let witnesses = spans.chunk_by(|a, b| a.assignment.id == b.assignment.id).filter(sees_it);
-    let witnesses: Vec<u64> = witnesses.map(|own| own[0].assignment.id).collect();
-    Some(Seen { spans, witnesses }).filter(|seen| !seen.witnesses.is_empty())
+    let interval_us = record.interval_us.max(1);
+    let mut seen = Seen { spans: Vec::new(), witnesses: Vec::new() };
+    for a in verdict::deciding(state, check) {
+        let Some(voter) = state.voters.get(&pair_key(check, &a.prober)) else { continue };
+        let mut own = results::since(a, voter, since_us);
+        own.retain(|span| span.reason.class() != Class::Missed);
+        let planned = Vec::from_iter(own.iter().copied().filter(|span| !span.is_extra()));
+        if let Some(failed) = only_planned_fail(a, voter, in_a_row(interval_us) + 1) {
+            own = failed;
+            seen.witnesses.push(a.id);
+        } else if returns(&planned, interval_us)
+            || planned.len() < own.len() && returns(&own, results::round_us(a, voter))
+        {
+            seen.witnesses.push(a.id);
+        }
+        seen.spans.extend(own);
+    }
+    Some(seen).filter(|seen| !seen.witnesses.is_empty())
+}
+
+/// A prober's newest `runs` planned runs, if all are bad and the extra runs between them are good.
+/// A target that fails after each idle time does that, and extra runs must not hide it.
+fn only_planned_fail<'a>(
+    a: &'a AssignmentRecord,
+    voter: &VoterRecord,
+    runs: u64,
+) -> Option<Vec<SlotSpan<'a>>> {
+    let length_us = a.interval_us.saturating_mul(runs - 1);
+    let since_us = results::planned_at_us(voter).saturating_sub_unsigned(length_us);
+    let mut extra = results::extra_runs(voter).iter().filter(|run| run.at_us > since_us).peekable();
+    if extra.peek().is_none() || extra.any(|run| run.reason() != Reason::Good) {
+        return None;
+    }
+    let mut planned = results::planned_since(a, voter, since_us);
+    planned.retain(|span| span.reason.class() == Class::Bad);
+    Some(planned).filter(|bad| bad.iter().map(|span| span.count).sum::<u64>() >= runs)
 }
 
 fn sum(mut spans: Vec<SlotSpan<'_>>) -> Option<BadRuns> {
@@ -135,7 +166,7 @@ fn count(state: &State, spans: &[SlotSpan<'_>], awaited: Awaited) -> (u64, usize
     let (mut failed, mut failures, mut is_in_failure) = (0, 0, false);
     for span in spans {
         for n in (span.first_n..span.first_n + span.count).rev() {
-            let at_us = assign::schedule(a).due(n);
+            let at_us = assign::schedule(a).time_of(n);
             let repeats = repeated.iter().find(|(of_us, _)| *of_us == at_us).map(|(_, r)| *r);
             let repeats = repeats.unwrap_or_default();
             let is_doubted = forgives && repeats.works() || waits && at_us == voter.last_bad_at_us;

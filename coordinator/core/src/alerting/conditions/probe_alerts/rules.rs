@@ -24,8 +24,8 @@ use crate::alerting::alerts::{episodes, labels, observations};
 use crate::alerting::conditions::{evidence as found, firing, past_outages};
 use crate::alerting::{AlertSource, HasSource};
 use crate::checks::assign::SlotSpan;
-use crate::checks::looks;
 use crate::checks::zones::record;
+use crate::checks::{self, looks, pace};
 use crate::slo::ledger::{self, NEVER};
 use crate::state::{State, events, resource_key};
 use crate::table::{Key, pair_key, pair_prefix};
@@ -165,6 +165,7 @@ fn follow_evidence(
         check.failing_since_us = check.failing_since_us.max(since_us);
     }
     if next != was || has_new_start {
+        pace::replan(state, subject.check);
         let alert = AlertRecord {
             namespace: subject.name.namespace.to_owned(),
             slo: subject.source.clone(),
@@ -199,11 +200,19 @@ pub(super) fn has_alert(state: &State, check: &str) -> bool {
 pub(super) fn has_down_alert(state: &State, a: &AssignmentRecord) -> bool {
     let voter = state.voters.get(&pair_key(&a.check, &a.prober));
     voter.is_none_or(|voter| voter.recent.len() != 1 || voter.good_streak < GOOD_FOR_LONG)
-        && alerts_of(state, &a.check).any(|alert| {
-            let is_own = |rule: &&ProbeAlert| rule.name == regional::written(&alert.rule);
-            let rule = rules_of(state, &a.check).iter().find(is_own);
-            rule.is_some_and(|rule| matches!(rule.condition, Some(Condition::DownForUs(_))))
-        })
+        && down_alerts(state, &a.check).next().is_some()
+}
+
+/// The `downFor` alerts of a check that are pending or firing.
+pub(crate) fn down_alerts<'a>(
+    state: &'a State,
+    check: &'a str,
+) -> impl Iterator<Item = &'a AlertRecord> {
+    alerts_of(state, check).filter(move |alert| {
+        let is_own = |rule: &&ProbeAlert| rule.name == regional::written(&alert.rule);
+        let rule = rules_of(state, check).iter().find(is_own);
+        rule.is_some_and(|rule| matches!(rule.condition, Some(Condition::DownForUs(_))))
+    })
 }
 
 fn alerts_of<'a>(state: &'a State, check: &str) -> impl Iterator<Item = &'a AlertRecord> + use<'a> {
@@ -337,8 +346,12 @@ pub fn predicted_us(state: &State, namespace: &str, probe: &str, rule: &str) -> 
             let down_after = spec.verdict.map_or(1, |verdict| verdict.down_after.max(1));
             // The first failure comes after half an interval on average. The verdict needs
             // `down_after` failures in a row.
-            let verdict_us = u64::from(down_after - 1) * spec.interval_us;
-            Some(spec.interval_us / 2 + verdict_us.max(pending::shown_after_us(spec, *for_us)))
+            let check = checks::records_of_probe(state, namespace, probe).next();
+            let pace_us = check.and_then(|check| pace::of_check(state, check));
+            let round_us = pace_us.unwrap_or(spec.interval_us);
+            let verdict_us = u64::from(down_after - 1) * round_us;
+            let shown_us = pending::shown_after_us(spec, round_us, *for_us);
+            Some(spec.interval_us / 2 + verdict_us.max(shown_us))
         }
         Condition::CertificateExpiresWithinUs(_)
         | Condition::SlowerThan(_)

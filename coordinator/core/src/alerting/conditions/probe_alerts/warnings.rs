@@ -37,7 +37,7 @@ pub(super) fn after_row(
             *period = WarningRuns::default();
             continue;
         }
-        period.last_us = assign::schedule(a).due(run.n);
+        period.last_us = assign::schedule(a).time_of(run.n);
         if period.first_us == 0 {
             period.first_us = period.last_us;
         }

@@ -1,0 +1,65 @@
+//! The limits of extra runs, and their way into a row.
+
+use super::*;
+
+fn order(need: ExtraNeed, host: u64) -> Option<ExtraOrder> {
+    let host = host.to_string();
+    Some(ExtraOrder { need: need as i32, due_us: 0, until_us: 1_000 * SECOND, host })
+}
+
+fn start_for(queue: &mut ExtraRuns, seconds: i64) -> Vec<u64> {
+    (0..10 * seconds).flat_map(|tenth| queue.start(tenth * SECOND / 10)).collect()
+}
+
+#[test]
+fn ten_thousand_orders_cause_no_burst() {
+    for (hosts, expected) in [(1, 30), (10_000, 218)] {
+        let mut queue = ExtraRuns::default();
+        (0..10_000).for_each(|id| queue.set(id, order(ExtraNeed::Vote, id % hosts), 0));
+
+        assert_eq!(start_for(&mut queue, 10).len(), expected, "{hosts} hosts");
+    }
+}
+
+#[test]
+fn pending_alert_goes_first_and_a_busy_host_delays_no_other() {
+    let mut queue = ExtraRuns::default();
+    (0..100).for_each(|id| queue.set(id, order(ExtraNeed::Vote, 0), 0));
+    queue.set(100, order(ExtraNeed::Pending, 0), 0);
+    queue.set(101, order(ExtraNeed::Vote, 1), 0);
+
+    assert_eq!(queue.start(0), [100, 0, 1, 2, 3, 4, 5, 6, 7, 8, 101]);
+}
+
+#[test]
+fn order_is_served_once_or_counted_as_lapsed() {
+    let mut queue = ExtraRuns::default();
+    queue.set(1, order(ExtraNeed::Doubt, 0), 0);
+    assert_eq!(queue.start(0), [1]);
+
+    queue.set(1, order(ExtraNeed::Pending, 0), 0);
+    queue.set(2, order(ExtraNeed::Pending, 0), 0);
+
+    assert_eq!(queue.start(1_000 * SECOND), [0; 0]);
+    assert_eq!((queue.totals(), queue.next_wakeup()), ((1, 1), None));
+}
+
+#[test]
+fn bad_extra_run_waits_for_the_self_check() {
+    for (error, expected) in [(None, Reason::ConnectTimeout), (Some("down"), Reason::ProberSick)] {
+        let mut session = open_session(100 * SECOND);
+        session.enable_self_checks();
+        let extra_order = order(ExtraNeed::Vote, 0);
+        let spec = AssignmentSpec { extra_order, ..assignment_spec(1, 2_000) };
+        session.on_desired(desired(vec![spec]), 100 * SECOND);
+        run_slots(&mut session, 100, 101, Reason::ConnectTimeout);
+        assert_eq!(stored_rows(&mut session, 101), []);
+
+        session.on_self_check(101 * SECOND, error, 102 * SECOND);
+
+        let rows = stored_rows(&mut session, 102);
+        let run = rows[0].extra_run.as_ref().and_then(|run| run.detail.as_ref());
+        assert_eq!(run.map(RunDetail::reason), Some(expected));
+        assert_eq!(outcomes(&rows), []);
+    }
+}
