@@ -86,6 +86,12 @@ fn after_ack(asked: &AcknowledgeAlertRequest, incident: &Object<Incident>) -> St
     if asked.undo {
         return format!("incident {number} is no longer acknowledged");
     }
+    if incident.status.acknowledged.is_none() {
+        return format!(
+            "acknowledged incident {number}, except the alerts that no message has named yet: see \
+             `probity incident show {number} -n {namespace}`"
+        );
+    }
     format!("acknowledged incident {number}: {}", incident.status.headline)
 }
 

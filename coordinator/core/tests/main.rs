@@ -45,6 +45,7 @@ mod push;
 mod reach;
 mod recorded_logs;
 mod rehearsals;
+mod relapses;
 mod replicated;
 mod route_hours;
 mod routing;

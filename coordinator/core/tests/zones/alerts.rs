@@ -284,6 +284,7 @@ fn relapse_everywhere_pages_although_the_page_about_some_zones_is_open() {
         places.fail(&[]);
         assert_eq!(places.run(100), NOTHING);
         places.fail(relapse);
-        assert_told(places.run(100), told);
+        // After a minute, any relapse pages.
+        assert_told(places.run(55), told);
     }
 }

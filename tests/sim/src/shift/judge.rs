@@ -9,10 +9,12 @@ use super::script::{Failure, SHIFT_S, Script, family};
 
 /// A page can stand for a failure that begins this much later.
 const TOGETHER_S: u64 = 75;
-/// A failure that returns this soon must not wake anybody again.
+/// A failure that returns this soon must not wake anybody again, unless it lasts.
 const FLAPS_WITHIN_S: u64 = 90;
 /// All pages end within this time after the repair, and the calm time.
 const RESOLVED_WITHIN_S: u64 = 90;
+/// The probes that fail with `db`.
+const CONSEQUENCES: usize = 2;
 /// The calm time. Each relapse adds it again, up to ten times as much.
 const CALM_S: u64 = 150;
 
@@ -39,6 +41,24 @@ pub(super) fn complaint(script: &Script, log: &Log) -> Option<String> {
 /// Whether only an SLO over several targets watches the target of a failure.
 fn is_pooled(script: &Script, failure: &Failure) -> bool {
     failure.thing.0 == "pages" && (!script.list_has_down_for || failure.one_in > 1)
+}
+
+/// When a relapse has lasted: after three times `downFor`, or without one after three minutes.
+fn lasted_s(script: &Script, failure: &Failure) -> Option<u64> {
+    let length_s = match failure.thing.0 {
+        "db" => 75,
+        probe if probe == "search" || is_pooled(script, failure) => 180,
+        _ => 45,
+    };
+    Some(failure.from_s + length_s).filter(|at_s| failure.one_in == 1 && *at_s <= failure.until_s)
+}
+
+/// When the page of a cause has rung at the latest. That of a relapse comes later.
+fn told_s(script: &Script, cause: &Failure) -> u64 {
+    match lasted_s(script, cause) {
+        Some(at_s) if series_start_s(script, cause) < cause.from_s => at_s + 15,
+        Some(_) | None => cause.from_s + 40,
+    }
 }
 
 /// How many calm times may follow a failure. One that is partial relapses all the time.
@@ -86,12 +106,16 @@ fn untold(script: &Script, log: &Log, failure: &Failure) -> Option<&'static str>
     let is_about = |named: &Named| {
         named.0 == probe && (named.1 == target || named.1.is_empty() || is_pooled(script, failure))
     };
-    let news_s = series_start_s(script, failure).saturating_sub(TOGETHER_S);
+
     for second in (failure.from_s + within_s..failure.until_s).step_by(10) {
         if probe == "cart" && log.has(Act::Delete, family, 0, second) {
             return None;
         }
-        let silenced_s = second.saturating_sub(SILENCE_S + 30).max(news_s);
+        let series_s = series_start_s(script, failure);
+        let has_lasted = lasted_s(script, failure).is_some_and(|at_s| at_s + within_s <= second);
+        let news_s = if has_lasted { failure.from_s } else { series_s }.saturating_sub(TOGETHER_S);
+        let silenced_s =
+            second.saturating_sub(SILENCE_S + 30).max(series_s.saturating_sub(TOGETHER_S));
         if log.has(Act::Silence, family, silenced_s, second)
             || log.has(Act::Acknowledge, family, failure.from_s, second)
         {
@@ -135,16 +159,21 @@ fn noise(script: &Script, log: &Log, page: &Page) -> Option<&'static str> {
                 && (old.until_s..old.until_s + FLAPS_WITHIN_S).contains(&new.from_s)
         }) && !has_acted(series_start_s(script, new), new.until_s)
             && widened(script, new).is_none()
+            && lasted_s(script, new).is_none_or(|at_s| at_s > page.opened_s)
     };
     // A cause and its consequences begin in the same second, and so count once.
     let reasons = own().filter(|failure| !is_flap(failure)).map(|failure| failure.from_s);
     let reasons: BTreeSet<u64> = reasons.filter(|from_s| *from_s <= page.opened_s).collect();
-    // A cause is news to a person who has dealt with its consequences before its alert.
+    // Each of them is news to a person who has dealt with the others before its alert.
     let causes = own().filter(|failure| failure.thing.0 == "db" && failure.from_s <= page.opened_s);
     // An edit delays its verdict, so its consequences cannot be linked yet.
     let is_edited =
         |f: &Failure| log.has(Act::Edit, "db", f.from_s.saturating_sub(10), f.from_s + 20);
-    let unseen = causes.filter(|f| has_acted(f.from_s, f.from_s + 40) || is_edited(f)).count();
+    let further_pages = |f: &Failure| {
+        let acts = (f.from_s..=told_s(script, f)).filter(|at_s| has_acted(*at_s, *at_s)).count();
+        (acts + usize::from(is_edited(f))).min(CONSEQUENCES)
+    };
+    let unseen: usize = causes.map(further_pages).sum();
     // A further target of a list renews the alert of its SLO. If a person has dealt with the
     // target's own alert by then, that needs a new key.
     let has_two_alerts = page.family == "pages" && script.list_has_down_for && script.list_has_slo;
@@ -154,7 +183,7 @@ fn noise(script: &Script, log: &Log, page: &Page) -> Option<&'static str> {
             && log.pages_of(&page.family).any(|other| {
                 (new.from_s..=page.opened_s).contains(&other.opened_s)
                     && other.opened_s < new.until_s + 20
-                    && other.named.iter().all(|(_, target)| target.is_empty())
+                    && other.named.iter().any(|(_, target)| target.is_empty())
                     && has_acted(new.from_s, other.opened_s)
             })
     };

@@ -69,18 +69,6 @@ impl HasFailure for EpisodeRecord {
     }
 }
 
-/// The acknowledgement of an episode covers the failures that had begun by this time.
-pub(crate) fn acknowledged_until_us(episode: &EpisodeRecord) -> Option<i64> {
-    let given = episode.acknowledgement.as_ref()?;
-    Some(if given.covers_until_us == 0 { given.at_us } else { given.covers_until_us })
-}
-
-/// A person who acknowledges an episode at `now` knows of the failures that had begun by this time.
-pub(crate) fn seen_until_us(episode: &EpisodeRecord, now: i64) -> i64 {
-    let relapse_us = episode.outage.map_or(0, |runs| runs.first_us);
-    now.min(episode.fired_at_us.max(relapse_us) + TOGETHER_US)
-}
-
 /// The acknowledgement of an episode, unless it came when the failure was over.
 pub(crate) fn acknowledged_in_time(episode: &EpisodeRecord) -> Option<&Acknowledgement> {
     let is_in_time = |a: &&Acknowledgement| episode.over_since().is_none_or(|at| a.at_us <= at);

@@ -18,11 +18,12 @@ use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::conditions::firing;
 use crate::alerting::outages::worsening::{self, stands_for};
 use crate::alerting::outages::{self, subjects};
+use crate::checks;
 use crate::slo::buckets::scaled;
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::{Key, path_key};
 
-/// An alert of a probe is renewed after this many bad runs.
+/// An alert of a probe is renewed after this many bad runs. One is enough for a job.
 const RENEWED_RUNS: u64 = 2;
 
 /// Examines the outages with these keys, and the burn alerts that this command has evaluated.
@@ -49,7 +50,9 @@ pub(crate) fn classify(state: &mut State, id: &str) {
 fn follow_check(state: &mut State, key: &Key) {
     worsening::follow_results(state, key);
     let Some(outage) = state.outages.get(key) else { return };
-    let Some(runs) = outage.runs.filter(|r| r.bad >= RENEWED_RUNS && r.good_after == 0) else {
+    let job = subjects::check(state, subjects::of(outage)).and_then(checks::push_spec);
+    let needed = if job.is_some() && state.follows(Rule::RelapsesRing) { 1 } else { RENEWED_RUNS };
+    let Some(runs) = outage.runs.filter(|r| r.bad >= needed && r.good_after == 0) else {
         return;
     };
     let episodes = outage.episodes.iter().filter_map(|id| state.episodes.get(id));

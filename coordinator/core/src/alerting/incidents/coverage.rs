@@ -1,71 +1,68 @@
-//! How far the acknowledgement of an alert reaches in its incident.
+//! How far an acknowledgement reaches: over the outages of the alerts that its person was told of.
 //!
-//! It covers another alert if that failure had begun when the person looked, and is neither more
-//! urgent nor the cause. A failure that ends and returns has a new beginning, so it is not covered.
+//! A further alert about these outages is covered, unless it is more urgent. A failure that ends
+//! and returns is not.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
-use super::view::{self, Incident};
+use super::last_release::onsets;
+use super::view::current_number;
 use crate::alerting::alerts::decisions;
-use crate::alerting::alerts::failure::{self, HasFailure};
+use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::outages::subjects;
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::Record;
 
-/// Some acknowledged alerts of one incident.
-pub(crate) struct Coverage<'a> {
-    /// The namespace that may acknowledge for all.
-    owner: &'a str,
-    /// Each alert, with the time by which a covered failure must have begun.
-    alerts: Vec<(&'a EpisodeRecord, i64)>,
+/// Finds a known alert that stands for `other`. Each outage of `other` must have one.
+fn covering<'a>(
+    state: &'a State,
+    other: &'a EpisodeRecord,
+    is_known: impl Fn(&EpisodeRecord) -> bool,
+) -> Option<&'a EpisodeRecord> {
+    let covers = |own: &&EpisodeRecord| {
+        is_known(own)
+            && !own.is_over()
+            && (own.is_urgent() || !other.is_urgent())
+            && !subjects::has_grown(state, other, own)
+    };
+    if bugs::is_active(Bug::AcknowledgementCoversAll) {
+        let mut all = state.episodes.iter().filter(|e| current_number(e) == current_number(other));
+        return all.find(covers);
+    }
+    let mut found = None;
+    for outage in subjects::outages_of(state, other).filter(|o| o.episodes.contains(&other.id)) {
+        found = Some(subjects::present_episodes(state, outage).find(covers)?);
+    }
+    found
 }
 
-impl<'a> Coverage<'a> {
-    /// `until_us` gives that time for each alert that counts.
-    pub(crate) fn of(
-        incident: &Incident<'a>,
-        until_us: impl Fn(&EpisodeRecord) -> Option<i64>,
-    ) -> Coverage<'a> {
-        let present = incident.current().filter(|episode| !episode.is_over());
-        let mut alerts: Vec<_> = present.filter_map(|e| Some((e, until_us(e)?))).collect();
-        alerts.sort_by_key(|(_, until_us)| *until_us);
-        // Of alerts that are alike, the latest covers most.
-        let kind = |e: &'a EpisodeRecord| {
-            let rule_milli = subjects::burn(e).map_or(0, |burn| burn.rule_milli);
-            (&e.namespace, e.is_urgent(), e.is_consequence, rule_milli)
-        };
-        let widest: BTreeMap<_, _> = alerts.into_iter().map(|one| (kind(one.0), one)).collect();
-        Coverage { owner: &incident.lead().namespace, alerts: widest.into_values().collect() }
+/// Adds the other open episodes that an acknowledgement of `named` covers.
+pub(crate) fn with_covered<'a>(
+    state: &'a State,
+    mut named: Vec<&'a EpisodeRecord>,
+) -> Vec<&'a EpisodeRecord> {
+    if !state.follows(Rule::AcknowledgesNamed) {
+        return onsets::with_covered(state, named);
     }
-
-    /// Finds an alert that covers `other`.
-    pub(crate) fn covering(&self, other: &EpisodeRecord) -> Option<&'a EpisodeRecord> {
-        let found = self.alerts.iter().find(|(own, until_us)| {
-            (other.onset() <= *until_us || bugs::is_active(Bug::AcknowledgementCoversAll))
-                && (own.is_urgent() || !other.is_urgent())
-                && !subjects::burns_faster(other, own)
-                && (!own.is_consequence || other.is_consequence)
-                && (own.namespace == other.namespace || own.namespace == self.owner)
-        });
-        found.map(|(own, _)| *own)
-    }
+    let numbers: BTreeSet<u64> = named.iter().map(|episode| episode.number).collect();
+    let is_named = |episode: &EpisodeRecord| numbers.contains(&episode.number);
+    let others = state.episodes.iter().filter(|e| e.is_ongoing() && !is_named(e));
+    named.extend(others.filter(|other| covering(state, other, is_named).is_some()));
+    named
 }
 
 /// Copies acknowledgements to those of the `new` episodes that they cover.
 pub(super) fn pass_on(state: &mut State, new: &BTreeSet<u64>) {
-    if state.episodes.iter().all(|episode| episode.acknowledgement.is_none() || episode.is_over()) {
-        return;
+    if !state.follows(Rule::AcknowledgesNamed) {
+        return onsets::pass_on(state, new);
     }
     let mut covered = Vec::new();
-    for incident in view::all(state).values() {
-        let coverage = Coverage::of(incident, failure::acknowledged_until_us);
-        for episode in incident.open().filter(|episode| new.contains(&episode.number)) {
-            let by = coverage.covering(episode);
-            covered.extend(by.map(|by| (episode.key(), by.acknowledgement.clone())));
-        }
+    for episode in state.episodes.iter().filter(|e| e.is_ongoing() && new.contains(&e.number)) {
+        let by = covering(state, episode, |own| own.acknowledgement.is_some());
+        covered.extend(by.map(|by| (episode.key(), by.acknowledgement.clone())));
     }
     for (key, acknowledgement) in covered {
         decisions::acknowledge(state, &key, acknowledgement);

@@ -7,6 +7,7 @@
 
 pub(super) mod coverage;
 pub(crate) mod joining;
+pub(super) mod last_release;
 pub(crate) mod migration;
 pub mod news;
 mod together;

@@ -4,10 +4,10 @@
 use probity_proto::v1::*;
 
 use super::{results, subjects, worsening};
-use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::alerts::failure::{HasFailure, TOGETHER_US};
 use crate::checks;
 use crate::slo::bad_runs;
-use crate::state::{State, outage_key};
+use crate::state::{Rule, State, outage_key};
 use crate::table::Key;
 
 /// An outage keeps this many of its episodes. A service can flap for days.
@@ -44,11 +44,43 @@ fn failing_subjects(
         Some((subject.clone(), Some(results::recent(state, subject, since_us).or_else(known)?)))
     };
     let mut failing: Vec<_> = all.iter().filter_map(with_runs).collect();
+    if state.follows(Rule::AcknowledgesNamed) {
+        keep_own_targets(state, episode, &mut failing);
+    }
     if failing.is_empty() {
         // The probers that saw the failures have handed their checks over.
         failing.extend(all.into_iter().next().map(|subject| (subject, episode.outage)));
     }
     failing
+}
+
+/// Drops the targets that a burn alert must not stand for. Its message names no target, and goes to
+/// the page of those that are known, so a target that has failed later would never ring.
+fn keep_own_targets(
+    state: &State,
+    episode: &EpisodeRecord,
+    failing: &mut Vec<(OutageSubject, Option<BadRuns>)>,
+) {
+    let outage = |subject: &OutageSubject| state.outages.get(&outage_key(subject));
+    let is_known = |subject: &OutageSubject| {
+        let mut told =
+            outage(subject).into_iter().flat_map(|o| subjects::present_episodes(state, o));
+        told.any(|earlier| earlier.is_urgent() || !episode.is_urgent())
+    };
+    let start_us = |subject: &OutageSubject, runs: &Option<BadRuns>| {
+        outage(subject).map_or(*runs, |known| known.runs).map(|runs| runs.first_us)
+    };
+    // Without a start, a person has dealt with the target, and it has not failed since.
+    if failing.iter().any(|(subject, runs)| start_us(subject, runs).is_some()) {
+        failing.retain(|(subject, runs)| start_us(subject, runs).is_some());
+    }
+    let is_early = |start_us: Option<i64>| {
+        start_us.is_some_and(|at_us| at_us <= episode.onset() + TOGETHER_US)
+    };
+    if failing.iter().any(|(subject, runs)| is_known(subject) && is_early(start_us(subject, runs)))
+    {
+        failing.retain(|(subject, runs)| is_known(subject) || is_early(start_us(subject, runs)));
+    }
 }
 
 fn add(

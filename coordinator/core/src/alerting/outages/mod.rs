@@ -10,6 +10,7 @@ pub(crate) mod ending;
 mod joining;
 pub mod outage;
 pub(crate) mod period;
+mod relapses;
 pub(crate) mod results;
 pub(crate) mod subjects;
 pub(crate) mod worsening;
@@ -92,7 +93,9 @@ fn advance(state: &mut State, key: &Key) -> Vec<String> {
     let mut left = joining::leave(state, key);
     let Some(outage) = state.outages.get(key) else { return left };
     let ending::Judgement { state: new, ends_at_us } = ending::judge(state, outage);
-    if let Some(at_us) = ends_at_us.map(|at_us| at_us.max(state.now() + PAUSE_US))
+    let due_us = ends_at_us
+        .or_else(|| relapses::job_due_us(state, outage).filter(|at_us| *at_us > state.now()));
+    if let Some(at_us) = due_us.map(|at_us| at_us.max(state.now() + PAUSE_US))
         && next_deadline(state).is_none_or(|next_us| at_us < next_us)
     {
         state.meta_mut().calm_due_at_us = at_us;

@@ -10,7 +10,7 @@ use probity_proto::v1::*;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::alerts::regional;
 use crate::alerting::{AlertSource, HasSource};
-use crate::state::{State, outage_key};
+use crate::state::{Rule, State, outage_key};
 use crate::{checks, slo};
 
 /// The subject of a stored outage.
@@ -52,6 +52,18 @@ pub(crate) fn burns_faster(new: &EpisodeRecord, old: &EpisodeRecord) -> bool {
     new.slo == old.slo
         && new.is_urgent() == old.is_urgent()
         && rates.is_some_and(|(new, old)| new > old && old != 0)
+}
+
+/// Whether the faster rule of `new` shows that the failure of `old` has grown. A full failure
+/// cannot grow, and a renewed alert had to count anew. The slower rule has then fired first only
+/// because its window held an earlier failure.
+pub(crate) fn has_grown(state: &State, new: &EpisodeRecord, old: &EpisodeRecord) -> bool {
+    let can_grow = |outage: &OutageRecord| {
+        of(outage).kind() != SubjectKind::Check
+            || new.onset_us == 0 && outage.runs.as_ref().is_some_and(slo::bad_runs::is_partial)
+    };
+    let mut own = outages_of(state, new).filter(|outage| outage.episodes.contains(&new.id));
+    burns_faster(new, old) && (!state.follows(Rule::RelapsesRing) || own.any(can_grow))
 }
 
 /// The evidence of a burn alert that counts the runs of a probe.

@@ -1,14 +1,14 @@
 //! Follows which episodes stand for the present failure of an outage.
 //!
-//! An acknowledged outage can recover and return, and a partial one can become full. Its episodes
-//! so far are then outdated, and `conditions/renewals.rs` replaces them.
+//! An acknowledged outage can recover and return, a relapse can last, and a partial outage can
+//! become full. Its episodes so far are then outdated, and `conditions/renewals.rs` replaces them.
 
-use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
-use super::{ending, results, subjects};
+use super::{ending, relapses, results, subjects};
 use crate::alerting::alerts::definitions;
 use crate::alerting::alerts::failure::HasFailure;
+use crate::checks::results::check_round_us;
 use crate::checks::verdict;
 use crate::checks::zones::panel::Panel;
 use crate::checks::zones::record;
@@ -35,6 +35,7 @@ fn begin_again(state: &mut State, key: &str, runs: Option<BadRuns>) {
     outage.first_episode = first_episode;
     outage.runs = runs;
     outage.is_partial = false;
+    outage.recovered_after_episode = 0;
 }
 
 /// An acknowledgement ends when its outage recovers.
@@ -47,13 +48,15 @@ fn end_acknowledgement(state: &mut State, key: &str) {
     }
 }
 
-/// Begins a new failure in an outage that was acknowledged and has recovered, or has become full.
+/// Begins a new failure in an outage that has returned or grown.
 pub(crate) fn follow_results(state: &mut State, key: &Key) {
     end_acknowledgement(state, key);
-    if let Some(runs) = state
-        .outages
-        .get(key)
-        .and_then(|outage| full_failure(state, outage).or_else(|| further_zones(state, outage)))
+    relapses::note_recovery(state, key);
+    let Some(outage) = state.outages.get(key) else { return };
+    if let Some(runs) = full_failure(state, outage).or_else(|| further_zones(state, outage)) {
+        begin_again(state, key, Some(runs));
+    } else if let Some(runs) = relapses::lasting(state, outage)
+        && !relapses::tell_the_rest(state, key)
     {
         begin_again(state, key, Some(runs));
     }
@@ -100,10 +103,9 @@ fn further_zones(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
     if !is_everywhere && !old.iter().all(|seat| seat.voters.is_empty()) {
         return None;
     }
-    let for_us = definitions::rules_of(state, &check.check).iter().filter_map(|rule| {
-        if let Some(Condition::DownForUs(for_us)) = rule.condition { Some(for_us) } else { None }
-    });
-    let runs_min = for_us.min().unwrap_or(0).div_ceil(check.interval_us.max(1)) + 1;
+    let round_us = check_round_us(state, check);
+    let runs_min =
+        definitions::down_for_us(state, &check.check).unwrap_or(0).div_ceil(round_us) + 1;
     let news = new.into_iter().filter(|seat| {
         let ZoneRecord { working_since_us, failing_since_us, .. } = *seat.zone;
         // A zone that flaps is news only once.
@@ -111,8 +113,8 @@ fn further_zones(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
             && (working_since_us < told_us
                 || failing_since_us - working_since_us >= ending::CALM_MAX_US);
         has_worked
-            && failing_since_us > covered_until_us(told, check)
-            && failing_since_us.abs_diff(first_us) > check.interval_us
+            && failing_since_us > covered_until_us(told, round_us)
+            && failing_since_us.abs_diff(first_us) > round_us
             && seat.agrees(|a| u64::from(panel.newest_failures(a, 0)) >= runs_min)
     });
     results::recent(state, subject, news.map(|seat| seat.zone.failing_since_us).max()?)
@@ -120,12 +122,12 @@ fn further_zones(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
 
 /// An alert that has called no zone working also stands for a zone that sees the failure late,
 /// because its prober was being restarted or replaced.
-fn covered_until_us(told: &EpisodeRecord, check: &CheckRecord) -> i64 {
+fn covered_until_us(told: &EpisodeRecord, round_us: u64) -> i64 {
     let observed = told.evidence.as_ref().and_then(|evidence| evidence.observed.as_ref());
     if observed.is_some_and(|observed| !observed.working_zones.is_empty()) {
         return told.fired_at_us;
     }
-    (told.fired_at_us + RESTART_US).saturating_add_unsigned(check.interval_us)
+    (told.fired_at_us + RESTART_US).saturating_add_unsigned(round_us)
 }
 
 /// Whether `new` is a relapse in all zones, while the message about `told` said that some work.
@@ -167,7 +169,7 @@ pub(crate) fn follow_points(state: &mut State, episode: &EpisodeRecord) {
         outage.runs = Some(runs);
         outage.calm = Some(Calm { watched_us, ..results::calm_after(&runs) });
     }
-    end_acknowledgement(state, &key);
+    follow_results(state, &key);
 }
 
 /// The probers reach the targets of one failure over a whole interval, so a burn alert also stands

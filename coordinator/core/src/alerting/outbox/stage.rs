@@ -72,6 +72,8 @@ pub(crate) enum Transition {
     Notify(Notice),
     /// That message is outdated before it has arrived.
     WithdrawNotice,
+    /// To `Waiting`, because nobody looks at its key any more.
+    TakeBack,
     /// `Firing` to `FiringLate`.
     EndUnconfirmed,
     /// `Waiting` to `Dropped`, and the live stages to `Resolving`.
@@ -102,6 +104,7 @@ impl Transition {
                 row.delivered_revision = row.revision;
                 stop_attempts(row);
             }
+            Transition::TakeBack => take_back(row, now),
             Transition::EndUnconfirmed => row.resolve_follows = true,
             Transition::End => {
                 if Stage::of(row) != Stage::Waiting {
@@ -139,6 +142,17 @@ fn stop_attempts(row: &mut OutboxRecord) {
     row.next_attempt_at_us = 0;
     row.undelivered_since_us = 0;
     row.given_up = false;
+}
+
+fn take_back(row: &mut OutboxRecord, now: i64) {
+    revise(row, Notice::State, now);
+    stop_attempts(row);
+    row.suppressed = true;
+    row.offered = false;
+    row.covered = false;
+    row.group = 0;
+    row.delivered_revision = 0;
+    row.first_delivered_at_us = 0;
 }
 
 fn cover(row: &mut OutboxRecord, by: OutboxRecord) {

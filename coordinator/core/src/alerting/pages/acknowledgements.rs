@@ -1,9 +1,10 @@
 //! Acknowledgements. A person acknowledges an incident to say "I am taking care of this".
 //!
-//! Acknowledging any alert acknowledges all open alerts of its incident. They keep firing, but
-//! routes no longer remind or escalate. Probity forwards each acknowledgement to the receivers that
-//! support acknowledgements. A person can also acknowledge in a receiver, such as PagerDuty. That
-//! acknowledgement reaches this module as an event, and covers only what the person saw there.
+//! Acknowledging any alert acknowledges the open alerts of its incident, except those whose first
+//! message is still under way. They keep firing, but routes no longer remind or escalate. Probity
+//! forwards each acknowledgement to the receivers that support acknowledgements. A person can also
+//! acknowledge in a receiver, such as PagerDuty. That acknowledgement reaches this module as an
+//! event, and covers only what the person saw there.
 //!
 //! Roles are per namespace. So a namespace whose alerts only joined the incident of another
 //! acknowledges just its own alerts.
@@ -13,14 +14,16 @@ use std::collections::BTreeSet;
 use probity_proto::key;
 use probity_proto::v1::*;
 
+use super::unseen;
 use crate::alerting::alerts::failure::{self, HasFailure};
 use crate::alerting::alerts::named::named;
 use crate::alerting::alerts::{decisions, timeline};
-use crate::alerting::incidents::coverage::Coverage;
+use crate::alerting::incidents::coverage::with_covered;
+use crate::alerting::incidents::last_release::onsets;
 use crate::alerting::recipients::routes::{self, Audience};
 use crate::alerting::{HasSource, incidents, outbox};
 use crate::refusal::refused;
-use crate::state::{State, audit, events};
+use crate::state::{Rule, State, audit, events};
 use crate::table::{Key, Record, pair_key};
 
 /// How far a receiver's clock may be ahead of the cluster's clock.
@@ -40,12 +43,21 @@ pub(crate) fn change(
         0 => (of_alert(state, op)?, format!("alert {}", op.alert)),
         number => (of_incident(state, op)?, format!("incident {number}")),
     };
-    let episodes = with_their_incidents(state, episodes);
+    let asked = if op.incident == 0 { episodes.clone() } else { Vec::new() };
+    let mut episodes = with_their_incidents(state, episodes);
+    let mut later = Vec::new();
+    if !op.undo && state.follows(Rule::AcknowledgesNamed) {
+        let mut unsent = unseen::take_unsent(state, &mut episodes);
+        episodes.extend(unsent.extract_if(.., |e| asked.iter().any(|own| own.number == e.number)));
+        episodes = with_covered(state, episodes);
+        later.extend(unsent.iter().flat_map(|episode| outbox::of_episode(state, &episode.id)));
+    }
     if op.undo && episodes.iter().all(|e| e.acknowledgement.is_none()) {
         return Err(refused(RefusalCode::Invalid, format!("{what} is not acknowledged")));
     }
     let reason = if op.undo { None } else { Some(op.reason.as_str()) };
     let ids: Vec<String> = episodes.iter().map(|e| e.id.clone()).collect();
+    unseen::take_back(state, &later, &ids);
     set(state, command, &ids, reason, "", &BTreeSet::new());
     Ok(())
 }
@@ -112,22 +124,6 @@ fn with_their_incidents<'a>(
     named
 }
 
-/// Adds the other open episodes that an acknowledgement of `named` covers.
-fn with_covered<'a>(state: &'a State, mut named: Vec<&'a EpisodeRecord>) -> Vec<&'a EpisodeRecord> {
-    let numbers: BTreeSet<u64> = named.iter().map(|episode| episode.number).collect();
-    let is_named = |episode: &EpisodeRecord| numbers.contains(&episode.number);
-    for incident in incidents::all(state).values() {
-        let seen = |e: &EpisodeRecord| is_named(e).then(|| failure::seen_until_us(e, state.now()));
-        let coverage = Coverage::of(incident, seen);
-        named.extend(
-            incident
-                .open()
-                .filter(|e| !is_named(e) && is_known(e) && coverage.covering(e).is_some()),
-        );
-    }
-    named
-}
-
 /// Applies an event from a receiver: a person acknowledged, unacknowledged or closed an alert or a
 /// group there. An event that arrives twice, or after a newer one, changes nothing.
 pub(crate) fn on_event(
@@ -135,13 +131,17 @@ pub(crate) fn on_event(
     command: &Command,
     op: &ReceiverEvent,
 ) -> Result<(), Refused> {
-    let rows = rows_of_event(state, op);
+    let mut rows = rows_of_event(state, op);
     if rows.is_empty() {
         let message = format!("receiver {} was not notified of {:?}", op.receiver, op.episode);
         return Err(refused(RefusalCode::NotFound, message));
     }
     if rows.iter().any(|row| op.at_us <= row.event_at_us) {
         return Ok(());
+    }
+    let mut later = Vec::new();
+    if matches!(op.kind(), ReceiverEventKind::Acknowledged | ReceiverEventKind::Closed) {
+        later.extend(unseen::take_later(state, &mut rows, op.at_us).into_iter().map(Record::key));
     }
     // A person can act on a key while its resolve waits. A relapse then needs another key.
     let keys: BTreeSet<Key> = rows.iter().map(|row| row.key()).collect();
@@ -171,6 +171,7 @@ pub(crate) fn on_event(
             row.event_at_us = at_us;
         }
     }
+    unseen::take_back(state, &later, &ids);
     set(state, command, &ids, reason, &op.receiver, &keys);
     Ok(())
 }
@@ -225,7 +226,7 @@ fn set(
         if episode.is_over() && failure::acknowledged_in_time(episode).is_some() {
             continue;
         }
-        let covers_until_us = failure::seen_until_us(episode, now);
+        let covers_until_us = onsets::seen_until_us(episode, now);
         let given = reason.map(|reason| Acknowledgement {
             actor: command.actor.clone(),
             reason: reason.to_owned(),

@@ -26,6 +26,7 @@ use crate::alerting::muting::silences;
 use crate::alerting::outages::{ending, subjects, worsening};
 use crate::alerting::outbox::stage::Stage;
 use crate::alerting::recipients::routes::BY_INCIDENT;
+use crate::slo::bad_runs;
 use crate::state::{Rule, State};
 use crate::table::{Key, Record};
 
@@ -116,8 +117,23 @@ impl<'a> Notified<'a> {
             // A pager gets each relapse, because a person may have closed the key there unnoticed.
             old.row.delivered_revision != 0
                 && (old.episode.is_ongoing() || !self.is_pager)
-                && !subjects::burns_faster(new.episode, old.episode)
+                && !subjects::has_grown(self.state, new.episode, old.episode)
         })
+    }
+
+    /// When the newest target of a burn alert began to fail that no open page has. The alert itself
+    /// can date from an earlier failure in its window.
+    fn untold_since_us(&self, new: Line<'a>) -> Option<i64> {
+        if !self.state.follows(Rule::AcknowledgesNamed) {
+            return None;
+        }
+        let untold = subjects::under_burn(self.state, new.episode).filter(|outage| {
+            let mut episodes = subjects::present_episodes(self.state, outage);
+            outage.episodes.contains(&new.episode.id)
+                && outage.runs.is_some_and(|runs| !bad_runs::is_over(&runs))
+                && !episodes.any(|episode| self.lines.contains_key(episode.id.as_str()))
+        });
+        untold.filter_map(|outage| outage.runs).map(|runs| runs.first_us).max()
     }
 
     /// Finds the open page that takes `new`.
@@ -125,6 +141,7 @@ impl<'a> Notified<'a> {
         // For its receivers, an outage that was muted begins when the muting ends.
         let was_muted = new.episode.routed_at_us > new.episode.fired_at_us;
         let began_us = if was_muted { new.episode.routed_at_us } else { new.episode.onset() };
+        let began_us = began_us.max(self.untold_since_us(new).unwrap_or(0));
         let relapsed = self.about(new, |_| !failure::has_spread(new.episode));
         self.pages.values().rfind(|page| {
             let row = page.first.row;

@@ -18,6 +18,7 @@ pub(crate) mod reminders;
 mod resolves;
 mod rows;
 mod timers;
+mod unseen;
 
 use crate::alerting::muting::hours;
 use crate::alerting::recipients::routes::{self, TimedRoute};
@@ -26,6 +27,7 @@ use crate::table::Key;
 use lines::{Channel, Step};
 pub(crate) use rows::{address, follow_episodes, foresee};
 use timers::Timers;
+pub(crate) use unseen::take_back;
 
 /// When the next timer may be due.
 pub(crate) fn next_deadline(state: &State) -> Option<i64> {

@@ -1,0 +1,61 @@
+//! No failure hides behind an old page: neither a relapse, nor a site that its person never saw.
+
+use probity_proto::v1::*;
+
+use crate::on_call::*;
+
+fn keys_at_pager(on_call: &OnCall) -> Vec<u64> {
+    let rows = on_call.world.state.outbox.iter().filter(|row| row.receiver == "pager");
+    let mut keys: Vec<u64> = rows.map(|row| row.group).collect();
+    keys.sort_unstable();
+    keys.dedup();
+    keys
+}
+
+#[test]
+fn relapse_rings_again_only_if_it_lasts() {
+    for (seconds, pages) in [(25, 1), (35, 2), (200, 2)] {
+        let mut on_call = OnCall::new(to(&["pager", "chat"]), vec![watched("web", "a", 10, &[])]);
+        on_call.break_(&["web"]);
+        let mut messages = on_call.run(80);
+        on_call.break_(&[]);
+        on_call.run(15);
+
+        on_call.break_(&["web"]);
+        messages.extend(on_call.run(seconds));
+
+        let in_chat = messages.iter().filter(|message| *message == "chat firing web").count();
+        assert_eq!((in_chat, keys_at_pager(&on_call).len()), (pages, pages), "{messages:?}");
+        assert!(!messages.contains(&"chat resolved web".to_owned()), "{messages:?}");
+    }
+}
+
+#[test]
+fn acknowledgement_does_not_cover_a_site_that_no_message_has_named() {
+    let acts: [fn(&mut OnCall); 2] = [
+        |on_call| drop(on_call.acknowledge("default", 1, false)),
+        |on_call| on_call.acknowledge_in("pager", "default#1"),
+    ];
+    // The alert of the shop is pending, or has fired and cannot be delivered.
+    for (seconds, way) in [(2, 0), (2, 1), (20, 0), (20, 1)] {
+        let probes = vec![watched("blog", "a", 10, &[]), watched("shop", "a", 10, &[])];
+        let mut on_call = OnCall::new(to(&["pager"]), probes);
+        on_call.break_(&["blog"]);
+        on_call.run(8);
+        on_call.break_(&["blog", "shop"]);
+        assert_eq!(on_call.run(5), ["pager firing blog"]);
+        on_call.is_unreachable = true;
+        on_call.run(seconds);
+
+        acts[way](&mut on_call);
+        on_call.is_unreachable = false;
+        let messages = on_call.run(20);
+
+        let context = format!("after {seconds} s, way {way}: {messages:?}");
+        assert!(messages.contains(&"pager firing shop".to_owned()), "{context}");
+        assert_eq!(keys_at_pager(&on_call), [1, 2], "{context}");
+        let is_acknowledged = |e: &EpisodeRecord| e.acknowledgement.is_some();
+        let all = Vec::from_iter(on_call.world.state.episodes.iter().map(is_acknowledged));
+        assert_eq!(all, [true, false], "{context}");
+    }
+}
