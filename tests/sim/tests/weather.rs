@@ -1,5 +1,5 @@
 //! Runs a little of the benchmark `weather`. This build must meet the aims of rules R18 and R19.
-//! The judge must see the faults of the last release, and the put-back bugs about zones.
+//! The judge must see the faults of the last release, and their put-back bugs.
 //!
 //! The tests need the program `probity`: the one in `PROBITY`, or else the one that Cargo built.
 
@@ -32,7 +32,14 @@ fn score_in(case: (Setup, Climate, Monitor), seed: u64, spells: usize, kinds: &[
 }
 
 fn period(seed: u64, spells: usize, kinds: &[Kind]) -> Period {
-    Period { seeds: seed..seed + 1, spells, kinds: kinds.to_vec(), pace: Pace::Fast, bug: None }
+    Period {
+        seeds: seed..seed + 1,
+        spells,
+        kinds: kinds.to_vec(),
+        pace: Pace::Fast,
+        long_interval_us: None,
+        bug: None,
+    }
 }
 
 fn run(case: (Setup, Climate, Monitor), period: &Period) -> Score {
@@ -105,7 +112,9 @@ fn each_event_in_several_places_is_told_rightly() {
 }
 
 /// The faults of the last release: each with its put-back bug, its weather, and the complaint.
-const FAULTS: [(Bug, Setup, Kind, u64, &str); 6] = [
+const FAULTS: [(Bug, Setup, Kind, u64, &str); 8] = [
+    (Bug::RelapseStaysQuiet, Setup::Plain, Kind::Relapse, 0, "untold"),
+    (Bug::AcknowledgementCoversAll, Setup::Plain, Kind::Cascade, 0, "untold"),
     (Bug::OneZoneIsNoise, Setup::TwoZones, Kind::DownInZone, 0, "untold"),
     (Bug::AnswersMakeSick, Setup::ThreeZones, Kind::EdgeFails, 1, "untold"),
     (Bug::BurnNeedsTwoZones, Setup::ThreeZonesSlo, Kind::StaysDownInZone, 0, "untold"),
@@ -134,4 +143,23 @@ fn judge_finds_each_fault_in_the_last_release_and_as_a_put_back_bug() {
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
+fn long_interval_delays_no_page_after_the_first_bad_run() {
+    for (setup, minutes, bug) in [
+        (Setup::Plain, 1, None),
+        (Setup::ThreeProbers, 5, None),
+        (Setup::ThreeZones, 60, None),
+        (Setup::ThreeProbers, 720, None),
+        (Setup::Plain, 5, Some(Bug::NoExtraRuns)),
+    ] {
+        let long_interval_us = Some(minutes * MINUTE_US as u64);
+        let period = Period { long_interval_us, bug, ..period(0, 3, &[Kind::Proxy]) };
+
+        let outages = run((setup, Climate::Usual, Monitor::ThisBuild), &period).outages();
+
+        assert_eq!(outages.untold > 0, bug.is_some(), "{minutes} min: {outages:?}");
+        assert_eq!(outages.to_page_us.is_empty(), bug.is_some(), "{minutes} min: {outages:?}");
+    }
 }

@@ -41,6 +41,8 @@ pub struct Period {
     pub spells: usize,
     /// The kinds of event. Empty: all that the fleet can have.
     pub kinds: Vec<Kind>,
+    /// Replaces the interval that `add` writes for the sites.
+    pub long_interval_us: Option<u64>,
     /// How quiet times are spent.
     pub pace: Pace,
     /// A known bug to switch on in the core.
@@ -55,7 +57,10 @@ impl Period {
     }
 
     pub(super) fn weather(&self, seed: u64, setup: Setup, climate: Climate) -> Weather {
-        Weather::new(seed, setup.fleet(), climate, &self.kinds_in(setup), self.spells)
+        let mut weather =
+            Weather::new(seed, setup.fleet(), climate, &self.kinds_in(setup), self.spells);
+        weather.long_interval_us = self.long_interval_us;
+        weather
     }
 }
 

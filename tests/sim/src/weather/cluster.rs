@@ -115,9 +115,9 @@ impl Cluster<'_> {
         self.index += 1;
         let command =
             Command { time_us: EPOCH_US + self.now_us, op: Some(op), ..Command::default() };
-        let newest = self.state.meta().next_assignment;
+        let newest = self.state.meta().desired_revision;
         let result = probity_core::apply(&mut self.state, self.index, &command).result;
-        if self.state.meta().next_assignment != newest {
+        if self.state.meta().desired_revision != newest {
             self.probers.follow(&self.state);
         }
         if self.state.outbox.revision() != self.backlog.revision {
@@ -146,6 +146,13 @@ impl Cluster<'_> {
         self.apply(Op::LeaderStarted(leader));
         let fleet = self.weather.fleet;
         self.act(Act::Link(Link::Join(fleet.hosts_in(0..fleet.zones))));
+        for resource in &mut self.resources {
+            if let Some(Spec::Probe(probe)) = &mut resource.spec
+                && resource.name != NAMES[JOB]
+            {
+                probe.interval_us = self.weather.long_interval_us.unwrap_or(probe.interval_us);
+            }
+        }
         self.put(self.resources.clone());
     }
 

@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use clap::{Args, ValueEnum};
 use probity_proto::bugs::{BUGS, Bug};
+use probity_proto::units::{format_duration, parse_duration};
 
 use super::benchmark::{Benchmark, Case, Monitor, Period};
 use super::cluster::Pace;
@@ -39,6 +40,9 @@ pub struct Arguments {
     /// Only these kinds of event
     #[arg(long, value_delimiter = ',')]
     only: Vec<Kind>,
+    /// Probe the sites at this interval above 30s, such as 1h; times count from the first bad run
+    #[arg(long, value_parser = parse_interval)]
+    interval: Option<u64>,
     /// Only these columns
     #[arg(long, value_delimiter = ',')]
     columns: Vec<Monitor>,
@@ -73,12 +77,19 @@ fn chosen_or_all<T: ValueEnum + PartialEq>(chosen: &[T]) -> Vec<T> {
 impl Arguments {
     /// Runs the benchmark, and prints its result.
     pub fn run(&self) -> io::Result<()> {
+        if self.interval.is_some()
+            && (self.monitor == Monitor::PrometheusModel
+                || self.columns.contains(&Monitor::PrometheusModel))
+        {
+            return Err(io::Error::other("--interval does not apply to the model of Prometheus"));
+        }
         let beside = std::env::current_exe()?.with_file_name("probity");
         let mut period = Period {
             seeds: self.from..self.from + self.seeds,
             spells: usize::from(self.days) * SPELLS_PER_DAY,
             kinds: self.only.clone(),
             pace: self.pace,
+            long_interval_us: self.interval,
             bug: self.bug.map(|(_, bug)| bug),
         };
         let mut setups = chosen_or_all(&self.setup);
@@ -116,7 +127,10 @@ impl Arguments {
         if self.complaints && !chosen.is_empty() {
             chosen.push(self.monitor);
         }
-        chosen_or_all(&chosen).into_iter()
+        let mut all = chosen_or_all(&chosen);
+        // The model has an interval of its own.
+        all.retain(|monitor| self.interval.is_none() || *monitor != Monitor::PrometheusModel);
+        all.into_iter()
     }
 
     fn print(&self, scores: &BTreeMap<Case, Score>, setup: Setup, climate: Climate) {
@@ -138,6 +152,7 @@ impl Arguments {
             options += " --pace exact";
         }
         options.extend(self.only.iter().map(|kind| format!(" --only {}", name(kind))));
+        options.extend(self.interval.map(|us| format!(" --interval {}", format_duration(us))));
         options.extend(self.bug.map(|(name, _)| format!(" --bug {name}")));
         for complaint in &scores[&(setup, climate, self.monitor)].complaints {
             println!("{}  {}", story::time(complaint.at_us), complaint.text);
@@ -151,4 +166,12 @@ impl Arguments {
 fn find_bug(name: &str) -> io::Result<(&'static str, Bug)> {
     let found = BUGS.iter().copied().find(|(known, _)| *known == name);
     found.ok_or_else(|| io::Error::other("`probity-sim --bug list` prints the known bugs"))
+}
+
+fn parse_interval(text: &str) -> io::Result<u64> {
+    let interval_us = parse_duration(text).map_err(io::Error::other)?;
+    if interval_us <= 30_000_000 {
+        return Err(io::Error::other("expected more than the default of 30s"));
+    }
+    Ok(interval_us)
 }

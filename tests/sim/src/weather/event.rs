@@ -37,6 +37,14 @@ pub enum Kind {
     Database,
     /// A site fails while the outage of another one is acknowledged
     SecondOutage,
+    /// A site fails just after another one, whose page is acknowledged at once
+    Cascade,
+    /// A site has failed or flapped, works for some minutes, and is then down for 6 min or more
+    Relapse,
+    /// A site crashes six times for 80 s, six minutes apart
+    Crashes,
+    /// A third of a site's requests fail during a deploy of 2 to 4 min
+    RollingDeploy,
     /// The certificate of 15 sites nears its end
     Certificate,
     /// The same, and for 20 min only half of the nodes have the new one

@@ -22,6 +22,10 @@ const ECHO_US: i64 = 15 * MINUTE_US;
 const STALE_US: i64 = 30 * MINUTE_US;
 /// A page about a budget must rest on more than three failed requests within this time.
 const BURN_WINDOW_US: i64 = 6 * HOUR_US;
+/// With a long interval, a site is named this soon after its first bad run: `downFor` and a minute.
+const NAMED_WITHIN_US: i64 = 2 * MINUTE_US;
+/// The same for a relapse.
+const RELAPSE_NAMED_WITHIN_US: i64 = 5 * MINUTE_US;
 /// A budget may page once in this time.
 const BUDGET_PERIOD_US: i64 = 30 * DAY_US;
 
@@ -52,7 +56,8 @@ pub(super) fn score(seed: u64, weather: &Weather, log: &Log, budget_ppm: Option<
     for event in weather.spells.iter().flatten() {
         judge.tally(Some(event.kind)).events += 1;
         match Right::of(event.kind) {
-            Right::Nothing => {}
+            _ if weather.long_interval_us.is_some() => judge.judge_rare_runs(event),
+            Right::Nothing | Right::Either => {}
             Right::OnePage => judge.judge_outage(event),
             Right::OneNotice => judge.judge_certificate(event),
             Right::AtMostOnePage => judge.judge_lost_link(event),
@@ -83,7 +88,7 @@ fn has_widened(weather: &Weather, event: &Event, at_us: i64) -> bool {
 fn may_page(weather: &Weather, event: &Event, page: &Page) -> bool {
     match Right::of(event.kind) {
         Right::Nothing | Right::OneNotice => false,
-        Right::OnePage | Right::AtMostOnePage => true,
+        Right::OnePage | Right::AtMostOnePage | Right::Either => true,
         Right::OneMessage => is_half_of_fleet(weather),
         Right::NewsOfZone => blinds(event) && page.topic == Topic::Monitor,
     }
@@ -120,7 +125,9 @@ fn cause_of_message<'w>(weather: &'w Weather, message: &Message) -> Option<&'w E
 fn ringing_since_us(page: &Page, event: &Event) -> Option<i64> {
     let (named_us, _) = page.triggers.iter().find(|(_, sites)| sites.overlaps(event.sites))?;
     let since_us = event.from_us.max(*named_us);
-    let rings = page.opened_us >= event.from_us - STALE_US
+    // A person who has seen the site work again no longer looks at its page.
+    let stale_us = if event.kind == Kind::Relapse { 0 } else { STALE_US };
+    let rings = page.opened_us >= event.from_us - stale_us
         && since_us <= event.until_us + TOLD_WITHIN_US
         && page.resolved_us.is_none_or(|at_us| at_us > event.from_us)
         && page.acknowledged_us.is_none_or(|at_us| at_us >= since_us);
@@ -225,6 +232,49 @@ impl<'a> Judge<'a> {
         let is_last = |at_us: i64| !ringing.iter().any(|(_, p)| p.is_open_at(at_us + SECOND_US));
         let early = ends_us.iter().filter(|at_us| **at_us < event.until_us && is_last(**at_us));
         self.count_resolves(event, early.count(), ends_us.last().copied());
+    }
+
+    /// Judges an event that can fall between two runs. Each site that is seen to fail without a
+    /// pause, and for long enough, must be named in time.
+    fn judge_rare_runs(&mut self, event: &Event) {
+        let right = Right::of(event.kind);
+        let has_pauses =
+            matches!(event.kind, Kind::FlapsFast | Kind::FlapsSlowly | Kind::FailsPartly);
+        if has_pauses || !matches!(right, Right::OnePage | Right::OneMessage) {
+            return;
+        }
+        let within_us =
+            if event.kind == Kind::Relapse { RELAPSE_NAMED_WITHIN_US } else { NAMED_WITHIN_US };
+        let others = self.weather.around(event.from_us);
+        let is_cut_short = |at_us: i64| {
+            let mut deaths = others.iter().filter(|e| e.kind == Kind::ZoneDies);
+            deaths.any(|death| death.hosts == event.hosts && death.covers(at_us + within_us))
+        };
+        for site in event.sites.iter() {
+            let failed = self.log.failed.iter().filter(|(at, of)| *of == site && event.covers(*at));
+            let mut times = failed.map(|(at_us, _)| *at_us);
+            let Some(seen_us) = times.find(|at_us| !is_cut_short(*at_us)) else { continue };
+            if seen_us + within_us > event.until_us {
+                continue;
+            }
+            let own = Event { sites: Sites::one(site), ..*event };
+            let pages = self.log.pages.iter().filter_map(|page| ringing_since_us(page, &own));
+            let mut chat = self.chat_about(event, Status::Firing);
+            chat.retain(|message| right == Right::OneMessage && message.sites.has(site));
+            let told_us = pages.chain(chat.iter().map(|message| message.at_us)).min();
+            let tally = self.tally(Some(event.kind));
+            match told_us.map(|at_us| at_us - seen_us) {
+                Some(wait_us) if wait_us <= within_us => tally.to_page_us.push(wait_us.max(0)),
+                Some(_) | None => {
+                    tally.untold += 1;
+                    self.complain_of(&own, "untold in time");
+                }
+            }
+            let pages = self.log.pages.iter().filter(|page| ringing_since_us(page, &own).is_some());
+            let last_us = pages.filter_map(|page| page.resolved_us).max();
+            let is_early = last_us.is_some_and(|at_us| at_us < event.until_us);
+            self.count_resolves(&own, usize::from(is_early && right == Right::OnePage), last_us);
+        }
     }
 
     fn count_resolves(&mut self, event: &Event, early: usize, last_us: Option<i64>) {

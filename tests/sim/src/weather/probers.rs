@@ -8,9 +8,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use probity_core::{State, assign};
+use probity_core::checks::pace;
+use probity_core::{State, assign, number_key};
 use probity_proto::reason::Class;
-use probity_proto::slots::Schedule;
+use probity_proto::slots::{self, Schedule};
 use probity_proto::times::SECOND_US;
 use probity_proto::v1::*;
 
@@ -51,6 +52,8 @@ struct Lane {
     failure: Reason,
     /// The look that waits for a report.
     look: Option<Box<SecondLook>>,
+    /// The extra run that waits for a report.
+    extra_run: Option<Box<ExtraRun>>,
 }
 
 pub(super) struct Probers<'a> {
@@ -60,6 +63,10 @@ pub(super) struct Probers<'a> {
     endings: BTreeSet<(i64, u64)>,
     /// The looks under way and the numbers of their requests, by their ends and assignments.
     looks: BTreeMap<(i64, u64), (SecondLook, u32)>,
+    /// The extra runs under way, by their ends and assignments.
+    extra_runs: BTreeMap<(i64, u64), RunDetail>,
+    /// When the probers last got their orders.
+    ordered_us: i64,
     pub(super) roster: Vec<Prober>,
     /// The time and the site of each request that failed.
     pub(super) failed: Vec<(i64, usize)>,
@@ -71,6 +78,8 @@ impl<'a> Probers<'a> {
     pub(super) fn new(weather: &'a Weather) -> Probers<'a> {
         Probers {
             looks: BTreeMap::new(),
+            extra_runs: BTreeMap::new(),
+            ordered_us: 0,
             roster: Vec::new(),
             weather,
             lanes: BTreeMap::new(),
@@ -109,10 +118,56 @@ impl<'a> Probers<'a> {
                 watch: Watch::default(),
                 failure: Reason::Good,
                 look: None,
+                extra_run: None,
             };
             self.lanes.insert(a.id, lane);
             self.start_run(a.id, a.next_n);
         }
+        if self.weather.long_interval_us.is_some() {
+            self.follow_orders(state);
+        }
+    }
+
+    fn follow_orders(&mut self, state: &State) {
+        self.ordered_us = state.now() - EPOCH_US;
+        for (id, lane) in &self.lanes {
+            let prober = &mut self.roster[lane.prober];
+            if prober.connection == Connection::Open {
+                let order = state.assignments.get(&number_key(*id)).and_then(pace::order_of);
+                prober.extra_runs.set(*id, order.cloned(), state.now());
+            }
+        }
+    }
+
+    /// When the next extra run may start.
+    fn next_order_us(&self) -> i64 {
+        let wakeups = self.roster.iter().filter_map(|prober| prober.extra_runs.next_wakeup());
+        wakeups.min().map_or(i64::MAX, |at_us| self.ordered_us.max(at_us - EPOCH_US))
+    }
+
+    fn start_extra_runs(&mut self, at_us: i64) {
+        let started = self.roster.iter_mut().flat_map(|p| p.extra_runs.start(EPOCH_US + at_us));
+        for id in started.collect::<Vec<_>>() {
+            let Some(lane) = self.lanes.get(&id) else { continue };
+            let run =
+                RunDetail { n: slots::extra_n(EPOCH_US + at_us), ..self.request(lane, at_us) };
+            self.extra_runs.insert((at_us + run.duration_us as i64, id), run);
+        }
+    }
+
+    /// Ends the first extra run, and returns its end and its assignment.
+    fn end_extra_run(&mut self) -> Option<(i64, u64)> {
+        let ((at_us, id), mut run) = self.extra_runs.pop_first()?;
+        run.is_looked_at = self.start_look(id, &run, at_us) == Some(Pace::Quick);
+        let lane = self.lanes.get_mut(&id)?;
+        let is_shut_out = self.weather.shuts_out(lane.site, self.roster[lane.prober].host);
+        if run.reason().class() == Class::Bad && !is_shut_out {
+            self.failed.push((run.started_at_us - EPOCH_US, lane.site));
+        }
+        let slower_than = lane.count_exceeded(&run);
+        lane.extra_run = Some(Box::new(ExtraRun { detail: Some(run), slower_than }));
+        lane.unsteady_runs = lane.unsteady_runs.max(1);
+        Some((at_us, id))
     }
 
     /// A request of a lane at this time. The result lacks its slot.
@@ -149,9 +204,9 @@ impl<'a> Probers<'a> {
     }
 
     /// Starts a look at the run that has just ended, if one is due.
-    fn start_look(&mut self, id: u64, at_us: i64) -> Option<()> {
+    fn start_look(&mut self, id: u64, run: &RunDetail, at_us: i64) -> Option<Pace> {
         let lane = self.lanes.get_mut(&id)?;
-        let (n, reason) = (lane.running.n, lane.running.reason());
+        let (n, reason) = (run.n, run.reason());
         if reason.class() == Class::Bad {
             lane.failure = reason;
         }
@@ -161,7 +216,7 @@ impl<'a> Probers<'a> {
             return None;
         }
         lane.watch.begin(reason, at_us);
-        lane.running.is_looked_at = pace == Pace::Quick;
+
         let lane = self.lanes.get(&id)?;
         let (repeats, requests, end_us) = looks::repeat(pace, at_us, |at_us| {
             let request = self.request(lane, at_us);
@@ -172,7 +227,7 @@ impl<'a> Probers<'a> {
         let repeats = Some(repeats);
         let look = SecondLook { n, reason: reason as i32, repeats, ..SecondLook::default() };
         self.looks.insert((end_us, id), (look, requests));
-        Some(())
+        Some(pace)
     }
 
     /// Ends the first look, and returns its end and its assignment.
@@ -195,8 +250,19 @@ impl<'a> Probers<'a> {
         loop {
             let run_us = self.endings.first().map_or(i64::MAX, |(at_us, _)| *at_us);
             let look_us = self.looks.keys().next().map_or(i64::MAX, |(at_us, _)| *at_us);
-            if run_us.min(look_us) > until_us {
+            let extra_us = self.extra_runs.keys().next().map_or(i64::MAX, |(at_us, _)| *at_us);
+            let order_us = self.next_order_us();
+            let first_us = run_us.min(look_us).min(extra_us).min(order_us);
+            if first_us > until_us {
                 return None;
+            }
+            if first_us == order_us {
+                self.start_extra_runs(order_us);
+                continue;
+            }
+            if first_us == extra_us {
+                let Some(ended) = self.end_extra_run() else { continue };
+                return Some(ended);
             }
             if look_us < run_us {
                 return self.end_look();
@@ -212,7 +278,8 @@ impl<'a> Probers<'a> {
             if lane.running.reason().class() == Class::Bad && !is_shut_out {
                 self.failed.push((lane.running.started_at_us - EPOCH_US, lane.site));
             }
-            self.start_look(id, at_us);
+            let pace = self.start_look(id, &lane.running.clone(), at_us);
+            self.lanes.get_mut(&id)?.running.is_looked_at = pace == Some(Pace::Quick);
             let is_urgent = self.lanes.get_mut(&id)?.finish_run();
             self.start_run(id, n + 1);
             if is_urgent && !is_routine {
@@ -239,12 +306,16 @@ impl<'a> Probers<'a> {
 }
 
 impl Lane {
+    fn count_exceeded(&self, run: &RunDetail) -> u32 {
+        let exceeded = self.thresholds_us.iter().filter(|limit_us| run.duration_us > **limit_us);
+        if run.reason() == Reason::Good { exceeded.count() as u32 } else { 0 }
+    }
+
     /// Returns whether the run must be reported at once.
     fn finish_run(&mut self) -> bool {
         let run = self.running.clone();
         let class = run.reason().class();
-        let exceeded = self.thresholds_us.iter().filter(|limit_us| run.duration_us > **limit_us);
-        let slower_than = if class == Class::Good { exceeded.count() as u32 } else { 0 };
+        let slower_than = self.count_exceeded(&run);
         match self.outcomes.last_mut() {
             Some(last) if last.reason == run.reason && last.slower_than == slower_than => {
                 last.count += 1;
@@ -265,8 +336,8 @@ impl Lane {
 
     fn take_row(&mut self, assignment: u64, roster: &mut [Prober]) -> Option<ReportRow> {
         let prober = &mut roster[self.prober];
-        if prober.connection != Connection::Open || self.outcomes.is_empty() && self.look.is_none()
-        {
+        let is_empty = self.outcomes.is_empty() && self.look.is_none() && self.extra_run.is_none();
+        if prober.connection != Connection::Open || is_empty {
             return None;
         }
         let mut details = std::mem::take(&mut self.details);
@@ -284,6 +355,7 @@ impl Lane {
             outcomes: std::mem::take(&mut self.outcomes),
             details,
             look: self.look.take(),
+            extra_run: self.extra_run.take(),
             ..ReportRow::default()
         })
     }

@@ -1,9 +1,11 @@
 //! The probers that have ever joined, and their connections to the coordinator.
 
 use probity_proto::names::HOST_LABEL;
+use probity_proto::slots::EXTRA_RUNS;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_proto::zone;
+use probity_session::ExtraRuns;
 use probity_session::looks::Budget;
 
 use super::fleet::{Fleet, ZONES};
@@ -22,6 +24,7 @@ pub(super) struct Prober {
     pub(super) host: usize,
     pub(super) connection: Connection,
     pub(super) budget: Budget,
+    pub(super) extra_runs: ExtraRuns,
     /// The number of its last row.
     pub(super) sequence: u64,
 }
@@ -30,8 +33,18 @@ impl Prober {
     fn new(name: String, host: usize, labels: &[(&str, &str)]) -> Prober {
         let labels =
             labels.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
-        let hello = ProberHello { name, labels, ..ProberHello::default() };
-        Prober { hello, host, connection: Connection::Open, budget: Budget::default(), sequence: 0 }
+        let extra_runs =
+            Capability { name: EXTRA_RUNS.to_owned(), available: true, ..Capability::default() };
+        let hello =
+            ProberHello { name, labels, capabilities: vec![extra_runs], ..ProberHello::default() };
+        Prober {
+            hello,
+            host,
+            connection: Connection::Open,
+            budget: Budget::default(),
+            extra_runs: ExtraRuns::default(),
+            sequence: 0,
+        }
     }
 
     fn connect(&mut self) -> ProberJoined {

@@ -12,6 +12,8 @@ pub(super) enum Right {
     /// One message in the chat, and no page.
     OneNotice,
     AtMostOnePage,
+    /// Users notice it, and it ends by itself. Its pages are only counted.
+    Either,
     /// One message that names the zone. It pages if that zone is half of the fleet.
     OneMessage,
     /// One page if some sites can no longer be seen, otherwise a ticket. No site is blamed.
@@ -26,7 +28,8 @@ impl Right {
             }
             Kind::Down | Kind::TimingOut | Kind::JobDies | Kind::SecondOutage => Right::OnePage,
             Kind::FlapsFast | Kind::FlapsSlowly | Kind::FailsPartly => Right::OnePage,
-            Kind::Proxy | Kind::Database => Right::OnePage,
+            Kind::Proxy | Kind::Database | Kind::Cascade | Kind::Relapse => Right::OnePage,
+            Kind::Crashes | Kind::RollingDeploy => Right::Either,
             Kind::Certificate | Kind::MixedCertificates => Right::OneNotice,
             Kind::LinkGone | Kind::UplinkGone => Right::AtMostOnePage,
             Kind::ProberJoins | Kind::FarProberJoins | Kind::ProberRestarts => Right::Nothing,

@@ -18,6 +18,8 @@ pub(super) const JOB_EVERY_US: i64 = 5 * MINUTE_US;
 pub(super) const SPELL_US: i64 = 80 * MINUTE_US;
 pub(super) const SPELLS_PER_DAY: usize = (DAY_US / SPELL_US) as usize;
 const HALF_HOUR_US: i64 = 30 * MINUTE_US;
+const CRASH_US: i64 = 80 * SECOND_US;
+const CRASH_EVERY_US: i64 = 6 * MINUTE_US;
 const USUAL_DURATION_US: i64 = 80_000;
 /// A request from a remote zone takes this much longer.
 const DISTANCE_US: i64 = 300_000;
@@ -69,6 +71,8 @@ pub(super) struct Weather {
     /// The share of each site's requests that fail at random.
     pub(super) failing_ppm: [u64; SITES],
     pub(super) spells: Vec<Vec<Event>>,
+    /// The interval of the probes, if it is longer than the one that `add` writes.
+    pub(super) long_interval_us: Option<u64>,
 }
 
 impl Weather {
@@ -98,9 +102,19 @@ impl Weather {
             if kind.needs_zones() {
                 return zone_events::draw(&mut rng, fleet, kind, start_us);
             }
-            events(&mut rng, kind, start_us)
+            match kind {
+                Kind::Cascade => cascade(&mut rng, start_us),
+                Kind::Relapse => relapse(&mut rng, start_us),
+                _ => events(&mut rng, kind, start_us),
+            }
         };
-        Weather { salt, fleet, failing_ppm, spells: (0..spells).map(spell).collect() }
+        Weather {
+            salt,
+            fleet,
+            failing_ppm,
+            spells: (0..spells).map(spell).collect(),
+            long_interval_us: None,
+        }
     }
 
     pub(super) fn end_us(&self) -> i64 {
@@ -142,10 +156,14 @@ impl Weather {
                 Kind::Restart | Kind::RestartOfAll | Kind::Down | Kind::Proxy => {
                     return Answer::Refused;
                 }
-                Kind::Database | Kind::SecondOutage | Kind::EdgeFails => {
+                Kind::Database | Kind::SecondOutage | Kind::EdgeFails | Kind::Cascade => {
                     return Answer::ServerError;
                 }
                 Kind::TimingOut => return Answer::Timeout,
+                Kind::Relapse => return Answer::Refused,
+                Kind::Crashes if age_us % CRASH_EVERY_US < CRASH_US => return Answer::Refused,
+                Kind::RollingDeploy if mix(dice).is_multiple_of(3) => return Answer::ServerError,
+                Kind::Crashes | Kind::RollingDeploy => {}
                 Kind::FlapsFast if is_down_in_turn(40) => return Answer::Refused,
                 Kind::FlapsSlowly if is_down_in_turn(90) => return Answer::Refused,
                 Kind::FailsPartly if mix(dice) % 100 < 30 => return Answer::ServerError,
@@ -192,6 +210,9 @@ impl Weather {
                 acts.push((from_us, Act::Suspend { until_us }));
             } else if kind == Kind::SecondOutage {
                 acts.push((from_us - 3 * MINUTE_US, Act::Acknowledge));
+            } else if kind == Kind::Cascade {
+                // No monitor can have paged for this site yet.
+                acts.push((from_us + 55 * SECOND_US, Act::Acknowledge));
             }
         }
         acts.sort_by_key(|(at_us, _)| *at_us);
@@ -220,6 +241,7 @@ fn events(rng: &mut Rng, kind: Kind, start_us: i64) -> Vec<Event> {
         Kind::LinkGone | Kind::UplinkGone => SITES as u64,
         Kind::Restart | Kind::Down | Kind::TimingOut | Kind::JobDies | Kind::SecondOutage => 1,
         Kind::FlapsFast | Kind::FlapsSlowly | Kind::FailsPartly => 1,
+        Kind::Crashes | Kind::RollingDeploy => 1,
         _ => unreachable!("{kind:?} needs zones"),
     };
     let length_us = match kind {
@@ -229,6 +251,8 @@ fn events(rng: &mut Rng, kind: Kind, start_us: i64) -> Vec<Event> {
         Kind::Suspend => rng.between(1, 6) as i64 * JOB_EVERY_US,
         Kind::JobDies => rng.between(3, 6) as i64 * JOB_EVERY_US,
         Kind::Edit => 0,
+        Kind::Crashes => 5 * CRASH_EVERY_US + CRASH_US,
+        Kind::RollingDeploy => seconds(rng, 120, 240),
         Kind::Down | Kind::TimingOut | Kind::Proxy | Kind::Database => {
             rng.skewed(180, 1_800) as i64 * SECOND_US
         }
@@ -263,4 +287,23 @@ fn events(rng: &mut Rng, kind: Kind, start_us: i64) -> Vec<Event> {
         return vec![event, Event { from_us, until_us: from_us + seconds(rng, 5, 45), ..event }];
     }
     vec![event]
+}
+
+fn cascade(rng: &mut Rng, start_us: i64) -> Vec<Event> {
+    let mut first = events(rng, Kind::Down, start_us)[0];
+    first.until_us = first.from_us + 15 * MINUTE_US;
+    let others: Vec<usize> = (0..SITES).filter(|site| !first.sites.has(*site)).collect();
+    let sites = Sites::one(*rng.pick(&others));
+    let from_us = first.from_us + seconds(rng, 45, 70);
+    vec![first, Event { kind: Kind::Cascade, sites, from_us, ..first }]
+}
+
+fn relapse(rng: &mut Rng, start_us: i64) -> Vec<Event> {
+    let (kind, length_s, pause_s) =
+        *rng.pick(&[(Kind::Down, 180, 150), (Kind::FlapsSlowly, 7 * 90, 480)]);
+    let mut first = events(rng, kind, start_us)[0];
+    first.until_us = first.from_us + length_s * SECOND_US;
+    let from_us = first.until_us + pause_s * SECOND_US;
+    let until_us = from_us + seconds(rng, 360, 900);
+    vec![first, Event { kind: Kind::Relapse, from_us, until_us, ..first }]
 }

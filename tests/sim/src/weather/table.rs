@@ -84,7 +84,7 @@ impl Block {
         self.add_if_any("early resolves", |tally| tally.early_resolves);
         self.add_if_any("the zone is not named", |tally| tally.unplaced);
         match Right::of(kind) {
-            Right::Nothing => {}
+            Right::Nothing | Right::Either => {}
             Right::OnePage => {
                 self.add_if_any("no page names all sites", |tally| tally.misnamed);
                 self.add_times("page");
