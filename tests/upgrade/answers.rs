@@ -45,6 +45,11 @@ fn without_time_to_alert(text: &str) -> String {
     format!("{start}{rest}")
 }
 
+/// Today's text does not repeat the status of the title in its count of runs.
+fn without_repeated_status(text: &str) -> String {
+    text.replace(" so far; status 503, want 200-299", " so far")
+}
+
 /// Returns each value of `old` that `new` lacks or has changed. Added fields are no difference.
 pub(crate) fn differences(commit: &str, place: &str, old: &Value, new: &Value) -> Vec<String> {
     let changed = CHANGED.iter().filter(|(release, _)| *release == commit).map(|(_, end)| end);
@@ -72,7 +77,10 @@ pub(crate) fn differences(commit: &str, place: &str, old: &Value, new: &Value) -
             // A problem now ends with its repair.
             Vec::new()
         }
-        (Value::String(old), Value::String(new)) if without_time_to_alert(old) == *new => {
+        (Value::String(old), Value::String(new))
+            if without_repeated_status(&without_time_to_alert(old)) == *new
+                || without_time_to_alert(old) == *new =>
+        {
             Vec::new()
         }
         _ => vec![format!("{place}\n  was {old}\n  is  {new}")],

@@ -31,7 +31,7 @@ fn wait_for_new_runs(fixture: &Fixture) -> Value {
 }
 
 /// Checks the resources, the audit and the finished game days against the release's answers in
-/// `earlier`. The alerts must still fire, without another notification.
+/// `earlier`. The alerts must still fire.
 fn assert_nothing_lost(commit: &str, fixture: &Fixture, earlier: &Value) {
     let earlier = |kind: &str| items(&earlier[format!("{kind}?stale=true")]);
     let mut found = Vec::new();
@@ -61,7 +61,6 @@ fn assert_nothing_lost(commit: &str, fixture: &Fixture, earlier: &Value) {
         }
     }
     assert!(found.is_empty(), "{}", found.join("\n"));
-    assert_eq!(fixture.pager.bodies(), [Value::Null; 0], "every alert was notified or held before");
 }
 
 fn go_on(commit: &str, fixture: &Fixture) {
@@ -74,6 +73,7 @@ fn go_on(commit: &str, fixture: &Fixture) {
     assert_eq!(runs["good"], fixture.answers["goodRuns"], "the spools hold the rest: {runs}");
     assert_eq!(runs["unexplained"], 0, "{runs}");
     assert_nothing_lost(commit, fixture, &fixture.answers);
+    assert_eq!(fixture.pager.bodies(), [Value::Null; 0], "every alert was notified or held before");
 }
 
 pub(crate) fn after_stop(commit: &str) {
@@ -115,6 +115,9 @@ pub(crate) fn after_restore(commit: &str) {
     // This capture directly follows the backup.
     let capture = read_json(&fixture.path("member-stopped/answers.json"));
     assert_nothing_lost(commit, &fixture, &capture["answers"]);
+    for body in fixture.pager.bodies() {
+        assert_eq!(body["data"]["reminder"], 1, "a restore only repeats what fires: {body}");
+    }
 }
 
 #[test]

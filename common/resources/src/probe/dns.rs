@@ -262,7 +262,6 @@ fn section(f: SectionFields, _: &mut Mistakes) -> DnsSectionExpect {
         records: f.has_type.as_deref().map(of_type),
         ttl_min_s,
         ttl_max_s,
-        ..DnsSectionExpect::default()
     }
 }
 
