@@ -186,13 +186,7 @@ fn head(site: &Site, view: &ProbePage) -> Head {
         }
         @if view.source == ProbeSource::LostFile { b { (view.source.sentence()) } " " }
         @if is_job(probe) { (job::schedule(probe)) } @else {
-            @if !probe.target.contains("://") { (text(&probe.kind)) " " }
-            (text(&probe.target)) ", every " (duration(view.around.interval_seconds))
-            @if !site.is_one_host { " from " (count(probe.prober_count as u64, "prober")) } "."
-            @let voters = probe.checks().iter().flat_map(|check| &check.probers);
-            @if let Some(at) = voters.filter_map(|voter| voter.next_at).min() {
-                " Next run: " @if at > now.at { (ago(at, now)) } @else { "due" } "."
-            }
+            (schedule(site, view))
         }
         @if let ([check], 1) = (probe.checks(), probe.check_count)
             && let Some(end) = targets::certificate(check, now)
@@ -212,6 +206,21 @@ fn head(site: &Site, view: &ProbePage) -> Head {
         }
     };
     head
+}
+
+/// What a probe asks, how often, and when next.
+fn schedule(site: &Site, view: &ProbePage) -> Markup {
+    let probe = &view.probe.status;
+    let now = site.now();
+    let voters = probe.checks().iter().flat_map(|check| &check.probers);
+    html! {
+        @if !probe.target.contains("://") { (text(&probe.kind)) " " }
+        (text(&probe.target)) ", every " (duration(view.around.interval_seconds))
+        @if !site.is_one_host { " from " (count(probe.prober_count as u64, "prober")) } "."
+        @if let Some(at) = voters.filter_map(|voter| voter.next_at).min() {
+            " Next run: " @if at > now.at { (ago(at, now)) } @else { "due" } "."
+        }
+    }
 }
 
 /// A table of the probers, each with its newest runs.
