@@ -664,6 +664,10 @@ spec:
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              extraRuns:
+                description: "Time between the extra runs that a check makes while it is new or fails, if its interval is longer; 0s switches them off. They need a request that secondLook may repeat. Range: 0s to 1d. Default: 30s."
+                nullable: true
+                type: string
               failOn:
                 description: "Oddities that make a run bad, such as tls-old-cipher, or any. Other oddities only appear in the facts of the run. Items: at most 128."
                 items:
