@@ -18,6 +18,7 @@ use rustls::sign::CertifiedKey;
 
 use crate::endpoint::{Endpoint, Given, Protocol};
 use crate::failure::Hints;
+use crate::pausing_client::PausingClient;
 
 /// How long the HTTP client waits for the collector, unless `OTEL_EXPORTER_OTLP_TIMEOUT` is set.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
@@ -258,6 +259,7 @@ macro_rules! build {
                 builder.with_tonic().with_endpoint(url).with_tls_config(*tls).build()
             }
             Transport::Http(client) => {
+                let client = PausingClient::new(client);
                 let builder = builder.with_http().with_endpoint(url).with_http_client(client);
                 builder.with_protocol(opentelemetry_otlp::Protocol::HttpBinary).build()
             }
