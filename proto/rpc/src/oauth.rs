@@ -7,12 +7,15 @@
 use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
+use probity_proto::text::{printable, shorten};
 use probity_proto::v1::Header;
 use serde_json::Value;
 
 /// The lifetime of a token if the issuer does not name it.
 const LIFETIME_DEFAULT: Duration = Duration::from_secs(300);
 const LIFETIME_SECONDS_MAX: f64 = 365.0 * 86_400.0;
+/// Limit for each field of a refusal in a message.
+const QUOTED_BYTES_MAX: usize = 200;
 
 /// Makes a field of a form.
 pub fn field(name: &str, value: &str) -> Header {
@@ -39,6 +42,18 @@ pub fn with_credentials(form: &[Header], client_id: &str, secret: &str) -> Vec<H
 /// only as HTTP Basic, and some only in the form (section 2.3.1).
 pub fn asks_for_other_place(status: u16) -> bool {
     matches!(status, 400 | 401 | 403)
+}
+
+/// Describes a refusal by its status, its error code and its description (section 5.2).
+pub fn describe_refusal(status: u16, body: &[u8]) -> String {
+    let answer: Value = serde_json::from_slice(body).unwrap_or_default();
+    // Apigee has its own names for the two fields.
+    let fields = ["error", "error_description", "ErrorCode", "Error"];
+    let mut text = format!("status {status}");
+    for said in fields.iter().filter_map(|name| answer[name].as_str()) {
+        text += &format!(": {}", printable(&shorten(said, QUOTED_BYTES_MAX)));
+    }
+    text
 }
 
 /// What an issuer has granted.
@@ -88,6 +103,13 @@ impl Grant {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn refusal_has_the_reason_of_the_issuer() {
+        let body = br#"{"error": "invalid_client", "error_description": "it has expired"}"#;
+        assert_eq!(describe_refusal(401, body), "status 401: invalid_client: it has expired");
+        assert_eq!(describe_refusal(502, b"<html>"), "status 502");
+    }
 
     #[test]
     fn grant_is_read_in_each_known_form() {

@@ -101,13 +101,18 @@ async fn fetch(
     if oauth::asks_for_other_place(answer.status.as_u16()) {
         let form = oauth::with_credentials(&form, &credentials.client_id, secret);
         draft = build_request(attempt, shared, Step { form: &form, ..step }, host).await?;
-        answer = connect::exchange(attempt, shared, &uri, &mut draft, None).await?;
+        let second = connect::exchange(attempt, shared, &uri, &mut draft, None).await?;
+        // Only an issuer that has recognised the client says what else is wrong.
+        if answer.status == 401 || second.status != 401 {
+            answer = second;
+        }
     }
     if !answer.status.is_success() {
-        return Err(wrong(format!("status {}", answer.status.as_u16())));
+        return Err(wrong(oauth::describe_refusal(answer.status.as_u16(), &answer.body)));
     }
     let answer = Grant::read(&answer.body).map_err(|error| wrong(error.to_string()))?;
-    if answer.token_type.as_ref().is_some_and(|t| !t.eq_ignore_ascii_case("bearer")) {
+    // Apigee writes `BearerToken`.
+    if answer.token_type.as_ref().is_some_and(|t| !t.to_ascii_lowercase().starts_with("bearer")) {
         return Err(wrong("the token is not a bearer token".to_owned()));
     }
     Ok(Token {

@@ -221,7 +221,7 @@ async fn token_server_may_want_credentials_in_the_body_and_answer_with_a_form() 
     let context = context_with(AddressPolicy::Anywhere, Some(secrets.path().to_owned()));
     let server = start_server(|request| {
         if request.ends_with("&client_id=me&client_secret=s+e") {
-            ok_with(b"access_token=t%2B1&token_type=bearer&expires_in=60", "")
+            ok_with(b"access_token=t%2B1&token_type=BearerToken&expires_in=60", "")
         } else if request.contains("Authorization: Bearer t+1\r\n") {
             ok_with(b"fine", "")
         } else {
