@@ -79,3 +79,27 @@ async fn silent_or_unlisted_registry_makes_no_run_bad() {
         assert_eq!(probe(&spec).await.reason, Reason::RegistrationUnknown, "{spec}");
     }
 }
+
+#[tokio::test]
+async fn registrar_knows_whether_the_added_year_is_paid() {
+    use Reason::*;
+    let grace = "auto renew period";
+    for (state, status, action, days, reason, oddities) in [
+        ("active", 200, "registrar expiration", -5, DomainExpired, ""),
+        ("active", 200, "expiration", -5, DomainExpired, ""),
+        ("active", 503, "expiration", -5, Good, ""),
+        (grace, 200, "registrar expiration", 360, Good, ""),
+        (grace, 200, "expiration", 360, Good, "domain-ends-soon"),
+        (grace, 503, "expiration", 360, Good, "domain-ends-soon"),
+    ] {
+        let (registrar, _) = registry(status, domain("active", action, days)).await;
+        let (_, base) = registrar.split_once('=').expect("a URL");
+        let link = format!("{base}co.test/domain/xn--bckerei-5wa.co.test");
+        let mut record: serde_json::Value = domain(state, "expiration", 360).parse().expect("JSON");
+        record["links"] = json!([base, &link].map(|url| json!({"rel": "related", "href": url})));
+
+        let result = probe(&registry(200, record.to_string()).await.0).await;
+
+        assert_eq!((result.reason, fact(&result, "oddities")), (reason, oddities), "{result:?}");
+    }
+}

@@ -7,7 +7,7 @@ use super::fields::target_or;
 use crate::define::*;
 use crate::urls::http_url;
 
-/// A run may need two requests, and some registries are slow.
+/// A run may need three requests, and some registries are slow.
 pub(super) const TIMEOUT_US: u64 = 30_000_000;
 /// The keys of a probe that judge or repeat the requests to a target.
 pub(super) const TARGET_KEYS: [&str; 6] =

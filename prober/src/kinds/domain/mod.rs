@@ -1,6 +1,8 @@
 //! Watches the registration of a domain.
 //!
-//! The prober asks the registry once a day, and each run compares the last answer with the clock.
+//! The prober asks the registry and the registrar once a day, and each run compares the last answer
+//! with the clock.
+//!
 //! A registry that cannot be asked says nothing about the domain, so such a run is missed, not bad.
 
 mod rdap;
@@ -21,7 +23,7 @@ use crate::cache::Cache;
 use crate::run::{Attempt, Failure, Oddity, Procedure};
 use crate::tls::Effects;
 use crate::trace::KindSpan;
-use rdap::{Registration, Registries};
+use rdap::{Domain, Registration, Registries};
 
 const HOUR_S: i64 = 3_600;
 const DAY_S: i64 = 24 * HOUR_S;
@@ -29,6 +31,8 @@ const DAY_S: i64 = 24 * HOUR_S;
 const RETRY_S: i64 = 60;
 /// An answer outlasts a registry's outage of a weekend.
 const ANSWER_AGE_S_MAX: i64 = 4 * DAY_S;
+/// After a registry has added a year, the owner has up to 45 days to pay.
+const LEFT_AFTER_GRACE_S: i64 = (365 - 45) * DAY_S;
 /// IANA's list has less than a tenth of this size.
 const BODY_BYTES_MAX: u64 = 1 << 20;
 /// Limits for one generation of each cache.
@@ -69,7 +73,12 @@ impl Known {
             None => 0,
             Some(Registration::Until(end)) if end.as_second() - now_s > warn_s => DAY_S,
             Some(Registration::Undated) => DAY_S,
-            Some(Registration::Until(_) | Registration::OnHold(_) | Registration::Absent) => HOUR_S,
+            Some(
+                Registration::Until(_)
+                | Registration::InGrace(_)
+                | Registration::OnHold(_)
+                | Registration::Absent,
+            ) => HOUR_S,
         };
         !(0..pause_s).contains(&(now_s - self.asked_s))
     }
@@ -86,6 +95,22 @@ impl Known {
                 self.error = failure.message;
             }
         }
+    }
+
+    /// Judges the registry's answer while the registrar gives none. A year that was added after the
+    /// last known end is not a sign of a payment.
+    fn without_registrar(&self, new: Registration, now_s: i64) -> Registration {
+        let had_ended = match self.answer {
+            Some((_, Registration::Until(end))) => end.as_second() < now_s,
+            other => matches!(other, Some((_, Registration::InGrace(_)))),
+        };
+        if let Registration::Until(end) = new
+            && had_ended
+            && (LEFT_AFTER_GRACE_S..=366 * DAY_S).contains(&(end.as_second() - now_s))
+        {
+            return Registration::InGrace(end);
+        }
+        new
     }
 
     /// The last answer, unless it is too old. The domain may have been renewed since, so only a
@@ -150,12 +175,14 @@ async fn run(attempt: &mut Attempt<'_>, check: &DomainCheck) -> Result<(), Failu
     let now_s = Timestamp::now().as_second();
     let warn_s = (check.warn_within_us / 1_000_000) as i64;
     if known.is_due(now_s, warn_s) {
-        known.note(now_s, ask_registry(attempt, check, &name, now_s).await);
+        let outcome = ask_registry(attempt, check, &name, &known, now_s).await;
+        known.note(now_s, outcome);
         domains.put(key, known.clone());
     }
     let name = &check.name;
-    let end = match known.usable(now_s).ok_or_else(|| unknown(&known.error))? {
-        Registration::Until(end) => end,
+    let registration = known.usable(now_s).ok_or_else(|| unknown(&known.error))?;
+    let end = match registration {
+        Registration::Until(end) | Registration::InGrace(end) => end,
         Registration::Undated => {
             return Err(unknown(format!("the registry gives no end date for {name}")));
         }
@@ -177,7 +204,14 @@ async fn run(attempt: &mut Attempt<'_>, check: &DomainCheck) -> Result<(), Failu
         return Err(Failure::new(Reason::DomainExpired, message));
     }
     attempt.good_message = format!("the registration of {name} ends on {date}");
-    if left_s <= warn_s {
+    let is_in_grace = matches!(registration, Registration::InGrace(_));
+    if is_in_grace {
+        attempt.good_message = format!(
+            "{name} is in its grace period: the registry has extended it until {date}, paid or \
+             not; check the payment at the registrar"
+        );
+    }
+    if left_s <= warn_s || is_in_grace {
         attempt.note(Oddity::DomainEndsSoon);
     }
     if known.failures > 0 {
@@ -190,13 +224,18 @@ async fn ask_registry(
     attempt: &Attempt<'_>,
     check: &DomainCheck,
     name: &str,
+    known: &Known,
     now_s: i64,
 ) -> Result<Registration, Failure> {
     let server = match check.server_url.as_str() {
         "" => {
             let list = registries(attempt, &check.bootstrap_url, now_s).await?;
-            let missing =
-                || unknown(format!("no RDAP server is listed for {name}: set domain.server"));
+            let missing = || {
+                unknown(format!(
+                    "no RDAP server is known for {name}: if its registry has one, set \
+                     domain.server to its URL, such as https://rdap.example.net/"
+                ))
+            };
             list.server_of(name).ok_or_else(missing)?.to_owned()
         }
         server => server.to_owned(),
@@ -207,8 +246,15 @@ async fn ask_registry(
     if answer.status == 404 && !answer.body.trim_ascii_start().starts_with(b"<") {
         return Ok(Registration::Absent);
     }
-    Registration::parse(&answer.body)
-        .ok_or_else(|| unknown(format!("the answer of {url} is not RDAP")))
+    let domain = Domain::parse(&answer.body)
+        .ok_or_else(|| unknown(format!("the answer of {url} is not RDAP")))?;
+    let Some(link) = domain.registrar_url().filter(|link| !link.eq_ignore_ascii_case(&url)) else {
+        return Ok(domain.registration(None));
+    };
+    Ok(match fetch(attempt, link).await.ok().and_then(|answer| Domain::parse(&answer.body)) {
+        Some(registrar) => domain.registration(Some(&registrar)),
+        None => known.without_registrar(domain.registration(None), now_s),
+    })
 }
 
 async fn registries(
@@ -263,7 +309,10 @@ async fn fetch(outer: &Attempt<'_>, url: &str) -> Result<http::Answer, Failure> 
 /// Entry point for tests/fuzz: reads the bytes as each of the two documents.
 #[cfg(feature = "fuzz")]
 pub(super) fn fuzz(bytes: &[u8]) {
-    let _ = Registration::parse(bytes);
+    if let Some(domain) = Domain::parse(bytes) {
+        let _ = domain.registrar_url();
+        let _ = domain.registration(Some(&domain));
+    }
     if let Ok(list) = serde_json::from_slice::<Registries>(bytes) {
         let _ = list.server_of("shop.test");
     }
@@ -280,6 +329,26 @@ mod tests {
         let end = Timestamp::from_second(days * DAY_S).expect("a time");
         known.note(0, Ok(Registration::Until(end)));
         known
+    }
+
+    #[test]
+    fn silent_registrar_does_not_make_an_ended_domain_look_paid() {
+        let end = Timestamp::from_second(375 * DAY_S).expect("a time");
+        let on_day = |day| ending_in(10).without_registrar(Registration::Until(end), day * DAY_S);
+
+        assert_eq!(on_day(9), Registration::Until(end), "renewed in time");
+        assert_eq!(on_day(11), Registration::InGrace(end));
+        assert_eq!(on_day(60), Registration::Until(end), "not deleted after the grace period");
+    }
+
+    #[test]
+    fn list_wins_over_the_built_in_servers() {
+        let list = r#"{"services": [[["me"], ["https://listed.test/"]]]}"#;
+        let list: Registries = serde_json::from_str(list).expect("a list");
+
+        assert_eq!(list.server_of("shop.me"), Some("https://listed.test/"));
+        assert_eq!(list.server_of("shop.de"), Some("https://rdap.denic.de/"));
+        assert_eq!(list.server_of("shop.test"), None);
     }
 
     #[test]

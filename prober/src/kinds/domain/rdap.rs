@@ -10,7 +10,17 @@ use serde::Deserialize;
 const HOLDS: [&str; 5] =
     ["client hold", "server hold", "redemption period", "pending delete", "pending restore"];
 /// A registry can renew a domain by itself while its owner has not paid the registrar.
-const ENDS: [&str; 2] = ["expiration", "registrar expiration"];
+const GRACE: &str = "auto renew period";
+const PAID_END: &str = "registrar expiration";
+/// Registries that have RDAP, but are not in IANA's list.
+const UNLISTED: [(&[&str], &str); 6] = [
+    (&["io", "me", "sh", "ac"], "https://rdap.identitydigital.services/rdap/"),
+    (&["co"], "https://rdap.registry.co/co/"),
+    (&["us"], "https://rdap.nic.us/"),
+    (&["de"], "https://rdap.denic.de/"),
+    (&["ch"], "https://rdap.nic.ch/"),
+    (&["li"], "https://rdap.nic.li/"),
+];
 
 /// The list of registries.
 #[derive(Debug, Deserialize)]
@@ -20,8 +30,15 @@ pub(super) struct Registries {
 }
 
 impl Registries {
-    /// The base URL for the longest zone that contains `name`, with HTTPS if there is a choice.
+    /// The base URL of the registry of `name`. The list wins over the built-in servers.
     pub(super) fn server_of(&self, name: &str) -> Option<&str> {
+        let ending = name.rsplit('.').next()?;
+        let unlisted = UNLISTED.iter().find(|(endings, _)| endings.contains(&ending));
+        self.listed_server_of(name).or(unlisted.map(|(_, url)| *url))
+    }
+
+    /// The base URL for the longest zone that contains `name`, with HTTPS if there is a choice.
+    fn listed_server_of(&self, name: &str) -> Option<&str> {
         let contains = |zone: &str| {
             zone.is_empty() || name.ends_with(&format!(".{}", zone.to_ascii_lowercase()))
         };
@@ -41,15 +58,21 @@ pub(super) enum Registration {
     Absent,
     OnHold(&'static str),
     Until(Timestamp),
+    /// The registry has added a year, and no payment is known.
+    InGrace(Timestamp),
     Undated,
 }
 
+/// The record of a registry or of a registrar.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Domain {
+pub(super) struct Domain {
     object_class_name: String,
     status: Option<Vec<String>>,
     events: Option<Vec<Event>>,
+    /// Any value, because an odd link must not hide the dates.
+    #[serde(default)]
+    links: serde_json::Value,
 }
 
 #[derive(Deserialize)]
@@ -59,21 +82,42 @@ struct Event {
     event_date: Option<String>,
 }
 
-impl Registration {
+impl Domain {
     /// Returns `None` if the body does not describe a domain.
-    pub(super) fn parse(body: &[u8]) -> Option<Registration> {
-        let domain: Domain = serde_json::from_slice(body).ok()?;
-        if !domain.object_class_name.eq_ignore_ascii_case("domain") {
-            return None;
+    pub(super) fn parse(body: &[u8]) -> Option<Domain> {
+        let domain = serde_json::from_slice::<Domain>(body).ok();
+        domain.filter(|domain| domain.object_class_name.eq_ignore_ascii_case("domain"))
+    }
+
+    /// The URL of the registrar's record. Other related links lead to web pages.
+    pub(super) fn registrar_url(&self) -> Option<&str> {
+        let related = self.links.as_array()?.iter().filter(|link| link["rel"] == "related");
+        related.filter_map(|link| link["href"].as_str()).find(|url| url.contains("/domain/"))
+    }
+
+    fn has(&self, known: &str) -> bool {
+        self.status.iter().flatten().any(|state| is_same(state, known))
+    }
+
+    fn date_of(&self, action: &str) -> Option<Timestamp> {
+        let events = self.events.iter().flatten().filter(|e| is_same(&e.event_action, action));
+        events.filter_map(|event| parse_time(event.event_date.as_ref()?)).min()
+    }
+
+    /// Judges the registry's record together with the registrar's. The earliest end counts.
+    pub(super) fn registration(&self, registrar: Option<&Domain>) -> Registration {
+        if let Some(hold) = HOLDS.into_iter().find(|hold| self.has(hold)) {
+            return Registration::OnHold(hold);
         }
-        let has = |hold: &&str| domain.status.iter().flatten().any(|state| is_same(state, hold));
-        if let Some(hold) = HOLDS.into_iter().find(has) {
-            return Some(Registration::OnHold(hold));
+        let earliest =
+            |action| registrar.into_iter().chain([self]).filter_map(|d| d.date_of(action)).min();
+        let paid_end = earliest(PAID_END);
+        let is_in_grace = self.has(GRACE) || registrar.is_some_and(|own| own.has(GRACE));
+        match paid_end.into_iter().chain(earliest("expiration")).min() {
+            None => Registration::Undated,
+            Some(end) if paid_end.is_none() && is_in_grace => Registration::InGrace(end),
+            Some(end) => Registration::Until(end),
         }
-        let is_end = |event: &&Event| ENDS.iter().any(|end| is_same(&event.event_action, end));
-        let ends = domain.events.iter().flatten().filter(is_end);
-        let end = ends.filter_map(|event| parse_time(event.event_date.as_ref()?)).min();
-        Some(end.map_or(Registration::Undated, Registration::Until))
     }
 }
 
