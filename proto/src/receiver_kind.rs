@@ -5,6 +5,9 @@
 use crate::v1::Notice;
 use crate::v1::receiver_spec::Receiver;
 
+/// The start of the remark on a message that a chat has neither refused nor confirmed.
+pub const UNCONFIRMED: &str = "unconfirmed: ";
+
 /// How a receiver treats alerts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Audience {

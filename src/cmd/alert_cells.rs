@@ -17,7 +17,7 @@ pub(super) fn outage_length(outage: &Outage) -> String {
 
 /// The time of the next attempt to send a notification.
 pub(super) fn next_attempt(notification: &Undelivered) -> String {
-    if notification.given_up {
+    if notification.given_up && notification.next_attempt_at.is_none() {
         return "after `probity receiver test`".to_owned();
     }
     date_time(notification.next_attempt_at)

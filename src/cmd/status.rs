@@ -82,6 +82,7 @@ fn summary(status: &Status) -> Vec<Line> {
         lines.push(format!("note      {}", gap.message).into());
     }
     lines.extend(status.differing_settings.iter().map(|line| format!("note      {line}").into()));
+    lines.extend(status.unconfirmed_receivers.iter().map(|l| format!("warning   {l}").into()));
     for name in &status.game_days.running {
         lines.push(format!("game day  {name} is running").into());
     }

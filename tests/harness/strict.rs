@@ -274,7 +274,8 @@ fn answer(request: &Request, credential: &str, inbox: &Inbox) -> Response {
     let (status, answer) = match checked {
         Ok(()) => {
             memory.last.insert(path.clone(), Instant::now());
-            let answer = memory.answers.get(&path).cloned().unwrap_or_default();
+            let usual = if path.starts_with("/services/") { "ok" } else { "" };
+            let answer = memory.answers.get(&path).map_or(usual, String::as_str).to_owned();
             memory.accepted.push(Accepted { path, headers, text, body });
             (status, answer)
         }

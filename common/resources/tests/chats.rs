@@ -1,6 +1,6 @@
 //! Each chat is recognised by its URL, gets a valid receiver, and messages within its limits.
 
-use probity_resources::chat::{Chat, FORM, FORMATS, Format};
+use probity_resources::chat::{Chat, FORM, FORMATS, Format, Meaning};
 use probity_resources::template::{render, render_body};
 use serde_json::{Value, json};
 
@@ -124,5 +124,49 @@ fn link_stays_whole_in_markdown_and_cannot_hide_its_address() {
         ("http://a.test/@all[b](c)", "<http://a.test/%40all[b]%28c%29>"),
     ] {
         assert_eq!(render("{{ text | markdown }}", &json!({"text": text})).unwrap(), expected);
+    }
+}
+
+#[test]
+fn pasted_url_loses_what_would_spoil_its_messages() {
+    for (pasted, expected) in [
+        ("ntfy.sh/topic/", "ntfy.sh/topic"),
+        ("t.me/bot1:x/sendMessage?text=hi&chat_id=@a", "t.me/bot1:x/sendMessage?chat_id=@a"),
+        ("discord.com/api/v10/webhooks/1/x?wait=false", "discord.com/api/v10/webhooks/1/x"),
+        ("ci.test/hook/?text=hi", "ci.test/hook/?text=hi"),
+    ] {
+        let chat = Chat::parse(pasted, None).expect(pasted);
+
+        assert_eq!(chat.secret(), format!("https://{expected}\n"));
+        assert!(chat.is_in(&format!("https://{pasted}")), "{pasted}");
+    }
+}
+
+#[test]
+fn only_the_answer_of_its_service_confirms_a_message() {
+    use Meaning::*;
+    for (format, status, body, expected) in [
+        ("slack", 200, "ok", Confirmed),
+        ("slack-workflow", 200, r#"{"ok":false}"#, Refused),
+        ("teams", 202, "", Confirmed),
+        ("teams", 200, "Webhook message delivery failed with error: 413", Refused),
+        ("discord", 200, r#"{"id":"1"}"#, Confirmed),
+        ("discord", 204, "", Unconfirmed),
+        ("google-chat", 200, r#"{"name":"spaces/a/messages/b"}"#, Confirmed),
+        ("telegram", 200, r#"{"ok": true}"#, Confirmed),
+        ("ntfy", 200, r#"{"id":"a","message":"error"}"#, Confirmed),
+        ("pushover", 200, r#"{"status":1}"#, Confirmed),
+        ("pushover", 200, r#"{"status":1,"info":"no active devices to send to"}"#, Refused),
+        ("gotify", 200, r#"{"id":1}"#, Confirmed),
+        ("mattermost", 200, "ok", Confirmed),
+        ("matrix", 200, r#"{"event_id":"$a"}"#, Confirmed),
+    ] {
+        let answers = Format::named(format).unwrap().answers.as_ref().unwrap();
+
+        assert_eq!(answers.read(status, body), expected, "{format} {body}");
+        assert_eq!(answers.read(200, "<html>Log in</html>"), Unconfirmed, "{format}");
+        assert!(answers.is_final(400, "{}"), "{format}");
+        assert!(!answers.is_final(403, "<html>"), "{format}");
+        assert!(!answers.is_final(503, "{}"), "{format}");
     }
 }

@@ -67,6 +67,7 @@ pub(crate) struct Overview {
     alert_sum: AlertSum,
     untold: FirstLines,
     receivers: BrokenReceivers,
+    unconfirmed: Vec<String>,
 }
 
 impl Overview {
@@ -86,6 +87,7 @@ impl Overview {
             alert_sum: AlertSum::default(),
             untold: FirstLines::default(),
             receivers: BrokenReceivers::default(),
+            unconfirmed: Vec::new(),
         }
     }
 
@@ -153,6 +155,7 @@ impl Overview {
         for line in self.receivers.lines(state, &self.scope) {
             self.untold.add(|| line);
         }
+        self.unconfirmed = self.receivers.unconfirmed(state, &self.scope);
     }
 
     pub(crate) fn delivery(&mut self, state: &State, r: &OutboxRecord) {
@@ -339,6 +342,7 @@ pub(crate) fn combine(head: Head, overview: Overview, seen: Seen, survey: Survey
         notifications: wire::NotificationCounts { undelivered: o.receivers.count_undelivered() },
         faults: wire::FaultCounts { active: o.faults },
         runs: runs(total),
+        unconfirmed_receivers: o.unconfirmed.into_iter().take(TOLD).collect(),
         span_exports: [status.span_exports, o.span_exports].concat(),
         zone_gaps: survey.zone_gaps.into_iter().take(TOLD).collect(),
         degraded: found.0.iter().map(|problem| problem.message.clone()).collect(),

@@ -16,9 +16,11 @@ use probity_core::State;
 use probity_core::bounds::UNUSABLE_RECEIVERS_MAX;
 use probity_otel::work::WORK;
 use probity_proto::ResourceKind;
+use probity_proto::receiver_kind::UNCONFIRMED;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
+use probity_resources::chat::{Answers, Meaning};
 use probity_rpc::redact::Redactor;
 use serde_json::Value;
 use tokio::sync::watch;
@@ -291,6 +293,9 @@ async fn post(
     message: &Message,
 ) -> Result<Accepted, Failure> {
     let response = clocks.post(kind, http, message).await?;
+    if let Some(answers) = kind.answers() {
+        return read_answer(answers, response).await;
+    }
     let accepted = Accepted { status: response.status().as_u16(), ..Accepted::default() };
     let Some(receipt) = kind.receipt(message) else { return Ok(accepted) };
     let answer = http_endpoint::json(response).await.unwrap_or_default();
@@ -305,4 +310,20 @@ async fn post(
         }
     }
     Ok(accepted)
+}
+
+/// Reads what a chat has answered with a status of 2xx.
+async fn read_answer(
+    answers: &Answers,
+    mut response: reqwest::Response,
+) -> Result<Accepted, Failure> {
+    let status = response.status().as_u16();
+    let body = http_endpoint::start_of(&mut response, http_endpoint::JSON_BYTES_MAX).await;
+    let text = http_endpoint::quote(response.status(), &body);
+    let partial_error = match answers.read(status, &String::from_utf8_lossy(&body)) {
+        Meaning::Confirmed => None,
+        Meaning::Unconfirmed => Some(format!("{UNCONFIRMED}{text}")),
+        Meaning::Refused => return Err(Failure { status, ..Failure::not_taken(text) }),
+    };
+    Ok(Accepted { status, partial_error, unfinished: None })
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use probity_resources::chat::Call;
+use probity_resources::chat::{Call, Format};
 use serde_json::Value;
 
 use super::failure::{Failure, Fate};
@@ -18,6 +18,7 @@ pub(super) const JSON_BYTES_MAX: usize = 1 << 20;
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How a request proves that it may notify the receiver.
+#[derive(Hash)]
 pub(crate) enum Credential {
     None,
     Bearer(String),
@@ -37,7 +38,7 @@ pub(crate) enum Credential {
 /// One URL of a receiver, with everything that a request to it needs.
 pub(crate) struct HttpEndpoint {
     pub(crate) url: String,
-    pub(super) call: Call,
+    pub(super) chat: Option<&'static Format>,
     pub(crate) credential: Credential,
     pub(super) headers: reqwest::header::HeaderMap,
     pub(super) keys: SigningKeys,
@@ -83,12 +84,19 @@ impl HttpEndpoint {
 
     /// Begins the request for a message, with its method and its URL.
     async fn request_for(&self, message: &Message) -> Result<reqwest::RequestBuilder, Failure> {
+        let mut base = self.url.clone();
+        if let Some(chat) = self.chat {
+            let mut url = parse_url(&base).map_err(Failure::not_taken)?;
+            chat.prepare(&mut url);
+            base = url.into();
+        }
         let url = match message.path.strip_prefix('?') {
-            Some(query) if self.url.contains('?') => format!("{}&{query}", self.url),
-            Some(_) | None => format!("{}{}", self.url, message.path),
+            Some(query) if base.contains('?') => format!("{base}&{query}"),
+            Some(_) | None => format!("{base}{}", message.path),
         };
         let mut url = parse_url(&url).map_err(Failure::not_taken)?;
-        let (method, token) = match self.call {
+        let call = self.chat.and_then(Format::request).map_or(Call::Post, |request| request.call);
+        let (method, token) = match call {
             Call::Post => (reqwest::Method::POST, None),
             Call::PutWithId => {
                 url.set_path(&format!("{}/{}", url.path().trim_end_matches('/'), message.id));
@@ -151,16 +159,21 @@ pub(crate) async fn execute(
         return Ok(response);
     }
     let retry_after = asked_pause(&response);
-    let mut body = start_of(&mut response, ANSWER_BYTES_MAX).await;
+    let body = start_of(&mut response, ANSWER_BYTES_MAX).await;
     let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
     let code = answer["error"]["code"].as_str().unwrap_or_default().to_owned();
-    body.truncate(ANSWER_BYTES_MAX);
-    let line = String::from_utf8_lossy(&body).split_whitespace().collect::<Vec<_>>().join(" ");
-    let colon = if line.is_empty() { "" } else { ": " };
-    let text = format!("the receiver answered {status}{colon}{line}");
+    let text = quote(status, &body);
     // A gateway can answer with an error after it has passed the request on.
     let fate = if status.is_server_error() { Fate::Unknown } else { Fate::NotTaken };
     Err(Failure { status: status.as_u16(), code, text, retry_after, fate })
+}
+
+/// Describes an answer by its status and the start of its body.
+pub(super) fn quote(status: reqwest::StatusCode, body: &[u8]) -> String {
+    let start = String::from_utf8_lossy(&body[..body.len().min(ANSWER_BYTES_MAX)]);
+    let line = start.split_whitespace().collect::<Vec<_>>().join(" ");
+    let colon = if line.is_empty() { "" } else { ": " };
+    format!("the receiver answered {status}{colon}{line}")
 }
 
 fn without_response(error: reqwest::Error) -> Failure {

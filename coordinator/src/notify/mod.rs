@@ -3,6 +3,7 @@
 
 pub(crate) mod alertmanager_silences;
 mod budget;
+pub(crate) mod changed_secrets;
 mod deliveries;
 pub(crate) mod drill_notices;
 pub(crate) mod endpoints;

@@ -11,6 +11,7 @@ use probity_coordinator_node::{Live, Node};
 use probity_core::State;
 use probity_core::alerting::{outbox, senders};
 use probity_otel::Otel;
+use probity_proto::receiver_kind::UNCONFIRMED;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_rpc::redact::Redactor;
@@ -223,6 +224,7 @@ impl Notifier {
         // A receiver's error response can contain its secrets. So every error is redacted here,
         // before it reaches the log and the state.
         let error = hidden.text(error);
+        let is_final = sent.as_ref().is_err_and(|failure| kind.is_final(failure));
         let outcome = |(row, episode): (&OutboxRecord, &EpisodeRecord)| {
             let mut partly = false;
             let next_at_us = match &sent {
@@ -239,7 +241,8 @@ impl Notifier {
                     retries::refresh(kind.habits(), episode, accepted, at_us)
                         .filter(|_| !lead.has_successor)
                 }
-                Err(failure) if kind.is_final(failure) => None,
+                Err(_) if is_final && kind.answers().is_none() => None,
+                Err(failure) if is_final => retries::after_refusal((row, episode), failure, at_us),
                 Err(failure) => retries::after_failure((row, episode), failure, at_us)
                     .map(|next_us| next_us.max(at_us.saturating_add_unsigned(pause_us))),
             };
@@ -249,7 +252,7 @@ impl Notifier {
                 revision: row.revision,
                 delivered: sent.is_ok(),
                 partly,
-                given_up: (partly || sent.is_err()) && next_at_us.is_none(),
+                given_up: is_final || (partly || sent.is_err()) && next_at_us.is_none(),
                 status: status.into(),
                 error: error.clone(),
                 at_us,
@@ -358,6 +361,8 @@ fn log_outcome(done: &[EffectDone]) {
             given_up,
             "could not deliver a notification"
         );
+    } else if error.starts_with(UNCONFIRMED) {
+        tracing::warn!(receiver, episode, alerts, error, "a chat did not confirm a notification");
     } else if !error.is_empty() {
         tracing::warn!(
             receiver,

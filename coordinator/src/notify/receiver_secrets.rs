@@ -138,7 +138,7 @@ impl Reader<'_> {
         Ok(HttpEndpoint {
             url,
             credential,
-            call: address.call,
+            chat: address.chat,
             headers,
             keys,
             tls,

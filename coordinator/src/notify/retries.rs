@@ -27,6 +27,11 @@ const RETRY_MAX_US: i64 = 60 * SECOND_US;
 /// How long the leader keeps trying a recipient that defers a mail which others have got.
 const DEFERRED_FOR_US: i64 = 24 * 3_600 * SECOND_US;
 
+/// The longest pause after a chat's final error, while the alert is open and after its end.
+/// Pushover and Discord block an address that sends many rejected requests.
+const REFUSED_OPEN_US: i64 = 300 * SECOND_US;
+const REFUSED_ENDED_US: i64 = 3_600 * SECOND_US;
+
 /// The pause that a receiver has asked for.
 pub(super) fn asked_pause(failure: &Failure) -> Duration {
     failure.retry_after.unwrap_or_default().min(RETRY_AFTER_MAX)
@@ -45,6 +50,17 @@ pub(super) fn after_failure(
     }
     let wait = (SECOND_US << row.attempts.min(6)).min(RETRY_MAX_US);
     Some(now_us + wait.max(asked_pause(failure).as_micros() as i64))
+}
+
+/// When to try a chat again after a final error. A person can repair it there, unseen by Probity.
+pub(super) fn after_refusal(
+    (row, episode): (&OutboxRecord, &EpisodeRecord),
+    failure: &Failure,
+    now_us: i64,
+) -> Option<i64> {
+    let wait_max = if row.resolved { REFUSED_ENDED_US } else { REFUSED_OPEN_US };
+    let wait = (RETRY_MAX_US << row.attempts.min(6)).min(wait_max);
+    Some(after_failure((row, episode), failure, now_us)?.max(now_us + wait))
 }
 
 /// When to try the recipients again that have deferred a mail since `since_us`.

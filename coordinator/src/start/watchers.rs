@@ -7,7 +7,7 @@ use super::Member;
 use crate::config::CoordinatorConfig;
 use crate::members::own_files;
 use crate::notify::notifier::Notifier;
-use crate::notify::{heartbeat, late_sends, no_quorum, urgent};
+use crate::notify::{changed_secrets, heartbeat, late_sends, no_quorum, urgent};
 
 impl Member {
     pub(super) fn spawn_watchers(&self, config: &CoordinatorConfig, notifier: &Notifier) {
@@ -36,6 +36,7 @@ impl Member {
             tokio::join!(search, watch);
         });
         self.spawn_until_stop(notifier.clone().watch_fitness(node()));
+        self.spawn_until_stop(changed_secrets::watch(node(), notifier.endpoints.clone()));
         self.spawn_until_stop(late_sends::run(node(), config.tls.clone()));
         self.spawn_until_stop(own_files::watch(node(), config.data_dir.clone()));
     }

@@ -6,6 +6,7 @@ use probity_api::{
     Changed, MaintenanceCancellation, MaintenanceEnd, MaintenanceStart, ReceiverAddition,
     ReceiverRemoval, ReceiverTest, SilenceEnd,
 };
+use probity_proto::receiver_kind::UNCONFIRMED;
 use probity_rpc::client::request_id;
 use probity_rpc::v1::operator_server::Operator;
 use probity_rpc::v1::*;
@@ -151,9 +152,13 @@ impl Change for ReceiverTest {
             let message = format!("{name} accepted the test message. Check that it has arrived.");
             return Ok(Changed { message: Some(message), ..Changed::default() });
         }
-        let how = if accepted { "only partly accepted" } else { "did not accept" };
+        let (how, error) = match error.strip_prefix(UNCONFIRMED) {
+            Some(answer) => ("did not confirm", answer),
+            None if accepted => ("only partly accepted", error.as_str()),
+            None => ("did not accept", error.as_str()),
+        };
         let warning =
-            format!("{name} {how} the test message: {}", probity_proto::text::printable(&error));
+            format!("{name} {how} the test message: {}", probity_proto::text::printable(error));
         Ok(Changed { warning: Some(warning), ..Changed::default() })
     }
 }

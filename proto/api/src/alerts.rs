@@ -246,7 +246,7 @@ pub struct Undelivered {
     /// When the leader tries again.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub next_attempt_at: Option<Timestamp>,
-    /// Whether the leader has stopped retrying.
+    /// Whether the leader has stopped its usual retries. A chat is still tried now and then.
     pub given_up: bool,
 }
 

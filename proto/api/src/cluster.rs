@@ -64,6 +64,9 @@ pub struct Status {
     /// One sentence for each setting that the members should share, but do not.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differing_settings: Vec<String>,
+    /// One sentence for each chat that has not confirmed its last message. At most 20.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unconfirmed_receivers: Vec<String>,
     /// The problems that a person should look at, at most 20 of each kind. The wording can change.
     pub degraded: Vec<String>,
     /// The same problems as in `degraded`, each with the object that it is about.

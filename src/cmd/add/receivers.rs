@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::folder::{self, Folder, Known, KnownReceiver};
 use crate::Fail;
+use crate::output::print_err;
 
 /// A receiver that `--notify` has written, now or earlier.
 #[derive(Serialize)]
@@ -46,7 +47,11 @@ pub(super) fn add(
     chosen: Option<&str>,
     secrets_dir: &Path,
 ) -> Result<AddedReceiver, Fail> {
-    if let Some(old) = folder.receivers.get(chat.secret().trim()).cloned() {
+    if let Some(warning) = chat.warning() {
+        print_err!("warning: {warning}");
+    }
+    let known = folder.receivers.iter().find(|(secret, _)| chat.is_in(secret));
+    if let Some(old) = known.map(|(_, old)| old.clone()) {
         let format = old.written_for().or(old.format).unwrap_or(chat.format());
         if chosen.is_none() || format == chat.format() {
             return Ok(AddedReceiver::new(old.known, format));

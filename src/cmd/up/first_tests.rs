@@ -46,6 +46,9 @@ pub(super) async fn send_messages(api: &mut Api, added: &Added, data_dir: &Path)
             has_working = true;
             let _ = std::fs::remove_file(mark(receiver));
             print_out!("Sent a test message to {service}.");
+            if !error.is_empty() {
+                print_err!("warning: check that it has arrived; {error}");
+            }
             continue;
         }
         if receiver.created {

@@ -151,6 +151,7 @@ fn response_of_a_target_arrives_as_text_without_secrets() {
     let (server, inbox) = strict_server("", None);
     let mut secrets = secrets_of_services(server);
     let chats = ["discord", "telegram", "gotify", "mattermost", "google-chat"];
+    inbox.answer("/discord?wait=true", &json!({"id": "1"}));
     let names = chats.map(|chat| format!("{chat}-url"));
     for (chat, name) in chats.iter().zip(&names) {
         inbox.answer(&format!("/{chat}"), &json!({}));
@@ -186,7 +187,7 @@ fn response_of_a_target_arrives_as_text_without_secrets() {
     let markdown = "\\<\\!channel\\> @\u{200b}all \"\\[db\\]\\(x\\)\" refuses \\[secret\\]";
     let html = "&lt;!channel&gt; @all &quot;[db](x)&quot; refuses [secret]";
     for (path, pointer, response) in [
-        ("/discord", "/embeds/0/description", markdown),
+        ("/discord?wait=true", "/embeds/0/description", markdown),
         ("/telegram", "/text", html),
         ("/gotify", "/message", plain),
         ("/mattermost", "/text", markdown),

@@ -8,11 +8,12 @@ use std::process::{Command, Stdio};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+
 use probity_test_support::skip_without;
 
 use crate::harness::smtp::{Mail, mail_server};
 use crate::harness::strict::{Accepted, strict_server, text};
-use crate::harness::{Cluster, free_ports, quick_slo, run, wait_for};
+use crate::harness::{Cluster, Recorder, Response, free_ports, quick_slo, run, wait_for};
 
 const ROUTING_KEY: &str = "0123456789abcdef0123456789abcdef";
 
@@ -433,4 +434,32 @@ fn undelivered_notifications_are_listed_until_the_receiver_accepts_them() {
     cluster.client.wait_json("only one receiver", &list, |list| {
         !is_listed(list, "pd", true) && is_listed(list, "away", false)
     });
+}
+
+#[test]
+fn refused_page_follows_a_new_secret_and_its_missing_confirmation_is_shown() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let chat =
+        Recorder::listen("127.0.0.1:0", None, |request| match request.path.contains("old") {
+            true => Response::new(400, r#"{"ok": false}"#),
+            false => Response::new(200, "Please log in"),
+        });
+    let url = |bot: &str| format!("http://{}/{bot}/sendMessage?chat_id=1", chat.address);
+    let cluster = start_with_secrets(dir.path(), &[("url", url("old"))]);
+    let _prober = cluster.prober("e1", "labels: {zone: eu}");
+    let telegram = receiver("chat", "webhook: {url: {secretRef: url}, format: telegram}");
+    cluster.client.apply(dir.path(), &(telegram + &outage(free_ports(1)[0], "chat")));
+    cluster.client.wait_json("a final error", &["alert", "undelivered"], |list| {
+        let status = &list["items"][0]["status"];
+        status["givenUp"] == true && status["nextAttemptAt"].is_string()
+    });
+
+    std::fs::write(dir.path().join("secrets/url"), url("new")).expect("written");
+
+    cluster.client.wait_json("the warning", &["status"], |status| {
+        status["notifications"]["undelivered"] == 0
+            && status["unconfirmedReceivers"].to_string().contains("Please log in")
+    });
+    let said = cluster.client.run(&["receiver", "test", "chat"]);
+    assert!(said.out.contains("is unconfirmed"), "{said:?}");
 }

@@ -3,6 +3,9 @@
 //! A body is a template like those that users write. Its `truncate` filters keep it within the
 //! limits of its service, which the comment above it names.
 
+use super::answers::Answers;
+use super::answers::Sign::{self, Body, Has, Is, Says, Status};
+
 /// A service that gets alerts.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Format {
@@ -17,6 +20,10 @@ pub struct Format {
     /// Matches if the URL has all its parts.
     pub(super) complete: &'static [&'static str],
     pub(super) via: Via,
+    /// The parameters of a pasted URL that would replace those of each message.
+    pub(super) dropped: &'static [&'static str],
+    /// What its answers mean. `None` if the service is not a chat.
+    pub answers: Option<Answers>,
 }
 
 /// The kind of receiver for a service.
@@ -57,6 +64,17 @@ pub enum Call {
 /// The content type of a form.
 pub const FORM: &str = "application/x-www-form-urlencoded";
 const HAS_PATH: &[&str] = &["^[^/]*/[^?]"];
+
+/// A wrong message, a wrong key, a missing right, a deleted channel, or too long a message.
+const FINAL: &[u16] = &[400, 401, 403, 404, 410, 413];
+
+const fn answers(
+    confirmed: &'static [Sign],
+    refused: &'static [Sign],
+    final_statuses: &'static [u16],
+) -> Option<Answers> {
+    Some(Answers { confirmed, refused, final_statuses })
+}
 
 const fn json(messages_per_minute: u32, body: &'static str) -> Request {
     Request {
@@ -146,6 +164,13 @@ const SLACK_WORKFLOW: &str = r#"{"text":
   {%- if url %}\n{{ url }}{% endif %}
   {%- if trace_url %}\nTrace: {{ trace_url }}{% endif %}"}"#;
 
+/// `--notify` of 0.3.0 wrote a template instead of a format. These parts identify each one.
+const WRITTEN_TEMPLATES: [(&str, &str); 3] = [
+    ("discord", "\"embeds\": [{\n   \"title\": \"{{ heading | truncate(120) | markdown }}\","),
+    ("ntfy", "{{ heading | truncate(200) }}\n{{ text | truncate(800) }}\n{{ url }}"),
+    ("google-chat", r#"{"cardsV2": [{"cardId": "alert", "card": {"sections": [{"widgets": ["#),
+];
+
 /// All services. The first row that recognises a URL counts, and the last one recognises all.
 pub static FORMATS: [Format; 13] = [
     Format {
@@ -155,6 +180,8 @@ pub static FORMATS: [Format; 13] = [
         recognised: r"^hooks\.slack(-gov)?\.com/(triggers|workflows)/",
         complete: HAS_PATH,
         via: Via::Webhook(json(10, SLACK_WORKFLOW)),
+        dropped: &[],
+        answers: answers(&[Is("ok", "true")], &[Is("ok", "false")], FINAL),
     },
     Format {
         name: "slack",
@@ -163,6 +190,8 @@ pub static FORMATS: [Format; 13] = [
         recognised: r"^([^/]*\.)?hooks\.slack(-gov)?\.com/",
         complete: HAS_PATH,
         via: Via::Slack,
+        dropped: &[],
+        answers: answers(&[Body("ok")], &[Is("ok", "false")], FINAL),
     },
     Format {
         name: "teams",
@@ -174,6 +203,12 @@ pub static FORMATS: [Format; 13] = [
         ),
         complete: HAS_PATH,
         via: Via::Teams,
+        dropped: &[],
+        answers: answers(
+            &[Status(202), Body("1")],
+            &[Says("delivery failed"), Says("returned HTTP error")],
+            &[400, 413],
+        ),
     },
     Format {
         name: "discord",
@@ -182,6 +217,8 @@ pub static FORMATS: [Format; 13] = [
         recognised: r"^([^/]*\.)?discord(app)?\.com/",
         complete: &["/webhooks/[^/]+/[^/?]"],
         via: Via::Webhook(json(30, DISCORD)),
+        dropped: &["wait"],
+        answers: answers(&[Has("id")], &[], FINAL),
     },
     Format {
         name: "google-chat",
@@ -190,6 +227,8 @@ pub static FORMATS: [Format; 13] = [
         recognised: r"^chat\.googleapis\.com/",
         complete: HAS_PATH,
         via: Via::Webhook(json(60, GOOGLE_CHAT)),
+        dropped: &[],
+        answers: answers(&[Has("name")], &[Has("error")], FINAL),
     },
     Format {
         name: "telegram",
@@ -198,6 +237,8 @@ pub static FORMATS: [Format; 13] = [
         recognised: r"^(([^/]*\.)?telegram\.org|t\.me)/|/bot[0-9]+:[^/]+/sendMessage",
         complete: &[r"/bot[^/]+/(?i:sendMessage)\?", "[?&]chat_id=[^&]"],
         via: Via::Webhook(json(20, TELEGRAM)),
+        dropped: &["text", "parse_mode", "entities"],
+        answers: answers(&[Is("ok", "true")], &[Is("ok", "false")], FINAL),
     },
     Format {
         name: "ntfy",
@@ -210,6 +251,8 @@ pub static FORMATS: [Format; 13] = [
             query: NTFY_QUERY,
             ..json(12, NTFY)
         }),
+        dropped: &["message", "m", "title", "t"],
+        answers: answers(&[Has("id")], &[Has("error")], FINAL),
     },
     Format {
         name: "pushover",
@@ -218,6 +261,13 @@ pub static FORMATS: [Format; 13] = [
         recognised: r"^([^/]*\.)?pushover\.net/",
         complete: &[r"/messages\.json\?", "[?&]token=[^&]", "[?&]user=[^&]"],
         via: Via::Webhook(Request { content_type: FORM, ..json(12, PUSHOVER) }),
+        dropped: &["message", "title"],
+        // 429 means that the quota of the month is used up.
+        answers: answers(
+            &[Is("status", "1")],
+            &[Is("status", "0"), Says("no active devices")],
+            &[400, 401, 403, 404, 410, 413, 429],
+        ),
     },
     Format {
         name: "gotify",
@@ -226,6 +276,8 @@ pub static FORMATS: [Format; 13] = [
         recognised: r"^gotify\.|/message\?token=",
         complete: &[r"/message\?", "[?&]token=[^&]"],
         via: Via::Webhook(json(30, GOTIFY)),
+        dropped: &["message", "title"],
+        answers: answers(&[Has("id")], &[Has("error")], FINAL),
     },
     Format {
         name: "mattermost",
@@ -234,6 +286,8 @@ pub static FORMATS: [Format; 13] = [
         recognised: r"^([^/]*\.)?mattermost\.|/hooks/[a-z0-9]{26}\?",
         complete: &["/hooks/[^/?]"],
         via: Via::Webhook(json(60, MATTERMOST)),
+        dropped: &[],
+        answers: answers(&[Body("ok")], &[], FINAL),
     },
     Format {
         name: "matrix",
@@ -242,6 +296,8 @@ pub static FORMATS: [Format; 13] = [
         recognised: r"^matrix\.to/|/_matrix/client/",
         complete: &[r"/rooms/(!|%21)[^/]+/send/m\.room\.message/?\?", "[?&]access_token=[^&]"],
         via: Via::Webhook(Request { call: Call::PutWithId, ..json(12, MATRIX) }),
+        dropped: &[],
+        answers: answers(&[Has("event_id")], &[Has("errcode")], FINAL),
     },
     Format {
         name: "pagerduty",
@@ -250,6 +306,8 @@ pub static FORMATS: [Format; 13] = [
         recognised: r"^([^/]*\.)?pagerduty\.com/",
         complete: &["^[^/]*/integration/[A-Za-z0-9]+/enqueue"],
         via: Via::PagerDuty,
+        dropped: &[],
+        answers: None,
     },
     Format {
         name: "webhook",
@@ -258,6 +316,8 @@ pub static FORMATS: [Format; 13] = [
         recognised: r"",
         complete: &[],
         via: Via::CloudEvent,
+        dropped: &[],
+        answers: None,
     },
 ];
 
@@ -265,6 +325,11 @@ impl Format {
     /// The service with this name.
     pub fn named(name: &str) -> Option<&'static Format> {
         FORMATS.iter().find(|format| format.name.eq_ignore_ascii_case(name))
+    }
+
+    /// The service for which an earlier `--notify` has written this template.
+    pub fn of_template(template: &str) -> Option<&'static Format> {
+        Format::named(WRITTEN_TEMPLATES.iter().find(|(_, part)| template.contains(part))?.0)
     }
 
     /// The request for a value of `webhook.format`. The other services have their own receivers.

@@ -2,11 +2,13 @@
 //!
 //! `--notify` and the form for receivers share this. The URL is a secret, so no message quotes it.
 
+mod answers;
 mod formats;
 
 use regex::Regex;
 use url::Url;
 
+pub use answers::{Answers, Meaning};
 use formats::Via;
 pub use formats::{Call, FORM, FORMATS, Format, Request};
 
@@ -46,7 +48,10 @@ impl Chat {
     /// Reads a URL. Without the name of a format, its host or its path chooses one.
     pub fn parse(text: &str, format: Option<&str>) -> Result<Chat, ChatError> {
         let chosen = format.map(|name| Format::named(name).ok_or(ChatError::UnknownFormat));
-        let mut url = match Url::parse(text) {
+        let is_host = |start: &str| start.trim_matches('.').contains('.') && !start.contains('@');
+        let lacks_scheme = text.split_once('/').is_some_and(|(start, _)| is_host(start));
+        let scheme = if lacks_scheme { "https://" } else { "" };
+        let mut url = match Url::parse(&format!("{scheme}{text}")) {
             _ if text.len() > URL_BYTES_MAX => return Err(ChatError::InvalidUrl),
             Ok(url) if matches!(url.scheme(), "http" | "https") => url,
             _ if text.contains('@') && !text.contains('/') => return Err(ChatError::Mail),
@@ -69,7 +74,25 @@ impl Chat {
             let path = url.path().replacen("/api/webhooks/", "/api/v10/webhooks/", 1);
             url.set_path(path.trim_end_matches("/slack"));
         }
+        format.tidy(&mut url);
         Ok(Chat { format, url })
+    }
+
+    /// Why pages may not reach a person, although the URL is complete.
+    pub fn warning(&self) -> Option<&'static str> {
+        if self.url.host_str().is_some_and(|host| host.ends_with("webhook.office.com")) {
+            return Some(
+                "the webhooks of Office connectors no longer work: make one with the Workflows app",
+            );
+        }
+        let mention = "a page rings in Matrix only if the bot has power level 50 in the room";
+        (self.format.name == "matrix").then_some(mention)
+    }
+
+    /// Whether a stored secret has this URL. An earlier release may have kept more of it.
+    pub fn is_in(&self, secret: &str) -> bool {
+        secret == self.secret().trim()
+            || Chat::parse(secret, Some(self.format.name)).is_ok_and(|old| old.url == self.url)
     }
 
     /// The service.
@@ -134,6 +157,31 @@ spec:
 }
 
 impl Format {
+    /// Removes the parts of a pasted URL that would spoil each message.
+    fn tidy(&self, url: &mut Url) {
+        let is_dropped =
+            |pair: &&str| self.dropped.contains(&pair.split('=').next().unwrap_or(pair));
+        let pairs = url.query().unwrap_or_default().split('&');
+        let (dropped, kept): (Vec<_>, Vec<_>) = pairs.partition(is_dropped);
+        if !dropped.is_empty() {
+            let query = kept.join("&");
+            url.set_query(Some(query.as_str()).filter(|query| !query.is_empty()));
+        }
+        if self.name == "ntfy" {
+            let topic = url.path().trim_end_matches('/').to_owned();
+            url.set_path(&topic);
+        }
+    }
+
+    /// Makes the URL for messages from a stored one.
+    pub fn prepare(&self, url: &mut Url) {
+        self.tidy(url);
+        if self.name == "discord" {
+            // Otherwise Discord answers before it has saved the message.
+            url.query_pairs_mut().append_pair("wait", "true");
+        }
+    }
+
     /// What to do after a test message has failed with this HTTP status. 0 stands for no answer.
     pub fn advice(&self, status: u32) -> String {
         match status {

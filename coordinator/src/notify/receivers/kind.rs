@@ -12,7 +12,7 @@ use probity_proto::v1::receiver_auth::Auth;
 use probity_proto::v1::{
     EmailReceiver, HttpProxy, MessageBudget, ReceiverAuth, ReceiverEventKind, ReceiverTls,
 };
-use probity_resources::chat::Call;
+use probity_resources::chat::{Answers, Format};
 use serde_json::Value;
 
 use super::delivery::Delivery;
@@ -31,6 +31,11 @@ pub(crate) trait Kind: Sync {
     /// Whether the receiver will never accept the message that failed. After other errors, a
     /// service can recover, or a person can correct a key or a URL.
     fn is_final(&self, failure: &Failure) -> bool;
+
+    /// What the answers of the receiver mean, if it is a known chat.
+    fn answers(&self) -> Option<&'static Answers> {
+        None
+    }
 
     /// How the receiver wants to be called.
     fn habits(&self) -> Habits;
@@ -100,7 +105,8 @@ pub(crate) struct HttpAddress<'a> {
     pub(crate) headers: &'a [probity_proto::v1::Header],
     pub(crate) tls: Option<&'a ReceiverTls>,
     pub(crate) proxy: Option<&'a HttpProxy>,
-    pub(crate) call: Call,
+    /// The chat behind a webhook.
+    pub(crate) chat: Option<&'static Format>,
 }
 
 impl<'a> HttpAddress<'a> {
@@ -113,7 +119,7 @@ impl<'a> HttpAddress<'a> {
             headers: &[],
             tls: None,
             proxy,
-            call: Call::Post,
+            chat: None,
         }
     }
 }
@@ -190,7 +196,8 @@ impl Message {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Accepted {
     pub(crate) status: u16,
-    /// The error, if some replicas or recipients did not get the message.
+    /// The error, if some replicas or recipients did not get the message, or if a chat did not
+    /// confirm it.
     pub(crate) partial_error: Option<String>,
     /// Set if a recipient has deferred the message: the recipients that need no further attempt.
     pub(crate) unfinished: Option<BTreeSet<String>>,

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use probity_proto::text::shorten;
 use probity_proto::v1::SlackReceiver;
+use probity_resources::chat::{Answers, Format};
 use serde_json::{Value, json};
 
 use super::delivery::{Delivery, Tone};
@@ -54,7 +55,11 @@ impl Kind for SlackReceiver {
     }
 
     fn is_final(&self, failure: &Failure) -> bool {
-        matches!(failure.status, 400 | 413)
+        self.answers().is_some_and(|answers| answers.is_final(failure.status, &failure.text))
+    }
+
+    fn answers(&self) -> Option<&'static Answers> {
+        Format::named("slack")?.answers.as_ref()
     }
 
     fn habits(&self) -> Habits {

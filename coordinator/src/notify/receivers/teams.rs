@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use probity_proto::text::shorten;
 use probity_proto::v1::TeamsReceiver;
+use probity_resources::chat::{Answers, Format};
 use serde_json::{Value, json};
 
 use super::delivery::{Delivery, Tone};
@@ -35,7 +36,12 @@ impl Kind for TeamsReceiver {
 
     /// A workflow that is switched off or suspended also answers 400.
     fn is_final(&self, failure: &Failure) -> bool {
-        matches!(failure.status, 400 | 413) && failure.code != "WorkflowTriggerIsNotEnabled"
+        self.answers().is_some_and(|answers| answers.is_final(failure.status, &failure.text))
+            && failure.code != "WorkflowTriggerIsNotEnabled"
+    }
+
+    fn answers(&self) -> Option<&'static Answers> {
+        Format::named("teams")?.answers.as_ref()
     }
 
     /// Teams takes four requests a second. A workflow posts only 25 in 300 s, but accepts more.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use probity_coordinator_api::rfc3339;
 use probity_proto::v1::WebhookReceiver;
-use probity_resources::chat::{Call, FORM, Format, Request};
+use probity_resources::chat::{Answers, FORM, Format};
 use probity_resources::template::render_body;
 use serde_json::{Value, json};
 
@@ -32,13 +32,14 @@ impl Kind for WebhookReceiver {
             headers: &self.headers,
             tls,
             proxy,
-            call: chat_request(self).map_or(Call::Post, |request| request.call),
+            chat: chat(self),
         })]
     }
 
     fn message(&self, delivery: &Delivery, texts: &Texts, _: i64) -> Result<Message, String> {
         if !self.format.is_empty() {
-            let request = chat_request(self).ok_or("this release does not know webhook.format")?;
+            let request = chat(self).and_then(Format::request);
+            let request = request.ok_or("this release does not know webhook.format")?;
             let values = template_values(delivery, texts);
             let body = Body::Text(render_body(request.body, request.content_type, &values)?);
             let mut message = Message::new(texts, request.content_type, body);
@@ -59,6 +60,11 @@ impl Kind for WebhookReceiver {
     /// In Standard Webhooks, 410 asks the sender to stop. Other codes can mean anything.
     fn is_final(&self, failure: &Failure) -> bool {
         failure.status == 410
+            || self.answers().is_some_and(|answers| answers.is_final(failure.status, &failure.text))
+    }
+
+    fn answers(&self) -> Option<&'static Answers> {
+        chat(self)?.answers.as_ref()
     }
 
     fn habits(&self) -> Habits {
@@ -68,8 +74,8 @@ impl Kind for WebhookReceiver {
     }
 }
 
-fn chat_request(webhook: &WebhookReceiver) -> Option<&'static Request> {
-    Format::named(&webhook.format)?.request()
+fn chat(webhook: &WebhookReceiver) -> Option<&'static Format> {
+    Format::named(&webhook.format).or_else(|| Format::of_template(&webhook.body.as_ref()?.template))
 }
 
 /// Builds the CloudEvent for a notification. Its id is derived from the episode and the episode's

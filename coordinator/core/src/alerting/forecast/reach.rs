@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use probity_proto::ResourceKind;
+use probity_proto::receiver_kind::UNCONFIRMED;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
@@ -36,6 +37,8 @@ pub struct Answer {
     pub status: u32,
     /// Why the notification was not delivered. It is empty if the receiver accepted it.
     pub error: String,
+    /// What a chat has answered instead of its confirmation. Such a message counts as accepted.
+    pub unconfirmed: Option<String>,
 }
 
 /// For each receiver, the result of the latest attempt to notify it.
@@ -60,7 +63,8 @@ impl Answers {
         }
         // A delivery also has an error if only some replicas of an Alertmanager accepted it.
         let failed = row.attempts > 0 || row.delivered_revision == 0;
-        let error = if failed { &row.last_error } else { "" };
+        let is_unconfirmed = row.last_error.starts_with(UNCONFIRMED);
+        let error = if failed || is_unconfirmed { &row.last_error } else { "" };
         self.keep_newest(
             path_key([&row.namespace, &row.receiver]),
             row.attempted_at_us,
@@ -89,11 +93,14 @@ impl Answers {
     fn keep_newest(&mut self, receiver: Key, at_us: i64, status: u32, error: &str) {
         let newest = self.0.entry(receiver).or_default();
         if newest.at_us <= at_us {
-            *newest = Answer { at_us, status, error: error.to_owned() };
+            let unconfirmed = error.strip_prefix(UNCONFIRMED).map(str::to_owned);
+            let error = if unconfirmed.is_some() { "" } else { error };
+            *newest = Answer { at_us, status, error: error.to_owned(), unconfirmed };
         }
     }
 
-    fn get(&self, namespace: &str, receiver: &str) -> Option<&Answer> {
+    /// The newest result of a receiver.
+    pub fn get(&self, namespace: &str, receiver: &str) -> Option<&Answer> {
         self.0.get(&path_key([namespace, receiver]))
     }
 }
