@@ -36,6 +36,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".probity.v1.SloSpec.indicator")
         .boxed(".probity.v1.SloSpec.rules")
         .boxed(".probity.v1.MetricQuery.connection")
+        .boxed(".probity.v1.ObjectiveCounts.as_events")
         .compile_fds(descriptors)?;
     Ok(())
 }

@@ -46,7 +46,7 @@ FORMS = [
 # For each SLO: its queries, what it must say, and whether it pages for its budget.
 IMPOSSIBLE = {
     "surplus": ({"good": "more_total", "total": "all_total"}, "above total", False),
-    "surplus-stops": ({"good": "twice_total", "total": "all_total"}, "above total", True),
+    "surplus-stops": ({"good": "twice_total", "total": "all_total"}, "above total", False),
     "dead-workers": ({"bad": 'dead_total{code="500"}', "total": "dead_total"}, "several counters", True),
     "gauge": ({"bad": "none_total", "total": "per_minute"}, "keeps falling", False),
     "workers": ({"bad": "old_total", "total": "turns_total"}, "several counters", False),

@@ -107,6 +107,12 @@ pub struct ParsedResource {
 }
 
 impl ParsedResource {
+    /// Whether the document has the key at `path`, which is below its top level.
+    pub fn has(&self, path: &str) -> bool {
+        let parent = path.rsplit_once('.').map_or("", |(parent, _)| parent);
+        self.tree.place_of(path) != self.tree.place_of(parent)
+    }
+
     /// Creates a problem for a mistake that was found after parsing. The problem gets the line and
     /// column of the field at `path`.
     pub fn problem(

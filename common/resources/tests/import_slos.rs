@@ -127,6 +127,24 @@ fn sloth_resource_of_kubernetes_gives_the_same_documents() {
 }
 
 #[test]
+fn sloth_groups_are_the_labels_of_the_result() {
+    for (total, expected) in [
+        ("sum(RATE) by (host, db)", json!("host, db")),
+        ("(sum BY (host, le) (RATE) > 0) or vector(1)", json!("host")),
+        ("1 * clamp_min(sum by (host) (max by (host, pod) (RATE)), 1)", json!("host")),
+        ("sum(max by (pod) (RATE))", Value::Null),
+    ] {
+        let rate = "rate(orders_total[{{.window}}])";
+        let file = SLOTH.replace(&format!("sum({rate})"), &total.replace("RATE", rate));
+
+        let imported = from_sloth(&file, 30);
+
+        let annotations = &first(&imported, "SLO")["metadata"]["annotations"];
+        assert_eq!(annotations["probity/group-by"], expected, "{total}");
+    }
+}
+
+#[test]
 fn sloth_names_what_it_does_not_keep() {
     for (from, to, left_out, note) in [
         ("99.9", "90", 0, "the rule page-1h, which can never fire"),
@@ -136,7 +154,7 @@ fn sloth_names_what_it_does_not_keep() {
         ("raw:", "plugin:\n        id: a/b", 1, "its SLI is the plugin a/b"),
         ("slos:", "slo_plugins: {chain: [{id: c/d}]}\nslos:", 0, "not kept: the plugin c/d"),
         ("{{ .window }}", "{{ .other }}", 1, "a template other than"),
-        ("sum(rate(orders_total[", "sum by (a) (rate(orders_total[", 0, "each group"),
+        ("sum(rate(orders_total[", "sum without (a) (rate(orders_total[", 0, "each series"),
         ("page_alert:\n", "pageAlert:\n", 0, "a.yaml:19:7: not kept: pageAlert"),
         ("name: freshness", "name: fraîcheur", 0, "so it is now shop-fra-cheur-"),
         ("area:", "rule:", 0, "exported_rule"),

@@ -1,6 +1,7 @@
 //! Which PromQL queries are valid, and how each is counted.
 
-use probity_resources::promql::{Counter, Query, Ratio, Term, over_window};
+use probity_proto::v1::{MetricQuery, RawIndicator};
+use probity_resources::promql::{Counter, Query, Ratio, Term, as_events, over_window};
 
 /// The terms of a query with their signs. Computed counters are in angle brackets.
 fn plan(query: &str, is_counter: bool) -> String {
@@ -120,5 +121,37 @@ fn mistakes_have_their_place() {
     ] {
         let error = Query::parse(query).expect_err(query);
         assert!(error.contains(expected), "{query}: {error}");
+    }
+}
+
+#[test]
+fn raw_quotient_of_rates_becomes_events() {
+    let expand = |text: &str| {
+        text.replace('A', "sum(rate(a[{{.window}}]))").replace('B', "sum(rate(b[{{.window}}]))")
+    };
+    for (raw, expected) in [
+        ("A / B", "bad A of B"),
+        ("1 - (A / B)", "good A of B"),
+        ("(B - A) / (B + 1e-9)", "bad (B - A) of B"),
+        ("(A / (B > 0)) OR on() vector(0)", "bad A of B > 0"),
+        ("(A or 0 * B) / clamp_min(B, 0.1)", "bad (A or 0 * B) of clamp_min(B, 0.1)"),
+        ("clamp_max(1 - (A / B >= 0 or vector(1)), 1)", "good A of B"),
+        ("job:a:rate5m / job:b:rate5m", "bad job:a:rate5m of job:b:rate5m"),
+        ("max(A / B)", ""),
+        ("A / B > 0.5", ""),
+        ("A / B > bool 0", ""),
+        ("100 * A / B", ""),
+        ("A / sum(increase(b[5m]))", ""),
+        ("sum(used) / sum(size)", ""),
+    ] {
+        let ratio = Some(MetricQuery { query: expand(raw), ..MetricQuery::default() });
+
+        let found = as_events(&RawIndicator { ratio, is_failure: true }).map(|events| {
+            let word = if events.good.is_some() { "good" } else { "bad" };
+            let part = events.good.or(events.bad).expect("a part");
+            format!("{word} {} of {}", part.query, events.total.expect("a total").query)
+        });
+
+        assert_eq!(found.unwrap_or_default(), expand(expected), "{raw}");
     }
 }

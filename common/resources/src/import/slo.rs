@@ -5,12 +5,14 @@ use std::collections::BTreeSet;
 use probity_input::Node;
 use probity_proto::ResourceKind;
 use probity_proto::units::{DAY_US, MINUTE_US, decimal, format_duration};
+use probity_proto::v1::{MetricQuery, RatioIndicator, RawIndicator};
 use serde::Serialize;
 
 use super::alert_texts::{expanded, without_own};
 use super::nodes::{Labels, Refusal, required, text};
 use super::report::{Checked, Document, Imported, Report};
 use super::secrets::has_secret;
+use crate::promql;
 
 /// The name of the DataSource.
 const SOURCE: &str = "prometheus";
@@ -86,7 +88,43 @@ struct Query {
     query: String,
 }
 
+impl Ratio {
+    /// Whether its bad events are one counter less another, so that an open job looks bad.
+    fn has_open_events(&self) -> Option<bool> {
+        let parse = |text: &str| promql::Query::parse(text).ok();
+        let [good, total] = match self {
+            Ratio::Good { good, total, .. } => [parse(good.query())?, parse(total.query())?],
+            Ratio::Bad { counter, bad, total } => {
+                let bad = parse(bad.query())?;
+                let good = bad.terms(*counter)?.into_iter().find(|term| term.is_subtracted)?;
+                [parse(&good.counter.to_string())?, parse(total.query())?]
+            }
+            Ratio::Raw { raw, .. } => {
+                let RatioIndicator { good, bad, total, counter } = raw.as_events()?;
+                let total = Metric::of(&total?.query);
+                let events = match good {
+                    Some(good) => Ratio::Good { counter, good: Metric::of(&good.query), total },
+                    None => Ratio::Bad { counter, bad: Metric::of(&bad?.query), total },
+                };
+                return events.has_open_events();
+            }
+        };
+        let all = total.selectors();
+        Some(good.selectors().iter().any(|good| !all.iter().any(|all| good.is_part_of(all))))
+    }
+}
+
 impl Metric {
+    /// The events of a raw share of failures, if it divides two rates.
+    pub(super) fn as_events(&self) -> Option<RatioIndicator> {
+        let ratio = MetricQuery { query: self.query().to_owned(), ..MetricQuery::default() };
+        promql::as_events(&RawIndicator { ratio: Some(ratio), is_failure: true })
+    }
+
+    pub(super) fn query(&self) -> &str {
+        &self.metric_source.spec.query
+    }
+
     pub(super) fn of(query: &str) -> Metric {
         let spec = Query { query: query.trim().to_owned() };
         Metric {
@@ -252,6 +290,7 @@ impl<'u> Writer<'u> {
     pub(super) fn add(&mut self, at: &Node, mut slo: Slo<'_>) -> Result<(), Refusal> {
         let report = &mut self.report;
         let name = report.unique_name(at, slo.namespace.unwrap_or_default(), &slo.name);
+        note_differences(at, &slo, report);
         let known = std::mem::take(&mut slo.labels);
         let mut labels = expanded(("label", at), known.clone(), &known, report);
         // Each rule has its own severity.
@@ -301,6 +340,33 @@ impl<'u> Writer<'u> {
             ));
         }
         self.report.finish()
+    }
+}
+
+/// Says where Probity's pages differ from the tool's on purpose.
+fn note_differences(at: &Node, slo: &Slo<'_>, report: &mut Report) {
+    if slo.rules.is_empty() {
+        return;
+    }
+    let without_data = match slo.no_data {
+        NoData::Unknown => {
+            "it also pages if its source fails, or if its series vanish, unless the service is idle"
+        }
+        NoData::Off => "it also pages if its source fails",
+        NoData::On { .. } => {
+            "it also pages if its source fails, but not for an absent metric while the targets \
+             are up and such a pause is usual"
+        }
+    };
+    report.note(at.place(), format!("differs: {without_data}"));
+    if slo.ratio.has_open_events() == Some(true) {
+        let message = "differs: good events have their own counter, so a page waits until open \
+            jobs cannot explain the failures; a counter of failures pages sooner";
+        report.note(at.place(), message);
+    }
+    if !slo.group_by.is_empty() {
+        let message = "differs: the sum of the groups alerts too, and those beyond 200 are one";
+        report.note(at.place(), message);
     }
 }
 

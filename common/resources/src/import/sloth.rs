@@ -14,6 +14,8 @@ use regex::Regex;
 use super::nodes::{self, Labels, Refusal, given, mapping, required, text, text_of};
 use super::report::{Imported, Report, documents};
 use super::slo::{Metric, NoData, Ratio, Rule, Slo, Writer, target_ppm};
+use crate::openslo::group_by;
+use crate::promql::Query;
 use crate::{Problem, SourceFile};
 
 /// The windows that Sloth has for 28 and 30 days.
@@ -175,7 +177,8 @@ fn note_plugins(of: &Node, key: &str, report: &mut Report) -> Result<(), Refusal
 
 fn slo<'n>(node: &'n Node, of: &Service<'n>, report: &mut Report) -> Result<Slo<'n>, Refusal> {
     let name = text(required(node, "name")?)?;
-    let ratio = ratio(required(node, "sli")?, of.keys, report)?;
+    let sli = required(node, "sli")?;
+    let ratio = ratio(sli, of.keys, report)?;
     let known = ["name", "description", "objective", "labels", "sli", "alerting", "plugins"];
     report.note_other_keys(node, &known);
     note_plugins(node, "plugins", report)?;
@@ -200,7 +203,7 @@ fn slo<'n>(node: &'n Node, of: &Service<'n>, report: &mut Report) -> Result<Slo<
     }
     Ok(Slo {
         name: id,
-        group_by: Vec::new(),
+        group_by: group_labels(sli, &ratio, report),
         namespace: of.namespace,
         service: of.name.to_owned(),
         description: text_of(node, "description")?,
@@ -254,13 +257,18 @@ fn ratio(sli: &Node, keys: &Keys, report: &mut Report) -> Result<Ratio, Refusal>
     let ratio = match ["events", "raw", "plugin"].map(|key| given(sli, key)) {
         [Some(events), None, None] => {
             report.note_other_keys(events, &[keys.error_query, keys.total_query]);
-            let bad = query(required(events, keys.error_query)?, report)?;
-            let total = query(required(events, keys.total_query)?, report)?;
+            let bad = query(required(events, keys.error_query)?)?;
+            let total = query(required(events, keys.total_query)?)?;
             Ratio::Bad { counter: false, bad, total }
         }
         [None, Some(raw), None] => {
             report.note_other_keys(raw, &[keys.ratio_query]);
-            let raw = query(required(raw, keys.ratio_query)?, report)?;
+            let raw = query(required(raw, keys.ratio_query)?)?;
+            if raw.as_events().is_none() {
+                let message = "differs: this raw query does not divide two rates, so its burn rate \
+                    is a mean over the time in which it has a value; prefer sli.events";
+                report.note(sli.place(), message);
+            }
             Ratio::Raw { raw_type: "failure", raw }
         }
         [None, None, Some(plugin)] => {
@@ -277,23 +285,27 @@ fn ratio(sli: &Node, keys: &Keys, report: &mut Report) -> Result<Ratio, Refusal>
     Ok(ratio)
 }
 
-fn query(node: &Node, report: &mut Report) -> Result<Metric, Refusal> {
-    static PATTERNS: LazyLock<[Regex; 2]> = LazyLock::new(|| {
-        [
-            r"(?-u)\{\{-?\s*\.window\s*-?\}\}",
-            r"^[ \t\n(]*[a-z]+[ \t\n]+(by|without)[ \t\n]*\(|(by|without) *\([^()]*\)[ \t\n]*$",
-        ]
-        .map(|pattern| Regex::new(pattern).expect("a valid pattern"))
-    });
-    let [window, grouped] = &*PATTERNS;
+/// Sloth alerts for each series of its ratio, so the labels of these series make the groups.
+fn group_labels(sli: &Node, ratio: &Ratio, report: &mut Report) -> Vec<String> {
+    let (Ratio::Good { total: all, .. }
+    | Ratio::Bad { total: all, .. }
+    | Ratio::Raw { raw: all, .. }) = ratio;
+    let Ok(query) = Query::parse(all.query()) else { return Vec::new() };
+    if let Some(labels) = query.result_labels().filter(|labels| group_by::accepts(labels)) {
+        return labels;
+    }
+    let message = "not kept: an alert for each series of a query (to get them, name up to 8 \
+        labels in the annotation probity/group-by)";
+    report.note(sli.place(), message);
+    Vec::new()
+}
+
+fn query(node: &Node) -> Result<Metric, Refusal> {
+    static WINDOW: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"(?-u)\{\{-?\s*\.window\s*-?\}\}").expect("a valid pattern"));
     let written = text(node)?;
-    if window.split(written).any(|part| part.contains("{{")) {
+    if WINDOW.split(written).any(|part| part.contains("{{")) {
         return Err(Refusal::at(node, "its query has a template other than {{.window}}"));
     }
-    if grouped.is_match(written) {
-        let message = "not kept: an alert for each group of a query (to get them, name the \
-            labels in the annotation probity/group-by)";
-        report.note(node.place(), message);
-    }
-    Ok(Metric::of(&window.replace_all(written, "{{.window}}")))
+    Ok(Metric::of(&WINDOW.replace_all(written, "{{.window}}")))
 }

@@ -32,6 +32,11 @@ pub(crate) fn set(spec: &mut Spec, text: &str) -> Result<(), String> {
     Ok(())
 }
 
+/// Whether the annotation can name all these labels.
+pub(crate) fn accepts(labels: &[String]) -> bool {
+    labels.len() <= LABELS_MAX && labels.iter().all(|label| is_label(label))
+}
+
 /// The name of the metric and the bound of a bucket differ between the queries of a ratio.
 fn is_label(name: &str) -> bool {
     name.len() <= LABEL_BYTES_MAX

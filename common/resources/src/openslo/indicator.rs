@@ -7,6 +7,7 @@ use probity_proto::v1::*;
 use super::metric::{self, Metric};
 use super::names::openslo_name;
 use crate::define::*;
+use crate::promql::as_events;
 
 fields! {
     struct IndicatorFields {
@@ -107,7 +108,8 @@ fn ratio(f: RatioFields, mistakes: &mut Mistakes) -> Option<Kind> {
     }
     if f.here.has("raw") {
         f.here.warn_unused(mistakes, &["counter"], "with raw");
-        return Some(Kind::Raw(RawIndicator { ratio: f.raw, is_failure: f.raw_type }));
+        let raw = RawIndicator { ratio: f.raw, is_failure: f.raw_type };
+        return Some(as_events(&raw).map_or(Kind::Raw(raw), Kind::Ratio));
     }
     f.here.warn_unused(mistakes, &["rawType"], "without raw");
     let is_bad = f.bad.is_some();

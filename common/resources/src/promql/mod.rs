@@ -6,7 +6,9 @@
 //! The crate promql-parser is not used. Its syntax errors have no position, it rejects the
 //! functions that it does not know, and it adds a parser generator to the build.
 
+mod labels;
 mod query;
+mod quotient;
 mod ratio;
 mod rewrite;
 mod selector;
@@ -15,5 +17,6 @@ mod tokens;
 
 pub(crate) use query::sum_by;
 pub use query::{Counter, QUERY_BYTES_MAX, Query, Term};
+pub use quotient::as_events;
 pub use ratio::{Ratio, over_window};
 pub use selector::Selector;

@@ -12,7 +12,7 @@ pub const QUERY_BYTES_MAX: usize = 8_192;
 /// A sum of more counters is evaluated, because each counter costs a request.
 const TERMS_MAX: usize = 8;
 /// The functions that turn a counter into its growth.
-const GROWTHS: [&str; 3] = ["rate", "irate", "increase"];
+pub(super) const GROWTHS: [&str; 3] = ["rate", "irate", "increase"];
 /// The functions whose result grows with the length of their range.
 pub(super) const TOTALS: [&str; 6] =
     ["increase", "delta", "changes", "resets", "sum_over_time", "count_over_time"];
@@ -198,10 +198,10 @@ impl Query {
         let first = terms.len();
         let counter = match &expr.form {
             Form::Parentheses(inner) => return self.add_terms(inner, gives_counters, terms),
-            Form::Call { name, arguments } if name == "sum" && arguments.len() == 1 => {
+            Form::Call { name, arguments, .. } if name == "sum" && arguments.len() == 1 => {
                 return self.add_terms(&arguments[0], gives_counters, terms);
             }
-            Form::Call { name, arguments }
+            Form::Call { name, arguments, .. }
                 if name == "clamp_min"
                     && arguments.len() == 2
                     && is_zero(&arguments[1])
@@ -238,7 +238,7 @@ impl Query {
         true
     }
 
-    fn write(&self, span: &Range<usize>, window: &str) -> String {
+    pub(super) fn write(&self, span: &Range<usize>, window: &str) -> String {
         let (mut text, mut end) = (String::new(), span.start);
         for token in self.tokens.iter().filter(|token| span.contains(&token.span.start)) {
             if token.span.start > end {
@@ -254,7 +254,7 @@ impl Query {
 
 /// The selector in `rate(SELECTOR[RANGE])` and its like.
 fn grown_selector(expr: &Expr) -> Option<Selector> {
-    if let Form::Call { name, arguments } = &expr.form
+    if let Form::Call { name, arguments, .. } = &expr.form
         && GROWTHS.contains(&name.as_str())
         && let [Expr { form: Form::Range { of, is_subquery: false, .. }, .. }] = &arguments[..]
         && let Form::Selector(matchers) = &of.form
@@ -265,11 +265,11 @@ fn grown_selector(expr: &Expr) -> Option<Selector> {
 }
 
 /// Recognises `0`, `vector(0)` and `0 * ANYTHING`.
-fn is_zero(expr: &Expr) -> bool {
+pub(super) fn is_zero(expr: &Expr) -> bool {
     match &expr.form {
         Form::Number(value) => *value == 0.0,
         Form::Parentheses(inner) => is_zero(inner),
-        Form::Call { name, arguments } => name == "vector" && arguments.iter().all(is_zero),
+        Form::Call { name, arguments, .. } => name == "vector" && arguments.iter().all(is_zero),
         Form::Binary { operator, sides, .. } => *operator == "*" && sides.iter().any(is_zero),
         Form::Text | Form::Selector(_) | Form::Range { .. } | Form::Modified(_) => false,
     }

@@ -71,9 +71,7 @@ impl Ratio<'_> {
     }
 
     fn shared_range(&self) -> Option<Length> {
-        let is_constant =
-            |expr: &Expr| expr.parts().iter().all(|part| !matches!(part.form, Form::Selector(_)));
-        counted_range(self.evaluated().next()?, is_constant)
+        counted_range(self.evaluated().next()?, Expr::is_constant)
     }
 
     /// Whether the queries count different times, such as a second and five minutes, and neither
@@ -105,7 +103,7 @@ fn counted_range(query: &Query, is_time: fn(&Expr) -> bool) -> Option<Length> {
     for part in query.expr.parts() {
         match &part.form {
             Form::Binary { operator: "/", sides, .. } if is_time(&sides[1]) => return None,
-            Form::Call { name, arguments } if TOTALS.contains(&name.as_str()) => {
+            Form::Call { name, arguments, .. } if TOTALS.contains(&name.as_str()) => {
                 counted = counted.or(arguments.iter().find_map(Expr::range));
             }
             _ => {}

@@ -12,7 +12,7 @@ fn constant(expr: &Expr) -> Option<&Expr> {
     match &expr.form {
         Form::Number(_) => Some(expr),
         Form::Parentheses(inner) => constant(inner),
-        Form::Call { name, arguments } if name == "vector" => constant(arguments.first()?),
+        Form::Call { name, arguments, .. } if name == "vector" => constant(arguments.first()?),
         _ => None,
     }
 }
@@ -21,7 +21,7 @@ fn constant(expr: &Expr) -> Option<&Expr> {
 fn guard(expr: &Expr) -> Option<(&Expr, &Expr)> {
     match &expr.form {
         Form::Binary { operator: "or", sides, .. } => Some((&sides[0], constant(&sides[1])?)),
-        Form::Call { name, arguments } if name == "clamp_min" => {
+        Form::Call { name, arguments, .. } if name == "clamp_min" => {
             Some((arguments.first()?, constant(arguments.get(1)?)?))
         }
         _ => None,
@@ -35,7 +35,7 @@ pub(super) fn guards(expr: &Expr) -> Vec<Range<usize>> {
     }
     match &expr.form {
         Form::Parentheses(inner) => guards(inner),
-        Form::Call { name, arguments } if name == "sum" => {
+        Form::Call { name, arguments, .. } if name == "sum" => {
             arguments.iter().flat_map(guards).collect()
         }
         Form::Binary { operator: "+" | "-" | "or", sides, .. } => {

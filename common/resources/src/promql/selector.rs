@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::syntax::Matcher;
+use super::syntax::{self, Matcher};
 
 /// The conditions that choose series.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,6 +85,11 @@ impl Selector {
     /// This selector without its conditions on a label.
     pub fn without(&self, label: &str) -> Selector {
         Selector(self.0.iter().filter(|m| unquote(&m.label) != label).cloned().collect())
+    }
+
+    /// The selector for the metric `up` of these jobs.
+    pub fn up_of<'a>(jobs: impl Iterator<Item = &'a str>) -> Selector {
+        Selector(vec![syntax::metric("\"up\"".to_owned())]).with_any("job", jobs)
     }
 
     /// The selector for all series of this one's metric.

@@ -43,6 +43,7 @@ pub(super) enum Form {
     Call {
         name: String,
         arguments: Vec<Expr>,
+        grouping: Option<Grouping>,
     },
     /// `is_plain` is false with `bool`, `group_left` and `group_right`.
     Binary {
@@ -53,6 +54,13 @@ pub(super) enum Form {
     Parentheses(Box<Expr>),
     /// An expression with a sign, `offset` or `@`.
     Modified(Box<Expr>),
+}
+
+/// The clause of an aggregation.
+#[derive(Debug, Clone)]
+pub(super) enum Grouping {
+    By(Vec<String>),
+    Without,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -87,6 +95,11 @@ impl Expr {
             }
         }
         parts
+    }
+
+    /// Whether this expression reads no series.
+    pub(super) fn is_constant(&self) -> bool {
+        self.parts().iter().all(|part| !matches!(part.form, Form::Selector(_)))
     }
 
     /// The length of this expression if it is a range.
@@ -267,14 +280,14 @@ impl<'a> Parser<'a> {
         }
         let at = self.token().span.start;
         let written = self.take();
-        let is_grouped = self.grouping()?;
-        if !is_grouped && self.text() != "(" {
+        let mut grouping = self.grouping()?;
+        if grouping.is_none() && self.text() != "(" {
             return self.selector(Some(written));
         }
         self.need("(")?;
         let arguments = self.list(")", |parser| parser.expr(0))?;
-        if !is_grouped {
-            self.grouping()?;
+        if grouping.is_none() {
+            grouping = self.grouping()?;
         }
         let name = written.to_ascii_lowercase();
         let needs_range = OVER_RANGES.contains(&name.as_str()) || name.ends_with("_over_time");
@@ -282,14 +295,14 @@ impl<'a> Parser<'a> {
             let message = format!("{name} needs a range, as in {name}(metric[5m])");
             return Err(Mistake { at, message });
         }
-        Ok(Form::Call { name, arguments })
+        Ok(Form::Call { name, arguments, grouping })
     }
 
-    fn grouping(&mut self) -> Result<bool, Mistake> {
-        if self.take_any(&["by", "without"]).is_none() {
-            return Ok(false);
-        }
-        self.labels().map(|()| true)
+    fn grouping(&mut self) -> Result<Option<Grouping>, Mistake> {
+        let Some(word) = self.take_any(&["by", "without"]) else { return Ok(None) };
+        let unquote = |label: &str| label.trim_matches(['"', '\'', '`']).to_owned();
+        let labels = self.labels()?.into_iter().map(unquote).collect();
+        Ok(Some(if word == "by" { Grouping::By(labels) } else { Grouping::Without }))
     }
 
     /// Reads items with commas between them, and the symbol `close`.
@@ -315,9 +328,9 @@ impl<'a> Parser<'a> {
         Ok(self.take())
     }
 
-    fn labels(&mut self) -> Result<(), Mistake> {
+    fn labels(&mut self) -> Result<Vec<&'a str>, Mistake> {
         self.need("(")?;
-        self.list(")", Self::label).map(drop)
+        self.list(")", Self::label)
     }
 
     fn selector(&mut self, name: Option<&str>) -> Result<Form, Mistake> {
@@ -393,6 +406,6 @@ impl<'a> Parser<'a> {
     }
 }
 
-fn metric(quoted_name: String) -> Matcher {
+pub(super) fn metric(quoted_name: String) -> Matcher {
     Matcher { label: "__name__".to_owned(), operator: "=", value: quoted_name }
 }

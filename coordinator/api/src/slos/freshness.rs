@@ -62,7 +62,8 @@ fn why_miscounted(feed: &Feed, now_us: i64) -> Option<String> {
         ));
     }
     // Until the first read after the upgrade, all ratios have this mark.
-    let is_read_again = (1..feed.read_until_us).contains(&feed.recount_until_us);
+    let is_read_again =
+        !feed.is_recount_precaution && (1..feed.read_until_us).contains(&feed.recount_until_us);
     is_read_again.then(|| "the counts of an earlier release are being read again".to_owned())
 }
 

@@ -104,7 +104,7 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::PushReport(op) => push::report(state, op)?,
         Op::PlanPushChecks(op) => push::plan(state, &op.plans),
         Op::SwitchRoutes(op) => alerting::pages::opening::switch(state, op),
-        Op::PutCounts(op) => slo_alerts::on_counts(state, op),
+        Op::PutCounts(op) => put_counts(state, op),
         Op::PlanPeriods(op) => crate::slo::periods::plan(state, &op.plans),
         Op::AdvanceSchedule(op) => launch::advance_schedule(state, index, op)?,
         Op::ExternalAlerts(op) => gameday::on_external_alerts(state, op),
@@ -334,4 +334,9 @@ fn clamp_times(state: &State, reports: &[ProberFaultReport]) -> Vec<ProberFaultR
         report.clock_error_us = report.clock_error_us.min(rows::LONGEST_US);
     }
     reports
+}
+
+fn put_counts(state: &mut State, op: &PutCounts) {
+    resources::quotients::correct(state, op);
+    slo_alerts::on_counts(state, op);
 }

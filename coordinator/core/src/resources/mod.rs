@@ -10,6 +10,7 @@ mod difference;
 pub mod discovery;
 mod objective_sync;
 mod past_windows;
+pub(crate) mod quotients;
 pub(crate) mod windows;
 
 use std::collections::BTreeSet;

@@ -1,8 +1,11 @@
-//! Follows the counts of ratios that releases up to 0.3.0 have stored, until they are read again.
+//! Follows the counts of ratios that earlier releases have stored, until they are read again.
 //!
 //! The core cannot parse a query. So the upgrade marks each ratio, and the leader's next read says
 //! whether its counts were wrong. Hours that the source no longer has stay, and keep their mark
 //! until they leave the window.
+//!
+//! 0.4.0 could drop a surplus of good events, and left no sign of that. So such ratios are read
+//! again as a precaution, which makes no budget uncertain.
 
 use probity_proto::units::HOUR_US;
 use probity_proto::v1::indicator_spec::Kind;
@@ -26,6 +29,20 @@ pub(crate) fn mark_all(state: &mut State) {
     }
 }
 
+/// Marks the ratios of 0.4.0 whose bad events are the total less the good ones.
+pub(crate) fn mark_differences(state: &mut State) {
+    let wholes = slos::resolved(state).filter(|(_, spec)| spec.group.is_none());
+    let keys: Vec<Key> = wholes.map(|(slo, _)| path_key([&slo.namespace, &slo.name])).collect();
+    for key in keys {
+        if let Some(feed) = state.ledgers.get_mut(&key).and_then(|ledger| ledger.feed.as_mut())
+            && feed.counting() != Counting::Bad
+        {
+            feed.is_recount_precaution = feed.recount_until_us == 0;
+            feed.recount_until_us = feed.read_until_us;
+        }
+    }
+}
+
 /// Notes a read of `time`, before its points are stored. No count before `needed_us` matters.
 pub(super) fn note(
     ledger: &mut LedgerRecord,
@@ -33,17 +50,21 @@ pub(super) fn note(
     time: TimeRange,
     needed_us: i64,
 ) {
-    let Some(mut until_us) = ledger.feed.as_ref().map(|feed| feed.recount_until_us) else { return };
+    let Some(feed) = &ledger.feed else { return };
+    let mut until_us = feed.recount_until_us;
     let mut lost_us = 0;
-    if !counts.was_miscounted {
+    if !counts.was_miscounted && !feed.is_recount_precaution {
         until_us = 0;
     } else if counts.partial.is_empty() && (time.from_us + 1..=time.until_us).contains(&until_us) {
-        lost_us = newest_lost_hour_end_us(ledger, counts).unwrap_or(0);
+        if !feed.is_recount_precaution {
+            lost_us = newest_lost_hour_end_us(ledger, counts).unwrap_or(0);
+        }
         until_us = time.from_us;
     }
     let Some(feed) = &mut ledger.feed else { return };
     let if_needed = |at_us: i64| if at_us > needed_us { at_us } else { 0 };
     feed.recount_until_us = if_needed(until_us);
+    feed.is_recount_precaution &= feed.recount_until_us != 0;
     feed.miscounted_until_us = if_needed(feed.miscounted_until_us.max(lost_us));
 }
 

@@ -50,6 +50,8 @@ rules! {
     Copies = 5;
     /// A check also runs between its slots when an answer is needed.
     ExtraRuns = 5;
+    /// Impossible counts give at most a ticket, and a few good events prove no recovery.
+    DoubtsAboutEvents = 5;
     /// A relapse that lasts gets one new key, also without an acknowledgement.
     RelapsesRing = 5;
     /// An acknowledgement covers only the outages that its person was told of.

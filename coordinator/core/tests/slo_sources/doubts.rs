@@ -61,3 +61,69 @@ fn impossible_data_open_a_ticket_without_a_rule_and_errors_still_page() {
     live(&mut world, HOUR, &healthy);
     assert!(open(&world, "no-data").is_empty());
 }
+
+#[test]
+fn impossible_data_do_not_page_although_missing_data_would() {
+    let mut rules = slo::policy::workbook();
+    rules.no_data.as_mut().expect("a rule").severity_text = "critical".to_owned();
+    let mut world = healthy_world(SloSpec { rules: Some(rules.into()), ..spec() });
+    let counts = next_step(&mut world, &healthy);
+
+    commit(&mut world, ObjectiveCounts { impossible: "too much".to_owned(), ..counts });
+    live(&mut world, 6 * MINUTE, &healthy);
+
+    assert_eq!(open(&world, "no-data")[0].labels["severity"], "ticket");
+}
+
+#[test]
+fn few_good_requests_are_not_a_recovery_while_the_rule_fires() {
+    let mut world = healthy_world(spec());
+    live(&mut world, 3 * MINUTE, &|_| (50, 50));
+
+    live(&mut world, 2 * MINUTE, &|at_us| (u64::from(at_us / S % 10 == 0), 0));
+
+    let words = probity_core::alerting::words::of(&world.state, open(&world, "page-1h")[0]);
+    assert!(!words.summary.contains("recovered"), "{}", words.summary);
+}
+
+#[test]
+fn differences_of_the_last_release_are_read_again_without_a_lasting_mark() {
+    let mut world = World::at_version(4);
+    world.put(vec![data_source(), named("web", spec())]);
+    read_past(&mut world, "web", &healthy);
+    live(&mut world, S, &healthy);
+    let apart = |counts| ObjectiveCounts { counting: Counting::GoodApart.into(), ..counts };
+    let wrong = next_step(&mut world, &broken);
+    commit(&mut world, apart(wrong));
+    world.apply(Op::SetClusterVersion(SetClusterVersion { version: 5 }));
+    let from_us = floor(world.time_us - 2 * HOUR, HOUR);
+    let mut again = counts(&world, "web", from_us, world.time_us, 30 * S, &healthy);
+    again.points[..120].fill(CountPoint::default());
+
+    commit(&mut world, apart(again));
+
+    assert_eq!(marks(&world), (from_us, 0));
+    assert_eq!(explain(&world, "web").window.bad, 0);
+}
+
+#[test]
+fn stored_quotient_becomes_events_in_an_slo_and_in_an_sli() {
+    let raw = IndicatorSpec { kind: Some(Kind::Raw(RawIndicator::default())), ..requests() };
+    let Some(Kind::Ratio(events)) = requests().kind else { panic!("not a ratio") };
+    for slo in [
+        SloSpec { indicator: Some(raw.clone().into()), ..spec() },
+        SloSpec { indicator: None, indicator_ref: "shared".to_owned(), ..spec() },
+    ] {
+        let mut world = World::new();
+        let shared = resource("SLI", "shared", Spec::Sli(raw.clone()));
+        world.put(vec![data_source(), shared, named("web", slo)]);
+        live(&mut world, S, &healthy);
+        let counts = next_step(&mut world, &healthy);
+
+        commit(&mut world, ObjectiveCounts { as_events: Some(events.clone().into()), ..counts });
+
+        let wanted = feed::wanted(&world.state).next().expect("an objective");
+        assert_eq!(wanted.spec.indicator, spec().indicator);
+        assert_eq!((wanted.feed.unit(), wanted.feed.read_until_us), (CountUnit::MilliEvents, 0));
+    }
+}

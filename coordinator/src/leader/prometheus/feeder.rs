@@ -56,8 +56,8 @@ pub(crate) async fn run(node: Node, client: Client, stop: CancellationToken) {
 #[derive(Default)]
 struct Feeder {
     jobs: BTreeMap<Name, Job>,
-    /// The revision of the resources from which the jobs were made.
-    revision: Option<u64>,
+    /// The revision of the resources from which the jobs were made, and the command version.
+    revision: Option<(u64, u32)>,
 }
 
 struct Job {
@@ -126,7 +126,7 @@ impl Feeder {
         let is_due = |job: &Job| job.present.is_due(now_us) || job.history.is_due(now_us);
         let is_due = self.jobs.values().any(is_due);
         let look = move |state: &State, _: &Live<'_>| {
-            let revision = state.meta().resource_revision;
+            let revision = (state.meta().resource_revision, state.meta().version);
             let is_changed = known != Some(revision);
             let wanted = (is_due || is_changed).then(|| feed::wanted(state)).into_iter().flatten();
             let (mut objectives, mut progress) = (Vec::new(), Vec::new());
@@ -184,6 +184,7 @@ impl Job {
     fn start_due(&mut self, client: &Client, mut progress: Progress, roster: Roster, now_us: i64) {
         progress.open_from_us =
             progress.open_from_us.into_iter().chain(self.hints.open_from_us).min();
+        self.hints.has_had_data = progress.data_until_us != 0;
         // A running read can have groups that are not committed yet.
         if let (Lane::Waiting { .. }, Lane::Waiting { .. }) = (&self.present, &self.history) {
             self.roster = SharedRoster::new(roster);

@@ -90,3 +90,11 @@ impl SharedRoster {
 pub(super) fn lacking<'b>(by: &'b [String], found: &[Series]) -> Option<&'b String> {
     by.iter().find(|name| !found.is_empty() && found.iter().all(|s| s.label(name).is_empty()))
 }
+
+/// The labels of `by` that some series has, or else all. As in Prometheus, `cluster, host` makes
+/// groups of hosts where no series has a cluster.
+pub(super) fn in_use(by: &[String], found: &[Vec<Series>]) -> Vec<String> {
+    let is_used = |name: &&String| found.iter().flatten().any(|s| !s.label(name).is_empty());
+    let used: Vec<String> = by.iter().filter(is_used).cloned().collect();
+    if used.is_empty() { by.to_vec() } else { used }
+}

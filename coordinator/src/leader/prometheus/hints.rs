@@ -7,6 +7,7 @@ use probity_resources::promql::Selector;
 
 use super::answer::{Failure, FailureKind, Found, Series};
 use super::grid::Grid;
+use super::idle::Pause;
 use super::server::Server;
 
 /// The seconds of `{{.window}}` in an evaluated query, unless its targets are scraped rarely. It
@@ -23,8 +24,10 @@ pub(super) struct Hints {
     pub(super) open_from_us: Option<i64>,
     /// Until when `WINDOW_S` is known to be long enough.
     pub(super) usual_window_until_us: i64,
-    /// Until when a surplus of good events is taken for a mistake in the queries.
-    pub(super) surplus_until_us: i64,
+    /// Whether the ledger has any data. Otherwise missing series can be a misspelt name.
+    pub(super) has_had_data: bool,
+    /// Set while the series of the total are missing.
+    pub(super) pause: Option<Pause>,
     pub(super) seen: SeenSamples,
 }
 

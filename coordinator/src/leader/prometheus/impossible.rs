@@ -1,14 +1,18 @@
 //! Recognises data that cannot be what the queries of a ratio claim, and says what was seen.
+//!
+//! These are guesses. They can warn, but must never make an event bad.
 
 use std::collections::BTreeSet;
 
 use probity_proto::text::printable;
 use probity_proto::times::{HOUR_US, MINUTE_US, duration};
-use probity_resources::promql::{Counter, Query};
+use probity_proto::v1::indicator_spec::Kind;
+use probity_resources::promql::{Counter, Query, over_window};
 
-use super::answer::Series;
+use super::answer::{Failure, Series};
 use super::cells::{Cell, OFFSET_US};
-use super::plan::Input;
+use super::client::Client;
+use super::plan::{Input, Objective};
 use super::workers;
 
 /// A surplus counts if it lasts for so many steps and minutes. Late samples cause shorter ones.
@@ -18,10 +22,52 @@ const SURPLUS_US_MIN: i64 = 8 * MINUTE_US;
 const PARTS: usize = 5;
 /// An idle counter takes turns between two or three values if it comes from several replicas.
 const VALUES_MIN: usize = 5;
+/// Rarer falls are ordinary restarts, however few events lie between them.
+const FALL_EVERY_US_MAX: i64 = 5 * MINUTE_US;
+/// The hours in which the start of a batch is searched. One of them begins between two batches.
+const BATCH_HOURS: [u32; 5] = [1, 2, 5, 16, 60];
+
+/// More good or bad events than events in all.
+#[derive(Debug, PartialEq)]
+pub(super) struct Surplus {
+    events: f64,
+    pub(super) text: String,
+}
+
+impl Surplus {
+    /// Whether the total has counted most of these events earlier, as it does for a batch of jobs.
+    pub(super) async fn may_repay(
+        &self,
+        client: &Client,
+        objective: &Objective,
+        at_us: i64,
+    ) -> Result<bool, Failure> {
+        let Some(Kind::Ratio(ratio)) = &objective.indicator else { return Ok(false) };
+        let [(part_source, part), (total_source, total)] = &objective.queries()?[..] else {
+            return Ok(false);
+        };
+        let texts = [total, part].map(|query| query.with_window("{{.window}}"));
+        for hours in BATCH_HOURS {
+            let rates = over_window([&texts[0], &texts[1]], ratio.counter, &format!("{hours}h"))?;
+            let mut events = Vec::new();
+            for (source, rate) in [total_source, part_source].into_iter().zip(rates) {
+                let found =
+                    client.open(&objective.namespace, source).await?.at(&rate, at_us).await?;
+                let rates = found.series.iter().flat_map(|series| &series.samples);
+                events.push(rates.map(|rate| rate.value).sum::<f64>() * f64::from(hours * 3_600));
+            }
+            // Bad events that are a difference fall below zero.
+            if (events[1] - events[0]).max(-events[1]) < self.events / 2.0 {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
 
 /// Finds more good or bad events than events in all, for a long stretch in the newest hour of
 /// these steps. An outage at their end must not hide it.
-pub(super) fn surplus(cells: &[Cell], step_us: i64) -> Option<String> {
+pub(super) fn surplus(cells: &[Cell], step_us: i64) -> Option<Surplus> {
     let cells = &cells[cells.len().saturating_sub((HOUR_US / step_us) as usize)..];
     let steps = SURPLUS_STEPS_MIN.max((SURPLUS_US_MIN / step_us) as usize);
     cells
@@ -31,7 +77,7 @@ pub(super) fn surplus(cells: &[Cell], step_us: i64) -> Option<String> {
         .find_map(|stretch| throughout(stretch, step_us))
 }
 
-fn throughout(cells: &[Cell], step_us: i64) -> Option<String> {
+fn throughout(cells: &[Cell], step_us: i64) -> Option<Surplus> {
     let length_us = cells.len() as i64 * step_us;
     let whole = Cell::sum(cells);
     let is_good = whole.bad < 0.0;
@@ -48,18 +94,13 @@ fn throughout(cells: &[Cell], step_us: i64) -> Option<String> {
         return None;
     }
     let total = whole.good + whole.bad;
-    Some(format!(
+    let text = format!(
         "{} stays above total: {:.0} of {total:.0} events in {}; let both select the same requests",
         if is_good { "good" } else { "bad" },
         total + excess(whole),
         duration(length_us as u64)
-    ))
-}
-
-/// Takes the surplus of good events from a step, so that it offsets no errors of other steps.
-pub(super) fn drop_surplus(cell: &mut Cell) {
-    cell.good += cell.bad.min(0.0);
-    cell.bad = cell.bad.max(0.0);
+    );
+    Some(Surplus { events: excess(whole), text })
 }
 
 pub(super) fn summed_buckets(query: &Query) -> Option<String> {
@@ -75,7 +116,7 @@ pub(super) fn falls(inputs: &[Input<Counter>], found: &mut [Vec<Series>]) -> Opt
         return Some(inputs[place].about(seen));
     }
     let mut totals = inputs.iter().zip(&*found).filter(|(input, _)| input.in_total > 0);
-    let (input, _) = totals.find(|(_, all)| are_most(all, keeps_falling))?;
+    let (input, _) = totals.find(|(_, all)| are_most(all, falls_often))?;
     Some(input.about("keeps falling, as a gauge, several workers or a crashing process do"))
 }
 
@@ -96,6 +137,11 @@ fn changes(series: &Series) -> impl Iterator<Item = f64> {
 fn are_most(found: &[Series], test: fn(&Series) -> bool) -> bool {
     let moving = found.iter().filter(|series| changes(series).next().is_some());
     2 * found.iter().filter(|series| test(series)).count() > moving.count()
+}
+
+fn falls_often(series: &Series) -> bool {
+    let falls = changes(series).filter(|change| *change < 0.0).count() as i64;
+    keeps_falling(series) && series.last_us() - series.samples[0].at_us <= falls * FALL_EVERY_US_MAX
 }
 
 /// A gauge repeats its value if it is scraped more often than it is set, so only changes count.

@@ -14,6 +14,7 @@ pub(crate) mod feeder;
 mod grid;
 mod groups;
 mod hints;
+mod idle;
 mod impossible;
 mod mending;
 mod pairs;
@@ -24,6 +25,7 @@ pub(crate) mod review;
 mod schedule;
 mod server;
 mod sums;
+mod traffic;
 mod trial_read;
 mod workers;
 

@@ -161,8 +161,9 @@ impl Reader<'_> {
         traffic: impl Fn(&Series) -> f64,
     ) -> Vec<Group> {
         let by = &self.objective.group_by;
+        let in_use = groups::in_use(by, found);
         for (input, series) in inputs.iter().zip(&*found) {
-            let Some(label) = groups::lacking(by, series) else { continue };
+            let Some(label) = groups::lacking(&in_use, series) else { continue };
             // The only errors can be those of requests without the label.
             if input.in_bad > 0
                 && input.in_total == 0

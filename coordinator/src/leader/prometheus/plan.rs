@@ -3,15 +3,18 @@
 
 use probity_core::State;
 use probity_core::slo::feed::{self, Wanted};
+use probity_core::slo::policy;
 use probity_proto::text::{printable, shorten};
 use probity_proto::v1::indicator_spec::Kind;
 use probity_proto::v1::*;
-use probity_resources::promql::{Counter, Query, Ratio, Selector};
+use probity_resources::promql::{Counter, Query, Ratio, Selector, as_events};
 
 use super::cells::{Meaning, Slices};
 
 /// Limit for the part of a query that a message quotes.
 const QUOTED_BYTES_MAX: usize = 200;
+/// The first command version in which counts can correct their indicator.
+const CORRECTION_VERSION: u32 = 5;
 
 /// All that decides the counts of one objective, copied from the state.
 #[derive(Debug, Clone, PartialEq)]
@@ -25,6 +28,10 @@ pub(crate) struct Objective {
     pub(super) method: BudgetingMethod,
     pub(super) spec: ObjectiveSpec,
     pub(super) group_by: Vec<String>,
+    /// Whether its policy switches the alert about missing data off.
+    pub(super) may_be_absent: bool,
+    /// The correction of a quotient that an earlier release has stored as `raw`.
+    pub(super) as_events: Option<RatioIndicator>,
 }
 
 fn queries(kind: &mut Kind) -> Vec<&mut MetricQuery> {
@@ -41,6 +48,11 @@ fn queries(kind: &mut Kind) -> Vec<&mut MetricQuery> {
 impl Objective {
     pub(crate) fn of(state: &State, wanted: &Wanted<'_>) -> Objective {
         let mut indicator = wanted.spec.indicator.as_ref().and_then(|spec| spec.kind.clone());
+        let as_events = match &indicator {
+            Some(Kind::Raw(raw)) if state.meta().version >= CORRECTION_VERSION => as_events(raw),
+            Some(_) | None => None,
+        };
+        let no_data = policy::of(state, wanted.namespace, wanted.spec).and_then(|p| p.no_data);
         for query in indicator.iter_mut().flat_map(queries) {
             query.connection = feed::source(state, wanted.namespace, query).cloned().map(Box::new);
         }
@@ -53,6 +65,8 @@ impl Objective {
             method: wanted.spec.method(),
             spec: wanted.spec.objectives.first().cloned().unwrap_or_default(),
             group_by: wanted.spec.group_by.clone(),
+            may_be_absent: no_data.is_some_and(|rule| rule.missing_ppm >= 1_000_000),
+            as_events,
         }
     }
 

@@ -1,7 +1,7 @@
 //! Reads one objective for a range of time, and makes the counts for its ledger and its groups.
 
 use probity_core::slo::LATE_US_MAX;
-use probity_proto::times::{HOUR_US, MINUTE_US, SECOND_US};
+use probity_proto::times::{MINUTE_US, SECOND_US};
 use probity_proto::v1::*;
 use probity_resources::promql::Selector;
 
@@ -11,10 +11,10 @@ use super::client::{Client, Purpose};
 use super::grid::{Grid, ceil, floor};
 use super::groups::SharedRoster;
 use super::hints::{self, Hints, WINDOW_KEPT_US, WINDOW_S};
-use super::impossible;
 use super::pieces::{COARSE_US, Reader, Remarks};
 use super::plan::{Objective, Plan};
 use super::sums::Piece;
+use super::{idle, impossible};
 
 /// Coarse steps are made from steps of at least this length.
 const FINE_US: i64 = 30 * SECOND_US;
@@ -77,7 +77,10 @@ pub(super) async fn read(
         }
         FailureKind::Invalid | FailureKind::Refused | FailureKind::Unavailable => f.text,
     })?;
-    find_surplus(&mut reader.remarks, &mut piece, grid, &mut hints);
+    if reader.present_us.is_some() && reader.remarks.partial.is_empty() {
+        find_surplus(&mut reader, &piece, grid).await;
+        cover_idle_time(&mut reader, &mut piece, grid, &mut hints).await;
+    }
     let mut shared = empty_counts(objective, range);
     describe(&reader, &piece, grid, &mut shared).await.map_err(|f| f.text)?;
     // A rate is the mean of its window.
@@ -87,7 +90,8 @@ pub(super) async fn read(
     for (labels, cells) in piece.cells.into_iter().rev() {
         let points = points(&reader, cells, grid, range);
         if labels.is_none() {
-            counts.push(ObjectiveCounts { points, ..shared.clone() });
+            let as_events = objective.as_events.clone().map(Box::new);
+            counts.push(ObjectiveCounts { points, as_events, ..shared.clone() });
         } else if points.iter().any(|point| point.covered_us > 0) {
             let group = labels.map(|labels| SloGroup { labels });
             counts.push(ObjectiveCounts {
@@ -102,18 +106,40 @@ pub(super) async fn read(
     Ok(Reading { counts, hints })
 }
 
-/// Notes a lasting surplus, and drops it, also from the shorter reads of the next hour.
-fn find_surplus(remarks: &mut Remarks, piece: &mut Piece, grid: Grid, hints: &mut Hints) {
+/// Notes a lasting surplus. It changes no count.
+async fn find_surplus(reader: &mut Reader<'_>, piece: &Piece, grid: Grid) {
     let seen = piece.cells.values().find_map(|cells| impossible::surplus(cells, grid.step_us));
-    if let Some(seen) = seen
-        && remarks.partial.is_empty()
+    let Some(seen) = seen else { return };
+    if reader.counting == Counting::GoodWithTotal
+        || seen.may_repay(reader.client, reader.objective, grid.until_us).await == Ok(false)
     {
-        remarks.impossible.get_or_insert(seen);
-        hints.surplus_until_us = grid.until_us + HOUR_US;
+        reader.remarks.impossible.get_or_insert(seen.text);
     }
-    if grid.until_us < hints.surplus_until_us {
-        piece.cells.values_mut().flatten().for_each(impossible::drop_surplus);
+}
+
+/// Gives the newest steps data without events, if their series are missing for lack of traffic.
+async fn cover_idle_time(
+    reader: &mut Reader<'_>,
+    piece: &mut Piece,
+    grid: Grid,
+    hints: &mut Hints,
+) {
+    if reader.remarks.total_end_us >= Some(grid.until_us - LATE_US_MAX) || !hints.has_had_data {
+        hints.pause = None;
+        return;
     }
+    if idle::is_idle(reader.client, reader.objective, grid.until_us, &mut hints.pause).await
+        != Ok(true)
+    {
+        return;
+    }
+    let whole = piece.cells.entry(None).or_default();
+    for cell in whole.iter_mut().rev().take_while(|cell| cell.covered_us == 0) {
+        cell.covered_us = grid.step_us;
+    }
+    reader.remarks.total_end_us = None;
+    "the total has no series now, which is taken for a time without traffic"
+        .clone_into(&mut reader.remarks.warning);
 }
 
 /// The seconds of `{{.window}}`, which must suit the slowest scrapes. 0: no query has a window.
@@ -229,6 +255,7 @@ async fn describe(
     if let [(_, bad), (_, total)] = &queries[..]
         && !remarks.has_bad_series
         && newest.is_some()
+        && remarks.total_end_us.is_some()
     {
         let of_total = total.selectors();
         let is_own = |s: &Selector| of_total.iter().all(|total| total.metric() != s.metric());

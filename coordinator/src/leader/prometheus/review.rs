@@ -166,7 +166,10 @@ fn questions(parsed: &ParsedResource) -> Vec<Question> {
     let mut found = Vec::new();
     for (prefix, indicator) in indicators {
         for (field, query) in feed::queries(indicator) {
-            let path = format!("{prefix}.{field}.metricSource.spec.query");
+            // A quotient is written as one query, and read as two.
+            let raw = format!("{prefix}.ratioMetric.raw");
+            let written = if parsed.has(&raw) { raw } else { format!("{prefix}.{field}") };
+            let path = format!("{written}.metricSource.spec.query");
             let mut question = question(&path, query.clone(), field != "ratioMetric.bad");
             if let Some(indicator_spec::Kind::Ratio(ratio)) = &indicator.kind {
                 question.is_counter = Some(ratio.counter);

@@ -254,8 +254,10 @@ fn only_a_lasting_surplus_is_impossible() {
     let seen = |bad: &[f64]| {
         impossible::surplus(&bad.iter().copied().map(cell).collect::<Vec<_>>(), GRID.step_us)
     };
-    assert!(seen(&[-8.0; 60]).expect("seen").starts_with("good stays above total: 5400 of 5000"));
-    assert!(seen(&[108.0; 60]).expect("seen").starts_with("bad stays above total"));
+    assert!(
+        seen(&[-8.0; 60]).expect("seen").text.starts_with("good stays above total: 5400 of 5000")
+    );
+    assert!(seen(&[108.0; 60]).expect("seen").text.starts_with("bad stays above total"));
     assert_eq!(seen(&[-8.0; 20]), None, "too short");
     assert_eq!(seen(&[[-8.0; 30], [0.0; 30]].concat()), None, "a queue has drained");
     assert_eq!(seen(&[-8.0, 8.0].repeat(30)), None, "open requests");

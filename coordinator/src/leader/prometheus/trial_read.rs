@@ -30,6 +30,8 @@ pub(super) async fn warning(
         method: BudgetingMethod::Occurrences,
         spec: ObjectiveSpec::default(),
         group_by: Vec::new(),
+        may_be_absent: false,
+        as_events: None,
     };
     if objective.ask_ratio(|ratio| ratio.mixes_units())? {
         let advice = "use rate in both, or the same range";

@@ -22,6 +22,7 @@ use crate::fleet::last_release::migration;
 use crate::fleet::rebalance;
 use crate::gameday;
 use crate::refusal::refused;
+use crate::slo::recount;
 use crate::state::{Rule, State, audit};
 
 /// The newest command version that this build understands. A cluster can use a version only if
@@ -93,6 +94,9 @@ pub(crate) fn set_version(
 pub(crate) fn migrate(state: &mut State, version: u32) {
     older_stores::convert(state);
     older_stores::plan_again(state);
+    if state.meta().version == 4 {
+        recount::mark_differences(state);
+    }
     let members = state.members.iter().map(|m| m.id).collect();
     let meta = state.meta_mut();
     meta.version = version;

@@ -16,6 +16,7 @@
 //! on the new outcomes, not on the number of SLOs.
 
 use probity_proto::key;
+use probity_proto::severity::{TICKET, is_urgent};
 use probity_proto::units::HOUR_US;
 use probity_proto::v1::alert_evidence::{NoData, Problem};
 use probity_proto::v1::*;
@@ -29,7 +30,7 @@ use crate::alerting::conditions::{evidence, firing, past_outages};
 use crate::checks::{self, assign};
 use crate::slo::buckets::{self};
 use crate::slo::{self, burn, counts_runs, find, impossible, ledger, partial, policy};
-use crate::state::{State, events};
+use crate::state::{Rule, State, events};
 use crate::table::{Key, path_key};
 use crate::{Record, maintenance};
 
@@ -125,7 +126,7 @@ fn evaluate_points(state: &mut State, key: &str, slo: &SloRules) {
         // Its objective tells of missing data, and has it evaluated after each read.
         Some(_) => step_us = 6 * QUIET_US,
         None if impossible.is_some() || no_data_rule(slo).is_none() => {
-            evaluate_impossible(state, slo, impossible);
+            evaluate_impossible(state, slo, impossible, missing_ppm);
         }
         None => evaluate_no_data(state, slo, no_data_rule(slo), missing_ppm, error),
     }
@@ -216,11 +217,19 @@ fn no_data_rule(slo: &SloRules) -> Option<&NoDataRule> {
     slo.policy.no_data.as_ref().filter(|rule| rule.missing_ppm > 0)
 }
 
-/// Impossible data fire the no-data rule. A policy without one gets the default, which is a ticket.
-fn evaluate_impossible(state: &mut State, slo: &SloRules, seen: Option<String>) {
+/// Impossible data fire the no-data rule, or the default one. They are a guess, so they page only
+/// if data is missing too.
+fn evaluate_impossible(state: &mut State, slo: &SloRules, seen: Option<String>, missing_ppm: u32) {
     let is_known = state.alerts.holds(&path_key([&slo.namespace, &slo.name, policy::NO_DATA]));
     if seen.is_some() || is_known {
-        let rule = no_data_rule(slo).cloned().or(policy::workbook().no_data);
+        let mut rule = no_data_rule(slo).cloned().or(policy::workbook().no_data);
+        if let Some(rule) = &mut rule
+            && state.follows(Rule::DoubtsAboutEvents)
+            && missing_ppm <= rule.missing_ppm
+            && is_urgent(rule.severity_text())
+        {
+            TICKET.clone_into(&mut rule.severity_text);
+        }
         let missing_ppm = if seen.is_some() { 1_000_000 } else { 0 };
         evaluate_no_data(state, slo, rule.as_ref(), missing_ppm, seen.unwrap_or_default());
     }
