@@ -19,7 +19,7 @@ full_cheap=(repository custom-resources examples)
 system_waiting=(real-weather quiet-hour)
 system_alone=(deny more-seeds new-seeds fuzz upgrade bad-days game-day-kills differences vm
     drills explore tutorial packages crates cross kubernetes live-burn-alerts journeys second-look
-    dashboard playwright failover own-traffic places)
+    dashboard playwright failover own-traffic places imported-slos)
 declare -A steps_of=(
     [basic]="build repository ${basic_real_time[*]} ${basic_pure[*]} ${basic_busy[*]}"
     [full]="install full-build ${full_cheap[*]} ${full_real_time[*]} ${full_browser[*]}
@@ -164,6 +164,7 @@ step_burn_alerts() {
     with "prometheus python3" tests/burn_alerts/run --seeds 7
     with "prometheus python3" tests/burn_alerts/ratios.py
 }
+step_imported_slos() { with "prometheus python3" tests/burn_alerts/imports.py; }
 step_dashboard() { with "prometheus python3" tests/dashboard/run; }
 step_live_burn_alerts() {
     with "prometheus python3" tests/burn_alerts/run --seeds 200
