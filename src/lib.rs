@@ -43,7 +43,9 @@ pub fn command_line() -> clap::Command {
 /// Runs the command given on the command line, and returns its exit code. `commit` is the commit
 /// from which the program was built, if that is known.
 pub fn run(commit: Option<&str>) -> ExitCode {
-    if let Some(code) = probity_runner::run_if_helper() {
+    if let Some(code) =
+        probity_runner::run_if_helper().or_else(probity_chaos::helper_guard::run_if_guard)
+    {
         return code;
     }
     let cli = args::Cli::try_parse().unwrap_or_else(|error| {

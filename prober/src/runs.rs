@@ -388,7 +388,10 @@ async fn run(
         result
     };
     if probity_proto::runner::wait_us(check.kind.as_ref()).is_none() {
-        let is_looked_at = !slot.is_copy && shared.looks.on_run(check, &info, &result);
+        // A look at a game day's run would change what the alerts know.
+        let is_looked_at = !slot.is_copy
+            && slot.n < probity_proto::slots::FIRST_GAME_DAY_N
+            && shared.looks.on_run(check, &info, &result);
         return RunDone { is_looked_at, ..outcome_of(result, started_at_us, lag_us) };
     }
     if !slot.is_copy {

@@ -37,7 +37,7 @@ pub fn failing<'a>(
         Expect::Alert(e) if !e.never && external(sources, &e.alert).is_none() => {
             Some(Failing::AlertOf(e.alert.split_once('/')?.0))
         }
-        Expect::Verdict(_) | Expect::Alert(_) | Expect::Budget(_) => None,
+        Expect::Verdict(_) | Expect::Alert(_) | Expect::Budget(_) | Expect::Move(_) => None,
     })
 }
 
@@ -61,7 +61,7 @@ pub fn written_name(step: &str) -> &str {
 pub fn explored(expect: &[Expectation]) -> impl Iterator<Item = &VerdictExpectation> + Clone {
     expect.iter().filter_map(|expectation| match expectation.expect.as_ref()? {
         Expect::Verdict(e) => e.explores.then_some(e),
-        Expect::Alert(_) | Expect::Budget(_) => None,
+        Expect::Alert(_) | Expect::Budget(_) | Expect::Move(_) => None,
     })
 }
 
@@ -72,7 +72,7 @@ pub fn spending<'a>(
 ) -> impl Iterator<Item = &'a String> {
     let expected = expect.iter().filter_map(|expectation| match expectation.expect.as_ref()? {
         Expect::Budget(e) => Some(&e.slo),
-        Expect::Verdict(_) | Expect::Alert(_) => None,
+        Expect::Verdict(_) | Expect::Alert(_) | Expect::Move(_) => None,
     });
     expected.chain(abort_if.iter().filter(|c| c.budget_spent_ppm.is_some()).map(|c| &c.slo))
 }
@@ -94,7 +94,7 @@ pub fn alerts_in<'a>(
 ) -> BTreeSet<&'a str> {
     let expected = expect.iter().filter_map(|expectation| match expectation.expect.as_ref()? {
         Expect::Alert(e) => Some(&e.alert),
-        Expect::Verdict(_) | Expect::Budget(_) => None,
+        Expect::Verdict(_) | Expect::Budget(_) | Expect::Move(_) => None,
     });
     let all = expected.chain(conditions.into_iter().flatten().map(|condition| &condition.alert));
     all.filter_map(|alert| alert.strip_prefix(source)?.strip_prefix('/')).collect()

@@ -11,6 +11,12 @@ pub const EXTRA_RUNS: &str = "probe/extra-runs";
 pub const PACE_US: u64 = 30_000_000;
 /// The numbers of extra runs begin here, far above those of slots.
 pub const FIRST_EXTRA_N: u64 = 1 << 62;
+/// Within a prober, the numbers of a game day's extra runs begin here.
+pub const FIRST_GAME_DAY_N: u64 = 3 << 61;
+/// The default time between the extra runs of a game day.
+pub const GAME_DAY_PACE_US: u64 = 1_000_000;
+/// How many of these an assignment may have under way, or in one row.
+pub const GAME_DAY_RUNS_MAX: usize = 64;
 
 /// The number of an extra run that starts at `at_us`. Such a run has no slot, so its number holds
 /// its time.

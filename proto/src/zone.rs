@@ -42,6 +42,15 @@ pub fn shown(zone: &str) -> &str {
     if zone.is_empty() { "(no zone)" } else { zone }
 }
 
+/// The capability whose detail lists the IP addresses of a prober's host, separated by commas.
+pub const ADDRESSES: &str = "target/addresses";
+
+/// The addresses that a prober has announced for its host.
+pub fn addresses_of(prober: &ProberRecord) -> impl Iterator<Item = &str> {
+    let announced = prober.capabilities.iter().filter(|capability| capability.name == ADDRESSES);
+    announced.flat_map(|capability| capability.detail.split_terminator(','))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -128,7 +128,8 @@ pub(crate) struct FaultRunArgs {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Parameters of the fault")]
 pub(crate) struct Parameters {
-    /// Disturb traffic with these peers, separated by commas: HOST, HOST:PORT, CIDR or CIDR:PORT
+    /// Disturb traffic with these peers, separated by commas: HOST, HOST:PORT, CIDR or CIDR:PORT.
+    /// For dns.* faults, only the answers of these name servers
     #[arg(long, value_name = "PEERS")]
     to: Option<String>,
     /// Disturb a server on this host: its ports, separated by commas. A network.* fault then
@@ -179,7 +180,7 @@ pub(crate) struct Parameters {
     /// IP address that the fault dns.answer returns for the hosts in --name
     #[arg(long, value_name = "IP")]
     address: Option<String>,
-    /// Memory or disk space to fill, such as 1GiB
+    /// Memory or disk space to fill, such as 1GiB, or the level to fill it to, such as 90%
     #[arg(long, value_name = "BYTES")]
     size: Option<String>,
     /// For disk.fill, a directory on the file system to fill. For http.* faults, the URL path to

@@ -1,21 +1,24 @@
 //! Arguments of `probity gameday`, and of the import of experiments.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 
 use super::durations::positive_duration;
+use super::proxy;
 use crate::Fail;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum GameDayCommand {
     /// Show which faults a game day would inject, and where
-    Plan(GameDayRunArgs),
+    Plan(Box<GameDayRunArgs>),
     /// Run a scenario as a game day; Ctrl-C or SIGTERM aborts it, and waits for the undo
     #[command(after_help = "Examples:\n  probity gameday run shop-outage\n  probity gameday run \
-            shop-slow --set delay=500ms --yes\n\nExit codes: 0 passed, 1 failed, 4 aborted, 5 \
+            shop-slow --set delay=500ms --yes\n  probity gameday run -f chaos.yaml --yes \
+        -o junit > report.xml\n\nExit codes: 0 passed, 1 failed, 4 aborted, 5 \
             inconclusive")]
-    Run(GameDayRunArgs),
+    Run(Box<GameDayRunArgs>),
     /// Start a game day that waits for a second person; `get scenarios` lists the requests
     Approve(ApproveArgs),
     /// Run a command on this machine, and measure its fault, deploy or failover as a game day
@@ -45,7 +48,7 @@ pub(crate) enum GameDayCommand {
         name: String,
         /// Also write the report with its charts to this standalone HTML file
         #[arg(long, value_name = "FILE")]
-        html: Option<std::path::PathBuf>,
+        html: Option<PathBuf>,
     },
     /// Add a note to the timeline of a game day, also after its end
     Note {
@@ -74,12 +77,9 @@ pub(crate) enum GameDayCommand {
 
 impl GameDayCommand {
     pub(crate) fn prints_report(&self) -> bool {
-        matches!(
-            self,
-            Self::Run(GameDayRunArgs { detach: false, .. })
-                | Self::Observe(_)
-                | Self::Report { .. }
-        ) || matches!(self, Self::Explore(args) if !args.list)
+        matches!(self, Self::Observe(_) | Self::Report { .. })
+            || matches!(self, Self::Run(args) if !args.detach)
+            || matches!(self, Self::Explore(args) if !args.list)
     }
 }
 
@@ -131,7 +131,7 @@ pub(crate) enum Expected {
 #[command(after_help = "Example:\n  probity import chaostoolkit experiment.json > scenario.yaml")]
 pub(crate) struct ChaosToolkitArgs {
     /// The experiment, in JSON or YAML; - for standard input
-    pub(crate) file: std::path::PathBuf,
+    pub(crate) file: PathBuf,
     /// Value of ${NAME}, instead of the one in the experiment's configuration; repeatable
     #[arg(long = "set", value_name = "NAME=VALUE")]
     pub(crate) values: Vec<String>,
@@ -168,8 +168,9 @@ pub(crate) struct ApproveArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct GameDayRunArgs {
-    /// Name of the scenario
-    pub(crate) scenario: String,
+    /// Name of the scenario; with -f, only if the files have several
+    #[arg(required_unless_present = "file")]
+    pub(crate) scenario: Option<String>,
     /// Value of a parameter, as name=value; repeatable
     #[arg(long = "set", value_name = "NAME=VALUE")]
     pub(crate) parameters: Vec<String>,
@@ -182,4 +183,36 @@ pub(crate) struct GameDayRunArgs {
     /// `run` only: return as soon as the game day has started; it continues in the cluster
     #[arg(long)]
     pub(crate) detach: bool,
+    #[command(flatten)]
+    pub(crate) alone: AloneArgs,
+}
+
+impl GameDayRunArgs {
+    pub(crate) fn scenario(&self) -> &str {
+        self.scenario.as_deref().unwrap_or_default()
+    }
+}
+
+#[derive(Debug, Default, Args)]
+pub(crate) struct AloneArgs {
+    /// Use no server: run the scenario and the probes of this file or directory on this machine;
+    /// repeatable
+    #[arg(short, long, value_name = "PATH", conflicts_with = "detach")]
+    pub(crate) file: Vec<PathBuf>,
+    /// With -f: run a fault proxy, as `up` does; repeatable
+    #[arg(long, value_name = "NAME=ADDR,SERVICE", value_parser = proxy::proxy, requires = "file")]
+    pub(crate) proxy: Vec<probity_chaos::ProxyConfig>,
+    /// With -f: the faults that it can inject, separated by commas [default: proxy.*]
+    #[arg(long, value_name = "KINDS", value_delimiter = ',', requires = "file")]
+    #[arg(value_parser = proxy::allowed_fault)]
+    pub(crate) allow_faults: Vec<String>,
+    /// With -f: a command that steps can name; repeatable
+    #[arg(long, value_name = "COMMAND", requires = "file")]
+    pub(crate) allow_command: Vec<probity_proto::commands::AllowedCommand>,
+    /// With -f: run the commands and journeys of this runner.yaml
+    #[arg(long, value_name = "FILE", requires = "file")]
+    pub(crate) runner: Option<PathBuf>,
+    /// With -f: a file with keys of coordinator.yaml, such as secretsDir
+    #[arg(long, value_name = "FILE", requires = "file")]
+    pub(crate) config: Option<PathBuf>,
 }

@@ -32,16 +32,24 @@ const PAGE_BYTES_MAX: usize = 1 << 20;
 /// choose that port meanwhile. So each port has a lock, which the kernel releases when this process
 /// ends.
 #[derive(Default)]
-pub(super) struct Ports(BTreeMap<u16, std::os::fd::OwnedFd>);
+pub(super) struct Ports {
+    taken: BTreeMap<u16, std::os::fd::OwnedFd>,
+    is_quiet: bool,
+}
 
 impl Ports {
+    /// For ports that no person needs to know.
+    pub(super) fn unannounced() -> Ports {
+        Ports { is_quiet: true, ..Ports::default() }
+    }
+
     /// Returns the first port, starting at `wanted`, that is free for TCP and UDP. Prints a message
     /// if that port is not `wanted`.
     pub(super) fn free(&mut self, what: &str, wanted: u16) -> Result<SocketAddr, Fail> {
         let at = |port: u16| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         let last = wanted.saturating_add(99);
         let free = |port: u16| {
-            if self.0.contains_key(&port) {
+            if self.taken.contains_key(&port) {
                 return None;
             }
             let lock = probity_os::reserve_port(port).ok()?;
@@ -51,10 +59,10 @@ impl Ports {
         let Some((port, lock)) = (wanted..=last).find_map(free) else {
             return Err(Fail::no(format!("no free port for the {what} from {wanted} to {last}")));
         };
-        if port != wanted {
+        if port != wanted && !self.is_quiet {
             print_out!("  port {wanted} is taken: the {what} is on {port}");
         }
-        self.0.insert(port, lock);
+        self.taken.insert(port, lock);
         Ok(at(port))
     }
 }

@@ -36,7 +36,7 @@ fn start_request(
     Ok(StartGameDayRequest {
         request_id: request_id(),
         namespace: api.namespace.clone(),
-        scenario: args.scenario.clone(),
+        scenario: args.scenario().to_owned(),
         parameters: named_values(&args.parameters)?,
         seed: args.seed,
         dry_run,
@@ -97,11 +97,11 @@ pub(super) async fn run(api: &mut Api, args: GameDayRunArgs, output: Output) -> 
         if args.detach {
             print_out!(
                 "{}",
-                approval_request::advice(&api.namespace, &args.scenario, reply.request)
+                approval_request::advice(&api.namespace, args.scenario(), reply.request)
             );
             return Ok(ExitCode::SUCCESS);
         }
-        reply.name = approval_request::wait(api, &args.scenario, reply.request).await?;
+        reply.name = approval_request::wait(api, args.scenario(), reply.request).await?;
     }
     if args.detach {
         print_out!(
@@ -112,6 +112,10 @@ pub(super) async fn run(api: &mut Api, args: GameDayRunArgs, output: Output) -> 
         return Ok(ExitCode::SUCCESS);
     }
     let day = follow(api, &reply.name, output, interrupts).await?;
+    if !args.alone.file.is_empty() {
+        // Its web page ends with this command.
+        return print_result(api, &day, output).await;
+    }
     conclude(api, &reply, &day, output).await
 }
 
@@ -174,17 +178,23 @@ fn observation(args: &ObserveArgs, commands: Commands) -> Result<Observation, Fa
 }
 
 /// Prints the result of a game day that was followed to its end.
+async fn print_result(api: &mut Api, day: &Value, output: Output) -> Outcome {
+    print_report(output, day, &others(api).await, |day| terminal::result_lines(&day.status))?;
+    let status = parse::<Object<GameDay>>(day)?.status;
+    if let Some(url) = &status.trace_url {
+        print_progress(output, vec![format!("trace   {url}").into()]);
+    }
+    Ok(exit_code(&status))
+}
+
+/// Like [`print_result`], with the link to the report.
 async fn conclude(
     api: &mut Api,
     start: &StartGameDayReply,
     day: &Value,
     output: Output,
 ) -> Outcome {
-    print_report(output, day, &others(api).await, |day| terminal::result_lines(&day.status))?;
-    let status = parse::<Object<GameDay>>(day)?.status;
-    if let Some(url) = &status.trace_url {
-        print_progress(output, vec![format!("trace   {url}").into()]);
-    }
+    let code = print_result(api, day, output).await?;
     if let Some(home) = home_url(api, &start.external_url).await {
         let namespace =
             if api.namespace == "default" { String::new() } else { format!("{}/", api.namespace) };
@@ -193,7 +203,7 @@ async fn conclude(
             vec![format!("report  {home}/gamedays/{namespace}{}", start.name).into()],
         );
     }
-    Ok(exit_code(&status))
+    Ok(code)
 }
 
 /// The URL of the web pages: `externalUrl`, or else the address of the leader.

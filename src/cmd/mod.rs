@@ -76,6 +76,7 @@ use crate::renewal;
 use crate::settings::Settings;
 use crate::trace::CommandTrace;
 use crate::{Fail, Outcome};
+use up::job::{Goal, Job};
 
 /// Runs the subcommand.
 pub(crate) async fn run(cli: Cli, commit: Option<&str>) -> Outcome {
@@ -85,6 +86,12 @@ pub(crate) async fn run(cli: Cli, commit: Option<&str>) -> Outcome {
     // Commands that do not contact a coordinator do not need a context.
     let command = match cli.command {
         Command::Up(args) => return up::run(*args).await,
+        Command::GameDay(GameDayCommand::Run(args)) if !args.alone.file.is_empty() => {
+            return up::run_job(Job::new(Goal::Run, *args, &global)).await;
+        }
+        Command::GameDay(GameDayCommand::Plan(args)) if !args.alone.file.is_empty() => {
+            return up::run_job(Job::new(Goal::Plan, *args, &global)).await;
+        }
         Command::Add(args) => return add::run(args, &global).await,
         Command::Coordinator(args) => return server::coordinator(args).await,
         Command::Prober(args) if args.joined => return join::serve(args).await,
@@ -236,8 +243,8 @@ async fn run_game_day(api: &mut Api, command: GameDayCommand, output: Output) ->
         GameDayCommand::Approve(args) => approve::approve(api, args, format).await,
         GameDayCommand::Note { name, text } => gameday_notes::note(api, &name, text).await,
         GameDayCommand::Continue { name, note } => gameday_notes::open_gate(api, &name, note).await,
-        GameDayCommand::Plan(args) => gameday::plan(api, args, format).await,
-        GameDayCommand::Run(args) => gameday::run(api, args, output).await,
+        GameDayCommand::Plan(args) => gameday::plan(api, *args, format).await,
+        GameDayCommand::Run(args) => gameday::run(api, *args, output).await,
         GameDayCommand::Observe(args) => gameday::observe(api, args, output).await,
         GameDayCommand::Explore(args) => gameday::explore::run(api, &args, output).await,
         GameDayCommand::Trend { scenario } => gameday::trend::show(api, &scenario, format).await,

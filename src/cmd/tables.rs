@@ -150,8 +150,15 @@ const SCENARIOS: Layout<Option<probity_api::Scenario>> = Layout {
         ("AGE", |s| age(s.metadata.created_at)),
         ("NEXT (UTC)", |s| date_time(s.status.as_ref().and_then(|status| status.next_at))),
         ("LAST ATTEMPT", |s| {
-            let last = s.status.as_ref().and_then(|status| status.attempts.last());
-            optional(&last.map(|last| format!("{}, {}", ago(last.at), last.message)))
+            let status = s.status.iter();
+            let attempt = status
+                .clone()
+                .filter_map(|status| status.attempts.last())
+                .map(|a| (a.at, a.message.clone()));
+            let ended = status.flat_map(|status| &status.last_result);
+            let ended = ended
+                .map(|day| (day.ended_at, format!("{} {}", day.game_day, optional(&day.result))));
+            optional(&attempt.chain(ended).max().map(|(at, what)| format!("{}, {what}", ago(at))))
         }),
     ],
     wide: &[],

@@ -2,8 +2,10 @@
 //! cluster.
 
 mod certificates;
+mod configuration;
 mod deletion;
 mod first_tests;
+pub(super) mod job;
 mod left_over;
 mod new_files;
 mod old_demo;
@@ -13,15 +15,15 @@ mod taken_names;
 mod waiting;
 
 use std::io::IsTerminal;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use futures_util::FutureExt;
 use futures_util::future::join;
-use probity_coordinator::config::{UpConfig, UpFile, UpFlags};
+use probity_coordinator::config::UpConfig;
 use probity_coordinator::{Fatal, Node, OpenError, StartError};
 use probity_prober::ProberConfig;
 use probity_prober::config::SPOOL_AGE_MAX;
@@ -39,32 +41,45 @@ use super::demo::{Demo, Ports};
 use super::fault::injector::OwnInjector;
 use super::{apply, server};
 use crate::api::Api;
-use crate::args::UpArgs;
+use crate::args::{Output, UpArgs};
 use crate::local_up::LocalUp;
-use crate::output::{OUTPUT_CLOSED, invoked, print_lines, print_out};
+use crate::output::{OUTPUT_CLOSED, invoked, print_err, print_lines, print_out};
 use crate::settings::Settings;
 use crate::{Fail, Outcome, exit};
 use certificates::{ADMIN, Certificates};
+use configuration::{cluster_name, complete_config, read_config};
+use job::Job;
 use resources::Resources;
 use screen::CommandHints;
 use waiting::{wait_for_cluster, wait_for_port, wait_for_probers};
 
-/// How long the probers of `probity up` may keep good outcomes. Each report costs a sync.
-const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
-/// The same for the demo, whose alerts look at a few seconds.
-const DEMO_FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 const ZONES: [&str; 3] = ["a", "b", "c"];
-const HTTP_PORT: u16 = 7600;
-const GRPC_PORT: u16 = 7601;
 /// The port of the first prober's metrics. The other probers use the next ports.
 const PROBER_PORT: u16 = 7602;
 
 /// Runs until Ctrl-C, or until the reader of the output closes the pipe.
-pub(super) async fn run(mut args: UpArgs) -> Outcome {
+pub(super) async fn run(args: UpArgs) -> Outcome {
+    run_system(args, None).await
+}
+
+/// Runs until one game day has ended.
+pub(super) async fn run_job(job: Job) -> Outcome {
+    let (data_dir, output) = (job::DataDir::create()?, job.output);
+    let outcome = run_system(job.up_args(&data_dir.0)?, Some(job)).await;
+    if output == Output::Junit
+        && let Err(fail) = &outcome
+    {
+        job::print_junit_error(fail);
+    }
+    outcome
+}
+
+async fn run_system(mut args: UpArgs, job: Option<Job>) -> Outcome {
     let started = Instant::now();
     let file = read_config(&args)?;
     let name = cluster_name(&file.data_dir(), args.demo);
-    let mut ports = Ports::default();
+    let is_job = job.is_some();
+    let mut ports = if is_job { Ports::unannounced() } else { Ports::default() };
     let config = complete_config(file, &args, &name, &mut ports)?;
     if let Some(backup) = &args.restore {
         return restore(backup, &config);
@@ -80,14 +95,13 @@ pub(super) async fn run(mut args: UpArgs) -> Outcome {
     if needs_files {
         apply::check_shape(&resources.read().files?)?;
     }
-    if let Some(own) = Certificates::prepare(&config, &ZONES.map(|zone| format!("{name}-{zone}")))?
-    {
-        tokio::spawn(own.keep_renewed());
-    }
+    prepare_certificates(&config, &name)?;
     let own_runner = super::own_runner::start(args.runner.as_deref()).await?;
     let own_socket = own_runner.as_ref().map(|runner| runner.socket().to_owned());
     let runner_socket = own_socket.or_else(|| args.runner_socket.clone());
-    print_head(&config);
+    if !is_job {
+        print_head(&config);
+    }
     // The coordinator stops after the probers, so that it receives their last results.
     let coordinator_stop = CancellationToken::new();
     let coordinator =
@@ -114,7 +128,7 @@ pub(super) async fn run(mut args: UpArgs) -> Outcome {
         injector: None,
         runner_socket,
     };
-    let run = system.run(resources, started, coordinator.node.clone());
+    let run = system.run(resources, job, started, coordinator.node.clone());
     // Either end causes the other. So a service manager sees it if the coordinator's store fails.
     let (outcome, ended) = tokio::join!(
         run.inspect(|_| coordinator_stop.cancel()),
@@ -124,24 +138,17 @@ pub(super) async fn run(mut args: UpArgs) -> Outcome {
         return Err(removed);
     }
     ended.map_err(|e| Fail::of(exit::NO, &e))?;
-    outcome?;
-    print_out!("stopped; `{} {again}` continues with the same data", invoked());
-    Ok(ExitCode::SUCCESS)
+    if !is_job && outcome.is_ok() {
+        print_out!("stopped; `{} {again}` continues with the same data", invoked());
+    }
+    outcome
 }
 
-fn read_config(args: &UpArgs) -> Result<UpFile, Fail> {
-    let flags = UpFlags {
-        data_dir: args.data_dir.clone(),
-        listen: args.listen,
-        external_url: args.external_url.clone(),
-        advertise: args.advertise.clone(),
-        login: args.login,
-    };
-    let mut file = UpFile::read(args.config.as_deref(), flags).map_err(Fail::misuse)?;
-    if args.demo {
-        old_demo::keep_apart(&mut file);
+fn prepare_certificates(config: &UpConfig, name: &str) -> Result<(), Fail> {
+    if let Some(own) = Certificates::prepare(config, &ZONES.map(|zone| format!("{name}-{zone}")))? {
+        tokio::spawn(own.keep_renewed());
     }
-    Ok(file)
+    Ok(())
 }
 
 /// The error of an `up` that has left its cluster. systemd does not restart after its exit code.
@@ -192,51 +199,6 @@ fn restore(backup: &Path, config: &UpConfig) -> Outcome {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the cluster's name: `demo` with `--demo`, otherwise `local`. If the data directory is
-/// from an earlier start, returns the earlier name instead. The stored data refers to probers by
-/// names such as `demo-a`, so the cluster's name must not change.
-fn cluster_name(data_dir: &Path, is_demo: bool) -> String {
-    let kept =
-        ["demo", "local"].into_iter().find(|name| data_dir.join(format!("{name}-a")).is_dir());
-    kept.unwrap_or(if is_demo { "demo" } else { "local" }).to_owned()
-}
-
-fn complete_config(
-    mut file: UpFile,
-    args: &UpArgs,
-    name: &str,
-    ports: &mut Ports,
-) -> Result<UpConfig, Fail> {
-    let [http, grpc] = file.listen();
-    let ip = http.map_or(Ipv4Addr::LOCALHOST.into(), |http| http.ip());
-    // Proxies and other hosts rely on the ports of a server, so these never move.
-    let may_move = !file.is_server() && http.is_none() && args.restore.is_none();
-    let mut choose = |what: &str, set: Option<SocketAddr>, port: Option<u16>, default: u16| {
-        let set = set.unwrap_or((ip, default).into());
-        match port.unwrap_or(set.port()) {
-            port if may_move => ports.free(what, port),
-            0 => Err(Fail::misuse(format!("invalid port 0 for the {what}: expected 1 to 65535"))),
-            port => Ok((set.ip(), port).into()),
-        }
-    };
-    let http = choose("web page", http, args.http_port, HTTP_PORT)?;
-    let grpc = choose("gRPC API", grpc, args.grpc_port, GRPC_PORT)?;
-    if args.demo {
-        file.trace_all_runs_by_default();
-    }
-    let host = &probity_os::host_name();
-    let mut config = file.complete(name, host, [http, grpc]).map_err(Fail::misuse)?;
-    let coordinator = &mut config.coordinator;
-    if !http.ip().is_loopback() || !grpc.ip().is_loopback() {
-        let table = std::fs::read_to_string("/etc/hosts").unwrap_or_default();
-        coordinator.http_names.extend(certificates::full_names(host, &table));
-    }
-    // All parts run in one process, so their internal spans share one service name.
-    coordinator.otel = server::otel("probity-coordinator", &coordinator.name)?;
-    coordinator.flush = if args.demo { DEMO_FLUSH_INTERVAL } else { FLUSH_INTERVAL };
-    Ok(config)
-}
-
 /// The cancellation tokens that shut down `probity up`. The fields are cancelled from top to
 /// bottom, so the probers stop before the services that they probe. Otherwise the last runs would
 /// find closed ports, and count as bad.
@@ -267,8 +229,17 @@ struct System {
 }
 
 impl System {
-    async fn run(mut self, resources: Resources, started: Instant, node: Node) -> Result<(), Fail> {
-        let outcome = self.serve(resources, started, &node).await;
+    async fn run(
+        mut self,
+        resources: Resources,
+        job: Option<Job>,
+        started: Instant,
+        node: Node,
+    ) -> Outcome {
+        let outcome = match job {
+            Some(job) => self.serve_job(resources, job, &node).await,
+            None => self.serve(resources, started, &node).await.map(|()| ExitCode::SUCCESS),
+        };
         if outcome.is_err() {
             node.page_if_disk_is_full().await;
         }
@@ -279,8 +250,7 @@ impl System {
         self.stops.shop.cancel();
         self.tasks.close();
         self.tasks.wait().await;
-        outcome?;
-        failed.map_or(Ok(()), Err)
+        failed.map_or(Ok(outcome?), Err)
     }
 
     /// Waits until no more than `left` probers are still running. If a prober failed, returns its
@@ -383,6 +353,27 @@ impl System {
         }
         print_lines(&["", "stopping: undoing faults and saving results"]);
         Ok(())
+    }
+
+    async fn serve_job(&mut self, mut resources: Resources, mut job: Job, node: &Node) -> Outcome {
+        let mut api = Api::new(&self.settings(ADMIN))?;
+        api.namespace = job.namespace.clone().unwrap_or(api.namespace);
+        self.start_probers(&mut resources).await?;
+        self.run_until_stopped(async {
+            wait_for_cluster(node).await;
+            wait_for_probers(&mut api, ZONES.len()).await;
+            let applied = resources.apply(&mut api, resources.read()).await?;
+            applied.notes.iter().for_each(|note| print_err!("{note}"));
+            job.choose(&mut api, &applied)?;
+            screen::wait_until_probing(&mut api).await;
+            Ok(())
+        })
+        .await?;
+        if self.stop.is_cancelled() {
+            return Err(Fail::new(exit::ABORTED, "stopped before the game day began"));
+        }
+        // From here on, a signal aborts the game day, and the probers stay for its undo.
+        job.run(&mut api).await
     }
 
     /// Runs `work` until it is done, Ctrl-C is pressed, or a prober fails.

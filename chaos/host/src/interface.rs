@@ -99,6 +99,9 @@ pub struct OfferedPod {
     pub labels: BTreeMap<String, String>,
     /// Whether it uses the network of the host.
     pub host_network: bool,
+    /// Its IP addresses, separated by commas.
+    #[serde(default)]
+    pub addresses: String,
 }
 
 /// A fault that is in force. It ends at the latest when this process ends.

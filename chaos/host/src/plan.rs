@@ -152,6 +152,7 @@ impl Plan {
         if !spared.is_empty() {
             fault = format!("{fault}; spares {}", Vec::from_iter(spared).join(", "));
         }
+        fault.extend(self.fault.describe_multicast().map(|what| format!("; {what}")));
         let Some(container) = &self.container else { return fault };
         let successors = if container.successors.is_some() { " and its successors" } else { "" };
         format!("in {}{successors}: {fault}", container.name)
@@ -282,7 +283,8 @@ pub(crate) fn control_path_problems(
             problems.push(Problem::new("to", message));
         }
         if surroundings.name_servers.contains(peer) {
-            let message = format!("{peer} is a name server of the prober: use the faults dns.*");
+            let message =
+                format!("{peer} is a name server of the prober: use the faults dns.* with to");
             problems.push(Problem::new("to", message));
         }
         let is_coordinator = |c: &&Peer| c.port == Some(port) && c.address == peer.address;

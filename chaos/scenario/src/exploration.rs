@@ -67,10 +67,10 @@ fn of_expectation(spec: &ScenarioSpec, expected: &Expectation, explores: bool) -
         Expect::Verdict(e) if !e.survives.is_empty() => {
             flaw("survives needs verdict: any", "or write {step: NAME, verdict: up}")
         }
-        Expect::Verdict(_) | Expect::Alert(_) if explores => flaw(
+        Expect::Verdict(_) | Expect::Alert(_) | Expect::Move(_) if explores => flaw(
             "cannot be judged beside verdict: any, which ends faults early",
             "use survives, abortIf, or another scenario",
         ),
-        Expect::Verdict(_) | Expect::Alert(_) | Expect::Budget(_) => None,
+        Expect::Verdict(_) | Expect::Alert(_) | Expect::Budget(_) | Expect::Move(_) => None,
     }
 }

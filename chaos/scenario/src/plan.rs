@@ -14,8 +14,8 @@ use probity_proto::{key, lower, units};
 
 use crate::any_kind::AnyKind;
 use crate::fault::undo_word;
-use crate::steps;
 use crate::targets::{self, Candidate, FleetHost, Need, check_parameters, choose_targets};
+use crate::{peer_groups, steps};
 
 /// A reason why a scenario cannot be planned with the given parameters and fleet.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -128,6 +128,8 @@ fn repeated(round: Round, turns: u32) -> Round {
     for turn in 1..=turns {
         for (mut step, candidates) in round.iter().cloned() {
             step.name = turn_name(&step.name, turn);
+            step.awaits_pods =
+                turn > 1 && step.role.is_none() && candidates.iter().any(|c| c.pod.is_some());
             if !step.group.is_empty() {
                 step.group = turn_name(&step.group, turn);
             }
@@ -288,7 +290,8 @@ fn plan_step(
     let mut report =
         |message: String| problems.push(PlanProblem(format!("{noun} {}: {message}", step.name)));
     let mut params = BTreeMap::new();
-    for (key, text) in &step.with {
+    let example = peer_groups::with_examples(spec, step).map_err(|e| report(e.to_string())).ok()?;
+    for (key, text) in &example.with {
         match lower::with_parameters(text, values) {
             Ok(value) => {
                 params.insert(key.clone(), value);
@@ -312,31 +315,43 @@ fn plan_step(
         report(format!("the undo class of {} is only {}", kind.name(), undo_word(kind.undo())));
     }
     let need = Need { kind, params: &params, hold_us, is_helper: helper.is_some() };
-    let candidates = choose_targets(group, &need, fleet, seed).map_err(report).ok()?;
-    let plan_fault = |(number, target): (usize, &Candidate)| {
+    let candidates = choose_targets(group, &need, fleet, seed).map_err(&mut report).ok()?;
+    let mut faults = Vec::new();
+    for (number, target) in candidates.iter().filter(|c| c.is_chosen).enumerate() {
         let mut params = params.clone();
-        let mut fault_id = key::joined(&[&step.name, &target.prober]);
-        if let Some(pod) = &target.pod {
-            params.insert("pod".to_owned(), pod.to_string());
-            fault_id = key::joined(&[&step.name, &target.prober, &number.to_string()]);
+        if let Some(to) = step.with.get("to")
+            && example.with != step.with
+        {
+            let to = peer_groups::resolve(spec, to, target, fleet, seed);
+            let to = to.map_err(|why| report(format!("with.to: {why}"))).ok()?;
+            params.insert("to".to_owned(), lower::with_parameters(&to, values).ok()?);
+            if let Some((field, message)) = check_parameters(kind, Some(group), &params).pop() {
+                report(format!("{field}: {message}"));
+                return None;
+            }
         }
-        let spec = FaultSpec {
-            kind: helper.unwrap_or(&step.fault).to_owned(),
-            params,
-            undo: kind.undo() as i32,
-        };
-        PlannedFault { fault_id, prober: target.prober.clone(), spec: Some(spec) }
-    };
-    let faults = candidates.iter().filter(|c| c.is_chosen).enumerate().map(plan_fault).collect();
+        let name = helper.unwrap_or(&step.fault).to_owned();
+        let fault = FaultSpec { kind: name, params, undo: kind.undo() as i32 };
+        faults.push(plan_fault(&step.name, number, target, fault));
+    }
     let (name, dependency) = (step.name.clone(), step.dependency.clone());
     let role = targets::role_choice(group, &candidates);
     let step_of =
         |hold_us| PlannedStep { name, dependency, after_us, hold_us, role, ..Default::default() };
     let planned = match helper {
         Some(_) => PlannedStep { helpers: faults, ..step_of(step.check_timeout_us) },
-        None => PlannedStep { faults, ..step_of(hold_us) },
+        None => PlannedStep { faults, may_fail: group.may_fail, ..step_of(hold_us) },
     };
     Some((planned, candidates))
+}
+
+fn plan_fault(step: &str, number: usize, target: &Candidate, mut spec: FaultSpec) -> PlannedFault {
+    let mut fault_id = key::joined(&[step, &target.prober]);
+    if let Some(pod) = &target.pod {
+        spec.params.insert("pod".to_owned(), pod.to_string());
+        fault_id = key::joined(&[step, &target.prober, &number.to_string()]);
+    }
+    PlannedFault { fault_id, prober: target.prober.clone(), spec: Some(spec) }
 }
 
 #[cfg(test)]
@@ -374,6 +389,7 @@ mod tests {
                 percent: 50,
                 max: 2,
                 where_up: String::new(),
+                may_fail: false,
             }],
             steps: vec![ScenarioStep {
                 name: "slow".to_owned(),

@@ -136,11 +136,11 @@ fn find_mechanism(prober: &ProberRecord, need: &Need<'_>) -> Result<String, Stri
 
 /// Lists the candidates on one host. If the group selects pods, these are the host's matching pods.
 /// Otherwise the host itself is the only candidate.
-fn candidates_on(host: &FleetHost, group: &TargetGroup, need: &Need<'_>) -> Vec<Candidate> {
+fn candidates_on(host: &FleetHost, group: &TargetGroup, need: Option<&Need<'_>>) -> Vec<Candidate> {
     let itself = Candidate {
         prober: host.prober.name.clone(),
         pod: None,
-        mechanism: find_mechanism(&host.prober, need),
+        mechanism: need.map_or(Ok(String::new()), |need| find_mechanism(&host.prober, need)),
         is_chosen: false,
     };
     let Some(pods) = &group.pods else { return vec![itself] };
@@ -165,8 +165,35 @@ pub(crate) fn choose_targets(
     fleet: &[FleetHost],
     seed: u64,
 ) -> Result<Vec<Candidate>, String> {
+    let mut candidates = list_candidates(group, Some(need), fleet);
+    if candidates.iter().all(|c| c.mechanism.is_err()) {
+        return Err(explain_no_target(group, need, &candidates));
+    }
+    mark_chosen(group, &mut candidates, seed);
+    Ok(candidates)
+}
+
+/// The members of a group that a fault on `target` names as its peers. They need allow no fault.
+pub(crate) fn choose_peers(
+    group: &TargetGroup,
+    target: &Candidate,
+    fleet: &[FleetHost],
+    seed: u64,
+) -> Vec<Candidate> {
+    let mut peers = list_candidates(group, None, fleet);
+    peers.retain(|peer| peer.name() != target.name());
+    mark_chosen(group, &mut peers, seed);
+    peers.retain(|peer| peer.is_chosen);
+    peers
+}
+
+fn list_candidates(
+    group: &TargetGroup,
+    need: Option<&Need<'_>>,
+    fleet: &[FleetHost],
+) -> Vec<Candidate> {
     let labels = group.selector.as_ref().map(|s| s.match_labels.clone()).unwrap_or_default();
-    let is_removal = matches!(need.kind, AnyKind::Removal(_));
+    let is_removal = need.is_some_and(|need| matches!(need.kind, AnyKind::Removal(_)));
     let hosts = fleet.iter().filter(|host| (host.prober.name == API_SERVER) == is_removal);
     let hosts = hosts.filter(|FleetHost { prober, .. }| {
         prober.alive && labels.iter().all(|(key, value)| prober.labels.get(key) == Some(value))
@@ -174,11 +201,12 @@ pub(crate) fn choose_targets(
     let mut candidates: Vec<Candidate> =
         hosts.flat_map(|host| candidates_on(host, group, need)).collect();
     candidates.sort_by_cached_key(Candidate::name);
+    candidates
+}
+
+fn mark_chosen(group: &TargetGroup, candidates: &mut [Candidate], seed: u64) {
     let mut able: Vec<&mut Candidate> =
         candidates.iter_mut().filter(|c| c.mechanism.is_ok()).collect();
-    if able.is_empty() {
-        return Err(explain_no_target(group, need, &candidates));
-    }
     able.sort_by_cached_key(|candidate| shuffle_key(seed, &candidate.name()));
     let mut count = (able.len() * group.percent as usize).div_ceil(100).max(1);
     // With `whereUp`, the game day chooses among all of them when the step begins.
@@ -186,7 +214,6 @@ pub(crate) fn choose_targets(
         count = count.min(group.max as usize);
     }
     able.into_iter().take(count).for_each(|candidate| candidate.is_chosen = true);
-    Ok(candidates)
 }
 
 /// What the game day needs to choose by `whereUp`, if the group has that.
@@ -203,7 +230,8 @@ pub(crate) fn role_choice(group: &TargetGroup, candidates: &[Candidate]) -> Opti
         max: group.max,
         match_labels: group.selector.clone().unwrap_or_default().match_labels,
         refusals: candidates.iter().filter_map(refusal).collect(),
-        is_made: false,
+        group: group.name.clone(),
+        ..RoleChoice::default()
     })
 }
 
@@ -280,6 +308,7 @@ mod tests {
             name: format!("{app}-{number}"),
             labels: pairs(&[("app", app)]),
             host_network: number == 2,
+            ..Pod::default()
         };
         FleetHost {
             prober: ProberRecord {

@@ -9,8 +9,8 @@ use probity_proto::v1::*;
 
 use crate::any_kind::{AnyKind, similar_kinds};
 use crate::fault::undo_word;
-use crate::steps;
 use crate::targets::{check_parameters, templates};
+use crate::{peer_groups, steps};
 
 /// A problem in a scenario, and its place in the document.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,6 +51,7 @@ pub fn validate(spec: &ScenarioSpec) -> Vec<SpecProblem> {
     check_helpers(spec, &mut found);
     check_groups(spec, &mut found);
     check_turns(spec, &mut found);
+    check_moves(spec, &mut found);
     let flaws = crate::exploration::flaws(spec).into_iter().take(PROBLEMS_MAX);
     found.extend(flaws.map(|(path, (message, hint))| SpecProblem { path, message, hint }));
     let time = |text: &str| units::parse_duration(text).ok();
@@ -70,6 +71,35 @@ pub fn validate(spec: &ScenarioSpec) -> Vec<SpecProblem> {
         });
     }
     found
+}
+
+/// Checks that each `movesWithin` has a step to judge, so that none passes unseen.
+fn check_moves(spec: &ScenarioSpec, found: &mut Vec<SpecProblem>) {
+    for (i, Expectation { expect, step: only }) in spec.expect.iter().enumerate() {
+        let Some(expectation::Expect::Move(MoveExpectation { target, .. })) = expect else {
+            continue;
+        };
+        let hits = |step: &ScenarioStep| {
+            let mut own = steps::members(step).iter().filter(|member| member.target == *target);
+            step.check_timeout_us == 0
+                && own.any(|member| ["", &step.name, &member.name].contains(&only.as_str()))
+        };
+        let (message, hint) = match spec.targets.iter().find(|group| group.name == *target) {
+            None => (format!("unknown target group {target:?}"), "see spec.targets"),
+            Some(group) if group.where_up.is_empty() => {
+                (format!("{target:?} has no role that could move"), "give it whereUp")
+            }
+            Some(_) if spec.steps.iter().any(hits) => continue,
+            Some(_) => {
+                (format!("no step of this expectation disturbs {target:?}"), "see spec.steps")
+            }
+        };
+        found.push(SpecProblem {
+            path: format!("spec.expect[{i}].target"),
+            message,
+            hint: hint.to_owned(),
+        });
+    }
 }
 
 fn check_turns(spec: &ScenarioSpec, found: &mut Vec<SpecProblem>) {
@@ -148,6 +178,17 @@ fn check_levels(spec: &ScenarioSpec, step: &ScenarioStep, path: &str, all: &mut 
         if all.len() >= PROBLEMS_MAX {
             return;
         }
+        let level = match peer_groups::with_examples(spec, &level) {
+            Ok(level) => level,
+            Err(why) => {
+                let (path, message) = (format!("{path}.with.to"), why.to_string());
+                return all.push(SpecProblem {
+                    path,
+                    message,
+                    hint: "see spec.targets".to_owned(),
+                });
+            }
+        };
         let mut found = Vec::new();
         check_references(spec, &level, path, &mut found);
         check_step(spec, &level, path, &mut found);

@@ -68,8 +68,10 @@ fn announce(config: &EngineConfig, offer: Option<Result<Offer, String>>) -> Anno
     if let Some(Ok(Offer { pods, .. })) = offer {
         let detail = pods.as_ref().map(|_| String::new()).map_err(String::clone);
         announcement.capabilities.push(capability(PODS.to_owned(), detail));
-        for OfferedPod { namespace, name, labels, host_network } in pods.unwrap_or_default() {
-            announcement.pods.push(Pod { namespace, name, labels, host_network });
+        for OfferedPod { namespace, name, labels, host_network, addresses } in
+            pods.unwrap_or_default()
+        {
+            announcement.pods.push(Pod { namespace, name, labels, host_network, addresses });
         }
     }
     announcement

@@ -21,6 +21,7 @@ use tokio::time::timeout;
 use super::host_fault::News;
 use super::last_lines;
 use crate::command::STOP_GRACE;
+use crate::helper_guard::Guard;
 
 /// How much of the newest output is kept.
 const TAIL_BYTES_MAX: usize = 8 << 10;
@@ -60,6 +61,7 @@ pub(super) struct Helper {
     child: Child,
     pub(super) group: Pid,
     tail: Tail,
+    guard: Guard,
 }
 
 impl Helper {
@@ -71,7 +73,8 @@ impl Helper {
         command.args(arguments).stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
         let child = command.process_group(0).spawn()?;
         let group = Pid::from_raw(child.id().ok_or(io::ErrorKind::NotFound)? as i32);
-        Ok(Helper { child, group, tail: Tail { stream, bytes: Vec::new() } })
+        let guard = Guard::start(group).inspect_err(|_| _ = killpg(group, Signal::SIGKILL))?;
+        Ok(Helper { child, group, guard, tail: Tail { stream, bytes: Vec::new() } })
     }
 
     /// Follows the command in a task of its own. Dropping the returned handle stops the command.
@@ -81,10 +84,12 @@ impl Helper {
         secrets_dir: Option<PathBuf>,
         news: mpsc::Sender<(String, News)>,
     ) -> oneshot::Sender<()> {
-        let Helper { mut child, group, mut tail } = self;
+        let Helper { mut child, group, mut tail, mut guard } = self;
         let (handle, mut dropped) = oneshot::channel();
         tokio::spawn(async move {
             let (status, is_dropped) = tokio::select! {
+                biased;
+                () = guard.renew() => (None, false),
                 status = tail.read_during(child.wait()) => (status.ok(), false),
                 _ = &mut dropped => (None, true),
             };
@@ -93,10 +98,15 @@ impl Helper {
                 let _ = timeout(STOP_GRACE, tail.read_during(child.wait())).await;
                 let _ = timeout(DRAIN_TIMEOUT, tail.read_to_end()).await;
             }
+            guard.release().await;
+            let stop_code = child.try_wait().ok().flatten().and_then(|status| status.code());
+            // A shell reports the signal that has stopped it as a code.
+            let stop_code =
+                stop_code.filter(|code| is_dropped && *code != 128 + Signal::SIGTERM as i32);
             let clean = move || last_lines::of(&tail.bytes, secrets_dir.as_deref());
             let last_lines = tokio::task::spawn_blocking(clean).await.unwrap_or_default();
             let exit_code = status.and_then(|s| s.code().or(s.signal().map(|n| 128 + n)));
-            let end = HelperEnd { exit_code, last_lines };
+            let end = HelperEnd { exit_code, last_lines, stop_code: stop_code.unwrap_or(0) };
             let _ = news.send((id.clone(), News::HelperEnded(end))).await;
             if !is_dropped {
                 let _ = dropped.await;

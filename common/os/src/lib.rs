@@ -6,6 +6,7 @@
 
 #[cfg(target_os = "linux")]
 mod linux;
+pub mod own_addresses;
 pub mod own_traffic;
 #[cfg(any(test, not(target_os = "linux")))]
 #[cfg_attr(target_os = "linux", allow(dead_code, unreachable_pub))]

@@ -46,9 +46,6 @@ pub(super) fn check(spec: &ScenarioSpec, here: &Here, mistakes: &mut Mistakes) {
             let message =
                 format!("the alert names of {name} have more than {NAMES_BYTES_MAX} bytes");
             here.mistake(mistakes, key, message, "name fewer alerts");
-        } else if alerts.is_empty() {
-            let (path, place) = here.at().locate(key);
-            mistakes.warn(&path, place, &format!("no alert of {name} is used"), &hint);
         }
     }
 }

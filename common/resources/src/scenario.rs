@@ -116,6 +116,9 @@ fields! {
         percent: u32 = int(1..=100).or("100"),
         /// The maximum number of hosts or pods that get the faults.
         max: u32 = int(1..=10_000),
+        /// The probes that watch a chosen host or pod itself may fail, until 1m after the undo.
+        /// Their alerts then follow notifications, and are not unexpected.
+        may_fail: bool = flag().or("false"),
     }
     rules [Rule::requires("whereUp", "max"), Rule::excludes("whereUp", &["percent"])]
 }
@@ -176,6 +179,7 @@ fn target((name, f): (String, TargetFields)) -> TargetGroup {
         max: f.max,
         pods: f.pods,
         where_up: f.where_up,
+        may_fail: f.may_fail,
     }
 }
 
@@ -318,20 +322,27 @@ fields! {
         /// Instead of verdict: the probe may be down for this long in a step, and must be back
         /// while the fault is in force. After this time, its pages are real.
         outage_at_most: u64 = duration_in("100ms", "1d"),
-        /// For a probe that must stay up: the highest share of bad runs during a fault.
+        /// With verdict: up or outageAtMost: the highest share of bad runs during a fault.
         max_errors: Option<u32> = percent(),
         /// Name of an SLO.
         slo: String = text(),
         /// The game day may cost at most this much of the error budget.
         budget_spent: u32 = percent(),
+        /// One of the names in targets, which has whereUp.
+        target: Option<String> = text(),
+        /// Another host or pod must take its role within this time of the injection, and keep it
+        /// until the undo.
+        moves_within: u64 = duration_in("100ms", "1d"),
     }
     rules [
-        Rule::one_of("subject", &["alert", "probe", "slo"]),
+        Rule::one_of("subject", &["alert", "probe", "slo", "target"]),
+        Rule::requires("target", "movesWithin"),
+        Rule::need(&["movesWithin"], "target"),
         Rule::any_of(ALERT_KEYS, ALERT_HAS_NO_GOAL).with("alert").hint(ALERT_GOALS),
         Rule::need(ALERT_KEYS, "alert"),
         Rule::requires("probe", "verdict").without("outageAtMost"),
         Rule::need(&["outageAtMost"], "probe"),
-        Rule::excludes("outageAtMost", &["verdict", "within", "recoversWithin", "maxErrors"]),
+        Rule::excludes("outageAtMost", &["verdict", "within", "recoversWithin"]),
         Rule::need(&["verdict", "within", "recoversWithin", "maxErrors", "survives"], "probe"),
         Rule::excludes("maxErrors", &["within", "recoversWithin"]),
         Rule::need(&["receiver"], "firesWithin"),
@@ -366,7 +377,8 @@ fn expectation(f: ExpectationFields, mistakes: &mut Mistakes) -> Expectation {
             receiver: f.receiver,
         })
     } else if let Some(probe) = f.probe {
-        if f.max_errors.is_some() && f.verdict != Some(Verdict::Up) && f.here.keeps_rules {
+        let verdict = if f.here.has("outageAtMost") { Some(Verdict::Up) } else { f.verdict };
+        if f.max_errors.is_some() && verdict != Some(Verdict::Up) && f.here.keeps_rules {
             let message = "is only for a probe that stays up";
             f.here.mistake(mistakes, "maxErrors", message, "expected verdict: up");
         }
@@ -380,7 +392,7 @@ fn expectation(f: ExpectationFields, mistakes: &mut Mistakes) -> Expectation {
             let message = "means up again in this time, also beside recoversWithin";
             mistakes.warn(&path, place, message, &hint);
         }
-        let verdict = if f.here.has("outageAtMost") { Some(Verdict::Up) } else { f.verdict };
+
         Expect::Verdict(VerdictExpectation {
             probe,
             verdict: verdict.unwrap_or(Verdict::Down).into(),
@@ -391,6 +403,8 @@ fn expectation(f: ExpectationFields, mistakes: &mut Mistakes) -> Expectation {
             recovers_within_us: f.recovers_within,
             errors_max_ppm: f.max_errors,
         })
+    } else if let Some(target) = f.target {
+        Expect::Move(MoveExpectation { target, within_us: f.moves_within })
     } else {
         Expect::Budget(BudgetExpectation { slo: f.slo, at_most_ppm: f.budget_spent })
     };

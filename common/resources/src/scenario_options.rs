@@ -88,6 +88,7 @@ pub(super) fn check(spec: &ScenarioSpec, here: &Here, mistakes: &mut Mistakes) {
     };
     if footprint::failing(&spec.expect, &spec.alert_sources).next().is_some()
         || spec.expect.iter().any(|e| footprint::failover(e).is_some())
+        || spec.targets.iter().any(|group| group.may_fail)
     {
         return;
     }

@@ -67,9 +67,27 @@ pub(crate) fn commands(
                 ended_after_seconds: ended_us.map(|at_us| seconds(at_us - day.started_at_us)),
                 ended_unasked: helper.ended_unasked,
                 exit_code: end.exit_code,
+                stop_code: Some(end.stop_code).filter(|code| *code != 0),
                 last_lines: end.last_lines.lines().map(str::to_owned).collect(),
             });
         }
     }
     all
+}
+
+pub(crate) fn moves(day: &GameDayRecord) -> Vec<wire::RoleMove> {
+    let convert = |one: &RoleMove| wire::RoleMove {
+        step: one.step.clone(),
+        role: one.role.clone(),
+        from: one.from.clone(),
+        to: text(&one.to),
+        after_seconds: if one.to.is_empty() { None } else { Some(seconds_u(one.after_us)) },
+        stayed: one.has_stayed,
+    };
+    day.evidence.iter().flat_map(|evidence| &evidence.moves).map(convert).collect()
+}
+
+pub(crate) fn unread_sources(day: &GameDayRecord) -> Vec<String> {
+    let all = day.evidence.iter().flat_map(|evidence| &evidence.unread_sources);
+    all.map(|(source, why)| format!("{source} ({why})")).collect()
 }

@@ -132,7 +132,11 @@ pub fn plan_json(state: &State, of: &GameDayPlan, candidates: &[Vec<Candidate>])
     };
     let mut warnings = gameday::preview::warnings(state, of);
     warnings.extend(super::spared::warnings(state, of));
+    warnings.extend(super::spared::bare_groups(state, of));
+    let mut notes = gameday::preview::notes(state, of);
+    notes.extend(super::spared::multicast(of));
     let previewed = wire::Plan {
+        notes,
         warnings,
         costs: gameday::preview::costs(state, of).into_iter().map(cost).collect(),
         ..with_present_roles(state, of, candidates)
@@ -192,6 +196,16 @@ fn phase(d: &GameDayRecord) -> wire::GameDayPhase {
     }
 }
 
+pub(crate) fn result(d: &GameDayRecord) -> Option<wire::GameDayResult> {
+    match d.result() {
+        GameDayResult::None => None,
+        GameDayResult::Passed => Some(wire::GameDayResult::Passed),
+        GameDayResult::Failed => Some(wire::GameDayResult::Failed),
+        GameDayResult::Aborted => Some(wire::GameDayResult::Aborted),
+        GameDayResult::Inconclusive => Some(wire::GameDayResult::Inconclusive),
+    }
+}
+
 /// A game day without its lanes.
 pub fn game_day(state: &State, d: &GameDayRecord) -> Object<wire::GameDay> {
     let stored = d.plan.clone().unwrap_or_default();
@@ -223,13 +237,7 @@ pub fn game_day(state: &State, d: &GameDayRecord) -> Object<wire::GameDay> {
         phase: phase(d),
         step: d.step,
         at_gate: d.at_gate,
-        result: match d.result() {
-            GameDayResult::None => None,
-            GameDayResult::Passed => Some(wire::GameDayResult::Passed),
-            GameDayResult::Failed => Some(wire::GameDayResult::Failed),
-            GameDayResult::Aborted => Some(wire::GameDayResult::Aborted),
-            GameDayResult::Inconclusive => Some(wire::GameDayResult::Inconclusive),
-        },
+        result: result(d),
         reason: text(&d.result_reason),
         actor: d.actor.clone(),
         scheduled: d.scheduled,
@@ -247,6 +255,8 @@ pub fn game_day(state: &State, d: &GameDayRecord) -> Object<wire::GameDay> {
             .as_ref()
             .map(|_| d.pages.iter().map(|p| page(state, &stored, p)).collect()),
         outages: findings::outages(d),
+        moves: findings::moves(d),
+        unread_sources: findings::unread_sources(d),
         responses: findings::responses(d),
         checks: findings::commands(state, d, &stored.steps),
         load_runs: findings::commands(state, d, &stored.load),
@@ -299,6 +309,7 @@ fn measured(m: &Measured) -> wire::Measured {
             MeasuredKind::Verdict => Some(wire::MeasuredKind::Verdict),
             MeasuredKind::NeverFires => Some(wire::MeasuredKind::NeverFires),
             MeasuredKind::Outage => Some(wire::MeasuredKind::Outage),
+            MeasuredKind::Move => Some(wire::MeasuredKind::Move),
             MeasuredKind::Check => Some(wire::MeasuredKind::Check),
             MeasuredKind::Budget => Some(wire::MeasuredKind::Budget),
             MeasuredKind::SteadyState => Some(wire::MeasuredKind::SteadyState),
@@ -310,6 +321,8 @@ fn measured(m: &Measured) -> wire::Measured {
         measured_seconds: m.text.is_empty().then(|| seconds(m.measured_us)),
         error_seconds: m.text.is_empty().then(|| seconds_u(m.error_us)),
         limit: text(&m.limit),
+        least_seconds: m.bounds.map(|bounds| seconds_u(bounds.least_us)),
+        greatest_seconds: m.bounds.map(|bounds| seconds_u(bounds.greatest_us)),
         text: text(&m.text),
         note: text(&m.note),
     }

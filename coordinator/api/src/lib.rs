@@ -81,6 +81,7 @@ pub use page::PageSize;
 pub use probe_edits::probe_edits;
 pub use request::{may_differ, parameters};
 pub use routes::{PREFIX, Route};
+pub use scenarios::last_result;
 pub use scope::{Rights, Scope};
 pub use slos::status::of as slo_status;
 pub use slos::verify::source::{MetricSources, Points};

@@ -1,10 +1,14 @@
 //! Tells the reader of a plan which names and addresses of coordinators its faults leave alone.
-//! A database often shares a host, and so a name, with a coordinator.
+//! A database often shares a host, and so a name, with a coordinator. Multicast and the members of
+//! a target group can be left alone by mistake too.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use probity_core::State;
+use probity_core::{State, resource_key};
+use probity_proto::ResourceKind;
+use probity_proto::footprint::written_name;
+use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{FaultSpec, GameDayPlan};
 use probity_scenario::host::{Effect, Fault, Peer, kind};
 
@@ -45,6 +49,40 @@ fn spared_part<'a>(spec: &FaultSpec, address: &'a str) -> Option<&'a str> {
         spec.params.get("to").iter().flat_map(|to| to.split(',')).any(|peer| peer.trim() == host);
     (traffic.ports.is_empty() && (is_named || traffic.peers.iter().any(is_chosen)))
         .then_some(address)
+}
+
+/// The name of each step, with its first fault.
+fn first_faults(plan: &GameDayPlan) -> impl Iterator<Item = (&str, &FaultSpec)> {
+    plan.steps
+        .iter()
+        .filter_map(|step| Some((written_name(&step.name), step.faults.first()?.spec.as_ref()?)))
+}
+
+/// Says for each partition what passes it.
+pub(crate) fn multicast(plan: &GameDayPlan) -> BTreeSet<String> {
+    let note = |(step, spec): (&str, &FaultSpec)| {
+        let what = kind(&spec.kind)?.parse(&spec.params, None).fault.describe_multicast()?;
+        Some(format!("step {step}: {what}; ARP, neighbour discovery and DHCP always pass"))
+    };
+    first_faults(plan).filter_map(note).collect()
+}
+
+/// Warns of each name in `to` that is also the name of a target group.
+pub(crate) fn bare_groups(state: &State, plan: &GameDayPlan) -> BTreeSet<String> {
+    let key = resource_key(ResourceKind::Scenario.name(), &plan.namespace, &plan.scenario);
+    let Some(Spec::Scenario(scenario)) = state.resources.get(&key).and_then(|r| r.spec.as_ref())
+    else {
+        return BTreeSet::new();
+    };
+    let warning = |(step, spec): (&str, &FaultSpec)| {
+        let mut hosts =
+            spec.params.get("to")?.split(',').filter_map(|p| p.trim().split(':').next());
+        let name = hosts.find(|host| scenario.targets.iter().any(|group| group.name == *host))?;
+        Some(format!(
+            "step {step} looks {name} up in the DNS: for the group, write $(targets.{name})"
+        ))
+    };
+    first_faults(plan).filter_map(warning).collect()
 }
 
 #[cfg(test)]

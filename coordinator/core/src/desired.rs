@@ -151,6 +151,7 @@ fn assignment(
         next_n: a.next_n,
         thresholds_us: a.thresholds_us.clone(),
         extra_order: pace::order_of(a).cloned(),
+        game_day_order: if disturbed { gameday::extra_runs::order_of(state, a) } else { None },
         game_day_trace: if disturbed {
             gameday::trace_of_check(state, &a.check)
         } else {

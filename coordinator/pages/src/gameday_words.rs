@@ -187,7 +187,7 @@ pub fn commands(day: &GameDay) -> Vec<(String, &[String])> {
     let load = day.load_runs.iter().map(|one| ("load", one));
     let mut all = Vec::new();
     for (noun, one) in load.chain(day.checks.iter().map(|one| ("check", one))) {
-        let how = match (one.ended_after_seconds, one.exit_code) {
+        let how = match (one.ended_after_seconds, one.exit_code.or(one.stop_code)) {
             (None, _) => "is running".to_owned(),
             (Some(at), Some(code)) => format!("exited with {code} at +{at:.1} s"),
             (Some(at), None) => format!("was stopped at +{at:.1} s"),

@@ -5,3 +5,4 @@ pub(crate) mod planning;
 #[cfg(test)]
 mod planning_tests;
 pub mod schedules;
+pub(crate) mod turns;

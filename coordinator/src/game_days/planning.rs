@@ -8,7 +8,7 @@ use probity_coordinator_node::{Live, Node};
 use probity_core::{State, gameday, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::v1::*;
-use probity_scenario::FleetHost;
+use probity_scenario::{FleetHost, Planned};
 use tonic::Status;
 
 use crate::leader::alert_sources::{self, SourceClients};
@@ -37,6 +37,22 @@ pub(crate) async fn plan(
     };
     let scenario = node.query(look).await.map_err(Status::from)?;
     let scenario = scenario.map_err(Status::failed_precondition)?;
+    let planned = for_present_fleet(node, scenario, parameters, seed).await?;
+    alert_sources::refresh(node, clients, &planned.plan).await;
+    let preview = move |state: &State, _: &Live<'_>| {
+        let json = api::plan_json(state, &planned.plan, &planned.candidates);
+        (planned.plan, json)
+    };
+    node.query(preview).await.map_err(Status::from)
+}
+
+/// Chooses among the hosts and pods that exist now.
+pub(super) async fn for_present_fleet(
+    node: &Node,
+    scenario: Resource,
+    parameters: BTreeMap<String, String>,
+    seed: u64,
+) -> Result<Planned, Status> {
     let take = |all: &mut Vec<FleetHost>, _: &State, live: &Live<'_>, p: &ProberRecord| {
         let pods = live.fleet.get(&p.name).map(|heard| heard.pods.clone()).unwrap_or_default();
         all.push(FleetHost { prober: p.clone(), pods });
@@ -59,10 +75,5 @@ pub(crate) async fn plan(
     .map_err(|e| Status::internal(e.to_string()))?;
     let mut planned = planned.map_err(Status::failed_precondition)?;
     labels::confirm(node, &mut planned.plan, &probers, error).await;
-    alert_sources::refresh(node, clients, &planned.plan).await;
-    let preview = move |state: &State, _: &Live<'_>| {
-        let json = api::plan_json(state, &planned.plan, &planned.candidates);
-        (planned.plan, json)
-    };
-    node.query(preview).await.map_err(Status::from)
+    Ok(planned)
 }

@@ -8,10 +8,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use probity_coordinator_node::{Live, Node};
+use jiff::Timestamp;
+use probity_coordinator_node::{Live, Node, dates};
 use probity_core::State;
 use probity_core::bounds::NAME_BYTES_MAX;
 use probity_proto::footprint;
+use probity_proto::severity::is_urgent;
 use probity_proto::text::{printable, shorten};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::receiver_spec::Receiver;
@@ -27,11 +29,17 @@ use super::{alertmanager_routes, promql_conditions};
 use crate::egress::{encode, host_of};
 use crate::notify::endpoints::{Endpoint, Endpoints};
 use crate::notify::http_endpoint::HttpEndpoint;
+use crate::notify::receivers::alertmanager_labels;
 use crate::pods::labels::Guard;
 
 const ASK_EVERY: Duration = Duration::from_secs(1);
 /// The time for one replica, including the lookup of its name.
 const TIMEOUT: Duration = Duration::from_secs(4);
+
+/// The path that lists the alerts that are neither silenced nor inhibited.
+const ACTIVE: &str = "alerts?silenced=false&inhibited=false";
+/// One more than a report lists, so that it can say that some are left out.
+const UNNAMED_MAX: usize = 101;
 
 /// The clients for the systems that a coordinator reads: Alertmanager and Prometheus.
 #[derive(Debug, Clone)]
@@ -44,7 +52,9 @@ pub(crate) struct SourceClients {
 pub(crate) async fn run(node: Node, clients: SourceClients, stop: CancellationToken) {
     let running = |state: &State, _: &Live<'_>| {
         let days = state.game_days.iter().filter(|day| day.phase() != GameDayPhase::Ended);
-        days.flat_map(|day| &day.plan).flat_map(Question::all_of).collect::<Vec<_>>()
+        let asked =
+            days.filter_map(|day| Some(Question::all_of(day.plan.as_ref()?, day.started_at_us)));
+        asked.flatten().collect::<Vec<_>>()
     };
     let rounds = async {
         // A slow source must not delay the measurement of another.
@@ -67,7 +77,8 @@ pub(crate) async fn run(node: Node, clients: SourceClients, stop: CancellationTo
 
 /// Asks the sources of a plan once, so that its steady state can be checked.
 pub(crate) async fn refresh(node: &Node, clients: &SourceClients, plan: &GameDayPlan) {
-    let asked = Question::all_of(plan).map(|q| q.commit(node.clone(), clients.clone()));
+    let asked =
+        Question::all_of(plan, node.now_us()).map(|q| q.commit(node.clone(), clients.clone()));
     asked.collect::<JoinSet<_>>().join_all().await;
 }
 
@@ -88,17 +99,18 @@ enum Subject {
 struct Alerts {
     source: ExternalSource,
     names: BTreeSet<String>,
+    /// Any other alert counts if it began after this log time.
+    since_us: i64,
 }
 
 impl Question {
-    fn all_of(plan: &GameDayPlan) -> impl Iterator<Item = Question> {
-        let alerts = plan.alert_sources.iter().filter_map(|source| {
+    fn all_of(plan: &GameDayPlan, since_us: i64) -> impl Iterator<Item = Question> {
+        let alerts = plan.alert_sources.iter().map(move |source| {
             let conditions = [&plan.steady_state[..], &plan.abort_if];
             let names = footprint::alerts_in(&source.name, &plan.expect, conditions);
             let names: BTreeSet<String> = names.into_iter().map(str::to_owned).collect();
-            let alerts = Some(Alerts { source: source.clone(), names });
-            let alerts = alerts.filter(|alerts| !alerts.names.is_empty())?;
-            Some((source.name.clone(), Subject::Alerts(Box::new(alerts))))
+            let alerts = Alerts { source: source.clone(), names, since_us };
+            (source.name.clone(), Subject::Alerts(Box::new(alerts)))
         });
         let values = probity_core::gameday::promql_conditions(plan);
         let values = values.map(|(name, condition)| (name, Subject::Promql(condition.clone())));
@@ -121,8 +133,19 @@ impl Question {
         let namespace = &answer.namespace;
         let asked = match &self.about {
             Subject::Alerts(alerts) => {
-                let listed = alerts.ask(namespace, &clients.endpoints, &hidden).await;
-                listed.map(|listed| answer.firing = alerts.summarize(&listed, &hidden))
+                let ask = |path| alerts.ask(namespace, &clients.endpoints, &hidden, path);
+                let labels = &alerts.source.match_labels;
+                let (named, mut active) =
+                    tokio::join!(ask(query(&alerts.names, labels)), ask(ACTIVE.to_owned()));
+                if let Err(error) = &active {
+                    answer.unnamed_error = printable(&hidden.text(error.clone())).into_owned();
+                    // The guard needs only the alerts with the labels, which may be few enough.
+                    if named.is_ok() && !labels.is_empty() {
+                        active = ask(format!("{ACTIVE}{}", label_filters(labels))).await;
+                    }
+                }
+                answer.unnamed = alerts.unnamed(&node, active.unwrap_or_default(), &hidden).await;
+                named.map(|listed| answer.firing = alerts.summarize(&listed, &hidden))
             }
             Subject::Pods(guard) => guard.ask(&node).await.map(|found| answer.promql = Some(found)),
             Subject::Promql(condition) => {
@@ -146,12 +169,13 @@ impl Alerts {
         namespace: &str,
         endpoints: &Endpoints,
         hidden: &Redactor,
+        path: String,
     ) -> Result<Vec<Listed>, String> {
         let receiver = Receiver::Alertmanager(self.source.alertmanager.clone().unwrap_or_default());
         let mut asked = JoinSet::new();
         for replica in endpoints.resolve(namespace, &receiver, hidden).await? {
             if let Endpoint::Http(replica) = replica {
-                asked.spawn(list(replica, query(&self.names, &self.source.match_labels)));
+                asked.spawn(list(replica, path.clone()));
             }
         }
         let answers = asked.join_all().await;
@@ -162,19 +186,61 @@ impl Alerts {
         Err(Vec::from_iter(errors).join("; "))
     }
 
+    fn has_labels(&self, alert: &Listed) -> bool {
+        self.source.match_labels.iter().all(|(key, value)| alert.label(key) == value)
+    }
+
+    /// The new urgent alerts that the scenario does not name, those with the labels first.
+    async fn unnamed(
+        &self,
+        node: &Node,
+        mut all: Vec<Listed>,
+        hidden: &Redactor,
+    ) -> Vec<UnnamedAlert> {
+        let since = dates::timestamp(self.since_us);
+        all.retain(|alert| {
+            alert.is_routed()
+                && is_urgent(alert.label("severity"))
+                && alert.began_at().is_some_and(|at| at >= since)
+                && !(self.names.contains(alert.label("alertname")) && self.has_labels(alert))
+        });
+        if all.is_empty() {
+            return Vec::new();
+        }
+        // The game day judges Probity's own alerts itself, wherever they are sent.
+        let since_us = self.since_us;
+        let sent = move |state: &State, _: &Live<'_>| {
+            let recent = state
+                .episodes
+                .iter()
+                .filter(|e| e.resolved_at_us == 0 || e.resolved_at_us >= since_us);
+            BTreeSet::from_iter(recent.map(alertmanager_labels).map(without_empty))
+        };
+        let Ok(own) = node.query(sent).await else { return Vec::new() };
+        let mut found = BTreeMap::new();
+        for alert in all.iter().filter(|alert| !own.contains(&without_empty(alert.labels.clone())))
+        {
+            let name = shorten(
+                &printable(&hidden.text(alert.label("alertname").to_owned())),
+                NAME_BYTES_MAX,
+            );
+            let (has_labels, receiver) = (self.has_labels(alert), alert.receiver_names(hidden));
+            found.insert((!has_labels, name.clone()), UnnamedAlert { name, receiver, has_labels });
+        }
+        found.into_values().take(UNNAMED_MAX).collect()
+    }
+
     /// Of the alerts that share a name, the one that gets furthest stands for all.
     fn summarize(&self, listed: &[Listed], hidden: &Redactor) -> Vec<ExternalAlert> {
         let summary = |name: &String| {
-            let own = listed.iter().filter(|alert| {
-                alert.label("alertname") == name
-                    && self.source.match_labels.iter().all(|(key, value)| alert.label(key) == value)
-            });
+            let own = listed
+                .iter()
+                .filter(|alert| alert.label("alertname") == name && self.has_labels(alert));
             let best = own.max_by_key(|alert| (alert.is_routed(), alert.is_active()))?;
-            let receivers: Vec<&str> = best.receivers.iter().map(|r| r.name.as_str()).collect();
             Some(ExternalAlert {
                 name: name.clone(),
                 routed: best.is_routed(),
-                receiver: shorten(&printable(&hidden.text(receivers.join(", "))), NAME_BYTES_MAX),
+                receiver: best.receiver_names(hidden),
                 is_dead_end: best.is_active() && !best.is_routed(),
                 since_us: 0,
             })
@@ -183,20 +249,37 @@ impl Alerts {
     }
 }
 
-/// The path that lists the alerts with these names and labels. Versions of Alertmanager differ in
-/// how they parse escapes, so an unusual character matches any character here.
+/// Alertmanager drops a label without a value.
+fn without_empty(mut labels: BTreeMap<String, String>) -> BTreeMap<String, String> {
+    labels.retain(|_, value| !value.is_empty());
+    labels
+}
+
+/// Versions of Alertmanager differ in how they parse escapes, so such a character matches any.
+fn is_unusual(c: char) -> bool {
+    !c.is_ascii_alphanumeric() && c != '_'
+}
+
+fn filter(label: &str, pattern: &str) -> String {
+    format!("filter={}", encode(&format!("{label}=~\"{pattern}\"")))
+}
+
+/// The path that lists the alerts with these names and labels. Without names, it shows only that
+/// the source answers.
 fn query(names: &BTreeSet<String>, labels: &BTreeMap<String, String>) -> String {
-    let is_unusual = |c: char| !c.is_ascii_alphanumeric() && c != '_';
     let patterns: Vec<String> = names.iter().map(|name| name.replace(is_unusual, ".")).collect();
-    let filter = |label: &str, pattern: String| encode(&format!("{label}=~\"{pattern}\""));
-    let mut filters = vec![filter("alertname", patterns.join("|"))];
+    format!("alerts?{}{}", filter("alertname", &patterns.join("|")), label_filters(labels))
+}
+
+fn label_filters(labels: &BTreeMap<String, String>) -> String {
+    let mut filters = String::new();
     for (label, value) in labels {
         let is_plain = label.starts_with(char::is_alphabetic) && !label.contains(is_unusual);
         if is_plain && !value.contains('\n') {
-            filters.push(filter(label, value.replace(is_unusual, ".")));
+            filters += &format!("&{}", filter(label, &value.replace(is_unusual, ".")));
         }
     }
-    format!("alerts?filter={}", filters.join("&filter="))
+    filters
 }
 
 async fn list(replica: HttpEndpoint, path: String) -> Result<Vec<Listed>, String> {
@@ -226,6 +309,10 @@ struct Listed {
     labels: BTreeMap<String, String>,
     receivers: Vec<ListedReceiver>,
     status: ListedStatus,
+    #[serde(default, rename = "startsAt")]
+    starts_at: String,
+    #[serde(default, rename = "updatedAt")]
+    updated_at: String,
 }
 
 #[derive(Deserialize)]
@@ -241,6 +328,16 @@ struct ListedStatus {
 }
 
 impl Listed {
+    /// An alert that was sent with only an end has that time as its start too.
+    fn began_at(&self) -> Option<Timestamp> {
+        [&self.starts_at, &self.updated_at].iter().filter_map(|at| at.parse().ok()).min()
+    }
+
+    fn receiver_names(&self, hidden: &Redactor) -> String {
+        let names: Vec<&str> = self.receivers.iter().map(|r| r.name.as_str()).collect();
+        shorten(&printable(&hidden.text(names.join(", "))), NAME_BYTES_MAX)
+    }
+
     fn label(&self, name: &str) -> &str {
         self.labels.get(name).map_or("", String::as_str)
     }

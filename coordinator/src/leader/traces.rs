@@ -139,6 +139,7 @@ fn entry_name(entry: &TimelineEntry, faults: &[FaultRecord]) -> String {
         }
         "firing" => Some(entry.detail.clone()),
         "resolved" => before(" stopped firing"),
+        "routed" => before(";"),
         "delivered" | "told_resolved" | "told_replaced" => before(" ("),
         "injected" | "effect_seen" | "undone" | "undo_unknown" | "fault_refused" | "started"
         | "failed" | "ended" => faults.iter().find(is_at).map(fault_name),

@@ -188,7 +188,10 @@ fn without_response(error: reqwest::Error) -> Failure {
 /// Reads the body of a response as JSON.
 pub(crate) async fn json(mut response: reqwest::Response) -> Result<Value, Failure> {
     let body = start_of(&mut response, JSON_BYTES_MAX).await;
-    serde_json::from_slice(&body).map_err(|e| format!("the answer is not JSON: {e}").into())
+    serde_json::from_slice(&body).map_err(|e| match body.len() {
+        JSON_BYTES_MAX.. => "the answer is larger than 1 MiB".to_owned().into(),
+        _ => format!("the answer is not JSON: {e}").into(),
+    })
 }
 
 /// Reads a body until it ends, breaks, or has at least `bytes` bytes.

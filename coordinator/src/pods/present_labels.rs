@@ -107,7 +107,7 @@ impl PresentLabels {
             namespace,
             name,
             labels,
-            host_network: false,
+            ..Pod::default()
         })
     }
 

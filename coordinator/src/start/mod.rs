@@ -305,6 +305,7 @@ impl Member {
         self.spawn(discovery::run(node.clone(), sources, stop.clone()));
         self.spawn(maintenance::run(node.clone(), stop.clone()));
         self.spawn(crate::game_days::schedules::run(node.clone(), clients.clone(), stop.clone()));
+        self.spawn(crate::game_days::turns::run(node.clone(), stop.clone()));
         self.spawn(leader::alert_sources::run(node.clone(), clients.clone(), stop.clone()));
         self.spawn(leader::onward::run(node.clone(), endpoints.clone(), stop.clone()));
         self.spawn(leader::periods::run(node.clone(), stop.clone()));

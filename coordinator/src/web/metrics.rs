@@ -87,6 +87,9 @@ probity_server::metrics! {
         "Invariants that the current state violates; any value except 0 is a bug.";
     ALIVE: Gauge "probity_prober_alive" [prober] "1 while a prober sends heartbeats.";
     FAULTS: Gauge "probity_faults_active" [] "Faults that are active.";
+    TESTED: Gauge "probity_game_day_last_timestamp_seconds"
+        [namespace, scenario, service, fault, result]
+        "When the newest game day of a scenario ended, for each of its probes and kinds of fault.";
 }
 
 /// Builds the response for `/metrics`. Large data is read from the state in short time slices, and
@@ -108,6 +111,7 @@ pub(crate) async fn scrape(node: &Node, connections: &Connections) -> Result<Str
         out.set(&VIOLATIONS, violations as f64);
         cluster(node, &mut out).await?;
         discoveries(node, &mut out).await?;
+        game_days(node, &mut out).await?;
         slos(node, &mut out).await?;
         runs(&api::total(node, now_us).await?, &mut out);
         verdicts(node, &mut out).await?;
@@ -169,6 +173,27 @@ async fn cluster(node: &Node, out: &mut Scrape) -> Result<(), ProposeError> {
         *active += usize::from(f.active_at_us != 0 && f.ended_at_us == 0);
     };
     out.set(&FAULTS, api::fold(node, |state| &state.faults, 0, active).await? as f64);
+    Ok(())
+}
+
+async fn game_days(node: &Node, out: &mut Scrape) -> Result<(), ProposeError> {
+    let add = |all: &mut Vec<_>, state: &State, _: &Live<'_>, r: &Resource| {
+        all.extend(
+            api::last_result(state, r).map(|last| (r.namespace.clone(), r.name.clone(), last)),
+        );
+    };
+    let all = api::fold_kind(node, ResourceKind::Scenario, Vec::new(), add).await?;
+    let mut series = Vec::new();
+    for (namespace, scenario, last) in &all {
+        let result = last.result.as_ref().map_or("", |result| result.as_str());
+        for service in &last.services {
+            for fault in &last.faults {
+                let labels = [namespace.as_str(), scenario, service, fault, result];
+                series.push((labels, last.ended_at.as_second() as f64));
+            }
+        }
+    }
+    out.add(&TESTED, series);
     Ok(())
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use probity_proto::reason::Class;
-use probity_proto::slots::{self, FIRST_EXTRA_N, Schedule};
+use probity_proto::slots::{self, FIRST_EXTRA_N, FIRST_GAME_DAY_N, GAME_DAY_RUNS_MAX, Schedule};
 use probity_proto::v1::*;
 use prost::Message;
 
@@ -77,6 +77,8 @@ pub(crate) struct Assignment {
     next_n: u64,
     /// Whether an extra run has started, and is not in a row yet.
     has_extra_run: bool,
+    /// The numbers of a game day's runs that have started, and are not in a row yet.
+    game_day_runs: Vec<u64>,
     /// The first slot whose outcome has not yet been added to a row.
     pub(crate) row_n: u64,
     /// Outcomes that cannot be added to a row yet. Each waits for earlier outcomes, or for a test
@@ -107,6 +109,7 @@ impl Assignment {
             first_n: spec.next_n,
             next_n: spec.next_n,
             has_extra_run: false,
+            game_day_runs: Vec::new(),
             row_n: spec.next_n,
             finished: BTreeMap::new(),
             row: OpenRow::default(),
@@ -161,7 +164,8 @@ impl Assignment {
     /// - The deadline for adding the row's next outcome, if that outcome is held back. The prober
     ///   can hold back a bad outcome while it tests its own network.
     pub(crate) fn next_row_at(&self, flush_us: u64, unsteady_flush_us: u64) -> Deadline {
-        let extra = self.finished.range(FIRST_EXTRA_N..).map(|(_, piece)| piece);
+        let extra = self.finished.range(FIRST_EXTRA_N..FIRST_GAME_DAY_N).map(|(_, piece)| piece);
+        let extra = extra.chain(self.game_day_runs.first().and_then(|n| self.finished.get(n)));
         let next = self.finished.get(&self.row_n).into_iter().chain(extra);
         let doubted = next.filter_map(|piece| piece.held_back).map(|(_, until)| until);
         doubted.chain(self.row_due_at(flush_us, unsteady_flush_us)).min()
@@ -223,6 +227,18 @@ impl Assignment {
         })
     }
 
+    /// Starts a run for a game day. It does not wait for runs that hang, so that it sees the end of
+    /// an outage at once.
+    pub(crate) fn start_game_day_run(&mut self, due_us: i64) -> Option<SlotStart> {
+        let n = FIRST_GAME_DAY_N + due_us.max(0) as u64;
+        if self.game_day_runs.len() >= GAME_DAY_RUNS_MAX || self.game_day_runs.contains(&n) {
+            return None;
+        }
+        self.game_day_runs.push(n);
+        let packed = self.packed.clone();
+        Some(SlotStart { assignment: self.id, n, due_us, is_copy: false, packed })
+    }
+
     /// Converts the times of what waits to a clock that has stepped.
     pub(crate) fn shift_times(&mut self, step_us: i64, now_us: i64) {
         self.not_before.0 = self.not_before.0.saturating_add(step_us).min(now_us);
@@ -244,6 +260,7 @@ impl Assignment {
         self.next_n = self.first_n.min(self.schedule.first_at_or_after(now_us));
         self.row_n = self.next_n;
         self.finished.clear();
+        self.game_day_runs.clear();
         self.has_extra_run = false;
         self.not_before = (now_us, Reason::ProberOff);
     }
@@ -259,6 +276,9 @@ impl Assignment {
 
     /// Whether slot `n` was started and has no outcome yet.
     pub(crate) fn waits_for(&self, n: u64) -> bool {
+        if n >= FIRST_GAME_DAY_N {
+            return self.game_day_runs.contains(&n);
+        }
         n >= self.row_n && n < self.next_n || n >= FIRST_EXTRA_N && self.has_extra_run
     }
 
@@ -278,10 +298,20 @@ impl Assignment {
     /// Moves waiting outcomes from `finished` into the assignment's current row, in slot order.
     /// Stops at the first slot whose outcome is missing or not ready.
     pub(crate) fn move_outcomes_into_row(&mut self, now_us: i64) {
-        let last = self.finished.last_entry();
-        if let Some(extra) = last.filter(|e| *e.key() >= FIRST_EXTRA_N && e.get().is_ready(now_us))
+        while let Some(&n) = self.game_day_runs.first()
+            && let Some(run) = self.take_ready(n, now_us)
         {
-            let (n, PendingOutcome { run, .. }) = extra.remove_entry();
+            self.game_day_runs.remove(0);
+            let run = RunDone { phases: Vec::new(), path: String::new(), ..run };
+            self.row.add_game_day_run(
+                self.row_n,
+                row::detail(n - FIRST_GAME_DAY_N + FIRST_EXTRA_N, run),
+                now_us,
+            );
+        }
+        if let Some((&n, _)) = self.finished.range(FIRST_EXTRA_N..FIRST_GAME_DAY_N).next()
+            && let Some(run) = self.take_ready(n, now_us)
+        {
             let slower_than = self.count_exceeded(&run);
             let run = ExtraRun { detail: Some(row::detail(n, run)), slower_than };
             self.row.add_extra_run(self.row_n, run, now_us);
@@ -299,6 +329,11 @@ impl Assignment {
             // An emptied map keeps room for eleven outcomes.
             self.finished = BTreeMap::new();
         }
+    }
+
+    fn take_ready(&mut self, n: u64, now_us: i64) -> Option<RunDone> {
+        self.finished.get(&n).filter(|piece| piece.is_ready(now_us))?;
+        self.finished.remove(&n).map(|piece| piece.run)
     }
 
     /// How many latency thresholds a good run has exceeded.

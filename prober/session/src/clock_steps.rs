@@ -19,6 +19,7 @@ impl Session {
         self.spool.shift_times(step_us);
         self.trust.shift_time(step_us);
         self.extra_runs.shift_times(step_us);
+        self.game_day_runs.shift_times(step_us);
         let mut changed = Vec::new();
         for id in self.assignments.keys().copied().collect::<Vec<_>>() {
             let Some(running) = self.assignments.get_mut(&id) else { continue };

@@ -2,11 +2,15 @@
 //!
 //! Each host has a limit, and so has the prober. Within these, the most urgent need goes first. An
 //! order that cannot be served lapses before the next planned run, and is counted.
+//!
+//! The standing orders of game days have a second queue with wider limits, so that they change no
+//! run that an alert waits for.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use probity_proto::slots::Schedule;
 use probity_proto::times::{MINUTE_US, SECOND_US};
-use probity_proto::v1::ExtraOrder;
+use probity_proto::v1::{ExtraNeed, ExtraOrder};
 
 use crate::rate_limit::Limit;
 
@@ -14,6 +18,8 @@ use crate::rate_limit::Limit;
 const OF_HOST: Limit = Limit { burst: 10, request_us: SECOND_US / 2 };
 /// A prober makes 20 extra runs at once, and then 20 a second.
 const OF_PROBER: Limit = Limit { burst: 20, request_us: SECOND_US / 20 };
+/// Game days get 100 runs a second, for a host and for the prober.
+const OF_GAME_DAYS: Limit = Limit { burst: 100, request_us: SECOND_US / 100 };
 /// How often runs that wait for a limit are examined.
 const RETRY_US: i64 = SECOND_US / 10;
 /// A target that asks for a pause postpones an extra run by at most this time.
@@ -51,6 +57,10 @@ impl ExtraRuns {
         let has_lapsed = |old: &Entry| old.start_us.is_some() && old.order.until_us <= now_us;
         self.lapsed += u64::from(old.as_ref().is_some_and(has_lapsed));
         let Some(order) = order else { return };
+        if order.every_us != 0 {
+            let next_us = old.and_then(|old| old.start_us).unwrap_or(now_us);
+            return self.repeat(id, order, next_us);
+        }
         if old.is_some_and(|old| old.start_us.is_none() && old.order.due_us == order.due_us) {
             self.entries.insert(id, Entry { order, start_us: None });
             return;
@@ -58,6 +68,34 @@ impl ExtraRuns {
         let start_us = order.due_us.max(self.pauses.get(&id).copied().unwrap_or(0));
         self.waiting.insert((start_us, id));
         self.entries.insert(id, Entry { order, start_us: Some(start_us) });
+    }
+
+    /// Queues the first run of a standing order at or after `from_us`.
+    fn repeat(&mut self, id: u64, order: ExtraOrder, from_us: i64) {
+        let beat = Schedule { interval_us: order.every_us, phase_us: order.due_us.max(0) as u64 };
+        let start_us = beat.due(beat.first_at_or_after(from_us));
+        if start_us < order.until_us {
+            self.waiting.insert((start_us, id));
+            self.entries.insert(id, Entry { order, start_us: Some(start_us) });
+        }
+    }
+
+    /// Like [`ExtraRuns::start`], for standing orders. Returns each run with the time of its beat.
+    pub fn start_standing(&mut self, now_us: i64) -> Vec<(u64, i64)> {
+        let mut started = Vec::new();
+        for id in self.start(now_us) {
+            let Some(Entry { order, .. }) = self.take(id).filter(|e| e.order.every_us != 0) else {
+                continue;
+            };
+            if self.pauses.get(&id).is_none_or(|until_us| *until_us <= now_us) {
+                let late_us = now_us.abs_diff(order.due_us) % order.every_us;
+                started.push((id, now_us.saturating_sub_unsigned(late_us)));
+            } else {
+                self.started -= 1;
+            }
+            self.repeat(id, order, now_us + 1);
+        }
+        started
     }
 
     /// Forgets an assignment.
@@ -111,12 +149,15 @@ impl ExtraRuns {
         self.hosts.retain(|_, full_at_us| *full_at_us > now_us);
         let mut emptied = Vec::new();
         for (key, line) in &mut self.due {
-            if !OF_PROBER.has_requests(self.prober, now_us) {
+            let is_game_day = key.0 == ExtraNeed::GameDay as i32;
+            let host_limit = if is_game_day { OF_GAME_DAYS } else { OF_HOST };
+            let prober_limit = if is_game_day { OF_GAME_DAYS } else { OF_PROBER };
+            if !prober_limit.has_requests(self.prober, now_us) {
                 break;
             }
             let of_host = self.hosts.entry(key.1.clone()).or_default();
-            while OF_PROBER.has_requests(self.prober, now_us)
-                && OF_HOST.has_requests(*of_host, now_us)
+            while prober_limit.has_requests(self.prober, now_us)
+                && host_limit.has_requests(*of_host, now_us)
                 && let Some((_, id)) = line.pop_first()
                 && let Some(entry) = self.entries.get_mut(&id)
             {
@@ -125,8 +166,8 @@ impl ExtraRuns {
                     self.lapsed += 1;
                     continue;
                 }
-                OF_PROBER.pay(&mut self.prober, 1, now_us);
-                OF_HOST.pay(of_host, 1, now_us);
+                prober_limit.pay(&mut self.prober, 1, now_us);
+                host_limit.pay(of_host, 1, now_us);
                 self.started += 1;
                 started.push(id);
             }

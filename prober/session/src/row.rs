@@ -2,6 +2,7 @@
 //! outcomes of consecutive slots, a latency sketch, and details of a few runs.
 
 use probity_proto::reason::Class;
+use probity_proto::slots::GAME_DAY_RUNS_MAX;
 use probity_proto::text::shorten;
 use probity_proto::v1::*;
 use prost::Message;
@@ -78,6 +79,14 @@ impl OpenRow {
         open.is_urgent = true;
         // The next planned run can take the place of an extra run.
         self.unsteady_runs = self.unsteady_runs.max(1);
+    }
+
+    /// Adds an extra run of a game day, which counts a run that has no room here as missed.
+    pub(crate) fn add_game_day_run(&mut self, n: u64, run: RunDetail, now_us: i64) {
+        let open = open_at(&mut self.open, n, now_us);
+        open.row.game_day_runs.push(run);
+        open.row.game_day_runs.truncate(GAME_DAY_RUNS_MAX);
+        open.is_urgent = true;
     }
 
     pub(crate) fn add(&mut self, n: u64, count: u64, slower_than: u32, run: RunDone, now_us: i64) {
@@ -238,6 +247,7 @@ pub(crate) fn can_merge(row: &ReportRow, next: &ReportRow) -> bool {
     row.first_n + slots(row) == next.first_n
         && slots(row) + slots(next) <= MERGED_SLOTS_MAX
         && row.outcomes.len() + next.outcomes.len() <= MERGED_OUTCOMES_MAX
+        && row.game_day_runs.len() + next.game_day_runs.len() <= GAME_DAY_RUNS_MAX
 }
 
 /// Appends `next` to `row`. All outcomes and latencies stay, and the details of the newest good run
@@ -255,6 +265,7 @@ pub(crate) fn merge(row: &mut ReportRow, next: &ReportRow) {
         add_to_bucket(row.latency.get_or_insert_default(), *index, *count);
     }
     row.retried += next.retried;
+    row.game_day_runs.extend_from_slice(&next.game_day_runs);
     if next.extra_run.is_some() {
         row.extra_run.clone_from(&next.extra_run);
     }
@@ -290,6 +301,7 @@ pub(crate) fn without_content(row: &ReportRow) -> ReportRow {
         retried: 0,
         look: None,
         extra_run: None,
+        game_day_runs: Vec::new(),
         ..row.clone()
     }
 }

@@ -32,6 +32,12 @@ impl Driver {
         capabilities.push(probe("extra-runs", ""));
         capabilities
             .push(probe("old-tls", if cfg!(feature = "openssl") { "" } else { NO_OPENSSL }));
+        capabilities.push(Capability {
+            name: probity_proto::zone::ADDRESSES.to_owned(),
+            available: true,
+            detail: probity_os::own_addresses::list(),
+            ..Capability::default()
+        });
         if self.config.faults_only {
             capabilities.push(Capability {
                 name: probity_proto::zone::FAULTS_ONLY.to_owned(),

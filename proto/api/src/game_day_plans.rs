@@ -43,6 +43,9 @@ pub struct Plan {
     /// Why the plan may prove less than expected. Empty once the game day has started.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// What else the plan does, such as extra runs. Empty once the game day has started.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
     /// What the plan can cost. Empty once the game day has started.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub costs: Vec<PlannedCost>,

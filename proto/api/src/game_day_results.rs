@@ -79,6 +79,8 @@ words! {
         Outage = "outage",
         /// The exit code of a check.
         Check = "check",
+        /// The time from the injection until another host or pod has a role.
+        Move = "move",
     }
 }
 
@@ -111,6 +113,12 @@ pub struct Measured {
     /// The measured duration. Absent if the result is in `text`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub measured_seconds: Option<f64>,
+    /// The least duration that fits the runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub least_seconds: Option<f64>,
+    /// The greatest duration that fits the runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub greatest_seconds: Option<f64>,
     /// How far the measured duration can be off, because clocks differ.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error_seconds: Option<f64>,
@@ -225,6 +233,29 @@ pub struct GameDayCommand {
     /// Absent if it still runs, did not start, or was stopped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exit_code: Option<i32>,
+    /// The code other than 0 with which it exited when it was stopped.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stop_code: Option<i32>,
     /// The end of its output, without secrets.
     pub last_lines: Vec<String>,
+}
+
+/// What became of a role in a step that chose its holder by `whereUp`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RoleMove {
+    /// The name of the step.
+    pub step: String,
+    /// The name of the target group.
+    pub role: String,
+    /// The hosts or pods that had the role.
+    pub from: String,
+    /// The new holder. Absent if none was seen.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub to: Option<String>,
+    /// When it first answered in its role, counted from the injection.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub after_seconds: Option<f64>,
+    /// Whether the runs show that no other host or pod took the role.
+    pub stayed: bool,
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use probity_proto::times::measured;
 
-use crate::game_day_results::{GameDayOutage, Measured, MeasuredKind};
+use crate::game_day_results::{GameDayOutage, Measured, MeasuredKind, RoleMove};
 use crate::game_days::{GameDay, GameDayResult};
 
 /// How many alerts, probes or commands a list names.
@@ -23,6 +23,14 @@ fn listed(all: impl Iterator<Item = String>) -> Option<String> {
     Some(Vec::from_iter(all.into_iter().take(NAMED_MAX)).join(", ") + &more)
 }
 
+fn describe_move(RoleMove { role, from, to, after_seconds, stayed, .. }: &RoleMove) -> String {
+    match to.as_ref().zip(*after_seconds) {
+        Some((to, after)) => format!("{role} moved from {from} to {to} after {}", measured(after)),
+        None if *stayed => format!("the role {role} stayed on {from}"),
+        None => format!("the role {role} was not seen to leave {from}"),
+    }
+}
+
 impl GameDay {
     /// The outcome and the caveats, in one line.
     pub fn summary(&self) -> Option<String> {
@@ -32,6 +40,14 @@ impl GameDay {
 
     /// The outage and the reason, such as `orders was down for 26 s, and 15 writes were lost`.
     pub fn outcome(&self) -> Option<String> {
+        let moves = listed(self.moves.iter().map(describe_move));
+        self.outages_and_reason()
+            .into_iter()
+            .chain(moves)
+            .reduce(|one, other| format!("{one}; {other}"))
+    }
+
+    fn outages_and_reason(&self) -> Option<String> {
         let has_failed = self.result == Some(GameDayResult::Failed);
         let is_missed = |m: &&Measured| m.kind == Some(MeasuredKind::Outage) && !m.ok && !m.unknown;
         let mut probes = BTreeSet::from_iter(self.outages.iter().map(|outage| &outage.probe));
@@ -75,10 +91,16 @@ impl GameDay {
             let time = measured(load.ended_after_seconds?);
             Some(format!("{} after {time}{}", load.name, code.unwrap_or_default()))
         });
+        let failed = self.load_runs.iter().filter_map(|load| {
+            let said = load.last_lines.last().map(|line| format!(": {line}")).unwrap_or_default();
+            Some(format!("{} (exit code {}{said})", load.name, load.stop_code?))
+        });
         let lists = [
             ("unexpected pages", listed(pages)),
             ("bad runs", listed(errors)),
             ("load ended early", listed(load)),
+            ("load failed", listed(failed)),
+            ("other alerts may have gone unseen", listed(self.unread_sources.iter().cloned())),
         ];
         let mut caveats: Vec<String> =
             lists.into_iter().filter_map(|(what, all)| Some(format!("{what}: {}", all?))).collect();

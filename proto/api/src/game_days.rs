@@ -6,7 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::exploration::{Contact, Impact};
 use crate::game_day_plans::{Plan, UndoClass};
-use crate::game_day_results::{GameDayCommand, GameDayOutage, GameDayPage, Measured, Responses};
+use crate::game_day_results::{
+    GameDayCommand, GameDayOutage, GameDayPage, Measured, Responses, RoleMove,
+};
 use crate::objects::Labels;
 use crate::runs::Outcome;
 use crate::time::{OptionalTime, Time};
@@ -66,6 +68,12 @@ pub struct GameDay {
     /// How long each probe of `expect` was down in each step. Present once the game day has ended.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outages: Vec<GameDayOutage>,
+    /// What became of each role. Present once the game day has ended.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub moves: Vec<RoleMove>,
+    /// The alert sources whose other alerts could not always be read, each with the reason.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unread_sources: Vec<String>,
     /// The response times and the errors of the probes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub responses: Vec<Responses>,
@@ -208,6 +216,10 @@ words! {
         Check = "check",
         /// A load has started or ended.
         Load = "load",
+        /// The extra runs of a probe are given up.
+        ExtraRuns = "extra_runs",
+        /// An alert of another system is active there. Its delivery is not seen.
+        Routed = "routed",
     }
 }
 

@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::game_day_plans::Plan;
+use crate::game_days::GameDayResult;
 use crate::time::{OptionalTime, Time};
 use crate::words::words;
 
@@ -23,6 +24,26 @@ pub struct Scenario {
     pub request: Option<ApprovalRequest>,
     /// What became of the last 10 scheduled times and requests, oldest first.
     pub attempts: Vec<LaunchAttempt>,
+    /// The newest game day that has ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_result: Option<ScenarioResult>,
+}
+
+/// What a game day has tested, when, and with what result.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ScenarioResult {
+    /// The name of the game day.
+    pub game_day: String,
+    /// When it ended.
+    #[serde(with = "Time")]
+    pub ended_at: Timestamp,
+    /// Its result.
+    pub result: Option<GameDayResult>,
+    /// The probes that it watched, or else its SLOs, or else the name of the scenario.
+    pub services: Vec<String>,
+    /// The kinds of its faults.
+    pub faults: Vec<String>,
 }
 
 /// A game day that waits for a second person.

@@ -118,7 +118,7 @@ impl Part {
             (Part::Message, 1) => Some(Part::Hello),
             (Part::Message, 3) => Some(Part::Rows),
             (Part::Rows, 1) => Some(Part::Row),
-            (Part::Row, 8) | (Part::ExtraRun, 1) => Some(Part::Detail),
+            (Part::Row, 8 | 900) | (Part::ExtraRun, 1) => Some(Part::Detail),
             (Part::Row, 850) => Some(Part::ExtraRun),
             (Part::Message, 340) => Some(Part::Trial),
             (Part::Trial, 2) => Some(Part::Detail),

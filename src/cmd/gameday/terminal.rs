@@ -57,6 +57,7 @@ pub(crate) fn plan_lines(plan: &Plan) -> Vec<Line> {
             lines.push(Line::from(format!("{more} more targets do not get the fault")).indented());
         }
     }
+    lines.extend(plan.notes.iter().cloned().map(Line::from));
     lines.extend(plan.costs.iter().map(cost_line));
     lines.extend(warning_lines(plan));
     lines

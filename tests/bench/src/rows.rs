@@ -403,6 +403,7 @@ fn row(
     ReportRow {
         look: None,
         extra_run: None,
+        game_day_runs: Vec::new(),
         prober: prober.to_owned(),
         spool_id: spool_id.to_owned(),
         sequence,

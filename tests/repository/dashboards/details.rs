@@ -17,7 +17,7 @@ const ROWS: [(&str, &[&str]); 6] = [
 ];
 
 /// The titles of the metrics whose names do not make a clear one.
-const TITLES: [(&str, &str); 34] = [
+const TITLES: [(&str, &str); 35] = [
     ("alert_firing", "Firing alerts"),
     ("backup_failing", "Failing backups"),
     ("build_info", "Versions"),
@@ -27,6 +27,7 @@ const TITLES: [(&str, &str); 34] = [
     ("discovery_held_targets", "Targets that wait for approval"),
     ("discovery_targets", "Discovered targets"),
     ("faults_active", "Active faults"),
+    ("game_day_last_timestamp_seconds", "Last game days"),
     ("log_time_ahead_seconds", "Log time ahead of the calendar"),
     ("member_warning", "Warnings of members"),
     ("probe_duration_seconds", "Duration of runs"),

@@ -12,7 +12,7 @@ use nix::errno::Errno;
 use nix::fcntl::{FallocateFlags, OFlag, OpenHow, ResolveFlag, fallocate, open, openat, openat2};
 use nix::sys::stat::Mode;
 use nix::sys::statvfs::fstatvfs;
-use probity_scenario::host::Space;
+use probity_scenario::host::{Space, Usage};
 
 /// The highest `oom_score_adj`. With it, the kernel kills this process first when memory runs out.
 const END_ME_FIRST: &str = "1000";
@@ -31,19 +31,31 @@ pub(crate) enum Filled {
     Disk(Arc<File>),
 }
 
-/// The bytes that are still available.
-pub(crate) fn available_bytes(space: &Space) -> io::Result<u64> {
+/// Measures the host's memory, or a file system as `df` does.
+pub(crate) fn usage(space: &Space) -> io::Result<Usage> {
     match space {
         Space::Memory => {
             let text = std::fs::read_to_string("/proc/meminfo")?;
-            let line = text.lines().find_map(|line| line.strip_prefix("MemAvailable:"));
-            let kib = line.and_then(|line| line.trim().strip_suffix(" kB")?.parse::<u64>().ok());
-            let problem = "/proc/meminfo has no valid MemAvailable line";
-            kib.map(|kib| kib * 1_024).ok_or_else(|| io::Error::other(problem))
+            let bytes = |name: &str| {
+                let line = text.lines().find_map(|line| line.strip_prefix(name));
+                let kib =
+                    line.and_then(|line| line.trim().strip_suffix(" kB")?.parse::<u64>().ok());
+                let problem =
+                    || io::Error::other(format!("/proc/meminfo has no valid line {name}"));
+                kib.map(|kib| kib * 1_024).ok_or_else(problem)
+            };
+            let total_bytes = bytes("MemTotal:")?;
+            Ok(Usage {
+                used_bytes: total_bytes.saturating_sub(bytes("MemAvailable:")?),
+                total_bytes,
+            })
         }
         Space::Disk { path, root } => {
             let found = fstatvfs(find_directory(path, root.as_deref())?)?;
-            Ok(found.blocks_available() * found.fragment_size())
+            let used_bytes =
+                found.blocks().saturating_sub(found.blocks_free()) * found.fragment_size();
+            let total_bytes = used_bytes + found.blocks_available() * found.fragment_size();
+            Ok(Usage { used_bytes, total_bytes })
         }
     }
 }
@@ -137,7 +149,7 @@ mod tests {
         std::os::unix::fs::symlink(host.path(), root.path().join("link")).expect("a link");
         let inside = |path: &str| Space::Disk { path: path.into(), root: Some(root.path().into()) };
 
-        assert!(available_bytes(&inside("/")).is_ok());
+        assert!(usage(&inside("/")).is_ok());
         let error = fill(&inside("/link"), 1).expect_err("the container lacks the link's target");
         assert_eq!(error.kind(), io::ErrorKind::NotFound);
     }
@@ -161,7 +173,7 @@ mod tests {
     fn file_without_a_name_uses_the_disk_until_it_is_dropped() {
         let directory = tempfile::tempdir().expect("a directory");
         let space = Space::Disk { path: directory.path().to_owned(), root: None };
-        assert!(available_bytes(&space).expect("a number") > 0);
+        assert!(usage(&space).expect("a number").available_bytes() > 0);
         let filled = match fill(&space, 1 << 20) {
             Ok(filled) => filled,
             Err(error) => return skip(&format!("no files without a name here: {error}")),

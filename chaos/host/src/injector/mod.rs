@@ -29,7 +29,7 @@ use crate::faults::support::try_kind;
 use crate::injector_file::InjectorConfig;
 use crate::interface::{LEASE, Offer, OfferedPod, Running, Status, Wish};
 use crate::lines::{read_line, read_lines, write_line};
-use crate::lookup::container::running_pods;
+use crate::lookup::container::{RunningPod, in_network_of, running_pods};
 use crate::lookup::host::Host;
 use crate::plan::{LENGTH_MAX_US, Plan};
 use crate::wait::wait_until;
@@ -200,17 +200,23 @@ impl Service {
 
     fn offer(&self) -> Offer {
         let config = &self.injector.config;
-        let describe = |Pod { namespace, name, labels, host_network }| OfferedPod {
-            namespace,
-            name,
-            labels,
-            host_network,
+        let describe = |found: RunningPod| {
+            let Pod { namespace, name, labels, host_network, .. } = found.pod;
+            let addresses =
+                in_network_of(Some(&found.container), || Ok(probity_os::own_addresses::list()));
+            OfferedPod {
+                namespace,
+                name,
+                labels,
+                host_network,
+                addresses: addresses.unwrap_or_default(),
+            }
         };
         let pods = running_pods(config.runtime_socket.as_deref());
         Offer {
             mechanisms: self.mechanisms.clone(),
             duration_max_us: self.duration_max_us(),
-            pods: pods.map(|pods| pods.into_iter().map(|found| describe(found.pod)).collect()),
+            pods: pods.map(|pods| pods.into_iter().map(describe).collect()),
         }
     }
 

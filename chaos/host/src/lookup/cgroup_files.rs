@@ -6,6 +6,8 @@
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
+use probity_scenario::host::Usage;
+
 /// The controller name for cgroup v2. It is empty, because the v2 line of `/proc/PID/cgroup` lists
 /// no controller.
 pub(super) const VERSION_2: &str = "";
@@ -52,6 +54,20 @@ impl Mounts {
             let is_inside = below.components().all(|part| part != Component::ParentDir);
             Some(Path::new(point).join(below)).filter(|found| is_inside && found.is_dir())
         })
+    }
+
+    /// The working set of a cgroup, as the kubelet counts it. `None` without a limit.
+    pub(super) fn memory_usage(&self, cgroups: &str) -> Option<Usage> {
+        let find = |controller| self.directory_of(path_in(cgroups, controller)?, controller);
+        let (directory, file, cache) = match find("memory") {
+            Some(version_1) => (version_1, "memory.usage_in_bytes", "total_inactive_file "),
+            None => (find(VERSION_2)?, "memory.current", "inactive_file "),
+        };
+        let read = |name| fs::read_to_string(directory.join(name)).ok();
+        let cached =
+            read("memory.stat")?.lines().find_map(|l| l.strip_prefix(cache)?.parse().ok())?;
+        let used_bytes = read(file)?.trim().parse::<u64>().ok()?.saturating_sub(cached);
+        Some(Usage { used_bytes, total_bytes: self.memory_limit_bytes(cgroups)? })
     }
 
     fn memory_limit_bytes(&self, cgroups: &str) -> Option<u64> {

@@ -108,7 +108,13 @@ pub(crate) fn running_pods(socket: Option<&Path>) -> Result<Vec<RunningPod>, Str
             ids: containers,
             successors: None,
         };
-        let pod = Pod { namespace, name, labels, host_network: uses_host_network(sandbox) };
+        let pod = Pod {
+            namespace,
+            name,
+            labels,
+            host_network: uses_host_network(sandbox),
+            ..Pod::default()
+        };
         Some(RunningPod { id, pod, container, names })
     };
     let count = listed.len();

@@ -14,7 +14,7 @@ pub(crate) mod small_file;
 use std::io;
 use std::net::IpAddr;
 
-use probity_scenario::host::{Cgroup, Container, Lookup, PodSelector, Space, Target};
+use probity_scenario::host::{Cgroup, Container, Lookup, PodSelector, Space, Target, Usage};
 
 use crate::faults::{fill, unit};
 use crate::interface::HostFiles;
@@ -49,7 +49,14 @@ impl Lookup for HostFiles {
         unit::parse_unit(name)
     }
 
-    fn available_bytes(&self, space: &Space) -> io::Result<u64> {
-        fill::available_bytes(space)
+    fn usage(&self, space: &Space, container: Option<&Container>) -> io::Result<Usage> {
+        if *space == Space::Memory
+            && let Some(container) = container
+            && let Some(usage) =
+                cgroup_files::Mounts::read().memory_usage(&cgroup::cgroups_of(container.main.pid))
+        {
+            return Ok(usage);
+        }
+        fill::usage(space)
     }
 }

@@ -3,6 +3,8 @@
 //! Behind destination NAT, a server has two addresses, such as those of a Kubernetes Service and of
 //! its pod. A packet carries only one of them, so the conditions also ask connection tracking.
 
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
 use probity_scenario::host::{Peer, Protocol, Way};
 
 use super::nft::{Comparison, Expression, Family, Header, Server};
@@ -19,6 +21,13 @@ const TCP_ACK: u8 = 16;
 /// The status bit of a tracked connection whose destination was translated.
 const HAS_DESTINATION_NAT: u32 = 1 << 5;
 const HAS_SOURCE_NAT: u32 = 1 << 4;
+
+/// The destinations of multicast, and of the broadcast that names no network.
+const GROUPS: [(IpAddr, u8); 3] = [
+    (IpAddr::V4(Ipv4Addr::new(224, 0, 0, 0)), 4),
+    (IpAddr::V4(Ipv4Addr::BROADCAST), 32),
+    (IpAddr::V6(Ipv6Addr::new(0xff00, 0, 0, 0, 0, 0, 0, 0)), 8),
+];
 
 /// A rule, or the conditions with which one begins.
 pub(crate) type Rule = Vec<Expression>;
@@ -177,6 +186,25 @@ impl Matcher {
                 };
                 rules.extend(transports.into_iter().map(|rest| [address.clone(), rest].concat()));
             }
+        }
+        rules
+    }
+
+    /// Matches the multicast and broadcast that is sent from within one of these networks.
+    pub(crate) fn to_groups_in(self, peers: &[Peer], protocol: Protocol) -> Vec<Rule> {
+        let plain = Matcher { has_nat: false, ..self };
+        let mut rules = Vec::new();
+        for network in peers.iter().filter(|peer| peer.prefix > 0 && !peer.is_host()) {
+            let groups = GROUPS
+                .into_iter()
+                .filter(|(group, _)| group.is_ipv4() == network.address.is_ipv4());
+            let groups = Vec::from_iter(groups.map(|(address, prefix)| Peer {
+                address,
+                prefix,
+                port: network.port,
+            }));
+            let sender = plain.address(None, network, End::Source);
+            rules.extend(each_with(plain.peers(&groups, protocol, End::Destination), &sender));
         }
         rules
     }

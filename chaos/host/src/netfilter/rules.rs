@@ -237,6 +237,9 @@ impl Rules<'_> {
         // With `Goto`, a packet that matches several rules is disturbed once.
         let mut next = vec![Expression::Count, Expression::Goto(EFFECTS[way as usize])];
         let mut of_peers = matcher.peers(peers, *protocol, End::of_peer(way));
+        if *self.effect == Effect::Partition && way == Way::Out && ports.is_empty() {
+            of_peers.extend(matcher.to_groups_in(peers, *protocol));
+        }
         if !ports.is_empty() {
             let own = self.surroundings.own_ends(ports);
             let of_ports = matcher.peers(&own, *protocol, End::of_host(way));

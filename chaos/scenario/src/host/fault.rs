@@ -328,6 +328,26 @@ fn names(targets: &[Target]) -> String {
 }
 
 impl Fault {
+    /// What a partition does to the multicast that the host sends. One such packet goes to a whole
+    /// link, so it cannot be kept from a single peer.
+    pub fn describe_multicast(&self) -> Option<&'static str> {
+        let Fault::Network { effect: Effect::Partition, traffic } = self else { return None };
+        let whole =
+            Vec::from_iter(traffic.peers.iter().filter(|p| p.port.is_none() && p.prefix > 0));
+        if whole.is_empty()
+            || !traffic.ports.is_empty()
+            || traffic.direction == Direction::In
+            || traffic.protocol == Protocol::Tcp
+        {
+            return None;
+        }
+        Some(if whole.iter().any(|peer| peer.is_host()) {
+            "multicast and broadcast, such as VRRP, still reach single peers: name their network"
+        } else {
+            "multicast and broadcast stop too if they come from an address in that network"
+        })
+    }
+
     /// The processes that the fault names.
     pub fn processes(&self) -> &[Target] {
         match self {
@@ -349,8 +369,10 @@ impl fmt::Display for Fault {
             write!(f, "in cgroup {}: ", cgroup.path)?;
         }
         match self {
-            Fault::Network { effect: effect @ Effect::Dns { .. }, .. } => {
-                write!(f, "answers of name servers {effect}")
+            Fault::Network { effect: effect @ Effect::Dns { .. }, traffic } => {
+                let named = traffic.peers.iter().filter(|peer| peer.prefix > 0);
+                let servers = String::from_iter(named.map(|peer| format!(" {peer}")));
+                write!(f, "answers of name servers{servers} {effect}")
             }
             Fault::Network { effect: Effect::Proxy(proxied), traffic } => {
                 let what = match proxied {

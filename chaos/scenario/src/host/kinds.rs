@@ -64,6 +64,8 @@ const FOLLOW: Parameter = optional("follow", "false");
 const OF_PROCESS: Parameter = optional("process", "");
 const DELAY: Parameter = required("delay", "100ms");
 const NAME: Parameter = required("name", "db.example.com");
+/// Without this parameter, a DNS fault disturbs all name servers.
+const SERVERS: Parameter = optional("to", "");
 const PROCESS: Parameter = required("process", "nginx");
 const PERCENT: Parameter = required("percent", "10%");
 const SIZE: Parameter = required("size", "1MiB");
@@ -182,7 +184,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "dns.nxdomain",
-        parameters: &[NAME],
+        parameters: &[NAME, SERVERS],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "name servers say that a name does not exist",
@@ -190,7 +192,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "dns.servfail",
-        parameters: &[NAME],
+        parameters: &[NAME, SERVERS],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "name servers fail for a name",
@@ -198,7 +200,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "dns.timeout",
-        parameters: &[NAME],
+        parameters: &[NAME, SERVERS],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "name servers do not answer queries for a name",
@@ -206,7 +208,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "dns.latency",
-        parameters: &[NAME, DELAY],
+        parameters: &[NAME, DELAY, SERVERS],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "name servers answer queries for a name late",
@@ -217,7 +219,7 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "dns.answer",
-        parameters: &[NAME, required("address", "192.0.2.1")],
+        parameters: &[NAME, required("address", "192.0.2.1"), SERVERS],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "a name resolves to another address",

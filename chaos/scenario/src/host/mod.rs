@@ -17,7 +17,7 @@ mod proxied_parameters;
 pub use fault::{Direction, DnsEffect, Effect, Fault, KillSignal, Names, Protocol, Traffic, Way};
 pub use kinds::{KINDS, Kind, Parsed, Scope, kind};
 pub use label_expression::Expression;
-pub use objects::{Cgroup, Container, Lookup, Space, Successors, Target};
+pub use objects::{Cgroup, Container, Lookup, Space, Successors, Target, Usage};
 pub use parameters::{PROCESSES_MAX, Parameter, Problem};
 pub use peer::{LOOPBACK, Peer, parse_peer};
 pub use pod::PodSelector;

@@ -93,6 +93,22 @@ pub trait Lookup {
     fn find_cgroup(&self, wanted: &str) -> Result<Cgroup, String>;
     /// Finds a running unit of systemd, and returns its whole name.
     fn find_unit(&self, name: &str) -> Result<String, String>;
-    /// Measures the bytes that are still available.
-    fn available_bytes(&self, space: &Space) -> io::Result<u64>;
+    /// Measures a space. The memory of a container is that of its limit, if it has one.
+    fn usage(&self, space: &Space, container: Option<&Container>) -> io::Result<Usage>;
+}
+
+/// How full a space is.
+#[derive(Debug, Clone, Copy)]
+pub struct Usage {
+    /// What is in use, without caches that the kernel can drop.
+    pub used_bytes: u64,
+    /// What ordinary programs can use at most.
+    pub total_bytes: u64,
+}
+
+impl Usage {
+    /// What is left.
+    pub fn available_bytes(self) -> u64 {
+        self.total_bytes.saturating_sub(self.used_bytes)
+    }
 }

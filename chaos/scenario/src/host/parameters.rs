@@ -9,7 +9,7 @@ use probity_proto::units;
 use serde::{Deserialize, Serialize};
 
 use super::fault::{Direction, DnsEffect, Effect, Fault, KillSignal, Names, Protocol, Traffic};
-use super::objects::{Cgroup, Container, Lookup, Space, Target};
+use super::objects::{Cgroup, Container, Lookup, Space, Target, Usage};
 use super::peer::{Peer, parse_peer};
 use super::pod::PodSelector;
 
@@ -340,10 +340,29 @@ impl<'g> Reader<'g> {
         address.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED))
     }
 
+    fn name_servers(&mut self) -> Vec<Peer> {
+        if !self.given.contains_key("to") {
+            return all_peers(Some(DNS_PORT));
+        }
+        let parse = |text: &str| {
+            let server = |part| match parse_peer(part, |_| Ok(Vec::new()))?[..] {
+                [peer @ Peer { port: None | Some(DNS_PORT), .. }] => {
+                    Ok(Peer { port: Some(DNS_PORT), ..peer })
+                }
+                _ => Err(format!("invalid name server {part:?}: expected for example 10.0.0.2")),
+            };
+            if text.split(',').count() > PEERS_MAX {
+                return Err(format!("too many name servers: at most {PEERS_MAX}"));
+            }
+            text.split(',').map(server).collect()
+        };
+        self.parsed("to", parse)
+    }
+
     pub(crate) fn dns(&mut self, effect: DnsEffect) -> Fault {
         let patterns = self.parsed("name", |text| text.split(',').map(parse_name).collect());
         let traffic = Traffic {
-            peers: all_peers(Some(DNS_PORT)),
+            peers: self.name_servers(),
             ports: Vec::new(),
             spared_ports: Vec::new(),
             direction: Direction::In,
@@ -364,12 +383,36 @@ impl<'g> Reader<'g> {
         Space::Disk { path, root }
     }
 
+    /// The bytes that are missing until the share in `size` is in use.
+    fn bytes_to_level(&mut self, space: &Space) -> u64 {
+        let ppm = u128::from(self.percent_ppm("size"));
+        let container = self.container.clone();
+        let measure = |host: &dyn Lookup| {
+            let usage = host.usage(space, container.as_ref());
+            let usage = usage.map_err(|error| format!("cannot measure the space: {error}"))?;
+            let wanted = (u128::from(usage.total_bytes) * ppm / 1_000_000) as u64;
+            if ppm > 0 && wanted <= usage.used_bytes {
+                let percent = usage.used_bytes * 100 / usage.total_bytes.max(1);
+                return Err(format!("{percent}% are in use already: expected a higher level"));
+            }
+            Ok(wanted.saturating_sub(usage.used_bytes))
+        };
+        self.look_up("size", measure).unwrap_or(0)
+    }
+
     pub(crate) fn fill(&mut self, space: Space) -> Fault {
-        let bytes = self.parsed("size", |text| match units::parse_bytes(text)? {
-            0 => Err("0 bytes fill nothing: expected for example 1GiB".to_owned()),
-            bytes => Ok(bytes),
-        });
-        match self.host.map_or(Ok(u64::MAX), |host| host.available_bytes(&space)) {
+        let bytes = if self.given.get("size").is_some_and(|size| size.ends_with('%')) {
+            self.bytes_to_level(&space)
+        } else {
+            self.parsed("size", |text| match units::parse_bytes(text)? {
+                0 => Err("0 bytes fill nothing: expected for example 1GiB".to_owned()),
+                bytes => Ok(bytes),
+            })
+        };
+        match self
+            .host
+            .map_or(Ok(u64::MAX), |host| host.usage(&space, None).map(Usage::available_bytes))
+        {
             Ok(available) if bytes > available => {
                 let mib = available >> 20;
                 self.report("size", format!("it is more than the {mib} MiB that are available"));

@@ -38,6 +38,11 @@ impl Peer {
         Peer { address, prefix: if address.is_ipv4() { 32 } else { 128 }, port }
     }
 
+    /// Whether the peer is a single address.
+    pub fn is_host(&self) -> bool {
+        *self == Peer::host(self.address, self.port)
+    }
+
     /// The mask of the network, as bytes.
     pub fn mask(&self) -> Vec<u8> {
         let bits = |byte: usize| usize::from(self.prefix).saturating_sub(byte * 8).min(8);
@@ -66,9 +71,8 @@ impl Peer {
 
 impl fmt::Display for Peer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let is_host = self.prefix == if self.address.is_ipv4() { 32 } else { 128 };
         let mut text = self.address.to_string();
-        if !is_host {
+        if !self.is_host() {
             text = format!("{text}/{}", self.prefix);
         }
         match self.port {
@@ -104,6 +108,19 @@ fn split_port(text: &str) -> Result<(&str, Option<u16>), String> {
     }
 }
 
+/// Whether a resolver could know this text, which is not an IP address.
+fn may_be_name(host: &str) -> bool {
+    if let Some((address, _interface)) = host.split_once('%') {
+        return address.parse::<Ipv6Addr>().is_ok();
+    }
+    let labels = Vec::from_iter(host.strip_suffix('.').unwrap_or(host).split('.'));
+    let is_label = |label: &&str| {
+        !label.is_empty() && label.chars().all(|c| c.is_alphanumeric() || "-_".contains(c))
+    };
+    let is_wrong_address = labels.len() >= 4 && labels.iter().all(|l| l.parse::<u32>().is_ok());
+    labels.iter().all(is_label) && !is_wrong_address
+}
+
 /// Parses text such as `10.0.0.0/8` or `db:5432` into peers. For a host name, `resolve` looks up
 /// the IP addresses, and the result has one peer per address.
 pub fn parse_peer(
@@ -120,7 +137,7 @@ pub fn parse_peer(
     }
     let addresses = match host.parse::<IpAddr>() {
         Ok(address) => vec![address],
-        Err(_) if host.is_empty() => return Err(format!("invalid peer {text:?}: {EXPECTED}")),
+        Err(_) if !may_be_name(host) => return Err(format!("invalid peer {text:?}: {EXPECTED}")),
         Err(_) => resolve(host).map_err(|error| format!("cannot resolve {host:?}: {error}"))?,
     };
     Ok(addresses.iter().map(|address| Peer::host(*address, port)).collect())

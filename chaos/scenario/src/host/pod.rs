@@ -118,7 +118,7 @@ mod tests {
             namespace: "shop".to_owned(),
             name: "web-1".to_owned(),
             labels: [("app".to_owned(), "web".to_owned())].into(),
-            host_network: false,
+            ..Pod::default()
         };
         for (text, expected) in [
             ("app=web", true),

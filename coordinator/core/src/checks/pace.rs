@@ -1,7 +1,7 @@
 //! Tells which checks get extra runs, and when a prober runs a check next.
 //! `fleet/extra_runs/` orders and counts these runs.
 
-use probity_proto::slots::PACE_US;
+use probity_proto::slots::{GAME_DAY_PACE_US, PACE_US};
 use probity_proto::v1::*;
 
 use super::assign;
@@ -9,7 +9,17 @@ use crate::state::{Rule, State};
 
 /// The time between the extra runs of a check. `None` if it gets none.
 pub fn of_check(state: &State, check: &CheckRecord) -> Option<u64> {
-    let pace_us = check.extra_pace_us.unwrap_or(PACE_US);
+    with_default(state, check, PACE_US)
+}
+
+/// Like [`of_check`], for a game day. A command or a journey is too costly for the default pace.
+pub(crate) fn of_game_day(state: &State, check: &CheckRecord) -> Option<u64> {
+    let has_runner = probity_proto::runner::wait_us(check.spec.as_ref()?.kind.as_ref()).is_some();
+    with_default(state, check, if has_runner { PACE_US } else { GAME_DAY_PACE_US })
+}
+
+fn with_default(state: &State, check: &CheckRecord, default_us: u64) -> Option<u64> {
+    let pace_us = check.extra_pace_us.unwrap_or(default_us);
     if !(1..check.interval_us).contains(&pace_us) || !state.follows(Rule::ExtraRuns) {
         return None;
     }

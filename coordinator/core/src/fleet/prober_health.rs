@@ -27,6 +27,7 @@ use crate::alerting::conditions::probe_alerts;
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::{verdict, votes};
 use crate::gameday::run_evidence;
+use crate::gameday::sick_probers;
 use crate::state::{State, events, hosts};
 use crate::{history, pair_key, slo};
 
@@ -139,10 +140,10 @@ fn update_sickness(state: &mut State, mut prober: ProberRecord, since_us: i64, r
     let message = if is { format!("is sick: {reason}") } else { "has recovered".to_owned() };
     events::record(state, "prober", "", &format!("Prober/{name}"), message);
     let ticket = BuiltInAlert::ProberSick { prober: &name };
-    if is {
-        built_in::open(state, ticket, Problem::ProberSick(ProberSick { reason }));
-    } else {
+    if !is {
         built_in::resolve(state, ticket);
+    } else if !sick_probers::is_ticket_deferred(state, &name) {
+        built_in::open(state, ticket, Problem::ProberSick(ProberSick { reason }));
     }
     let checks: BTreeSet<String> = assign::of_prober(state, &name)
         .filter(|a| a.until_us == 0)

@@ -10,6 +10,7 @@ use std::ops::Range;
 
 use probity_proto::bugs::{self, Bug};
 use probity_proto::reason::{self, Class};
+use probity_proto::slots::GAME_DAY_RUNS_MAX;
 use probity_proto::v1::*;
 use prost::Message;
 
@@ -64,7 +65,9 @@ pub fn malformed(row: &ReportRow) -> Option<&'static str> {
     let is_odd = |d: &RunDetail| {
         d.encoded_len() > DETAIL_BYTES_MAX || d.duration_us > LONGEST_US || d.started_at_us < 0
     };
-    if extra_run(row).is_some_and(is_odd) {
+    if row.game_day_runs.len() > GAME_DAY_RUNS_MAX
+        || extra_run(row).into_iter().chain(&row.game_day_runs).any(is_odd)
+    {
         return Some("the extra run is too large, or has an impossible time");
     }
     (row.clock_error_us > LONGEST_US).then_some("the clock error is longer than a day")
@@ -157,6 +160,7 @@ pub(crate) fn count_row(state: &mut State, row: &ReportRow) -> bool {
         return false;
     }
     let good_before = if row.retried > 0 { good_runs(state, a.id) } else { 0 };
+    run_evidence::on_extra_runs(state, &a, row);
     count_gap(state, &a, row);
     let is_extra_first = extra_us < schedule.due(row.first_n);
     if is_extra_first {

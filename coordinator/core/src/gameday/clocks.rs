@@ -102,3 +102,14 @@ pub(super) fn of_step<'p>(state: &State, plan: &'p GameDayPlan, step: &'p str) -
     };
     rounds(plan).filter_map(clock).collect()
 }
+
+/// When the last fault of these entries was undone. `None` while one is in force, and if all are
+/// permanent.
+pub(super) fn relief_us(state: &State, steps: &[PlannedStep]) -> Option<i64> {
+    let undone =
+        faults_of(state, steps).filter(|f| f.spec.iter().all(|s| s.undo() != UndoClass::Permanent));
+    if undone.clone().any(|fault| fault.ended_at_us == 0) {
+        return None;
+    }
+    undone.map(|fault| fault.ended_at_us).max()
+}

@@ -40,7 +40,10 @@ pub(super) fn read(
         return match pages::unexpected(day).next().map(|page| page.alert.as_str()) {
             Some("") => (Some(true), "unexpected page in another namespace".to_owned()),
             Some(alert) => (Some(true), format!("unexpected page {alert}")),
-            None => (Some(false), "no unexpected page".to_owned()),
+            None => match super::unnamed_alerts::silent_source(state, day) {
+                Some(why) => (None, why),
+                None => (Some(false), "no unexpected page".to_owned()),
+            },
         };
     }
     if !probe.is_empty() {

@@ -9,9 +9,9 @@ use super::observe::observe;
 use super::readiness::{self, Obstacle};
 use super::timeline::{self, Event, note};
 use super::{
-    KEPT, RUNNING_MAX, clocks, commands, conditions, down_time, end_of_steps_us, failure_ticket,
-    faults, helper_steps, helpers, judge, key, lanes, overlap, report, responses, steps, traces,
-    undo, version_1,
+    RUNNING_MAX, clocks, commands, conditions, down_time, end_of_steps_us, extra_runs,
+    failure_ticket, faults, helper_steps, helpers, judge, key, lanes, overlap, report, responses,
+    retention, sick_probers, steps, traces, undo, version_1,
 };
 use crate::alerting::conditions::watched;
 use crate::refusal::refused;
@@ -41,7 +41,11 @@ pub(crate) fn start(state: &mut State, op: &StartGameDay, actor: &str) -> Result
         accounts,
         budgets: report::budgets_at_start(state, &plan),
         plan: Some(plan.clone()),
-        evidence: Some(GameDayEvidence { responses, ..GameDayEvidence::default() }),
+        evidence: Some(GameDayEvidence {
+            responses,
+            extra_runs: extra_runs::at_start(state, &plan),
+            ..GameDayEvidence::default()
+        }),
         ..GameDayRecord::default()
     };
     let subject = format!("GameDay/{name}");
@@ -51,7 +55,7 @@ pub(crate) fn start(state: &mut State, op: &StartGameDay, actor: &str) -> Result
     state.game_days.put(day);
     traces::traces_changed(state, &plan.namespace, &watched::probes(state, &plan));
     lanes::open(state, &plan, watched::probes(state, &plan).into_iter());
-    trim(state);
+    retention::trim(state);
     Ok(name)
 }
 
@@ -121,31 +125,6 @@ fn await_steady_state(state: &mut State, day: &mut GameDayRecord, plan: &GameDay
     };
     if answers.contains(&Some(false)) || !readiness::wait(day, now, &obstacle) {
         end(state, day, GameDayResult::Inconclusive, obstacle.what);
-    }
-}
-
-/// If there are more than [`KEPT`] game days, removes the oldest ones that have ended, with their
-/// faults.
-fn trim(state: &mut State) {
-    let surplus = state.game_days.len().saturating_sub(KEPT);
-    if surplus == 0 {
-        return;
-    }
-    let mut ended: Vec<(i64, String)> = state
-        .game_days
-        .iter()
-        .filter(|d| d.phase() == GameDayPhase::Ended)
-        .map(|d| (d.ended_at_us, key(d)))
-        .collect();
-    ended.sort();
-    for (_, old) in ended.into_iter().take(surplus) {
-        let faults: Vec<String> = faults::of_game_day(state, &old).map(|f| f.id.clone()).collect();
-        for fault in faults {
-            state.faults.remove(&fault);
-        }
-        if let Some(plan) = state.game_days.remove(&old).and_then(|day| day.plan) {
-            lanes::remove(state, &plan);
-        }
     }
 }
 
@@ -228,6 +207,7 @@ fn advance_one(state: &mut State, day: &mut GameDayRecord) {
     }
     if day.phase() != GameDayPhase::Ended {
         down_time::note_overruns(state, day, &plan);
+        extra_runs::update_orders(state, day);
     }
     if let Some(reason) = reason_to_abort(state, day, &plan) {
         undo::abort(state, day, &reason);
@@ -339,7 +319,9 @@ fn end(state: &mut State, day: &mut GameDayRecord, result: GameDayResult, reason
     day.ended_at_us = state.now();
     state.index.add_game_day(day);
     report::close(state, day);
+    extra_runs::update_orders(state, day);
     failure_ticket::update(state, day);
+    sick_probers::open_deferred_tickets(state, day);
     let Some(plan) = &day.plan else { return };
     traces::traces_changed(state, &plan.namespace, &watched::probes(state, plan));
     let reason = &day.result_reason;

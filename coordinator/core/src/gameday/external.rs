@@ -23,7 +23,7 @@ pub fn pod_labels_source(plan: &GameDayPlan) -> String {
     format!("pods:{}", plan.name)
 }
 
-fn record<'a>(
+pub(super) fn record<'a>(
     state: &'a State,
     plan: &GameDayPlan,
     source: &str,

@@ -36,6 +36,7 @@ pub(crate) fn on_external_alerts(state: &mut State, answer: &ExternalAlertsRecor
             == (&answer.namespace, &answer.scenario, answer.generation)
     };
     observe_in(state, &facts, &is_own);
+    super::unnamed_alerts::record(state, &answer, &is_own);
 }
 
 fn find<'a>(all: &'a [ExternalAlert], name: &str) -> Option<&'a ExternalAlert> {

@@ -32,6 +32,7 @@ fn describe(m: &Measured) -> String {
         MeasuredKind::Paged => format!("{subject} did not page within {within}"),
         MeasuredKind::Recovery => format!("{subject} did not recover within {within}"),
         MeasuredKind::Resolution => format!("{subject} did not resolve within {within}"),
+        MeasuredKind::Move => format!("{subject} did not move within {within}"),
         MeasuredKind::NeverFires => format!("{subject} fired"),
         MeasuredKind::Budget => format!("{subject} spent {text} of its budget (limit {limit})"),
         MeasuredKind::SteadyState => format!("not steady at the end: {note}"),

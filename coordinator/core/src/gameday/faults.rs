@@ -5,7 +5,7 @@ use probity_proto::v1::*;
 
 use super::commands::{self, OBSERVER_LEASE_US};
 use super::timeline::{Event, note};
-use super::{LEASE_US, helpers, key, ramps};
+use super::{LEASE_US, helpers, key, own_checks, ramps};
 use crate::state::facts::Moment;
 use crate::state::{State, desired_changes, events};
 
@@ -62,6 +62,12 @@ pub(super) fn request(state: &mut State, day: &GameDayRecord, step: &PlannedStep
             hold_us: step.hold_us,
             ..FaultRecord::default()
         };
+        if step.may_fail
+            && let Some(plan) = &day.plan
+        {
+            let own = own_checks::of_fault(state, plan, step, fault);
+            record.own_checks = own.iter().map(|check| check.check.clone()).collect();
+        }
         if commands::is_observed(&record) {
             record.not_after_us = now + OBSERVER_LEASE_US;
         } else if helpers::is_load(&record) {
@@ -102,6 +108,13 @@ pub(super) fn withdraw_finished(state: &mut State, faults: &[FaultRecord]) {
 pub(super) fn end_unreported(state: &mut State, faults: &[FaultRecord]) {
     let now = state.now();
     for fault in faults.iter().filter(|f| f.ended_at_us == 0) {
+        if !fault.wanted
+            && commands::has_done_its_work(state, fault)
+            && (fault.is_left || heard_until_us(state, &fault.prober) < now)
+        {
+            end_without_prober(state, fault.clone());
+            continue;
+        }
         let may_report = if commands::is_command(fault) {
             commands::may_report(state, fault, LEASE_US + MARGIN_US)
         } else {
@@ -127,6 +140,16 @@ pub(super) fn end_unreported(state: &mut State, faults: &[FaultRecord]) {
         }
         desired_changes::mark_all_changed(state);
     }
+}
+
+/// Ends the step of a command that has taken its own prober away, as a reboot does.
+fn end_without_prober(state: &mut State, mut fault: FaultRecord) {
+    fault.state = FaultState::Undone as i32;
+    fault.ended_at_us = state.now().min(commands::hold_ends_us(&fault, fault.hold_us));
+    fault.in_force_us = in_force_us(&fault, fault.ended_at_us);
+    fault.detail = "the command has no undo, and its prober stopped after it".to_owned();
+    state.faults.put(fault);
+    desired_changes::mark_all_changed(state);
 }
 
 /// Returns the last time at which a prober is believed to have been running. For a live prober,
@@ -162,6 +185,9 @@ pub(crate) fn on_reports(state: &mut State, reports: &[ProberFaultReport]) {
             fault.not_after_us = state.now() + OBSERVER_LEASE_US;
             state.faults.put(fault.clone());
         }
+        if let Some(fault) = known.take_if(|fault| is_left(state, fault, report)) {
+            state.faults.put(FaultRecord { is_left: true, ..fault });
+        }
         if let Some(mut fault) = known
             && let Some((event, detail)) = update(&mut fault, report)
         {
@@ -173,6 +199,15 @@ pub(crate) fn on_reports(state: &mut State, reports: &[ProberFaultReport]) {
             tell_game_day(state, &fault, event, report.at_us, detail);
         }
     }
+}
+
+/// Whether a prober reports an early end of a command whose effect stays without that prober.
+fn is_left(state: &State, fault: &FaultRecord, report: &FaultReport) -> bool {
+    let end_us = commands::hold_ends_us(fault, fault.hold_us);
+    let is_early = report.at_us.saturating_add_unsigned(EARLY_TOLERANCE_US) < end_us;
+    commands::has_done_its_work(state, fault)
+        && has_ended(report.state())
+        && (fault.wanted || is_early && state.now() >= end_us)
 }
 
 /// Applies a report to the record of its fault. Returns the entry for the timeline, or `None` if

@@ -21,6 +21,7 @@ mod engine;
 mod explore;
 mod external;
 mod external_answers;
+pub(crate) mod extra_runs;
 mod failure_ticket;
 mod failure_words;
 mod faults;
@@ -28,31 +29,41 @@ mod helper_steps;
 mod helpers;
 mod judge;
 pub mod lanes;
+mod last_release;
 mod late;
 pub mod launch;
 mod metrics;
+mod moves;
 mod names;
 mod observe;
+mod outage_bounds;
 mod overlap;
+mod own_checks;
 mod own_traffic;
 mod pages;
 mod people;
+mod precision;
 pub mod preview;
 pub mod ramps;
 mod readiness;
 mod readings;
 mod report;
 mod responses;
+mod retention;
 pub mod roles;
 pub(crate) mod run_evidence;
 mod senders;
+pub(crate) mod sick_probers;
 mod sightings;
 mod step_runs;
 mod steps;
 mod streaks;
 mod timeline;
 mod traces;
+mod tracks;
+pub mod turns;
 mod undo;
+mod unnamed_alerts;
 mod version_1;
 
 pub use commands::OBSERVER_LEASE_US;
@@ -72,8 +83,6 @@ use probity_proto::v1::*;
 
 use crate::state::State;
 
-/// How many ended game days are kept.
-pub const KEPT: usize = 100;
 /// How many game days may run at once.
 pub const RUNNING_MAX: usize = 16;
 /// The lease of a fault: how long the leader's order to inject the fault stays valid without

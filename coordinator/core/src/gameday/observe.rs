@@ -122,6 +122,12 @@ impl Observer<'_> {
                         self.note(Event::ReplacedDelivered, at, detail);
                     } else if *resolved {
                         self.note(Event::ResolvedDelivered, at, detail);
+                    } else if probity_proto::footprint::external(&self.plan.alert_sources, alert)
+                        .is_some()
+                    {
+                        let detail = format!("{alert} to {receiver}; its delivery is not seen");
+                        self.note(Event::Routed, at, detail);
+                        self.alert_accepted(alert, at);
                     } else {
                         self.note(Event::FiringDelivered, at, detail);
                         self.alert_accepted(alert, at);
@@ -184,7 +190,10 @@ impl Observer<'_> {
         for (expectation, progress) in self.plan.expect.iter().zip(&mut self.day.progress) {
             match &expectation.expect {
                 Some(Expect::Verdict(e)) if e.probe == probe => {}
-                Some(Expect::Verdict(_) | Expect::Alert(_) | Expect::Budget(_)) | None => continue,
+                Some(
+                    Expect::Verdict(_) | Expect::Alert(_) | Expect::Budget(_) | Expect::Move(_),
+                )
+                | None => continue,
             }
             if verdict == Verdict::Down {
                 mark_fired(progress, seen);
@@ -221,7 +230,8 @@ impl Observer<'_> {
         let pairs = self.plan.expect.iter().zip(&mut self.day.progress);
         pairs.filter_map(move |(expectation, progress)| match &expectation.expect {
             Some(Expect::Alert(e)) if e.alert == alert => Some((e, progress)),
-            Some(Expect::Alert(_) | Expect::Verdict(_) | Expect::Budget(_)) | None => None,
+            Some(Expect::Alert(_) | Expect::Verdict(_) | Expect::Budget(_) | Expect::Move(_))
+            | None => None,
         })
     }
 }

@@ -16,7 +16,7 @@ use crate::state::facts::Fact;
 use crate::table::pair_prefix;
 
 /// How many alerts a report lists.
-const PAGES_MAX: usize = 100;
+pub(super) const PAGES_MAX: usize = 100;
 /// How many receivers it lists for each.
 const RECEIVERS_MAX: usize = 10;
 /// For how long after its end a game day lists the alerts about an outage that began during it.
@@ -174,7 +174,7 @@ fn page(
     let records = named(state, namespace, alert);
     let expects = |e: &Expectation| match &e.expect {
         Some(Expect::Alert(e)) => e.alert == alert && !e.never,
-        Some(Expect::Verdict(_) | Expect::Budget(_)) | None => false,
+        Some(Expect::Verdict(_) | Expect::Budget(_) | Expect::Move(_)) | None => false,
     };
     let is_explained =
         episodes().any(|e| e.rehearsal.is_some() || rehearsals::explains(state, day, e));

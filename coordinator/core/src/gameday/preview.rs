@@ -8,7 +8,10 @@ use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 use probity_proto::{footprint, percent};
 
-use super::{clocks, conditions, external, judge, metrics, overlap, readiness, report, roles};
+use super::{
+    clocks, conditions, external, judge, metrics, overlap, own_checks, precision, readiness,
+    report, roles, unnamed_alerts,
+};
 use crate::alerting::conditions::watched;
 use crate::alerting::forecast::reach;
 use crate::checks::zones::excuses::covers_host;
@@ -67,6 +70,23 @@ fn in_force_us(steps: &[PlannedStep]) -> u64 {
     times.into_iter().fold((0, 0), add).0
 }
 
+/// Like [`in_force_us`], but 0 if a fault is never undone.
+fn lasts_us(steps: &[PlannedStep]) -> u64 {
+    let mut specs = steps.iter().flat_map(|step| &step.faults).flat_map(|fault| &fault.spec);
+    if specs.any(|spec| spec.undo() == UndoClass::Permanent) { 0 } else { in_force_us(steps) }
+}
+
+/// What a plan does besides its faults.
+pub fn notes(state: &State, plan: &GameDayPlan) -> Vec<String> {
+    let mut found = precision::notes(state, plan);
+    found.extend(own_checks::notes(state, plan));
+    let turns = plan.steps.iter().filter(|step| step.awaits_pods);
+    for name in BTreeSet::from_iter(turns.map(|step| footprint::written_name(&step.name))) {
+        found.push(format!("step {name}: each later turn chooses at most as many pods anew"));
+    }
+    found
+}
+
 /// The reasons why a plan may prove less than its author expects.
 pub fn warnings(state: &State, plan: &GameDayPlan) -> Vec<String> {
     let mut found = of_guards(plan);
@@ -74,6 +94,8 @@ pub fn warnings(state: &State, plan: &GameDayPlan) -> Vec<String> {
     found.extend(of_roles(state, plan));
     found.extend(of_probers_inside(state, plan));
     found.extend(of_meanings(plan));
+    found.extend(own_checks::warnings(state, plan));
+    found.extend(unnamed_alerts::warnings(state, plan));
     let has_check = plan.steps.iter().any(|step| !step.helpers.is_empty());
     let has_probes = !watched::probes(state, plan).is_empty();
     if plan.expect.is_empty() && plan.steady_state.is_empty() && !has_probes && !has_check {
@@ -92,7 +114,15 @@ pub fn warnings(state: &State, plan: &GameDayPlan) -> Vec<String> {
         for round in clocks::rounds(plan) {
             if let Some((name, entries)) = clocks::select(plan, &round, &expectation.step) {
                 let name = footprint::written_name(name);
-                let problems = of_step(state, plan, expectation, &plan.steps[entries]);
+                let steps = &plan.steps[entries];
+                let mut problems = of_step(state, plan, expectation, steps);
+                problems.extend(precision::warning(
+                    state,
+                    plan,
+                    expectation,
+                    steps,
+                    lasts_us(steps),
+                ));
                 found.extend(problems.into_iter().map(|problem| format!("step {name}: {problem}")));
             }
         }
@@ -126,7 +156,13 @@ fn of_roles(state: &State, plan: &GameDayPlan) -> Vec<String> {
 
 /// The probers whose own runs go through a fault on the network of their host.
 fn of_probers_inside(state: &State, plan: &GameDayPlan) -> Vec<String> {
-    let faults = plan.steps.iter().flat_map(|step| &step.faults);
+    let faults = plan.steps.iter().flat_map(|step| {
+        let named =
+            step.role.as_ref().map(|role| roles::hosts_of(state, &plan.namespace, &role.probe));
+        step.faults
+            .iter()
+            .filter(move |f| named.as_ref().is_none_or(|hosts| hosts.contains(&f.prober)))
+    });
     let hosts =
         BTreeSet::from_iter(faults.filter(|f| f.spec.iter().any(covers_host)).map(|f| &f.prober));
     let mut inside: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
@@ -162,7 +198,10 @@ fn of_meanings(plan: &GameDayPlan) -> Vec<String> {
     });
     let mut found = Vec::from_iter(ambiguous);
     let failing = footprint::failing(&plan.expect, &plan.alert_sources);
-    if plan.notifications.is_some() && failovers.count() + failing.count() == 0 {
+    if plan.notifications.is_some()
+        && failovers.count() + failing.count() == 0
+        && !plan.steps.iter().any(|step| step.may_fail)
+    {
         found
             .push("notifications applies to nothing: the scenario expects no probe to fail".into());
     }
@@ -216,7 +255,7 @@ fn of_present(state: &State, plan: &GameDayPlan) -> Vec<String> {
     }
     let forbidden = plan.expect.iter().filter_map(|e| match e.expect.as_ref()? {
         Expect::Alert(e) if e.never => Some(&e.alert),
-        Expect::Alert(_) | Expect::Verdict(_) | Expect::Budget(_) => None,
+        Expect::Alert(_) | Expect::Verdict(_) | Expect::Budget(_) | Expect::Move(_) => None,
     });
     let alerts = plan.steady_state.iter().chain(&plan.abort_if).map(|c| &c.alert).chain(forbidden);
     found.extend(alerts.filter_map(|alert| external::doubt_about_name(state, &day, alert)));
@@ -244,26 +283,23 @@ fn of_step(
             found.push(format!("{what} {has}, but {need} {needs}"));
         }
     };
-    let is_undone = |f: &PlannedFault| f.spec.iter().all(|s| s.undo() != UndoClass::Permanent);
-    let ends = steps.iter().flat_map(|step| &step.faults).all(is_undone);
-    let outage_us = if ends { in_force_us(steps) } else { 0 };
+    let outage_us = lasts_us(steps);
+    let step_us = precision::step_us(state, plan, probe).unwrap_or(interval_us);
     match &expectation.expect {
         Some(Expect::Verdict(e)) if footprint::failover(expectation).is_some() => {
             let field = if e.outage_max_us > 0 { "outageAtMost" } else { "within" };
             let need = format!("{probe} must be back before the undo, and {field} allows");
             compare("the fault lasts", outage_us, &need, e.outage_max_us.max(e.within_us));
             let need = format!("{probe} runs only every");
-            compare("outageAtMost is", e.outage_max_us, &need, interval_us);
-            compare("the fault lasts", in_force_us(steps), &need, interval_us);
+            compare("the fault lasts", in_force_us(steps), &need, step_us);
         }
         Some(Expect::Verdict(e)) if judge::expects_outage(expectation) => {
             let down_us = u64::from(rule.down_after) * interval_us;
             let need = format!("the verdict down of {probe} can take");
             compare("the fault lasts", outage_us, &need, down_us);
             compare("within is", e.within_us, &need, down_us);
-            let need = format!("the verdict up of {probe} can take");
-            let up_us = u64::from(rule.recover_after) * interval_us;
-            compare("recoversWithin is", e.recovers_within_us, &need, up_us);
+            let need = format!("two runs of {probe} take");
+            compare("recoversWithin is", e.recovers_within_us, &need, 2 * step_us);
         }
         Some(Expect::Alert(e)) if !e.never => {
             let fires_us = judge::predicted_us(state, &plan.namespace, &e.alert).unwrap_or(0);
@@ -271,10 +307,13 @@ fn of_step(
             compare("the fault lasts", outage_us, &need, fires_us);
             compare("firesWithin is", e.fires_within_us, &need, fires_us);
         }
-        Some(Expect::Verdict(_) | Expect::Alert(_) | Expect::Budget(_)) | None => {
+        Some(Expect::Verdict(_) | Expect::Alert(_) | Expect::Budget(_) | Expect::Move(_))
+        | None => {
             let shortest_us = steps.iter().map(|step| step.hold_us).min().unwrap_or(0);
             let need = format!("it may meet no run: {probe} runs every");
-            compare("a fault lasts", shortest_us, &need, interval_us);
+            let is_about_runs = matches!(expectation.expect, Some(Expect::Verdict(_)));
+            let every_us = if is_about_runs { step_us } else { interval_us };
+            compare("a fault lasts", shortest_us, &need, every_us);
         }
     }
     found
@@ -286,7 +325,7 @@ fn of_budgets(state: &State, plan: &GameDayPlan) -> Vec<String> {
         plan.abort_if.iter().filter_map(|c| Some(("abortIf", &c.slo, c.budget_spent_ppm?)));
     let expected = plan.expect.iter().filter_map(|expectation| match &expectation.expect {
         Some(Expect::Budget(e)) => Some(("expect", &e.slo, e.at_most_ppm)),
-        Some(Expect::Alert(_) | Expect::Verdict(_)) | None => None,
+        Some(Expect::Alert(_) | Expect::Verdict(_) | Expect::Move(_)) | None => None,
     });
     let costs = costs(state, plan);
     // Its faults end long before their time.

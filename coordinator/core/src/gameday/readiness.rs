@@ -5,7 +5,9 @@ use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
 use super::timeline::{self, Event};
-use super::{clocks, conditions, external, judge, readings, roles, sightings, undo};
+use super::{
+    clocks, conditions, external, extra_runs, judge, readings, roles, sightings, turns, undo,
+};
 use crate::alerting::alerts::named::named;
 use crate::slo::fault_periods::REJOIN_US_MAX;
 use crate::state::State;
@@ -117,7 +119,17 @@ pub(super) fn obstacle(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -
     let steps = &plan.steps[round.clone()];
     let first = steps.iter().filter(|s| s.level <= 1 && s.after_us == clocks::pause_us(steps));
     let roles = first.filter_map(|step| of_role(state, day, plan, step));
-    guards.chain(expected).chain(explored).chain(roles).min_by_key(|obstacle| obstacle.patience_us)
+    let pods = turns::obstacle(state, day, plan).map(|what| Obstacle {
+        what,
+        patience_us: judge::patience_us(state, day, plan) + plan.max_duration_us as i64,
+    });
+    let all = guards.chain(expected).chain(explored).chain(roles).chain(pods);
+    let found = all.min_by_key(|obstacle| obstacle.patience_us);
+    if found.is_none() && extra_runs::is_on_trial(state, day) {
+        let what = "for the first extra runs".to_owned();
+        return Some(Obstacle { what, patience_us: i64::MAX });
+    }
+    found
 }
 
 fn of_expectation(

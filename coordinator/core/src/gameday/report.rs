@@ -160,6 +160,7 @@ pub(crate) fn close(state: &State, day: &mut GameDayRecord) {
     if day.measured.is_empty() && (day.injected_at_us != 0 || has_checked) {
         day.measured = measure(state, day, &plan);
     }
+    super::moves::close(state, day, &plan);
     down_time::close(state, day, &plan);
     // An earlier step has missed an expectation, whatever kept a later step from beginning.
     let was_blocked = day.waiting_since_us != 0 && day.result() == GameDayResult::Inconclusive;

@@ -42,7 +42,7 @@ pub(super) fn at_start(
 
 pub(super) fn add(state: &mut State, key: &str, probe: &str, span: &SlotSpan<'_>, row: &ReportRow) {
     let slots = span.first_n..span.first_n + span.count;
-    let due_us = assign::schedule(span.assignment).due(slots.end - 1);
+    let due_us = span.last_us();
     let Some(plan) = state.game_days.get(key).and_then(|day| day.plan.as_ref()) else { return };
     let mut begun = clocks::faults_of(state, &plan.steps).filter(|f| f.created_at_us <= due_us);
     let has_begun = begun.clone().next().is_some();
@@ -74,6 +74,24 @@ pub(super) fn add(state: &mut State, key: &str, probe: &str, span: &SlotSpan<'_>
         }
         Class::Good | Class::Bad | Class::Missed => {}
     }
+}
+
+/// Like [`add`], for an extra run.
+pub(super) fn add_extra(
+    state: &mut State,
+    key: &str,
+    probe: &str,
+    span: &SlotSpan<'_>,
+    run: &RunDetail,
+) {
+    let index = vec![history::code_of(run.duration_us.max(1) as i64) as u32];
+    let row = ReportRow {
+        prober: span.assignment.prober.clone(),
+        latency: Some(LatencySketch { index, count: vec![1] }),
+        details: vec![run.clone()],
+        ..ReportRow::default()
+    };
+    add(state, key, probe, span, &row);
 }
 
 fn add_error(errors: &mut Vec<FirstError>, prober: &str, run: &RunDetail) {

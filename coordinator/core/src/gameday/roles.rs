@@ -3,7 +3,7 @@
 //! The plan lists each target that allows the step, and a choice only removes some of them. So it
 //! can never go beyond the allow lists, or beyond what a second person has approved.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use probity_proto::lower;
@@ -13,8 +13,8 @@ use super::timeline::{Event, note};
 use super::{clocks, readings};
 use crate::addresses::host_and_port;
 use crate::checks;
-use crate::state::State;
 use crate::state::facts::Moment;
+use crate::state::{Rule, State};
 
 /// How many targets a message names.
 const NAMED_MAX: usize = 5;
@@ -51,17 +51,17 @@ pub(super) fn open_choice(step: &PlannedStep) -> Option<&RoleChoice> {
 }
 
 /// The name of the pod, if a fault has one, as in `shop/db-1,app=db`.
-fn pod_of(fault: &PlannedFault) -> Option<&str> {
+pub(super) fn pod_of(fault: &PlannedFault) -> Option<&str> {
     fault.spec.as_ref()?.params.get("pod")?.split(',').next()?.rsplit('/').next()
 }
 
 /// The name of the host or the pod that gets a fault.
-fn name_of(fault: &PlannedFault) -> &str {
+pub(super) fn name_of(fault: &PlannedFault) -> &str {
     pod_of(fault).unwrap_or(&fault.prober)
 }
 
 /// The names by which a target can mean a host or a pod, the most exact first.
-fn names_of(check: &CheckRecord, label: &str) -> Vec<String> {
+pub(super) fn names_of(check: &CheckRecord, label: &str) -> Vec<String> {
     if let Some(name) = check.labels.get(label) {
         return vec![name.clone()];
     }
@@ -83,7 +83,7 @@ pub fn hosts_of(state: &State, namespace: &str, probe: &str) -> BTreeSet<String>
     checks::records_of_probe(state, namespace, probe).flat_map(|c| names_of(c, "host")).collect()
 }
 
-fn listed<'a>(names: impl Iterator<Item = &'a str> + Clone) -> String {
+pub(super) fn listed<'a>(names: impl Iterator<Item = &'a str> + Clone) -> String {
     let first = Vec::from_iter(names.clone().take(NAMED_MAX)).join(", ");
     match names.count().saturating_sub(NAMED_MAX) {
         0 => first,
@@ -176,6 +176,11 @@ pub(super) fn settle(
         narrow(load, &chosen);
     } else if let Some(first) = plan.steps.iter().position(|known| known == step) {
         let more_levels = plan.steps[first + 1..].iter().take_while(|next| next.level > 1).count();
+        if let Some(stored) = &mut plan.steps[first].role
+            && state.follows(Rule::Proof)
+        {
+            stored.standbys = standbys(state, &plan.namespace, &role.probe, step);
+        }
         for index in first..=first + more_levels {
             narrow(&mut plan.steps[index], &chosen);
             plan.abort_if.iter_mut().for_each(|guard| narrow_guard(guard, index, &chosen));
@@ -185,6 +190,24 @@ pub(super) fn settle(
     let detail = format!("{}: {} is up for {names}", step.name, role.probe);
     note(day, state.now(), Event::Chosen, Moment::exact(state.now()), detail);
     Ok(settled)
+}
+
+/// The checks of a probe that are down, each with the name of its host or pod.
+fn standbys(
+    state: &State,
+    namespace: &str,
+    probe: &str,
+    step: &PlannedStep,
+) -> BTreeMap<String, String> {
+    let label =
+        if step.faults.iter().any(|fault| pod_of(fault).is_some()) { "pod" } else { "host" };
+    let named = |check: &CheckRecord| {
+        let names = names_of(check, label);
+        let member = names.iter().find(|name| step.faults.iter().any(|f| name_of(f) == *name));
+        (check.check.clone(), member.or(names.first()).cloned().unwrap_or_default())
+    };
+    let all = checks::records_of_probe(state, namespace, probe);
+    all.filter(|check| check.verdict() == Verdict::Down).map(named).collect()
 }
 
 /// The guard on the labels of pods refers to faults by their positions.

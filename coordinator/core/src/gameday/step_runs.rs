@@ -7,22 +7,24 @@ use probity_proto::bugs::{self, Bug};
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
-use super::{clocks, commands};
+use super::{clocks, commands, extra_runs};
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::{self, verdict};
 use crate::state::State;
 
 /// How many pairs of a step and a check are counted separately. Each report writes them again.
 const ENTRIES_MAX: usize = 1_000;
+/// `maxErrors` cannot pass on fewer runs.
+pub(super) const SHARE_RUNS_MIN: u64 = 10;
 
 /// The slots of `span` that count for each entry of a game day's plan.
 fn by_step(state: &State, key: &str, span: &SlotSpan<'_>) -> Vec<(u32, Range<u64>)> {
-    let schedule = assign::schedule(span.assignment);
+    let (schedule, all) = span.as_slots();
     let plan = state.game_days.get(key).and_then(|day| day.plan.as_ref());
     let slots = |(index, step)| {
         let time = in_force(state, step, span.reason.class())?;
-        let first = span.first_n.max(schedule.first_at_or_after(time.start));
-        let end = (span.first_n + span.count).min(schedule.first_at_or_after(time.end));
+        let first = all.start.max(schedule.first_at_or_after(time.start));
+        let end = all.end.min(schedule.first_at_or_after(time.end));
         (first < end).then_some((index, first..end))
     };
     (0..).zip(plan.into_iter().flat_map(|plan| &plan.steps)).filter_map(slots).collect()
@@ -77,6 +79,53 @@ pub(super) fn add(state: &mut State, key: &str, probe: &str, span: &SlotSpan<'_>
             runs.last_bad_us = runs.last_bad_us.max(schedule.due(slots.end - 1));
         }
     }
+}
+
+/// Like [`add`], for an extra run. Its own counts say nothing about alerts or budgets.
+pub(super) fn add_extra(state: &mut State, key: &str, probe: &str, span: &SlotSpan<'_>) {
+    for (step, _) in by_step(state, key, span) {
+        let Some(extra) = state.game_days.get_mut(key).and_then(extra_runs::of_mut) else { return };
+        let runs = entry(&mut extra.counts, step, probe, &span.assignment.check);
+        runs.good += u64::from(span.reason.class() == Class::Good);
+        runs.bad += u64::from(span.reason.class() == Class::Bad);
+    }
+}
+
+/// Like [`of_probe`], for the extra runs.
+pub(super) fn extra_of_probe<'a>(
+    day: &'a GameDayRecord,
+    probe: &'a str,
+    entries: Range<usize>,
+) -> impl Iterator<Item = &'a StepRuns> + Clone {
+    let all = day
+        .evidence
+        .iter()
+        .flat_map(|evidence| &evidence.extra_runs)
+        .flat_map(|extra| &extra.counts);
+    all.filter(move |runs| runs.probe == probe && entries.contains(&(runs.step as usize)))
+}
+
+/// Whether each target had at least half of its extra runs during each of these entries.
+pub(super) fn has_extra_runs(
+    state: &State,
+    day: &GameDayRecord,
+    probe: &str,
+    mut entries: Range<usize>,
+) -> bool {
+    let (Some(plan), Some(pace_us)) = (&day.plan, extra_runs::pace_us(day, probe)) else {
+        return false;
+    };
+    entries.all(|index| {
+        let time = in_force(state, &plan.steps[index], Class::Good).unwrap_or_default();
+        checks::records_of_probe(state, &plan.namespace, probe).all(|check| {
+            let able =
+                verdict::deciding(state, &check.check).filter(|a| extra_runs::is_able(state, a));
+            let probers = able.count().max(1) as u64;
+            let due = time.end.abs_diff(time.start) / pace_us * probers;
+            let mut counts = extra_of_probe(day, probe, index..index + 1);
+            counts.any(|runs| runs.check == check.check && 2 * (runs.good + runs.bad) >= due)
+        })
+    })
 }
 
 /// The time in which a run of this class counts for a step. A good run counts only while all faults

@@ -5,7 +5,7 @@ use probity_proto::v1::*;
 
 use super::clocks::pause_us;
 use super::timeline::{Event, note};
-use super::{clocks, commands, explore, faults, helper_steps, helpers, readiness, undo};
+use super::{clocks, commands, explore, faults, helper_steps, helpers, readiness, turns, undo};
 use crate::state::State;
 use crate::state::facts::Moment;
 
@@ -95,6 +95,10 @@ pub(super) fn advance(state: &mut State, day: &mut GameDayRecord, plan: &GameDay
         None if day.evidence.is_none() => now,
         None if explore::is_needless(day, plan) => return begin_next_round(day, now),
         None if readiness::await_round(state, day, plan) => {
+            // The next call orders the step from the changed plan.
+            if turns::adopt(state, day, plan) {
+                return;
+            }
             day.first_bad_seen.clear();
             now
         }

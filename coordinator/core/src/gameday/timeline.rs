@@ -57,6 +57,10 @@ pub(super) enum Event {
     Chosen,
     /// A check has started or ended.
     Check,
+    /// The extra runs of a probe are given up.
+    ExtraRuns,
+    /// An alert of another system is active there. Its delivery is not seen.
+    Routed,
     /// A load has started or ended.
     Load,
 }
@@ -91,6 +95,8 @@ impl Event {
             Event::Chosen => "chosen",
             Event::Check => "check",
             Event::Load => "load",
+            Event::ExtraRuns => "extra_runs",
+            Event::Routed => "routed",
         }
     }
 }

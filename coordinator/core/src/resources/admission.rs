@@ -332,7 +332,7 @@ fn scenario_references(scenario: &ScenarioSpec) -> Vec<(String, &'static str, St
             Some(expectation::Expect::Budget(e)) => {
                 add(format!("spec.expect[{i}].slo"), ResourceKind::Slo.name(), &e.slo)
             }
-            None => {}
+            Some(expectation::Expect::Move(_)) | None => {}
         }
     }
     found

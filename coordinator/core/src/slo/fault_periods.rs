@@ -83,6 +83,18 @@ pub(crate) fn of(state: &State, day: &GameDayRecord, probe: &str) -> Vec<Range<i
     with_recovery(state, day, probe, recovery_us)
 }
 
+/// The periods in which `mayFail` lets a check fail, because a fault hits its own host or pod.
+pub(crate) fn of_own_check(state: &State, plan: &GameDayPlan, check: &str) -> Vec<Range<i64>> {
+    let planned = plan.steps.iter().filter(|step| step.may_fail).flat_map(|step| &step.faults);
+    let faults = planned.filter_map(|fault| state.faults.get(&fault.fault_id));
+    let begun = faults.filter(|fault| fault.active_at_us != 0 || fault.wanted);
+    let period = |fault: &FaultRecord| {
+        let undone_us = if fault.ended_at_us == 0 { fault.not_after_us } else { fault.ended_at_us };
+        fault.created_at_us - UNDER_WAY_US..undone_us.saturating_add_unsigned(REJOIN_US_MAX)
+    };
+    begun.filter(|fault| fault.own_checks.iter().any(|own| own == check)).map(period).collect()
+}
+
 /// The part of `outageAtMost` that the last step had not used when an abort ended the game day.
 fn unused_us(day: &GameDayRecord, failovers: &[(&str, &VerdictExpectation)]) -> u64 {
     if !day.abort_asked {
@@ -183,5 +195,10 @@ pub(super) fn excluded_slots(
         let to = schedule.first_at_or_after(period.end.min(schedule.due(end)));
         (from < to).then_some(from..to)
     };
-    excluded(state, namespace, probe, schedule.due(first)).into_iter().filter_map(slots).collect()
+    let mut periods = excluded(state, namespace, probe, schedule.due(first));
+    for plan in state.game_days.iter().flat_map(|day| &day.plan).filter(|plan| plan.exclude_budget)
+    {
+        periods.extend(of_own_check(state, plan, &span.assignment.check));
+    }
+    periods.into_iter().filter_map(slots).collect()
 }

@@ -52,6 +52,9 @@ rules! {
     ExtraRuns = 5;
     /// Impossible counts give at most a ticket, and a few good events prove no recovery.
     DoubtsAboutEvents = 5;
+    /// A game day passes only if its runs exclude a breach, and each scenario keeps its last
+    /// results. `gameday/last_release/` has the rules that this replaces.
+    Proof = 5;
     /// A relapse that lasts gets one new key, also without an acknowledgement.
     RelapsesRing = 5;
     /// An acknowledgement covers only the outages that its person was told of.

@@ -4,7 +4,9 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
-use probity_api::{GameDay, GameDayPhase, GameDayResult, List, Object, Scenario};
+use probity_api::{
+    GameDay, GameDayPhase, GameDayResult, List, Metadata, Object, Scenario, ScenarioResult,
+};
 use probity_proto::text::shorten;
 
 use super::table::{Columns, contains_words, filter};
@@ -17,6 +19,8 @@ use crate::times::{Now, moment};
 use crate::words::{capitalized, names, optional, text};
 
 const COLUMNS: Columns = Columns("of-game-days", &["Game day", "Result", "Answer", "Began", "By"]);
+const TESTED: Columns =
+    Columns("of-tests", &["Service", "Result", "Tested against", "When", "Game day"]);
 
 /// Builds the web page that lists game days. `days` must be sorted newest first.
 ///
@@ -68,10 +72,14 @@ pub fn gamedays(
             contains_words(&texts, words)
         });
     }
+    let tested = tests(scenarios, words);
+    let [current @ .., ended] = &sections;
     let main = html! {
         (scenario_forms(&site.may, scenarios, words))
         (filter("game days", words, sections.iter().map(|(_, days)| days.len()).sum()))
-        @for (title, days) in &sections { (COLUMNS.section(title, days, |d| row(d, site.now()))) }
+        @for (title, days) in current { (COLUMNS.section(title, days, |d| row(d, site.now()))) }
+        (TESTED.section("What was tested", &tested, |test| test_row(test, site.now())))
+        (COLUMNS.section(ended.0, &ended.1, |d| row(d, site.now())))
     };
     document(site, &head, &main)
 }
@@ -95,6 +103,40 @@ fn row(day: &Object<GameDay>, now: Now<'_>) -> Markup {
             }
             td data-l="began" { (moment(status.started_at, now)) }
             td data-l="by" { (text(&status.actor)) }
+        }
+    }
+}
+
+/// A service, with the namespace and the last result of a scenario that tests it.
+type Test<'a> = (&'a str, &'a str, &'a ScenarioResult);
+
+fn tests<'a>(scenarios: &'a List<Scenario>, words: &str) -> Vec<Test<'a>> {
+    let mut all = Vec::new();
+    for Object { metadata, status, .. } in &scenarios.items {
+        let Some(last) = &status.last_result else { continue };
+        all.extend(last.services.iter().map(|service| (&**service, &*metadata.namespace, last)));
+    }
+    all.retain(|(service, namespace, last)| {
+        let (faults, result) = (last.faults.join(" "), optional(&last.result));
+        contains_words(&[service, namespace, &last.game_day, &faults, &result], words)
+    });
+    all.sort_by_key(|(service, namespace, _)| (*namespace, *service));
+    all
+}
+
+fn test_row((service, namespace, last): &Test<'_>, now: Now<'_>) -> Markup {
+    let day = Metadata {
+        namespace: (*namespace).to_owned(),
+        name: last.game_day.clone(),
+        ..Metadata::default()
+    };
+    html! {
+        tr {
+            td { (text(service)) " " small { (text(namespace)) } }
+            td.top.warn-t[last.result != Some(GameDayResult::Passed)] { (optional(&last.result)) }
+            td.wide { (text(&last.faults.join(", "))) }
+            td data-l="when" { (moment(last.ended_at, now)) }
+            td data-l="game day" { a href=(game_day_path(&day)) { (text(&day.name)) } }
         }
     }
 }

@@ -5,6 +5,8 @@
 //! newest bad run fall into the time of the faults. In doubt, an alert is real. `outlasting.rs`
 //! ends a rehearsal whose failures go on.
 
+use std::ops::Range;
+
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
@@ -13,6 +15,7 @@ use crate::alerting::outages::outage::{self, Status};
 use crate::alerting::{AlertSource, HasSource};
 use crate::slo::fault_periods;
 use crate::state::{State, slos};
+use crate::{checks, pair_prefix};
 
 /// Makes a new episode a rehearsal, if a game day with `notifications` explains it.
 pub(super) fn claim(state: &mut State, id: &str) {
@@ -43,6 +46,7 @@ pub(crate) fn explains(state: &State, day: &GameDayRecord, episode: &EpisodeReco
     let slo = slos::find(state, &plan.namespace, &episode.slo).filter(|_| is_of_slo);
     let Some(probe) = probe_of(state, episode) else { return false };
     let mut periods = fault_periods::of(state, day, probe);
+    periods.extend(own_periods(state, plan, episode));
     slo.into_iter().for_each(|(slo, _)| fault_periods::widen(state, slo, &mut periods));
     [runs.first_us, runs.last_us].iter().all(|at| periods.iter().any(|period| period.contains(at)))
         && !lacks_recovery(state, day, episode)
@@ -59,7 +63,36 @@ fn probe_of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Option<&'a str>
 pub(crate) fn is_in_footprint(state: &State, plan: &GameDayPlan, episode: &EpisodeRecord) -> bool {
     plan.namespace == episode.namespace
         && !is_forbidden(plan, episode)
-        && probe_of(state, episode).is_some_and(|probe| fault_periods::may_fail(state, plan, probe))
+        && (probe_of(state, episode)
+            .is_some_and(|probe| fault_periods::may_fail(state, plan, probe))
+            || own_periods(state, plan, episode)
+                .iter()
+                .any(|period| episode.outage.is_some_and(|runs| period.contains(&runs.last_us))))
+}
+
+/// The periods in which `mayFail` covers each check behind an episode that has failed.
+fn own_periods(state: &State, plan: &GameDayPlan, episode: &EpisodeRecord) -> Vec<Range<i64>> {
+    let mut periods = Vec::new();
+    let (Some(probe), Some(runs)) = (probe_of(state, episode), episode.outage) else {
+        return periods;
+    };
+    if !plan.steps.iter().any(|step| step.may_fail) {
+        return periods;
+    }
+    let is_behind = |check: &&CheckRecord| {
+        if let AlertSource::Probe { target, .. } = episode.source() {
+            return check.target_key == target;
+        }
+        state.voters.prefix(&pair_prefix(&check.check)).any(|v| v.last_bad_at_us >= runs.first_us)
+    };
+    for check in checks::records_of_probe(state, &plan.namespace, probe).filter(is_behind) {
+        let own = fault_periods::of_own_check(state, plan, &check.check);
+        if own.is_empty() {
+            return own;
+        }
+        periods.extend(own);
+    }
+    periods
 }
 
 /// Whether no run shows a recovery, although the game day or the limit of its outage is over.

@@ -39,7 +39,7 @@ fn tells_roles(state: &State, namespace: &str, probe: &str) -> bool {
     })
 }
 
-fn lacks_alerts(state: &State, namespace: &str, probe: &str) -> bool {
+pub(crate) fn lacks_alerts(state: &State, namespace: &str, probe: &str) -> bool {
     let resource =
         state.resources.get(&crate::resource_key(ResourceKind::Probe.name(), namespace, probe));
     let has_alerts = match resource.and_then(|resource| resource.spec.as_ref()) {

@@ -13,6 +13,8 @@
 //! | 10:01:30 | then at 10:02, 10:03, 10:04, 10:05:30, and at last every 5 min | outage |
 //! | 10:41:00 | both are good | doubt |
 //! | 10:41:30 | both are good again, and the alert resolves | outage, until 10:44 |
+//!
+//! A game day adds a standing order of its own (`gameday/extra_runs.rs`).
 
 mod orders;
 mod results;

@@ -115,7 +115,7 @@ impl<'a> Situation<'a> {
         let mut plan = ExtraPlan { need, pace_us: self.pace_us, runs, ran_at_us, order: None };
         if due_us < until_us {
             let host = addresses::host_and_port(&addresses::target_of(self.check)).0.to_owned();
-            plan.order = Some(ExtraOrder { need, due_us, until_us, host });
+            plan.order = Some(ExtraOrder { need, due_us, until_us, host, every_us: 0 });
         }
         Some(plan)
     }
@@ -139,7 +139,7 @@ impl<'a> Situation<'a> {
     fn gap_us(&self, need: ExtraNeed, runs: u32) -> u64 {
         let pace_us = self.pace_us;
         match need {
-            ExtraNeed::Pending | ExtraNeed::Doubt => pace_us,
+            ExtraNeed::Pending | ExtraNeed::Doubt | ExtraNeed::GameDay => pace_us,
             ExtraNeed::Outage => {
                 let slower_us = pace_us.saturating_mul(u64::from(1 + runs / 2));
                 slower_us.min(OUTAGE_GAP_MAX_US).max(pace_us)

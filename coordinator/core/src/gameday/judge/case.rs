@@ -7,7 +7,7 @@ use crate::checks;
 use crate::gameday::clocks::Clock;
 use crate::gameday::metrics::Metric;
 use crate::gameday::sightings::{self, reading_of};
-use crate::gameday::{clocks, commands, faults, ramps, readings, step_runs};
+use crate::gameday::{clocks, commands, extra_runs, faults, ramps, readings, step_runs};
 use crate::state::State;
 
 /// How long a game day keeps waiting after a time limit. An event may have happened in time, while
@@ -57,6 +57,8 @@ pub(super) struct Case<'a> {
     pub(super) subject: &'a str,
     /// The probe whose runs the subject depends on.
     pub(super) probe: Option<&'a str>,
+    /// Whether the expectation is about the probe itself. Only then do extra runs count.
+    pub(super) is_about_runs: bool,
 }
 
 impl Case<'_> {
@@ -153,6 +155,36 @@ impl Case<'_> {
 
     pub(super) fn runs(&self) -> impl Iterator<Item = &StepRuns> + Clone {
         step_runs::of_probe(self.day, self.probe.unwrap_or(""), self.clock.entries.clone())
+            .chain(self.extra_runs())
+    }
+
+    pub(super) fn extra_runs(&self) -> impl Iterator<Item = &StepRuns> + Clone {
+        let probe = if self.is_about_runs { self.subject } else { "" };
+        step_runs::extra_of_probe(self.day, probe, self.clock.entries.clone())
+    }
+
+    fn extra_pace_us(&self) -> Option<u64> {
+        if self.is_about_runs { extra_runs::pace_us(self.day, self.subject) } else { None }
+    }
+
+    /// The time between the runs that count.
+    pub(super) fn step_us(&self) -> u64 {
+        self.extra_pace_us().unwrap_or_else(|| self.interval_us())
+    }
+
+    /// Says why the runs during the faults are too few, or returns `None`.
+    fn gap(&self, probe: &str) -> Option<String> {
+        let (entries, step) = (self.clock.entries.clone(), self.clock.name);
+        if self.extra_pace_us().is_none() {
+            step_runs::gap(self.state, self.day, probe, entries)
+        } else if step_runs::has_extra_runs(self.state, self.day, probe, entries) {
+            None
+        } else if self.was(Reading::Bad) {
+            // A target that is down can ask for a pause, which only the extra runs obey.
+            step_runs::gap(self.state, self.day, probe, self.clock.entries.clone())
+        } else {
+            Some(format!("{probe} lacks most of its extra runs during step {step}"))
+        }
     }
 
     /// Whether the runs of the probe are reported up to this time.
@@ -160,6 +192,8 @@ impl Case<'_> {
         let namespace = &self.plan.namespace;
         self.probe.is_none_or(|probe| readings::is_reported(self.state, namespace, probe, until_us))
             && self.metric().is_none_or(|metric| metric.is_read(until_us))
+            && (self.extra_pace_us().is_none()
+                || extra_runs::is_reported(self.state, self.day, self.subject, until_us))
     }
 
     /// The SLO of the subject, if it has no probe.
@@ -169,14 +203,13 @@ impl Case<'_> {
 
     /// Says why the lack of an event proves nothing, or returns `None`.
     pub(super) fn doubt(&self) -> Option<String> {
-        let gap = |probe| step_runs::gap(self.state, self.day, probe, self.clock.entries.clone());
         let name = self.probe.unwrap_or(self.subject).trim_end_matches('/');
         let (from_us, until_us) = (self.clock.ordered_us, self.clock.undone.at_us);
         let mut faults =
             clocks::faults_of(self.state, &self.plan.steps[self.clock.entries.clone()]);
-        if let Some(gap) = self.probe.and_then(gap) {
+        if let Some(gap) = self.probe.and_then(|probe| self.gap(probe)) {
             Some(gap)
-        } else if faults.any(|fault| commands::is_too_short(fault, self.interval_us()))
+        } else if faults.any(|fault| commands::is_too_short(fault, self.step_us()))
             && !self.was(Reading::Bad)
         {
             Some(format!(

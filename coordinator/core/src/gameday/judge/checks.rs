@@ -20,7 +20,7 @@ pub(super) fn lines(state: &State, plan: &GameDayPlan) -> Vec<Line> {
 fn line(step: &PlannedStep, check: &FaultRecord) -> Line {
     let mut line = Line::new(MeasuredKind::Check, &check.prober, "check passes".to_owned());
     line.measured.step.clone_from(&step.name);
-    if let Some(HelperEnd { exit_code: Some(code), last_lines }) = &check.helper_end {
+    if let Some(HelperEnd { exit_code: Some(code), last_lines, .. }) = &check.helper_end {
         let last = last_lines.lines().next_back().unwrap_or_default();
         return line.judged(*code == 0, &format!("exit code {code}"), last.to_owned());
     }

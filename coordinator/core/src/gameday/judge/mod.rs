@@ -8,7 +8,10 @@ mod checks;
 mod ending;
 mod explored;
 mod failover;
+mod last_release;
+mod moved;
 mod receivers;
+mod recovery;
 mod rehearsed;
 mod siblings;
 mod steady;
@@ -20,11 +23,11 @@ use std::collections::BTreeSet;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
-use super::{clocks, commands, external, metrics, names, readings, sightings};
+use super::{clocks, commands, external, extra_runs, metrics, names, readings, sightings, streaks};
 use crate::checks::zones::excuses;
 use crate::checks::zones::panel::Panel;
 use crate::slo::fault_periods::rejoin_us;
-use crate::state::State;
+use crate::state::{Rule, State};
 use case::{Case, Line, MARGIN_US};
 pub(super) use timed::{predicted_note, predicted_us};
 
@@ -38,7 +41,7 @@ pub(super) fn expects_outage(expectation: &Expectation) -> bool {
         Some(Expect::Verdict(e)) => {
             e.recovers_within_us > 0 || e.within_us > 0 && e.verdict() == Verdict::Down
         }
-        Some(Expect::Budget(_)) | None => false,
+        Some(Expect::Budget(_) | Expect::Move(_)) | None => false,
     }
 }
 
@@ -73,7 +76,12 @@ pub(super) fn is_settled(state: &State, day: &GameDayRecord, plan: &GameDayPlan)
         Some(Expect::Verdict(e)) if e.outage_max_us > 0 => {
             rejoin_us(e.outage_max_us) + e.outage_max_us + patience_us(state, day, plan) as u64
         }
+        // Good runs must follow a recovery at the limit.
+        Some(Expect::Verdict(e)) if state.follows(Rule::Proof) && !e.explores => {
+            e.within_us.max(e.recovers_within_us) + patience_us(state, day, plan) as u64
+        }
         Some(Expect::Verdict(e)) => e.within_us.max(e.recovers_within_us),
+        Some(Expect::Move(e)) => e.within_us + patience_us(state, day, plan) as u64,
         Some(Expect::Budget(_)) | None => 0,
     };
     let own = plan.expect.iter().filter(|e| clocks::select(plan, &last.entries, &e.step).is_some());
@@ -81,8 +89,12 @@ pub(super) fn is_settled(state: &State, day: &GameDayRecord, plan: &GameDayPlan)
     let is_reported = |account: &ProbeAccount| {
         readings::is_reported(state, &plan.namespace, &account.probe, last.undone.at_us)
     };
+    let has_streaks = |probe| {
+        !state.follows(Rule::Proof) || extra_runs::is_reported(state, day, probe, last.undone.at_us)
+    };
     state.now() > last.undone.at_us.saturating_add(longest_us).saturating_add(MARGIN_US)
         || day.accounts.iter().all(is_reported)
+            && streaks::probes(plan).into_iter().all(has_streaks)
             && metrics::all(state, plan).iter().all(|metric| metric.is_read(last.undone.at_us))
             && external::is_read_after(state, plan, last.undone.at_us + MARGIN_US)
             && !lines(state, day, plan).iter().any(|l| l.is_open)
@@ -133,7 +145,8 @@ fn of_expectation(
     let subject = sightings::subject_of(state, &plan.namespace, expectation).unwrap_or_default();
     let subject = &*subject;
     let probe = probe_of(state, plan, expectation);
-    let case = |clock| Case { state, day, plan, clock, subject, probe };
+    let is_about_runs = matches!(expectation.expect, Some(Expect::Verdict(_)));
+    let case = |clock| Case { state, day, plan, clock, subject, probe, is_about_runs };
     let cases: Vec<Case<'_>> =
         clocks::of_step(state, plan, &expectation.step).into_iter().map(case).collect();
     // Without `step`, an outage is expected of the steps that disturb the probe, if any does.
@@ -143,8 +156,14 @@ fn of_expectation(
     match &expectation.expect {
         Some(Expect::Verdict(e)) if e.explores => {}
         Some(Expect::Verdict(e)) if e.outage_max_us > 0 => {
-            lines.extend(cases.iter().map(|case| failover::outage(case, e.outage_max_us)));
+            let outage =
+                if state.follows(Rule::Proof) { failover::outage } else { last_release::outage };
+            for case in &cases {
+                lines.push(outage(case, e.outage_max_us));
+                lines.extend(e.errors_max_ppm.map(|max_ppm| steady::errors(case, max_ppm)));
+            }
         }
+        Some(Expect::Move(e)) => lines.extend(cases.iter().flat_map(|c| moved::lines(c, e))),
         Some(Expect::Budget(e)) => lines.extend(steady::budget(&cases, e)),
         Some(Expect::Verdict(e)) if e.within_us == 0 && e.recovers_within_us == 0 => {
             match (e.verdict(), cases.last()) {

@@ -8,8 +8,10 @@ use probity_proto::v1::*;
 use super::case::{Case, Line};
 use crate::alerting::alerts::named::named;
 use crate::gameday::conditions;
+use crate::gameday::step_runs::SHARE_RUNS_MIN;
 use crate::gameday::{external, pages, ramps, readings, step_runs};
 use crate::slo;
+use crate::state::Rule;
 
 /// An alert is evaluated shortly after its last bad run, so it is watched this long after the undo.
 const AFTERMATH_US: i64 = 2 * 1_000_000;
@@ -32,29 +34,67 @@ pub(super) fn stays_up(case: &Case<'_>, errors_max_ppm: Option<u32>) -> Line {
     if let Some(doubt) = case.doubt() {
         return line.unknown(doubt);
     }
-    if case.runs().any(|runs| step_runs::is_short_outage(case.state, runs)) {
+    let is_failing = if case.extra_runs().next().is_some() {
+        case.extra_runs().any(|runs| runs.bad > runs.good)
+    } else {
+        case.runs().any(|runs| step_runs::is_short_outage(case.state, runs))
+    };
+    if is_failing {
         let note = format!("{}; too short for the verdict down", counts(case));
         return line.judged(false, "was failing", note);
     }
-    let mut entries = case.clock.entries.clone().map(|entry| (entry, case.errors_in(entry)));
-    let share_ppm = |(bad, all): (u64, u64)| (bad * 1_000_000).div_ceil(all.max(1));
+    let mut line = line.judged(true, "up", sample(case));
     if let Some(max_ppm) = errors_max_ppm {
-        if let Some((entry, (bad, all))) = entries.find(|(_, e)| share_ppm(*e) > max_ppm.into()) {
-            let level = ramps::describe(case.plan, &case.plan.steps[entry]);
-            let note = format!(
-                "{bad} of {all} runs were bad during {}",
-                level.as_deref().unwrap_or("the fault")
-            );
-            return line.judged(
-                false,
-                &errors_text(share_ppm((bad, all)).next_multiple_of(100)),
-                note,
-            );
-        }
-    } else {
-        note_bad_runs(case, &mut line);
+        return limit_errors(case, line, max_ppm);
     }
-    line.judged(true, "up", counts(case))
+    note_bad_runs(case, &mut line);
+    line
+}
+
+/// Like [`counts`], with the share of failures that good runs miss one time in twenty.
+pub(super) fn sample(case: &Case<'_>) -> String {
+    let good =
+        case.clock.entries.clone().map(|entry| case.errors_in(entry)).map(|(bad, all)| all - bad);
+    let percent = 300u64.div_ceil(good.min().unwrap_or(0).max(3));
+    format!("{}; they can miss an error rate of {percent}%", counts(case))
+}
+
+/// Judges `maxErrors` beside `outageAtMost`.
+pub(super) fn errors(case: &Case<'_>, max_ppm: u32) -> Line {
+    let mut line = case.line(MeasuredKind::Verdict, "share of errors");
+    line.measured.limit = errors_text(max_ppm.into());
+    if let Some(doubt) = case.doubt() {
+        return line.unknown(doubt);
+    }
+    let worst_ppm = case.clock.entries.clone().map(|entry| share_ppm(case.errors_in(entry))).max();
+    let text = errors_text(worst_ppm.unwrap_or(0) / 100 * 100);
+    limit_errors(case, line.judged(true, &text, counts(case)), max_ppm)
+}
+
+fn share_ppm((bad, all): (u64, u64)) -> u64 {
+    (bad * 1_000_000).div_ceil(all.max(1))
+}
+
+/// Changes a line that is met, unless each fault had enough runs, and few enough bad ones.
+fn limit_errors(case: &Case<'_>, line: Line, max_ppm: u32) -> Line {
+    let entries = case.clock.entries.clone().map(|entry| (entry, case.errors_in(entry)));
+    if let Some((entry, (bad, all))) = entries.clone().find(|(_, e)| share_ppm(*e) > max_ppm.into())
+    {
+        let level = ramps::describe(case.plan, &case.plan.steps[entry]);
+        let note = format!(
+            "{bad} of {all} runs were bad during {}",
+            level.as_deref().unwrap_or("the fault")
+        );
+        return line.judged(false, &errors_text(share_ppm((bad, all)).next_multiple_of(100)), note);
+    }
+    let runs = entries.map(|(_, (_, all))| all).min().unwrap_or(0);
+    if runs < SHARE_RUNS_MIN && case.state.follows(Rule::Proof) {
+        let probe = case.subject;
+        return line.unknown(format!(
+            "maxErrors needs {SHARE_RUNS_MIN} runs during a fault, and {probe} had {runs}"
+        ));
+    }
+    line
 }
 
 /// Notes the bad runs that a met expectation has allowed, as a caveat of the result.

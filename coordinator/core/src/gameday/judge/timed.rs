@@ -7,7 +7,7 @@ use probity_proto::v1::*;
 
 use super::case::{Case, Line, MARGIN_US};
 use super::receivers::Receivers;
-use super::{failover, rehearsed, siblings, steady};
+use super::{failover, recovery, rehearsed, siblings, steady};
 use crate::alerting::HasSource;
 use crate::alerting::conditions::probe_alerts;
 use crate::alerting::forecast::reach;
@@ -37,12 +37,16 @@ pub(super) fn lines(case: &Case<'_>, expect: &Expect) -> Vec<Line> {
             }
             (MeasuredKind::Resolution, "resolved after undo", e.resolves_within_us)
         }
-        Expect::Budget(_) => return lines,
+        Expect::Budget(_) | Expect::Move(_) => return lines,
     };
     if recovery_us > 0 {
         let member = relieving_member(case);
         let undone = member.as_ref().unwrap_or(&case.clock).undone;
-        let mut line = recovered(case, case.line(kind, what), undone, recovery_us);
+        let mut line = if case.was(Reading::Bad) && recovery::applies(case) {
+            recovery::after_undo(case, case.line(kind, what), undone, recovery_us)
+        } else {
+            recovered(case, case.line(kind, what), undone, recovery_us)
+        };
         if let Some(member) = member.filter(|_| !line.measured.unknown) {
             line.measured.note = format!("from the undo of {}", member.name);
         }
@@ -130,6 +134,9 @@ fn onset(case: &Case<'_>, line: Line, event: Option<&Sighting>, within_us: u64) 
 
 /// Measures how soon after the injection a probe is up again, without the help of the undo.
 fn fails_over(case: &Case<'_>, line: Line, within_us: u64) -> Line {
+    if recovery::applies(case) {
+        return recovery::after_injection(case, line, within_us);
+    }
     if !case.was(Reading::Bad) {
         return steady::stays_up(case, None);
     }

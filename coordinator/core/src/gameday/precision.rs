@@ -1,0 +1,86 @@
+//! Tells the reader of a plan how often its probes will run, and which limits these runs are
+//! unlikely to prove.
+
+use probity_proto::footprint;
+use probity_proto::units::{SECOND_US, format_duration};
+use probity_proto::v1::expectation::Expect;
+use probity_proto::v1::*;
+
+use super::step_runs::SHARE_RUNS_MIN;
+use super::{extra_runs, tracks};
+use crate::checks::{self, assign};
+use crate::state::State;
+
+/// A length is uncertain by two runs, so a limit needs twice as many to leave room for a success.
+const LIMIT_RUNS_MIN: u64 = 4;
+
+/// The load of the extra runs.
+pub(super) fn notes(state: &State, plan: &GameDayPlan) -> Vec<String> {
+    let note = |(probe, pace_us): (String, u64)| {
+        let runs = extra_runs::assignments(state, &plan.namespace, &probe).len() as u64;
+        let (pace, rate) = (format_duration(pace_us), (runs * 60 * SECOND_US).div_ceil(pace_us));
+        format!("extra runs: {probe} runs every {pace} until the end, {rate} runs a minute in all")
+    };
+    extra_runs::paces(state, plan).into_iter().map(note).collect()
+}
+
+/// The time between the runs of a probe's slowest prober during the game day.
+pub(super) fn step_us(state: &State, plan: &GameDayPlan, probe: &str) -> Option<u64> {
+    let check = checks::records_of_probe(state, &plan.namespace, probe).next()?;
+    let mut open = assign::of_check(state, &check.check).filter(|a| a.until_us == 0);
+    match extra_runs::paces(state, plan).get(probe) {
+        Some(pace_us) if open.all(|a| extra_runs::is_able(state, a)) => Some(*pace_us),
+        Some(_) | None => Some(check.interval_us),
+    }
+}
+
+/// Says why an expectation about these entries will probably be unknown. Their faults are undone
+/// after `lasts_us`, or never if that is 0.
+pub(super) fn warning(
+    state: &State,
+    plan: &GameDayPlan,
+    expectation: &Expectation,
+    steps: &[PlannedStep],
+    lasts_us: u64,
+) -> Option<String> {
+    let e = match expectation.expect.as_ref()? {
+        Expect::Verdict(e) if !e.explores => e,
+        Expect::Move(e) => {
+            let role =
+                steps.iter().flat_map(|step| &step.role).find(|role| role.group == e.target)?;
+            return of_limit(&role.probe, step_us(state, plan, &role.probe)?, e.within_us);
+        }
+        Expect::Verdict(_) | Expect::Alert(_) | Expect::Budget(_) => return None,
+    };
+    let probe = &e.probe;
+    let step_us = step_us(state, plan, probe)?.max(1);
+    let probers = assign::of_probe(state, &plan.namespace, probe).filter(|a| a.until_us == 0);
+    let runs = steps.iter().map(|step| step.hold_us).min()? * probers.count() as u64 / step_us;
+    if e.errors_max_ppm.is_some() && runs < SHARE_RUNS_MIN {
+        return Some(format!(
+            "maxErrors needs {SHARE_RUNS_MIN} runs, and {probe} gets about {runs}"
+        ));
+    }
+    footprint::failover(expectation)?;
+    let limit_us = e.outage_max_us.max(e.within_us);
+    let calm_us = tracks::calm_us(step_us);
+    let coarse = of_limit(probe, step_us, limit_us);
+    if coarse.is_none() && (limit_us..limit_us / 2 + calm_us).contains(&lasts_us) {
+        let [calm, needed] = [calm_us, limit_us + calm_us].map(format_duration);
+        return Some(format!(
+            "{probe} must be good for {calm} before the undo: write for: {needed}"
+        ));
+    }
+    coarse
+}
+
+fn of_limit(probe: &str, step_us: u64, limit_us: u64) -> Option<String> {
+    if limit_us >= LIMIT_RUNS_MIN * step_us {
+        return None;
+    }
+    let [step, limit] = [step_us, limit_us].map(format_duration);
+    Some(format!(
+        "{probe} runs only every {step}, so a limit of {limit} will probably be unknown: shorten \
+         its interval, or allow it extra runs"
+    ))
+}

@@ -1,0 +1,45 @@
+//! Removes old game days. A scenario that runs often must not push out the results of the others.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use probity_proto::v1::*;
+
+use super::{faults, key, lanes};
+use crate::state::{Rule, State};
+
+/// How many game days are usually kept.
+const KEPT: usize = 100;
+/// A scenario keeps this many even beyond that number.
+const OF_SCENARIO: usize = 5;
+/// Beyond this number, the scenarios with the most results lose their oldest too.
+const KEPT_MAX: usize = 500;
+
+/// Removes the ended game days that exceed the limits, with their faults.
+pub(super) fn trim(state: &mut State) {
+    let ended = state.game_days.iter().filter(|day| day.phase() == GameDayPhase::Ended);
+    let mut ended = Vec::from_iter(ended);
+    ended.sort_by_key(|day| day.ended_at_us);
+    let mut counts = BTreeMap::new();
+    let mut ranked = Vec::new();
+    for day in ended.into_iter().rev() {
+        let count =
+            counts.entry(day.plan.as_ref().map(|p| (&p.namespace, &p.scenario))).or_insert(0);
+        let newer = if state.follows(Rule::Proof) { *count } else { OF_SCENARIO };
+        ranked.push((Reverse(newer), day.ended_at_us, key(day)));
+        *count += 1;
+    }
+    ranked.sort();
+    for (Reverse(newer), _, old) in ranked {
+        if state.game_days.len() <= if newer < OF_SCENARIO { KEPT_MAX } else { KEPT } {
+            return;
+        }
+        let faults: Vec<String> = faults::of_game_day(state, &old).map(|f| f.id.clone()).collect();
+        for fault in faults {
+            state.faults.remove(&fault);
+        }
+        if let Some(plan) = state.game_days.remove(&old).and_then(|day| day.plan) {
+            lanes::remove(state, &plan);
+        }
+    }
+}
