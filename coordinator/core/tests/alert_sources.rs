@@ -35,6 +35,7 @@ fn answer(shop: &mut OnCall, scenario: &str, source: Source) {
         promql: None,
         firing,
         error: error.to_owned(),
+        ..ExternalAlertsRecord::default()
     }));
 }
 

@@ -29,7 +29,7 @@ fn web(edit: impl FnOnce(&mut ProbeSpec)) -> Resource {
     resource("Probe", "web", Spec::Probe(spec))
 }
 
-fn join(world: &mut World, name: String) -> (String, Session) {
+pub(crate) fn join(world: &mut World, name: String) -> (String, Session) {
     let able = Capability { name: EXTRA_RUNS.to_owned(), available: true, ..Default::default() };
     let hello = ProberHello { name: name.clone(), capabilities: vec![able], ..Default::default() };
     let joined = vec![ProberJoined { hello: Some(hello) }];

@@ -115,7 +115,8 @@ fn runs_count_until_the_end_of_the_step_of_a_slow_command() {
 
         let day = stage.finish();
 
-        assert_eq!(day.measured[0].note, "runs during the fault: 78 good, 2 bad", "{kind}");
+        let note = "runs during the fault: 78 good, 2 bad; they can miss an error rate of 4%";
+        assert_eq!(day.measured[0].note, note, "{kind}");
     }
 }
 

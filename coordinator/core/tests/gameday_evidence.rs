@@ -80,7 +80,10 @@ fn harmless_fault_passes() {
     let harmless = GameDayPlan { steady_state, ..plan(vec![step("a", "other", 5)], expect) };
     let day = stage_with_slo().run(harmless);
     assert_result(&day, Passed, "");
-    assert_eq!(day.measured[0].note, "runs during the fault: 10 good, 0 bad");
+    assert_eq!(
+        day.measured[0].note,
+        "runs during the fault: 10 good, 0 bad; they can miss an error rate of 30%"
+    );
 }
 
 #[test]
@@ -137,7 +140,7 @@ fn recovery_counts_from_the_undo_of_its_own_step() {
     for group in ["", "both"] {
         let steps = [step("a", "shop", 6), step("b", "other", 12)];
         let steps = steps.map(|step| PlannedStep { group: group.to_owned(), ..step }).into();
-        let day = Stage::new().run(plan(steps, vec![goes_down("shop", S / 5)]));
+        let day = Stage::new().run_with_outage(plan(steps, vec![goes_down("shop", S / 5)]), 8);
         assert_result(&day, Failed, "shop did not recover within 200 ms");
         assert!((S..3 * S).contains(&day.measured[1].measured_us), "{:?}", day.measured);
     }
@@ -360,7 +363,7 @@ fn preview_names_what_cannot_be_met_and_the_cost() {
     let (stage, short) = (stage_with_slo(), plan(vec![step("a", "shop", 5)], expect));
     let warnings = [
         UNGUARDED,
-        "step a: recoversWithin is 200ms, but the verdict up of shop can take 2s",
+        "step a: recoversWithin is 200ms, but two runs of shop take 2s",
         "step a: the fault lasts 5s, but a full outage fires sales/fast after about 8.64s",
         "expect allows 0.5% of the budget of sales, but a full outage costs 0.5787%",
     ];

@@ -94,7 +94,7 @@ fn outage_is_unknown_without_runs() {
 
 #[test]
 fn each_turn_of_a_step_has_its_own_limit() {
-    let mut plan = quiet(vec![step("cut #1", "db", 20), step("cut #2", "db", 20)], up(10, 0, 0));
+    let mut plan = quiet(vec![step("cut #1", "db", 20), step("cut #2", "db", 25)], up(10, 0, 0));
     plan.expect[0].step = "cut".to_owned();
     let mut stage = Stage::new();
     stage.start(plan);
@@ -222,7 +222,11 @@ fn with_helpers(exits: &[(&str, i32)], after_us: u64) -> (GameDayRecord, String)
                 fault_id: helper.id.clone(),
                 state: if ends { FaultState::Undone } else { FaultState::Active }.into(),
                 at_us: stage.world.time_us,
-                helper_end: Some(HelperEnd { exit_code, last_lines: "counting\n15 lost".into() }),
+                helper_end: Some(HelperEnd {
+                    exit_code,
+                    last_lines: "counting\n15 lost".into(),
+                    stop_code: 0,
+                }),
                 ..FaultReport::default()
             });
             ProberFaultReport { prober: "p0".to_owned(), report }
@@ -307,9 +311,9 @@ fn replica_is_not_a_problem_while_there_is_a_primary() {
 fn second_outage_after_the_undo_counts() {
     for (down_s, result) in [(6, Passed), (13, Failed)] {
         let mut stage = Stage::new();
-        stage.start(quiet(vec![step("cut", "db", 12)], up(10, 0, 0)));
+        stage.start(quiet(vec![step("cut", "db", 14)], up(10, 0, 0)));
         fail_for(&mut stage, 2);
-        stage.play(17);
+        stage.play(19);
         fail_for(&mut stage, down_s);
         assert_eq!((stage.finish().result(), has_paged(&stage)), (result, result == Failed));
     }
@@ -364,5 +368,81 @@ fn other_probe_through_a_proxy_does_not_prove_that_the_service_uses_it() {
         let day = stage.run(plan(vec![step("cut", "db", 10)], vec![up(0, 0, 0)]));
 
         assert_eq!(day.result(), result, "{listen}: {}", day.result_reason);
+    }
+}
+
+#[test]
+fn role_must_move_in_time_and_stay_moved() {
+    for (stays_s, new, later, result) in [
+        (3, &["p0"][..], &["p0"][..], Passed),
+        (3, &["injector", "p0"], &["injector", "p0"], Passed),
+        (14, &["p0"], &["p0"], Failed),
+        (3, &["injector"], &["injector"], Failed),
+        (3, &["p0"], &[], Failed),
+    ] {
+        let mut cut = step("cut", "db", 25);
+        cut.role = Some(RoleChoice {
+            probe: "primary".into(),
+            group: "lead".into(),
+            max: 1,
+            ..Default::default()
+        });
+        let moves =
+            Expect::Move(MoveExpectation { target: "lead".into(), within_us: 10 * S as u64 });
+        let mut stage = Stage::new();
+        play_roles(&mut stage, &["injector"], 5);
+        stage.start(plan(vec![cut], vec![moves]));
+
+        play_roles(&mut stage, &["injector"], stays_s);
+        play_roles(&mut stage, new, 5);
+        play_roles(&mut stage, later, 25);
+
+        let day = stage.day();
+        assert_eq!(day.result(), result, "{new:?} {:?}", day.measured);
+        assert_eq!(day.evidence.expect("evidence").moves[0].has_stayed, !later.contains(&"p0"));
+    }
+}
+
+#[test]
+fn probe_of_the_chosen_host_may_fail_only_if_its_target_says_so() {
+    for (may_fail, host, down_s, pages) in [
+        (true, "injector", 25, false),
+        (false, "injector", 25, true),
+        (true, "other", 25, true),
+        (true, "injector", 90, true),
+    ] {
+        let mut stage = Stage::new();
+        let mut cart = alerting_probe("cart", S, 2);
+        let Some(probity_proto::v1::resource::Spec::Probe(spec)) = &mut cart.spec else {
+            unreachable!()
+        };
+        spec.targets[0].address = format!("{host}.example:80");
+        cart.document_json = host.to_owned();
+        stage.world.put(vec![cart]);
+        stage.play(5);
+        stage.start(quiet(vec![PlannedStep { may_fail, ..step("cut", "db", 20) }], up(10, 0, 0)));
+
+        stage.broken = Some("cart");
+        stage.play(down_s);
+
+        assert_eq!(has_paged(&stage), pages, "{may_fail} {host} {down_s}");
+    }
+}
+
+#[test]
+fn prober_inside_the_fault_gets_its_ticket_only_if_it_stays_sick() {
+    for stays_sick in [false, true] {
+        let mut cut = step("cut", "db", 10);
+        cut.faults[0].spec.get_or_insert_default().kind = "network.partition".to_owned();
+        let mut stage = Stage::new();
+        stage.start(quiet(vec![cut], up(5, 0, 0)));
+        stage.world.sick("injector", true);
+        stage.play(11);
+        assert!(stage.world.state.episodes.is_empty());
+
+        stage.world.sick("injector", stays_sick);
+        stage.finish();
+
+        assert_eq!(stage.world.state.episodes.len(), usize::from(stays_sick));
     }
 }

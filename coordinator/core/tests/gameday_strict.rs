@@ -157,7 +157,8 @@ fn refused_step_erases_no_proved_failure_and_proves_none() {
         ("other", goes_down("shop", 0), Inconclusive),
     ] {
         let steps = vec![step("a", proxy, 8), step("b", "forbidden", 8)];
-        let day = Stage::new().run(plan(steps, vec![expect]));
+        let down_s = if proxy == "shop" { 10 } else { 0 };
+        let day = Stage::new().run_with_outage(plan(steps, vec![expect]), down_s);
         assert_eq!(day.result(), result, "{:?}", day.measured);
         assert!(day.result_reason.contains("refused by injector"), "{}", day.result_reason);
     }

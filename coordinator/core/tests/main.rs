@@ -26,6 +26,8 @@ mod gameday_commands;
 mod gameday_evidence;
 mod gameday_exploration;
 mod gameday_failover;
+mod gameday_habit;
+mod gameday_proof;
 mod gameday_strict;
 mod history;
 mod holds;

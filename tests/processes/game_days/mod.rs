@@ -4,4 +4,5 @@ mod approvals;
 mod demo;
 mod drills;
 mod fault_ends;
+mod one_command;
 mod other_tools;

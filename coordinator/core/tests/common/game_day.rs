@@ -89,6 +89,15 @@ impl Stage {
         self.finish()
     }
 
+    /// Like `run`, while `shop` fails for the first seconds, even after an undo.
+    pub fn run_with_outage(&mut self, plan: GameDayPlan, seconds: u32) -> GameDayRecord {
+        self.start(plan);
+        self.broken = Some("shop");
+        self.play(seconds);
+        self.broken = None;
+        self.finish()
+    }
+
     pub fn play(&mut self, seconds: u32) {
         for _ in 0..seconds {
             self.world.pass(S);
@@ -112,7 +121,7 @@ impl Stage {
         active.map(|f| f.spec.as_ref().expect("a spec").params["proxy"].clone()).collect()
     }
 
-    fn follow_orders(&mut self) {
+    pub fn follow_orders(&mut self) {
         let has_traffic = self.has_traffic;
         let next = |fault: &FaultRecord| match (fault.wanted, fault.state()) {
             _ if fault.prober != "injector" => None,
