@@ -1,20 +1,22 @@
 # Redis with Sentinel: cuts the primary off from the other servers, while clients still reach it.
 # The probers db1 to db3 (in 10.0.1.0/24) allow network.partition. One with the label role=ops allows
-# `./writes * redis`, the script beside this file. See "Test a failover" in docs/how-to/game-days.md.
+# `./writes * redis`, the script beside this file. See docs/how-to/failover.md.
 apiVersion: probity/v1
 kind: Scenario
 metadata: {name: redis-failover}
 spec:
   notifications: suppress
   targets:
-    primary: {whereUp: redis-primary, max: 1}
+    primary: {whereUp: redis-primary, max: 1, mayFail: true}
     ops: {selector: {matchLabels: {role: ops}}, max: 1}
   load: [{name: writes, run: [./writes, write, redis], target: ops}]
   steps:
     - {name: cut, fault: network.partition, target: primary, with: {to: 10.0.1.0/24}, after: 5s, for: 30s}
     - {name: nothing-lost, check: [./writes, count, redis], target: ops}
   abortIf: [{page: unexpected}]
-  expect: [{probe: redis, outageAtMost: 20s}]
+  expect:
+    - {probe: redis, outageAtMost: 20s}
+    - {target: primary, movesWithin: 20s}
 ---
 apiVersion: probity/v1
 kind: Probe
