@@ -70,10 +70,14 @@ fn add_planned(
     };
     let a = span.assignment;
     let longest = row.and_then(|row| row.latency.as_ref()?.index.iter().max());
-    let took_us = longest.and_then(|code| history::duration_us((*code).into())).unwrap_or(0);
+    // The histogram rounds, so only its next bucket is surely not too short.
+    let took_us =
+        longest.and_then(|code| history::duration_us(code.saturating_add(1).into())).unwrap_or(0);
     let new = match extra_runs::pace_us(day, probe) {
         // Among extra runs, a planned run stands only for its own second.
         Some(pace_us) if extra_runs::is_able(state, a) => {
+            let exact = row.and_then(|row| row.details.iter().find(|run| run.n == span.first_n));
+            let took_us = exact.map_or(took_us, |run| run.duration_us);
             let run = streaks::of_span(&SlotSpan { count: 1, ..*span }, pace_us);
             let all = run.into_iter().flat_map(|run| streaks::at_answer(run, took_us));
             all.filter(|run| !streaks::is_covered(day, run)).collect()
