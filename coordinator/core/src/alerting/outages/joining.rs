@@ -92,7 +92,11 @@ fn add(
     let known = state.outages.get(&outage_key(&subject)).cloned();
     let mut outage = known.unwrap_or(OutageRecord { subject: Some(subject), ..Default::default() });
     // A burn alert dates the failures of all its checks together, so their own records know better.
-    let runs = if subjects::burn_of_runs(episode).is_some() { outage.runs.or(runs) } else { runs };
+    // So does an outage that has begun again, if the episode still counts the failures before that.
+    let reaches_back = state.follows(Rule::AcknowledgesNamed)
+        && runs.is_some_and(|runs| runs.first_us < outage.notified_until_us);
+    let knows_better = reaches_back || subjects::burn_of_runs(episode).is_some();
+    let runs = if knows_better { outage.runs.or(runs) } else { runs };
     let is_partial = runs.as_ref().is_some_and(bad_runs::is_partial)
         || super::ending::looks_fail(state, &OutageRecord { runs, ..outage.clone() });
     let is_first = subjects::present_episodes(state, &outage)
