@@ -234,3 +234,20 @@ fn only_what_may_be_repeated_gets_extra_runs() {
         assert_eq!(fleet.extra_s.len(), expected, "{kind:?}, {look:?}, {pace_s:?}");
     }
 }
+
+#[test]
+fn outage_ends_behind_a_limit_of_one_request_a_minute() {
+    thread_local!(static REQUESTS: std::cell::Cell<u32> = const { std::cell::Cell::new(0) });
+    fn each_second_passes(start: &SlotStart) -> RunDone {
+        if REQUESTS.replace(REQUESTS.get() + 1).is_multiple_of(2) {
+            return good(start);
+        }
+        RunDone { reason: Reason::StatusMismatch, http_status: 503, ..RunDone::default() }
+    }
+    let mut fleet = Fleet::failing(1, web(|_| {}), refused);
+    fleet.run_until(refused, fires);
+
+    fleet.run(120, each_second_passes);
+
+    assert_eq!(fleet.world.verdict(WEB), Verdict::Up);
+}

@@ -2,6 +2,7 @@
 
 use probity_proto::reason::{self, Class};
 use probity_proto::slots;
+use probity_proto::times::SECOND_US;
 use probity_proto::v1::*;
 
 use crate::alerting::conditions::probe_alerts;
@@ -16,6 +17,8 @@ use crate::{history, number_key, pair_key, pair_prefix};
 const TOO_MANY_REQUESTS: u32 = 429;
 /// nginx's `limit_req` answers with this status.
 const UNAVAILABLE: u32 = 503;
+/// Its lowest rate is one request a minute.
+const LIMIT_US: i64 = 62 * SECOND_US;
 
 /// Counts the extra run of a row, after the planned runs that were due before it.
 pub(in crate::fleet) fn count(state: &mut State, row: &ReportRow) {
@@ -71,7 +74,13 @@ fn is_news(state: &State, a: &AssignmentRecord, run: &RunDetail, at_us: i64) -> 
     let is_new = a.extra_plan.as_ref().is_some_and(|plan| plan.need() == ExtraNeed::Vote);
     let may_be_limit =
         run.http_status == TOO_MANY_REQUESTS || is_new && run.http_status == UNAVAILABLE;
-    let is_refused = may_be_limit && has_just_worked(state, a);
+    let is_too_soon = |voter: &VoterRecord| {
+        matches!(run.http_status, TOO_MANY_REQUESTS | UNAVAILABLE)
+            && voter.good_streak > 0
+            && at_us - voter.last_at_us < LIMIT_US
+            && !looks::sees_share(a, voter)
+    };
+    let is_refused = may_be_limit && has_just_worked(state, a) || voter.is_some_and(is_too_soon);
     a.until_us == 0
         && !is_refused
         && voter.is_none_or(|voter| voter.last_at_us < at_us)
