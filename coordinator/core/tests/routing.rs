@@ -295,7 +295,24 @@ fn group_keeps_its_cluster_after_a_restore() {
 
     let cluster_of = |probe: &str| {
         let mut rows = on_call.world.state.outbox.iter();
-        rows.find(|row| row.episode.contains(probe)).map(|row| row.group_cluster_id.as_str())
+        rows.find(|row| row.episode.contains(probe))?.group_cluster_id.split('-').next()
     };
     assert_eq!(["cart", "web", "db"].map(cluster_of), [Some(&*old), Some(&*old), Some("new")]);
+}
+
+#[test]
+fn key_is_new_although_an_old_image_repeats_its_number() {
+    let key_after = |seconds| {
+        let mut on_call = teams(grouped("team", &["pager"]));
+        on_call.run(seconds);
+        on_call.break_(&["cart"]);
+        on_call.run(90);
+        let row = on_call.world.state.outbox.iter().next().expect("a page");
+        (row.group, row.group_cluster_id.clone())
+    };
+
+    let [lost, new] = [10, 200].map(key_after);
+
+    assert_eq!(lost.0, new.0);
+    assert_ne!(lost.1, new.1);
 }

@@ -60,4 +60,6 @@ rules! {
     /// An acknowledgement covers only the outages that its person was told of.
     /// `alerting/incidents/last_release/` has the rule that this replaces.
     AcknowledgesNamed = 5;
+    /// The keys of an episode at its receivers include the time at which it fired.
+    KeysNameTime = 5;
 }

@@ -51,11 +51,7 @@ pub(crate) fn open(
     labels::add_of_source(state, &mut labels, &alert.namespace, alert.source());
     let inherited_labels = labels.keys().filter(|name| !own.contains_key(*name)).cloned().collect();
     let run = found.evidence.observed.as_ref().and_then(|observed| observed.run.as_ref());
-    let cluster_id = if state.follows(Rule::KeysNameCluster) {
-        state.meta().cluster_id.clone()
-    } else {
-        String::new()
-    };
+    let cluster_id = key_prefix(state);
     let episode = EpisodeRecord {
         id: id.clone(),
         namespace: alert.namespace.clone(),
@@ -176,4 +172,17 @@ pub(crate) fn replace(
     alert.episode.clone_from(&id);
     state.alerts.put(alert);
     id
+}
+
+/// What the keys of a new episode begin with. Numbers repeat if all hosts return to an old image,
+/// and a key that a pager still has open does not ring. So the time follows the cluster's id.
+fn key_prefix(state: &State) -> String {
+    let cluster_id = &state.meta().cluster_id;
+    if state.follows(Rule::KeysNameTime) {
+        format!("{cluster_id}-{:x}", state.now() / 1_000)
+    } else if state.follows(Rule::KeysNameCluster) {
+        cluster_id.clone()
+    } else {
+        String::new()
+    }
 }

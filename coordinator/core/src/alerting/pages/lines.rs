@@ -73,7 +73,7 @@ pub(super) struct PageKey {
     /// The number of its first episode.
     pub(super) group: u64,
     pub(super) labels: Labels,
-    /// The cluster in which the page began.
+    /// The cluster in which the page began, and the time of its first episode.
     pub(super) cluster_id: String,
     /// Empty if the key has the name of its route.
     pub(super) episode: String,
@@ -92,10 +92,13 @@ impl PageKey {
     /// A new key, which `first` begins.
     pub(super) fn new(state: &State, first: Line<'_>, labels: &Labels) -> PageKey {
         let has_route = first.row.route != routes::BY_OUTAGE;
+        let cluster_id = &state.meta().cluster_id;
+        let is_of_this_cluster = first.episode.cluster_id.starts_with(cluster_id);
+        let prefix = if is_of_this_cluster { &first.episode.cluster_id } else { cluster_id };
         PageKey {
             group: first.episode.number,
             labels: if has_route { labels.clone() } else { Labels::new() },
-            cluster_id: state.meta().cluster_id.clone(),
+            cluster_id: prefix.clone(),
             episode: if has_route { String::new() } else { first.episode.id.clone() },
         }
     }
