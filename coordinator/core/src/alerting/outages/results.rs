@@ -20,6 +20,8 @@ use crate::table::{Key, Record, pair_key};
 
 /// If a quorum of probers sees this share of the results fail, the outage goes on.
 const MATTERS_PPM: u64 = 100_000;
+/// This many bad runs show their share, so a long pause after them is not a part of it.
+const SHARE_RUNS: u64 = 10;
 
 fn class_of(span: &SlotSpan<'_>, limit_us: u64) -> Class {
     match span.reason.class() {
@@ -124,8 +126,10 @@ fn count_bad(state: &State, outage: &mut OutageRecord, span: &SlotSpan<'_>) {
         return;
     }
     // The pause after a long failure says nothing about the share of the runs that fail.
+    let has_known_share =
+        state.follows(Rule::RelapsesRing) && outage.runs.is_some_and(|runs| runs.bad >= SHARE_RUNS);
     if ending::has_recovered(state, outage)
-        && has_ended_with_streak(state, outage, span)
+        && (has_known_share || has_ended_with_streak(state, outage, span))
         && (subjects::present_episodes(state, outage).next().is_some()
             || state.follows(Rule::RelapsesRing))
         && let Some(runs) = outage.runs.as_mut().filter(|r| r.newest_good_us < failed_at_us)

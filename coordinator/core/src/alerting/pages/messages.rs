@@ -106,7 +106,10 @@ impl<'a> Notified<'a> {
             }) {
                 return None;
             }
-            found = Some(own.into_iter().rfind(|old| accept(*old))?);
+            // A covered burn alert can have the key of another target, which would hide a relapse.
+            let is_sent =
+                |old: &Line<'_>| !old.row.covered && self.state.follows(Rule::RelapsesRing);
+            found = Some(own.into_iter().filter(|old| accept(*old)).max_by_key(is_sent)?);
         }
         found
     }
