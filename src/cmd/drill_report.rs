@@ -44,6 +44,7 @@ fn paged(mode: &DrilledMode) -> String {
     match (&mode.outcome, mode.paged_seconds) {
         // An older coordinator only says when the alert fires.
         (DrillOutcome::Paged, paged) => time(mode, paged.or(mode.fired_seconds)),
+        (DrillOutcome::Gap, _) if mode.sometimes => "sometimes".to_owned(),
         (DrillOutcome::Gap, Some(_)) => "late".to_owned(),
         _ if !mode.still_told.is_empty() => "partly".to_owned(),
         _ => time(mode, None),
@@ -79,7 +80,7 @@ pub(super) fn of_one(object: &Object<Drill>) -> Vec<Line> {
         Table::new(&["MODE", if is_journey { "BREAKS" } else { "SEEN" }, "PAGED", "TOLD"]);
     for mode in shown(drill) {
         let last = match &mode.why {
-            Some(why) if mode.paged_seconds.is_some() => why.clone(),
+            Some(why) if mode.paged_seconds.is_some() || mode.sometimes => why.clone(),
             Some(why) if !mode.still_told.is_empty() => {
                 format!("only {}: {why}", mode.still_told.join(", "))
             }

@@ -71,6 +71,7 @@ fn mode(drill: &DrillRecord, finding: &DrillFinding, spec: &CheckSpec) -> wire::
         alert: text(&finding.alert),
         told: finding.told.iter().map(receiver).collect(),
         still_told: still_told(finding),
+        sometimes: finding.outcome == Some(Outcome::Gap(DrillGap::Sometimes as i32)),
         why,
         fix: fix.flatten().map(|fix| wire::DrillFix { action: fix.action, line: fix.line }),
     }

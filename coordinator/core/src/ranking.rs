@@ -35,7 +35,7 @@ pub(crate) fn hash(name: &str) -> u64 {
 
 /// Mixes the hashes of a check and a prober into one score. Uses the finaliser of splitmix64
 /// (Steele, Lea, Flood: Fast splittable pseudorandom number generators, 2014).
-fn mix(check: u64, prober: u64) -> u64 {
+pub(crate) fn mix(check: u64, prober: u64) -> u64 {
     let mut x = check ^ prober.rotate_left(32);
     x = (x ^ x >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     x = (x ^ x >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);

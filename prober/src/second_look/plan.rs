@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use probity_dns::{Host, RecordType};
-use probity_proto::probe_kind::{PortProtocol, ProbeKind};
+use probity_proto::probe_kind::PortProtocol;
 use probity_proto::reason::Class;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::*;
@@ -50,16 +50,8 @@ pub(super) struct Question {
 
 /// The options of a check that can get a look.
 pub(super) fn kind_of(spec: &CheckSpec) -> Option<&Kind> {
-    use ProbeKind::{
-        Browser, Command, Dns, Domain, Grpc, Http, Icmp, Push, Tcp, Tls, Udp, Websocket,
-    };
     let kind = spec.kind.as_ref()?.kind.as_ref()?;
-    let has_looks = match kind.probe_kind() {
-        Http | Tls | Tcp | Grpc | Websocket | Dns => true,
-        Icmp => kind.label() != "trace",
-        Udp | Push | Command | Browser | Domain => false,
-    };
-    (has_looks && !spec.invert && spec.second_look() != LookMode::None).then_some(kind)
+    (kind.has_looks() && !spec.invert && spec.second_look() != LookMode::None).then_some(kind)
 }
 
 /// Whether a run has failed before any packet came back from its target.

@@ -55,10 +55,12 @@ impl Drill {
         self.modes.iter().filter(|mode| mode.outcome == *outcome).count()
     }
 
-    /// Whether a gap would still tell somebody: too late, or only some of its receivers.
+    /// Whether a gap would still tell somebody: too late, by chance, or only some receivers.
     pub fn has_partial_gap(&self) -> bool {
         let mut gaps = self.modes.iter().filter(|mode| mode.outcome == DrillOutcome::Gap);
-        gaps.any(|mode| mode.paged_seconds.is_some() || !mode.still_told.is_empty())
+        gaps.any(|mode| {
+            mode.sometimes || mode.paged_seconds.is_some() || !mode.still_told.is_empty()
+        })
     }
 
     /// The result of a mode. A journey has one for each host, and the worst stands for all.
@@ -112,6 +114,9 @@ pub struct DrilledMode {
     /// If the gap is that another receiver fails: the receivers that still work.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub still_told: Vec<String>,
+    /// Whether the gap is that chance decides if the page comes in time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sometimes: bool,
     /// For a journey: the host that fails.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,

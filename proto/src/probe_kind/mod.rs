@@ -119,6 +119,16 @@ impl Kind {
         self.probe_kind().key()
     }
 
+    /// Whether a check of this kind can get a second look.
+    pub fn has_looks(&self) -> bool {
+        use ProbeKind::*;
+        match self.probe_kind() {
+            Http | Tls | Tcp | Grpc | Websocket | Dns => true,
+            Icmp => self.label() != "trace",
+            Udp | Push | Command | Browser | Domain => false,
+        }
+    }
+
     /// Whether a check can have extra runs. `secondLook: full` declares a request harmless.
     pub fn allows_extra_runs(&self, look: crate::v1::LookMode) -> bool {
         !matches!(self, Kind::Push(_))

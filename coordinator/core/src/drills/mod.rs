@@ -9,6 +9,7 @@
 //! `ending` closes a drill. `words` makes the sentences and the lines that close gaps.
 
 mod assignments;
+mod chance;
 mod commands;
 mod ending;
 mod engine;

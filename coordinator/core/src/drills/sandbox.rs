@@ -4,18 +4,18 @@
 //! empty, which the rules read as a past without a bad run. It has no routes, so its episodes
 //! notify nobody. Between commands, its records are stored in the copy.
 
-use probity_proto::slots::Schedule;
+use probity_proto::slots::{EXTRA_RUNS, Schedule};
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
-use probity_proto::zone;
+use probity_proto::{drill_mode, zone};
 
 use super::records;
 use crate::alerting::conditions::{probe_alerts, slo_alerts};
-use crate::checks::assign;
 use crate::checks::zones::record;
-use crate::fleet::rows;
+use crate::checks::{assign, pace};
+use crate::fleet::{extra_runs, rows};
 use crate::slo::{layout, ledger, policy};
-use crate::state::{CurrentCommand, State};
+use crate::state::{CurrentCommand, Rule, State};
 use crate::table::{Record, Table};
 
 /// The state of one copy.
@@ -24,6 +24,17 @@ pub(super) struct Sandbox(pub(super) State);
 impl Sandbox {
     /// Copies the drilled check and its rules. The target is up when the copy's stage begins.
     pub(super) fn new(real: &State, drill: &DrillRecord, copy: &DrillCopy) -> Sandbox {
+        let phase_of = |prober: &str, interval_us| phase_us(drill, copy, prober, interval_us);
+        Sandbox::with_phases(real, drill, copy, phase_of)
+    }
+
+    /// Like `new`. `phase_of` gets a prober and the interval.
+    pub(super) fn with_phases(
+        real: &State,
+        drill: &DrillRecord,
+        copy: &DrillCopy,
+        phase_of: impl Fn(&str, u64) -> u64,
+    ) -> Sandbox {
         let mut state = State::new();
         state.meta_mut().version = real.meta().version;
         state.meta_mut().time_us = copy.since_us;
@@ -34,14 +45,16 @@ impl Sandbox {
         }
         let original = real.checks.get(&drill.check).cloned().unwrap_or_default();
         let timeout_us = original.spec.as_ref().map_or(0, |spec| spec.timeout_us);
-        let mut check = CheckRecord { spec: None, verdict: Verdict::Up as i32, ..original };
+        let (spec, extra_pace_us) = only_repeats(real, &original);
+        let mut check =
+            CheckRecord { spec, extra_pace_us, verdict: Verdict::Up as i32, ..original };
         for zone in check.zones.iter_mut().flat_map(|zones| &mut zones.all) {
             zone.set_vote(ZoneVote::Works);
             zone.failing_since_us = 0;
         }
         for (id, a) in (1..).zip(&copy.assignments) {
             let (prober, interval_us) = (a.prober.clone(), check.interval_us.max(1));
-            let phase_us = phase_us(drill, copy, &prober, interval_us);
+            let phase_us = phase_of(&prober, interval_us);
             let first_n = Schedule { interval_us, phase_us }.first_at_or_after(copy.since_us);
             let assignment = AssignmentRecord {
                 id,
@@ -58,9 +71,8 @@ impl Sandbox {
             };
             state.index.add(&assignment);
             state.assignments.put(assignment);
-            let (name, check, voice) = (prober.clone(), check.check.clone(), Verdict::Up as i32);
-            let labels = [(zone::LABEL.to_owned(), record::zone_of(real, &name).to_owned())].into();
-            state.put_prober(ProberRecord { name, labels, alive: true, ..ProberRecord::default() });
+            let (check, voice) = (check.check.clone(), Verdict::Up as i32);
+            state.put_prober(only_zone(real, &prober));
             state.voters.put(VoterRecord { check, prober, voice, ..VoterRecord::default() });
         }
         state.checks.put(check);
@@ -100,6 +112,7 @@ impl Sandbox {
         }
         slo_alerts::evaluate(state);
         probe_alerts::evaluate(state);
+        extra_runs::plan(state);
         state.current = CurrentCommand::default();
         state.open_history = Table::default();
     }
@@ -126,6 +139,38 @@ impl Sandbox {
 pub(super) fn phase_us(drill: &DrillRecord, copy: &DrillCopy, prober: &str, interval: u64) -> u64 {
     let name = format!("{}#{}", drill.check, copy.finding);
     crate::ranking::score(&name, prober) % interval / 1_000 * 1_000
+}
+
+/// A small request in place of the real one, and the pace of its extra runs. The request has a
+/// second look if a look repeats the real one.
+pub(super) fn only_repeats(real: &State, check: &CheckRecord) -> (Option<CheckSpec>, Option<u64>) {
+    if !real.follows(Rule::DrillsRepeat) {
+        return (None, check.extra_pace_us);
+    }
+    let is_repeated = check.spec.as_ref().is_some_and(|spec| {
+        let look = spec.second_look();
+        look != LookMode::None
+            && drill_mode::kind(spec).is_some_and(|k| k.has_looks() && k.allows_extra_runs(look))
+    });
+    let spec = CheckSpec {
+        kind: Some(CheckKind { kind: Some(check_kind::Kind::Tcp(TcpCheck::default())) }),
+        second_look: if is_repeated { LookMode::Safe } else { LookMode::None } as i32,
+        ..CheckSpec::default()
+    };
+    (Some(spec), Some(pace::of_check(real, check).unwrap_or(0)))
+}
+
+/// Copies the zone of a prober, and whether it makes extra runs.
+pub(super) fn only_zone(real: &State, name: &str) -> ProberRecord {
+    let able = real.probers.get(name).into_iter().flat_map(|prober| &prober.capabilities);
+    let able = able.filter(|able| able.name == EXTRA_RUNS && real.follows(Rule::DrillsRepeat));
+    ProberRecord {
+        name: name.to_owned(),
+        labels: [(zone::LABEL.to_owned(), record::zone_of(real, name).to_owned())].into(),
+        capabilities: able.cloned().collect(),
+        alive: true,
+        ..ProberRecord::default()
+    }
 }
 
 /// Copies a resource without its document, targets and requests, which can be large.

@@ -23,8 +23,9 @@ use super::journeys::{self, Sample};
 use super::paging::Paging;
 use super::records::{self, doubt};
 use super::sandbox::Sandbox;
-use super::{forecast, notices};
+use super::{chance, forecast, notices};
 use crate::alerting::forecast::forwarding;
+use crate::checks::pace;
 use crate::pair_prefix;
 use crate::state::State;
 
@@ -236,9 +237,7 @@ impl Turn<'_> {
         }
         assignments::withdraw(self.state, copy);
         let sandbox = Sandbox::new(self.state, &self.drill, copy);
-        let horizon_us = forecast::horizon_us(&sandbox);
-        copy.deadline_us =
-            copy.since_us + horizon_us.min(forecast::RUNS_MAX * self.interval_us()) as i64;
+        copy.deadline_us = forecast::deadline_us(&sandbox, copy, self.interval_us());
         copy.set_stage(Stage::Compute);
         sandbox.store(copy);
         self.drill.findings[copy.finding as usize].computed = true;
@@ -298,11 +297,21 @@ impl Turn<'_> {
                 continue;
             }
             let is_cut = forecast::horizon_us(&sandbox) > (copy.deadline_us - copy.since_us) as u64;
-            match self.paging(copy).find_page(&sandbox, copy.since_us) {
+            let found = self.paging(copy).find_page(&sandbox, copy.since_us);
+            match found {
                 _ if self.awaits_route() => break,
-                Ok(page) => return self.on_computed(copy, page),
                 Err(_) if !is_over => {}
                 Err(_) if is_cut => return Some(Outcome::Unknown(doubt(Cause::WindowTooLong, ""))),
+                _ if chance::decides(self.state, copy) => {
+                    copy.trials += 1;
+                    let fired_us = found.iter().map(|page| page.fired_at_us - copy.since_us);
+                    copy.trials_fired_us.extend(fired_us.map(i64::unsigned_abs));
+                    if copy.trials == chance::TRIALS {
+                        return self.after_trials(copy, found);
+                    }
+                    sandbox = Sandbox::new(self.state, &self.drill, copy);
+                }
+                Ok(page) => return self.on_computed(copy, page),
                 Err(gap) => return Some(Outcome::Gap(gap as i32)),
             }
         }
@@ -310,10 +319,41 @@ impl Turn<'_> {
         None
     }
 
+    /// Judges partial errors. One real try would say less than the trials, so none is measured.
+    fn after_trials(
+        &mut self,
+        copy: &mut DrillCopy,
+        last: Result<EpisodeRecord, DrillGap>,
+    ) -> Option<Outcome> {
+        let finding = &mut self.drill.findings[copy.finding as usize];
+        let fired_us = std::mem::take(&mut copy.trials_fired_us);
+        let wait_us = finding.told.iter().map(records::wait_us).max().unwrap_or(0);
+        finding.fired_us = chance::median_us(&fired_us).or(finding.fired_us);
+        let limit_us = self.drill.page_within_us.saturating_sub(wait_us);
+        let gap = match last {
+            Ok(page) if chance::is_sure(&fired_us, limit_us) => return self.deliver(copy, page),
+            // An earlier trial has fired, but too late or for no receiver.
+            Err(DrillGap::NoAlert) if fired_us.is_empty() && is_urgent(&finding.severity) => {
+                finding.alert.clear();
+                DrillGap::NoAlert
+            }
+            Err(gap) if fired_us.is_empty() => gap,
+            Ok(_) | Err(_) => DrillGap::Sometimes,
+        };
+        Some(Outcome::Gap(gap as i32))
+    }
+
+    /// Whether the real check makes extra runs, which a measured copy would lack.
+    fn has_extra_runs(&self) -> bool {
+        let check = self.state.checks.get(&self.drill.check);
+        check.is_some_and(|check| pace::of_check(self.state, check).is_some())
+    }
+
     fn on_computed(&mut self, copy: &mut DrillCopy, page: EpisodeRecord) -> Option<Outcome> {
         let fired_us = (page.fired_at_us - copy.since_us).max(0) as u64;
         if fired_us.max(self.interval_us()) > WAIT_US_MAX
             || self.is_journey()
+            || self.has_extra_runs()
             || self.drill.options.as_ref().is_some_and(|o| o.quick)
         {
             return self.deliver(copy, page);

@@ -131,6 +131,12 @@ fn gap(
         DrillGap::BrokenReceiver => return broken_receiver(namespace, finding),
         DrillGap::DeadEnd => return dead_end(finding),
         DrillGap::TooLate => return too_late(drill, finding),
+        DrillGap::Sometimes => {
+            let limit = format_duration(drill.page_within_us);
+            let why = format!("chance decides whether it pages within {limit}");
+            let action = "shorten the interval, or set in the probe's spec";
+            return (why, fix(action, "slo: 99.9%"));
+        }
         DrillGap::SickProber => {
             let action = "run two probers in each zone, and set in the probe's spec";
             ("the prober that sees it would count as sick", fix(action, "placement: {count: all}"))

@@ -62,4 +62,8 @@ rules! {
     AcknowledgesNamed = 5;
     /// The keys of an episode at its receivers include the time at which it fired.
     KeysNameTime = 5;
+    /// The sandboxes of drills get second looks and extra runs, and partial errors come by chance.
+    DrillsRepeat = 5;
+    /// A label of a probe can stand for a label of each target.
+    TargetLabels = 5;
 }

@@ -37,7 +37,12 @@ fn computed_and_measured_pages_come_when_those_of_a_real_failure_do() {
             bench.drill(quick);
 
             let found = bench.finding(&mode.label());
-            assert_eq!((bench.gap(&mode.label()), found.computed), (None, quick), "{found:?}");
+            let is_computed = quick || mode == DrillMode::PartialErrors;
+            assert_eq!(
+                (bench.gap(&mode.label()), found.computed),
+                (None, is_computed),
+                "{found:?}"
+            );
             let fired_s = found.fired_us() as i64 / S;
             assert!((fired_s - real_s).abs() <= tolerance_s, "really {real_s} s: {found:?}");
         }

@@ -231,6 +231,7 @@ fn cell(title: &str, mode: Option<&DrilledMode>) -> Markup {
         Some((DrillOutcome::Gap, mode)) if !mode.still_told.is_empty() => {
             ("unpaged", "partly".to_owned())
         }
+        Some((DrillOutcome::Gap, mode)) if mode.sometimes => ("unpaged", "sometimes".to_owned()),
         Some((DrillOutcome::Gap, mode)) if mode.regressed => ("unpaged", "no longer".to_owned()),
         Some((DrillOutcome::Gap, _)) => ("unpaged", "never".to_owned()),
         Some((undecided, _)) => ("undecided", text(&undecided.to_string())),

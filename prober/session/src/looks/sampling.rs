@@ -8,11 +8,10 @@
 //! order of the answers. The first repeats work, and after them hardly any.
 
 use probity_proto::reason::Class;
-use probity_proto::repeats::REPEATS_MAX;
+use probity_proto::repeats::{ALL_GOOD_AFTER, REPEATS_MAX};
 use probity_proto::v1::Repeats;
 
 const ALL_FAIL_AFTER: u32 = 5;
-const ALL_GOOD_AFTER: u32 = 10;
 /// No repeat starts later than this. In a quick look, that is after 8 s.
 const TICKS_MAX: u32 = 40;
 /// A limit that also refuses a slow look makes at least this many quick repeats fail.

@@ -9,16 +9,15 @@
 //! Two looks begin at least 10 s apart.
 
 use probity_proto::reason::Class;
-use probity_proto::times::{MINUTE_US, SECOND_US};
+use probity_proto::repeats::{FOLLOW_UP_RUNS_MAX, LOOK_PAUSE_US};
+use probity_proto::times::MINUTE_US;
 use probity_proto::v1::{Reason, Repeats};
 
 use super::sampling::Pace;
 
-const PAUSE_US: i64 = 10 * SECOND_US;
 const REFRESH_US: i64 = 5 * MINUTE_US;
 /// By default, the third or the fourth bad run pages.
 const FIRST_LOOKS: u32 = 4;
-const GOOD_RUNS_MAX: u32 = 20;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Stage {
@@ -60,10 +59,10 @@ impl Watch {
         }
         // The clock can step back.
         let age_us = self.last.map_or(i64::MAX, |(at_us, _)| (now_us - at_us).abs());
-        if self.stage == Stage::Looking || age_us < PAUSE_US {
+        if self.stage == Stage::Looking || age_us < LOOK_PAUSE_US {
             return None;
         }
-        if self.stage == Stage::FollowingUp && self.good_runs < GOOD_RUNS_MAX {
+        if self.stage == Stage::FollowingUp && self.good_runs < FOLLOW_UP_RUNS_MAX {
             return Some(Pace::Slow);
         }
         self.stage = Stage::Waiting;
@@ -97,6 +96,8 @@ impl Watch {
 
 #[cfg(test)]
 mod tests {
+    use probity_proto::times::SECOND_US;
+
     use super::*;
 
     /// Returns a letter for each run: `q` and `s` for the pace of its look, or `-`.
