@@ -6,6 +6,7 @@ use std::fmt;
 
 use prost::Message;
 
+use crate::expectations::{self, Place};
 use crate::probe_kind::Template;
 use crate::v1::check_kind::Kind;
 use crate::v1::*;
@@ -137,7 +138,48 @@ fn resolved_kind(probe: &ProbeSpec, lookup: Lookup<'_>) -> Result<CheckKind, Low
             Template::Json(text) => resolve_json(text, lookup)?,
         }
     }
+    if let Some(kind) = kind.kind.as_mut().filter(|_| probe.fills_expectations) {
+        for place in expectations::places(kind) {
+            fill_place(place, lookup)?;
+        }
+    }
     Ok(kind)
+}
+
+/// Fills in only `$(target...)`, because a page can have texts such as `$(document)`.
+fn fill_place(place: Place<'_>, lookup: Lookup<'_>) -> Result<(), LowerError> {
+    let fill = |text: &str, escape: fn(&str) -> String| {
+        substitute(text, |name| {
+            if name.starts_with("target.") {
+                Some(escape(&lookup(name)?))
+            } else {
+                Some(format!("$({name})"))
+            }
+        })
+    };
+    let in_json = |json: &str, escape| json_text::change_strings(json, "$(", |s| fill(s, escape));
+    match place {
+        Place::Text(text) => *text = fill(text, str::to_owned)?,
+        Place::Pattern(text) => *text = fill(text, expectations::escape)?,
+        Place::Json(text) => *text = in_json(text, str::to_owned)?,
+        Place::JsonPattern(text) => *text = in_json(text, expectations::escape)?,
+        Place::Bytes(bytes) => {
+            if let Ok(text) = str::from_utf8(bytes) {
+                *bytes = fill(text, str::to_owned)?.into();
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The bytes of a check, in which a caller can search all its texts.
+pub fn encoded(check: &CheckSpec) -> Vec<u8> {
+    check.encode_to_vec()
+}
+
+/// The name of the label, if the whole text is `$(target.labels.NAME)`.
+pub fn only_target_label(text: &str) -> Option<&str> {
+    text.strip_prefix("$(target.labels.")?.strip_suffix(')').filter(|name| !name.contains(')'))
 }
 
 /// Fills in the `$(...)` placeholders in the strings of a JSON document. `lookup` supplies the text

@@ -21,6 +21,8 @@ pub const TARGET_KEY_BYTES_MAX: usize = 1_024;
 pub const LABELS_MAX: usize = 200;
 /// The longest value of a label, in bytes.
 pub const LABEL_BYTES_MAX: usize = 1_024;
+/// Limit for the characters of a display name.
+pub const DISPLAY_NAME_CHARS_MAX: usize = 100;
 /// Probers with the same value of this label share one machine, whatever their zones are.
 pub const HOST_LABEL: &str = "host";
 /// Limit for the bytes of a request id. A UUID has 36.

@@ -24,7 +24,8 @@ pub(crate) enum MaintenanceCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct MaintenanceStartArgs {
-    /// Name of a probe or SLO, labels as key=value,key2=value2, or '*' for the whole namespace
+    /// Names of probes or SLOs as a,b; one target as PROBE/KEY; labels as key=value,key2=value2; or
+    /// '*' for the whole namespace
     pub(crate) selector: String,
     /// How long the maintenance lasts, unless it is ended earlier
     #[arg(long = "for", default_value = "1h", value_name = "DURATION")]

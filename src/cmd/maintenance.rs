@@ -52,11 +52,7 @@ fn rank(status: &Status) -> (u8, i64) {
 }
 
 async fn start(api: &mut Api, args: MaintenanceStartArgs) -> Outcome {
-    let selector = match args.selector.contains('=') {
-        true => json!({"matchLabels": apply::selector(&args.selector)?}),
-        false => json!({"names": [args.selector]}),
-    };
-    must_select(api, &args.selector).await?;
+    let selector = read_selector(api, &args.selector).await?;
     let name = free_name(&read_all(api).await?, &args.selector)?;
     let mut schedule = json!({"duration": args.duration});
     // Sends the user's time zone, so that the answer shows local times.
@@ -93,6 +89,27 @@ async fn start(api: &mut Api, args: MaintenanceStartArgs) -> Outcome {
     reply.notes.iter().for_each(|note| print_out!("{note}"));
     print_out!("to end it earlier: `probity maintenance end {name} -n {}`", api.namespace);
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the field `selector`, if each of its parts matches something.
+async fn read_selector(api: &mut Api, typed: &str) -> Result<serde_json::Value, Fail> {
+    let selector = probity_resources::maintenance_selector(typed).unwrap_or_default();
+    let Some(names) = selector["names"].as_array() else {
+        let labels = apply::selector(typed)?;
+        must_select(api, typed).await?;
+        return Ok(json!({"matchLabels": labels}));
+    };
+    for name in names.iter().filter_map(|name| name.as_str()) {
+        must_select(api, name).await?;
+        let Some(target) = selector["targets"][0].as_str() else { continue };
+        let probe: Object<probity_api::Probe> = api.get(&api.item_path(Kind::PROBE, name)).await?;
+        let wanted = format!("{}/{name}/{target}", api.namespace);
+        if probe.status.checks().iter().all(|check| check.check != wanted) {
+            let see = format!("see `probity describe probe {name} -n {}`", api.namespace);
+            return Err(Fail::no(format!("{name} has no target with the key {target:?}: {see}")));
+        }
+    }
+    Ok(selector)
 }
 
 /// Fails if a selector matches neither a probe nor an SLO. Without this check, a user in a hurry

@@ -35,6 +35,10 @@ fn define(kind: ResourceKind) -> Definition {
     let (text, spec) = spec(kind);
     let metadata = if kind.api_version() == probity_proto::OPENSLO_VERSION {
         object(|f: OpenSloMetadataFields, m| metadata(f.name, f.shared, f.labels, f.annotations, m))
+    } else if kind == ResourceKind::Probe {
+        object(|ProbeMetadataFields { usual: f, .. }, m| {
+            metadata(f.name, f.shared, f.labels, f.annotations, m)
+        })
     } else {
         object(|f: MetadataFields, m| metadata(f.name, f.shared, f.labels, f.annotations, m))
     };
@@ -137,6 +141,21 @@ fields! {
         labels: Texts = text_map(),
         /// Annotations, such as runbook_url.
         annotations: Texts = text_map(),
+    }
+}
+
+fields! {
+    struct ProbeMetadataFields {
+        usual: MetadataFields = inline(as_written::<MetadataFields>),
+        /// A name for people, in any script. Unlike name, it can change without a loss of history.
+        _display_name: String = text_like("Acme Shop").then(|text, at, mistakes| {
+            let max = names::DISPLAY_NAME_CHARS_MAX;
+            if text.chars().count() > max || text.contains(char::is_control) {
+                let hint = format!("expected one line of at most {max} characters");
+                at.mistake(mistakes, "is not a short line", hint);
+            }
+            Some(text)
+        }),
     }
 }
 

@@ -47,6 +47,7 @@ mod status_page;
 mod stored_document;
 pub mod target_url;
 pub mod template;
+mod typed_selector;
 mod urls;
 pub mod web_url;
 mod webhook_headers;
@@ -68,7 +69,8 @@ pub use secret_name::{kubernetes_secret, secret_name};
 pub use status_page::{
     STATUS_PAGE_ORIGINS_MAX, STATUS_PAGE_PROBES_MAX, logo_url, web_color, web_origin,
 };
-pub use stored_document::current_form;
+pub use stored_document::{as_written, current_form};
+pub use typed_selector::maintenance_selector;
 
 use probity_input::{Node, Value, tree};
 use probity_proto::v1::Resource;
@@ -79,6 +81,7 @@ use manifests::Manifests;
 use mistakes::Mistakes;
 use openslo::group_by;
 use parameters::Parameters;
+use probe::target_references;
 use probe::unusable_targets::{self, Origin, Unusable};
 use read::At;
 use stored_document::SERVER_KEYS;
@@ -148,7 +151,10 @@ impl ParsedResource {
             };
             self.problem(&path, message, hint)
         };
-        unusable_targets::find(probe).into_iter().map(problem).collect()
+        let unfilled = target_references::unfilled(probe, &self.tree).into_iter();
+        let unfilled =
+            unfilled.map(|(path, why)| self.problem(&path, why, target_references::HINT));
+        unusable_targets::find(probe).into_iter().map(problem).chain(unfilled).collect()
     }
 }
 
@@ -210,6 +216,16 @@ pub fn parse_with(
 ) -> Parsed {
     let reader = Reader { parameters: Parameters::given(values), ..Reader::default() };
     parse_files(files, default_namespace, reader)
+}
+
+/// Like [`parse`]. The `values` become the defaults of the probes' parameters, so a stored document
+/// says what runs.
+pub fn parse_to_store(
+    files: &[SourceFile],
+    default_namespace: &str,
+    values: &BTreeMap<String, String>,
+) -> Parsed {
+    parse_files(files, default_namespace, Reader { defaults: Some(values), ..Reader::default() })
 }
 
 fn parse_files<'f>(
@@ -274,6 +290,7 @@ struct Reader<'f> {
     owned_slos: Vec<ParsedResource>,
     mistakes: Mistakes,
     parameters: Parameters<'f>,
+    defaults: Option<&'f BTreeMap<String, String>>,
     manifests: Option<Manifests>,
 }
 
@@ -299,7 +316,10 @@ impl<'f> Reader<'f> {
             Some(manifests) => manifests.convert(tree, mistakes),
             None => Some(tree),
         };
-        let Some(tree) = converted else { return };
+        let Some(mut tree) = converted else { return };
+        for (name, value) in self.defaults.into_iter().flatten() {
+            tree = parameters::with_default(tree, name, value);
+        }
         let Some(resource) = read(&tree, default_namespace, &mut self.parameters, mistakes) else {
             return;
         };

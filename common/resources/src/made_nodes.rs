@@ -39,3 +39,12 @@ pub(crate) fn with_value(node: &Node, path: &str, value: Node) -> Node {
     *entry = if below.is_empty() { value } else { with_value(entry, below, value) };
     Node::new(Value::Mapping(entries), node.place())
 }
+
+/// Whether any value at or below a node contains `part`.
+pub(crate) fn has_text(node: &Node, part: &str) -> bool {
+    match &*node.value {
+        Value::Sequence(items) => items.iter().any(|item| has_text(item, part)),
+        Value::Mapping(entries) => entries.iter().any(|(.., value)| has_text(value, part)),
+        Value::Scalar(text, _) => text.contains(part),
+    }
+}

@@ -17,8 +17,7 @@ fields! {
     struct MaintenanceFields {
         /// The probes and SLOs. If both names and matchLabels are given, both must match. An SLO is
         /// also selected if its probe is.
-        selector: (BTreeMap<String, String>, Vec<String>) =
-            object(|f: SelectorFields, _| (f.match_labels, f.names)).required(),
+        selector: MaintenanceSpec = object(selector).required(),
         /// Either a single window ({start, end}), or recurring ones ({cron, timeZone, duration}).
         schedule: MaintenanceSpec = object(schedule).required(),
         /// suppress holds back notifications until the window ends, then sends them if the alert
@@ -54,10 +53,19 @@ fn maintenance(f: MaintenanceFields, mistakes: &mut Mistakes) -> MaintenanceSpec
                     the selector";
         f.here.mistake(mistakes, "dependents", problem, hint);
     }
-    let (match_labels, names) = f.selector;
+    let MaintenanceSpec { selector, names, targets, .. } = f.selector;
+    if f.dependents && !targets.is_empty() {
+        f.here.mistake(
+            mistakes,
+            "dependents",
+            "no probe depends on single targets",
+            "leave it out",
+        );
+    }
     MaintenanceSpec {
-        selector: Some(Selector { match_labels }).filter(|s| !s.match_labels.is_empty()),
+        selector,
         names,
+        targets,
         suppress_notifications: f.notifications,
         suppress_dependents: f.dependents,
         exclude_budget: f.budget,
@@ -80,11 +88,20 @@ fields! {
         match_labels: BTreeMap<String, String> = text_map(),
         /// Names of probes and SLOs. '*' selects all of them in the namespace.
         names: Vec<String> = list_of(0..=50, "names", parsed(name_or_all, "web")),
+        /// Keys of targets. Only these targets of the probes are selected. The alerts of SLOs are
+        /// not held back, so pause the targets too.
+        targets: Vec<String> = list_of(0..=50, "targets", text_like("store-17")),
     }
     rules [Rule::any_of(&["matchLabels", "names"], "selects nothing").counting(Counts::Filled).hint(
         "expected matchLabels or names of probes and SLOs; names: ['*'] selects all of the \
          namespace",
     )]
+}
+
+fn selector(f: SelectorFields, _: &mut Mistakes) -> MaintenanceSpec {
+    let labels = Selector { match_labels: f.match_labels };
+    let selector = Some(labels).filter(|labels| !labels.match_labels.is_empty());
+    MaintenanceSpec { selector, names: f.names, targets: f.targets, ..MaintenanceSpec::default() }
 }
 
 fn name_or_all(text: &str) -> Result<String, String> {

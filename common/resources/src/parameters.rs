@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use probity_input::{Node, Value};
 
 use crate::define::*;
+use crate::made_nodes::{has_text, node_at, value_at, with_value};
 use crate::read::At;
 
 const KEY: &str = "parameters";
@@ -20,7 +21,7 @@ const ADDED_BYTES_MAX: usize = 16 << 20;
 
 fields! {
     struct ParameterFields {
-        /// The value in a cluster, and in `probity probe -f` without `--set`.
+        /// The value without `--set`.
         _default: String = text(),
     }
 }
@@ -28,6 +29,23 @@ fields! {
 /// The field `parameters` of a probe.
 pub(crate) fn declarations() -> Type<BTreeMap<String, ()>> {
     map_of(PARAMETERS_MAX, None, object(|_: ParameterFields, _| ()).hint("write {default: VALUE}"))
+}
+
+/// Sets the default of a parameter, if the document is a probe that refers to it.
+pub(crate) fn with_default(document: Node, name: &str, value: &str) -> Node {
+    let is_probe = document.get("kind").and_then(Node::text) == Some("Probe");
+    if !is_probe || !has_text(&document, &format!("{REFERENCE_START}{name})")) {
+        return document;
+    }
+    let place = document.place();
+    let mut all = match value_at(&document, "spec.parameters").map(|declared| &*declared.value) {
+        Some(Value::Mapping(all)) => all.clone(),
+        Some(Value::Scalar(..) | Value::Sequence(_)) => return document,
+        None => Vec::new(),
+    };
+    all.retain(|(known, ..)| known != name);
+    all.push((name.to_owned(), place, node_at(&serde_json::json!({"default": value}), place)));
+    with_value(&document, "spec.parameters", Node::new(Value::Mapping(all), place))
 }
 
 /// The values for the probes that are read together.

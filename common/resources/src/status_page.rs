@@ -52,6 +52,8 @@ fields! {
         name: String = parsed(line, "Checkout").required(),
         /// Probes that must be up. They are in the namespace of the page.
         probes: Vec<String> = list_of(1..=STATUS_PAGE_PROBES_MAX, "probes", name()).required(),
+        /// The key of one target of these probes, if the service is only that.
+        target: String = text_like("store-17"),
         /// Heading above the service. Services with the same section stand together.
         section: String = parsed(line, "Shopping"),
         /// Headline of the page while only this service is down.
@@ -93,7 +95,13 @@ fn status_page(f: StatusPageFields, mistakes: &mut Mistakes) -> StatusPageSpec {
 }
 
 fn service(f: ServiceFields, _: &mut Mistakes) -> PublicService {
-    PublicService { name: f.name, probes: f.probes, when_down: f.when_down, section: f.section }
+    PublicService {
+        name: f.name,
+        probes: f.probes,
+        when_down: f.when_down,
+        section: f.section,
+        target: f.target,
+    }
 }
 
 fn origins() -> Type<Vec<String>> {

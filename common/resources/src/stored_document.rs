@@ -159,6 +159,22 @@ fn is_stored(parent: &str, key: &str, value: &Node) -> bool {
     }
 }
 
+/// Reduces an object of the read API to what its author wrote, without the namespace.
+pub fn as_written(mut object: Json) -> Json {
+    let remove = |from: Option<&mut Json>, keys: &[&str]| {
+        let is_empty = |value: &Json| value.as_object().is_some_and(|all| all.is_empty());
+        if let Some(all) = from.and_then(Json::as_object_mut) {
+            all.retain(|key, value| {
+                !keys.contains(&key.as_str()) && (key == "spec" || !is_empty(value))
+            });
+        }
+    };
+    remove(object.pointer_mut("/metadata/annotations"), &["probity/namespace"]);
+    remove(object.get_mut("metadata"), &[SERVER_METADATA, &["namespace"]].concat());
+    remove(Some(&mut object), SERVER_KEYS);
+    object
+}
+
 /// Converts a stored document to the form that is stored today, to compare it with `new`. Release
 /// 4742b6e also stored the namespace and empty labels. Up to 46b040b8, a name or a label such as
 /// `1` was stored as a number, and an empty annotation as null. Returns other documents unchanged.

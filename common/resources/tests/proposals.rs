@@ -121,7 +121,7 @@ fn limits_follow_what_was_seen() {
     let lifetime = |days: i64| Sample { certificate_lifetime_s: Some(days * 86_400), ..good("") };
     for (sample, line) in [
         (lifetime(90), "certificateExpiresWithin: 14d"),
-        (good("<title>Acme</title>"), "notMatches: \"(?i)<title>"),
+        (good("<title>Acme</title>"), "errorPage: false"),
         (lifetime(6), "certificateExpiresWithin: 1d12h"),
         (Sample { duration_us: 9_000_000, ..good("") }, "slowerThan: 25s"),
         (Sample { body_bytes: 900_000, ..good("x") }, "maxBodyBytes: 9MiB"),

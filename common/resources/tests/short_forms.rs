@@ -127,3 +127,23 @@ fn discovered_values_cannot_name_a_secret() {
         assert!(target_check(&spec("plain"), &target).unwrap().secrets.is_empty());
     }
 }
+
+#[test]
+fn reference_to_a_target_is_filled_in_or_reported() {
+    let list = "targets: [{address: 'http://a.test/', labels: {x: 'a+b'}}]";
+    for (rest, path) in [
+        ("http: {expect: {body: [{contains: $(document) $(target.labels.x)}]}}", None),
+        ("http: {expect: {body: [{notContains: $(target.labels.y)}]}}", Some("spec.targets[0]")),
+        ("alerts: [{downFor: 1m, severity: $(target.labels.x)}]", Some("spec.alerts[0].severity")),
+        (
+            "http: {expect: {headers: [{name: $(target.key), present: true}]}}",
+            Some("spec.http.expect.headers[0].name"),
+        ),
+    ] {
+        let parsed = parse_text(&document(&format!("{list}, {rest}")));
+
+        let found = parsed.resources[0].unusable_targets();
+
+        assert_eq!(found.first().map(|problem| problem.path.as_str()), path, "{rest}");
+    }
+}

@@ -62,7 +62,7 @@ pub(crate) fn running_for(state: &State, object: &Resource) -> Vec<wire::Running
 
 /// Says which maintenance pauses a check. `None` if its probe is not paused.
 pub(crate) fn why_paused(state: &State, check: &CheckRecord) -> Option<String> {
-    let window = maintenance::pause_of(state, &check.namespace, &check.probe)?;
+    let window = maintenance::pause_of_check(state, check)?;
     let until = timestamp(window.end_us).strftime("%Y-%m-%d %H:%M UTC");
     Some(format!("maintenance {} pauses it until {until}", window.maintenance))
 }

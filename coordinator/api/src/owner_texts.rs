@@ -5,21 +5,24 @@
 use probity_core::{State, resource_key, slo};
 use probity_proto::ResourceKind;
 use probity_proto::alert_source::{AlertSource, HasSource};
-use probity_proto::v1::EpisodeRecord;
+use probity_proto::v1::{EpisodeRecord, Resource};
 use serde_json::Value;
 
 /// The annotation of an alert with the `summary` and the `description` of its resource.
 pub const ABOUT: &str = "about";
 /// The annotation with the instructions.
 pub const STEPS: &str = "steps";
+const DISPLAY_NAME: &str = "displayName";
 const RUNBOOK: &str = "runbook_url";
 
 /// Adds the annotations that the alert's policy lacks. Those of an SLO go before its probe's.
 pub fn add(state: &State, mut episode: EpisodeRecord) -> EpisodeRecord {
     for written in annotations(state, &episode).into_iter().flatten() {
-        for (name, keys) in
-            [(ABOUT, &["summary", "description"][..]), (STEPS, &[STEPS]), (RUNBOOK, &[RUNBOOK])]
-        {
+        for (name, keys) in [
+            (ABOUT, &[DISPLAY_NAME, "summary", "description"][..]),
+            (STEPS, &[STEPS]),
+            (RUNBOOK, &[RUNBOOK]),
+        ] {
             let texts = keys.iter().filter_map(|key| written[key].as_str()).map(str::trim);
             let text = Vec::from_iter(texts).join("\n");
             if !text.is_empty() {
@@ -33,12 +36,11 @@ pub fn add(state: &State, mut episode: EpisodeRecord) -> EpisodeRecord {
 fn annotations(state: &State, episode: &EpisodeRecord) -> [Option<Value>; 2] {
     let of = |kind: ResourceKind, name: &str| {
         let resource = state.resources.get(&resource_key(kind.name(), &episode.namespace, name))?;
-        // A list of targets makes a large document, and most have no annotations.
-        if !resource.document_json.contains("annotations") {
-            return None;
+        let mut texts = metadata(resource, "annotations").filter(Value::is_object);
+        if let Some(name) = display_name(resource) {
+            texts.get_or_insert_default()[DISPLAY_NAME] = name;
         }
-        let Document { metadata } = serde_json::from_str(&resource.document_json).ok()?;
-        metadata.get("annotations").cloned()
+        texts
     };
     match episode.source() {
         AlertSource::Probe { probe, .. } => [None, of(ResourceKind::Probe, probe)],
@@ -56,6 +58,20 @@ fn annotations(state: &State, episode: &EpisodeRecord) -> [Option<Value>; 2] {
         | AlertSource::Fleet
         | AlertSource::Member(_) => [None, None],
     }
+}
+
+/// The display name of a probe.
+pub fn display_name(probe: &Resource) -> Option<Value> {
+    if probe.kind == ResourceKind::Probe { metadata(probe, DISPLAY_NAME) } else { None }
+}
+
+fn metadata(resource: &Resource, key: &str) -> Option<Value> {
+    // A list of targets makes a large document, and most lack the key.
+    if !resource.document_json.contains(key) {
+        return None;
+    }
+    let Document { metadata } = serde_json::from_str(&resource.document_json).ok()?;
+    metadata.get(key).cloned()
 }
 
 #[derive(serde::Deserialize)]

@@ -43,7 +43,11 @@ pub(crate) async fn probe_list(
 ) -> Result<ProbeList, ProposeError> {
     let (scope, wanted) = (scope.clone(), words.clone());
     let see = move |all: &mut Vec<Found>, state: &State, _: &Live<'_>, probe: &Resource| {
-        let matches = || wanted.is_empty() || contains_words(&[&searched_text(probe)], &wanted);
+        let shown = || crate::owner_texts::display_name(probe).map(|name| name.to_string());
+        let matches = || {
+            wanted.is_empty()
+                || contains_words(&[&searched_text(probe), &shown().unwrap_or_default()], &wanted)
+        };
         if scope.may_read(&probe.namespace) && matches() {
             all.push(rank_probe(state, probe));
         }
@@ -74,8 +78,12 @@ fn rank_probe(state: &State, probe: &Resource) -> Found {
         Some(_) => ProbeState::Paused,
         None => worst.map_or(ProbeState::Unknown, rank_check),
     };
-    let metadata =
-        Metadata { namespace: namespace.clone(), name: name.clone(), ..Metadata::default() };
+    let metadata = Metadata {
+        namespace: namespace.clone(),
+        name: name.clone(),
+        display_name: crate::owner_texts::display_name(probe),
+        ..Metadata::default()
+    };
     Found {
         rank,
         metadata,

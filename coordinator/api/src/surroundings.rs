@@ -37,7 +37,9 @@ pub fn of_probe(state: &State, namespace: &str, name: &str) -> Surroundings {
     let days = days.filter(|day| day.accounts.iter().any(|account| account.probe == name));
     let mut events: Vec<Event> = days.filter_map(game_day).collect();
     add_incidents(state, namespace, &mut events, |of| incident(state, of, name));
-    events.extend(windows(state, |of, spec| of == namespace && maintenance::selects(spec, probe)));
+    events.extend(windows(state, |of, spec| {
+        of == namespace && maintenance::selects_any_of(state, spec, probe)
+    }));
     events.extend(changes(state, namespace, &context::subjects_of(state, probe)));
     let checks = || checks::records_of_probe(state, namespace, name).take(CHECKS_MAX);
     let down = checks().find(|check| check.verdict() == Verdict::Down);

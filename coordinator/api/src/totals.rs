@@ -103,7 +103,7 @@ impl Seen {
         // A check that is up must have an assigned prober, so most checks need no search for one.
         let is_watched = check.verdict() == Verdict::Up
             || assign::of_check(state, &check.check).any(|a| a.until_us == 0);
-        if !is_watched && maintenance::pause_of(state, &check.namespace, &check.probe).is_some() {
+        if !is_watched && maintenance::pause_of_check(state, check).is_some() {
             self.paused += 1;
             return;
         }

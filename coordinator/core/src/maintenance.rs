@@ -11,6 +11,7 @@
 use std::ops::Range;
 
 use probity_proto::ResourceKind;
+use probity_proto::check::CheckName;
 use probity_proto::key;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -41,6 +42,24 @@ pub(crate) fn spec_of(resource: &Resource) -> Option<&MaintenanceSpec> {
 /// The caller must make sure that `object` is in the maintenance's namespace. An SLO is matched
 /// only by its own name and labels, not by those of its probe.
 pub fn selects(spec: &MaintenanceSpec, object: &Resource) -> bool {
+    spec.targets.is_empty() && concerns(spec, object)
+}
+
+/// Whether a maintenance selects one target of a probe, alone or with the whole probe.
+pub fn selects_target(spec: &MaintenanceSpec, probe: &Resource, target: &str) -> bool {
+    (spec.targets.is_empty() || spec.targets.iter().any(|key| key == target))
+        && concerns(spec, probe)
+}
+
+/// Whether a maintenance selects a probe or an SLO, or any target that exists.
+pub fn selects_any_of(state: &State, spec: &MaintenanceSpec, object: &Resource) -> bool {
+    let Some(Spec::Probe(probe)) = &object.spec else { return selects(spec, object) };
+    let mut targets = crate::checks::targets(state, object, probe).iter();
+    concerns(spec, object)
+        && (spec.targets.is_empty() || targets.any(|t| spec.targets.contains(&t.key)))
+}
+
+fn concerns(spec: &MaintenanceSpec, object: &Resource) -> bool {
     let mut labels = spec.selector.iter().flat_map(|selector| &selector.match_labels);
     let has_name = |name: &String| name == EVERYTHING || *name == slos::slo_name(&object.name);
     (spec.names.is_empty() || spec.names.iter().any(has_name))
@@ -92,7 +111,9 @@ pub fn selected(state: &State, change: &Change<'_>, maintenance: &Resource) -> S
         _ => false,
     };
     Selected {
-        probes: of_kind(ResourceKind::Probe.name()).filter(|probe| selects(spec, probe)).count(),
+        probes: of_kind(ResourceKind::Probe.name())
+            .filter(|p| selects_any_of(state, spec, p))
+            .count(),
         slos: of_kind(ResourceKind::Slo.name()).filter(selects_slo).count(),
     }
 }
@@ -150,10 +171,28 @@ pub fn pause_of<'a>(
     namespace: &str,
     probe: &str,
 ) -> Option<&'a MaintenanceWindowRecord> {
+    pause_of_target(state, namespace, probe, "")
+}
+
+/// Like [`pause_of`], also for a maintenance of this one target.
+pub fn pause_of_check<'a>(
+    state: &'a State,
+    check: &CheckRecord,
+) -> Option<&'a MaintenanceWindowRecord> {
+    pause_of_target(state, &check.namespace, &check.probe, &check.target_key)
+}
+
+fn pause_of_target<'a>(
+    state: &'a State,
+    namespace: &str,
+    probe: &str,
+    target: &str,
+) -> Option<&'a MaintenanceWindowRecord> {
     let mut pauses = running(state, namespace).filter(|(_, spec)| spec.pause_probing).peekable();
     pauses.peek()?;
     let probe = find(state, ResourceKind::Probe.name(), namespace, probe)?;
-    let pauses = pauses.filter(|(_, spec)| selects(spec, probe)).map(|(window, _)| window);
+    let pauses =
+        pauses.filter(|(_, spec)| selects_target(spec, probe, target)).map(|(window, _)| window);
     pauses.max_by_key(|window| window.end_us)
 }
 
@@ -176,7 +215,11 @@ pub fn hold<'a>(state: &'a State, episode: &EpisodeRecord) -> Option<&'a Mainten
         AlertSource::Prober(_) | AlertSource::Fleet | AlertSource::Member(_) => return None,
     };
     let probe = probe_of_slo(state, object);
-    let holds = holds.filter(|(_, spec)| selects_slo(spec, object, probe));
+    let holds = holds.filter(|(_, spec)| {
+        selects_slo(spec, object, probe)
+            || matches!(episode.source(), AlertSource::Probe { target, .. }
+                if selects_target(spec, object, target))
+    });
     holds.map(|(window, _)| window).max_by_key(|window| window.end_us)
 }
 
@@ -199,7 +242,9 @@ pub(crate) fn excluded_slots(
         let from = schedule.first_at_or_after(window.start_us).max(first);
         let to = schedule.first_at_or_after(window.end_us).min(end);
         let spec = window.spec.as_ref()?;
-        (from < to && selects_slo(spec, slo, probe)).then_some(from..to)
+        let target = CheckName::parse(&span.assignment.check)?.target;
+        let is_selected = selects(spec, slo) || selects_target(spec, probe.unwrap_or(slo), target);
+        (from < to && is_selected).then_some(from..to)
     };
     let windows = keys.filter_map(|key| state.maintenance_windows.get(key));
     merged(windows.filter_map(of_window).collect())
@@ -213,6 +258,16 @@ pub(crate) fn excluded_times(state: &State, slo: &Resource, from_us: i64) -> Vec
     };
     let windows = keys.filter_map(|key| state.maintenance_windows.get(key)).filter(selects);
     windows.map(|window| window.start_us..window.end_us).collect()
+}
+
+/// Whether a window excludes this time of a probe's check.
+pub(crate) fn excludes(state: &State, probe: &Resource, check: &str, at_us: i64) -> bool {
+    let target = CheckName::parse(check).map_or("", |name| name.target);
+    let keys = state.index.windows.excluding_after(&probe.namespace, at_us);
+    keys.filter_map(|key| state.maintenance_windows.get(key)).any(|window| {
+        (window.start_us..window.end_us).contains(&at_us)
+            && window.spec.as_ref().is_some_and(|spec| selects_target(spec, probe, target))
+    })
 }
 
 /// Joins ranges that overlap or touch.

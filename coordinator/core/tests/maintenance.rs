@@ -407,3 +407,35 @@ fn number_of_maintenances_and_of_planned_windows_is_limited() {
     let refused = world.apply(Op::PlanMaintenance(PlanMaintenance { plans: vec![plan] }));
     assert!(matches!(refused, command_result::Result::Refused(_)), "{refused:?}");
 }
+
+#[test]
+fn one_target_has_its_own_pause_hold_and_labels() {
+    let mut list = crate::on_call::watched("web", "$(target.labels.team)", 0, &[]);
+    let Some(Spec::Probe(probe)) = &mut list.spec else { unreachable!() };
+    let target = |key: &str| Target {
+        key: key.to_owned(),
+        address: format!("{key}.test:1"),
+        labels: [("team".to_owned(), key.to_uppercase())].into(),
+    };
+    probe.targets = ["a", "b", "c"].map(target).into();
+    probe.interval_us = S as u64;
+    let only = |key: &str, spec| {
+        lasting(key, 600 * S, MaintenanceSpec { targets: vec![key.into()], ..spec })
+    };
+    let holding = MaintenanceSpec { suppress_notifications: true, ..spec() };
+    let mut world = World::new();
+    world.join("p0", "a");
+    world.put(vec![list]);
+
+    world.put(vec![only("a", pausing()), only("b", holding)]);
+    for _ in 0..10 {
+        world.pass(S);
+        for check in ["default/web/b", "default/web/c"] {
+            world.report(check, "p0", Reason::ConnectRefused);
+        }
+    }
+
+    assert!(world.open("default/web/a", "p0").is_none());
+    let alerts = world.state.episodes.iter().map(|e| (e.labels["team"].as_str(), e.held));
+    assert_eq!(Vec::from_iter(alerts), [("B", true), ("C", false)]);
+}

@@ -28,7 +28,7 @@ pub fn new_maintenance(site: &Site, choices: &Choices, selector: &str) -> String
             label {
                 "Probe or SLO"
                 input name="selector" required list="probes" autocapitalize="off" value=(selector);
-                small { "Or a label such as team=payments, or * for all" }
+                small { "Or several, PROBE/TARGET, a label such as team=payments, or * for all" }
             }
             datalist #probes { @for name in &choices.probes { option value=(name) {} } }
             (namespace_field(choices))

@@ -144,7 +144,7 @@ fn of_history(view: &ProbePage, id: &str, draw: impl FnOnce() -> Markup) -> Mark
 fn head(site: &Site, view: &ProbePage) -> Head {
     let now = site.now();
     let (metadata, probe) = (&view.probe.metadata, &view.probe.status);
-    let name = text(&metadata.name);
+    let name = text(metadata.shown_name());
     let alert = view.alert().map(Handling::of);
     let tone = alert.as_ref().map_or(Tone::Fine, Handling::tone);
     let (tone, state, sentence) = match (&probe.verdict, pause(probe)) {

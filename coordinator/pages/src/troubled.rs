@@ -72,7 +72,7 @@ pub(crate) fn paused(now: Now<'_>, found: &Findings<'_>) -> Markup {
                     @for Object { metadata, status, .. } in &found.paused {
                         li {
                             a href=(probe_path(&metadata.namespace, &metadata.name)) data-row {
-                                (text(&metadata.name))
+                                (text(metadata.shown_name()))
                             }
                             " is " (what(status, now)) "."
                         }
@@ -100,7 +100,7 @@ fn troubled_probe(
             td {
                 a href=(probe_path(&metadata.namespace, &metadata.name)) data-row {
                     (mark(if is_up { Mark::Path } else { state_mark(&status.verdict) }))
-                    (text(&metadata.name))
+                    (text(metadata.shown_name()))
                 }
             }
             td { (what(status, site.now())) }

@@ -5,6 +5,7 @@
 
 pub(crate) mod added_file;
 mod check_from;
+pub(crate) mod durations;
 pub(crate) mod parse;
 pub(crate) mod settings;
 pub(crate) mod yaml;

@@ -2,20 +2,24 @@
 
 use probity_api::ProbeSettings;
 use probity_proto::text::is_active;
+use probity_proto::units::{format_duration, parse_duration};
 use probity_resources::{DEFAULT_INTERVAL, owned_slo, proposal};
 use serde_json::{Value, json};
 use tonic::Status;
 
 use super::check_from;
+use super::durations::as_in_files;
 
 const BODY: &[&str] = &["http", "expect", "body"];
+const TITLE: &[&str] = &["http", "expect", "title"];
 
 /// Reads the settings that a probe of this kind has.
 pub(crate) fn read(document: &Value) -> ProbeSettings {
     let spec = &document["spec"];
     let is_http = spec["http"].is_object() || matches!(scheme(spec).as_str(), "http" | "https");
     let has_one_body = is_http && spec["http"]["requests"].is_null();
-    let text = list(spec, BODY).iter().find_map(required_text).unwrap_or_default();
+    let in_body = || list(spec, BODY).iter().find_map(required_text);
+    let text = title(spec).or_else(in_body).unwrap_or_default();
     let down_for = list(spec, &["alerts"]).iter().find_map(|alert| shown(&alert["downFor"]));
     let interval = shown(&spec["interval"]).unwrap_or_else(|| DEFAULT_INTERVAL.to_owned());
     let from = if spec["push"].is_null() { check_from::read(&spec["placement"]) } else { None };
@@ -35,6 +39,7 @@ pub(crate) fn read(document: &Value) -> ProbeSettings {
 pub(super) fn write(document: &mut Value, settings: ProbeSettings) -> Result<(), Status> {
     let ProbeSettings { name, target, interval, check_from, text, down_for, any_certificate, slo } =
         settings;
+    let [interval, down_for] = [interval, down_for].map(|typed| Some(as_in_files(&typed?)));
     let before = read(document);
     let lacks = |key| Status::invalid_argument(format!("this kind of probe has no setting {key}"));
     let old_name = before.name.unwrap_or_default();
@@ -49,6 +54,7 @@ pub(super) fn write(document: &mut Value, settings: ProbeSettings) -> Result<(),
             set(spec, &[key], filled(value.trim()));
         }
     }
+    follow_interval(spec);
     if spec["slo"].is_null() {
         set(spec, &["sloPolicy"], None);
     } else if has_own_policy {
@@ -61,7 +67,11 @@ pub(super) fn write(document: &mut Value, settings: ProbeSettings) -> Result<(),
     }
     if let Some(text) = text {
         before.text.ok_or_else(|| lacks("text"))?;
-        let at = list(spec, BODY).iter().position(|item| required_text(item).is_some());
+        let mut at = list(spec, BODY).iter().position(|item| required_text(item).is_some());
+        if title(spec).is_some() {
+            set(spec, TITLE, None);
+            at = None;
+        }
         set_item(spec, BODY, at, filled(&text).map(|text| json!({"contains": text})));
     }
     if let Some(down_for) = down_for {
@@ -78,6 +88,26 @@ pub(super) fn write(document: &mut Value, settings: ProbeSettings) -> Result<(),
         set(spec, &path, accepts.then_some(json!(true)));
     }
     Ok(())
+}
+
+/// Fits the times that depend on the interval, and have no field in the form.
+fn follow_interval(spec: &mut Value) {
+    let length_us = |value: &Value| parse_duration(value.as_str()?).ok();
+    let Some(interval_us) = length_us(&spec["interval"]) else { return };
+    if length_us(&spec["timeout"]) > Some(interval_us) {
+        spec["timeout"] = spec["interval"].clone();
+    }
+    let window_us = interval_us.saturating_mul(2);
+    for alert in spec.get_mut("alerts").and_then(Value::as_array_mut).into_iter().flatten() {
+        if length_us(&alert["for"]).is_some_and(|us| us < window_us) {
+            alert["for"] = json!(format_duration(window_us));
+        }
+    }
+}
+
+fn title(spec: &Value) -> Option<String> {
+    let names = Vec::from_iter(list(spec, TITLE).iter().filter_map(shown));
+    if names.is_empty() { shown(get(spec, TITLE)) } else { Some(names.join(" or ")) }
 }
 
 /// A value as a field of one line can show it.

@@ -1,12 +1,10 @@
 //! Starts, plans and cancels a maintenance for a form of the web pages. The pause of a probe is
 //! such a maintenance, so it always has an end, and it leaves the probe's definition alone.
 
-use std::collections::BTreeMap;
-
 use jiff::Timestamp;
 use probity_core::{State, maintenance, resource_key};
 use probity_proto::v1::resource::Spec;
-use probity_proto::v1::{BrowserEdit, Resource, ResourceKey};
+use probity_proto::v1::{BrowserEdit, MaintenanceSpec, Resource, ResourceKey};
 use probity_proto::{ResourceKind, key};
 use probity_rpc::v1::{
     ApplyReply, PlanMaintenanceRequest, RemovalRequest, StartMaintenanceRequest,
@@ -62,13 +60,13 @@ impl OperatorService {
         let draft =
             self.parse_one(&admitted, KIND, &asked.namespace, &document.to_string()).await?;
         let found =
-            self.node.query(move |state, _| (selects_any(state, &draft), free_key(state, &draft)));
-        let (true, key) = found.await? else {
-            return Err(Status::not_found(format!(
-                "{:?} matches no probe or SLO in namespace {}",
-                asked.selector, asked.namespace
-            )));
-        };
+            self.node.query(move |state, _| (unmatched(state, &draft), free_key(state, &draft)));
+        let (unmatched, key) = found.await?;
+        if let Some(name) = unmatched {
+            let typed = if name.is_empty() { &asked.selector } else { &name };
+            let why = format!("{typed:?} matches no probe or SLO in namespace {}", asked.namespace);
+            return Err(Status::not_found(why));
+        }
         document["metadata"]["name"] = json!(key.name);
         let edit = BrowserEdit { key: Some(key), updated_at_us: 0 };
         self.apply_edit(admitted, edit, asked.request_id, document.to_string()).await
@@ -82,7 +80,7 @@ fn document(asked: &StartMaintenanceRequest) -> Result<Value, Status> {
         "metadata": {"name": if asked.pause_probing { "pause" } else { "work" }},
         "spec": {
             "selector": selector(asked.selector.trim())?,
-            "schedule": {"duration": asked.duration},
+            "schedule": {"duration": crate::drafts::durations::as_in_files(&asked.duration)},
             "budget": if asked.exclude_budget { "exclude" } else { "count" },
             "probing": if asked.pause_probing { "pause" } else { "continue" },
             "dependents": if asked.suppress_dependents { "suppress" } else { "deliver" },
@@ -92,23 +90,25 @@ fn document(asked: &StartMaintenanceRequest) -> Result<Value, Status> {
 }
 
 fn selector(text: &str) -> Result<Value, Status> {
-    if !text.contains('=') {
-        // Pages begin a sentence with "Shop", but names have only small letters.
-        return Ok(json!({"names": [text.to_lowercase()]}));
-    }
-    let labels: Option<BTreeMap<_, _>> =
-        text.split(',').map(|label| label.trim().split_once('=')).collect();
-    labels.map(|labels| json!({"matchLabels": labels})).ok_or_else(|| {
+    probity_resources::maintenance_selector(text).ok_or_else(|| {
         Status::invalid_argument(format!("invalid labels {text:?}: expected KEY=VALUE,KEY=VALUE"))
     })
 }
 
-fn selects_any(state: &State, draft: &Resource) -> bool {
-    let Some(Spec::Maintenance(spec)) = &draft.spec else { return false };
-    [ResourceKind::Probe, ResourceKind::Slo].into_iter().any(|kind| {
-        let mut all = state.resources.prefix(&key::prefix(&[kind.name(), &draft.namespace]));
-        all.any(|object| maintenance::selects(spec, object))
-    })
+/// The first of several names that selects nothing. An empty one stands for the whole selector.
+fn unmatched(state: &State, draft: &Resource) -> Option<String> {
+    let Some(Spec::Maintenance(spec)) = &draft.spec else { return None };
+    let selects_any = |spec: &MaintenanceSpec| {
+        [ResourceKind::Probe, ResourceKind::Slo].into_iter().any(|kind| {
+            let mut all = state.resources.prefix(&key::prefix(&[kind.name(), &draft.namespace]));
+            all.any(|object| maintenance::selects_any_of(state, spec, object))
+        })
+    };
+    if !selects_any(spec) {
+        return Some(String::new());
+    }
+    let only = |name: &String| MaintenanceSpec { names: vec![name.clone()], ..spec.clone() };
+    spec.names.iter().find(|name| !selects_any(&only(name))).cloned()
 }
 
 /// Adds the lowest free number to the name of the draft. A namespace has at most 500 maintenances.

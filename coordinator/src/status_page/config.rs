@@ -73,6 +73,8 @@ config_object! {
         name: String,
         /// Probes that must be up, as `NAMESPACE/NAME`.
         probes: Vec<String>,
+        /// The key of one target of these probes, if the service is only that.
+        target: Option<String>,
         /// Heading above the service. Services with the same section stand together.
         section: Option<String>,
         /// Headline of the page while only this service is down.
@@ -93,7 +95,10 @@ impl Page {
             return Some(&self.0.title);
         }
         let has_it = |service: &&PublicService| probes(service).any(|p| p == (namespace, probe));
-        self.0.services.iter().find(has_it).map(|service| service.name.as_str())
+        let first =
+            self.0.services.iter().filter(has_it).min_by_key(|one| !one.target.is_empty())?;
+        // News belong to a probe, and must not stand under the name of its wrong target.
+        Some(if first.target.is_empty() { &first.name } else { &self.0.title })
     }
 }
 
@@ -129,9 +134,10 @@ fn split_name(text: &str) -> Option<(&str, &str)> {
 impl StatusPageFile {
     /// Validates the file. Every mistake is added to `problems`.
     pub(crate) fn checked(self, problems: &mut Vec<String>) -> StatusPageConfig {
-        let service = |ServiceConfig { name, probes, section, when_down }| PublicService {
+        let service = |ServiceConfig { name, probes, target, section, when_down }| PublicService {
             name,
             probes,
+            target: target.unwrap_or_default(),
             section: section.unwrap_or_default(),
             when_down: when_down.unwrap_or_default(),
         };

@@ -30,7 +30,7 @@ pub(super) async fn read(
     let of = probes(service).map(|(namespace, probe)| HistoryOf {
         namespace: namespace.to_owned(),
         probe: probe.to_owned(),
-        target: None,
+        target: Some(service.target.clone()).filter(|key| !key.is_empty()),
     });
     let found = histories(node, of.collect(), Period::newest(DAYS * 24 * HOUR_S, HOUR_S)).await?;
     let service = service.clone();

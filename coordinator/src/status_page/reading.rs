@@ -8,10 +8,10 @@ use probity_coordinator_api as api;
 use probity_coordinator_api::zones::names;
 use probity_coordinator_node::dates;
 use probity_coordinator_node::{Live, Node, ProposeError};
-use probity_core::alerting::dependents;
 use probity_core::alerting::failure::HasFailure;
 use probity_core::alerting::incidents::{self, Incident};
 use probity_core::alerting::outage::{self, Status};
+use probity_core::alerting::{AlertSource, HasSource, dependents};
 use probity_core::verdict::{self, Finding};
 use probity_core::{State, checks, maintenance, news, pair_prefix, resource_key};
 use probity_pages::public::{
@@ -97,10 +97,12 @@ pub(crate) async fn read(
 /// either way.
 fn service(state: &State, page: &Page, service: &PublicService) -> Service {
     let mut zones = BTreeSet::new();
-    let worst = probes(service).map(|probe| probe_state(state, probe, &mut zones)).max();
+    let target = service.target.as_str();
+    let worst = probes(service).map(|probe| probe_state(state, probe, target, &mut zones)).max();
     // If a broken zone has no public name, name none: users would think an unlisted zone works.
     let regions: Option<BTreeSet<_>> = zones.iter().map(|zone| region(state, page, zone)).collect();
-    let troubled_since = probes(service).filter_map(|probe| troubled_since_us(state, probe)).min();
+    let troubled_since =
+        probes(service).filter_map(|probe| troubled_since_us(state, probe, target)).min();
     Service {
         name: service.name.clone(),
         section: service.section.clone(),
@@ -122,7 +124,7 @@ fn region<'a>(state: &State, page: &'a Page, zone: &str) -> Option<&'a String> {
 }
 
 /// Returns when the present bad runs of a probe began, even if they are too few for a verdict.
-fn troubled_since_us(state: &State, (namespace, name): (&str, &str)) -> Option<i64> {
+fn troubled_since_us(state: &State, (namespace, name): (&str, &str), target: &str) -> Option<i64> {
     let of_check = |(i, check): (usize, &CheckRecord)| {
         let down = (check.verdict() == Verdict::Down).then_some(check.verdict_since_us);
         if i >= TARGETS_IN_DETAIL {
@@ -136,9 +138,22 @@ fn troubled_since_us(state: &State, (namespace, name): (&str, &str)) -> Option<i
         failing.map(first_bad).chain(down).min()
     };
     let outages = api::timing::outages(state, namespace, name).into_iter();
-    let alerted = outages.filter(|outage| !is_over(outage.status)).map(|outage| outage.start_us);
-    let checks = checks::records_of_probe(state, namespace, name).enumerate();
+    let alerted = outages
+        .filter(|outage| target.is_empty() && !is_over(outage.status))
+        .map(|outage| outage.start_us);
+    let checks = shown_checks(state, namespace, name, target).enumerate();
     checks.filter_map(of_check).chain(alerted).min()
+}
+
+/// The checks of a probe, or that of one target.
+fn shown_checks<'a>(
+    state: &'a State,
+    namespace: &str,
+    probe: &str,
+    target: &'a str,
+) -> impl Iterator<Item = &'a CheckRecord> + use<'a> {
+    let all = checks::records_of_probe(state, namespace, probe);
+    all.filter(move |check| target.is_empty() || check.target_key == target)
 }
 
 fn is_over(status: Status) -> bool {
@@ -175,7 +190,7 @@ fn pages_now(episode: &EpisodeRecord) -> bool {
 fn shown_verdict(state: &State, check: &CheckRecord) -> Verdict {
     let awaits_runs = check.verdict() == Verdict::Unknown
         && state.blind_checks.get(&check.check).is_none()
-        && maintenance::pause_of(state, &check.namespace, &check.probe).is_none();
+        && maintenance::pause_of_check(state, check).is_none();
     if awaits_runs { check.verdict_before_edit() } else { check.verdict() }
 }
 
@@ -183,10 +198,15 @@ fn shown_verdict(state: &State, check: &CheckRecord) -> Verdict {
 ///
 /// With any verdict, a target can fail in only some zones. This function adds those zones to
 /// `broken`. It looks for them only in the first `TARGETS_IN_DETAIL` targets.
-fn probe_state(state: &State, probe: (&str, &str), broken: &mut BTreeSet<String>) -> ServiceState {
+fn probe_state(
+    state: &State,
+    probe: (&str, &str),
+    target: &str,
+    broken: &mut BTreeSet<String>,
+) -> ServiceState {
     let (namespace, name) = probe;
     let (mut up, mut down, mut is_cut_off) = (0, 0, false);
-    for (i, check) in checks::records_of_probe(state, namespace, name).enumerate() {
+    for (i, check) in shown_checks(state, namespace, name, target).enumerate() {
         let verdict = shown_verdict(state, check);
         if i < TARGETS_IN_DETAIL
             && verdict == Verdict::Down
@@ -210,9 +230,16 @@ fn probe_state(state: &State, probe: (&str, &str), broken: &mut BTreeSet<String>
         }
     }
     let resource = state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, name));
-    let is_planned = resource.is_some_and(|r| maintenance::running_for(state, r).next().is_some());
+    let windows = maintenance::all_running(state).filter(|window| window.namespace == namespace);
+    let is_planned = windows
+        .filter_map(|window| window.spec.as_ref().zip(resource))
+        .any(|(spec, probe)| maintenance::selects_target(spec, probe, target));
     let mut episodes = state.episodes.prefix(&key::prefix(&[namespace]));
-    let pages = episodes.any(|e| pages_now(e) && news::probe_of(state, e) == Some(name));
+    let is_own = |episode: &EpisodeRecord| match target {
+        "" => news::probe_of(state, episode) == Some(name),
+        target => episode.source() == AlertSource::Probe { probe: name, target },
+    };
+    let pages = episodes.any(|episode| pages_now(episode) && is_own(episode));
     match (up, down) {
         (1.., 0) if !is_cut_off && !pages => ServiceState::Working,
         _ if is_planned || dependents::is_covered(state, namespace, name) => {
@@ -242,7 +269,7 @@ fn planned_work(
     for service in &page.0.services {
         let own = probes(service).filter(|(namespace, _)| *namespace == window.namespace);
         let mut own = own.filter_map(|(_, name)| find(ResourceKind::Probe.name(), name));
-        if own.any(|probe| maintenance::selects(spec, probe)) {
+        if own.any(|probe| maintenance::selects_target(spec, probe, &service.target)) {
             services.push(service.name.clone());
         }
     }

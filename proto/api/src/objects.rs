@@ -131,6 +131,14 @@ pub struct Metadata {
     pub display_name: Option<Value>,
 }
 
+impl Metadata {
+    /// The display name, or else the name.
+    pub fn shown_name(&self) -> &str {
+        let written = self.display_name.as_ref().and_then(Value::as_str);
+        written.filter(|name| !name.trim().is_empty()).unwrap_or(&self.name)
+    }
+}
+
 /// The annotation by which a Kubernetes operator knows its resources: `OPERATOR/NAMESPACE/NAME`.
 /// A label would also reach their alerts.
 pub const OWNER: &str = "probity.dev/owner";

@@ -120,11 +120,8 @@ impl Columns {
         }
     }
 
-    pub(super) fn name(self, row: &str, subject: &mut Subject, warnings: &mut Warnings) {
-        let name = trim(self.cell(row, self.name));
-        if !name.is_empty() && !subject.set_title(name) {
-            warnings.insert(format!("the name {name:?} is not used: it needs Latin letters"));
-        }
+    pub(super) fn name(self, row: &str, subject: &mut Subject) {
+        subject.set_title(trim(self.cell(row, self.name)));
     }
 }
 

@@ -107,7 +107,7 @@ fn parse_list(name: &str, text: &str) -> Vec<Result<Subject, String>> {
         let cell = column.map_or_else(|| row.clone(), |column| column.target(&row, &mut warnings));
         let mut subject = parse_cell(&cell);
         if let (Some(column), Ok(subject)) = (column, &mut subject) {
-            column.name(&row, subject, &mut warnings);
+            column.name(&row, subject);
         }
         all.push(subject.map_err(|why| format!("{name}:{}: {why}", i + 1)));
         if all.len() > TARGETS_MAX {

@@ -280,8 +280,12 @@ fn is_plain(known: &Known, subject: &Subject, options: &Options) -> bool {
     let resources = |text: &str| text.split_once("\napiVersion:").map(|(_, rest)| rest.to_owned());
     let text = known.text();
     let text = with_present_placement(&text).map_or(text, |(new, _)| new);
-    Subject::parse(subject.url())
-        .is_ok_and(|verified| resources(&text) == resources(&propose(&verified, &[], options).yaml))
+    Subject::parse(subject.url()).is_ok_and(|mut verified| {
+        ["", subject.title()].into_iter().any(|title| {
+            verified.set_title(title);
+            resources(&text) == resources(&propose(&verified, &[], options).yaml)
+        })
+    })
 }
 
 async fn look_at(

@@ -8,7 +8,7 @@ use probity_test_support::skip_without;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::harness::{CommandOutput, free_ports, probity};
+use crate::harness::{CommandOutput, Recorder, Response, free_ports, probity};
 
 /// Answers each request with its own text, as soon as `together` requests wait.
 fn serve_echo(together: usize) -> String {
@@ -179,4 +179,27 @@ fn secret_with_the_name_of_a_kubernetes_key_needs_an_allow_file() {
 
     assert!(without.out.contains("needs an allow file"), "{without:?}");
     assert_eq!(with.code, 0, "{with:?}");
+}
+
+#[test]
+fn named_expectations_take_the_values_of_their_target() {
+    let page = "<title>ACME+ shop</title>\n";
+    for (body, expect, code) in [
+        (page, "title: $(target.labels.x), errorPage: false", 0),
+        (page, "title: [Other, Acmee]", 1),
+        ("<title>Acme+ is under maintenance</title>", "title: Acme+, errorPage: false", 1),
+        ("Acme+", "body: [{notContains: $(target.labels.x)}]", 1),
+        ("1.10\n", "body: [{equals: 1.10}], headers: [{name: content-length, contains: 5}]", 0),
+        ("not OK", "body: [{equals: OK}]", 1),
+        ("[1, 2]", "body: [{jsonPath: $, minItems: 2}]", 0),
+        ("[]", "body: [{jsonPath: $, minItems: 1}]", 1),
+    ] {
+        let site = Recorder::answering(move |_| Response::new(200, body)).address;
+        let targets = format!("targets: [{{address: 'http://{site}/', labels: {{x: Acme+}}}}]");
+
+        let ran =
+            Job::with(&[("a", &format!("{targets}, http: {{expect: {{{expect}}}}}"))]).run(&[]);
+
+        assert_eq!(ran.code, code, "{expect}: {ran:?}");
+    }
 }

@@ -10,6 +10,8 @@ use crate::define::*;
 use crate::json::path::{Effort, without_strings};
 use crate::json::schema::{each_schema, evaluations};
 use crate::patterns::{self, Patterns};
+use crate::proposal::content;
+use crate::stored_document::Reading;
 
 /// Limit for the length of a JSONPath, in bytes. The next two constants limit how deeply its
 /// brackets are nested. The first counts round and square brackets, and the second counts only
@@ -18,9 +20,21 @@ const JSON_PATH_BYTES_MAX: usize = 1_024;
 const JSON_PATH_DEPTH_MAX: usize = 8;
 const JSON_PATH_SQUARE_DEPTH_MAX: usize = 4;
 
+const EQUALS_BYTES_MAX: usize = 4_096;
+
 /// The keys that compare the results of a JSONPath.
-const COMPARISONS: &[&str] =
-    &["equals", "notEquals", "below", "atMost", "above", "atLeast", "matches", "exists", "count"];
+const COMPARISONS: &[&str] = &[
+    "equals",
+    "notEquals",
+    "below",
+    "atMost",
+    "above",
+    "atLeast",
+    "matches",
+    "exists",
+    "count",
+    "minItems",
+];
 
 /// Checks a regular expression in the regex crate's syntax, within a memory limit.
 pub fn regex(text: &str) -> Result<String, String> {
@@ -87,7 +101,8 @@ fields! {
             parsed(sha256, "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"),
         /// Selects values in a JSON body (RFC 9535). It needs matches, or one of the keys below.
         json_path: Option<String> = string(json_path, "$.status"),
-        /// The selected value must equal this value.
+        /// The selected value must equal this value. Without jsonPath, the body must be this text,
+        /// apart from space around it.
         equals: Option<Value> = json(JsonShape::Any),
         /// The selected value must differ from this value.
         not_equals: Option<Value> = json(JsonShape::Any),
@@ -101,17 +116,20 @@ fields! {
         at_least: Option<Value> = json(JsonShape::Number),
         /// Whether the path must select a value, or must select none.
         exists: Option<bool> = flag(),
-        /// How many values the path must select.
+        /// How many values the path must select. `$.items` selects one, and `$.items[*]` each item.
         count: Option<Value> = json(JsonShape::Count),
+        /// The selected array must have at least this many items.
+        min_items: Option<u32> = int(1..=1_000_000),
     }
     rules [
         Rule::one_of(
             "assertion",
-            &["contains", "notContains", "matches", "notMatches", "jsonPath", "schema", "sha256"],
+            &["contains", "notContains", "matches", "notMatches", "jsonPath", "schema", "sha256",
+                "equals"],
         )
         .without("jsonPath"),
         Rule::excludes("jsonPath", &["contains", "notContains", "notMatches", "schema", "sha256"]),
-        Rule::need(&[&COMPARISONS[..6], &COMPARISONS[7..]].concat(), "jsonPath"),
+        Rule::need(&[&COMPARISONS[1..6], &COMPARISONS[7..]].concat(), "jsonPath"),
         Rule::at_most_one("comparisons", COMPARISONS).with("jsonPath"),
         // `equals: null` is a comparison, too.
         Rule::any_of(COMPARISONS, "the comparison is missing")
@@ -125,7 +143,18 @@ pub(super) fn body_assertion(f: BodyFields, mistakes: &mut Mistakes) -> BodyAsse
     if f.here.has("jsonPath") {
         return BodyAssertion { assertion: json_assertion(f, mistakes).map(Assertion::JsonPath) };
     }
+    let whole = f.equals.and_then(|_| {
+        let text = f.here.written("equals").and_then(Node::text);
+        if text.is_none_or(|text| text.len() > EQUALS_BYTES_MAX) {
+            let hint =
+                format!("without jsonPath, expected a text of up to {EQUALS_BYTES_MAX} bytes");
+            f.here.mistake(mistakes, "equals", "is not a short text", hint);
+        }
+        mistakes.readings.insert(f.here.at().locate("equals").0, Reading::Text);
+        text.map(content::whole_text)
+    });
     let all = [
+        whole.map(Assertion::Matches),
         f.contains.map(Assertion::Contains),
         f.not_contains.map(Assertion::NotContains),
         f.matches.map(Assertion::Matches),
@@ -137,6 +166,12 @@ pub(super) fn body_assertion(f: BodyFields, mistakes: &mut Mistakes) -> BodyAsse
 }
 
 fn json_assertion(f: BodyFields, mistakes: &mut Mistakes) -> Option<JsonPathAssertion> {
+    let is_single = |path: &String| !path.contains(['*', '?', ':', ',']) && !path.contains("..");
+    if f.count.as_ref().is_some_and(|count| *count != 0) && f.json_path.iter().any(is_single) {
+        let (path, place) = f.here.at().locate("count");
+        let message = "this path selects at most one value, even if that is an empty array";
+        mistakes.warn(&path, place, message, "to count items, add [*] to it, or use minItems");
+    }
     // A key with null counts as absent, so `equals: null` compares only if no other key does.
     let is_open = !COMPARISONS.iter().any(|key| f.here.has(key));
     let null = |key| {
@@ -155,6 +190,7 @@ fn json_assertion(f: BodyFields, mistakes: &mut Mistakes) -> Option<JsonPathAsse
         (JsonComparison::Matches, f.matches.map(Value::from)),
         (existence, f.exists.map(Value::from)),
         (JsonComparison::Count, f.count),
+        (JsonComparison::Exists, f.min_items.map(|_| true.into())),
     ];
     let mut given: Vec<_> = all.into_iter().filter_map(|(how, json)| Some((how, json?))).collect();
     if is_open && given.len() != 1 && f.here.keeps_rules {
@@ -163,7 +199,9 @@ fn json_assertion(f: BodyFields, mistakes: &mut Mistakes) -> Option<JsonPathAsse
     }
     let (comparison, json) = given.pop()?;
     let (equals_json, comparison) = (json.to_string(), comparison.into());
-    Some(JsonPathAssertion { path: f.json_path?, equals_json, comparison })
+    let mut path = f.json_path?;
+    path.extend(f.min_items.map(|count| format!("[{}]", count - 1)));
+    Some(JsonPathAssertion { path, equals_json, comparison })
 }
 
 /// Checks the form of a JSON Schema. References to other documents are rejected, because the prober
@@ -204,6 +242,8 @@ fields! {
         name: String = text().required(),
         /// The value that the header must have.
         equals: Option<String> = text(),
+        /// Text that the value must contain.
+        contains: Option<String> = text(),
         /// Regular expression that the value must match.
         matches: Option<String> = pattern(),
         /// Regular expression that the value must not match.
@@ -215,7 +255,7 @@ fields! {
     }
     rules [Rule::one_of(
         "assertion",
-        &["equals", "matches", "notMatches", "present: true", "absent: true"],
+        &["equals", "contains", "matches", "notMatches", "present: true", "absent: true"],
     )]
 }
 
@@ -223,6 +263,7 @@ pub(super) fn header_assertion(f: HeaderFields, _: &mut Mistakes) -> HeaderAsser
     use header_assertion::Assertion;
     let all = [
         f.equals.map(Assertion::Equals),
+        f.contains.map(|text| Assertion::Matches(content::any_place(&text))),
         f.matches.map(Assertion::Matches),
         f.not_matches.map(Assertion::NotMatches),
         f.present.then_some(Assertion::Present(true)),

@@ -11,14 +11,16 @@ use serde_json::Value as Json;
 use super::assertion::{body_assertion, header_assertion};
 use super::fields::target_or;
 use crate::credentials::{or_secret, secret};
-use crate::define::shape::JsonShape;
+use crate::define::shape::{JsonShape, Shape};
 use crate::define::*;
+use crate::proposal::content;
 use crate::read::{At, ENTRIES_MAX};
 use crate::secret_name::secret_ref;
 use crate::urls::http_url;
 
 /// The highest `followRedirects`. curl follows as many by default.
 pub const REDIRECTS_MAX: u32 = 50;
+const TITLE_BYTES_MAX: usize = 200;
 const BODIES: &[&str] = &["body", "form", "json", "bodyFile"];
 
 fields! {
@@ -93,6 +95,10 @@ pub(crate) fn headers() -> Type<Vec<Header>> {
         if value.chars().any(char::is_control) {
             let message = "a header value cannot contain line breaks or control characters";
             at.mistake(mistakes, message, "");
+        }
+        if value.contains("${") {
+            let hint = "for a secret, write $(secrets.NAME)";
+            mistakes.warn(&at.path, at.place(), "${...} is sent as it is written", hint);
         }
         Some(value)
     });
@@ -199,10 +205,15 @@ fields! {
         status: Vec<StatusRange> = list(parsed(status_range, "200"))
             .then(|all, _, _| Some(all).filter(|all| !all.is_empty()))
             .or("[2xx]"),
+        /// The name of the site, or a list of which one is enough. The page must have it in its
+        /// title, in any case, or anywhere exactly as written here.
+        title: Vec<String> = one_or_more_texts(),
+        /// With false, the title must not be that of an error, maintenance or parking page.
+        error_page: Option<bool> = flag(),
         /// Checks of headers. They can also check the location of a redirect.
         headers: Vec<HeaderAssertion> = list(object(header_assertion)),
-        /// Checks of the body, each with one of contains, notContains, matches, notMatches, schema,
-        /// sha256 and jsonPath.
+        /// Checks of the body, each with one of contains, notContains, matches, notMatches, equals,
+        /// schema, sha256 and jsonPath.
         body: Vec<BodyAssertion> = list(object(body_assertion)),
         /// Size of the decoded body.
         size: (u64, u64) = object(body_size),
@@ -212,10 +223,39 @@ fields! {
     }
 }
 
-fn expect(f: ExpectFields, _: &mut Mistakes) -> HttpExpect {
+fn one_or_more_texts() -> Type<Vec<String>> {
+    let one = || {
+        text_like("Acme Shop").then(|name, at, mistakes| {
+            if name.trim().is_empty() || name.len() > TITLE_BYTES_MAX {
+                let hint = format!("expected 1 to {TITLE_BYTES_MAX} bytes");
+                at.mistake(mistakes, "is empty or too long", hint);
+            }
+            Some(name)
+        })
+    };
+    let several = || list_of(1..=10, "names", one());
+    let shape = Shape::Either(Box::new(one().into_shape()), Box::new(several().into_shape()));
+    let readers = [one().map(|name| vec![name]), several()];
+    Type::new(shape, move |at, mistakes| {
+        readers[usize::from(matches!(&*at.node.value, Value::Sequence(_)))].read(at, mistakes)
+    })
+}
+
+fn expect(f: ExpectFields, mistakes: &mut Mistakes) -> HttpExpect {
+    use body_assertion::Assertion::{Matches, NotMatches};
+    let mut named = Vec::new();
+    if !f.title.is_empty() {
+        named.push(Matches(content::any_name(&f.title)));
+    }
+    match f.error_page {
+        Some(false) => named.extend(content::WRONG_TITLES.map(|title| NotMatches(title.into()))),
+        Some(true) => f.here.mistake(mistakes, "errorPage", "can only be false", "or leave it out"),
+        None => {}
+    }
+    let named = named.into_iter().map(|one| BodyAssertion { assertion: Some(one) });
     HttpExpect {
         status: f.status,
-        body: f.body,
+        body: named.chain(f.body).collect(),
         headers: f.headers,
         versions: f.version,
         body_min_bytes: f.size.0,

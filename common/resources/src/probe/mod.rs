@@ -21,6 +21,7 @@ mod runner;
 mod schemes;
 mod secrets;
 mod target_check;
+pub(crate) mod target_references;
 mod tcp;
 mod tls;
 mod udp;
@@ -118,7 +119,7 @@ fields! {
         /// Probes that this one needs, as NAME or NAMESPACE/NAME. While one of them is down, the
         /// alerts of this probe join its incident.
         depends_on: Vec<String> = list_of(0..=20, "probes", parsed(dependency, "database")),
-        /// What a drill of this probe counts as a gap.
+        /// What a drill of this probe, and the review of a change, count as a gap.
         drill: Option<DrillGoals> = drill::goals(),
         /// An HTTP(S) request, or several requests in order.
         http: Option<Kind> = object(http::http).map(Kind::Http),
@@ -151,10 +152,8 @@ fields! {
         Rule::requires("sloPolicy", "slo"),
         Rule::at_most_one("kinds of probe", &kind_keys()),
         Rule::excludes("push", &push::PROBER_KEYS).hint("no prober runs a push check"),
-        Rule::excludes("push", &["drill"]).hint("a push check cannot be drilled"),
         Rule::excludes("command", &runner::ATTEMPT_KEYS).hint("a command runs once"),
         Rule::excludes("command", &runner::NET_KEYS).hint("a command opens its own connections"),
-        Rule::excludes("command", &["drill"]).hint("a command cannot be drilled"),
         Rule::excludes("browser", &runner::ATTEMPT_KEYS).hint("a journey runs once"),
         Rule::excludes("domain", &domain::TARGET_KEYS).hint("the probe asks only a registry"),
         kind_or_target_is_given(),
@@ -303,7 +302,9 @@ fn probe(mut f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
         depends_on: f.depends_on,
         drill: f.drill,
         secrets: Vec::new(),
+        fills_expectations: false,
     };
+    target_references::enable(&mut spec, here.at().node);
     spec.secrets = secrets::names(&spec, &here.at(), mistakes);
     push::complete(&mut spec);
     runner::complete(&mut spec, here, mistakes);

@@ -65,7 +65,7 @@ static BROKEN: LazyLock<Regex> = LazyLock::new(|| {
 /// Each finds a page that has the name of the site, but is not the site: an error page, a
 /// maintenance page, and the page of an expired domain. The words must end a part of the title, and
 /// an error must also begin it, because a headline can have them too.
-pub(super) const WRONG_TITLES: [&str; 3] = [
+pub(crate) const WRONG_TITLES: [&str; 3] = [
     concat!(
         r"(?i)<title>([^<]*[-|:;–—·»›])?\s*([0-9]+ )?([a-z]+ )?",
         r"((server|database) error|service (temporarily )?unavailable)\s*([|:;<&(.!–—·]|- )"
@@ -78,8 +78,8 @@ pub(super) const WRONG_TITLES: [&str; 3] = [
 ///
 /// In another case, a short name is also a word of foreign pages. And "Acme" must not match the
 /// title `acme.test` of a parked domain.
-pub(super) fn any_name(names: &[String]) -> String {
-    let any = names.iter().map(|name| regex::escape(name)).collect::<Vec<_>>().join("|");
+pub(crate) fn any_name(names: &[String]) -> String {
+    let any = names.iter().map(|name| literal(name)).collect::<Vec<_>>().join("|");
     any_of(&any)
 }
 
@@ -87,13 +87,47 @@ fn any_of(any: &str) -> String {
     format!("{any}|(?i)<title[^<]*[^<a-z0-9.-]({any})[^a-z0-9.-]")
 }
 
-/// Writes a pattern for a message. The long ones of this file become what they mean.
+/// A pattern for a text. Its references stay, and are escaped when they are filled in.
+fn literal(text: &str) -> String {
+    static REFERENCE: LazyLock<Regex> =
+        LazyLock::new(|| pattern(r"\\\$\\\((target|captures)\\\.[^()]+\)"));
+    let restore = |found: &regex::Captures<'_>| unescaped(&found[0]);
+    REFERENCE.replace_all(&regex::escape(text), restore).into_owned()
+}
+
+fn unescaped(escaped: &str) -> String {
+    Vec::from_iter(escaped.split(r"\\").map(|part| part.replace('\\', ""))).join(r"\")
+}
+
+/// A pattern for a body that is this text, apart from space around it.
+pub(crate) fn whole_text(text: &str) -> String {
+    format!(r"(?<equals>)\A\s*{}\s*\z", literal(text.trim()))
+}
+
+/// A pattern for a value that contains this text.
+pub(crate) fn any_place(text: &str) -> String {
+    format!("(?<contains>){}", literal(text))
+}
+
+/// Writes a pattern for a message. Those of this file become what they mean.
 pub fn pattern_words(pattern: &str) -> String {
     if WRONG_TITLES.contains(&pattern) {
         return "the title of an error, maintenance or parking page".to_owned();
     }
-    let names = pattern.split("|(?i)<title").next().filter(|names| any_of(names) == pattern);
-    format!("{:?}", names.unwrap_or(pattern))
+    let whole = pattern.strip_prefix(r"(?<equals>)\A\s*").and_then(|p| p.strip_suffix(r"\s*\z"));
+    if let Some(text) = whole {
+        return format!("exactly {:?}", unescaped(text));
+    }
+    if let Some(text) = pattern.strip_prefix("(?<contains>)") {
+        return format!("{:?}", unescaped(text));
+    }
+    let Some(names) = pattern.split("|(?i)<title").next().filter(|names| any_of(names) == pattern)
+    else {
+        return format!("{pattern:?}");
+    };
+    let names = names.replace(r"\|", "\0");
+    let quote = |name| format!("{:?}", unescaped(name).replace('\0', "|"));
+    Vec::from_iter(names.split('|').map(quote)).join(" or ")
 }
 
 /// The title of an HTML page, as it is written there.

@@ -4,7 +4,7 @@
 //! expects only what all good runs had in common, with generous limits, because a false alert on
 //! the first day costs more than a gap that a drill can name.
 
-mod content;
+pub(crate) mod content;
 mod editing;
 mod places;
 mod slo_policy;
@@ -158,7 +158,11 @@ pub fn propose(subject: &Subject, samples: &[Sample], options: &Options) -> Prop
     let mut yaml = format!("{FIRST_LINE} `probity explain probe.spec` lists all fields.\n");
     yaml.extend(draft.notes.iter().map(|note| format!("# {note}\n")));
     yaml += "apiVersion: probity/v1\nkind: Probe\n";
-    yaml += &format!("metadata: {{name: {}}}\nspec:\n", quoted(&options.name));
+    yaml += &format!("metadata: {{name: {}", quoted(&options.name));
+    if !["", options.name.as_str()].contains(&subject.title.as_str()) {
+        yaml += &format!(", displayName: {}", quoted(&subject.title));
+    }
+    yaml += "}\nspec:\n";
     yaml.extend(draft.lines.iter().map(|line| format!("  {line}\n")));
     if slo.is_some() {
         yaml += &slo_policy::yaml(&options.name, probers);
@@ -285,18 +289,10 @@ impl Draft {
             self.add(format!("  maxBodyBytes: {}MiB", room.div_ceil(1 << 20)));
         }
         self.add("  expect:  # besides a status of 2xx");
-        if expect.is_none() {
-            self.add("    size: {min: 1}");
-        }
-        let mut assertions = Vec::from_iter(expect);
+        self.add(format!("    {expect}"));
         if is_page {
-            let wrong = content::WRONG_TITLES.iter();
-            assertions.extend(wrong.map(|title| format!("notMatches: {}", quoted(title))));
+            self.add("    errorPage: false");
         }
-        if !assertions.is_empty() {
-            self.add("    body:");
-        }
-        self.lines.extend(assertions.iter().map(|assertion| format!("      - {{{assertion}}}")));
         self.summary.push(words);
     }
 
@@ -360,38 +356,46 @@ fn may_be_headline(subject: &Subject, good: &[&Sample]) -> bool {
     moves && !path.is_empty() && !is_in_url
 }
 
-/// An assertion, and what it means. Without an assertion, the body must only not be empty.
-fn expectation(content: Content, host: &str) -> Option<(Option<String>, String)> {
+/// A key of `expect`, and what it means.
+fn expectation(content: Content, host: &str) -> Option<(String, String)> {
+    let in_body = |assertion: String| format!("body:\n        - {{{assertion}}}");
     Some(match content {
         Content::Unknown | Content::ErrorPage => return None,
         Content::Word(word) => {
             let word = quoted(&word);
-            (Some(format!("contains: {word}")), format!("must contain {word}"))
+            (in_body(format!("contains: {word}")), format!("must contain {word}"))
         }
         Content::Names(names) if !names.is_empty() => {
             // One of them is the name of the site, and the others may change.
             let names =
                 content::name_of_host(&names, host).map_or(&names[..], std::slice::from_ref);
-            let words = names.iter().map(|name| quoted(name)).collect::<Vec<_>>().join(" or ");
-            let pattern = quoted(&content::any_name(names));
-            (Some(format!("matches: {pattern}")), format!("must contain {words}"))
+            let names = Vec::from_iter(names.iter().map(|name| quoted(name)));
+            let title = if let [only] = &names[..] {
+                only.clone()
+            } else {
+                format!("[{}]", names.join(", "))
+            };
+            (format!("title: {title}"), format!("must contain {}", names.join(" or ")))
         }
-        Content::Names(_) | Content::Bytes => (None, "must not be empty".into()),
+        Content::Names(_) | Content::Bytes => ("size: {min: 1}".into(), "must not be empty".into()),
         Content::SickWord(word) => {
             let word = quoted(&word);
-            (Some(format!("notContains: {word}")), format!("must not say {word}"))
+            (in_body(format!("notContains: {word}")), format!("must not say {word}"))
         }
         Content::Sick(key, value) => {
             let path = quoted(&format!("$.{key}"));
             (
-                Some(format!("jsonPath: {path}, notEquals: {value}")),
+                in_body(format!("jsonPath: {path}, notEquals: {value}")),
                 format!("{key} must not be {value}"),
             )
         }
-        Content::Json => (Some("jsonPath: $, exists: true".into()), "must be JSON".into()),
+        Content::Json => (in_body("jsonPath: $, exists: true".into()), "must be JSON".into()),
         Content::Health(key, value) => {
             let path = quoted(&format!("$.{key}"));
-            (Some(format!("jsonPath: {path}, equals: {value}")), format!("{key} must be {value}"))
+            (
+                in_body(format!("jsonPath: {path}, equals: {value}")),
+                format!("{key} must be {value}"),
+            )
         }
     })
 }

@@ -69,7 +69,7 @@ pub struct Subject {
     /// The type of record that a DNS answer must have, unless the URL has expectations of its own.
     pub(super) record_type: Option<String>,
     /// The name that a list gives the target.
-    title: String,
+    pub(super) title: String,
 }
 
 impl Subject {
@@ -138,10 +138,16 @@ impl Subject {
         &self.typed
     }
 
-    /// Derives the probe's name from this text. Returns false if no letter of it fits into a name.
-    pub fn set_title(&mut self, title: &str) -> bool {
-        self.title = slug(&[title]);
-        !self.title.is_empty()
+    /// Sets the display name. The probe's name follows from its Latin letters, if it has any.
+    pub fn set_title(&mut self, title: &str) {
+        let words = Vec::from_iter(title.split_whitespace()).join(" ");
+        let letters = words.chars().filter(|letter| !probity_proto::text::is_active(*letter));
+        self.title = letters.take(probity_proto::names::DISPLAY_NAME_CHARS_MAX).collect();
+    }
+
+    /// The display name. It can be empty.
+    pub fn title(&self) -> &str {
+        &self.title
     }
 
     /// Lets [`Subject::unverified`] succeed.
@@ -213,13 +219,14 @@ impl Subject {
             Ok(_) => host,
             Err(_) => host.split('.').next().unwrap_or(host),
         };
+        let title = slug(&[&self.title]);
         let short = match self.parts.kind {
-            _ if !self.title.is_empty() => self.title.clone(),
+            _ if !title.is_empty() => title.clone(),
             ProbeKind::Domain => name_of(&[first, "domain"]),
             _ => name_of(&[first, path]),
         };
         let longer = match (self.parts.kind, port) {
-            _ if !self.title.is_empty() => name_of(&[&self.title, first]),
+            _ if !title.is_empty() => name_of(&[&title, first]),
             (ProbeKind::Domain, _) => name_of(&[host, "domain"]),
             (ProbeKind::Http, "") => name_of(&[host, path]),
             (ProbeKind::Http | ProbeKind::Tcp, _) => name_of(&[first, port, path]),

@@ -129,7 +129,7 @@ fn is_confined(check: &CheckRecord) -> bool {
 }
 
 fn is_paused(state: &State, check: &CheckRecord) -> bool {
-    maintenance::pause_of(state, &check.namespace, &check.probe).is_some()
+    maintenance::pause_of_check(state, check).is_some()
 }
 
 fn rank(state: &State, check: &CheckRecord, zones: &[ZoneView<'_>]) -> Rank {

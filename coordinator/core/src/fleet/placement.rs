@@ -62,6 +62,24 @@ impl Fleet {
         Fleet(all)
     }
 
+    /// The same probers, as if none were silent or sick.
+    pub(crate) fn at_its_best(mut self) -> Fleet {
+        for prober in &mut self.0 {
+            prober.presence = Presence::Ready;
+            prober.is_sick = false;
+        }
+        self
+    }
+
+    /// The probers that would get a check that none holds yet.
+    pub(crate) fn would_run(&self, state: &State, check: &CheckRecord) -> Vec<&Candidate> {
+        if state.follows(Rule::Zones) {
+            choice::choose(&self.0, check, &[]).probers
+        } else {
+            last_release::placement::choose(&self.0, check, &[])
+        }
+    }
+
     /// How many probers are connected, and have not just come back.
     pub(crate) fn ready(&self) -> usize {
         self.0.iter().filter(|prober| prober.presence == Presence::Ready).count()
@@ -74,7 +92,7 @@ pub(crate) fn place(state: &mut State, fleet: &Fleet, check: &str) -> bool {
     let Some(record) = state.checks.get(check) else { return false };
     let open: Vec<_> = assign::of_check(state, check).filter(|a| a.until_us == 0).collect();
     let holders: Vec<&str> = open.iter().map(|a| a.prober.as_str()).collect();
-    let mut choice = if maintenance::pause_of(state, &record.namespace, &record.probe).is_some() {
+    let mut choice = if maintenance::pause_of_check(state, record).is_some() {
         Choice::default()
     } else if state.follows(Rule::Zones) {
         choice::choose(&fleet.0, record, &holders)

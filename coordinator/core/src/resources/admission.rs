@@ -217,6 +217,9 @@ fn check(after: &After<'_>, resource: &Resource, found: &mut Vec<Found>) {
             for (path, probe) in public_probes(page) {
                 refer(ResourceKind::Probe.name(), probe, &path);
             }
+            for (path, message) in missing_targets(after, namespace, page) {
+                add(&path, message, "expected the key of one of its targets".to_owned(), None);
+            }
         }
         Some(Spec::Maintenance(_)) => {
             if let Some((message, hint)) = crate::maintenance::limit_problem(after, resource) {
@@ -253,6 +256,29 @@ fn named_resource<'n>(
     let is_objective = kind == ResourceKind::Slo.name()
         && objectives::resolve_named(name, &after.lookup(namespace)).is_some();
     (kind, if is_objective { slo_name(name) } else { name })
+}
+
+/// The path and a message for each `target` that the fixed list of its probe lacks.
+fn missing_targets(
+    after: &After<'_>,
+    namespace: &str,
+    page: &StatusPageSpec,
+) -> Vec<(String, String)> {
+    let mut found = Vec::new();
+    for (i, PublicService { probes, target, .. }) in page.services.iter().enumerate() {
+        for name in probes {
+            let probe = after.get(ResourceKind::Probe.name(), namespace, name);
+            if let Some(Spec::Probe(spec)) = probe.and_then(|probe| probe.spec.as_ref())
+                && !target.is_empty()
+                && spec.discovery.is_none()
+                && spec.targets.iter().all(|known| known.key != *target)
+            {
+                let message = format!("probe {name:?} has no target {target:?}");
+                found.push((format!("spec.services[{i}].target"), message));
+            }
+        }
+    }
+    found
 }
 
 /// The probes of a status page, each with the path of its field.

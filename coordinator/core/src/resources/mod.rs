@@ -8,7 +8,7 @@ pub mod capacity;
 pub(crate) mod check_sync;
 mod difference;
 pub mod discovery;
-mod objective_sync;
+pub(crate) mod objective_sync;
 mod past_windows;
 pub(crate) mod quotients;
 pub(crate) mod windows;

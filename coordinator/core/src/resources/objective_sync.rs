@@ -10,11 +10,11 @@ use crate::state::{State, slos};
 use crate::table::{Record, path_key};
 
 /// Pairs of a namespace and a name.
-pub(super) type Names = BTreeSet<(String, String)>;
+pub(crate) type Names = BTreeSet<(String, String)>;
 
 /// Resolves the SLOs that the `changed` resources can affect. Returns the names of the objectives
 /// whose ledgers must follow, also of those that are gone. Adds their probes to `probes`.
-pub(super) fn sync(state: &mut State, changed: &[&ResourceKey], probes: &mut Names) -> Names {
+pub(crate) fn sync(state: &mut State, changed: &[&ResourceKey], probes: &mut Names) -> Names {
     let mut touched = Names::new();
     for (namespace, name) in affected(state, changed) {
         let stored = slos::objectives_of(state, &namespace, &name).map(|(slo, _)| slo.name.clone());
@@ -89,7 +89,7 @@ fn note_probe(objective: &ObjectiveRecord, probes: &mut Names) {
 }
 
 /// Adds the probe of an SLO, because an SLO can set a duration threshold for its checks.
-pub(super) fn note_probe_of(slo: &Resource, probes: &mut Names) {
+pub(crate) fn note_probe_of(slo: &Resource, probes: &mut Names) {
     if let Some(spec) = slos::spec_of(slo).filter(|spec| !spec.probe.is_empty()) {
         probes.insert((slo.namespace.clone(), spec.probe.clone()));
     }

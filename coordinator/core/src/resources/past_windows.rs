@@ -16,8 +16,10 @@ const SELECTION_BYTES_MAX: usize = 2_048;
 /// Saves a maintenance window that has just ended, so that history charts can show it. `end_us` is
 /// its actual end time.
 pub(super) fn remember(state: &mut State, window: &MaintenanceWindowRecord, end_us: i64) {
-    let Some(MaintenanceSpec { names, selector, .. }) = window.spec.clone() else { return };
-    let spec = MaintenanceSpec { names, selector, ..MaintenanceSpec::default() };
+    let Some(MaintenanceSpec { names, selector, targets, .. }) = window.spec.clone() else {
+        return;
+    };
+    let spec = MaintenanceSpec { names, selector, targets, ..MaintenanceSpec::default() };
     if spec.encoded_len() > SELECTION_BYTES_MAX {
         return;
     }

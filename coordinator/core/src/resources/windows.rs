@@ -18,7 +18,7 @@ use crate::bounds::PLANNED_MAX;
 use crate::checks;
 use crate::checks::assign::SPOOL_AGE_US;
 use crate::fleet::{placement, rebalance};
-use crate::maintenance::{KIND, find, selects, spec_of};
+use crate::maintenance::{KIND, find, selects_any_of, spec_of};
 use crate::refusal::refused;
 use crate::state::{State, audit, events, log_gap};
 use crate::table::{Record, path_key};
@@ -115,7 +115,9 @@ fn take_effect(state: &mut State, namespace: &str, specs: &[&MaintenanceSpec]) {
     if specs.iter().any(|spec| spec.suppress_notifications) {
         state.current.recheck_holds(&[namespace]);
     }
-    let pauses = |probe: &&Resource| specs.iter().any(|s| s.pause_probing && selects(s, probe));
+    let pauses = |probe: &&Resource| {
+        specs.iter().any(|s| s.pause_probing && selects_any_of(state, s, probe))
+    };
     if !specs.iter().any(|spec| spec.pause_probing) {
         return;
     }

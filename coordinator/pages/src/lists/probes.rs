@@ -131,9 +131,11 @@ fn row(probe: &ProbeRow, now: Now<'_>) -> Markup {
         tr {
             td {
                 a href=(probe_path(namespace, name)) data-row {
-                    (mark(probe.state.title_and_mark().1)) (text(name))
+                    (mark(probe.state.title_and_mark().1)) (text(probe.metadata.shown_name()))
                 }
-                " " small { (text(namespace)) }
+                " " small {
+                    (text(namespace)) @if probe.metadata.shown_name() != name { "/" (text(name)) }
+                }
             }
             td.wide {
                 small { (probe.kind) } " " (text(&shorten(&probe.target, TARGET_CHARS_MAX)))

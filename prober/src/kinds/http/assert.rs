@@ -75,7 +75,10 @@ fn header(
         }
         Some(Assertion::Matches(pattern)) => {
             let regex = patterns.regex(pattern)?;
-            (values.iter().any(|v| is_match(&regex, v)), format!("want a match of {pattern:?}"))
+            (
+                values.iter().any(|v| is_match(&regex, v)),
+                format!("want a match of {}", pattern_words(pattern)),
+            )
         }
         Some(Assertion::MatchesIfPresent(pattern)) => {
             let regex = patterns.regex(pattern)?;
@@ -267,7 +270,8 @@ fn json_path(
     }
     for value in found {
         let in_order = |is_in_order: fn(&f64, &f64) -> bool| {
-            let numbers = value.as_f64().zip(wanted.as_f64());
+            let in_quotes = || value.as_str()?.trim().parse().ok().filter(|n: &f64| n.is_finite());
+            let numbers = value.as_f64().or_else(in_quotes).zip(wanted.as_f64());
             numbers.is_some_and(|(value, wanted)| is_in_order(&value, &wanted))
         };
         let fits = match comparison {
@@ -333,6 +337,7 @@ mod tests {
         let value = json!({
             "status": "ok",
             "n": 5,
+            "load": "0.5",
             "list": [{"p": 1.5, "ok": true}, {"p": 9, "ok": true}],
             "empty": [],
         });
@@ -349,6 +354,7 @@ mod tests {
         for (path, comparison, wanted) in [
             ("$.status", Equals, json!("ok")),
             ("$.n", Equals, json!(5.0)),
+            ("$.load", Below, json!(0.85)),
             ("$.status", NotEquals, json!("bad")),
             ("$.list[*].p", Above, json!(1)),
             ("$.list[*].p", AtMost, json!(9)),

@@ -61,6 +61,32 @@ pub(crate) fn labels_of_rules(after: &After<'_>, resource: &Resource) -> Vec<(St
     rules.map(rule).collect()
 }
 
+/// Like [`labels_of_rules`]. If a probe passes on labels of its targets, each rule comes once for
+/// each combination of them, up to a limit.
+pub(crate) fn labels_by_target(after: &After<'_>, resource: &Resource) -> Vec<(String, Labels)> {
+    const COMBINATIONS_MAX: usize = 1_000;
+    let rules = labels_of_rules(after, resource);
+    let Some(Spec::Probe(spec)) = &resource.spec else { return rules };
+    if resource
+        .labels
+        .values()
+        .all(|value| probity_proto::lower::only_target_label(value).is_none())
+    {
+        return rules;
+    }
+    let mut all = std::collections::BTreeSet::new();
+    for target in crate::checks::targets(after.state, resource, spec) {
+        for (rule, mut labels) in rules.clone() {
+            labels::fill(after.state, &mut labels, Some(&target.labels));
+            all.insert((rule, labels));
+        }
+        if all.len() >= COMBINATIONS_MAX {
+            break;
+        }
+    }
+    all.into_iter().collect()
+}
+
 /// Returns the labels that are specific to a probe's alert. Common labels, such as the namespace,
 /// are added later.
 ///

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use probity_proto::ResourceKind;
+use probity_proto::check::CheckName;
 use probity_proto::v1::Resource;
+use probity_proto::{ResourceKind, lower};
 
 use crate::alerting::AlertSource;
 use crate::slo;
-use crate::state::{State, resource_key};
+use crate::state::{Rule, State, resource_key};
 
 /// The names and values of an alert's labels.
 pub(crate) type Labels = BTreeMap<String, String>;
@@ -98,4 +99,32 @@ pub(crate) fn add_of_source(
     };
     let key = name.map(|name| resource_key(ResourceKind::Probe.name(), namespace, name));
     add_of_probe(labels, key.and_then(|key| state.resources.get(&key)));
+    fill_for_source(state, labels, namespace, source);
+}
+
+/// Fills the labels that stand for one of the target. An alert without that one lacks them.
+pub(crate) fn fill(state: &State, labels: &mut Labels, of_target: Option<&Labels>) {
+    if !state.follows(Rule::TargetLabels) {
+        return;
+    }
+    labels.retain(|_, value| {
+        let Some(name) = lower::only_target_label(value) else { return true };
+        let Some(own) = of_target.and_then(|all| all.get(name)) else { return false };
+        value.clone_from(own);
+        true
+    });
+}
+
+/// Like [`fill`], for the stored target behind an alert.
+pub(crate) fn fill_for_source(
+    state: &State,
+    labels: &mut Labels,
+    namespace: &str,
+    source: AlertSource<'_>,
+) {
+    let mut check = None;
+    if let AlertSource::Probe { probe, target } = source {
+        check = state.checks.get(&CheckName { namespace, probe, target }.to_string());
+    }
+    fill(state, labels, check.map(|check| &check.labels));
 }

@@ -17,3 +17,5 @@ mod permit;
 pub(crate) mod regional;
 mod retention;
 pub(super) mod timeline;
+
+pub(crate) use episodes::add_labels;

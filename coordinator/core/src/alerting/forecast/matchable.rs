@@ -5,7 +5,7 @@ use std::fmt;
 
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
-use probity_proto::{ResourceKind, key};
+use probity_proto::{ResourceKind, key, lower};
 
 use crate::alerting::alerts::catalog::{self, BuiltInAlert};
 use crate::alerting::alerts::definitions;
@@ -103,7 +103,13 @@ pub(crate) fn of_schedule(scenario: &Resource) -> Option<Labels> {
 fn of_probe(after: &After<'_>, probe: &Resource, wanted: &Labels) -> bool {
     let Some(Spec::Probe(spec)) = &probe.spec else { return false };
     let mut own = wanted.iter().filter(|(name, _)| !OF_PROBE_ALERTS.contains(&name.as_str()));
-    if !own.all(|(name, value)| probe.labels.get(name) == Some(value)) {
+    let can_have = |(name, value): (&String, &String)| {
+        probe
+            .labels
+            .get(name)
+            .is_some_and(|own| own == value || lower::only_target_label(own).is_some())
+    };
+    if !own.all(can_have) {
         return false;
     }
     let Resource { namespace, name, .. } = probe;
@@ -130,7 +136,7 @@ fn of_probe(after: &After<'_>, probe: &Resource, wanted: &Labels) -> bool {
             || spec.discovery.is_some() && discovered.any(|check| check.target_key == key)
     });
     has_target
-        && definitions::labels_of_rules(after, probe).into_iter().any(|(_, mut labels)| {
+        && definitions::labels_by_target(after, probe).into_iter().any(|(_, mut labels)| {
             let is_own = labels::has_all(&labels, &shared);
             regional::mark(&mut labels);
             is_own

@@ -253,13 +253,13 @@ fn blind_probe(state: &State, probe: &Resource) -> Option<Obstacle> {
 fn of_rules(after: &After<'_>, resource: &Resource, answers: &Answers) -> Vec<RuleReach> {
     let reach =
         |(rule, labels): (String, _)| of_alert(after, &resource.namespace, &rule, labels, answers);
-    definitions::labels_of_rules(after, resource).into_iter().map(reach).collect()
+    definitions::labels_by_target(after, resource).into_iter().map(reach).collect()
 }
 
 /// Like the rules of a probe, for their tickets about too few zones. One zone has none.
 pub fn of_zone_tickets(state: &State, probe: &Resource, answers: &Answers) -> Vec<RuleReach> {
     let after = After { state, change: &Change::default() };
-    let mut rules = definitions::labels_of_rules(&after, probe);
+    let mut rules = definitions::labels_by_target(&after, probe);
     rules.retain(|(_, labels)| regional::has_ticket(labels) && hosts::has_zones(state));
     let reach = |(rule, mut labels): (String, _)| {
         regional::mark(&mut labels);
@@ -343,7 +343,9 @@ pub fn silent_rules(resource: &Resource, rules: &[RuleReach]) -> Vec<Note> {
     let mut by_reason: BTreeMap<&Obstacle, Vec<&str>> = BTreeMap::new();
     for rule in rules {
         if let Some(obstacle) = &rule.obstacle {
-            by_reason.entry(obstacle).or_default().push(&rule.rule);
+            let names = by_reason.entry(obstacle).or_default();
+            names.push(&rule.rule);
+            names.dedup();
         }
     }
     let line = |(obstacle, rules): (&Obstacle, Vec<&str>)| {

@@ -140,6 +140,10 @@ pub fn mutes(state: &State) -> Vec<Mute> {
                 spec.selector.as_ref().map_or_else(String::new, |s| labels(&s.match_labels))
             }
         };
+        let of = match spec.targets.as_slice() {
+            [] => of,
+            targets => format!("{of} (only {})", targets.join(", ")),
+        };
         Some(Mute { namespace: window.namespace.clone(), hold: maintenance_hold(window), of })
     });
     silences.chain(maintenances).collect()

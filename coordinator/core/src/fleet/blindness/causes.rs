@@ -105,7 +105,7 @@ pub(super) fn lacks_probers(state: &State, check: &CheckRecord) -> bool {
             .any(|a| a.standing() == Standing::Counts && verdict::is_trusted(state, &a.prober))
             && !bugs::is_active(Bug::SilentProberRunsChecks);
     }
-    if maintenance::pause_of(state, &check.namespace, &check.probe).is_some() {
+    if maintenance::pause_of_check(state, check).is_some() {
         return false;
     }
     // The removal of its dead probers does not end the blindness of a check.

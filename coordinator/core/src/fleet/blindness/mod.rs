@@ -61,7 +61,7 @@ pub(crate) fn on_return(state: &mut State, prober: &str) {
 /// health of its probers, and when a blind check has got a good or a bad run.
 pub(crate) fn update(state: &mut State, check: &str) {
     let Some(record) = state.checks.get(check) else { return };
-    let is_paused = maintenance::pause_of(state, &record.namespace, &record.probe).is_some();
+    let is_paused = maintenance::pause_of_check(state, record).is_some();
     let from_us = if is_paused { 0 } else { recency::now(state) };
     if is_paused != (record.awaited_from_us == 0)
         && let Some(record) = state.checks.get_mut(check)

@@ -40,10 +40,8 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
 /// Adds a run outside the schedule to the uptime. It changes no count of runs.
 pub fn on_extra_run(state: &mut State, a: &AssignmentRecord, at_us: i64, reason: Reason) {
     let is_excused = reason.class() == Class::Bad
-        && probe_of(state, &a.check).is_some_and(|probe| {
-            let windows = maintenance::excluded_times(state, probe, at_us);
-            windows.iter().any(|window| window.contains(&at_us))
-        });
+        && probe_of(state, &a.check)
+            .is_some_and(|probe| maintenance::excludes(state, probe, &a.check, at_us));
     if !is_excused {
         add(state, a, at_us..=at_us, reason);
     }

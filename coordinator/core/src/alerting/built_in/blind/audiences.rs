@@ -261,7 +261,9 @@ pub(crate) fn own_alerts(
         if !target.is_empty() {
             labels.insert("target".to_owned(), target.to_owned());
         }
-        alerts.push(alert(namespace, AlertSource::Probe { probe, target }, labels));
+        let source = AlertSource::Probe { probe, target };
+        crate::alerting::alerts::labels::fill_for_source(state, &mut labels, namespace, source);
+        alerts.push(alert(namespace, source, labels));
     }
     for (objective, _) in slo::of_probe(state, namespace, probe) {
         alerts.extend(burn_alerts(state, objective));
