@@ -6,9 +6,9 @@
 //! parsing. At the same log index and command version, all coordinators therefore have the same
 //! state hash.
 //!
-//! The modules are levels, and each uses only those after it: `apply`, `desired`, `resources`,
-//! `cluster`, `drills`, `fleet`, `gameday`, `alerting`, `slo`, `history`, `maintenance`, `checks`,
-//! `state`. The others are helpers that do not know the state.
+//! The modules are levels, and each uses only those after it: `apply`, `desired`, `review`,
+//! `resources`, `cluster`, `drills`, `fleet`, `gameday`, `alerting`, `slo`, `history`,
+//! `maintenance`, `checks`, `state`. The others are helpers that do not know the state.
 
 mod addresses;
 pub mod alerting;
@@ -27,6 +27,7 @@ mod offers;
 mod ranking;
 mod refusal;
 mod resources;
+pub mod review;
 mod shortening;
 pub mod slo;
 mod state;

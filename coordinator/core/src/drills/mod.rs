@@ -14,6 +14,7 @@ mod commands;
 mod ending;
 mod engine;
 mod forecast;
+pub(crate) mod foresight;
 mod journeys;
 mod modes;
 pub mod notices;

@@ -2,6 +2,7 @@
 
 mod bench;
 mod oracle;
+mod reviews;
 
 use probity_core::desired::desired_set;
 use probity_core::{Record, State};

@@ -1,0 +1,357 @@
+//! Takes the probes and SLOs that a change concerns through both of its sides.
+//!
+//! The caller shows it each resource and objective, lets it apply the change, and then passes the
+//! probes that it asks for. Only the methods that take the real state need that state's thread.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use probity_proto::ResourceKind as Kind;
+use probity_proto::drill_mode::PAGE_WITHIN_US;
+use probity_proto::receiver_kind::Audience;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+
+use super::findings::{Findings, Subject, Unjudged};
+use super::outlook::{Doubt, Way};
+use super::side::{Outlooks, Side};
+use crate::alerting::reach::{Answers, ReceiverReach};
+use crate::alerting::routes;
+use crate::checks::{self, zones::record};
+use crate::drills::foresight::Foresight;
+use crate::resources::objective_sync::{self, Names};
+use crate::state::resource_change::resource_key_of;
+use crate::state::{State, resource_key, slos};
+use crate::table::{Key, Record, path_key};
+use crate::{addresses, slo};
+
+/// A copy of a probe, and of what the cluster has learnt about its targets.
+#[derive(Debug)]
+pub struct StoredProbe {
+    resource: Resource,
+    checks: Vec<CheckRecord>,
+    discovery: Option<DiscoveryRecord>,
+}
+
+/// The outlooks of one check on one side.
+struct Judged {
+    subject: Subject,
+    address: String,
+    request: Option<(Option<CheckKind>, Option<NetOptions>, bool, Vec<String>)>,
+    outlooks: Outlooks,
+    goals: DrillGoals,
+}
+
+/// A review that is under way.
+pub struct Comparison {
+    before: Side,
+    after: Side,
+    /// The new version of each changed resource. A probe leaves when it has been compared.
+    change: BTreeMap<Key, (ResourceKey, Option<Resource>)>,
+    namespaces: BTreeSet<String>,
+    /// The namespaces in which all probes are concerned, and the single probes in others.
+    rerouted: BTreeSet<String>,
+    probes: Names,
+    /// The secrets of changed probes that no stored probe uses.
+    new_secrets: Names,
+    answers: Answers,
+    foresight: Foresight,
+    /// The checks that only one side has. One address on both sides means a new name.
+    gone: Vec<Judged>,
+    added: BTreeMap<(String, String), Vec<Judged>>,
+    findings: Findings,
+}
+
+impl std::fmt::Debug for Comparison {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Comparison").field("namespaces", &self.namespaces).finish_non_exhaustive()
+    }
+}
+
+impl Comparison {
+    /// Copies the fleet.
+    pub fn new(real: &State) -> Comparison {
+        Comparison {
+            before: Side::new(real),
+            after: Side::new(real),
+            change: BTreeMap::new(),
+            namespaces: BTreeSet::new(),
+            rerouted: BTreeSet::new(),
+            probes: Names::new(),
+            new_secrets: Names::new(),
+            answers: Answers::of(real),
+            foresight: Foresight::default(),
+            gone: Vec::new(),
+            added: BTreeMap::new(),
+            findings: Findings::default(),
+        }
+    }
+
+    /// Takes the resources that would be created or changed, and those that would be deleted.
+    pub fn set_change(&mut self, puts: Vec<Resource>, deletes: Vec<ResourceKey>) {
+        let puts = puts.into_iter().map(|new| (resource_key_of(&new), Some(new)));
+        for (key, new) in deletes.into_iter().map(|key| (key, None)).chain(puts) {
+            let namespace = || key.namespace.clone();
+            if key.kind == Kind::Probe {
+                self.probes.insert((namespace(), key.name.clone()));
+                let secrets = new.iter().flat_map(secrets_of);
+                self.new_secrets.extend(secrets.map(|name| (namespace(), name.to_owned())));
+            } else if !is_shared(&key.kind) {
+                continue;
+            } else if key.kind != Kind::Slo {
+                self.rerouted.insert(namespace());
+            }
+            self.namespaces.insert(namespace());
+            self.change.insert(resource_key(&key.kind, &key.namespace, &key.name), (key, new));
+        }
+    }
+
+    /// Copies a stored resource, if both sides need it.
+    pub fn see_resource(&mut self, real: &State, resource: &Resource) {
+        let Resource { kind, namespace, name, .. } = resource;
+        if !self.namespaces.contains(namespace) {
+            return;
+        }
+        if !self.new_secrets.is_empty() {
+            secrets_of(resource).into_iter().for_each(|name| self.know_secret(namespace, name));
+        }
+        if *kind == Kind::Receiver
+            && let Some(error) = ReceiverReach::of(real, resource, &self.answers).failure()
+        {
+            self.before.broken.insert(path_key([namespace, name]), error.to_owned());
+        }
+        if is_shared(kind) {
+            self.before.state.index.add_resource(resource);
+            self.before.state.resources.put(resource.clone());
+        }
+    }
+
+    /// Copies a stored objective.
+    pub fn see_objective(&mut self, objective: &ObjectiveRecord) {
+        if objective.slo.as_ref().is_some_and(|slo| self.namespaces.contains(&slo.namespace)) {
+            self.before.state.index.add_objective(objective);
+            self.before.state.objectives.put(objective.clone());
+        }
+    }
+
+    /// The namespaces and names of the secrets that no prober is known to have.
+    pub fn new_secrets(&self) -> Vec<(String, String)> {
+        self.new_secrets.iter().cloned().collect()
+    }
+
+    /// Notes that the probers have a secret.
+    pub fn know_secret(&mut self, namespace: &str, name: &str) {
+        self.new_secrets.remove(&(namespace.to_owned(), name.to_owned()));
+    }
+
+    /// Notes that the new version of a receiver cannot be notified.
+    pub fn break_receiver(&mut self, namespace: &str, name: &str, error: String) {
+        self.after.broken.insert(path_key([namespace, name]), error);
+    }
+
+    /// Makes the side after the change, and compares the SLOs on events.
+    pub fn apply_change(&mut self) {
+        let mut state = self.before.state.clone();
+        let mut broken = self.before.broken.clone();
+        let mut changed = Vec::new();
+        for (at, (key, new)) in self.change.iter().filter(|(_, (key, _))| key.kind != Kind::Probe) {
+            let old = state.resources.remove(at);
+            old.iter().for_each(|old| state.index.remove_resource(old));
+            for version in old.iter().chain(new) {
+                objective_sync::note_probe_of(version, &mut self.probes);
+            }
+            changed.push(key);
+            let subject = |kind| Subject::new(kind, &key.namespace, &key.name);
+            let Some(new) = new else {
+                if key.kind == Kind::Slo {
+                    self.findings.lost_histories.insert(subject(Kind::Slo), None);
+                }
+                continue;
+            };
+            if key.kind == Kind::Receiver && old.is_none_or(|old| old.spec != new.spec) {
+                broken.remove(&path_key([&key.namespace, &key.name]));
+                self.findings.leave_open(Unjudged::Receiver, &subject(Kind::Receiver));
+            }
+            state.index.add_resource(new);
+            state.resources.put(new.clone());
+        }
+        objective_sync::sync(&mut state, &changed, &mut self.probes);
+        self.after.state = state;
+        self.after.broken.append(&mut broken);
+        self.change.retain(|_, (key, _)| key.kind == Kind::Probe);
+        self.compare_objectives();
+    }
+
+    fn compare_objectives(&mut self) {
+        let sides = [&self.before, &self.after];
+        let all = sides.iter().flat_map(|side| slos::resolved(&side.state));
+        let on_events = all.filter(|(_, spec)| spec.probe.is_empty());
+        let groups: BTreeMap<Key, _> = on_events.map(|(slo, _)| (slo.key(), slo)).collect();
+        for group in groups.into_values() {
+            let name = slos::split_group(&group.name).map_or(&*group.name, |(whole, _)| whole);
+            let found = sides.map(|side| slos::find(&side.state, &group.namespace, name));
+            let subject = Subject::new(Kind::Slo, &group.namespace, name);
+            if matches!(found, [Some((_, old)), Some((_, new))] if old.indicator != new.indicator) {
+                self.findings.leave_open(Unjudged::Query, &subject);
+            }
+            let [old, new] = [0, 1].map(|side| {
+                let burn = |(slo, spec)| (Way::Burn, sides[side].of_objective(slo, spec, group));
+                Outlooks::from_iter(found[side].map(burn))
+            });
+            self.findings.compare(&subject, [&old, &new], &usual_goals());
+        }
+    }
+
+    /// Copies a stored resource if it is a probe that the change concerns.
+    pub fn copy_probe(&self, real: &State, resource: &Resource) -> Option<StoredProbe> {
+        let Resource { kind, namespace, name, .. } = resource;
+        let is_concerned = *kind == Kind::Probe
+            && (self.rerouted.contains(namespace)
+                || self.probes.contains(&(namespace.clone(), name.clone())));
+        is_concerned.then(|| StoredProbe {
+            resource: resource.clone(),
+            checks: checks::records_of_probe(real, namespace, name).cloned().collect(),
+            discovery: real.discoveries.get(&path_key([namespace, name])).cloned(),
+        })
+    }
+
+    /// Compares the checks of a stored probe.
+    pub fn compare_probe(&mut self, stored: &StoredProbe) {
+        let old = &stored.resource;
+        let changed = self.change.remove(&old.key());
+        let new = changed.as_ref().map_or(Some(old), |(_, new)| new.as_ref());
+        let mut before = judge(&mut self.before, &mut self.foresight, old, Some(stored), None);
+        if let Some(new) = new {
+            for (target, after) in self.judge_new(new, Some(stored)) {
+                if alert_labels(old) != alert_labels(new) && self.reaches_alertmanager(&after) {
+                    self.findings.leave_open(Unjudged::Labels, &after.subject);
+                }
+                match before.remove(&target) {
+                    Some(before) => self.compare(&before, &after),
+                    None => self.note_added(after),
+                }
+            }
+        }
+        self.gone.extend(before.into_values());
+    }
+
+    /// Judges one probe that the change creates. Returns false if none is left.
+    pub fn compare_next_new_probe(&mut self) -> bool {
+        let Some((_, (_, new))) = self.change.pop_first() else { return false };
+        for (_, after) in new.map(|new| self.judge_new(&new, None)).unwrap_or_default() {
+            self.note_added(after);
+        }
+        true
+    }
+
+    /// Ends the review.
+    pub fn finish(mut self) -> Findings {
+        let none = Outlooks::new();
+        for old in std::mem::take(&mut self.gone) {
+            let address = (old.subject.namespace.clone(), old.address.clone());
+            let heir = self.added.get_mut(&address).and_then(Vec::pop);
+            match &heir {
+                Some(new) => self.compare(&old, new),
+                None => self.findings.compare(&old.subject, [&old.outlooks, &none], &old.goals),
+            }
+            self.findings.lost_histories.insert(old.subject, heir.map(|new| new.subject));
+        }
+        for new in self.added.values().flatten() {
+            self.findings.compare(&new.subject, [&none, &new.outlooks], &new.goals);
+        }
+        self.findings
+    }
+
+    fn judge_new(
+        &mut self,
+        new: &Resource,
+        stored: Option<&StoredProbe>,
+    ) -> BTreeMap<String, Judged> {
+        let named = if self.new_secrets.is_empty() { Vec::new() } else { secrets_of(new) };
+        let mut named = named.into_iter().map(|name| (new.namespace.clone(), name.to_owned()));
+        let unknown = named.find(|secret| self.new_secrets.contains(secret));
+        let doubt = unknown.map(|(_, name)| Doubt::Secret(name));
+        judge(&mut self.after, &mut self.foresight, new, stored, doubt.as_ref())
+    }
+
+    fn note_added(&mut self, new: Judged) {
+        let address = (new.subject.namespace.clone(), new.address.clone());
+        self.added.entry(address).or_default().push(new);
+    }
+
+    fn compare(&mut self, old: &Judged, new: &Judged) {
+        if old.request != new.request {
+            self.findings.leave_open(Unjudged::Request, &new.subject);
+        }
+        self.findings.compare(&new.subject, [&old.outlooks, &new.outlooks], &new.goals);
+    }
+
+    fn reaches_alertmanager(&self, new: &Judged) -> bool {
+        new.outlooks.values().flat_map(|outlook| &outlook.told).any(|told| {
+            routes::audience(&self.after.state, &new.subject.namespace, &told.receiver)
+                == Some(Audience::Alertmanager)
+        })
+    }
+}
+
+/// Finds the outlooks of a probe's checks, by the keys of their targets.
+fn judge(
+    side: &mut Side,
+    foresight: &mut Foresight,
+    probe: &Resource,
+    stored: Option<&StoredProbe>,
+    doubt: Option<&Doubt>,
+) -> BTreeMap<String, Judged> {
+    let Resource { namespace, name, spec: Some(Spec::Probe(spec)), .. } = probe else {
+        return BTreeMap::new();
+    };
+    side.state.resources.put(probe.clone());
+    let discovered = spec.discovery.as_ref().and(stored).and_then(|old| old.discovery.as_ref());
+    let targets = discovered.map_or(&spec.targets, |found| &found.targets);
+    let known = stored.map_or(&[][..], |stored| &stored.checks);
+    let mut all = BTreeMap::new();
+    for mut check in checks::of_targets(&side.state, namespace, name, targets) {
+        if let Ok(place) = known.binary_search_by(|old| old.check.cmp(&check.check)) {
+            record::inherit(&mut check, &known[place]);
+        }
+        let target = check.target_key.clone();
+        let token = checks::push_spec(&check).map(|job| job.token_secret_ref.clone());
+        let judged = Judged {
+            subject: Subject { target, ..Subject::new(Kind::Probe, namespace, name) },
+            request: match token {
+                Some(_) => None,
+                None => check.spec.clone().map(|s| (s.kind, s.net, s.invert, s.fail_on)),
+            },
+            address: token.unwrap_or_else(|| addresses::target_of(&check)),
+            goals: spec.drill.clone().unwrap_or_else(usual_goals),
+            outlooks: side.of_check(foresight, spec, check, doubt.cloned()),
+        };
+        all.insert(judged.subject.target.clone(), judged);
+    }
+    side.state.resources.remove(&probe.key());
+    all
+}
+
+fn usual_goals() -> DrillGoals {
+    DrillGoals { page_within_us: PAGE_WITHIN_US, ..DrillGoals::default() }
+}
+
+/// Whether resources of this kind decide about the pages of probes or SLOs.
+fn is_shared(kind: &str) -> bool {
+    [Kind::Route, Kind::Receiver, Kind::Slo, Kind::BurnRatePolicy].iter().any(|k| k.name() == kind)
+        || slo::references::is_resolved_into_slos(kind)
+}
+
+/// What an Alertmanager can route the alerts of a probe by.
+fn alert_labels(probe: &Resource) -> impl PartialEq {
+    let Some(Spec::Probe(spec)) = &probe.spec else { return None };
+    Some((&probe.labels, Vec::from_iter(spec.alerts.iter().map(|a| (&a.name, &a.severity)))))
+}
+
+/// The secrets that a probe needs on its probers. Its stored document is compact JSON.
+fn secrets_of(probe: &Resource) -> Vec<&str> {
+    let Some(Spec::Probe(spec)) = &probe.spec else { return Vec::new() };
+    let written = probe.document_json.split(r#""secretRef":""#).skip(1);
+    let written = written.filter_map(|rest| rest.split('"').next());
+    let names = written.chain(spec.secrets.iter().map(String::as_str));
+    names.filter(|name| !name.contains("$(")).collect()
+}

@@ -1,0 +1,227 @@
+//! Who is told of one way to fail, and when a change of that loses a page.
+
+use probity_proto::drill_mode;
+use probity_proto::receiver_kind::Audience;
+use probity_proto::v1::DrillMode;
+
+/// A way to fail.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Way {
+    /// Each run fails, or a job stops reporting.
+    Down,
+    /// One request in five fails.
+    Partial,
+    /// The runs of this zone fail.
+    Zone(String),
+    /// The certificate cannot be trusted.
+    BadCertificate,
+    /// An answer takes as long as in a drill.
+    Slow,
+    /// An answer comes just before the time-out.
+    VerySlow,
+    /// The certificate nears its end. The time of its alert counts back from that end.
+    Expiry,
+    /// A command or a domain warns.
+    Warning,
+    /// All events of an SLO are bad.
+    Burn,
+}
+
+impl Way {
+    /// Its key in `drill.accept`.
+    pub fn mode(&self) -> String {
+        match self {
+            Way::Down | Way::Burn => DrillMode::Refused.label(),
+            Way::Partial => DrillMode::PartialErrors.label(),
+            Way::Zone(_) => drill_mode::ONE_ZONE.to_owned(),
+            Way::BadCertificate => DrillMode::CertificateUntrusted.label(),
+            Way::Slow | Way::VerySlow => DrillMode::Slow.label(),
+            Way::Expiry => DrillMode::CertificateExpired.label(),
+            Way::Warning => DrillMode::WrongBody.label(),
+        }
+    }
+}
+
+/// Where a failure gets lost. A later one is closer to a person.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Gap {
+    /// The probe, the target or the SLO does not exist.
+    NotWatched,
+    /// No prober can run the check, for this reason.
+    NoProber(String),
+    /// The check does not run in the failing zone.
+    NotInZone,
+    /// The runs count as good.
+    Unseen,
+    /// No alert fires.
+    NoAlert,
+    /// No route matches the alert with this severity.
+    NoRoute(String),
+    /// This receiver fails with this error.
+    BrokenReceiver(String, String),
+}
+
+/// Why a message may not come.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Doubt {
+    /// Chance decides.
+    Chance,
+    /// Only an SLO fires, in which other targets can outweigh this one.
+    OtherTargets,
+    /// The route has hours, and outside them no such receiver is told.
+    Hours,
+    /// No prober is known to have this secret.
+    Secret(String),
+    /// The suitable probers are silent, or cannot run the check now.
+    Probers,
+}
+
+/// The best message that one receiver gets.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Told {
+    /// Whether its severity wakes nobody.
+    pub is_ticket: bool,
+    /// Why it may not come.
+    pub doubt: Option<Doubt>,
+    /// The time from the start of the failure.
+    pub after_us: u64,
+    /// The name of the receiver.
+    pub receiver: String,
+    /// Whether the receiver gets it only in the hours of its route.
+    pub has_hours: bool,
+    pub(super) rank: Rank,
+}
+
+/// How surely a receiver wakes a person.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Rank {
+    Chat,
+    Program,
+    Pager,
+}
+
+impl From<Audience> for Rank {
+    fn from(audience: Audience) -> Rank {
+        match audience {
+            Audience::Readers => Rank::Chat,
+            Audience::Webhook => Rank::Program,
+            Audience::Pager | Audience::Alertmanager => Rank::Pager,
+        }
+    }
+}
+
+/// Who is told of one way to fail.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Outlook {
+    /// Sorted by receiver.
+    pub told: Vec<Told>,
+    /// Why no receiver, or no further one, is told.
+    pub gap: Option<Gap>,
+}
+
+/// What a change does to a page. A later one is worse.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Loss {
+    /// It comes later than today, and later than `pageWithin`.
+    Late,
+    /// It may not come.
+    Doubtful,
+    /// It does not come.
+    Lost,
+}
+
+impl From<Gap> for Outlook {
+    fn from(gap: Gap) -> Outlook {
+        Outlook { told: Vec::new(), gap: Some(gap) }
+    }
+}
+
+impl Outlook {
+    /// Whether a person would notice the difference.
+    pub(super) fn differs(&self, new: &Outlook, way: &Way) -> bool {
+        let is_same = |(old, new): (&Told, &Told)| {
+            *old == Told { after_us: old.after_us, ..new.clone() } && is_near(old, new, way)
+        };
+        self.told.len() != new.told.len() || !self.told.iter().zip(&new.told).all(is_same)
+    }
+
+    /// The worst that happens to any of today's pages. One that only chance brings is not counted.
+    pub(super) fn loss(&self, new: &Outlook, way: &Way, within_us: u64) -> Option<Loss> {
+        let of_page = |old: &Told| {
+            let heirs = new.told.iter().filter(|new| self.is_heir(old, new));
+            heirs.map(|new| loss_of(old, new, way, within_us)).min().unwrap_or(Some(Loss::Lost))
+        };
+        let is_page = |old: &&Told| !old.is_ticket && old.doubt != Some(Doubt::Chance);
+        self.told.iter().filter(is_page).filter_map(of_page).max()
+    }
+
+    /// A page can move to a new receiver that wakes as surely. A pager also stands for a chat.
+    fn is_heir(&self, old: &Told, new: &Told) -> bool {
+        let is_new =
+            self.told.iter().all(|known| known.receiver != new.receiver || known.is_ticket);
+        let is_louder = new.rank == Rank::Pager && old.rank < new.rank;
+        !new.is_ticket
+            && new.rank >= old.rank
+            && (new.receiver == old.receiver || is_new || is_louder)
+    }
+}
+
+fn loss_of(old: &Told, new: &Told, way: &Way, within_us: u64) -> Option<Loss> {
+    if new.doubt.is_some() && new.doubt != old.doubt {
+        return Some(Loss::Doubtful);
+    }
+    let is_later = old.after_us <= within_us || !is_near(old, new, way);
+    let is_late = *way != Way::Expiry && new.after_us > within_us.max(old.after_us) && is_later;
+    is_late.then_some(Loss::Late)
+}
+
+/// Whether two times are equal within the error of a forecast.
+fn is_near(old: &Told, new: &Told, way: &Way) -> bool {
+    let parts = if *way == Way::Partial { 2 } else { 20 };
+    old.after_us.abs_diff(new.after_us) <= old.after_us.max(new.after_us) / parts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn outlook(receivers: &str, after_us: u64) -> Outlook {
+        let told = |receiver: &str| Told {
+            is_ticket: false,
+            doubt: None,
+            after_us,
+            receiver: receiver.to_owned(),
+            has_hours: false,
+            rank: if receiver.starts_with("pager") { Rank::Pager } else { Rank::Chat },
+        };
+        Outlook { told: receivers.split(' ').map(told).collect(), gap: None }
+    }
+
+    #[test]
+    fn page_may_move_only_to_a_receiver_that_wakes_as_surely() {
+        for (old, new, loss) in [
+            ("pager", "pager2", None),
+            ("chat pager", "pager", None),
+            ("chat", "pager", None),
+            ("chat pager", "chat", Some(Loss::Lost)),
+            ("pager", "chat", Some(Loss::Lost)),
+            ("pager pager2", "pager", Some(Loss::Lost)),
+        ] {
+            assert_eq!(outlook(old, 1).loss(&outlook(new, 1), &Way::Down, 9), loss, "{old}, {new}");
+        }
+    }
+
+    #[test]
+    fn page_is_late_if_it_passes_the_limit_or_moves_further_behind_it() {
+        for (old, new, is_late) in [
+            (10, 100, false),
+            (100, 101, true),
+            (200, 201, false),
+            (200, 300, true),
+            (300, 200, false),
+        ] {
+            let loss = outlook("pager", old).loss(&outlook("pager", new), &Way::Down, 100);
+            assert_eq!(loss == Some(Loss::Late), is_late, "{old}, {new}");
+        }
+    }
+}
