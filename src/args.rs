@@ -3,6 +3,7 @@
 
 mod add;
 mod alert;
+mod apply;
 mod blackbox;
 mod ca;
 mod cluster;
@@ -38,6 +39,7 @@ use clap::{Args, Parser, Subcommand};
 
 pub(crate) use add::{AddArgs, NewFiles};
 pub(crate) use alert::{AlertCommand, SilenceArgs};
+pub(crate) use apply::{ApplyArgs, ChangeArgs, ValidateArgs};
 pub(crate) use blackbox::{BlackboxArgs, BlackboxImportArgs, Level, LogFormat};
 pub(crate) use ca::{
     CaCommand, CaEnrolArgs, CaInitArgs, CaIssueArgs, CaRevokeArgs, CaSignArgs, CaTokenArgs,
@@ -158,7 +160,7 @@ pub(crate) enum Command {
         after_help = "Example:\n  probity diff -f monitoring/        exits with 0 if nothing \
             differs, otherwise with 1"
     )]
-    Diff(FilesArgs),
+    Diff(ChangeArgs),
     /// Check resources, or manifests for Kubernetes, without a server
     #[command(after_help = "Example:\n  probity validate -f monitoring/")]
     Validate(ValidateArgs),
@@ -299,37 +301,6 @@ pub(crate) struct ShopArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct FilesArgs {
-    /// File, directory (*.yaml, *.yml and *.json in it) or - for standard input; repeatable
-    #[arg(short, long, required = true, value_name = "PATH")]
-    pub(crate) file: Vec<PathBuf>,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct ValidateArgs {
-    #[command(flatten)]
-    pub(crate) files: FilesArgs,
-    /// For manifests: the operator's trusted namespaces, separated by commas
-    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
-    pub(crate) trusted_namespaces: Vec<String>,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct ApplyArgs {
-    #[command(flatten)]
-    pub(crate) files: FilesArgs,
-    /// Check the resources and show the changes, without applying them
-    #[arg(long)]
-    pub(crate) dry_run: bool,
-    /// Delete resources that match --selector but are not in the files
-    #[arg(long, requires = "selector")]
-    pub(crate) prune: bool,
-    /// Limit --prune to resources with these labels, as key=value,key2=value2
-    #[arg(short = 'l', long, value_name = "SELECTOR", requires = "prune")]
-    pub(crate) selector: Option<String>,
-}
-
-#[derive(Debug, Args)]
 pub(crate) struct GetArgs {
     /// Kind of the objects, singular or plural
     pub(crate) kind: String,
@@ -344,6 +315,9 @@ pub(crate) struct GetArgs {
     /// Keep running, and show changes
     #[arg(short, long)]
     pub(crate) watch: bool,
+    /// Print resources for editing: as they were written, without status and namespace
+    #[arg(long, conflicts_with_all = ["watch", "all_namespaces"])]
+    pub(crate) export: bool,
 }
 
 #[derive(Debug, Args)]

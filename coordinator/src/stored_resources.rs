@@ -20,6 +20,16 @@ pub async fn resources_in(
     probity_coordinator_api::fold_kind(node, kind, Vec::new(), see).await
 }
 
+/// Passes each stored resource to `see`.
+pub async fn fold_resources<S: Send + 'static>(
+    node: &Node,
+    sum: S,
+    see: fn(&mut S, &Resource),
+) -> Result<S, ProposeError> {
+    probity_coordinator_api::fold(node, |s| &s.resources, sum, move |sum, _, _, one| see(sum, one))
+        .await
+}
+
 /// A number that changes whenever a resource does.
 pub fn resources_revision(node: &Node) -> u64 {
     let found = node.revisions().into_iter().find(|(table, _)| *table == Resource::TABLE);

@@ -14,7 +14,7 @@ pub(crate) enum Output {
     Yaml,
     /// JUnit XML; only for `probe -f` and the report of a game day
     Junit,
-    /// Markdown; only for the report of a game day
+    /// Markdown; only for the report of a game day, and the review of a change
     Markdown,
     /// CSV; only for `slo report` and `uptime`
     Csv,

@@ -26,6 +26,12 @@ pub(crate) struct UpArgs {
     /// SIGHUP; repeatable [default: monitoring, except with --demo]
     #[arg(short, long, value_name = "PATH")]
     pub(crate) file: Vec<PathBuf>,
+    /// Value of $(params.NAME) in the probes; repeatable
+    #[arg(long, value_name = "NAME=VALUE")]
+    pub(crate) set: Vec<String>,
+    /// Whether `file` has only the folder into which this start has added probes.
+    #[arg(skip)]
+    pub(crate) only_adds: bool,
     /// Delete the resources that the files have created, when they leave the files
     #[arg(long)]
     pub(crate) prune: bool,

@@ -1,5 +1,5 @@
-//! The commands `apply`, `diff`, `validate` and `delete`, which change and check resources, and
-//! `explain`, which documents their fields.
+//! Sends resources and prints the reply. Also the commands `validate` and `delete`, and `explain`,
+//! which documents the fields of resources.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::files::read_files;
 use crate::api::{Api, request_id};
-use crate::args::{ApplyArgs, DeleteArgs, ExplainArgs, FilesArgs, Format, ValidateArgs};
+use crate::args::{DeleteArgs, ExplainArgs, Format, ValidateArgs};
 use crate::kind::Kind;
 use crate::output::{Line, paint, print_err, print_json, print_lines, print_out, print_text};
 use crate::{Fail, Outcome, exit};
@@ -32,65 +32,28 @@ pub(super) fn selector(text: &str) -> Result<BTreeMap<String, String>, Fail> {
         .collect()
 }
 
-pub(super) async fn apply(api: &mut Api, args: ApplyArgs, format: Format) -> Outcome {
-    let request = ApplyRequest {
-        request_id: request_id(),
-        files: read_files(&args.files.file)?,
-        default_namespace: api.namespace.clone(),
-        dry_run: args.dry_run,
-        prune: args.prune,
-        prune_selector: args.selector.as_deref().map(selector).transpose()?.unwrap_or_default(),
-        diff: false,
-    };
-    if args.prune {
-        // The coordinator refuses this too, but those of earlier releases delete the resources.
-        let parsed = probity_resources::parse(&parser_files(&request.files), &api.namespace);
-        parsed.check_prune().map_err(Fail::misuse)?;
-    }
-    let reply = send(api, &request).await?;
-    if reply.changes.is_empty() && reply.problems.is_empty() {
-        print_err!("warning: the files contain no resources");
-    }
-    report(&reply, format, args.dry_run)
-}
-
 pub(super) async fn send(api: &mut Api, request: &ApplyRequest) -> Result<ApplyReply, Fail> {
     api.call(async |mut c| c.apply(request.clone()).await).await
 }
 
-pub(super) async fn diff(api: &mut Api, args: FilesArgs, format: Format) -> Outcome {
-    let request = ApplyRequest {
-        request_id: request_id(),
-        files: read_files(&args.file)?,
-        default_namespace: api.namespace.clone(),
-        dry_run: true,
-        diff: true,
-        ..ApplyRequest::default()
-    };
-    let reply = send(api, &request).await?;
-    if !reply.problems.is_empty() {
-        return report(&reply, format, true);
-    }
-    let differs: Vec<_> = reply.changes.iter().filter(|c| c.action != "unchanged").collect();
-    if format == Format::Json {
-        report(&reply, format, true)?;
-    } else {
-        differs.iter().for_each(|change| print_text(&change.diff));
-        let losses =
-            reply.notes.iter().filter(|note| note.starts_with(probity_core::slo::losses::WARNING));
-        losses.for_each(|note| print_err!("{note}"));
-    }
-    Ok(if differs.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(exit::NO) })
-}
-
 /// Checks files without a cluster. Prints all problems, and fails if there are any.
 pub(super) fn check_shape(files: &[SourceFile]) -> Result<(), Fail> {
-    let problems = check_parsed(probity_resources::parse(&parser_files(files), "default")).problems;
+    check_shape_with(files, &BTreeMap::new())
+}
+
+/// Like [`check_shape`], with the values of `--set`.
+pub(super) fn check_shape_with(
+    files: &[SourceFile],
+    values: &BTreeMap<String, String>,
+) -> Result<(), Fail> {
+    let mut parsed = probity_resources::parse_to_store(&parser_files(files), "default", values);
+    let used = std::mem::take(&mut parsed.parameters);
+    let problems = check_parsed(parsed).problems;
     for problem in &problems {
         print_err!("{problem}");
     }
     match problems.len() {
-        0 => Ok(()),
+        0 => super::parameters::check_used(values, &used),
         n => Err(Fail::no(problem_count(n))),
     }
 }
@@ -168,7 +131,7 @@ fn problem_count(count: usize) -> String {
 }
 
 /// Prints the changes of an apply, or all problems.
-fn report(reply: &ApplyReply, format: Format, dry_run: bool) -> Outcome {
+pub(super) fn report(reply: &ApplyReply, format: Format, dry_run: bool) -> Outcome {
     let refused = !reply.problems.is_empty();
     if format == Format::Json {
         let items: Vec<_> = reply
@@ -200,9 +163,12 @@ fn report(reply: &ApplyReply, format: Format, dry_run: bool) -> Outcome {
                 })
             })
             .collect();
-        print_json(
-            &json!({"items": items, "problems": problems, "notes": reply.notes, "dryRun": dry_run}),
-        );
+        let mut all =
+            json!({"items": items, "problems": problems, "notes": reply.notes, "dryRun": dry_run});
+        if let Ok(review) = serde_json::from_str(&reply.review_json) {
+            all["review"] = review;
+        }
+        print_json(&all);
         return Ok(if refused { ExitCode::from(exit::NO) } else { ExitCode::SUCCESS });
     }
     accepted(reply)?;
@@ -271,7 +237,7 @@ pub(super) fn validate(namespace: &str, args: ValidateArgs, format: Format) -> O
 
 pub(super) async fn delete(api: &mut Api, args: DeleteArgs) -> Outcome {
     let keys = match args.kind {
-        None => keys_of_files(&args.file, &api.namespace)?,
+        None => keys_of_files(&args.file, api)?,
         Some(kind) => {
             let kind = Kind::parse(&kind)?;
             if kind == Kind::Prober {
@@ -302,10 +268,31 @@ pub(super) async fn delete(api: &mut Api, args: DeleteArgs) -> Outcome {
     report(&reply, Format::Table, false)
 }
 
+/// Warns of resources that name another namespace than the chosen one. Returns whether any does.
+pub(super) fn warn_of_other_namespaces(api: &Api, parsed: &probity_resources::Parsed) -> bool {
+    let chosen = &api.namespace;
+    let mut others: BTreeMap<&String, Vec<_>> = BTreeMap::new();
+    if api.namespace_given || chosen != "default" {
+        for one in parsed.resources.iter().filter(|one| one.resource.namespace != *chosen) {
+            others.entry(&one.resource.namespace).or_default().push(one);
+        }
+    }
+    for (namespace, all) in &others {
+        let Resource { kind, name, .. } = &all[0].resource;
+        let more =
+            if all.len() > 1 { format!(" and {} more", all.len() - 1) } else { String::new() };
+        let message = format!("the namespace of {kind} {name}{more} is {namespace}, not {chosen}");
+        let hint = "a file's namespace wins: remove it, as `probity get --export` does";
+        print_err!("warning: {}", all[0].problem("metadata.namespace", message, hint));
+    }
+    !others.is_empty()
+}
+
 /// The keys of all resources in the files.
-fn keys_of_files(paths: &[PathBuf], namespace: &str) -> Result<Vec<ResourceKey>, Fail> {
+fn keys_of_files(paths: &[PathBuf], api: &Api) -> Result<Vec<ResourceKey>, Fail> {
     let files = parser_files(&read_files(paths)?);
-    let parsed = probity_resources::parse(&files, namespace);
+    let parsed = probity_resources::parse(&files, &api.namespace);
+    warn_of_other_namespaces(api, &parsed);
     if !parsed.problems.is_empty() {
         parsed.problems.iter().for_each(|problem| print_err!("{problem}"));
         let count = problem_count(parsed.problems.len());

@@ -3,7 +3,7 @@
 pub(super) mod explore;
 mod follow;
 mod junit;
-mod markdown;
+pub(super) mod markdown;
 mod observer;
 mod tables;
 mod terminal;

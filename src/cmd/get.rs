@@ -3,8 +3,9 @@
 use std::process::ExitCode;
 
 use probity_api::Object;
+use probity_resources::{as_written, owned_slo};
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::tables::{Extras, layout};
 use crate::api::{Api, encode, has_more, items, parse};
@@ -15,6 +16,9 @@ use crate::{Fail, Outcome};
 
 pub(super) async fn get(api: &mut Api, args: GetArgs, format: Format) -> Outcome {
     let kind = Kind::parse(&args.kind)?;
+    if args.export {
+        return export(api, kind, &args, format).await;
+    }
     let path = path(api, kind, &args, format)?;
     let view = View { kind, format, all_namespaces: args.all_namespaces };
     if !args.watch {
@@ -28,6 +32,24 @@ pub(super) async fn get(api: &mut Api, args: GetArgs, format: Format) -> Outcome
         return follow(api, kind, &path, &value, format).await;
     }
     super::watch::watch(api, &path, format, |value| view.lines(value)).await
+}
+
+async fn export(api: &mut Api, kind: Kind, args: &GetArgs, format: Format) -> Outcome {
+    if !matches!(kind, Kind::Resource(_)) {
+        return Err(Fail::misuse(format!("--export is for resources, not {}", kind.plural())));
+    }
+    let value = api.read(&path(api, kind, args, Format::Table)?).await?;
+    // The probe's `slo` makes such an SLO again.
+    let is_written = |one: &&Value| one["metadata"]["annotations"][owned_slo::ANNOTATION].is_null();
+    let all = items(&value).iter().filter(|one| args.name.is_some() || is_written(one));
+    let list = json!({"items": Vec::from_iter(all.cloned().map(as_written))});
+    let value = if args.name.is_some() { &list["items"][0] } else { &list };
+    if format == Format::Json {
+        print_json(value);
+    } else {
+        print_yaml(value);
+    }
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Builds the URL path and query for a `probity get` request to the read API.

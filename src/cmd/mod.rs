@@ -17,6 +17,7 @@ mod blackbox_log;
 mod ca;
 mod ca_issue;
 mod ca_revoke;
+mod change;
 mod cluster;
 mod cluster_create;
 mod cluster_grow;
@@ -44,10 +45,12 @@ mod maintenance_cells;
 mod member_host;
 mod operator;
 pub(crate) mod own_runner;
+mod parameters;
 mod probe;
 mod probe_files;
 mod proxy;
 mod receiver;
+mod review_report;
 mod runner;
 pub(crate) mod server;
 mod service_account;
@@ -144,13 +147,18 @@ fn check_output(command: &Command, output: Output) -> Result<(), Fail> {
     if output == Output::Junit && matches!(command, Command::Probe(p) if !p.files.file.is_empty()) {
         return Ok(());
     }
+    let has_review = matches!(command, Command::Diff(_))
+        || matches!(command, Command::Apply(args) if args.dry_run || args.change.strict);
+    if output == Output::Markdown && has_review {
+        return Ok(());
+    }
     let prints_report = matches!(command, Command::GameDay(command) if command.prints_report());
     if prints_report || ![Output::Junit, Output::Markdown].contains(&output) {
         return Ok(());
     }
     Err(Fail::misuse(
         "-o junit and -o markdown are for gameday report, observe, and run without --detach; \
-         -o junit is also for probe -f",
+         -o junit is also for probe -f, and -o markdown for diff and apply --dry-run",
     ))
 }
 
@@ -163,8 +171,8 @@ async fn run_on_cluster(
 ) -> Outcome {
     let format = output.format();
     match command {
-        Command::Apply(args) => apply::apply(api, args, format).await,
-        Command::Diff(args) => apply::diff(api, args, format).await,
+        Command::Apply(args) => change::apply(api, args, output).await,
+        Command::Diff(args) => change::diff(api, args, output).await,
         Command::Validate(args) => apply::validate(&settings.namespace, args, format),
         Command::Get(args) => get::get(api, args, format).await,
         Command::Describe(args) => describe::describe(api, args, format).await,

@@ -81,8 +81,9 @@ fn summary(status: &Status) -> Vec<Line> {
     for gap in status.zone_gaps.iter().filter(|gap| !gap.counts) {
         lines.push(format!("note      {}", gap.message).into());
     }
-    lines.extend(status.differing_settings.iter().map(|line| format!("note      {line}").into()));
     lines.extend(status.unconfirmed_receivers.iter().map(|l| format!("warning   {l}").into()));
+    let differing = status.differing_settings.iter().chain(&status.differing_files);
+    lines.extend(differing.map(|line| format!("note      {line}").into()));
     for name in &status.game_days.running {
         lines.push(format!("game day  {name} is running").into());
     }

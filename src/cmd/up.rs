@@ -8,6 +8,7 @@ mod first_tests;
 pub(super) mod job;
 mod left_over;
 mod new_files;
+mod newer_changes;
 mod old_demo;
 mod resources;
 mod screen;
@@ -85,6 +86,7 @@ async fn run_system(mut args: UpArgs, job: Option<Job>) -> Outcome {
         return restore(backup, &config);
     }
     server::begin("warn", &config.coordinator.otel);
+    args.only_adds = args.file.is_empty() && !args.demo;
     let added = new_files::add(&mut args, &config).await?;
     let again = new_files::arguments_to_continue(&args);
     let mut resources = Resources::new(&args, &config.data_dir)?;
@@ -92,8 +94,8 @@ async fn run_system(mut args: UpArgs, job: Option<Job>) -> Outcome {
     let reload = follow_hangups(&stop)?;
     // Nothing starts if a file has a mistake. But a server must monitor again after a reboot.
     let needs_files = !(resources.is_default || config.is_server && resources.list.exists());
-    if needs_files {
-        apply::check_shape(&resources.read().files?)?;
+    if needs_files || resources.is_default && !args.set.is_empty() {
+        apply::check_shape_with(&resources.read().files?, &resources.parameters)?;
     }
     prepare_certificates(&config, &name)?;
     let own_runner = super::own_runner::start(args.runner.as_deref()).await?;

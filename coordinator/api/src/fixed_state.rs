@@ -61,6 +61,7 @@ pub(crate) fn with_live<T>(
     look(
         state,
         &Live {
+            own_resources: &Default::default(),
             status,
             now_us,
             age_us,

@@ -7,6 +7,7 @@ mod answer;
 mod as_of;
 mod boxed;
 mod broken_receivers;
+pub mod change_review;
 mod checks;
 mod convert;
 mod diff;

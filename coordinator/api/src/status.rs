@@ -243,6 +243,7 @@ pub(crate) fn head(state: &State, live: &Live<'_>, scope: &Scope) -> Head {
     let halt =
         halt.map(|h| wire::Halt { reason: h.reason, actor: h.actor, at: timestamp(h.at_us) });
     let mutes = holds::mutes(state).into_iter().filter(|mute| scope.may_read(&mute.namespace));
+    let files = live.own_resources.differing().into_iter().filter(|(of, _)| scope.may_read(of));
     let blindness = || state.blindness.iter().filter(|b| scope.may_read(&b.namespace));
     let checks = wire::CheckCounts {
         blind: blindness().map(|b| b.checks as usize).sum(),
@@ -270,6 +271,7 @@ pub(crate) fn head(state: &State, live: &Live<'_>, scope: &Scope) -> Head {
         muted: mutes.map(to_mute).collect(),
         span_exports: span_exports::of_members(state, live),
         differing_settings: differing_settings(state),
+        differing_files: files.map(|(_, line)| line).collect(),
         ..wire::Status::default()
     };
     let mut members = of_members(state, live);

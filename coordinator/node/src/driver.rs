@@ -429,6 +429,7 @@ impl ReplicaThread {
             conditions: &conditions,
             fleet: &fleet,
             span_exports: &shared.span_exports,
+            own_resources: &shared.own_resources,
             violations: self.patrol.found().count(),
             own_traces: shared.own_traces.as_ref(),
         };

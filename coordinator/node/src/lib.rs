@@ -113,6 +113,8 @@ pub struct Live<'a> {
     pub overdue: Option<&'a overdue::Overdue>,
     /// Number of broken design rules that the last full check of the state found.
     pub violations: usize,
+    /// What `up` knows about its files.
+    pub own_resources: &'a OwnResources,
     /// Makes the links to the traces that coordinators export. `None` if this member exports none.
     pub own_traces: Option<&'a LinkConfig>,
 }

@@ -25,6 +25,7 @@ pub enum Place {
 struct Known {
     added: BTreeMap<String, PathBuf>,
     gone: BTreeSet<[String; 3]>,
+    differing: Vec<(String, String)>,
 }
 
 /// A handle that `up` and its coordinator share.
@@ -57,6 +58,16 @@ impl OwnResources {
     /// Takes the kind, the namespace and the name of each resource that has left the files.
     pub fn set_gone(&self, gone: BTreeSet<[String; 3]>) {
         self.lock().gone = gone;
+    }
+
+    /// Takes a namespace and a sentence for the resources that differ from their files.
+    pub fn set_differing(&self, differing: Vec<(String, String)>) {
+        self.lock().differing = differing;
+    }
+
+    /// What [`OwnResources::set_differing`] has got.
+    pub fn differing(&self) -> Vec<(String, String)> {
+        self.lock().differing.clone()
     }
 
     /// Whether the files of `up` no longer define this resource.

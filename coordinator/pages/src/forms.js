@@ -133,19 +133,43 @@
     return next;
   };
 
+  // Asks what a change does to pages. An error here returns when the change itself is sent.
+  /** @type {(path: string, fields: Fields) => Promise<Answer>} */
+  const reviewOf = async (path, { namespace, name, version, definition }) => {
+    const to = path.replace(/[^/]+$/, "edit-reviews");
+    if (path.endsWith("/probe-edits") && version) return send(to, { namespace, definition });
+    return path.endsWith("/receiver-removals") ? send(to, { namespace, receiver: name }) : {};
+  };
+
+  // A proposal belongs to the address that was looked at.
+  document.getElementById("look")?.addEventListener("input", () => {
+    const [proposal, seen] = ["proposal", "seen"].map(id => document.getElementById(id));
+    if (!proposal || !seen || proposal.hidden) return;
+    proposal.hidden = true;
+    showAnswer(seen, { message: "Look at it again to go on." });
+  });
+
   addEventListener("submit", async event => {
     const form = /** @type {HTMLFormElement} */ (event.target);
     const { post: path, only, ask, result } = { ...form.dataset, ...event.submitter?.dataset };
     const place = result && document.getElementById(result);
     if (!path || !place) return;
     event.preventDefault();
-    if (form.ariaBusy || (ask && !confirm(ask))) return;
+    if (form.ariaBusy) return;
     form.ariaBusy = "true";
     showAnswer(place, { message: "One moment…" });
     const draft = form.contains(shortForm) ? await reconcileInTurn() : {};
     const fields = fieldsOf(form, only?.split(" "));
+    const { warning, notes = [] } = draft.error ? draft : await reviewOf(path, fields);
+    const question = warning ? [warning, ...notes, ask ?? "Save it anyway?"].join("\n\n") : ask;
+    if (question && !confirm(question)) {
+      form.ariaBusy = null;
+      showAnswer(place, { message: "Nothing was changed.", notes });
+      return;
+    }
     const answer = draft.error ? draft : await send(path, fields);
     form.ariaBusy = null;
+    answer.notes = [...notes, ...(answer.notes ?? [])];
     showAnswer(place, answer);
     if (answer.error) return;
     const { definition, confirmation, page = form.getAttribute("action") } = answer;

@@ -33,6 +33,7 @@ impl OperatorService {
         self.must_know_what_members_store().await?;
         let asked = request.into_inner();
         let caller = admitted.caller.name.clone();
+        let namespace = asked.default_namespace.clone();
         let (files, bytes) = (asked.files.len(), asked.files.iter().map(|f| f.text.len()).sum());
         let parse = info_span!(target: WORK, "parse", probity.files = files, probity.bytes = bytes);
         let place = self.parsing.begin(&caller, bytes)?;
@@ -44,7 +45,12 @@ impl OperatorService {
         if reviewed.has_quick_reply() {
             return Ok(answer.in_scope(|| reviewed.reply()));
         }
-        run_blocking(move || reviewed.reply()).instrument(answer).await
+        let finish = move || (reviewed.edit(), reviewed.reply());
+        let (edit, mut reply) = run_blocking(finish).instrument(answer).await?;
+        if let Some(edit) = edit {
+            reply.review_json = self.review_pages(&caller, &namespace, edit).await?;
+        }
+        Ok(reply)
     }
 
     /// A member from before the last release may return, and drop fields of a resource. This build
@@ -150,7 +156,16 @@ fn parse_request(
         .into_iter()
         .map(|f| probity_resources::SourceFile { name: f.name, text: f.text })
         .collect();
-    let mut parsed = probity_resources::parse(&files, &asked.default_namespace);
+    let mut parsed =
+        probity_resources::parse_to_store(&files, &asked.default_namespace, &asked.parameters);
+    if asked.prune && !asked.keep.is_empty() {
+        return Err(Status::invalid_argument("prune would delete the resources to keep"));
+    }
+    let kept: BTreeSet<_> = asked.keep.iter().map(|k| [&k.kind, &k.namespace, &k.name]).collect();
+    parsed.resources.retain(|one| {
+        let Resource { kind, namespace, name, .. } = &one.resource;
+        !kept.contains(&[kind, namespace, name])
+    });
     maintenance::resolve_all(&mut parsed, Timestamp::now());
     crate::push::resolve_all(&mut parsed, Timestamp::now());
     crate::game_days::schedules::check_all(&mut parsed, Timestamp::now());

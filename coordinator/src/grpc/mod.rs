@@ -26,6 +26,8 @@ mod observed;
 mod own_host;
 mod own_zone;
 mod owned_slos;
+mod paging_review;
+mod placements;
 mod probe_forms;
 mod reads;
 mod receiver_forms;
@@ -357,6 +359,13 @@ impl Operator for OperatorService {
     ) -> Result<Response<ApplyReply>, Status> {
         let this = self.clone();
         to_the_end(async move { this.delete_from_browser(request).await }).await
+    }
+
+    async fn review_edit(
+        &self,
+        request: Request<ReviewEditRequest>,
+    ) -> Result<Response<ApplyReply>, Status> {
+        self.review_form(request).await.map(Response::new)
     }
 
     async fn propose_probe(

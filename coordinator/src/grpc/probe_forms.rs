@@ -10,11 +10,12 @@ use probity_resources::{owned_slo, proposal};
 use probity_rpc::v1::*;
 use tonic::{Code, Request, Status};
 
-use super::browser_edits::editing;
+use super::browser_edits::{editing, request_of};
 use super::change_report::key_of;
+use super::paging_review::Edit;
 use super::service::{OperatorService, run_blocking};
 use crate::drafts::added_file::AddedFile;
-use crate::drafts::parse::document_of;
+use crate::drafts::parse::{FILE, document_of};
 
 const KIND: ResourceKind = ResourceKind::Probe;
 
@@ -47,6 +48,33 @@ impl OperatorService {
         }
         let edit = BrowserEdit { key: Some(key_of(&probe)), updated_at_us };
         self.apply_edit(admitted, edit, request_id, text).await
+    }
+
+    /// Reviews the saving of a probe, or the deletion of a receiver.
+    pub(super) async fn review_form(
+        &self,
+        request: Request<ReviewEditRequest>,
+    ) -> Result<ApplyReply, Status> {
+        let admitted = self.admit_to(&request, &request.get_ref().namespace).await?;
+        let ReviewEditRequest { namespace, definition, receiver } = request.into_inner();
+        if !receiver.is_empty() {
+            let stored = self.must_find(ResourceKind::Receiver, &namespace, &receiver).await?;
+            let route = self.find(ResourceKind::Route, &namespace, &receiver).await?;
+            let deletes = route.iter().chain([&stored]).map(key_of).collect();
+            let edit = Edit { deletes, ..Edit::default() };
+            let review_json = self.review_pages(&admitted.caller.name, &namespace, edit).await?;
+            return Ok(ApplyReply { review_json, ..ApplyReply::default() });
+        }
+        let probe = self.parse_one(&admitted, KIND, &namespace, &definition).await?;
+        let text = format!("{definition}\n{}", self.generated_policy(&probe).await?);
+        let asked = ApplyRequest {
+            files: vec![SourceFile { name: FILE.to_owned(), text }],
+            default_namespace: namespace,
+            dry_run: true,
+            review: true,
+            ..ApplyRequest::default()
+        };
+        self.apply_files(request_of(editing(admitted, &probe), asked)).await
     }
 
     pub(super) async fn delete_from_browser(

@@ -6,7 +6,7 @@
 //! slice. If other changes are committed between the review and the commit, the state machine
 //! checks the command again when it applies it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use probity_coordinator_api::{self as api, TimeSlice};
@@ -17,10 +17,9 @@ use probity_core::alerting::reach::{self, Answers};
 use probity_core::notes::{self, Note};
 use probity_core::slo::losses;
 use probity_core::{
-    Key, Record, State, bounds, capacity, checks, placement, requests, resource_key, runner_notes,
+    Key, Record, State, bounds, capacity, placement, requests, resource_key, runner_notes,
 };
 use probity_proto::ResourceKind;
-use probity_proto::lower;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -28,13 +27,14 @@ use probity_replica::Draft;
 use probity_resources::{Parsed, ParsedResource, Problem};
 use probity_rpc::access::Caller;
 use probity_rpc::v1::*;
-use prost::Message;
 
 use super::change_report::{
     Replaced, key_of, maintenance_note, placed, silent_notes, slo_note, stored_window,
     to_applied_change, would_change,
 };
 use super::file_problems::problems_of_file;
+use super::paging_review::Edit;
+use super::placements::placements;
 use super::unusable_targets::UnusableTargets;
 use super::{fault_rights, owned_slos};
 use crate::auth::Admitted;
@@ -77,6 +77,8 @@ pub(crate) struct Review {
     dry_run: bool,
     from_browser: bool,
     diff: bool,
+    /// Whether the review of pages follows, and replaces the warnings that guess at its result.
+    reviews_pages: bool,
     prune: Option<Prune>,
     /// The file positions of the applied resources, for error messages. The `resource` field of
     /// each entry is empty, because its value was moved to `change`.
@@ -152,6 +154,7 @@ impl Review {
             dry_run: false,
             from_browser: admitted.browser_edit.is_some(),
             diff: false,
+            reviews_pages: false,
             prune: None,
             sources: Vec::new(),
             file_problems: Vec::new(),
@@ -207,6 +210,7 @@ impl Review {
         Ok(Box::new(Review {
             dry_run: asked.dry_run,
             diff: asked.diff,
+            reviews_pages: asked.dry_run && asked.review,
             prune,
             file_problems,
             file_warnings: parsed.warnings,
@@ -345,7 +349,9 @@ impl Review {
                 self.notes.insert(self.next, note);
             }
             self.losses.extend(losses::notes(state, &self.change, new));
-            self.unnotified.add(state, &self.change, new);
+            if !self.reviews_pages {
+                self.unnotified.add(state, &self.change, new);
+            }
             if matches!(
                 new.resource_kind(),
                 Some(
@@ -385,8 +391,8 @@ impl Review {
         let mut after = std::mem::take(&mut self.after);
         let (change, found, silent) = (&self.change, &mut self.found, &mut self.silent);
         let concerns_others = change.concerns_others();
-        let answers =
-            change.reroutes().then(|| &*self.answers.get_or_insert_with(|| Answers::of(state)));
+        let guesses = change.reroutes() && !self.reviews_pages;
+        let answers = guesses.then(|| &*self.answers.get_or_insert_with(|| Answers::of(state)));
         let over = api::walk(&state.resources, &mut after, turn, |r| {
             if concerns_others {
                 found.extend(admission::stay_problems(state, change, r));
@@ -437,6 +443,17 @@ impl Review {
         self.changes = changes.into_iter().map(to_applied_change).collect();
     }
 
+    /// The change whose pages are to be reviewed.
+    pub(super) fn edit(&self) -> Option<Edit> {
+        if !self.reviews_pages || !self.found.is_empty() || !self.file_problems.is_empty() {
+            return None;
+        }
+        let all = self.change.puts.iter().zip(&self.sources).zip(&self.changes);
+        let changed = all.filter(|(_, change)| change.action != "unchanged");
+        let (puts, sources) = changed.map(|((new, at), _)| (new.clone(), at.clone())).unzip();
+        Some(Edit { puts, deletes: self.change.deletes.clone(), sources })
+    }
+
     /// Builds the reply. This can take long, so do not call it on a thread that others wait for.
     pub(crate) fn reply(self) -> ApplyReply {
         let notes: Vec<Note> =
@@ -450,7 +467,7 @@ impl Review {
         let warnings = self.file_warnings.iter().chain(self.unusable.warnings());
         notes.extend(Problem::fold_warnings(warnings));
         if self.applied {
-            return ApplyReply { changes: self.changes, problems: Vec::new(), notes };
+            return ApplyReply { changes: self.changes, notes, ..ApplyReply::default() };
         }
         let mut problems: Vec<_> = self.file_problems.iter().map(problem_message).collect();
         let places: BTreeMap<Key, &ParsedResource> =
@@ -472,23 +489,8 @@ impl Review {
                 ..AppliedChange::default()
             }));
         }
-        ApplyReply { changes, problems, notes }
+        ApplyReply { changes, problems, notes, ..ApplyReply::default() }
     }
-}
-
-/// Returns the distinct placements of a probe's targets. A `Placement` is a rule for choosing
-/// probers, and many targets share one. Each placement is paired with `number`, the probe's index
-/// in the change.
-fn placements((number, resource): (usize, &Resource)) -> Vec<(usize, Placement)> {
-    let Some(Spec::Probe(probe)) = &resource.spec else { return Vec::new() };
-    let placed = |target: &Target| {
-        checks::placement_of(&resource.namespace, probe, &lower::check_spec(probe, target)?, target)
-    };
-    let targets = probe.targets.iter().filter(|_| lower::push(probe.kind.as_ref()).is_none());
-    let distinct: BTreeSet<Vec<u8>> =
-        targets.filter_map(|t| placed(t).ok()).map(|p| p.encode_to_vec()).collect();
-    let decoded = distinct.iter().filter_map(|p| Placement::decode(p.as_slice()).ok());
-    decoded.map(|placement| (number, placement)).collect()
 }
 
 #[cfg(test)]

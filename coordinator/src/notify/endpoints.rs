@@ -277,7 +277,7 @@ impl Endpoints {
     }
 
     /// Checks whether this host has everything that a notification needs, without sending one.
-    pub(super) async fn check(&self, namespace: &str, receiver: &Receiver) -> Result<(), String> {
+    pub(crate) async fn check(&self, namespace: &str, receiver: &Receiver) -> Result<(), String> {
         let hidden = Redactor::default();
         let resolved = self.resolve(namespace, receiver, &hidden).await;
         resolved.map(drop).map_err(|error| hidden.text(error))

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use probity_api::{
-    Changed, ProbeDeletion, ProbeDraft, ProbeEdit, ProbeRun, ProbeTrial, TargetLook, TriedRun,
+    ChangeReview, Changed, EditReview, ProbeDeletion, ProbeDraft, ProbeEdit, ProbeRun, ProbeTrial,
+    ReviewRow, TargetLook, TriedRun,
 };
 use probity_coordinator_api as api;
 use probity_proto::ResourceKind;
@@ -19,8 +20,9 @@ use super::reader::is_one_host;
 use super::shared::Shared;
 use crate::drafts;
 
-pub(super) fn all() -> [Post; 6] {
+pub(super) fn all() -> [Post; 7] {
     [
+        route::<EditReview>("/api/v1/edit-reviews", "Say what a form would change about pages"),
         route::<TargetLook>("/api/v1/looks", "Look at a target, and propose a probe"),
         route::<ProbeDraft>("/api/v1/probe-drafts", "Read or change settings in a definition"),
         route::<ProbeTrial>("/api/v1/probe-trials", "Run a probe once without storing it"),
@@ -80,6 +82,26 @@ impl Change for ProbeRun {
     async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
         let asked = RunProbeRequest { namespace: self.namespace, name: self.name };
         describe_trial(on, on_leader!(on.run_probe(asked, by)).await?).await
+    }
+}
+
+impl Change for EditReview {
+    const METHOD: &str = "ReviewEdit";
+    const EXAMPLE: (&str, &str) = ("review", r#"{"namespace": "shop", "definition": "YAML"}"#);
+    const TIMEOUT: Duration = Duration::from_secs(70);
+
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        let EditReview { namespace, definition, receiver } = self;
+        let asked = ReviewEditRequest { namespace, definition, receiver };
+        let reply = on_leader!(on.review_edit(asked, by)).await?;
+        drafts::parse::refuse_problems(&reply.problems)?;
+        let ChangeReview { passed, summary, rows, notes } =
+            serde_json::from_str(&reply.review_json).unwrap_or_default();
+        let line = |row: &ReviewRow| {
+            format!("If {} {}: {}. Until now: {}.", row.title(), row.failure, row.after, row.today)
+        };
+        let notes = rows.iter().map(line).chain(notes).collect();
+        Ok(Changed { warning: (!passed).then_some(summary), notes, ..Changed::default() })
     }
 }
 

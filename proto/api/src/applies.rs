@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::objects::Error;
+use crate::words::words;
 
 /// An accepted change of resources.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
@@ -15,6 +16,86 @@ pub struct AcceptedChange {
     pub notes: Vec<String>,
     /// Whether the change was only checked.
     pub dry_run: bool,
+    /// What the change does to pages, if the request asks for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub review: Option<ChangeReview>,
+}
+
+/// Who is told of each way to fail, where a change alters that.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ChangeReview {
+    /// Whether the review is complete, and each loss is accepted.
+    pub passed: bool,
+    /// The result in one sentence.
+    pub summary: String,
+    /// The differences, the worst first. At most 200.
+    pub rows: Vec<ReviewRow>,
+    /// What the review cannot judge, and the history that would end.
+    pub notes: Vec<String>,
+}
+
+/// One difference, for all probes or SLOs that have it.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ReviewRow {
+    /// The first 20 of them, as `PROBE`, `PROBE/TARGET` or `SLO NAME`.
+    pub subjects: Vec<String>,
+    /// The number of all of them.
+    pub count: usize,
+    /// The key of the way to fail in `drill.accept`.
+    pub mode: String,
+    /// The way to fail, for people.
+    pub failure: String,
+    /// Who is told today.
+    pub today: String,
+    /// Who is told after the change.
+    pub after: String,
+    /// Set if a page gets worse.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub loss: Option<PageLoss>,
+    /// The reason with which the probe accepts the loss.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub accepted: Option<String>,
+    /// The likely cause of a loss, as `FILE:LINE`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub place: Option<String>,
+}
+
+impl ReviewRow {
+    /// Its subjects in short, such as `cart, 11 more`.
+    pub fn title(&self) -> String {
+        match self.subjects.first() {
+            Some(first) if self.count > 2 => format!("{first}, {} more", self.count - 1),
+            Some(_) | None => self.subjects.join(", "),
+        }
+    }
+}
+
+words! {
+    /// How a page gets worse.
+    PageLoss {
+        /// It no longer comes.
+        Lost = "lost",
+        /// It may not come.
+        Doubtful = "doubtful",
+        /// It comes later than today, and later than `pageWithin`.
+        Late = "late",
+    }
+}
+
+/// Asks what a form would change about pages. Stores nothing.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct EditReview {
+    /// The namespace.
+    pub namespace: String,
+    /// A probe to save, as YAML.
+    #[serde(default)]
+    pub definition: String,
+    /// Or else the name of a receiver to delete with its route.
+    #[serde(default)]
+    pub receiver: String,
 }
 
 /// One resource of a change.

@@ -67,6 +67,9 @@ pub struct Status {
     /// One sentence for each chat that has not confirmed its last message. At most 20.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unconfirmed_receivers: Vec<String>,
+    /// Sentences about the stored resources that differ from the files of `up`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub differing_files: Vec<String>,
     /// The problems that a person should look at, at most 20 of each kind. The wording can change.
     pub degraded: Vec<String>,
     /// The same problems as in `degraded`, each with the object that it is about.

@@ -392,6 +392,7 @@ pub const RULES: &[Rule] = &[
     write("Operator/RemoveReceiver", CHANGE, Scope::Namespace),
     write("Operator/SaveProbe", CHANGE, Scope::Namespace),
     write("Operator/DeleteProbe", CHANGE, Scope::Namespace),
+    write("Operator/ReviewEdit", CHANGE, Scope::Namespace),
     write("Operator/ProposeProbe", CHANGE, Scope::Namespace),
     write("Operator/TryProbe", CHANGE, Scope::Namespace),
     write("Operator/RunProbe", CHANGE, Scope::Namespace),

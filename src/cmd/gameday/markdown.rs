@@ -65,7 +65,7 @@ fn table<T>(title: &str, columns: &[Column<T>], items: &[T]) -> String {
 }
 
 /// Keeps text from becoming markup inside a line.
-fn escape(text: &str) -> String {
+pub(in crate::cmd) fn escape(text: &str) -> String {
     let mut out = String::new();
     for c in printable(text).chars() {
         if "\\`*_[]<>|&~#$".contains(c) {

@@ -1,7 +1,5 @@
 //! Reads the probes of the files, and finds the checks of each.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use futures_util::{StreamExt, stream};
 use probity_coordinator::LocalDiscovery;
 use probity_proto::lower;
@@ -11,9 +9,10 @@ use probity_resources::ParsedResource;
 
 use super::results::{CheckId, Finding};
 use crate::Fail;
-use crate::args::{Global, ProbeFilesArgs, named_values};
+use crate::args::{Global, ProbeFilesArgs};
 use crate::cmd::apply::{parser_files, selector};
 use crate::cmd::files::read_files;
+use crate::cmd::parameters;
 use crate::output::print_err;
 use crate::settings::Settings;
 
@@ -35,11 +34,7 @@ pub(super) enum Planned {
 
 /// Returns the selected probes, of which at least one is not a push check.
 pub(super) fn read_probes(args: &ProbeFilesArgs, global: &Global) -> Result<Vec<Probe>, Fail> {
-    let values = named_values(&args.set)?;
-    // In a script, an empty value mostly comes from a variable that is not set.
-    if let Some((name, _)) = values.iter().find(|(_, value)| value.is_empty()) {
-        return Err(Fail::misuse(format!("--set {name}= has no value: expected {name}=VALUE")));
-    }
+    let values = parameters::read(&args.set)?;
     let wanted = args.selector.as_deref().map(selector).transpose()?.unwrap_or_default();
     let files = parser_files(&read_files(&args.file)?);
     let namespace = Settings::resolve(global)?.namespace;
@@ -51,7 +46,7 @@ pub(super) fn read_probes(args: &ProbeFilesArgs, global: &Global) -> Result<Vec<
         let lines = lines.join("\n");
         return Err(Fail::misuse(format!("the files are invalid; nothing was run\n{lines}")));
     }
-    check_used(&values, &parsed.parameters)?;
+    parameters::check_used(&values, &parsed.parameters)?;
     let mut probes = Vec::new();
     for ParsedResource { resource, file, .. } in parsed.resources {
         if let Resource { namespace, name, labels, spec: Some(Spec::Probe(spec)), .. } = resource
@@ -68,16 +63,6 @@ pub(super) fn read_probes(args: &ProbeFilesArgs, global: &Global) -> Result<Vec<
         return Err(Fail::misuse(message));
     }
     Ok(probes)
-}
-
-/// Refuses a misspelt `--set`. The probes would test their default, which is often production.
-fn check_used(values: &BTreeMap<String, String>, used: &BTreeSet<String>) -> Result<(), Fail> {
-    let Some(name) = values.keys().find(|name| !used.contains(*name)) else { return Ok(()) };
-    let mut message = format!("--set {name}: no probe refers to $(params.{name})");
-    if !used.is_empty() {
-        message += &format!(" (known: {})", Vec::from_iter(used.clone()).join(", "));
-    }
-    Err(Fail::misuse(message))
 }
 
 fn is_push(spec: &ProbeSpec) -> bool {

@@ -3,7 +3,7 @@
 //! All files are one change: after a mistake in any of them, the earlier resources keep running.
 //! Without `--prune` nothing is deleted, because a file can be missing by accident.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -11,15 +11,16 @@ use std::time::Duration;
 use probity_coordinator::Node;
 use probity_coordinator::config::UpConfig;
 use probity_proto::v1::{Resource, ResourceKey, WarningKind};
-use probity_rpc::v1::{ApplyReply, ApplyRequest, SourceFile};
+use probity_rpc::v1::{AppliedChange, ApplyReply, ApplyRequest, SourceFile};
 use tokio::sync::Notify;
 
 use super::left_over::AppliedList;
+use super::newer_changes::{NewerChanges, names};
 use super::screen::{CommandHints, ROWS_MAX};
 use super::taken_names;
 use crate::api::{Api, request_id};
 use crate::args::UpArgs;
-use crate::cmd::{add, apply, files};
+use crate::cmd::{add, apply, files, parameters};
 use crate::local_up::LocalFiles;
 use crate::output::{print_err, print_out};
 use crate::{Fail, exit};
@@ -37,6 +38,10 @@ pub(super) struct Resources {
     /// missing, or belong to another tool.
     pub(super) is_default: bool,
     pub(super) list: AppliedList,
+    pub(super) parameters: BTreeMap<String, String>,
+    newer: NewerChanges,
+    /// Whether a change in the store outlasts a file that has not changed.
+    keeps_newer: bool,
     /// The coordinator, once it runs.
     node: Option<Node>,
     /// The hash of the last reading that was applied or refused.
@@ -75,6 +80,9 @@ impl Resources {
             paths,
             is_default,
             list,
+            parameters: parameters::read(&args.set)?,
+            newer: NewerChanges::new(data_dir),
+            keeps_newer: args.only_adds,
             node: None,
             handled: None,
             prunes: args.prune,
@@ -160,17 +168,60 @@ impl Resources {
             request_id: request_id(),
             files: read.files.inspect_err(|_| self.share_remaining())?,
             default_namespace: api.namespace.clone(),
+            parameters: self.parameters.clone(),
             ..ApplyRequest::default()
         };
         self.share_files(&request.files);
-        if request.files.is_empty() {
-            return Ok(ApplyReply::default());
-        }
-        apply::send(api, &request).await.inspect_err(|fail| {
+        let files = apply::parser_files(&request.files);
+        self.newer.set_files(probity_resources::parse_to_store(
+            &files,
+            &api.namespace,
+            &self.parameters,
+        ));
+        self.send_beside_newer(api, request).await.inspect_err(|fail| {
             if fail.code == exit::UNREACHABLE {
                 self.handled = None;
             }
         })
+    }
+
+    /// Applies the files, and says which changes of others that keeps or overwrites.
+    async fn send_beside_newer(
+        &self,
+        api: &mut Api,
+        mut request: ApplyRequest,
+    ) -> Result<ApplyReply, Fail> {
+        let Some(node) = &self.node else { return apply::send(api, &request).await };
+        let found = self.newer.conflicts(node).await;
+        let found = found.map_err(|error| Fail::of(exit::UNREACHABLE, &error))?;
+        let mut kept = found.with_same_file;
+        let mut overwritten = found.with_changed_file;
+        if !self.keeps_newer {
+            overwritten.append(&mut kept);
+        }
+        request.keep =
+            kept.iter().flat_map(|one| one.slo.iter().chain([&one.key])).cloned().collect();
+        let mut reply = ApplyReply::default();
+        if !request.files.is_empty() {
+            reply = apply::send(api, &request).await?;
+        }
+        if !reply.problems.is_empty() {
+            return Ok(reply);
+        }
+        // A folder can be missing by accident, and its return is then no change.
+        if !request.files.is_empty() || self.present_paths().next().is_some() {
+            self.newer.save(node).await;
+        }
+        if !overwritten.is_empty() {
+            print_out!("the files have overwritten other changes of {}", names(&overwritten));
+        }
+        if !kept.is_empty() {
+            print_out!("kept the newer changes of {}; `apply -f` returns to a file", names(&kept));
+        }
+        let unchanged = AppliedChange { action: "unchanged".to_owned(), ..Default::default() };
+        let kept = request.keep.into_iter().map(Some);
+        reply.changes.extend(kept.map(|key| AppliedChange { key, ..unchanged.clone() }));
+        Ok(reply)
     }
 
     fn share_files(&self, files: &[SourceFile]) {
@@ -226,8 +277,10 @@ impl Resources {
             if !self.apply_if_steady(api, hash, hints).await {
                 continue;
             }
+            let shared = async { self.newer.keep_shared(self.node.as_ref()?).await.ok() };
             tokio::select! {
                 Ok(()) = change => {}
+                Some(()) = shared => {}
                 () = reload.notified() => self.handled = None,
                 () = tokio::time::sleep(READ_EVERY) => {}
             }

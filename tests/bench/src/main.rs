@@ -21,6 +21,7 @@ mod pages;
 mod pause;
 mod prober;
 mod proxy;
+mod review;
 mod rows;
 mod slos;
 mod stats;
@@ -101,6 +102,12 @@ enum Benchmark {
         /// Number of drills
         #[arg(long, default_value_t = 1)]
         rounds: usize,
+    },
+    /// How long the review of one changed probe takes, and that of a route of all probes
+    Review {
+        /// Number of probes
+        #[arg(long, default_value_t = 10_000)]
+        probes: usize,
     },
     /// The cost of many SLOs on probes and on Prometheus, and the time to read 30 days for one
     Slos(slos::Options),
@@ -214,6 +221,7 @@ impl Benchmark {
             | Benchmark::Failover { .. }
             | Benchmark::Notify { .. }
             | Benchmark::Drill { .. }
+            | Benchmark::Review { .. }
             | Benchmark::Slos(_)
             | Benchmark::Pause(_)
             | Benchmark::Everyday(_)
@@ -274,6 +282,7 @@ async fn bench(cli: Cli) -> ExitCode {
         }
         Benchmark::Failover { network, kills } => failover::run(&probity, network, kills).await,
         Benchmark::Notify { alerts, only_storm } => notify(&probity, alerts, only_storm).await,
+        Benchmark::Review { probes } => review::run(&probity, probes).await,
         Benchmark::Drill { probes, rounds } => drill::run(&probity, probes.max(1), rounds).await,
         Benchmark::Slos(options) => slos::run(&probity, options).await,
         Benchmark::Pause(options) => pause::run(&probity, &options),

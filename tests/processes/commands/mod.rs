@@ -5,4 +5,5 @@ mod bad_input;
 mod conventions;
 mod first_release;
 mod moving_over;
+mod reviews;
 mod round_trip;

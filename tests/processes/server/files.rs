@@ -24,8 +24,10 @@ fn changed_files_are_applied_and_missing_resources_are_named() {
     assert!(server.log().contains("delete probe old -n default"), "{}", server.log());
 
     succeed(&up.admin(), &["delete", "probe", "old", "web"]);
+    up.admin().wait_json("the difference", &["status"], |all| all["differingFiles"].is_array());
     server.signal(Signal::SIGHUP);
     server.wait_for_line("probe/web created");
+    assert!(server.log().contains("overwritten other changes of probe/web"), "{}", server.log());
     assert_eq!(server.stop(), 0);
     assert!(!up.start(&[]).log().contains("no longer"));
 }

@@ -32,7 +32,8 @@ pub(super) fn of_reply(reply: ApplyReply, dry_run: bool) -> Response {
         ChangedResource { kind, namespace, name, action, generation, diff }
     };
     let items = reply.changes.into_iter().map(item).collect();
-    Json(AcceptedChange { items, notes: reply.notes, dry_run }).into_response()
+    let review = serde_json::from_str(&reply.review_json).ok();
+    Json(AcceptedChange { items, notes: reply.notes, dry_run, review }).into_response()
 }
 
 pub(super) fn of_problems(problems: Vec<Problem>) -> Response {

@@ -31,6 +31,9 @@ pub(crate) struct ApplyOptions {
     /// Also return the changed lines. Needs `dryRun`.
     #[serde(default)]
     diff: bool,
+    /// Also compare who is told before and after the change. Needs `dryRun`.
+    #[serde(default)]
+    review: bool,
     /// Delete the resources that match `selector` and are not in the body.
     #[serde(default)]
     prune: bool,
@@ -42,9 +45,13 @@ pub(crate) struct ApplyOptions {
 impl ApplyOptions {
     /// Returns a request that still lacks its id and its files.
     pub(super) fn into_request(self) -> Result<ApplyRequest, String> {
-        let ApplyOptions { namespace: default_namespace, dry_run, diff, prune, selector } = self;
+        let ApplyOptions { namespace: default_namespace, dry_run, diff, review, prune, selector } =
+            self;
         if diff && !dry_run {
             return Err("diff=true needs dryRun=true".to_owned());
+        }
+        if review && !dry_run {
+            return Err("review=true needs dryRun=true".to_owned());
         }
         if prune == selector.is_empty() {
             return Err("prune=true and selector=KEY=VALUE need each other".to_owned());
@@ -57,7 +64,15 @@ impl ApplyOptions {
         };
         let prune_selector = selector.split_terminator(',').map(label).collect::<Result<_, _>>()?;
         let empty = ApplyRequest::default();
-        Ok(ApplyRequest { default_namespace, dry_run, diff, prune, prune_selector, ..empty })
+        Ok(ApplyRequest {
+            default_namespace,
+            dry_run,
+            diff,
+            review,
+            prune,
+            prune_selector,
+            ..empty
+        })
     }
 }
 

@@ -1,0 +1,169 @@
+//! Runs the comparison of who is told before and after a change.
+//!
+//! The replica's thread only copies, in short slices. The forecasts run on the threads of the
+//! parser, on which callers take turns.
+
+use std::time::{Duration, Instant};
+
+use probity_api::ChangeReview;
+use probity_coordinator_api::{self as api, TimeSlice, change_review};
+use probity_core::review::{Comparison, Difference, Findings, Gap, Subject};
+use probity_core::{Key, State};
+use probity_proto::ResourceKind;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+use probity_resources::ParsedResource;
+use tonic::Status;
+
+use super::change_report::key_of;
+use super::service::OperatorService;
+
+const REVIEW_TIME_MAX: Duration = Duration::from_secs(60);
+/// How long the forecasts keep a thread before other callers get their turn.
+const TURN: Duration = Duration::from_millis(50);
+
+/// What would change. Unchanged resources are left out.
+#[derive(Default)]
+pub(super) struct Edit {
+    pub(super) puts: Vec<Resource>,
+    pub(super) deletes: Vec<ResourceKey>,
+    /// Where each of `puts` is written, if it comes from a file.
+    pub(super) sources: Vec<ParsedResource>,
+}
+
+impl OperatorService {
+    /// Returns the review as JSON.
+    pub(super) async fn review_pages(
+        &self,
+        caller: &str,
+        namespace: &str,
+        Edit { puts, deletes, sources }: Edit,
+    ) -> Result<String, Status> {
+        let places: Vec<_> = puts.iter().map(key_of).zip(sources).collect();
+        let compare =
+            async { self.compare(caller, self.prepare(caller, puts, deletes).await?).await };
+        let review = match tokio::time::timeout(REVIEW_TIME_MAX, compare).await {
+            Ok(findings) => change_review::describe(&findings?, namespace, |of, found| {
+                place(&places, of, found)
+            }),
+            Err(_) => ChangeReview {
+                summary: "The review took over a minute: change fewer probes at a time.".to_owned(),
+                ..ChangeReview::default()
+            },
+        };
+        serde_json::to_string(&review).map_err(|error| Status::internal(error.to_string()))
+    }
+
+    /// Builds both sides. It reads secrets, and sends nothing.
+    async fn prepare(
+        &self,
+        caller: &str,
+        puts: Vec<Resource>,
+        deletes: Vec<ResourceKey>,
+    ) -> Result<Box<Comparison>, Status> {
+        let (node, endpoints) = (&self.node, &self.notifier.endpoints);
+        let mut sides = node.query(|state, _| Box::new(Comparison::new(state))).await?;
+        for Resource { namespace, name, spec, .. } in &puts {
+            if let Some(Spec::Receiver(ReceiverSpec { receiver: Some(receiver), .. })) = spec
+                && let Err(error) = endpoints.check(namespace, receiver).await
+            {
+                sides.break_receiver(namespace, name, error);
+            }
+        }
+        sides = self.in_turn(caller, sides, |sides| sides.set_change(puts, deletes)).await?.0;
+        sides =
+            api::fold(node, |s| &s.resources, sides, |to, s, _, r| to.see_resource(s, r)).await?;
+        sides =
+            api::fold(node, |s| &s.objectives, sides, |to, _, _, o| to.see_objective(o)).await?;
+        // The probers of `up` share the coordinator's secrets. Elsewhere this proves the spelling.
+        for (namespace, name) in sides.new_secrets() {
+            if endpoints.secrets.read(&name).await.is_ok() {
+                sides.know_secret(&namespace, &name);
+            }
+        }
+        Ok(self.in_turn(caller, sides, |sides| sides.apply_change()).await?.0)
+    }
+
+    async fn compare(&self, caller: &str, mut sides: Box<Comparison>) -> Result<Findings, Status> {
+        let mut next = Some(Key::default());
+        while let Some(mut after) = next {
+            let copy = move |state: &State| {
+                let mut batch = Vec::new();
+                let see = |one: &Resource| batch.extend(sides.copy_probe(state, one));
+                let is_last = api::walk(&state.resources, &mut after, &TimeSlice::begin(), see);
+                ((sides, batch), (!is_last).then_some(after))
+            };
+            let work;
+            (work, next) = self.node.query(|state, _| copy(state)).await?;
+            let compared = self.repeat(caller, work, |(sides, batch)| {
+                batch.pop().inspect(|probe| sides.compare_probe(probe)).is_some()
+            });
+            (sides, _) = compared.await?;
+        }
+        let sides = self.repeat(caller, sides, |sides| sides.compare_next_new_probe()).await?;
+        self.parsing.run(caller, || sides.finish()).await.map_err(Status::internal)
+    }
+
+    /// Calls `step` until it returns false.
+    async fn repeat<T: Send + 'static>(
+        &self,
+        caller: &str,
+        mut work: T,
+        step: fn(&mut T) -> bool,
+    ) -> Result<T, Status> {
+        let for_one_turn = move |work: &mut T| {
+            let began = Instant::now();
+            while step(work) {
+                if began.elapsed() > TURN {
+                    return true;
+                }
+            }
+            false
+        };
+        let mut goes_on = true;
+        while goes_on {
+            (work, goes_on) = self.in_turn(caller, work, for_one_turn).await?;
+        }
+        Ok(work)
+    }
+
+    async fn in_turn<T: Send + 'static, R: Send + 'static>(
+        &self,
+        caller: &str,
+        mut work: T,
+        step: impl FnOnce(&mut T) -> R + Send + 'static,
+    ) -> Result<(T, R), Status> {
+        let run = move || {
+            let result = step(&mut work);
+            (work, result)
+        };
+        self.parsing.run(caller, run).await.map_err(Status::internal)
+    }
+}
+
+/// The line that has most likely caused a loss: in its receiver, its own resource, or the only
+/// changed route.
+fn place(
+    places: &[(ResourceKey, ParsedResource)],
+    subject: &Subject,
+    found: &Difference,
+) -> Option<String> {
+    let own = |path| (subject.kind, &subject.name, path);
+    let (kind, name, path) = match &found.after.gap {
+        Some(Gap::NotWatched) => own("spec.targets"),
+        Some(Gap::BrokenReceiver(name, _)) => (ResourceKind::Receiver.name(), name, "spec"),
+        Some(Gap::NoProber(_) | Gap::NotInZone) => own("spec.placement"),
+        Some(Gap::NoAlert) => own("spec.alerts"),
+        Some(Gap::NoRoute(_) | Gap::Unseen) | None => own("metadata"),
+    };
+    let near = || places.iter().filter(|(key, _)| key.namespace == subject.namespace);
+    let only_route = || {
+        let mut routes = near().filter(|(key, _)| key.kind == ResourceKind::Route);
+        let first = routes.next()?;
+        (path == "metadata" && routes.next().is_none()).then_some(first)
+    };
+    let (_, source) =
+        near().find(|(k, _)| k.kind == kind && k.name == *name).or_else(only_route)?;
+    let at = source.problem(path, "", "");
+    Some(format!("{}:{}", at.file, at.line))
+}

@@ -1,0 +1,28 @@
+//! Reads and checks the values of `--set`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::Fail;
+use crate::args::named_values;
+
+pub(super) fn read(set: &[String]) -> Result<BTreeMap<String, String>, Fail> {
+    let values = named_values(set)?;
+    // In a script, an empty value mostly comes from a variable that is not set.
+    if let Some((name, _)) = values.iter().find(|(_, value)| value.is_empty()) {
+        return Err(Fail::misuse(format!("--set {name}= has no value: expected {name}=VALUE")));
+    }
+    Ok(values)
+}
+
+/// Refuses a misspelt `--set`. The probes would test their default, which is often production.
+pub(super) fn check_used(
+    values: &BTreeMap<String, String>,
+    used: &BTreeSet<String>,
+) -> Result<(), Fail> {
+    let Some(name) = values.keys().find(|name| !used.contains(*name)) else { return Ok(()) };
+    let mut message = format!("--set {name}: no probe refers to $(params.{name})");
+    if !used.is_empty() {
+        message += &format!(" (known: {})", Vec::from_iter(used.clone()).join(", "));
+    }
+    Err(Fail::misuse(message))
+}
