@@ -39,3 +39,51 @@ jobs:
     with:
       script: deploy/release
       keep: target/packages
+
+  # Only this job may write, so it runs no code of the repository or of its dependencies.
+  publish:
+    needs: release
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      contents: write
+      packages: write
+    env:
+      GH_REPO: ${{ github.repository }}
+      GH_TOKEN: ${{ github.token }}
+      REGISTRY: ghcr.io
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: probity-${{ github.ref_name }}
+      - name: Check the packages
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          if [ ! -f "probity-$version-image.tar" ]; then
+            echo "::error::no image has version $version: the tag must match Cargo.toml"
+            exit 1
+          fi
+          sha256sum --check --strict SHA256SUMS
+          # GitHub renames a file with "~", as in the .deb and the .rpm of a pre-release.
+          for file in *~*; do
+            [ ! -f "$file" ] || mv "$file" "${file//\~/.}"
+          done
+          sed -i 's/~/./g' SHA256SUMS
+          echo "VERSION=$version" >>"$GITHUB_ENV"
+          echo "IMAGE=$REGISTRY/${GH_REPO,,}:$version" >>"$GITHUB_ENV"
+      # A push can be repeated, so it comes first: the job can then run again after a failure.
+      - name: Push the image
+        run: |
+          skopeo login --username "$GITHUB_ACTOR" --password-stdin "$REGISTRY" <<<"$GH_TOKEN"
+          skopeo copy --digestfile "$RUNNER_TEMP/digest" \
+            "oci-archive:probity-$VERSION-image.tar" "docker://$IMAGE"
+      - name: Create the release
+        run: |
+          cat >"$RUNNER_TEMP/notes" <<END
+          Read [the changelog]($GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/CHANGELOG.md).
+          Check a download with \`sha256sum --check --ignore-missing SHA256SUMS\`.
+          The image is \`$IMAGE@$(cat "$RUNNER_TEMP/digest")\`.
+          END
+          options=(--verify-tag --title "Probity $VERSION" --notes-file "$RUNNER_TEMP/notes")
+          [[ $VERSION != *-* ]] || options+=(--prerelease)
+          gh release create "$GITHUB_REF_NAME" "${options[@]}" ./*
