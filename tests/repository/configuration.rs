@@ -39,7 +39,7 @@ const END: &str = "
 - [Security](security.md): certificates, tokens, secrets and OpenID providers
 - [Limits of files](limits.md): the maximum size of a configuration file
 - [Faults on a host](../how-to/faults.md): the injector
-- [Probers](../design/probers.md): labels, placement and the spool
+- [Probers](../reference/probers.md): labels, placement and the spool
 ";
 
 /// Returns the section of docs/reference/configuration.md that describes one configuration file,

@@ -15,7 +15,7 @@ const PROBE_PAGES: [&str; 6] = [
     "how-to/probes-protocols.md",
     "how-to/probes-targets.md",
     "how-to/probes-tls.md",
-    "design/probers.md",
+    "reference/probers.md",
 ];
 
 fn help() -> String {
