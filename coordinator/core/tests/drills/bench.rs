@@ -103,6 +103,10 @@ impl Bench {
             || mode == DrillMode::PartialErrors && n.is_multiple_of(5);
         let reason = if fails { Reason::ConnectRefused } else { Reason::Good };
         let mut row = self.world.next_row(prober, a.id, n, &[(1, reason)]);
+        if is_real && mode == DrillMode::PartialErrors && n.is_multiple_of(3) {
+            let repeats = Some(Repeats { good: 16, failed: 4 });
+            row.look = Some(Box::new(SecondLook { n, repeats, ..SecondLook::default() }));
+        }
         if mode == DrillMode::Slow {
             row.outcomes[0].slower_than = a.thresholds_us.len() as u32;
         }

@@ -24,7 +24,7 @@ fn computed_and_measured_pages_come_when_those_of_a_real_failure_do() {
     for (resources, mode, tolerance_s) in [
         (vec![down_for(60)], DrillMode::Refused, 11),
         (vec![web(&[]), objective(999_000, 0)], DrillMode::Refused, 11),
-        (vec![web(&[]), objective(999_000, 0)], DrillMode::PartialErrors, 51),
+        (vec![web(&[]), objective(999_000, 0)], DrillMode::PartialErrors, 100),
         (vec![web(&[]), objective(999_000, 500_000)], DrillMode::Slow, 11),
         (vec![web(&[("page", slower_than())])], DrillMode::Slow, 11),
     ] {
@@ -65,7 +65,8 @@ fn each_gap_names_where_the_path_ends() {
     let ticket = web(&[("ticket", Condition::DownForUs(0)), ("ticket", slower_than())]);
     for (probe, mode, gap) in [
         (down_for(30), "wrong_body", DrillGap::Unseen),
-        (down_for(30), "partial_errors", DrillGap::NoAlert),
+        (down_for(900), "partial_errors", DrillGap::NoAlert),
+        (down_for(90), "partial_errors", DrillGap::Sometimes),
         (down_for(30), "one_zone", DrillGap::Outvoted),
         (web(&[]), "refused", DrillGap::NoAlert),
         (ticket.clone(), "refused", DrillGap::NoAlert),
@@ -194,7 +195,7 @@ fn each_delivered_page_is_resolved_and_a_refusal_is_a_gap() {
         assert!(sent.iter().all(|row| row.receiver == receiver && !row.resolved), "{sent:?}");
         bench.run(60);
         let resolves = bench.answer(true);
-        assert_eq!(resolves.iter().filter(|row| row.resolved).count(), 2, "refused and hangs");
+        assert_eq!(resolves.iter().filter(|row| row.resolved).count(), 3, "one for each page");
         assert!(bench.world.state.drill_notices.is_empty());
         assert!(bench.world.state.receiver_tests.iter().any(|test| test.receiver == receiver));
     }
@@ -212,7 +213,7 @@ fn schedule_alerts_while_a_mode_that_paged_no_longer_does() {
 
     assert!(!after(&mut bench, down_for(30)), "a gap that never paged is not news");
     assert!(after(&mut bench, web(&[])));
-    assert_eq!(bench.record().regressed, ["hangs", "refused"]);
+    assert_eq!(bench.record().regressed, ["hangs", "partial_errors", "refused"]);
     assert!(!after(&mut bench, down_for(30)));
     assert!(after(&mut bench, web(&[])));
 
@@ -234,5 +235,12 @@ fn many_probes_take_turns() {
         assert!(copies <= 60, "{copies} copies at once");
         bench.world.state.drills.iter().all(|drill| drill.ended_at_us != 0)
     });
-    assert!(bench.world.state.drills.iter().all(|drill| drill.have_paged == ["hangs", "refused"]));
+    assert!(
+        bench
+            .world
+            .state
+            .drills
+            .iter()
+            .all(|drill| drill.have_paged == ["hangs", "partial_errors", "refused"])
+    );
 }

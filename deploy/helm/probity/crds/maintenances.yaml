@@ -109,6 +109,13 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
+                  targets:
+                    description: "Keys of targets. Only these targets of the probes are selected. The alerts of SLOs are not held back, so pause the targets too. Items: at most 50."
+                    items:
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
             type: object

@@ -647,7 +647,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               drill:
-                description: What a drill of this probe counts as a gap.
+                description: What a drill of this probe, and the review of a change, count as a gap.
                 nullable: true
                 properties:
                   accept:
@@ -947,7 +947,7 @@ spec:
                       body:
                         description: >-
                           Checks of the body, each with one of contains, notContains, matches,
-                          notMatches, schema, sha256 and jsonPath.
+                          notMatches, equals, schema, sha256 and jsonPath.
                         items:
                           nullable: true
                           properties:
@@ -972,11 +972,15 @@ spec:
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                             count:
-                              description: How many values the path must select.
+                              description: >-
+                                How many values the path must select. `$.items` selects one, and `$.items[*]`
+                                each item.
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                             equals:
-                              description: The selected value must equal this value.
+                              description: >-
+                                The selected value must equal this value. Without jsonPath, the body must be
+                                this text, apart from space around it.
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                             exists:
@@ -993,6 +997,10 @@ spec:
                               description: Regular expression that the body must match; with jsonPath, the selected value.
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
+                            minItems:
+                              description: "The selected array must have at least this many items. Range: 1 to 1000000."
+                              nullable: true
+                              type: integer
                             notContains:
                               description: Text that the body must not contain.
                               nullable: true
@@ -1017,8 +1025,12 @@ spec:
                           x-kubernetes-preserve-unknown-fields: true
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
+                      errorPage:
+                        description: With false, the title must not be that of an error, maintenance or parking page.
+                        nullable: true
+                        type: boolean
                       headers:
-                        description: "Checks of headers. They can also check the location of a redirect. Exactly one of equals, matches, notMatches, present: true, absent: true."
+                        description: "Checks of headers. They can also check the location of a redirect. Exactly one of equals, contains, matches, notMatches, present: true, absent: true."
                         items:
                           nullable: true
                           properties:
@@ -1026,6 +1038,10 @@ spec:
                               description: The answer must not have the header.
                               nullable: true
                               type: boolean
+                            contains:
+                              description: Text that the value must contain.
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
                             equals:
                               description: The value that the header must have.
                               nullable: true
@@ -1066,6 +1082,15 @@ spec:
                         x-kubernetes-preserve-unknown-fields: true
                       status:
                         description: "Accepted statuses, as 200, 2xx or 200-204. Default: [2xx]."
+                        items:
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      title:
+                        description: >-
+                          The name of the site, or a list of which one is enough. The page must have it
+                          in its title, in any case, or anywhere exactly as written here.
                         items:
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
@@ -1319,7 +1344,7 @@ spec:
                             body:
                               description: >-
                                 Checks of the body, each with one of contains, notContains, matches,
-                                notMatches, schema, sha256 and jsonPath.
+                                notMatches, equals, schema, sha256 and jsonPath.
                               items:
                                 nullable: true
                                 properties:
@@ -1344,11 +1369,15 @@ spec:
                                     nullable: true
                                     x-kubernetes-preserve-unknown-fields: true
                                   count:
-                                    description: How many values the path must select.
+                                    description: >-
+                                      How many values the path must select. `$.items` selects one, and `$.items[*]`
+                                      each item.
                                     nullable: true
                                     x-kubernetes-preserve-unknown-fields: true
                                   equals:
-                                    description: The selected value must equal this value.
+                                    description: >-
+                                      The selected value must equal this value. Without jsonPath, the body must be
+                                      this text, apart from space around it.
                                     nullable: true
                                     x-kubernetes-preserve-unknown-fields: true
                                   exists:
@@ -1365,6 +1394,10 @@ spec:
                                     description: Regular expression that the body must match; with jsonPath, the selected value.
                                     nullable: true
                                     x-kubernetes-preserve-unknown-fields: true
+                                  minItems:
+                                    description: "The selected array must have at least this many items. Range: 1 to 1000000."
+                                    nullable: true
+                                    type: integer
                                   notContains:
                                     description: Text that the body must not contain.
                                     nullable: true
@@ -1389,8 +1422,12 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
+                            errorPage:
+                              description: With false, the title must not be that of an error, maintenance or parking page.
+                              nullable: true
+                              type: boolean
                             headers:
-                              description: "Checks of headers. They can also check the location of a redirect. Exactly one of equals, matches, notMatches, present: true, absent: true."
+                              description: "Checks of headers. They can also check the location of a redirect. Exactly one of equals, contains, matches, notMatches, present: true, absent: true."
                               items:
                                 nullable: true
                                 properties:
@@ -1398,6 +1435,10 @@ spec:
                                     description: The answer must not have the header.
                                     nullable: true
                                     type: boolean
+                                  contains:
+                                    description: Text that the value must contain.
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
                                   equals:
                                     description: The value that the header must have.
                                     nullable: true
@@ -1438,6 +1479,15 @@ spec:
                               x-kubernetes-preserve-unknown-fields: true
                             status:
                               description: "Accepted statuses, as 200, 2xx or 200-204. Default: [2xx]."
+                              items:
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            title:
+                              description: >-
+                                The name of the site, or a list of which one is enough. The page must have it
+                                in its title, in any case, or anywhere exactly as written here.
                               items:
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
@@ -1748,7 +1798,7 @@ spec:
                   nullable: true
                   properties:
                     default:
-                      description: The value in a cluster, and in `probity probe -f` without `--set`.
+                      description: The value without `--set`.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                   type: object

@@ -246,7 +246,7 @@ spec:
                 nullable: true
                 type: string
               expect:
-                description: "Expected effects. Items: at most 100. Exactly one of alert, probe, slo."
+                description: "Expected effects. Items: at most 100. Exactly one of alert, probe, slo, target."
                 items:
                   nullable: true
                   properties:
@@ -267,7 +267,11 @@ spec:
                       nullable: true
                       type: string
                     maxErrors:
-                      description: "For a probe that must stay up: the highest share of bad runs during a fault."
+                      description: "With verdict: up or outageAtMost: the highest share of bad runs during a fault."
+                      nullable: true
+                      type: string
+                    movesWithin:
+                      description: "Another host or pod must take its role within this time of the injection, and keep it until the undo. Range: 100ms to 1d."
                       nullable: true
                       type: string
                     outageAtMost:
@@ -303,6 +307,10 @@ spec:
                       items:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    target:
+                      description: One of the names in targets, which has whereUp.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     verdict:
@@ -634,6 +642,10 @@ spec:
                       description: "The maximum number of hosts or pods that get the faults. Range: 1 to 10000."
                       nullable: true
                       type: integer
+                    mayFail:
+                      description: "The probes that watch a chosen host or pod itself may fail, until 1m after the undo. Their alerts then follow notifications, and are not unexpected. Default: false."
+                      nullable: true
+                      type: boolean
                     percent:
                       description: "The share of the selected hosts or pods that get the faults. Range: 1 to 100. Default: 100."
                       nullable: true

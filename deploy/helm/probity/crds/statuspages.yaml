@@ -94,6 +94,10 @@ spec:
                       description: Heading above the service. Services with the same section stand together.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
+                    target:
+                      description: The key of one target of these probes, if the service is only that.
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
                     whenDown:
                       description: Headline of the page while only this service is down.
                       nullable: true

@@ -13,8 +13,8 @@ use crate::checks::verdict;
 use crate::checks::zones::panel::Panel;
 use crate::checks::zones::record;
 use crate::slo::bad_runs;
-use crate::state::State;
-use crate::table::{Key, Record};
+use crate::state::{Rule, State};
+use crate::table::{Key, Record, pair_prefix};
 
 /// A partial outage has become full after this many bad runs in a row from a quorum of probers.
 const FULL_RUNS: u32 = 10;
@@ -41,8 +41,15 @@ fn begin_again(state: &mut State, key: &str, runs: Option<BadRuns>) {
 /// An acknowledgement ends when its outage recovers.
 fn end_acknowledgement(state: &mut State, key: &str) {
     let Some(outage) = state.outages.get(key) else { return };
-    let is_acknowledged =
-        subjects::present_episodes(state, outage).any(|e| e.acknowledgement.is_some());
+    // A person can acknowledge a key at the pager after its alert has resolved.
+    let is_handled = |episode: &EpisodeRecord| {
+        let mut rows = state.outbox.prefix(&pair_prefix(&episode.id));
+        state.follows(Rule::AcknowledgesNamed)
+            && !episode.is_ongoing()
+            && rows.any(|row| row.event_at_us != 0)
+    };
+    let is_acknowledged = subjects::present_episodes(state, outage)
+        .any(|e| e.acknowledgement.is_some() || is_handled(e));
     if is_acknowledged && outage.runs.is_some() && ending::has_recovered(state, outage) {
         begin_again(state, key, None);
     }

@@ -106,17 +106,20 @@ impl<'a> Notified<'a> {
             }) {
                 return None;
             }
-            // A covered burn alert can have the key of another target, which would hide a relapse.
-            let is_sent =
-                |old: &Line<'_>| !old.row.covered && self.state.follows(Rule::RelapsesRing);
-            found = Some(own.into_iter().filter(|old| accept(*old)).max_by_key(is_sent)?);
+            found = Some(own.into_iter().rfind(|old| accept(*old))?);
         }
         found
     }
 
     /// Finds the alert whose message has told the receiver all that `new` would.
     fn covering(&self, new: Line<'a>) -> Option<Line<'a>> {
+        let names_target =
+            self.state.follows(Rule::RelapsesRing) && new.episode.labels.contains_key("target");
         self.about(new, |old| {
+            // A covered burn alert can have the key of another target, which would hide a relapse.
+            if names_target && old.row.covered && subjects::burn(old.episode).is_some() {
+                return false;
+            }
             // A pager gets each relapse, because a person may have closed the key there unnoticed.
             old.row.delivered_revision != 0
                 && (old.episode.is_ongoing() || !self.is_pager)
