@@ -87,7 +87,7 @@ struct Lab {
 }
 
 impl Lab {
-    fn new(truth: &Truth) -> Lab {
+    fn without_verdict(truth: &Truth) -> Lab {
         let mut world = World::new();
         let probers = 1 + truth.seed % 3;
         let sessions = (0..probers).map(|n| join(&mut world, format!("p{n}"))).collect();
@@ -105,8 +105,11 @@ impl Lab {
             receiver_works: true,
             refusing: None,
         };
-        let mut lab =
-            Lab { truth: truth.clone(), stage, sessions, under_way: Vec::new(), extra_runs: 0 };
+        Lab { truth: truth.clone(), stage, sessions, under_way: Vec::new(), extra_runs: 0 }
+    }
+
+    fn new(truth: &Truth) -> Lab {
+        let mut lab = Lab::without_verdict(truth);
         while lab.stage.world.verdict("default/web") != Verdict::Up {
             lab.pass(S);
         }
@@ -300,5 +303,25 @@ fn target_that_fails_under_extra_runs_is_spared_and_proves_no_share() {
         assert_eq!(day.result(), result, "{}", day.result_reason);
         assert_eq!(day.result_reason.starts_with("maxErrors needs 10 runs"), is_fragile);
         assert_eq!(lab.extra_runs < 5, is_fragile, "{}", lab.extra_runs);
+    }
+}
+
+#[test]
+fn target_without_a_verdict_is_spared_too() {
+    let mut lab = Lab::without_verdict(&Truth { is_fragile: true, ..Truth::new(0, 0..1) });
+
+    let day = lab.run(short_outage());
+
+    assert!(day.timeline.iter().any(|entry| entry.what == "extra_runs"), "{:?}", day.timeline);
+}
+
+#[test]
+fn probe_does_not_stay_up_through_an_outage_between_its_planned_runs() {
+    for (end_us, result) in [(2 * S, Passed), (12 * S, Failed)] {
+        let truth = Truth { outage: S..end_us, hangs: false, ..Truth::new(0, 0..1) };
+
+        let day = Lab::new(&truth).run(up());
+
+        assert_eq!(day.result(), result, "{}", day.result_reason);
     }
 }

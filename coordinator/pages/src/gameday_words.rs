@@ -138,7 +138,8 @@ pub fn lead(day: &GameDay) -> Option<String> {
 
 /// The longest outage of a game day. `None` if it measured none to its end.
 pub fn outage_seconds(day: &GameDay) -> Option<f64> {
-    if day.outages.iter().any(|outage| !outage.over) {
+    let is_open = |line: &Measured| line.unknown && line.kind == Some(MeasuredKind::Outage);
+    if day.outages.iter().any(|outage| !outage.over) || day.measured.iter().any(is_open) {
         return None;
     }
     day.outages.iter().map(|outage| outage.down_seconds).reduce(f64::max)

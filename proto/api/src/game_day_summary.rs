@@ -27,7 +27,7 @@ fn describe_move(RoleMove { role, from, to, after_seconds, stayed, .. }: &RoleMo
     match to.as_ref().zip(*after_seconds) {
         Some((to, after)) => format!("{role} moved from {from} to {to} after {}", measured(after)),
         None if *stayed => format!("the role {role} stayed on {from}"),
-        None => format!("the role {role} was not seen to leave {from}"),
+        None => format!("the role {role} was not seen to leave {from} for good"),
     }
 }
 

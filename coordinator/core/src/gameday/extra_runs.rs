@@ -9,7 +9,7 @@ use probity_proto::slots::{EXTRA_RUNS, GAME_DAY_PACE_US};
 use probity_proto::times::MINUTE_US;
 use probity_proto::v1::*;
 
-use super::timeline::{Event, note};
+use super::timeline::{Event, entries, note};
 use super::{readings, streaks, traces};
 use crate::addresses;
 use crate::checks::{self, assign, pace, verdict};
@@ -22,6 +22,8 @@ const RUNS_PER_SECOND_MAX: u64 = 50;
 const LEASE_US: i64 = 2 * MINUTE_US;
 /// The target must bear the extra runs for this long before the first fault.
 const TRIAL_US: i64 = 5_000_000;
+/// A target that has failed under them gets this time to settle before the first fault.
+const REST_US: i64 = 10_000_000;
 /// The allowance is given up if two of those runs are bad, and at least one in this many.
 const BAD_ONE_IN: u32 = 10;
 
@@ -140,11 +142,13 @@ pub(super) fn is_reported(state: &State, day: &GameDayRecord, probe: &str, until
     all.all(|check| reported_us(state, day, check) >= until_us)
 }
 
-/// Whether the first fault must wait, because the targets have had too few extra runs.
+/// Whether the first fault must wait, because the targets have had too few extra runs, or have
+/// just failed under them.
 pub(super) fn is_on_trial(state: &State, day: &GameDayRecord) -> bool {
     let mut probes = of(day).into_iter().flat_map(|extra| extra.probes.keys());
-    day.injected_at_us == 0
-        && !probes.all(|probe| is_reported(state, day, probe, day.started_at_us + TRIAL_US))
+    let is_resting = entries(day, Event::ExtraRuns).any(|end| state.now() < end.at_us + REST_US);
+    let is_tried = |probe: &String| is_reported(state, day, probe, day.started_at_us + TRIAL_US);
+    day.injected_at_us == 0 && (is_resting || !probes.all(is_tried))
 }
 
 /// Gives up the extra runs of each probe whose target has failed under them before the first fault.

@@ -23,6 +23,8 @@ pub(super) struct Movement<'a> {
     /// For how long after the injection the runs show no successor.
     pub(super) least_us: u64,
     pub(super) has_stayed: bool,
+    /// Whether a standby has answered as the holder at any time.
+    pub(super) was_taken: bool,
     pub(super) is_permanent: bool,
 }
 
@@ -71,6 +73,7 @@ fn of_member<'a>(
         successor: risen.map(|(up_us, _, name)| (name, up_us.abs_diff(injected_us))),
         least_us: down_us.abs_diff(injected_us),
         has_stayed: risen.is_none() && down_us > injected_us.max(end_us - END_US),
+        was_taken: standbys.iter().any(|(_, one)| one.was_up),
         is_permanent: undo_us.is_none(),
     })
 }
@@ -80,6 +83,7 @@ struct Standby {
     down_us: i64,
     /// The first good answer after that.
     up_us: Option<i64>,
+    was_up: bool,
 }
 
 impl Standby {
@@ -99,7 +103,8 @@ impl Standby {
             Some(at_us + s.late_us as i64)
                 .filter(|answer_us| at_us < s.until_us && *answer_us < time.end)
         };
-        Standby { down_us, up_us: runs.filter(|s| !s.is_bad).filter_map(answer_us).min() }
+        let was_up = runs.clone().any(|s| !s.is_bad && s.from_us > time.start);
+        Standby { down_us, was_up, up_us: runs.filter(|s| !s.is_bad).filter_map(answer_us).min() }
     }
 }
 
@@ -117,7 +122,7 @@ pub(super) fn close(state: &State, day: &mut GameDayRecord, plan: &GameDayPlan) 
                 from: found.from,
                 to: to.to_owned(),
                 after_us,
-                has_stayed: found.has_stayed,
+                has_stayed: found.has_stayed && !found.was_taken,
             });
         }
     }

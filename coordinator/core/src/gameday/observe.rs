@@ -14,8 +14,9 @@ use super::timeline::{self, Event, note};
 use super::{deliveries, late, pages, running, sightings};
 use crate::alerting::HasSource;
 use crate::alerting::conditions::watched;
-use crate::state::State;
+use crate::alerting::routes::{self, Audience};
 use crate::state::facts::{Fact, Moment};
+use crate::state::{Rule, State};
 
 /// A timeline of this length takes no more events of probes and alerts. The result does not depend
 /// on them.
@@ -129,7 +130,11 @@ impl Observer<'_> {
                         self.note(Event::Routed, at, detail);
                         self.alert_accepted(alert, at);
                     } else {
-                        self.note(Event::FiringDelivered, at, detail);
+                        self.note(
+                            Event::FiringDelivered,
+                            at,
+                            detail + unseen_part(state, namespace, receiver),
+                        );
                         self.alert_accepted(alert, at);
                     }
                 }
@@ -266,6 +271,12 @@ fn mark_recovered(progress: &mut ExpectationProgress, at: Moment) {
         progress.recovered_at_us = at.at_us;
         progress.recovered_error_us = at.clock_error_us;
     }
+}
+
+/// What the timeline adds to a delivery that is not yet one to a person.
+fn unseen_part(state: &State, namespace: &str, receiver: &str) -> &'static str {
+    let passes_on = routes::audience(state, namespace, receiver) == Some(Audience::Alertmanager);
+    if passes_on && state.follows(Rule::Proof) { "; its onward delivery is not seen" } else { "" }
 }
 
 #[cfg(test)]

@@ -118,15 +118,20 @@ fn add_extra(
     let day = state.game_days.get(key).filter(|day| at_us >= day.started_at_us)?;
     let is_counted = is_counted(day, probe);
     let has_begun = clocks::ordered_at_us(state, &day.plan.as_ref()?.steps).is_some();
-    let is_up =
-        state.voters.get(&pair_key(&a.check, &a.prober)).is_some_and(|v| v.voice() == Verdict::Up);
+    let voter = state.voters.get(&pair_key(&a.check, &a.prober));
+    let mut roles = day.plan.iter().flat_map(|plan| &plan.steps).flat_map(|step| &step.role);
+    let should_be_up = match voter.map_or(Verdict::Unknown, VoterRecord::voice) {
+        // A standby fails the probe of its role.
+        Verdict::Unknown => roles.all(|role| role.probe != probe),
+        voice => voice == Verdict::Up,
+    };
     let extra = extra_runs::of_mut(state.game_days.get_mut(key)?)?;
     let allowance = extra.probes.get_mut(probe)?;
     let pace_us = allowance.pace_us;
     extra.reported_us.insert(a.id, at_us.saturating_add_unsigned(pace_us));
     if !has_begun && run.http_status == TOO_MANY_REQUESTS {
         allowance.early_bad = u32::MAX;
-    } else if !has_begun && is_up {
+    } else if !has_begun && should_be_up {
         allowance.early_runs += 1;
         allowance.early_bad =
             allowance.early_bad.saturating_add((span.reason.class() == Class::Bad).into());

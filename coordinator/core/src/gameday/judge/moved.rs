@@ -20,6 +20,9 @@ fn line(case: &Case<'_>, found: &Movement<'_>, within_us: u64) -> Line {
     line.measured.within_us = within_us;
     let Some((to, greatest_us)) = found.successor else {
         if *least_us > within_us || found.has_stayed && !found.is_permanent {
+            if found.was_taken {
+                return line.judged(false, "not for good", format!("left {from} only for a while"));
+            }
             return line.judged(false, "never", format!("stayed on {from}"));
         }
         let why = format!("the runs do not show whether the role {role} has left {from}");

@@ -9,7 +9,7 @@ use super::case::{Case, Line};
 use crate::alerting::alerts::named::named;
 use crate::gameday::conditions;
 use crate::gameday::step_runs::SHARE_RUNS_MIN;
-use crate::gameday::{external, pages, ramps, readings, step_runs};
+use crate::gameday::{down_time, external, pages, ramps, readings, step_runs};
 use crate::slo;
 use crate::state::Rule;
 
@@ -36,6 +36,7 @@ pub(super) fn stays_up(case: &Case<'_>, errors_max_ppm: Option<u32>) -> Line {
     }
     let is_failing = if case.extra_runs().next().is_some() {
         case.extra_runs().any(|runs| runs.bad > runs.good)
+            || errors_max_ppm.is_none() && had_outage(case)
     } else {
         case.runs().any(|runs| step_runs::is_short_outage(case.state, runs))
     };
@@ -49,6 +50,12 @@ pub(super) fn stays_up(case: &Case<'_>, errors_max_ppm: Option<u32>) -> Line {
     }
     note_bad_runs(case, &mut line);
     line
+}
+
+/// Whether the runs show more than stray failures.
+fn had_outage(case: &Case<'_>) -> bool {
+    down_time::of_step(case.state, case.day, case.subject, &case.clock)
+        .is_none_or(|time| time.least_us > 0 && !time.lasting.is_empty())
 }
 
 /// Like [`counts`], with the share of failures that good runs miss one time in twenty.
