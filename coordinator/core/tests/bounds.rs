@@ -21,9 +21,17 @@ const MANY: usize = 20_000;
 /// The largest size, in bytes, that the test accepts for a shortened command.
 ///
 /// The test builds commands with one huge field each. [`bounds::fit`] must refuse each command or
-/// shorten it to this size. For the fields of a game day's plan, the test uses `PLAN_BYTES_MAX`
-/// instead, and so it does for the alerts of another system.
+/// shorten it to this size.
 const SMALL: usize = TEXT_BYTES_MAX + 100;
+
+/// The fields that may have `PLAN_BYTES_MAX`.
+const LARGE: [&str; 5] = [
+    "start_game_day.plan",
+    "external_alerts.firing",
+    "external_alerts.unnamed",
+    "external_alerts.turn",
+    "put_counts.objectives.as_events",
+];
 
 /// Fields whose size is limited elsewhere. Each entry has the field and a note on what limits it.
 const ELSEWHERE: [(&str, &str); 8] = [
@@ -133,7 +141,7 @@ fn every_field_of_every_command_has_a_size_limit() {
         }
         let bytes = command(&path, &descriptor).encode_to_vec();
         let command = Command::decode(&bytes[..]).expect("a command");
-        let is_large = name.starts_with("start_game_day.plan") || name == "external_alerts.firing";
+        let is_large = LARGE.iter().any(|field| name.starts_with(field));
         let most = if is_large { PLAN_BYTES_MAX } else { SMALL };
         if bounds::fit(command).is_ok_and(|command| command.encoded_len() > most) {
             unbounded.push(name);

@@ -3,7 +3,7 @@
 use probity_proto::v1::*;
 use prost::Message;
 
-use super::{FieldChecks, OBJECTIVES_MAX, PLANNED_MAX, POINTS_MAX, TEXT_BYTES_MAX};
+use super::{FieldChecks, OBJECTIVES_MAX, PLAN_BYTES_MAX, PLANNED_MAX, POINTS_MAX, TEXT_BYTES_MAX};
 
 impl FieldChecks {
     pub(super) fn put_counts(&mut self, op: &PutCounts) {
@@ -14,6 +14,8 @@ impl FieldChecks {
             self.resource(&counts.namespace, &counts.slo);
             let bytes = counts.group.as_ref().map_or(0, Message::encoded_len);
             self.at_most("a group", bytes, TEXT_BYTES_MAX, "bytes");
+            let bytes = counts.as_events.as_ref().map_or(0, Message::encoded_len);
+            self.at_most("an indicator", bytes, PLAN_BYTES_MAX, "bytes");
         }
     }
 
