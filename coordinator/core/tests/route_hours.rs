@@ -121,3 +121,23 @@ fn removing_the_hours_sends_what_has_waited() {
     assert_eq!(shop.run(2), ["chat firing web"]);
     assert!(shop.world.state.route_hours.is_empty());
 }
+
+#[test]
+fn page_does_not_wait_behind_an_unconfirmed_message() {
+    let mut shop = night("page", &["hook"]);
+    assert_eq!(shop.run(10), ["hook firing web"]);
+    let row = shop.world.state.outbox.iter().find(|row| row.receiver == "hook").expect("a row");
+    let done = vec![EffectDone {
+        episode: row.episode.clone(),
+        receiver: row.receiver.clone(),
+        revision: row.revision,
+        delivered: true,
+        at_us: shop.world.time_us,
+        error: format!("{}a login page", probity_proto::receiver_kind::UNCONFIRMED),
+        ..EffectDone::default()
+    }];
+
+    shop.world.apply(Op::EffectsDone(EffectsDone { done }));
+
+    assert_eq!(shop.run(2), ["chat firing web"]);
+}

@@ -323,6 +323,10 @@ async fn read_answer(
     let partial_error = match answers.read(status, &String::from_utf8_lossy(&body)) {
         Meaning::Confirmed => None,
         Meaning::Unconfirmed => Some(format!("{UNCONFIRMED}{text}")),
+        // Teams reports its rate limit in the body.
+        Meaning::Refused if text.contains("HTTP error 429") => {
+            return Err(Failure { status: 429, ..Failure::not_taken(text) });
+        }
         Meaning::Refused => return Err(Failure { status, ..Failure::not_taken(text) }),
     };
     Ok(Accepted { status, partial_error, unfinished: None })

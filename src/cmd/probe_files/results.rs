@@ -76,7 +76,9 @@ impl CheckResult {
         let mut message = format!("{kind} {target}  {}", seconds(run.duration.as_secs_f64()));
         if run.reason.class() != Class::Good {
             message += &format!("  {}: {}", run.reason.label(), run.message);
-        } else if (kind == "command" || kind == "browser") && !run.message.is_empty() {
+        } else if (kind == "command" || kind == "browser" || kind == "domain")
+            && !run.message.is_empty()
+        {
             message += &format!("  {}", run.message);
         }
         if run.reason == Reason::SecretMissing {

@@ -66,4 +66,6 @@ rules! {
     DrillsRepeat = 5;
     /// A label of a probe can stand for a label of each target.
     TargetLabels = 5;
+    /// A message that a chat has not confirmed makes no other message wait.
+    ChatsConfirm = 5;
 }

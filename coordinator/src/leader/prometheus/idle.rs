@@ -68,9 +68,9 @@ async fn read_past(server: &Server, query: &str, now_us: i64) -> Result<Vec<Seri
     })
 }
 
-/// Whether the source had targets, and now has none at all.
+/// Whether the source had working targets, and now has none at all.
 async fn has_stopped_scraping(server: &Server, now_us: i64) -> Result<bool, Failure> {
-    let targets = "count(up)";
+    let targets = "count(up == 1)";
     Ok(complete(server.at(targets, now_us).await?)?.is_empty()
         && !read_past(server, targets, now_us).await?.is_empty())
 }

@@ -68,6 +68,7 @@ pub(super) enum Registration {
 #[serde(rename_all = "camelCase")]
 pub(super) struct Domain {
     object_class_name: String,
+    ldh_name: Option<String>,
     status: Option<Vec<String>>,
     events: Option<Vec<Event>>,
     /// Any value, because an odd link must not hide the dates.
@@ -104,11 +105,17 @@ impl Domain {
         events.filter_map(|event| parse_time(event.event_date.as_ref()?)).min()
     }
 
+    fn is_other_domain(&self, other: &Domain) -> bool {
+        let name = |of: &Domain| Some(of.ldh_name.as_ref()?.trim_end_matches('.').to_lowercase());
+        name(self).zip(name(other)).is_some_and(|(own, other)| own != other)
+    }
+
     /// Judges the registry's record together with the registrar's. The earliest end counts.
     pub(super) fn registration(&self, registrar: Option<&Domain>) -> Registration {
         if let Some(hold) = HOLDS.into_iter().find(|hold| self.has(hold)) {
             return Registration::OnHold(hold);
         }
+        let registrar = registrar.filter(|other| !self.is_other_domain(other));
         let earliest =
             |action| registrar.into_iter().chain([self]).filter_map(|d| d.date_of(action)).min();
         let paid_end = earliest(PAID_END);

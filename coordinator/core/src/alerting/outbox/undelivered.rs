@@ -8,11 +8,12 @@
 //! people get only the newest state of that alert, not one message for each firing.
 
 use probity_proto::ResourceKind;
+use probity_proto::receiver_kind::UNCONFIRMED;
 use probity_proto::v1::*;
 
 use crate::alerting::alerts::firings;
 use crate::alerting::recipients::routes::{self, Audience};
-use crate::state::{State, events, resource_key};
+use crate::state::{Rule, State, events, resource_key};
 use crate::table::{Key, Record};
 
 /// After this many failed attempts in a row, a receiver is not expected to answer soon.
@@ -114,4 +115,9 @@ pub(crate) fn replace_earlier(state: &mut State, key: &str) {
         new.last_error.clone_from(&oldest.last_error);
         new.replaced = replaced.iter().map(|row| row.replaced + 1).sum();
     }
+}
+
+/// Whether a chat has taken the message without its usual answer, so that nobody may have seen it.
+pub(crate) fn is_unconfirmed(state: &State, row: &OutboxRecord) -> bool {
+    row.last_error.starts_with(UNCONFIRMED) && state.follows(Rule::ChatsConfirm)
 }

@@ -382,6 +382,8 @@ fn say_resolved(words: &mut Words, episode: &EpisodeRecord, outage: Option<Outag
         let fired = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
         words.headline = if matches!(fired, Some(Problem::Certificate(_))) {
             format!("the warning about the certificate of {} has ended", problem::subject(episode))
+        } else if matches!(fired, Some(Problem::NoData(_))) {
+            format!("the warning about the data of {} has ended", problem::subject(episode))
         } else {
             format!("the problem of {} is over", problem::subject(episode))
         };
