@@ -11,6 +11,7 @@ use probity_proto::text::shorten;
 use probity_proto::units::SECOND_US;
 use probity_proto::{ResourceKind, times, zone};
 
+const WAKES_NOBODY: &str = "would no longer wake anybody";
 const ROWS_MAX: usize = 200;
 const SUBJECTS_MAX: usize = 20;
 const NAMED_MAX: usize = 3;
@@ -46,35 +47,52 @@ pub fn describe(
     if all.len() > ROWS_MAX {
         notes.push(format!("{} further differences are not shown.", all.len() - ROWS_MAX));
     }
-    let worst = all.first().and_then(|(found, of)| Some((failure(found)?, found, of)));
-    let summary = match worst {
-        Some((loss, found, subjects)) => summary(loss, found, &names(subjects.iter(), namespace)),
+    let mut failures =
+        Vec::from_iter(findings.shared_tokens.iter().take(NAMED_MAX).map(|(secret, jobs)| {
+            let jobs = names(jobs.iter(), namespace);
+            format!(
+                "{jobs} would share the token {secret}, so only one can report: give each its own."
+            )
+        }));
+    let mut losses: BTreeMap<String, BTreeSet<&Subject>> = BTreeMap::new();
+    for (found, subjects) in &all {
+        if let Some(loss) = failure(found) {
+            losses.entry(effect(loss, found)).or_default().extend(subjects.iter());
+        }
+    }
+    let mut losses = Vec::from_iter(losses);
+    losses.sort_by_key(|(effect, _)| (!effect.starts_with(WAKES_NOBODY), effect.len()));
+    failures.extend(
+        losses.into_iter().take(NAMED_MAX).map(|(effect, subjects)| {
+            format!("{} {effect}.", names(subjects.into_iter(), namespace))
+        }),
+    );
+    let summary = match failures.first() {
+        Some(_) => failures.join(" "),
         None if rows.iter().any(|row| row.accepted.is_some()) => {
             "Each loss is accepted.".to_owned()
         }
         None if findings.unjudged.is_empty() => "No page is lost.".to_owned(),
         None => "No page is lost, as far as a review can judge.".to_owned(),
     };
-    ChangeReview { passed: worst.is_none(), summary, rows, notes }
+    ChangeReview { passed: failures.is_empty(), summary, rows, notes }
 }
 
 fn failure(found: &Difference) -> Option<Loss> {
     found.loss.filter(|_| found.accepted.is_none())
 }
 
-fn summary(loss: Loss, found: &Difference, names: &str) -> String {
+fn effect(loss: Loss, found: &Difference) -> String {
     let effect = match loss {
-        Loss::Lost if found.after.told.iter().all(|told| told.is_ticket) => {
-            "would no longer wake anybody"
-        }
+        Loss::Lost if found.after.told.iter().all(|told| told.is_ticket) => WAKES_NOBODY,
         Loss::Lost => "would no longer page all of today's receivers",
         Loss::Doubtful => "would no longer be sure to page",
         Loss::Late => "would page later than `drill.pageWithin`",
     };
     if matches!(found.way, Way::Down | Way::Burn) {
-        return format!("{names} {effect}.");
+        return effect.to_owned();
     }
-    format!("{names} {effect} if it {}.", way(&found.way))
+    format!("{effect} if it {}", way(&found.way))
 }
 
 fn name(subject: &Subject, usual_namespace: &str) -> String {
@@ -106,6 +124,7 @@ fn way(way: &Way) -> String {
     let text = match way {
         Way::Zone(name) => return format!("fails in {}", zone::shown(name)),
         Way::Down => "is down",
+        Way::FailedJob => "reports a failure",
         Way::Partial => "fails 1 in 5",
         Way::BadCertificate => "has a bad certificate",
         Way::Slow => "is slow (2 s)",
@@ -148,7 +167,7 @@ fn manner(told: &Told, way: &Way) -> String {
         None | Some(Doubt::Hours) => when,
         Some(Doubt::Chance) => "sometimes".to_owned(),
         Some(Doubt::OtherTargets) => "if enough targets fail".to_owned(),
-        Some(Doubt::Secret(name)) => format!("if the unknown secret {name} exists"),
+        Some(Doubt::Secret(name)) => format!("if the unknown secret {name} exists and is allowed"),
         Some(Doubt::Probers) => "once a prober can run it again".to_owned(),
     };
     if told.is_ticket { format!("only as a ticket, {when}") } else { when }
@@ -181,8 +200,8 @@ fn histories(findings: &Findings, namespace: &str) -> Vec<String> {
     }
     if !renamed.is_empty() {
         notes.push(format!(
-            "History and uptime begin anew for {renamed}. To keep them, keep the name and set \
-             metadata.displayName."
+            "History and uptime begin anew for {renamed}. To keep them, keep the name and the key: \
+             metadata.displayName changes what people read."
         ));
     }
     notes
@@ -195,6 +214,9 @@ fn unjudged(what: Unjudged, subjects: &BTreeSet<Subject>, namespace: &str) -> St
         Unjudged::Labels => ("where Alertmanager sends the new labels of", "drill --quick"),
         Unjudged::Receiver => ("whether messages arrive at", "receiver test"),
         Unjudged::Query => ("the changed queries of", "slo verify"),
+        Unjudged::Discovery => ("the targets and labels that are discovered for", "describe probe"),
+        Unjudged::Calendar => ("the changed `cron` of", "describe probe"),
+        Unjudged::Maintenance => ("the pages that are muted by the maintenance", "get maintenance"),
     };
     let names = names(subjects.iter(), namespace);
     let first = first.unwrap_or_default();

@@ -77,7 +77,7 @@ impl OperatorService {
             api::fold(node, |s| &s.objectives, sides, |to, _, _, o| to.see_objective(o)).await?;
         // The probers of `up` share the coordinator's secrets. Elsewhere this proves the spelling.
         for (namespace, name) in sides.new_secrets() {
-            if endpoints.secrets.read(&name).await.is_ok() {
+            if endpoints.secrets.read_for(&name, &namespace, None).await.is_ok() {
                 sides.know_secret(&namespace, &name);
             }
         }

@@ -77,3 +77,31 @@ fn strict_review_stops_only_the_edits_that_lose_a_page() {
     assert!(exported.contains(&site.to_string()) && !exported.contains("staging"), "{exported}");
     assert!(pager.bodies().is_empty(), "a review sends nothing");
 }
+
+#[test]
+fn review_knows_the_failures_and_the_tokens_of_jobs() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let cluster = Cluster::start(dir.path(), 1);
+    let path = dir.path().join("a.yaml");
+    let apply = |text: &str, flags: &str| {
+        std::fs::write(&path, text).expect("a file");
+        let words = format!("apply -f {} {flags}", path.display());
+        cluster.client.run(&Vec::from_iter(words.split(' ')))
+    };
+    let job = FILES
+        .replace("target: http://$(params.host)/", "push: {every: 7d, token: {secretRef: t}}")
+        .replace("interval: 30s", "")
+        .replace("- {slowerThan", "#");
+    assert_eq!(apply(&job, "-n live").code, 0);
+
+    for (text, namespace, code, words) in [
+        (job.replace("1m}", "2m}"), "live", 0, "No page is lost."),
+        (job.replace("1m}", "3h}"), "live", 1, "if it reports a failure"),
+        (job.replace("every: 7d", "cron: 0 2 1 * *, timeZone: UTC"), "live", 0, "changed `cron`"),
+        (job.clone(), "staging", 1, "would share the token t"),
+    ] {
+        let ran = apply(&text, &format!("--dry-run --strict -n {namespace}"));
+
+        assert!(ran.code == code && ran.out.contains(words), "{ran:?}");
+    }
+}

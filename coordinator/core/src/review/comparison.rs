@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::ResourceKind as Kind;
 use probity_proto::drill_mode::PAGE_WITHIN_US;
+use probity_proto::lower;
 use probity_proto::receiver_kind::Audience;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -14,6 +15,7 @@ use probity_proto::v1::*;
 use super::findings::{Findings, Subject, Unjudged};
 use super::outlook::{Doubt, Way};
 use super::side::{Outlooks, Side};
+use super::tokens::Tokens;
 use crate::alerting::reach::{Answers, ReceiverReach};
 use crate::alerting::routes;
 use crate::checks::{self, zones::record};
@@ -53,6 +55,7 @@ pub struct Comparison {
     probes: Names,
     /// The secrets of changed probes that no stored probe uses.
     new_secrets: Names,
+    tokens: Tokens,
     answers: Answers,
     foresight: Foresight,
     /// The checks that only one side has. One address on both sides means a new name.
@@ -78,6 +81,7 @@ impl Comparison {
             rerouted: BTreeSet::new(),
             probes: Names::new(),
             new_secrets: Names::new(),
+            tokens: Tokens::default(),
             answers: Answers::of(real),
             foresight: Foresight::default(),
             gone: Vec::new(),
@@ -88,6 +92,7 @@ impl Comparison {
 
     /// Takes the resources that would be created or changed, and those that would be deleted.
     pub fn set_change(&mut self, puts: Vec<Resource>, deletes: Vec<ResourceKey>) {
+        puts.iter().for_each(|new| self.tokens.see_after(new));
         let puts = puts.into_iter().map(|new| (resource_key_of(&new), Some(new)));
         for (key, new) in deletes.into_iter().map(|key| (key, None)).chain(puts) {
             let namespace = || key.namespace.clone();
@@ -95,6 +100,10 @@ impl Comparison {
                 self.probes.insert((namespace(), key.name.clone()));
                 let secrets = new.iter().flat_map(secrets_of);
                 self.new_secrets.extend(secrets.map(|name| (namespace(), name.to_owned())));
+            } else if key.kind == Kind::Maintenance && new.is_some() {
+                let subject = Subject::new(Kind::Maintenance, &key.namespace, &key.name);
+                self.findings.leave_open(Unjudged::Maintenance, &subject);
+                continue;
             } else if !is_shared(&key.kind) {
                 continue;
             } else if key.kind != Kind::Slo {
@@ -108,6 +117,10 @@ impl Comparison {
     /// Copies a stored resource, if both sides need it.
     pub fn see_resource(&mut self, real: &State, resource: &Resource) {
         let Resource { kind, namespace, name, .. } = resource;
+        self.tokens.see_before(resource);
+        if !self.change.contains_key(&resource.key()) {
+            self.tokens.see_after(resource);
+        }
         if !self.namespaces.contains(namespace) {
             return;
         }
@@ -221,6 +234,7 @@ impl Comparison {
         let new = changed.as_ref().map_or(Some(old), |(_, new)| new.as_ref());
         let mut before = judge(&mut self.before, &mut self.foresight, old, Some(stored), None);
         if let Some(new) = new {
+            self.note_unjudged(old, new);
             for (target, after) in self.judge_new(new, Some(stored)) {
                 if alert_labels(old) != alert_labels(new) && self.reaches_alertmanager(&after) {
                     self.findings.leave_open(Unjudged::Labels, &after.subject);
@@ -258,6 +272,7 @@ impl Comparison {
         for new in self.added.values().flatten() {
             self.findings.compare(&new.subject, [&none, &new.outlooks], &new.goals);
         }
+        self.findings.shared_tokens = self.tokens.newly_shared();
         self.findings
     }
 
@@ -271,6 +286,21 @@ impl Comparison {
         let unknown = named.find(|secret| self.new_secrets.contains(secret));
         let doubt = unknown.map(|(_, name)| Doubt::Secret(name));
         judge(&mut self.after, &mut self.foresight, new, stored, doubt.as_ref())
+    }
+
+    fn note_unjudged(&mut self, old: &Resource, new: &Resource) {
+        let (Some(Spec::Probe(before)), Some(Spec::Probe(after))) = (&old.spec, &new.spec) else {
+            return;
+        };
+        let subject = || Subject::new(Kind::Probe, &new.namespace, &new.name);
+        if before.discovery != after.discovery {
+            self.findings.leave_open(Unjudged::Discovery, &subject());
+        }
+        let [before, after] =
+            [before, after].map(|spec| lower::push(spec.kind.as_ref()).map(|job| &job.cron));
+        if before != after {
+            self.findings.leave_open(Unjudged::Calendar, &subject());
+        }
     }
 
     fn note_added(&mut self, new: Judged) {

@@ -54,6 +54,12 @@ pub enum Unjudged {
     Receiver,
     /// An SLO counts other events.
     Query,
+    /// A probe discovers its targets, or keeps their labels, in another way.
+    Discovery,
+    /// A job is due at other times of the calendar.
+    Calendar,
+    /// A maintenance is new or changed.
+    Maintenance,
 }
 
 /// The result of a review.
@@ -61,6 +67,8 @@ pub enum Unjudged {
 pub struct Findings {
     /// Each difference, with its subjects.
     pub differences: BTreeMap<Difference, BTreeSet<Subject>>,
+    /// The jobs that would newly share a token, by its secret. Only the oldest can report.
+    pub shared_tokens: BTreeMap<String, BTreeSet<Subject>>,
     /// What the review cannot judge.
     pub unjudged: BTreeMap<Unjudged, BTreeSet<Subject>>,
     /// The subjects whose history ends, each with its new name if it seems to have one.
@@ -103,7 +111,7 @@ fn find(all: &Outlooks, way: &Way) -> Outlook {
     let missing = || match way {
         _ if all.is_empty() => Gap::NotWatched,
         Way::Zone(_) => Gap::NotInZone,
-        Way::Down | Way::Expiry | Way::Warning | Way::Burn => Gap::NoAlert,
+        Way::Down | Way::FailedJob | Way::Expiry | Way::Warning | Way::Burn => Gap::NoAlert,
         Way::Partial | Way::BadCertificate | Way::Slow | Way::VerySlow => Gap::Unseen,
     };
     all.get(way).cloned().unwrap_or_else(|| missing().into())

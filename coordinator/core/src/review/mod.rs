@@ -11,6 +11,7 @@ mod comparison;
 mod findings;
 mod outlook;
 mod side;
+mod tokens;
 
 pub use comparison::{Comparison, StoredProbe};
 pub use findings::{Difference, Findings, Subject, Unjudged};

@@ -9,6 +9,8 @@ use probity_proto::v1::DrillMode;
 pub enum Way {
     /// Each run fails, or a job stops reporting.
     Down,
+    /// A job reports a failure.
+    FailedJob,
     /// One request in five fails.
     Partial,
     /// The runs of this zone fail.
@@ -31,7 +33,7 @@ impl Way {
     /// Its key in `drill.accept`.
     pub fn mode(&self) -> String {
         match self {
-            Way::Down | Way::Burn => DrillMode::Refused.label(),
+            Way::Down | Way::FailedJob | Way::Burn => DrillMode::Refused.label(),
             Way::Partial => DrillMode::PartialErrors.label(),
             Way::Zone(_) => drill_mode::ONE_ZONE.to_owned(),
             Way::BadCertificate => DrillMode::CertificateUntrusted.label(),

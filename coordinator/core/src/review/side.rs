@@ -172,6 +172,9 @@ impl Side {
             add_labels(&mut labels, namespace, &rule.severity);
             let source = AlertSource::Probe { probe: name, target };
             labels::add_of_source(&self.state, &mut labels, namespace, source);
+            if let Condition::DownForUs(us) = condition {
+                alerts.entry(Way::FailedJob).or_default().push((labels.clone(), *us, None));
+            }
             alerts.entry(way).or_default().push((labels, us, None));
         }
         alerts.into_iter().map(|(way, alerts)| (way, self.tell(namespace, alerts))).collect()

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use probity_proto::ResourceKind;
 use probity_proto::check::CheckName;
 use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
+use probity_proto::{ResourceKind, key, lower};
 
 use super::episodes;
 use super::failure::HasFailure;
@@ -61,23 +61,25 @@ pub(crate) fn labels_of_rules(after: &After<'_>, resource: &Resource) -> Vec<(St
     rules.map(rule).collect()
 }
 
-/// Like [`labels_of_rules`]. If a probe passes on labels of its targets, each rule comes once for
-/// each combination of them, up to a limit.
+/// Like [`labels_of_rules`]. If the targets of a probe can take different routes, each rule comes
+/// once for each combination of their labels, up to a limit.
 pub(crate) fn labels_by_target(after: &After<'_>, resource: &Resource) -> Vec<(String, Labels)> {
     const COMBINATIONS_MAX: usize = 1_000;
     let rules = labels_of_rules(after, resource);
     let Some(Spec::Probe(spec)) = &resource.spec else { return rules };
-    if resource
-        .labels
-        .values()
-        .all(|value| probity_proto::lower::only_target_label(value).is_none())
-    {
+    let routes = key::prefix(&[ResourceKind::Route.name(), &resource.namespace]);
+    let names_target = |one: &Resource| matches!(&one.spec, Some(Spec::Route(route)) if route.r#match.contains_key("target"));
+    let is_routed_by_key = spec.targets.iter().any(|target| !target.key.is_empty())
+        && after.with_prefix(&routes).any(names_target);
+    let is_fixed = |value: &String| lower::only_target_label(value).is_none();
+    if !is_routed_by_key && resource.labels.values().all(is_fixed) {
         return rules;
     }
     let mut all = std::collections::BTreeSet::new();
     for target in crate::checks::targets(after.state, resource, spec) {
         for (rule, mut labels) in rules.clone() {
             labels::fill(after.state, &mut labels, Some(&target.labels));
+            labels.extend(is_routed_by_key.then(|| ("target".to_owned(), target.key.clone())));
             all.insert((rule, labels));
         }
         if all.len() >= COMBINATIONS_MAX {

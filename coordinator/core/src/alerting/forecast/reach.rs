@@ -248,8 +248,7 @@ fn blind_probe(state: &State, probe: &Resource) -> Option<Obstacle> {
     })
 }
 
-/// Returns the routes and receivers of each alert rule of an SLO or a probe. A route that matches
-/// only a single target is ignored.
+/// Returns the routes and receivers of each alert rule of an SLO or a probe.
 fn of_rules(after: &After<'_>, resource: &Resource, answers: &Answers) -> Vec<RuleReach> {
     let reach =
         |(rule, labels): (String, _)| of_alert(after, &resource.namespace, &rule, labels, answers);
