@@ -2,6 +2,7 @@
 //! and a runbook. They are read from the stored document whenever the alert is shown, so a
 //! correction applies at once.
 
+use probity_core::alerting::words;
 use probity_core::{State, resource_key, slo};
 use probity_proto::ResourceKind;
 use probity_proto::alert_source::{AlertSource, HasSource};
@@ -19,7 +20,8 @@ const RUNBOOK: &str = "runbook_url";
 pub fn add(state: &State, mut episode: EpisodeRecord) -> EpisodeRecord {
     for written in annotations(state, &episode).into_iter().flatten() {
         for (name, keys) in [
-            (ABOUT, &[DISPLAY_NAME, "summary", "description"][..]),
+            (ABOUT, &["summary", "description"][..]),
+            (words::DISPLAY_NAME, &[DISPLAY_NAME]),
             (STEPS, &[STEPS]),
             (RUNBOOK, &[RUNBOOK]),
         ] {

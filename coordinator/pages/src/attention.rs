@@ -247,7 +247,7 @@ pub(crate) fn down_word(probe: &Probe) -> &'static str {
 /// `Checkout has been down for 8 min in all 5 zones.`
 pub(crate) fn outage(probe: &Object<Probe>, now: Now<'_>) -> String {
     let Object { metadata, status, .. } = probe;
-    let name = text(&metadata.name);
+    let name = text(metadata.shown_name());
     if is_job(status)
         && let Some(outage) = &status.outage
     {

@@ -159,7 +159,7 @@ fn calm(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> (Tone, String, S
     let words = text(&view.search.words);
     let named = |verdict: Verdict| -> Vec<&str> {
         let of = found.probes.iter().filter(|p| p.status.verdict == verdict);
-        of.map(|p| p.metadata.name.as_str()).collect()
+        of.map(|p| p.metadata.shown_name()).collect()
     };
     let (down, unknown) = (named(Verdict::Down), named(Verdict::Unknown));
     let tickets: Vec<_> = found.other_tickets().collect();
@@ -170,7 +170,7 @@ fn calm(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> (Tone, String, S
             say(Tone::Fine, "nothing found", format!("No probe matches “{words}”."))
         }
         ([name], ..) if view.down == 1 => {
-            let probe = found.probes.iter().find(|probe| probe.metadata.name == *name);
+            let probe = found.probes.iter().find(|probe| probe.status.verdict == Verdict::Down);
             let sentence = probe.map_or_else(String::new, |probe| outage(probe, now));
             let state = probe.map_or("down", |probe| down_word(&probe.status));
             say(Tone::Finding, &format!("{name} is {state}"), sentence)

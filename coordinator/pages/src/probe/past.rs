@@ -179,7 +179,10 @@ fn latency(zone: &Series, shown: Shown, has_zones: bool) -> Markup {
     let lines = html! { @for (_, class, values) in all { (plot.line(values, class)) } };
     let name = html! {
         "Latency "
-        small { "of good runs" @if has_zones { " from " (zone_name(zone)) ", with the lowest p50" } }
+        small {
+            "of good runs"
+            @if has_zones { " from " (zone_name(zone)) ", with the lowest p50" }
+        }
     };
     let values = html! {
         span.outs { @for (name, _, values) in all { span { (newest(values)) " " (name) } } }

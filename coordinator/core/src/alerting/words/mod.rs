@@ -33,7 +33,7 @@ pub use fact::{Fact, FactKind};
 use group::seems_over;
 pub use group::{predicate, still_failing};
 pub use mark::marked;
-pub use problem::{since_us, subject};
+pub use problem::{DISPLAY_NAME, since_us, subject};
 pub use uplink::past_uplink_hint;
 
 /// The annotation with the title of an alert.

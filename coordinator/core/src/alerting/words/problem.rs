@@ -72,6 +72,9 @@ impl Parts {
     }
 }
 
+/// The annotation with the name that people read instead of the probe's.
+pub const DISPLAY_NAME: &str = "display_name";
+
 /// The name of what an alert is about, as its users know it.
 pub fn subject(episode: &EpisodeRecord) -> String {
     if let Some(Problem::Burn(burn)) = episode.evidence.as_ref().and_then(|e| e.problem.as_ref())
@@ -80,10 +83,11 @@ pub fn subject(episode: &EpisodeRecord) -> String {
         return burn.service.clone();
     }
     let service = episode.labels.get("service").filter(|service| !service.is_empty());
+    let shown = episode.annotations.get(DISPLAY_NAME).map(String::as_str);
     match episode.source() {
         AlertSource::Slo(name) => service.map_or(name, String::as_str).to_owned(),
-        AlertSource::Probe { probe, target: "" } => probe.to_owned(),
-        AlertSource::Probe { probe, target } => format!("{probe} ({target})"),
+        AlertSource::Probe { probe, target: "" } => shown.unwrap_or(probe).to_owned(),
+        AlertSource::Probe { probe, target } => format!("{} ({target})", shown.unwrap_or(probe)),
         source => source.label().1.to_owned(),
     }
 }
