@@ -399,7 +399,7 @@ fn role_must_move_in_time_and_stay_moved() {
 
         let day = stage.day();
         assert_eq!(day.result(), result, "{new:?} {:?}", day.measured);
-        assert_eq!(day.evidence.expect("evidence").moves[0].has_stayed, !later.contains(&"p0"));
+        assert_eq!(day.evidence.expect("evidence").moves[0].has_stayed, !new.contains(&"p0"));
     }
 }
 

@@ -108,7 +108,7 @@ fn yaml_in_docs_is_valid() {
             let head = "apiVersion: probity/v1\nkind: Probe\nmetadata: {name: example}\n";
             let whole = match block {
                 b if b.starts_with("# prober.yaml") => continue,
-                b if b.starts_with("apiVersion") => b.to_owned(),
+                b if b.starts_with("apiVersion") || b.starts_with("kind: List") => b.to_owned(),
                 b if b.starts_with("spec:") => format!("{head}{b}"),
                 b => format!("{head}spec:\n{b}"),
             };
@@ -121,7 +121,7 @@ fn yaml_in_docs_is_valid() {
                 "default",
             );
             assert!(
-                parsed.problems.is_empty() && parsed.resources.len() == 1,
+                parsed.problems.is_empty() && !parsed.resources.is_empty(),
                 "{:?}",
                 parsed.problems
             );

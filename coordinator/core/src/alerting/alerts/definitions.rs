@@ -68,7 +68,10 @@ pub(crate) fn labels_by_target(after: &After<'_>, resource: &Resource) -> Vec<(S
     let rules = labels_of_rules(after, resource);
     let Some(Spec::Probe(spec)) = &resource.spec else { return rules };
     let routes = key::prefix(&[ResourceKind::Route.name(), &resource.namespace]);
-    let names_target = |one: &Resource| matches!(&one.spec, Some(Spec::Route(route)) if route.r#match.contains_key("target"));
+    let names_target = |one: &Resource| match &one.spec {
+        Some(Spec::Route(route)) => route.r#match.contains_key("target"),
+        _ => false,
+    };
     let is_routed_by_key = spec.targets.iter().any(|target| !target.key.is_empty())
         && after.with_prefix(&routes).any(names_target);
     let is_fixed = |value: &String| lower::only_target_label(value).is_none();
