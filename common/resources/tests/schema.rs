@@ -32,6 +32,12 @@ const BEYOND_SCHEMA: &[&str] = &[
     // Which alerts a probe can have depends on its kind.
     "only a command or a domain warns",
     "invalid domain",
+    "is empty or too long (expected 1 to 200 bytes)",
+    // What a comparison takes, and whether null is one, depends on the keys beside it.
+    "is not a short text",
+    "expected exactly one comparison",
+    // The schema has one type for all flags.
+    "errorPage: can only be false",
     // What an objective needs depends on its SLO.
     "either to the SLO, or to each of its objectives",
     "the budgeting method",
@@ -330,7 +336,8 @@ fn schema_and_parser_accept_the_same_documents() {
                 comparison.visit(&document, "/spec/steps/0", step);
             }
             let verdict = json!({"probe": "web", "verdict": "up"});
-            for form in [verdict, json!({"slo": "web", "budgetSpent": "1%"})] {
+            let moves = json!({"target": "a", "movesWithin": "5s"});
+            for form in [verdict, moves, json!({"slo": "web", "budgetSpent": "1%"})] {
                 let document = with(&document, "/spec", "expect", &json!([form]));
                 comparison.visit(&document, "/spec/expect/0", &expect["items"]);
             }

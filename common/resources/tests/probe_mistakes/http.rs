@@ -157,7 +157,7 @@ fn http_expectations() {
     expect(
         "body: [{contains: a, matches: b}]",
         "2:24: spec.http.expect.body[0]: expected exactly one assertion (one of contains, \
-         notContains, matches, notMatches, jsonPath, schema, sha256)",
+         notContains, matches, notMatches, jsonPath, schema, sha256, equals)",
     );
     expect(
         "body: [{jsonPath: $.a}]",
