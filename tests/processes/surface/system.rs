@@ -65,6 +65,8 @@ impl System {
         let resources = include_str!("resources.yaml").to_owned();
         let resources = places.iter().fold(resources, |text, (word, to)| text.replace(word, to));
         let slo = quick_slo("default", "web", "web").replace("14.4", "2");
+        // The alert must still cool down when the game day has seen its ten good runs.
+        let slo = slo.replace("short: 5s", "short: 10s");
         admin.apply(dir.path(), &format!("{resources}---\n{slo}"));
         let system = System { _servers: (cluster, prober), dir, admin, ports };
         system.act();

@@ -34,11 +34,14 @@ pub struct StoredProbe {
     discovery: Option<DiscoveryRecord>,
 }
 
+/// What a check asks and expects: its kind, its network options, `invert` and `failOn`.
+type Request = (Option<CheckKind>, Option<NetOptions>, bool, Vec<String>);
+
 /// The outlooks of one check on one side.
 struct Judged {
     subject: Subject,
     address: String,
-    request: Option<(Option<CheckKind>, Option<NetOptions>, bool, Vec<String>)>,
+    request: Option<Request>,
     outlooks: Outlooks,
     goals: DrillGoals,
 }
