@@ -16,7 +16,7 @@ full_browser=(first-hour pages daily-work logins behind-nginx runner)
 full_waiting=(operator burn-alerts traces alert-sources alertmanager blackbox toxiproxy
     odd-servers receivers)
 full_cheap=(repository custom-resources examples)
-system_waiting=(real-weather quiet-hour)
+system_waiting=(real-weather quiet-hour soak)
 system_alone=(deny more-seeds new-seeds fuzz upgrade bad-days game-day-kills differences vm
     drills explore tutorial packages crates cross kubernetes live-burn-alerts journeys second-look
     dashboard playwright failover own-traffic places imported-slos)
@@ -220,6 +220,7 @@ step_real_weather() {
     with "prometheus prometheus-alertmanager prometheus-blackbox-exporter python3" \
         tests/weather/hour
 }
+step_soak() { with python3 tests/soak/run; }
 step_game_day_kills() { with python3 tests/game_day_kills.py "${PROBITY:-$built_program}"; }
 step_drills() { with "prometheus-alertmanager openssl python3" tests/drills/run; }
 step_explore() { with "python3 nginx dnsmasq redis-server" tests/explore/run; }
