@@ -9,6 +9,7 @@ These things cannot be configured, and do not reach their bound in hours:
 - The state lists these files, and up to 1,000 deleted probers. That must fit the tolerances.
 """
 
+import math
 from collections import defaultdict
 from statistics import median_low
 
@@ -31,6 +32,7 @@ TOLERANCES = {
     "backups_bytes": (0.0, 0),
     "other_bytes": (0.0, 1024),
 }
+# The files of an hour appear together.
 HISTORY_BYTES_PER_HOUR_MAX = MIB
 
 
@@ -58,7 +60,7 @@ def judge_load(samples: list[Sample]) -> list[str]:
 
 def growth_max(measure: str, first: int, seconds: int) -> int:
     if measure == "history_bytes":
-        return HISTORY_BYTES_PER_HOUR_MAX * seconds // 3600
+        return HISTORY_BYTES_PER_HOUR_MAX * math.ceil(seconds / 3600)
     share, amount = TOLERANCES[measure]
     return max(int(share * first), amount)
 
