@@ -157,6 +157,11 @@ fn each_outage_of_a_shift_wakes_a_person_once() {
 }
 
 #[test]
+fn burn_alert_over_an_open_and_an_acknowledged_page_wakes_nobody() {
+    assert_no_violation(run_shift, 7_014_110..7_014_111, "--shifts");
+}
+
+#[test]
 fn wide_network_causes_no_election_and_no_flood() {
     assert_no_violation(run_wide, search::seeds(4), "--wide");
 }

@@ -16,18 +16,20 @@ use crate::alerting::outages::subjects;
 use crate::state::{Rule, State};
 use crate::table::Record;
 
+/// Whether `other` says nothing worse than `own` about an outage of both.
+pub(crate) fn stands_for(state: &State, own: &EpisodeRecord, other: &EpisodeRecord) -> bool {
+    !own.is_over()
+        && (own.is_urgent() || !other.is_urgent())
+        && !subjects::has_grown(state, other, own)
+}
+
 /// Finds a known alert that stands for `other`. Each outage of `other` must have one.
 fn covering<'a>(
     state: &'a State,
     other: &'a EpisodeRecord,
     is_known: impl Fn(&EpisodeRecord) -> bool,
 ) -> Option<&'a EpisodeRecord> {
-    let covers = |own: &&EpisodeRecord| {
-        is_known(own)
-            && !own.is_over()
-            && (own.is_urgent() || !other.is_urgent())
-            && !subjects::has_grown(state, other, own)
-    };
+    let covers = |own: &&EpisodeRecord| is_known(own) && stands_for(state, own, other);
     if bugs::is_active(Bug::AcknowledgementCoversAll) {
         let mut all = state.episodes.iter().filter(|e| current_number(e) == current_number(other));
         return all.find(covers);

@@ -22,6 +22,7 @@ use super::lines::{Channel, Line, PageKey, Step};
 use super::timers::Timers;
 use crate::alerting::alerts::failure::{self, HasFailure, TOGETHER_US};
 use crate::alerting::alerts::labels::{self, Labels};
+use crate::alerting::incidents::coverage;
 use crate::alerting::muting::silences;
 use crate::alerting::outages::{ending, subjects, worsening};
 use crate::alerting::outbox::stage::Stage;
@@ -85,6 +86,17 @@ impl<'a> Notified<'a> {
             && is_acknowledged == new.episode.acknowledgement.is_some()
     }
 
+    /// Whether a person has acknowledged this one of the several outages of `new`.
+    fn is_handled(&self, outage: &OutageRecord, new: Line<'_>) -> bool {
+        self.state.follows(Rule::AcknowledgesNamed)
+            && new.episode.acknowledgement.is_none()
+            && subjects::present_episodes(self.state, outage).any(|old| {
+                old.acknowledgement.is_some()
+                    && self.lines.contains_key(old.id.as_str())
+                    && coverage::stands_for(self.state, old, new.episode)
+            })
+    }
+
     /// Finds a line that is about each outage of `new`, and that `accept` takes.
     fn about(&self, new: Line<'a>, accept: impl Fn(Line<'a>) -> bool) -> Option<Line<'a>> {
         let outages = subjects::outages_of(self.state, new.episode);
@@ -95,7 +107,7 @@ impl<'a> Notified<'a> {
                 && (!failure::has_spread(new.episode)
                     || outage.runs.is_some_and(|runs| runs.first_us >= new.episode.onset()))
         };
-        for outage in outages.filter(is_own) {
+        for outage in outages.filter(is_own).filter(|outage| !self.is_handled(outage, new)) {
             let episodes = subjects::present_episodes(self.state, outage);
             let lines = episodes.filter_map(|e| self.lines.get(e.id.as_str()).copied());
             let own = lines.filter(|old| old.incident() == new.incident() && self.fits(*old, new));
