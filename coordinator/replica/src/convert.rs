@@ -143,8 +143,9 @@ pub(crate) fn to_entry(e: RaftEntry) -> Result<eraftpb::Entry, BadMessage> {
         entry_type,
         term: e.term,
         index: e.index,
-        data: e.data,
-        context: e.context,
+        // A slice would keep the whole buffer of its connection alive for as long as the entry.
+        data: e.data.to_vec().into(),
+        context: e.context.to_vec().into(),
         ..Default::default()
     })
 }

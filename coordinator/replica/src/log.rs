@@ -106,22 +106,18 @@ impl Log {
         self.entries.len() as u64 > entries || self.bytes > bytes
     }
 
-    /// Returns the index at which the log should begin after it is shortened. Returns `None` if the
-    /// log is within both limits.
+    /// Returns the index at which the log should begin after it is shortened.
     ///
     /// The log keeps as many of its newest entries as fit into a quarter of each limit. It also
     /// keeps all unapplied entries.
-    pub(crate) fn keep_from(&self, applied: u64, entries_max: u64, bytes_max: u64) -> Option<u64> {
-        if !self.is_longer(entries_max, bytes_max) {
-            return None;
-        }
+    pub(crate) fn keep_from(&self, applied: u64, entries_max: u64, bytes_max: u64) -> u64 {
         let mut kept_bytes = 0;
         let newest = self.entries.iter().rev().take((entries_max / 4) as usize).take_while(|e| {
             kept_bytes += e.data.len() as u64;
             kept_bytes <= bytes_max / 4
         });
         let by_size = self.last().0 + 1 - newest.count() as u64;
-        Some(by_size.min(applied + 1))
+        by_size.min(applied + 1)
     }
 }
 

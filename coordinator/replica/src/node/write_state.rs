@@ -20,8 +20,8 @@ use crate::{Fatal, state_chunks};
 /// Old log entries can be deleted only after the state is saved, so the member then saves faster.
 /// It writes a part of the state on every call of `Replica::step`, instead of once per tick.
 const LONG: u64 = 2;
-/// The log is held in memory, so a save shortens it once it is larger than both this size and the
-/// state. A follower that lags further catches up faster with a snapshot.
+/// The log is held in memory, so a save shortens it to a quarter of the state's size, unless it is
+/// smaller than this. A follower that lags further gets a snapshot.
 const LOG_BYTES_MIN: u64 = 2 << 20;
 
 impl Replica {
@@ -174,9 +174,12 @@ impl Replica {
         let Some(store) = raft_store(&mut self.raft) else { return Ok(()) };
         let Config { log_entries_max, log_bytes_max, piece_bytes, .. } = self.config;
         // A follower that pulls a snapshot needs the log after it, or it has to begin again.
-        let log_bytes_max = match store.source {
-            Some(_) => log_bytes_max,
-            None => log_bytes_max.min(store.pieces.whole_bytes.max(LOG_BYTES_MIN)),
+        let (log_bytes_max, shorten_above) = match store.source {
+            Some(_) => (log_bytes_max, log_bytes_max),
+            None => {
+                let bytes_max = log_bytes_max.min(store.pieces.whole_bytes.max(LOG_BYTES_MIN));
+                (bytes_max, (bytes_max / 4).max(LOG_BYTES_MIN).min(bytes_max))
+            }
         };
         let (changes, last) = self.state.drain(piece_bytes);
         let piece = state_chunks::encode(changes);
@@ -189,10 +192,11 @@ impl Replica {
             conf_state: round.conf_state,
             state_hash: self.state.hash(),
             whole: round.whole,
-            keep_from: store
-                .log
-                .keep_from(self.applied, log_entries_max, log_bytes_max)
-                .unwrap_or(0),
+            keep_from: if store.log.is_longer(log_entries_max, shorten_above) {
+                store.log.keep_from(self.applied, log_entries_max, log_bytes_max)
+            } else {
+                0
+            },
         };
         store.write_piece(piece, Some(&end))?;
         self.ticks_since_flush = 0;
