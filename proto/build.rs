@@ -13,7 +13,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .btree_map(["."])
         // Several threads keep, send and write these messages at the same time. With `Bytes`
         // fields, they share the data instead of copying it.
-        .bytes([".probity.v1.RaftEntry", ".probity.v1.AssignmentRecord", ".probity.v1.VoterRecord"])
+        .bytes([".probity.v1.RaftEntry", ".probity.v1.AssignmentRecord"])
         // Box this field: it is rarely set, but as large as all other fields of `Applied` together.
         .boxed(".probity.v1.Applied.token")
         .boxed(".probity.v1.Command.browser_edit")

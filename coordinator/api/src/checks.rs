@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use probity_api as wire;
 use probity_core::account::AccountView;
 use probity_core::alerting::outage::{self, Outage};
+use probity_core::checks::details;
 use probity_core::verdict::{self, Finding};
 use probity_core::{State, account, assign, discovery, pair_key, placement, push};
 use probity_proto::lower;
 use probity_proto::v1::*;
-use prost::Message;
 
 use crate::convert::{runs, seconds_u, text, time, timestamp, verdict};
 use crate::zones::names;
@@ -121,7 +121,7 @@ impl ProbeSum {
                 continue;
             }
             if self.newest.as_ref().is_none_or(|n| v.last_at_us >= n.at_us) {
-                let last = details(v).rev().find(|d| d.reason == v.last_reason);
+                let last = details::of(v).rev().find(|d| d.reason == v.last_reason);
                 let (duration_us, message) = last
                     .map_or((v.last_duration_us, String::new()), |d| (d.duration_us, d.message));
                 self.newest = Some(Newest {
@@ -235,7 +235,7 @@ pub(crate) fn check(state: &State, c: &CheckRecord) -> wire::Check {
             sick: prober.is_some_and(|p| p.sick),
             next_at: next
                 .and_then(|a| time(probity_core::checks::pace::next_run_us(a, state.now()))),
-            details: record.into_iter().flat_map(details).map(detail).collect(),
+            details: record.into_iter().flat_map(details::of).map(detail).collect(),
             second_look: look.map(evidence::second_look).map(Box::new),
             ..record.map_or_else(unheard, vote)
         }
@@ -294,11 +294,6 @@ fn finding(state: &State, check: &CheckRecord, finding: Finding) -> wire::Findin
     };
     let pools = zones.as_ref().and_then(|_| names::failing_pools(state, check, &probers));
     wire::Finding { what, probers, zones, pools, reason }
-}
-
-/// The details that a prober reported of its newest runs, oldest first.
-fn details(v: &VoterRecord) -> impl DoubleEndedIterator<Item = RunDetail> + '_ {
-    v.details.iter().filter_map(|bytes| RunDetail::decode(&bytes[..]).ok())
 }
 
 /// Describes one run.

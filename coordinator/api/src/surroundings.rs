@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use probity_core::alerting::incidents::{self, Incident};
 use probity_core::alerting::outage::{self, Outage, Status};
 use probity_core::alerting::{AlertSource, HasSource, context, news, words};
+use probity_core::checks::details;
 use probity_core::{State, checks, maintenance, pair_prefix, resource_key, slo};
 use probity_pages::surroundings::{Event, EventKind, Surroundings};
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key};
-use prost::Message;
 
 use crate::convert::{time, timestamp};
 use crate::{evidence, probe_edits};
@@ -55,7 +55,7 @@ pub fn of_probe(state: &State, namespace: &str, name: &str) -> Surroundings {
 fn fine_neighbours(state: &State, down: &CheckRecord) -> Vec<String> {
     let peer = |check: &CheckRecord| {
         let voter = state.voters.prefix(&pair_prefix(&check.check)).next()?;
-        Some(RunDetail::decode(&voter.details.last()?[..]).ok()?.peer).filter(|p| !p.is_empty())
+        Some(details::of(voter).next_back()?.peer).filter(|p| !p.is_empty())
     };
     let Some(address) = peer(down) else { return Vec::new() };
     let others = state.checks.prefix(&key::prefix(&[&down.namespace])).take(CHECKS_MAX);

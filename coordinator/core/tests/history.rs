@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use probity_core::checks::details;
 use probity_core::history::{self, Cell, Counts, Selection, Tier, duration_us};
 use probity_core::{State, apply, assign};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
-use prost::Message;
 
 use crate::common::*;
 
@@ -155,8 +155,7 @@ fn newest_bad_run_outlasts_the_good_runs_after_it() {
         world.rows(vec![row]);
     }
 
-    let details = world.state.voters.iter().flat_map(|voter| &voter.details);
-    let runs = details.map(|bytes| RunDetail::decode(&bytes[..]).expect("a run"));
+    let runs = world.state.voters.iter().flat_map(details::of);
     assert_eq!(runs.map(|run| run.duration_us).collect::<Vec<_>>(), [1, 6, 7, 8]);
 }
 

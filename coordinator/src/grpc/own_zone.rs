@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 
 use probity_coordinator_api as api;
 use probity_coordinator_node::{Live, Node};
+use probity_core::checks::details;
 use probity_core::checks::zones::view::{self, Condition, ZoneView};
 use probity_core::{State, resource_key};
-use probity_proto::v1::{CheckRecord, Reason, RunDetail};
+use probity_proto::v1::{CheckRecord, Reason};
 use probity_proto::{ResourceKind, zone};
 use probity_rpc::v1::DescribeZoneReply;
-use prost::Message;
 use tonic::Status;
 
 use super::own_host::add_secrets;
@@ -80,8 +80,7 @@ fn missing_secret(state: &State, check: &CheckRecord) -> String {
 
 /// Leaves out the run's message, which can quote an answer that another prober has got.
 fn cause(view: &ZoneView<'_>, reason: Reason) -> String {
-    let encoded = view.newest.iter().flat_map(|voter| &voter.details);
-    let details = encoded.filter_map(|bytes| RunDetail::decode(bytes.as_ref()).ok());
+    let details = view.newest.iter().copied().flat_map(details::of);
     match details.max_by_key(|detail| detail.started_at_us) {
         Some(detail) if detail.http_status != 0 => format!("status {}", detail.http_status),
         Some(_) | None => reason.label().replace('_', " "),

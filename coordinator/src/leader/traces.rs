@@ -10,12 +10,12 @@ use probity_api as wire;
 use probity_coordinator_api as api;
 use probity_coordinator_node::dates;
 use probity_coordinator_node::{Live, Node};
+use probity_core::checks::details;
 use probity_core::{Key, Record, State, checks, pair_prefix};
 use probity_otel::{Otel, Span};
 use probity_pages::gameday_words::Judgement;
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
-use prost::Message;
 
 /// Maximum number of votes of one probe whose runs are decoded. A probe can have thousands.
 const VOTERS_DECODED_MAX: usize = 20;
@@ -114,9 +114,9 @@ fn bad_run(state: &State, day: &GameDayRecord, probe: &str) -> Option<RunDetail>
     let checks = checks::records_of_probe(state, &day.plan.as_ref()?.namespace, probe);
     let voters = checks.flat_map(|check| state.voters.prefix(&pair_prefix(&check.check)));
     let failed = voters.filter(|voter| voter.last_bad_at_us >= day.started_at_us);
-    let details = failed.take(VOTERS_DECODED_MAX).flat_map(|voter| &voter.details);
-    details
-        .filter_map(|bytes| RunDetail::decode(&bytes[..]).ok())
+    failed
+        .take(VOTERS_DECODED_MAX)
+        .flat_map(details::of)
         .filter(|run| run.reason().class() == Class::Bad && is_trace_id(&run.trace_id))
         .filter(|run| (day.started_at_us..=day.ended_at_us).contains(&run.started_at_us))
         .max_by_key(|run| (run.sampled, run.started_at_us))

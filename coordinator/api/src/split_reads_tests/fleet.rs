@@ -141,7 +141,7 @@ pub(super) fn said(check: &str, prober: &str) -> VoterRecord {
             reason: Reason::Good as i32,
             ..OutcomeRun::default()
         }],
-        details: (0..4).map(|n| detail(n).encode_to_vec().into()).collect(),
+        details: (0..4).map(|n| detail(n).encode_to_vec()).collect(),
         ..VoterRecord::default()
     }
 }

@@ -16,6 +16,7 @@ use probity_proto::v1::*;
 use crate::alerting::conditions::annotations;
 use crate::alerting::muting::{holds, silences};
 use crate::alerting::{AlertSource, HasSource};
+use crate::checks::details;
 use crate::checks::results;
 use crate::checks::{self, account, assign, votes};
 use crate::cluster::access;
@@ -253,7 +254,7 @@ fn voter(state: &State, v: &VoterRecord, found: &mut Found) {
     found.unless(runs, "R12", || format!("{} still votes on {}", v.prober, v.check));
     let recent: usize = v.recent.iter().map(|r| r.count as usize).sum();
     found.at_most("recent outcomes", recent, votes::RECENT_KEPT as usize);
-    found.at_most("details", v.details.len(), votes::DETAILS_KEPT);
+    found.at_most("details", v.details.len(), details::KEPT);
     found.at_most("extra runs", results::extra_runs(v).len(), results::EXTRA_KEPT);
 }
 

@@ -5,6 +5,7 @@
 
 pub mod account;
 pub mod assign;
+pub mod details;
 mod electorate;
 pub(crate) mod failures;
 pub(crate) mod job_schedule;

@@ -8,7 +8,6 @@ use std::ops::Range;
 
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
-use prost::Message;
 
 use super::assign::{self, SlotSpan};
 pub(crate) use super::recency::LATE_US;
@@ -21,8 +20,6 @@ use crate::{number_key, pair_key, pair_prefix};
 const MISSED_ABSTAINS: u32 = 3;
 /// How many outcomes are kept per check and prober.
 pub const RECENT_KEPT: u64 = 60;
-/// How many run details are kept per check and prober.
-pub const DETAILS_KEPT: usize = 4;
 
 /// Updates a prober's vote with `span`, a series of slots that share one outcome. If the vote
 /// changes, the check's verdict can change too.
@@ -249,71 +246,4 @@ fn keep_outcome(voter: &mut VoterRecord, span: &SlotSpan<'_>) {
         whole += 1;
     }
     voter.recent.drain(..whole);
-}
-
-/// Stores the run details from `row`, such as durations and error messages, for operators to read.
-/// Drops older details to stay within `DETAILS_KEPT` per check and prober.
-pub(crate) fn keep_details(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
-    if row.details.is_empty() {
-        return;
-    }
-    let Some(voter) = state.voters.get_mut(&pair_key(&a.check, &a.prober)) else { return };
-    // A list that doubles would stay half empty.
-    voter.details.reserve_exact(row.details.len());
-    voter.details.extend(row.details.iter().map(|d| d.encode_to_vec().into()));
-    drop_old_details(voter);
-    if let Some(newest) = row.details.last() {
-        voter.last_duration_us = newest.duration_us;
-    }
-}
-
-/// The fields of a [`RunDetail`] that decide whether the detail is kept. Decoding into this type
-/// skips the detail's other fields, such as its texts.
-#[derive(Message)]
-struct DetailOutline {
-    #[prost(enumeration = "Reason", tag = "4")]
-    reason: i32,
-    #[prost(string, tag = "12")]
-    path: String,
-}
-
-/// Drops the oldest run details when `voter` has too many. Two runs always keep their details: the
-/// newest bad run, and the newest run with a traceroute. People ask for these after the target has
-/// recovered.
-fn drop_old_details(voter: &mut VoterRecord) {
-    let surplus = voter.details.len().saturating_sub(DETAILS_KEPT);
-    // Most checks never failed, so their details need not be decoded.
-    let candidates = if voter.last_bad_at_us == 0 { &[][..] } else { &voter.details };
-    let outline = |bytes: &[u8]| DetailOutline::decode(bytes).unwrap_or_default();
-    let runs: Vec<DetailOutline> = candidates.iter().map(|bytes| outline(bytes)).collect();
-    let spared = [
-        runs.iter().rposition(|run| run.reason().class() == Class::Bad),
-        runs.iter().rposition(|run| !run.path.is_empty()),
-    ];
-    let oldest = (0..).filter(|place| !spared.contains(&Some(*place))).take(surplus);
-    for (dropped, place) in oldest.enumerate() {
-        voter.details.remove(place - dropped);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn newest_bad_run_and_newest_path_outlive_newer_runs() {
-        let run = |n, reason: Reason, path: &str| {
-            let (reason, path) = (reason as i32, path.to_owned());
-            RunDetail { n, reason, path, ..RunDetail::default() }.encode_to_vec().into()
-        };
-        let mut details =
-            vec![run(1, Reason::ConnectTimeout, "10.0.0.1"), run(2, Reason::ConnectTimeout, "")];
-        details.extend((3..=8).map(|n| run(n, Reason::Good, "")));
-        let mut voter = VoterRecord { details, last_bad_at_us: 1, ..VoterRecord::default() };
-
-        drop_old_details(&mut voter);
-
-        let kept = voter.details.iter().map(|bytes| RunDetail::decode(&bytes[..]).map(|run| run.n));
-        assert_eq!(kept.collect::<Result<Vec<_>, _>>(), Ok(vec![1, 2, 7, 8]));
-    }
 }

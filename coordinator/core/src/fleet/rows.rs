@@ -19,6 +19,7 @@ use crate::alerting::alerts::observations;
 use crate::alerting::conditions::{firing, probe_alerts};
 use crate::alerting::outages;
 use crate::checks::assign::{self, SlotSpan};
+use crate::checks::details;
 use crate::checks::looks;
 use crate::checks::zones::learning;
 use crate::checks::{pace, recency, votes};
@@ -173,7 +174,7 @@ pub(crate) fn count_row(state: &mut State, row: &ReportRow) -> bool {
         let added = good_runs(state, a.id).saturating_sub(good_before);
         assign::update(state, a.id, |a| a.retried += row.retried.min(added));
     }
-    votes::keep_details(state, &a, row);
+    details::keep(state, &a, row);
     if !is_extra_first {
         extra_runs::count(state, row);
     }

@@ -68,4 +68,6 @@ rules! {
     TargetLabels = 5;
     /// A message that a chat has not confirmed makes no other message wait.
     ChatsConfirm = 5;
+    /// The details of runs are stored in a shorter form.
+    ShortDetails = 5;
 }

@@ -11,7 +11,6 @@ use probity_proto::reason::Class;
 use probity_proto::v1::alert_evidence::{Burn, Certificate, Down, Problem, Slow};
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
-use prost::Message;
 
 use super::slo_alerts::burn_zones::{self, Extent};
 use super::{findings, places};
@@ -25,6 +24,7 @@ use crate::alerting::conditions::probe_alerts::evidence::{
 };
 use crate::alerting::conditions::probe_alerts::{down_zones, returning, warnings};
 use crate::alerting::outages::{outage, subjects};
+use crate::checks::details;
 use crate::checks::looks;
 use crate::checks::results;
 use crate::checks::zones::record;
@@ -352,7 +352,7 @@ fn example<'a>(
 ) -> Option<(&'a CheckRecord, Option<RunDetail>)> {
     let mut runs: Vec<(&CheckRecord, RunDetail)> = Vec::new();
     for (check, voter) in votes.iter().take(VOTERS_DECODED_MAX) {
-        let details = voter.details.iter().filter_map(|bytes| RunDetail::decode(&bytes[..]).ok());
+        let details = details::of(voter);
         runs.extend(details.filter(|run| run.reason().class() == Class::Bad).map(|r| (*check, r)));
     }
     runs.sort_by_key(|(_, run)| Reverse(run.started_at_us));

@@ -5,8 +5,8 @@ use probity_proto::bugs::{self, Bug};
 use probity_proto::text::shorten;
 use probity_proto::v1::*;
 use probity_proto::zone;
-use prost::Message;
 
+use crate::checks::details;
 use crate::checks::recency::{self, RECENT_MIN_US};
 use crate::checks::zones::record;
 use crate::checks::{self, assign, verdict};
@@ -61,8 +61,7 @@ fn error_of(
     match cause {
         BlindCause::Unplaceable => placement::explain_unplaceable(state, check.placement.as_ref()?),
         BlindCause::Missed => {
-            let details = state.voters.prefix(&pair_prefix(&check.check)).flat_map(|v| &v.details);
-            let runs = details.filter_map(|bytes| RunDetail::decode(&bytes[..]).ok());
+            let runs = state.voters.prefix(&pair_prefix(&check.check)).flat_map(details::of);
             let missed = runs.filter(|run| run.reason() == reason);
             Some(missed.max_by_key(|run| run.started_at_us)?.message)
         }

@@ -8,6 +8,7 @@ use probity_proto::v1::*;
 use crate::alerting::conditions::probe_alerts;
 use crate::alerting::outages;
 use crate::checks::assign::{self, SlotSpan};
+use crate::checks::details;
 use crate::checks::zones::{learning, record};
 use crate::checks::{looks, recency, verdict, votes};
 use crate::fleet::{blindness, standings, unanswered};
@@ -64,7 +65,7 @@ pub(in crate::fleet) fn count(state: &mut State, row: &ReportRow) {
     looks::keep(state, &a, &own);
     // People and programs get the number of the slot before the run.
     own.details[0].n = a.next_n.saturating_sub(1);
-    votes::keep_details(state, &a, &own);
+    details::keep(state, &a, &own);
 }
 
 /// Whether a run is its prober's newest, and says something about the target. A rate limit that

@@ -10,7 +10,8 @@ use probity_proto::slots::Schedule;
 use probity_proto::v1::*;
 
 use crate::checks::assign::{self, JOB};
-use crate::checks::{verdict, votes};
+use crate::checks::details;
+use crate::checks::verdict;
 use crate::fleet::rows;
 use crate::state::State;
 use crate::{history, pair_key};
@@ -89,7 +90,7 @@ pub(super) fn count(
         ..ReportRow::default()
     };
     rows::count_outcomes(state, &a, &row);
-    votes::keep_details(state, &a, &row);
+    details::keep(state, &a, &row);
 }
 
 /// Counts a run about which nothing is known, and makes the verdict unknown (rule R15). A prober
