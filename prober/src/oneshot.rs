@@ -23,7 +23,8 @@ pub fn parse_target(target: &str, options: &ProbeOptions) -> Result<CheckSpec, S
             let (send, expect) = &options.exchange;
             Kind::Tcp(TcpCheck {
                 address: with_port(target, rest, None)?,
-                tls: (options.tcp_tls || !options.starttls.is_empty()).then(|| options.tls.clone()),
+                tls: (options.tcp_tls || !options.starttls.is_empty())
+                    .then(|| Box::new(options.tls.clone())),
                 starttls: options.starttls.clone(),
                 send: send.clone().into_bytes(),
                 expect: expect.clone(),
@@ -32,7 +33,7 @@ pub fn parse_target(target: &str, options: &ProbeOptions) -> Result<CheckSpec, S
         }
         "tls" => Kind::Tls(TlsCheck {
             address: with_port(target, rest, Some(443))?,
-            options: Some(options.tls.clone()),
+            options: Some(Box::new(options.tls.clone())),
             default_days_chosen: true,
             starttls: options.starttls.clone(),
         }),
@@ -43,7 +44,7 @@ pub fn parse_target(target: &str, options: &ProbeOptions) -> Result<CheckSpec, S
         timeout_us: options.timeout_us,
         retries: options.retries,
         kind: Some(CheckKind { kind: Some(kind) }),
-        net: Some(options.net.clone()),
+        net: Some(Box::new(options.net.clone())),
         invert: options.invert,
         limits: options.limits.clone(),
         fail_on: options.fail_on.clone(),
@@ -141,7 +142,7 @@ fn http(url: &str, options: &ProbeOptions) -> Result<Kind, String> {
             headers: options.headers.clone(),
             ..HttpExpect::default()
         }),
-        tls: Some(options.tls.clone()),
+        tls: Some(Box::new(options.tls.clone())),
         max_body_bytes: factor * BODY_BYTES_DEFAULT,
         max_decompressed_bytes: factor * DECOMPRESSED_BYTES_DEFAULT,
         ..request

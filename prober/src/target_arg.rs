@@ -62,8 +62,8 @@ pub(crate) fn parse_kind(scheme: &str, rest: &str, options: &ProbeOptions) -> Re
 /// The TLS options of a kind, if it uses TLS.
 fn tls_options<'k>(kind: &'k mut Kind, scheme: &str) -> Option<&'k mut TlsOptions> {
     match kind {
-        Kind::Tcp(tcp) => tcp.tls.as_mut(),
-        Kind::Grpc(grpc) => grpc.tls.as_mut(),
+        Kind::Tcp(tcp) => tcp.tls.as_deref_mut(),
+        Kind::Grpc(grpc) => grpc.tls.as_deref_mut(),
         Kind::Websocket(websocket) if scheme == "wss" => {
             Some(websocket.tls.get_or_insert_default())
         }

@@ -217,7 +217,7 @@ mod tests {
     fn options_that_an_older_prober_would_ignore_need_a_capability() {
         let fail_on = CheckSpec { fail_on: vec!["any".to_owned()], ..CheckSpec::default() };
         assert_eq!(needs(&fail_on), [FAIL_ON]);
-        let tls = Some(TlsOptions { old_versions: true, ..TlsOptions::default() });
+        let tls = Some(Box::new(TlsOptions { old_versions: true, ..TlsOptions::default() }));
         let kind = Some(Kind::Tcp(TcpCheck { tls, ..TcpCheck::default() }));
         let both = CheckSpec { kind: Some(CheckKind { kind }), ..fail_on };
         assert_eq!(needs(&both), [FAIL_ON, OLD_TLS]);

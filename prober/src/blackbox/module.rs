@@ -68,7 +68,7 @@ pub(super) async fn build_check(
     Ok(CheckSpec {
         timeout_us: asked.timeout_us.max(1_000),
         kind: Some(CheckKind { kind: Some(kind) }),
-        net: Some(net),
+        net: Some(Box::new(net)),
         ..CheckSpec::default()
     })
 }
@@ -202,7 +202,7 @@ async fn http(
             body_max_bytes: max_body_bytes.unwrap_or(0),
             ..HttpExpect::default()
         }),
-        tls: Some(tls(secrets, &module.tls, server_name).await?),
+        tls: Some(Box::new(tls(secrets, &module.tls, server_name).await?)),
         headers,
         max_body_bytes: max_body_bytes.unwrap_or(BODY_BYTES_DEFAULT),
         max_decompressed_bytes: max_body_bytes.unwrap_or(BODY_BYTES_MAX),
@@ -321,8 +321,11 @@ async fn tcp(
     server_name: &str,
 ) -> Result<TcpCheck, String> {
     let secure = module.tls || module.query_response.iter().any(|q| q.starttls);
-    let tls =
-        if secure { Some(tls(secrets, &module.tls_config, server_name).await?) } else { None };
+    let tls = if secure {
+        Some(Box::new(tls(secrets, &module.tls_config, server_name).await?))
+    } else {
+        None
+    };
     Ok(TcpCheck { address, tls, ..TcpCheck::default() })
 }
 
@@ -339,7 +342,7 @@ async fn websocket(
     Ok(WebSocketCheck {
         url: asked.target.to_owned(),
         headers,
-        tls: Some(tls(secrets, &module.tls, "").await?),
+        tls: Some(Box::new(tls(secrets, &module.tls, "").await?)),
         dialogue: sent.map(|step| WebSocketStep { step: Some(step) }).collect(),
         max_message_bytes: BODY_BYTES_MAX,
         ..WebSocketCheck::default()
@@ -370,7 +373,7 @@ async fn dns(
         class: module.query_class,
         no_recursion: !module.recursion_desired,
         tls: if module.dns_over_tls {
-            Some(tls(secrets, &module.tls_config, "").await?)
+            Some(Box::new(tls(secrets, &module.tls_config, "").await?))
         } else {
             None
         },
@@ -404,7 +407,11 @@ async fn grpc(
     Ok(GrpcCheck {
         address: grpc_address(asked.target, module.tls),
         service: module.service.clone(),
-        tls: if module.tls { Some(tls(secrets, &module.tls_config, "").await?) } else { None },
+        tls: if module.tls {
+            Some(Box::new(tls(secrets, &module.tls_config, "").await?))
+        } else {
+            None
+        },
         metadata: module.metadata.iter().map(|(name, value)| header(name, value)).collect(),
         ..GrpcCheck::default()
     })

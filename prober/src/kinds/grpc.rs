@@ -64,7 +64,7 @@ impl Runnable for GrpcCheck {
         Protocol::Grpc
     }
 
-    fn adapt_copy(&mut self, mode: DrillMode) -> Option<&mut Option<TlsOptions>> {
+    fn adapt_copy(&mut self, mode: DrillMode) -> Option<&mut Option<Box<TlsOptions>>> {
         self.secret_metadata.clear();
         if mode != DrillMode::PartialErrors {
             self.statuses.clear();

@@ -166,9 +166,13 @@ async fn trace_path(
     let bad = result.reason.class() == Class::Bad;
     if context.bad_checks.turned(info.check, bad) {
         let default = NetOptions::default();
-        result.path =
-            icmp::path_of_bad(context, spec.net.as_ref().unwrap_or(&default), check, &result.peer)
-                .await;
+        result.path = icmp::path_of_bad(
+            context,
+            spec.net.as_deref().unwrap_or(&default),
+            check,
+            &result.peer,
+        )
+        .await;
     }
     if !result.path.is_empty() {
         result.facts.push(("icmp.path", icmp::path_text(&result.path)));
@@ -194,7 +198,7 @@ async fn attempt_families(
     scope: RunScope<'_>,
     deadline: Instant,
 ) -> RunResult {
-    let family = spec.net.as_ref().map_or(AddressFamily::Any, NetOptions::family);
+    let family = spec.net.as_deref().map_or(AddressFamily::Any, NetOptions::family);
     if family != AddressFamily::Both {
         return attempt(context, spec, scope, family, deadline).await;
     }
@@ -233,7 +237,7 @@ async fn attempt(
     deadline: Instant,
 ) -> RunResult {
     let default = NetOptions::default();
-    let net = spec.net.as_ref().unwrap_or(&default);
+    let net = spec.net.as_deref().unwrap_or(&default);
     let start = Instant::now();
     let mut attempt = Attempt::new(context, net, deadline, scope.span);
     attempt.namespace = scope.namespace;

@@ -31,7 +31,7 @@ impl Runnable for PushCheck {
         Protocol::Silence
     }
 
-    fn adapt_copy(&mut self, _: DrillMode) -> Option<&mut Option<TlsOptions>> {
+    fn adapt_copy(&mut self, _: DrillMode) -> Option<&mut Option<Box<TlsOptions>>> {
         None
     }
 }

@@ -28,7 +28,7 @@ pub(crate) trait Runnable: Procedure {
 
     /// Adapts a copy of the check to a stand-in, as `copies/scene.rs` explains. Returns the copy's
     /// TLS options, if the kind has any.
-    fn adapt_copy(&mut self, mode: DrillMode) -> Option<&mut Option<TlsOptions>>;
+    fn adapt_copy(&mut self, mode: DrillMode) -> Option<&mut Option<Box<TlsOptions>>>;
 }
 
 /// A protocol that a stand-in speaks.

@@ -44,7 +44,7 @@ impl Runnable for UdpCheck {
         Protocol::Datagram
     }
 
-    fn adapt_copy(&mut self, mode: DrillMode) -> Option<&mut Option<TlsOptions>> {
+    fn adapt_copy(&mut self, mode: DrillMode) -> Option<&mut Option<Box<TlsOptions>>> {
         if !mode.changes_answer() {
             self.expect.clear();
         }

@@ -76,7 +76,7 @@ impl Runnable for WebSocketCheck {
         Protocol::WebSocket
     }
 
-    fn adapt_copy(&mut self, mode: DrillMode) -> Option<&mut Option<TlsOptions>> {
+    fn adapt_copy(&mut self, mode: DrillMode) -> Option<&mut Option<Box<TlsOptions>>> {
         self.secret_headers.clear();
         self.subprotocols.clear();
         self.headers.retain(|header| !header.name.eq_ignore_ascii_case("sec-websocket-protocol"));
@@ -135,7 +135,7 @@ pub(crate) async fn open(
     if endpoint.secure {
         let default = TlsOptions::default();
         let stream = attempt
-            .tls(stream, &endpoint.name(), check.tls.as_ref().unwrap_or(&default), &[b"http/1.1"])
+            .tls(stream, &endpoint.name(), check.tls.as_deref().unwrap_or(&default), &[b"http/1.1"])
             .await?;
         upgrade(attempt, check, TcpConnection::Tls(Box::new(stream)), request, host).await
     } else {

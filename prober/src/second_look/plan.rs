@@ -93,7 +93,7 @@ pub(super) fn of(spec: &CheckSpec, kind: &Kind, run: &RunResult, pace: Pace) -> 
 
 fn question(spec: &CheckSpec, kind: &Kind, run: &RunResult) -> Option<Question> {
     let default = NetOptions::default();
-    let net = spec.net.as_ref().unwrap_or(&default);
+    let net = spec.net.as_deref().unwrap_or(&default);
     let lookups = run.phases.iter().filter(|phase| phase.name == "resolve");
     let lookup = Duration::from_micros(lookups.map(|phase| phase.duration_us).sum());
     let is_late = run.reason == Reason::TooSlow || run.reason.label().ends_with("timeout");

@@ -111,7 +111,7 @@ pub(super) async fn take(
 async fn gather(tries: &Tries<'_>, subject: &Subject<'_>, plan: &Plan) -> (Sampling, Evidence) {
     let Subject { spec, run, past: Past { usual, failure }, .. } = *subject;
     let default = NetOptions::default();
-    let net = spec.net.as_ref().unwrap_or(&default);
+    let net = spec.net.as_deref().unwrap_or(&default);
     let at_addresses = async {
         let addresses = tries.addresses(spec, run).await;
         let each = plan.addresses.map(|step| tries.each_address(step, (spec, run), &addresses));

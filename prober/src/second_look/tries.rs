@@ -117,7 +117,7 @@ impl Tries<'_> {
     /// The addresses of the run's name that this host has a route to, with the run's own first.
     pub(super) async fn addresses(&self, spec: &CheckSpec, run: &RunResult) -> Vec<IpAddr> {
         let default = NetOptions::default();
-        let options = spec.net.as_ref().unwrap_or(&default);
+        let options = spec.net.as_deref().unwrap_or(&default);
         let mut found = addresses_of(run).to_vec();
         if options.family() == AddressFamily::Both {
             // The result of such a run is about one family.

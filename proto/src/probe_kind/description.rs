@@ -193,7 +193,7 @@ pub(super) fn value_templates(pairs: &mut [Header]) -> impl Iterator<Item = Temp
 }
 
 /// The server name of TLS options, as a template.
-pub(super) fn server_name(options: &mut Option<TlsOptions>) -> Option<Template<'_>> {
+pub(super) fn server_name(options: &mut Option<Box<TlsOptions>>) -> Option<Template<'_>> {
     options.as_mut().map(|tls| Template::Text(&mut tls.server_name))
 }
 

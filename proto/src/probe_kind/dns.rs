@@ -46,7 +46,7 @@ impl Description for DnsCheck {
     fn tls_use(&self) -> TlsUse<'_> {
         let is_secure = matches!(self.transport(), DnsTransport::Tls | DnsTransport::Https);
         TlsUse {
-            options: self.tls.as_ref(),
+            options: self.tls.as_deref(),
             with_drilled_server: is_secure && !self.server.is_empty(),
             may_have_certificate: is_secure,
             takes_flags: is_secure,

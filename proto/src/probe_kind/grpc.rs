@@ -40,7 +40,7 @@ impl Description for GrpcCheck {
     fn tls_use(&self) -> TlsUse<'_> {
         let is_secure = self.tls.is_some();
         TlsUse {
-            options: self.tls.as_ref(),
+            options: self.tls.as_deref(),
             with_drilled_server: is_secure,
             may_have_certificate: is_secure,
             takes_flags: is_secure,

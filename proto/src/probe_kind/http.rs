@@ -89,7 +89,7 @@ impl Description for HttpCheck {
             self.steps.iter().any(|step| may_begin_with(&step.url, "https://"))
         };
         TlsUse {
-            options: self.tls.as_ref(),
+            options: self.tls.as_deref(),
             with_drilled_server: has_secure_scheme(self.drilled_origin()),
             may_have_certificate,
             // A redirect may lead to an https URL.

@@ -52,7 +52,7 @@ impl Description for TcpCheck {
             || self.lines.iter().any(|line| line.start_tls)
             || self.dialogue.iter().any(|s| matches!(s.step, Some(Step::StartTls(_))));
         TlsUse {
-            options: self.tls.as_ref(),
+            options: self.tls.as_deref(),
             with_drilled_server: has_handshake,
             may_have_certificate: has_handshake,
             takes_flags: self.tls.is_some(),

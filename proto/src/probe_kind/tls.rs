@@ -30,7 +30,7 @@ impl Description for TlsCheck {
 
     fn tls_use(&self) -> TlsUse<'_> {
         TlsUse {
-            options: self.options.as_ref(),
+            options: self.options.as_deref(),
             with_drilled_server: true,
             may_have_certificate: true,
             takes_flags: true,

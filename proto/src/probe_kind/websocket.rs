@@ -52,7 +52,7 @@ impl Description for WebSocketCheck {
 
     fn tls_use(&self) -> TlsUse<'_> {
         TlsUse {
-            options: self.tls.as_ref(),
+            options: self.tls.as_deref(),
             with_drilled_server: has_secure_scheme(origin(&self.url)),
             may_have_certificate: may_begin_with(&self.url, "wss://"),
             takes_flags: self.url.starts_with("wss://"),

@@ -80,7 +80,7 @@ pub(super) fn dns(f: DnsFields, mistakes: &mut Mistakes) -> DnsCheck {
         edns_bytes: f.edns.0,
         dnssec_ok: f.edns.1,
         checking_disabled: f.checking_disabled,
-        tls: f.tls,
+        tls: f.tls.map(Box::new),
         https_path: f.path,
         validate: f.dnssec,
     }

@@ -34,7 +34,7 @@ pub(super) fn grpc(f: GrpcFields, _: &mut Mistakes) -> GrpcCheck {
     GrpcCheck {
         address: f.address,
         service: f.service,
-        tls: f.tls,
+        tls: f.tls.map(Box::new),
         metadata,
         secret_metadata,
         statuses: f.expect,

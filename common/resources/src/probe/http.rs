@@ -88,7 +88,7 @@ pub(super) fn http(f: HttpFields, mistakes: &mut Mistakes) -> HttpCheck {
         expect: one.expect,
         follow_redirects: one.follow_redirects,
         steps,
-        tls: f.tls,
+        tls: f.tls.map(Box::new),
         version: f.version.into(),
         reuse: f.reuse,
         proxy: f.proxy.map(Box::new),

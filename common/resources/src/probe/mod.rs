@@ -290,7 +290,7 @@ fn probe(mut f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
         kind: Some(CheckKind { kind }),
         verdict: Some(placement::with_quorum(f.verdict, f.placement.count, here, mistakes)),
         placement: Some(f.placement),
-        net: f.net,
+        net: f.net.map(Box::new),
         invert: f.invert,
         attempt_timeout_us: f.attempt_timeout,
         limits: f.max_duration,

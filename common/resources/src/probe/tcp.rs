@@ -43,7 +43,7 @@ pub(super) fn tcp(f: TcpFields, mistakes: &mut Mistakes) -> TcpCheck {
     }
     TcpCheck {
         address: f.address,
-        tls: f.tls,
+        tls: f.tls.map(Box::new),
         send: f.send.into_bytes(),
         expect: f.expect,
         starttls: f.starttls,

@@ -94,7 +94,7 @@ pub(super) fn watch(mut f: WatchFields, _: &mut Mistakes) -> TlsCheck {
     }
     TlsCheck {
         address: f.address,
-        options: Some(f.options),
+        options: Some(Box::new(f.options)),
         starttls: f.starttls,
         default_days_chosen,
     }

@@ -39,7 +39,7 @@ pub(super) fn websocket(f: WebSocketFields, _: &mut Mistakes) -> WebSocketCheck 
         headers,
         secret_headers,
         subprotocols: f.subprotocols,
-        tls: f.tls,
+        tls: f.tls.map(Box::new),
         dialogue: steps.map(|step| WebSocketStep { step: Some(step) }).collect(),
         max_message_bytes: f.max_message_bytes,
     }

@@ -35,7 +35,7 @@ pub struct StoredProbe {
 }
 
 /// What a check asks and expects: its kind, its network options, `invert` and `failOn`.
-type Request = (Option<CheckKind>, Option<NetOptions>, bool, Vec<String>);
+type Request = (Option<CheckKind>, Option<Box<NetOptions>>, bool, Vec<String>);
 
 /// The outlooks of one check on one side.
 struct Judged {

@@ -111,7 +111,7 @@ impl Dialogue<'_> {
             return Err(Failure::new(Reason::ProtocolError, message));
         }
         let default = TlsOptions::default();
-        let options = self.check.tls.as_ref().unwrap_or(&default);
+        let options = self.check.tls.as_deref().unwrap_or(&default);
         let stream = attempt.tls(connection.into_inner(), host, options, &[]).await?;
         Ok(BufReader::new(Box::new(stream)))
     }

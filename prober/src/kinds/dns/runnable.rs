@@ -46,7 +46,7 @@ impl Runnable for DnsCheck {
         }
     }
 
-    fn adapt_copy(&mut self, mode: DrillMode) -> Option<&mut Option<TlsOptions>> {
+    fn adapt_copy(&mut self, mode: DrillMode) -> Option<&mut Option<Box<TlsOptions>>> {
         self.validate = None;
         if self.server.is_empty() {
             self.server = "localhost".to_owned();

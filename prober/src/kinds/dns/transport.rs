@@ -71,7 +71,7 @@ impl Attempt<'_> {
     ) -> Result<Answer, Failure> {
         let bytes = query.to_vec().map_err(|e| unsupported(e.to_string()))?;
         let default = TlsOptions::default();
-        let tls = check.tls.as_ref().unwrap_or(&default);
+        let tls = check.tls.as_deref().unwrap_or(&default);
         match server.transport {
             DnsTransport::Udp => {
                 let answer = self.ask_udp(server.address, &bytes, query).await?;

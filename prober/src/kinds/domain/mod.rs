@@ -150,7 +150,7 @@ impl Runnable for DomainCheck {
         Protocol::Silence
     }
 
-    fn adapt_copy(&mut self, _: DrillMode) -> Option<&mut Option<TlsOptions>> {
+    fn adapt_copy(&mut self, _: DrillMode) -> Option<&mut Option<Box<TlsOptions>>> {
         None
     }
 }

@@ -77,7 +77,7 @@ impl<'c> Client<'c> {
         route: &Route,
         observer: &dyn Observer,
     ) -> Result<Answer, Failure> {
-        let mut tls = self.check.tls.as_ref().map_or_else(Cow::default, Cow::Borrowed);
+        let mut tls = self.check.tls.as_deref().map_or_else(Cow::default, Cow::Borrowed);
         if !self.is_first_host() {
             tls = Cow::Owned(tls_for_another_host(&tls));
         }

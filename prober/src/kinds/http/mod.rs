@@ -50,7 +50,7 @@ const CAPTURED_SECRET_BYTES_MIN: usize = 8;
 
 async fn run(attempt: &mut Attempt<'_>, check: &HttpCheck) -> Result<(), Failure> {
     let default = TlsOptions::default();
-    let shared = Shared::of(check, check.tls.as_ref().unwrap_or(&default));
+    let shared = Shared::of(check, check.tls.as_deref().unwrap_or(&default));
     let mut captures = Captures::default();
     if check.steps.is_empty() {
         return run_step(attempt, shared, check.into(), &mut captures).await;
@@ -68,7 +68,7 @@ async fn run(attempt: &mut Attempt<'_>, check: &HttpCheck) -> Result<(), Failure
 /// Sends the only request of a check, follows its redirects, and checks only the status.
 pub(crate) async fn fetch(attempt: &mut Attempt<'_>, check: &HttpCheck) -> Result<Answer, Failure> {
     let default = TlsOptions::default();
-    let shared = Shared::of(check, check.tls.as_ref().unwrap_or(&default));
+    let shared = Shared::of(check, check.tls.as_deref().unwrap_or(&default));
     send_with_redirects(attempt, shared, check.into(), &Captures::default()).await
 }
 

@@ -43,7 +43,7 @@ impl Runnable for HttpCheck {
         if self.version() == HttpVersion::HttpVersion2 { Protocol::Http2 } else { Protocol::Http }
     }
 
-    fn adapt_copy(&mut self, mode: DrillMode) -> Option<&mut Option<TlsOptions>> {
+    fn adapt_copy(&mut self, mode: DrillMode) -> Option<&mut Option<Box<TlsOptions>>> {
         self.steps = self.faulty_steps().cloned().collect();
         (self.proxy, self.auth, self.reuse) = (None, None, false);
         self.body_secret_ref.clear();

@@ -35,7 +35,7 @@ impl Runnable for IcmpCheck {
         Protocol::Ping
     }
 
-    fn adapt_copy(&mut self, _: DrillMode) -> Option<&mut Option<TlsOptions>> {
+    fn adapt_copy(&mut self, _: DrillMode) -> Option<&mut Option<Box<TlsOptions>>> {
         *self = IcmpCheck {
             host: std::mem::take(&mut self.host),
             count: self.count,

@@ -37,7 +37,7 @@ impl Runnable for CommandCheck {
         Protocol::Silence
     }
 
-    fn adapt_copy(&mut self, _: DrillMode) -> Option<&mut Option<TlsOptions>> {
+    fn adapt_copy(&mut self, _: DrillMode) -> Option<&mut Option<Box<TlsOptions>>> {
         None
     }
 }
@@ -69,7 +69,7 @@ impl Runnable for BrowserCheck {
         Protocol::Silence
     }
 
-    fn adapt_copy(&mut self, _: DrillMode) -> Option<&mut Option<TlsOptions>> {
+    fn adapt_copy(&mut self, _: DrillMode) -> Option<&mut Option<Box<TlsOptions>>> {
         None
     }
 }

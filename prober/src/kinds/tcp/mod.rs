@@ -29,7 +29,7 @@ async fn run(attempt: &mut Attempt<'_>, check: &TcpCheck) -> Result<(), Failure>
     let (host, port) = net::host_port(&check.address)?;
     let stream = open(attempt, host, port, &check.starttls).await?;
     let default = TlsOptions::default();
-    let options = check.tls.as_ref().or((!check.starttls.is_empty()).then_some(&default));
+    let options = check.tls.as_deref().or((!check.starttls.is_empty()).then_some(&default));
     let starts_tls_later = check.dialogue.iter().any(|s| matches!(s.step, Some(Step::StartTls(_))))
         || check.lines.iter().any(|s| s.start_tls);
     let mut dialogue = Dialogue {
@@ -63,7 +63,7 @@ async fn run_certificate_watch(attempt: &mut Attempt<'_>, check: &TlsCheck) -> R
     let (host, port) = net::host_port(&check.address)?;
     let stream = open(attempt, host, port, &check.starttls).await?;
     let default = TlsOptions::default();
-    let options = check.options.as_ref().unwrap_or(&default);
+    let options = check.options.as_deref().unwrap_or(&default);
     attempt.has_default_days = options.min_days == DEFAULT_DAYS && !check.default_days_chosen;
     attempt.tls(stream, host, options, &[]).await.map(drop)
 }

@@ -35,7 +35,7 @@ impl Runnable for TcpCheck {
         Protocol::Line
     }
 
-    fn adapt_copy(&mut self, mode: DrillMode) -> Option<&mut Option<TlsOptions>> {
+    fn adapt_copy(&mut self, mode: DrillMode) -> Option<&mut Option<Box<TlsOptions>>> {
         self.starttls.clear();
         self.dialogue.retain(|step| !matches!(step.step, Some(tcp_step::Step::StartTls(_))));
         self.lines.iter_mut().for_each(|line| line.start_tls = false);
@@ -71,7 +71,7 @@ impl Runnable for TlsCheck {
         Protocol::Silence
     }
 
-    fn adapt_copy(&mut self, _: DrillMode) -> Option<&mut Option<TlsOptions>> {
+    fn adapt_copy(&mut self, _: DrillMode) -> Option<&mut Option<Box<TlsOptions>>> {
         self.starttls.clear();
         Some(&mut self.options)
     }

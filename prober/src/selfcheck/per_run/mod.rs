@@ -97,7 +97,7 @@ impl HostNetwork {
     ) {
         let span = Span { began, ended: Instant::now() };
         let default = NetOptions::default();
-        let net = check.net.as_ref().unwrap_or(&default);
+        let net = check.net.as_deref().unwrap_or(&default);
         if result.needs.has_resolved {
             self.learn_resolver();
         }
