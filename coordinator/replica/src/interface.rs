@@ -311,6 +311,8 @@ pub struct Progress {
     pub matched: u64,
     /// Whether the other member has answered the leader recently.
     pub recent: bool,
+    /// The leader's tick at the newest answer of the other member.
+    pub answered_at_tick: Option<u64>,
 }
 
 /// The status of a member.

@@ -35,6 +35,7 @@ mod receiver_test;
 mod recordings;
 mod repair;
 pub(crate) mod review;
+mod roll_call;
 mod service;
 mod stop;
 mod takeover;

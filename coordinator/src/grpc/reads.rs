@@ -8,6 +8,7 @@ use probity_rpc::v1::{ReadReply, ReadRequest};
 use tokio::sync::mpsc::error::TrySendError;
 use tonic::{Request, Response, Status};
 
+use super::roll_call;
 use super::service::OperatorService;
 use super::watch_body::WatchBody;
 use super::watches::{grpc_message, read_reply};
@@ -36,6 +37,9 @@ impl OperatorService {
             // caller accepts a stale answer.
             self.must_lead_or_hint().await?;
             self.node.read_index().await.map_err(Status::from)?;
+            if roll_call::is_needed(&asked.path) {
+                roll_call::wait_for_answers(&self.node).await?;
+            }
         }
         let scope = Scope::of(&admitted.caller);
         let answer = api::answer(&self.node, Some(self), &asked.path, &scope, api::PageSize::GRPC)

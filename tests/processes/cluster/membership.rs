@@ -52,6 +52,21 @@ fn members_join_lead_and_leave_without_an_interruption() {
 }
 
 #[test]
+fn first_status_after_the_end_of_a_member_reports_it() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut cluster = Cluster::start(dir.path(), 3);
+    wait_for("a healthy cluster", || {
+        (cluster.client.run(&["cluster", "status"]).code == 0).then_some(())
+    });
+    let follower = (cluster.leader() + 1) % 3;
+
+    cluster.server(follower).kill9();
+    let status = cluster.client.run(&["cluster", "status"]);
+
+    assert_eq!(status.code, 1, "{status:?}");
+}
+
+#[test]
 fn member_without_its_disk_is_refused_until_it_is_replaced() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut cluster = Cluster::start(dir.path(), 3);

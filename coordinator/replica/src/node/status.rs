@@ -105,6 +105,7 @@ impl Replica {
                         Progress {
                             matched: p.matched,
                             recent: *id == identity.id || self.answers(*id),
+                            answered_at_tick: self.heard.get(id).copied(),
                         },
                     )
                 })
