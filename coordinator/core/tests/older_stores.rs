@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use probity_core::COMMAND_VERSION;
+use probity_core::alerting::outbox;
 use probity_core::alerting::stage::Stage;
 use probity_core::restore::into_new_cluster;
 use probity_proto::v1::command::Op;
@@ -191,5 +192,70 @@ fn pages_that_wait_for_their_resolves_get_them() {
         on_call.run(60);
 
         assert_eq!(pager_keys(&on_call, Stage::Resolved), waiting, "{way}");
+    }
+}
+
+/// The end of the log says that the older release has paged for this episode.
+fn replay_page(on_call: &mut OnCall, episode: &str) {
+    let page = EffectDone {
+        episode: episode.to_owned(),
+        receiver: "pager".to_owned(),
+        revision: 1,
+        delivered: true,
+        at_us: on_call.world.time_us,
+        ..EffectDone::default()
+    };
+    on_call.world.apply(Op::EffectsDone(EffectsDone { done: vec![page] }));
+}
+
+fn resolved_names(on_call: &OnCall) -> Vec<String> {
+    let rows = on_call.world.state.outbox.iter();
+    rows.filter(|row| Stage::of(row) == Stage::Resolved).map(outbox::name_at_pager).collect()
+}
+
+#[test]
+fn page_that_only_the_older_rules_have_sent_resolves_under_its_key() {
+    for (version, cluster_id) in [(1, ""), (2, "c1"), (3, "c1")] {
+        let mut on_call = shop(version);
+        replay_page(&mut on_call, "default/probe:web/down#1");
+        assert_eq!(on_call.run(5), NOTHING, "version {version}");
+
+        raise_version(&mut on_call);
+
+        assert_eq!(on_call.run(5), ["pager resolved fleet:probers"], "version {version}");
+        assert_eq!(resolved_names(&on_call), ["default/probe:web/down#1"], "version {version}");
+        let rows = on_call.world.state.outbox.iter();
+        let clusters: Vec<_> = rows.map(|row| row.group_cluster_id.as_str()).collect();
+        assert_eq!(clusters, [cluster_id], "version {version}");
+    }
+}
+
+#[test]
+fn older_page_of_a_group_resolves_under_the_name_of_its_route() {
+    let route = RouteSpec { group_by: names(&["team"]), ..to(&["pager"]) };
+    let probes = vec![watched("web", "a", 3, &[])];
+    let mut on_call = OnCall::in_world(World::at_version(3), route, probes);
+    replay_page(&mut on_call, "default/probe:web/down#7");
+
+    raise_version(&mut on_call);
+    on_call.run(5);
+
+    assert_eq!(resolved_names(&on_call), ["default/probe:web/down#7", "default/all#7"]);
+}
+
+#[test]
+fn older_page_stays_open_only_if_a_later_alert_has_its_key() {
+    for (episode, resolves) in [("default/probe:web/down#1", 0), ("default/probe:web/down#7", 1)] {
+        let mut on_call = shop(3);
+        replay_page(&mut on_call, episode);
+        on_call.break_(&["web"]);
+        assert_eq!(on_call.run(20), ["pager firing web"], "{episode}");
+
+        raise_version(&mut on_call);
+        on_call.run(5);
+
+        assert_eq!(resolved_names(&on_call).len(), resolves, "{episode}");
+        let open = Vec::from_iter(pager_keys(&on_call, Stage::Firing));
+        assert_eq!(open, ["default/probe:web/down#1"], "{episode}");
     }
 }

@@ -20,6 +20,7 @@ use axum::routing::post;
 use probity_api::ErrorCode;
 use probity_coordinator_node::dates;
 use probity_coordinator_node::{Live, Node};
+use probity_core::alerting::outbox::name_at_pager;
 use probity_core::resource_key;
 use probity_proto::ResourceKind;
 use probity_proto::v1::receiver_spec::Receiver;
@@ -36,7 +37,7 @@ use super::errors::error;
 use crate::auth::forward::Forward;
 use crate::notify::endpoints::Endpoints;
 use crate::notify::receiver_events;
-use crate::notify::receivers::{About, Inbound, News, key, kind, name_at_pager};
+use crate::notify::receivers::{About, Inbound, News, key, kind};
 
 /// The prefix of all webhook paths. The receiver's namespace and name follow it.
 pub(crate) const PATH: &str = "/webhooks/";

@@ -239,6 +239,7 @@ fn follow_alerts(state: &mut State) {
 }
 
 fn effects_done(state: &mut State, done: &[EffectDone]) {
+    upgrade::older_stores::on_effects_done(state, done);
     alerting::outbox::on_effects_done(state, done);
     drills::notices::on_effects_done(state, done);
 }

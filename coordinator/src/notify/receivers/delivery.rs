@@ -1,5 +1,6 @@
 //! One alert that a receiver must learn of, with its ids and its key.
 
+use probity_core::alerting::outbox::name_at_pager;
 use probity_core::alerting::words::{Words, firing_word};
 use probity_proto::severity;
 use probity_proto::v1::receiver_spec::Receiver;
@@ -131,15 +132,6 @@ impl Delivery {
 /// Returns a hash in hex.
 pub(super) fn hash(text: &str) -> String {
     probity_rpc::tls::hex(&digest(&SHA256, text.as_bytes()).as_ref()[..16])
-}
-
-/// Names what a pager keeps open for a notification: its group, or else its episode.
-pub(crate) fn name_at_pager(row: &OutboxRecord) -> String {
-    match row.group {
-        0 => row.episode.clone(),
-        _ if !row.key_episode.is_empty() => row.key_episode.clone(),
-        group => format!("{}/{}#{group}", row.namespace, row.route),
-    }
 }
 
 /// Returns the key of a notification at a pager: `CLUSTER/NAME`. The name can be long, because it

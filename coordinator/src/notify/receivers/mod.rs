@@ -19,7 +19,7 @@ mod webhook;
 use probity_proto::v1::receiver_spec::Receiver;
 
 pub(crate) use alertmanager::labels as alertmanager_labels;
-pub(crate) use delivery::{Delivery, key, name_at_pager};
+pub(crate) use delivery::{Delivery, key};
 pub(super) use digest::{Notification, Part, fitting_parts};
 pub(super) use email::{is_final_in_smtp, mailbox};
 pub(crate) use kind::*;

@@ -5,14 +5,15 @@
 
 use std::collections::BTreeMap;
 
+use probity_proto::severity;
 use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
 use super::permit::episodes_mut;
 use super::retention;
-use crate::alerting::HasSource;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::alerts::{labels, timeline};
+use crate::alerting::{AlertSource, HasSource};
 use crate::state::facts::Fact;
 use crate::state::{Rule, State, events};
 use crate::table::path_key;
@@ -81,6 +82,38 @@ pub(crate) fn open(
     state.record_fact(Fact::AlertFired { namespace, alert });
     retention::trim(state);
     id
+}
+
+/// Stores a ticket about the cluster that has ended already, so that no route takes it.
+pub(crate) fn record_ended_ticket(
+    state: &mut State,
+    namespace: &str,
+    rule: &str,
+    summary: String,
+) -> EpisodeRecord {
+    state.meta_mut().next_episode += 1;
+    let number = state.meta().next_episode;
+    let source = AlertSource::Fleet.to_string();
+    let mut labels = BTreeMap::new();
+    add_labels(&mut labels, namespace, severity::TICKET);
+    let episode = EpisodeRecord {
+        id: format!("{}#{number}", path_key([namespace, source.as_str(), rule])),
+        namespace: namespace.to_owned(),
+        slo: source,
+        rule: rule.to_owned(),
+        severity_text: severity::TICKET.to_owned(),
+        labels,
+        annotations: BTreeMap::from([("summary".to_owned(), summary)]),
+        fired_at_us: state.now(),
+        seen_at_us: state.now(),
+        resolved_at_us: state.now(),
+        number,
+        incident: number,
+        source: Some(AlertSource::Fleet.record()),
+        ..EpisodeRecord::default()
+    };
+    episodes_mut(state).put(episode.clone());
+    episode
 }
 
 /// Records the event that an episode was opened. Readers add the summary to its message.

@@ -18,4 +18,4 @@ pub(crate) mod regional;
 mod retention;
 pub(super) mod timeline;
 
-pub(crate) use episodes::add_labels;
+pub(crate) use episodes::{add_labels, record_ended_ticket};

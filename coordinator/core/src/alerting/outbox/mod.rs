@@ -56,6 +56,15 @@ pub(crate) fn new_row(
     }
 }
 
+/// Names what a pager keeps open for a notification: its group, or else its episode.
+pub fn name_at_pager(row: &OutboxRecord) -> String {
+    match row.group {
+        0 => row.episode.clone(),
+        _ if !row.key_episode.is_empty() => row.key_episode.clone(),
+        group => format!("{}/{}#{group}", row.namespace, row.route),
+    }
+}
+
 /// The keys of the notifications about an episode.
 pub(crate) fn of_episode(state: &State, episode: &str) -> Vec<Key> {
     state.outbox.prefix(&pair_prefix(episode)).map(crate::Record::key).collect()

@@ -11,6 +11,7 @@
 //! before the last one.
 
 mod last_release;
+mod older_pages;
 pub(crate) mod older_stores;
 
 use probity_proto::v1::command::Op;

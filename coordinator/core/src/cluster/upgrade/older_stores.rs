@@ -8,6 +8,7 @@
 use probity_proto::check::CheckName;
 use probity_proto::v1::*;
 
+use super::older_pages;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::built_in::blind;
 use crate::alerting::conditions::slo_alerts;
@@ -52,6 +53,16 @@ fn convert_records(state: &mut State) {
     date_pending_alerts(state);
 }
 
+/// Remembers the pages at the end of an older log that today's rules have not sent.
+pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
+    if !is_older(state) {
+        return;
+    }
+    for effect in done {
+        older_pages::note(state, effect);
+    }
+}
+
 /// Decides again what an older release has planned. This waits until the command version is
 /// raised, because the rows at the end of the log name the assignments of that release.
 pub(super) fn plan_again(state: &mut State) {
@@ -59,6 +70,7 @@ pub(super) fn plan_again(state: &mut State) {
         return;
     }
     forget_failures(state);
+    older_pages::resolve_noted(state);
     recount::mark_all(state);
     alerting::examine_all(state);
     if state.meta().version > 2 {
