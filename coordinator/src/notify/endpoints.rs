@@ -331,3 +331,22 @@ async fn read_answer(
     };
     Ok(Accepted { status, partial_error, unfinished: None })
 }
+
+#[cfg(test)]
+mod tests {
+    use probity_resources::chat::Format;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn rate_limit_inside_a_success_of_teams_counts_as_429() {
+        let answers = Format::named("teams").unwrap().answers.as_ref().unwrap();
+        for (inner, expected) in [(429, 429), (500, 200)] {
+            let body = format!("Microsoft Teams endpoint returned HTTP error {inner}");
+
+            let result = read_answer(answers, http::Response::new(body).into()).await;
+
+            assert_eq!(result.err().map(|failure| failure.status), Some(expected));
+        }
+    }
+}

@@ -103,3 +103,25 @@ async fn registrar_knows_whether_the_added_year_is_paid() {
         assert_eq!((result.reason, fact(&result, "oddities")), (reason, oddities), "{result:?}");
     }
 }
+
+#[tokio::test]
+async fn record_of_a_registrar_counts_only_for_its_own_domain() {
+    let record = |name: &str, days| {
+        let mut record: serde_json::Value = domain("active", "expiration", days).parse().unwrap();
+        record["ldhName"] = json!(name);
+        record
+    };
+    for (name, reason) in
+        [("XN--BCKEREI-5WA.co.test.", Reason::DomainExpired), ("other.test", Reason::Good)]
+    {
+        let (registrar, _) = registry(200, record(name, -5).to_string()).await;
+        let (_, base) = registrar.split_once('=').expect("a URL");
+        let link = format!("{base}co.test/domain/xn--bckerei-5wa.co.test");
+        let mut own = record("xn--bckerei-5wa.co.test", 360);
+        own["links"] = json!([{"rel": "related", "href": link}]);
+
+        let result = probe(&registry(200, own.to_string()).await.0).await;
+
+        assert_eq!(result.reason, reason, "{name}: {result:?}");
+    }
+}
