@@ -1,6 +1,7 @@
 //! Tests SLOs on metrics with a real Prometheus: their past, their present, and the checks at
 //! `apply`.
 
+mod idle;
 mod past;
 mod present;
 mod server;
