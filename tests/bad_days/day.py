@@ -96,7 +96,7 @@ class Day(Cluster):
         urls = [f"http://{self.host}:{ALERTMANAGER_PORT}"]
         self.apply("Receiver", "am", {"alertmanager": {"urls": urls}})
         self.apply("Route", "shop", {"match": {"team": "shop"}, "receivers": ["am"]})
-        self.add_probe("web", [{"downFor": "5s"}])
+        self.add_probe("web", self.url, [{"downFor": "5s"}])
         wait_for("the verdict up", lambda: self.statuses("probes")["web"]["verdict"] == "up")
 
     def start_alertmanager(self, pager_matches):
@@ -117,8 +117,8 @@ class Day(Cluster):
         document = {"apiVersion": "probity/v1", "kind": kind, "metadata": metadata, "spec": spec}
         self.must("apply", "-f", "-", stdin=json.dumps(document))
 
-    def add_probe(self, name, alerts):
-        spec = {"target": f"{self.url}/{name}", "interval": "2s", "timeout": "2s", "alerts": alerts}
+    def add_probe(self, name, url, alerts):
+        spec = {"target": f"{url}/{name}", "interval": "2s", "timeout": "2s", "alerts": alerts}
         self.apply("Probe", name, spec | {"http": {"auth": {"bearer": {"secretRef": "key"}}}})
 
     def health(self, member):

@@ -9,6 +9,7 @@ import time
 
 import uplink
 from day import ALERTMANAGER_PORT, GATEWAY_PORT, PROBERS, Host
+from scripting.mocks import Receiver
 from scripting.waiting import require_equal, wait_for
 from upgrade.harness import builds
 from upgrade.harness.cluster import MEMBERS, http_port
@@ -46,15 +47,16 @@ def secret_gone(day):
 
 def thin_uplink(day):
     day.begin()
-    for number in range(20):
-        day.services.down.add(f"broken-{number}")
-        day.add_probe(f"broken-{number}", [])
-    ports = [http_port(member) + 1 for member in MEMBERS]
-    day.trouble(Host(detour_from=ports[0], detour_to=ports[-1] + 1), *PROBERS)
-    day.restart(*PROBERS)
-    wait_for("the page about the lost probers", lambda: BLIND in day.paged())
-    uplink.serve(day.host, ports)
-    return day.fail_until_paged(DOWN)
+    # On a busy host, these probes fill a server's queue. So the good target is on another one.
+    with Receiver(day.host, status=503) as broken:
+        for number in range(20):
+            day.add_probe(f"broken-{number}", broken.url, [])
+        ports = [http_port(member) + 1 for member in MEMBERS]
+        day.trouble(Host(detour_from=ports[0], detour_to=ports[-1] + 1), *PROBERS)
+        day.restart(*PROBERS)
+        wait_for("the page about the lost probers", lambda: BLIND in day.paged())
+        uplink.serve(day.host, ports)
+        return day.fail_until_paged(DOWN)
 
 
 def leader_cut_from_pager(day):
