@@ -27,8 +27,8 @@ declare -A steps_of=(
     [system]="install program ${system_alone[*]} ${system_waiting[*]}"
 )
 
-# Every step builds one of these two sets. Any other, such as `-p probity-core`, changes the
-# features of dependencies, and so compiles them again.
+# Every step of the profile `test` builds one of these two sets. Any other, such as
+# `-p probity-core`, changes the features of dependencies, and so compiles them again.
 not_basic=(probity-bench probity-kubernetes probity-fuzz)
 basic_crates=(--workspace "${not_basic[@]/#/--exclude=}")
 all_crates=(--workspace --features full)
@@ -186,11 +186,16 @@ step_odd_servers() { with python3 tests/odd_servers/run; }
 
 # Cargo builds the program for any test of its package, and this test is the smallest.
 step_program() { cargo_test --no-run --quiet --test upgrade; }
-step_more_seeds() { PROBITY_SEEDS=${PROBITY_SEEDS:-full} step_seeds; }
+# Hundreds of seeds repay an optimised build of the simulator. Its judges use no debug assertions.
+many_seeds() {
+    cargo test --release --config profile.release.overflow-checks=true -p probity-sim-seeds \
+        --no-fail-fast -- --skip put_back_bugs:: "${test_arguments[@]}"
+}
+step_more_seeds() { PROBITY_SEEDS=${PROBITY_SEEDS:-full} many_seeds; }
 step_new_seeds() {
     export PROBITY_FIRST_SEED=${PROBITY_FIRST_SEED:-$(seed_of_commit)}
     echo "PROBITY_FIRST_SEED=$PROBITY_FIRST_SEED"
-    PROBITY_SEEDS=${PROBITY_SEEDS:-1000} step_seeds
+    PROBITY_SEEDS=${PROBITY_SEEDS:-1000} many_seeds
 }
 step_fuzz() {
     export PROBITY_FUZZ_SEED=${PROBITY_FUZZ_SEED:-$(seed_of_commit)}
