@@ -3,6 +3,7 @@
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use probity_proto::footprint::CONTACTS_MAX;
 use probity_proto::v1::Contact;
@@ -26,6 +27,9 @@ pub enum Observation {
         /// The packets that have no tag of a prober. 0 if the fault names the service itself.
         #[serde(default)]
         untagged: u64,
+        /// For how long the fault had been active when it counted these packets.
+        #[serde(default, rename = "activeMs")]
+        active_ms: u64,
     },
     /// The number of requests that an HTTP or TLS fault has matched and disturbed.
     Requests {
@@ -42,6 +46,9 @@ pub enum Observation {
         /// The packets that have no tag of a prober. 0 if the fault names the service itself.
         #[serde(default)]
         untagged: u64,
+        /// For how long the fault had been active when it counted these packets.
+        #[serde(default, rename = "activeMs")]
+        active_ms: u64,
     },
     /// The number of processes that the fault has paused or killed.
     Processes {
@@ -222,7 +229,10 @@ impl Observation {
             return;
         };
         let (matched_before, disturbed_before) = (matched, disturbed);
-        if let Packets { matched, disturbed, .. } | Requests { matched, disturbed, .. } = self {
+        if let Packets { matched, disturbed, active_ms, .. }
+        | Requests { matched, disturbed, active_ms, .. } = self
+        {
+            *active_ms += earlier.active_for().as_millis() as u64;
             *matched += matched_before;
             *disturbed += disturbed_before;
         }
@@ -255,6 +265,16 @@ impl Observation {
         use Observation::{Packets, Requests};
         let (Packets { untagged, .. } | Requests { untagged, .. }) = self else { return 0 };
         *untagged
+    }
+
+    /// For how long the fault had been active when it counted its packets. An injector of an
+    /// earlier release leaves this at zero.
+    pub fn active_for(&self) -> Duration {
+        use Observation::{Packets, Requests};
+        let (Packets { active_ms, .. } | Requests { active_ms, .. }) = self else {
+            return Duration::ZERO;
+        };
+        Duration::from_millis(*active_ms)
     }
 
     /// Whether the fault had an effect.

@@ -368,8 +368,8 @@ impl Task {
                 if let Some(active) = self.active.get_mut(id) {
                     active.contacts = seen.contacts();
                     active.met_only_prober = seen.met_only_probers();
-                    let now = Instant::now().into_std();
-                    active.senders.count(seen.untagged(), UntaggedRun::last_seen(), now);
+                    let command_at = UntaggedRun::last_seen();
+                    active.senders.count(seen.untagged(), seen.active_for(), command_at);
                     if active.senders.may_be_commands() {
                         active.met_only_prober = true;
                         effect.push_str(", only while a command or journey of the prober ran");

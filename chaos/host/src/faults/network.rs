@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use probity_scenario::host::{Effect, Fault, Peer, Traffic, Way};
 
@@ -48,6 +48,7 @@ pub(crate) struct NetworkFault {
     /// How many redirected connection attempts had not reached the proxy at the last check. `None`
     /// if another fault was active then.
     dropped_attempts: Option<u64>,
+    injected_at: Instant,
 }
 
 /// Keeps the sockets of the programs that a fault is about.
@@ -122,6 +123,7 @@ impl NetworkFault {
             deed: deed(effect),
             open_connections,
             dropped_attempts: Some(0),
+            injected_at: Instant::now(),
         })
     }
 
@@ -195,6 +197,8 @@ impl NetworkFault {
 
     /// The effect of the fault so far.
     pub(crate) fn observe(&mut self) -> io::Result<Observation> {
+        // This comes first, so that each packet that the counts lack is newer.
+        let active_ms = self.injected_at.elapsed().as_millis() as u64;
         let queries = self.queries.as_ref().map_or(0, Queue::disturbed);
         let untagged = queries + self.count(&[senders::OTHERS])?;
         let only_probers = untagged == 0 && self.count(&[senders::PROBERS])? > 0;
@@ -208,6 +212,7 @@ impl NetworkFault {
                 skipped,
                 only_probers,
                 untagged,
+                active_ms,
             });
         }
         let mut disturbed = self.count(EFFECT_CHAINS)?;
@@ -220,6 +225,7 @@ impl NetworkFault {
                 deed: self.deed,
                 only_probers,
                 untagged,
+                active_ms,
             });
         }
         // The chains count every queued packet, but some pass unchanged. So use the queues' counts.
@@ -228,7 +234,14 @@ impl NetworkFault {
         }
         // Packets keep arriving, so `matched` is read last. Then it includes all disturbed ones.
         let matched = self.count(PEER_CHAINS)?;
-        Ok(Observation::Packets { matched, disturbed, deed: self.deed, only_probers, untagged })
+        Ok(Observation::Packets {
+            matched,
+            disturbed,
+            deed: self.deed,
+            only_probers,
+            untagged,
+            active_ms,
+        })
     }
 
     /// Undoes the fault, and verifies that its tables are gone.

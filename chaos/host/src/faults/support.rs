@@ -272,14 +272,16 @@ mod tests {
             socket.send_to(b"x", server).expect("the sender sees no error");
 
             socket.recv(&mut [0]).expect_err("the datagram is lost");
+            let seen = held.observe().expect("the counters");
             let lost = Observation::Packets {
                 matched: 1,
                 disturbed: 1,
                 deed: Deed::Lost,
                 only_probers: false,
                 untagged: 1,
+                active_ms: seen.active_for().as_millis() as u64,
             };
-            assert_eq!(held.observe().expect("the counters"), lost);
+            assert_eq!(seen, lost);
             let error = TcpStream::connect_timeout(&server, SHORT).expect_err("it is cut off");
             assert_eq!(error.kind(), io::ErrorKind::TimedOut);
             let tables = own_tables(&mut Netfilter::open().expect("a socket")).expect("a list");
