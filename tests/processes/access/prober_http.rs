@@ -189,5 +189,6 @@ fn prober_refuses_a_port_that_would_be_open_to_others() {
         let said = check(&more);
         assert!(said.code == 2 && said.err.contains(problem), "{more}: {said:?}");
     }
-    assert_eq!(check("listen: {http: \"127.0.0.1:7602\"}").code, 0);
+    let said = check(&format!("listen: {{http: \"127.0.0.1:{}\"}}", free_ports(1)[0]));
+    assert_eq!(said.code, 0, "{said:?}");
 }
