@@ -145,8 +145,13 @@ class Browser:
 
     def problems(self):
         """What is wrong with the open page, including script errors and violations of its policy."""
+        errors = self.read_errors()
+        return self.run(PROBLEMS) + errors
+
+    def read_errors(self):
+        """The errors in the browser's log since the last call."""
         log = self.call("POST", f"{self.session}/se/log", {"type": "browser"})
-        return self.run(PROBLEMS) + [entry["message"] for entry in log if entry["level"] == "SEVERE"]
+        return [entry["message"] for entry in log if entry["level"] == "SEVERE"]
 
     def save(self, path):
         """Writes a picture of the whole page."""
