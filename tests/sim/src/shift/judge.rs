@@ -161,9 +161,10 @@ fn noise(script: &Script, log: &Log, page: &Page) -> Option<&'static str> {
             && widened(script, new).is_none()
             && lasted_s(script, new).is_none_or(|at_s| at_s > page.opened_s)
     };
-    // A cause and its consequences begin in the same second, and so count once.
-    let reasons = own().filter(|failure| !is_flap(failure)).map(|failure| failure.from_s);
-    let reasons: BTreeSet<u64> = reasons.filter(|from_s| *from_s <= page.opened_s).collect();
+    // A cause and its consequences begin in the same second, and so count once. The targets of a
+    // list do that only by chance.
+    let reasons = own().filter(|failure| !is_flap(failure) && failure.from_s <= page.opened_s);
+    let reasons: BTreeSet<_> = reasons.map(|failure| (failure.from_s, failure.thing.1)).collect();
     // Each of them is news to a person who has dealt with the others before its alert.
     let causes = own().filter(|failure| failure.thing.0 == "db" && failure.from_s <= page.opened_s);
     // An edit delays its verdict, so its consequences cannot be linked yet.
@@ -188,10 +189,11 @@ fn noise(script: &Script, log: &Log, page: &Page) -> Option<&'static str> {
             })
     };
     let renewals = own().filter(is_renewal).count();
-    // A muted outage that still fails is told when its silence ends.
+    // A muted outage that still fails is told when its silence ends, or a `groupWait` later.
     let ends_silence = |at_s: u64| {
         let silenced_s = at_s.saturating_sub(SILENCE_S);
-        log.has(Act::Silence, &page.family, silenced_s.saturating_sub(1), silenced_s)
+        let earliest_s = silenced_s.saturating_sub(1 + script.group_wait_s());
+        log.has(Act::Silence, &page.family, earliest_s, silenced_s)
             && own().any(|failure| (failure.from_s..failure.until_s).contains(&at_s))
     };
     let times = log.pages_of(&page.family).map(|other| other.opened_s);

@@ -63,7 +63,7 @@ pub(super) fn of(script: &Script) -> Vec<Resource> {
     let mut route = RouteSpec { receivers, ..RouteSpec::default() };
     if script.is_grouped {
         route.group_by = vec!["incident".to_owned()];
-        route.group_wait_us = 5 * SECOND_US;
+        route.group_wait_us = script.group_wait_s() * SECOND_US;
     }
     let mut all = vec![
         receiver("chat", Receiver::Slack(SlackReceiver::default())),

@@ -6,6 +6,8 @@ use crate::rng::Rng;
 const BUSY_S: u64 = 1_800;
 /// The length of a shift, which ends with a calm time.
 pub(super) const SHIFT_S: u64 = BUSY_S + 2_100;
+/// The `groupWait` of a route with `groupBy`.
+const GROUP_WAIT_S: u64 = 5;
 
 /// A probe, and the key of its target.
 pub(super) type Thing = (&'static str, &'static str);
@@ -89,6 +91,11 @@ impl Script {
             self.add(Failure { thing: ("web", ""), ..new });
             self.add(Failure { thing: ("cart", ""), ..new });
         }
+    }
+
+    /// How long the route holds a first message back.
+    pub(super) fn group_wait_s(&self) -> u64 {
+        if self.is_grouped { GROUP_WAIT_S } else { 0 }
     }
 
     /// Whether the run with the number `n` fails.
