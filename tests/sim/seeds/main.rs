@@ -162,6 +162,21 @@ fn burn_alert_over_an_open_and_an_acknowledged_page_wakes_nobody() {
 }
 
 #[test]
+fn page_at_the_end_of_a_silence_may_wait_for_its_group() {
+    assert_no_violation(run_shift, 9_200_102..9_200_103, "--shifts");
+}
+
+#[test]
+fn two_targets_that_fail_in_one_second_are_two_outages() {
+    assert_no_violation(run_shift, 9_200_360..9_200_361, "--shifts");
+}
+
+#[test]
+fn page_resolves_after_a_relapse_that_ends_within_its_silence() {
+    assert_no_violation(run_shift, 9_200_215..9_200_216, "--shifts");
+}
+
+#[test]
 fn wide_network_causes_no_election_and_no_flood() {
     assert_no_violation(run_wide, search::seeds(4), "--wide");
 }

@@ -70,4 +70,6 @@ rules! {
     ChatsConfirm = 5;
     /// The details of runs are stored in a shorter form.
     ShortDetails = 5;
+    /// A resolve does not wait for a message that is dropped in the same command.
+    DroppedHoldsNothing = 5;
 }

@@ -40,9 +40,14 @@ pub(super) fn plan(state: &State, channel: &Channel<'_>) -> Vec<(Key, Step)> {
         let is_replaced = line.episode.ending() == Ending::Replaced;
         newest.filter(|new| is_replaced && new.episode.number > line.episode.number)
     };
+    // No delivery follows a dropped row, so nothing would plan the resolve again.
+    let dropped = dropped_rows(state, &steps);
     let hands_over = |line: &Line<'_>| {
-        successor(*line)
-            .is_some_and(|new| !new.stage().has_ended() && new.row.delivered_revision == 0)
+        successor(*line).is_some_and(|new| {
+            !new.stage().has_ended()
+                && new.row.delivered_revision == 0
+                && !dropped.contains(&new.row.key())
+        })
     };
     open.extend(lines().filter(|line| line.stage().owes_resolve()).filter(hands_over).map(page));
     for line in lines().filter(|line| line.stage().owes_resolve()) {
@@ -56,6 +61,15 @@ pub(super) fn plan(state: &State, channel: &Channel<'_>) -> Vec<(Key, Step)> {
         steps.push((line.row.key(), step));
     }
     steps
+}
+
+/// The rows that these steps end without a message.
+fn dropped_rows(state: &State, steps: &[(Key, Step)]) -> BTreeSet<Key> {
+    if !state.follows(Rule::DroppedHoldsNothing) {
+        return BTreeSet::new();
+    }
+    let dropped = steps.iter().filter(|(_, step)| matches!(step, Step::Drop));
+    dropped.map(|(key, _)| key.clone()).collect()
 }
 
 /// Whether the outages of an episode recover, and have the shortest calm time or little of it left.
