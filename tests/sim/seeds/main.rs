@@ -157,23 +157,15 @@ fn each_outage_of_a_shift_wakes_a_person_once() {
 }
 
 #[test]
-fn burn_alert_over_an_open_and_an_acknowledged_page_wakes_nobody() {
-    assert_no_violation(run_shift, 7_014_110..7_014_111, "--shifts");
-}
-
-#[test]
-fn page_at_the_end_of_a_silence_may_wait_for_its_group() {
-    assert_no_violation(run_shift, 9_200_102..9_200_103, "--shifts");
-}
-
-#[test]
-fn two_targets_that_fail_in_one_second_are_two_outages() {
-    assert_no_violation(run_shift, 9_200_360..9_200_361, "--shifts");
-}
-
-#[test]
-fn page_resolves_after_a_relapse_that_ends_within_its_silence() {
-    assert_no_violation(run_shift, 9_200_215..9_200_216, "--shifts");
+fn shifts_with_rare_coincidences_break_no_rule() {
+    for seed in [
+        7_014_110, // A burn alert spans an open page and an acknowledged one.
+        9_200_102, // The page at the end of a silence waits for its group.
+        9_200_215, // A relapse ends within its silence, and its page must resolve.
+        9_200_360, // Two targets of a list fail in the same second.
+    ] {
+        assert_no_violation(run_shift, seed..seed + 1, "--shifts");
+    }
 }
 
 #[test]
