@@ -48,16 +48,19 @@ cargo_test() {
     fi
 }
 
-# rust CARGO_ARGUMENT... -- FILTER...: runs Rust tests. Fails if the filters match none.
-rust() {
+# require_tests COMMAND... -- FILTER...: runs Rust tests. Fails if the filters match none.
+require_tests() {
     local log
     log=$(mktemp -p "$PROBITY_STEPS")
-    cargo_test --no-fail-fast "$@" "${test_arguments[@]}" | tee "$log"
+    "$@" "${test_arguments[@]}" | tee "$log"
     if ! grep -qE '^running [1-9]|: test$' "$log"; then
         echo "no test matches: $* ${test_arguments[*]}" >&2
         return 1
     fi
 }
+
+# rust CARGO_ARGUMENT... -- FILTER...
+rust() { require_tests cargo_test --no-fail-fast "$@"; }
 
 # Builds the program with all features, unless PROBITY names one.
 need_program() {
@@ -188,8 +191,8 @@ step_odd_servers() { with python3 tests/odd_servers/run; }
 step_program() { cargo_test --no-run --quiet --test upgrade; }
 # Hundreds of seeds repay an optimised build of the simulator. Its judges use no debug assertions.
 many_seeds() {
-    cargo test --release --config profile.release.overflow-checks=true -p probity-sim-seeds \
-        --no-fail-fast -- --skip put_back_bugs:: "${test_arguments[@]}"
+    require_tests cargo test --release --config profile.release.overflow-checks=true \
+        -p probity-sim-seeds --no-fail-fast -- --skip put_back_bugs::
 }
 step_more_seeds() { PROBITY_SEEDS=${PROBITY_SEEDS:-full} many_seeds; }
 step_new_seeds() {
