@@ -161,10 +161,11 @@ fn noise(script: &Script, log: &Log, page: &Page) -> Option<&'static str> {
             && widened(script, new).is_none()
             && lasted_s(script, new).is_none_or(|at_s| at_s > page.opened_s)
     };
-    // A cause and its consequences begin in the same second, and so count once. The targets of a
-    // list do that only by chance.
+    // A cause and its consequences begin in the same second, and so count once. Other failures do
+    // that only by chance.
+    let cause = |new: &Failure| own().find(|f| f.thing.0 == "db" && f.from_s == new.from_s);
     let reasons = own().filter(|failure| !is_flap(failure) && failure.from_s <= page.opened_s);
-    let reasons: BTreeSet<_> = reasons.map(|failure| (failure.from_s, failure.thing.1)).collect();
+    let reasons: BTreeSet<_> = reasons.map(|f| (f.from_s, cause(f).unwrap_or(f).thing)).collect();
     // Each of them is news to a person who has dealt with the others before its alert.
     let causes = own().filter(|failure| failure.thing.0 == "db" && failure.from_s <= page.opened_s);
     // An edit delays its verdict, so its consequences cannot be linked yet.
