@@ -45,6 +45,7 @@ fn failing_subjects(
     };
     let mut failing: Vec<_> = all.iter().filter_map(with_runs).collect();
     if state.follows(Rule::AcknowledgesNamed) {
+        drop_past_targets(state, episode, &mut failing);
         keep_own_targets(state, episode, &mut failing);
     }
     if failing.is_empty() {
@@ -52,6 +53,24 @@ fn failing_subjects(
         failing.extend(all.into_iter().next().map(|subject| (subject, episode.outage)));
     }
     failing
+}
+
+/// Drops the targets whose outage is over, although the windows still hold it. While a burn alert
+/// is open, each failure has a record, so a further alert must not open one again.
+fn drop_past_targets(
+    state: &State,
+    episode: &EpisodeRecord,
+    failing: &mut Vec<(OutageSubject, Option<BadRuns>)>,
+) {
+    let is_past = |subject: &OutageSubject| {
+        let was_watched = episode.onset_us != 0
+            || subjects::burn_episodes(state, subject)
+                .any(|other| other.slo == episode.slo && !super::is_new(state, &other.id));
+        was_watched && !state.outages.holds(&outage_key(subject))
+    };
+    if !failing.iter().all(|(subject, _)| is_past(subject)) {
+        failing.retain(|(subject, _)| !is_past(subject));
+    }
 }
 
 /// Drops the targets that a burn alert must not stand for. Its message names no target, and goes to
