@@ -22,6 +22,8 @@ use crate::table::{Key, Record, pair_key};
 const MATTERS_PPM: u64 = 100_000;
 /// This many bad runs show their share, so a long pause after them is not a part of it.
 const SHARE_RUNS: u64 = 10;
+/// A pause has at least this many runs.
+const PAUSE_RUNS: u64 = 2;
 
 fn class_of(span: &SlotSpan<'_>, limit_us: u64) -> Class {
     match span.reason.class() {
@@ -212,12 +214,31 @@ pub(super) fn recent(state: &State, subject: &OutageSubject, since_us: i64) -> O
     let failed = spans.iter().filter(|span| class_of(span, subject.limit_us) == Class::Bad);
     let witnesses: Vec<u64> = failed.map(|span| span.assignment.id).collect();
     spans.retain(|span| witnesses.contains(&span.assignment.id));
+    if state.follows(Rule::RelapsesRing) {
+        let of_probers = spans.chunk_by(|a, b| a.assignment.id == b.assignment.id);
+        spans = of_probers.flat_map(|own| without_pauses(own, subject.limit_us)).collect();
+    }
     spans.sort_by_key(|span| class_of(span, subject.limit_us) != Class::Bad);
     let mut runs = None;
     for span in &spans {
         bad_runs::count_in_period(&mut runs, span, class_of(span, subject.limit_us));
     }
     runs
+}
+
+/// Drops the good runs between a long failure and its relapse, as [`count_bad`] does for an open
+/// outage. They would make two full failures look like a partial one. The newest span comes first.
+fn without_pauses<'a>(spans: &[SlotSpan<'a>], limit_us: u64) -> Vec<SlotSpan<'a>> {
+    let is_bad = |span: &SlotSpan<'_>| class_of(span, limit_us) == Class::Bad;
+    let runs = |streak: &[SlotSpan<'_>]| streak.iter().map(|span| span.count).sum::<u64>();
+    let streaks = Vec::from_iter(spans.chunk_by(|a, b| is_bad(a) == is_bad(b)));
+    let mut kept = Vec::new();
+    for (place, streak) in streaks.iter().enumerate() {
+        let follows_long = streaks.get(place + 1).is_some_and(|older| runs(older) >= SHARE_RUNS);
+        let is_pause = place > 0 && follows_long && runs(streak) >= PAUSE_RUNS;
+        kept.extend(streak.iter().filter(|span| is_bad(span) || !is_pause));
+    }
+    kept
 }
 
 /// The calm time so far, for an outage that begins with these results.
