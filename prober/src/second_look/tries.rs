@@ -86,9 +86,10 @@ impl Tries<'_> {
         failure: (Reason, u16),
     ) -> (Sampling, Vec<Try>) {
         let spec = on_new_connection(spec);
-        let mut ticks = interval(Duration::from_micros(self.pace.gap_us()));
+        let chance = rand::random();
+        let mut ticks = interval(Duration::from_micros(self.pace.gap_us(chance)));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut sampling = Sampling::new(rand::random());
+        let mut sampling = Sampling::new(chance);
         let mut running = FuturesUnordered::new();
         let mut ended = Vec::new();
         while !sampling.is_over() {
@@ -173,7 +174,7 @@ impl Tries<'_> {
                 Try { address: Some(*address), ..self.run(step, spec).await }
             }))
         };
-        let gap = Duration::from_micros(self.pace.gap_us());
+        let gap = Duration::from_micros(self.pace.gap_us(rand::random()));
         let all_work = AtomicBool::new(false);
         let first = async {
             let tries = round().await;

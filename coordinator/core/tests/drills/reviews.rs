@@ -157,7 +157,7 @@ impl Cluster {
         watch.begin(reason, at_us);
         let mut sampling = Sampling::new(n as u32);
         while let Some(number) = sampling.tick() {
-            at_us += pace.gap_us() as i64;
+            at_us += pace.gap_us(n as u32) as i64;
             sampling.count(number, self.answer(a, at_us).class());
         }
         let repeats = Some(sampling.repeats());

@@ -30,11 +30,14 @@ pub enum Pace {
 }
 
 impl Pace {
-    /// The time between two ticks.
-    pub fn gap_us(self) -> u64 {
+    /// The time between two ticks. `chance` is that of [`Sampling::new`].
+    ///
+    /// Slow looks vary it. A fixed gap that divides the interval would keep step with the runs, and
+    /// a balancer that takes turns could then give its broken server only to the repeats.
+    pub fn gap_us(self, chance: u32) -> u64 {
         match self {
             Pace::Quick => 200_000,
-            Pace::Slow => 1_250_000,
+            Pace::Slow => 1_400_000 - u64::from(chance % 4) * 100_000,
         }
     }
 }
@@ -130,14 +133,15 @@ mod tests {
     }
 
     /// A look at a server that takes `burst` requests at once, and then `per_minute`.
-    fn look_at_limit(pace: Pace, per_minute: u64, burst: u64) -> Sampling {
+    fn look_at_limit(pace: Pace, chance: u32, per_minute: u64, burst: u64) -> Sampling {
         const REQUEST: u64 = 60_000_000;
-        let mut sampling = Sampling::default();
+        let mut sampling = Sampling::new(chance);
+        let earned = per_minute * pace.gap_us(chance);
         let mut credit = (burst - 1) * REQUEST;
         while let Some(number) = sampling.tick() {
             let rest = credit.checked_sub(REQUEST);
             sampling.count(number, if rest.is_some() { Class::Good } else { Class::Bad });
-            credit = (rest.unwrap_or(credit) + per_minute * pace.gap_us()).min(burst * REQUEST);
+            credit = (rest.unwrap_or(credit) + earned).min(burst * REQUEST);
         }
         sampling
     }
@@ -145,14 +149,24 @@ mod tests {
     #[test]
     fn no_rate_limit_looks_like_a_lasting_share_of_failures() {
         for per_minute in 2..=300 {
-            for burst in 1..=20 {
-                let looks =
-                    [Pace::Quick, Pace::Slow].map(|pace| look_at_limit(pace, per_minute, burst));
+            for (burst, chance) in (1..=20).flat_map(|burst| (0..4).map(move |n| (burst, n))) {
+                let looks = [(Pace::Quick, 0), (Pace::Slow, chance)]
+                    .map(|(pace, chance)| look_at_limit(pace, chance, per_minute, burst));
 
                 let is_share =
                     |look: &Sampling| look.repeats().fails_partly() && !look.suggests_limit();
                 assert!(!looks.iter().all(is_share), "{per_minute} a minute, {burst} at once");
             }
+        }
+    }
+
+    #[test]
+    fn slow_looks_do_not_keep_step_with_any_short_interval() {
+        for interval_s in 1..=30 {
+            let keeps_step =
+                |chance| (interval_s * 1_000_000_u64).is_multiple_of(Pace::Slow.gap_us(chance));
+
+            assert!((0..4).filter(|chance| keeps_step(*chance)).count() <= 1, "{interval_s} s");
         }
     }
 

@@ -11,7 +11,8 @@ pub(super) fn repeat(
     from_us: i64,
     answer: impl Fn(i64) -> (Class, i64),
 ) -> (Repeats, u32, i64) {
-    let mut sampling = Sampling::new((from_us / 1_000_000) as u32);
+    let chance = (from_us / 1_000_000) as u32;
+    let mut sampling = Sampling::new(chance);
     let mut running: Vec<(i64, u32, Class)> = Vec::new();
     let (mut tick_us, mut now_us, mut requests) = (from_us, from_us, 0);
     while !sampling.is_over() {
@@ -21,7 +22,7 @@ pub(super) fn repeat(
             continue;
         }
         now_us = tick_us;
-        tick_us += pace.gap_us() as i64;
+        tick_us += pace.gap_us(chance) as i64;
         if let Some(number) = sampling.tick() {
             let (outcome, duration_us) = answer(now_us);
             requests += 1;
