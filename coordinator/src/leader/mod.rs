@@ -11,6 +11,7 @@ pub(crate) mod periods;
 pub(crate) mod prometheus;
 mod promql_conditions;
 pub(crate) mod route_hours;
+mod sickness;
 pub(crate) mod traces;
 
 use std::time::{Duration, Instant};
@@ -119,6 +120,7 @@ struct FleetDuties {
     late_since: Option<Instant>,
     /// Whether the last scan found nothing to report or to wait for.
     is_calm: bool,
+    waiting: sickness::Waiting,
 }
 
 impl FleetDuties {
@@ -145,6 +147,7 @@ impl FleetDuties {
         let seen = api::fold(node, |state| &state.probers, Seen::default(), see).await;
         let Ok(Seen { silent: mut left, sickness, is_overdue }) = seen else { return };
         self.is_calm = !is_overdue && sickness.is_empty();
+        let sickness = self.waiting.due(sickness, asked);
         self.late_since = (asked.elapsed() > LATE).then(|| self.late_since.unwrap_or(asked));
         let late = self.late_since.is_some_and(|since| since.elapsed() < LATE_MAX);
         // Probers often fail together, so wait briefly for more of them to fall silent.
