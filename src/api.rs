@@ -190,16 +190,19 @@ impl Api {
         };
         let refusal = Refusal::of(status);
         let answered = std::error::Error::source(status).is_none();
+        let tls = match self.web_scheme {
+            "http" => "; a server with a login or TLS needs --tls-dir",
+            _ => "",
+        };
         let message = match status.code() {
             Code::Unavailable if is_certificate_error(status) => cause(status),
             _ if refusal == Some(Refusal::Unknown) => {
-                format!("{} (`probity audit` shows whether it was applied)", status.message())
+                // A server with TLS answers plain text with bytes that are no frame of HTTP/2.
+                let tls =
+                    if status.message().contains("frame with invalid size") { tls } else { "" };
+                format!("{} (`probity audit` shows whether it was applied{tls})", status.message())
             }
             code if broke || code == Code::Unavailable && !answered => {
-                let tls = match self.web_scheme {
-                    "http" => "; a server with a login or TLS needs --tls-dir",
-                    _ => "",
-                };
                 format!(
                     "no coordinator answers at {} ({}); is it running? (--server or PROBITY_SERVER \
                      sets the address{tls})",
