@@ -466,6 +466,9 @@ impl Access for AccessService {
             .propose(admitted.command(&request_id, op))
             .await
             .map_err(Status::from)?;
+        // A name gets no certificate in the second of its revocation. A script that enrols it again
+        // at once would use up its token for nothing.
+        tokio::time::sleep(Duration::from_secs(1)).await;
         Ok(Response::new(RevokeReply { kind: applied.name }))
     }
 }

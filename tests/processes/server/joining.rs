@@ -73,6 +73,35 @@ fn invited_host_probes_on_the_terms_of_its_invitation_until_it_is_revoked() {
 }
 
 #[test]
+fn revoked_name_can_join_again_at_once() {
+    let up = Up::new();
+    let _server = up.start(&["--login"]);
+    let admin = up.admin();
+
+    for dir in ["first", "second", "third"] {
+        let made = admin.json(&["invite", "--zone", "sin", "--url", &admin.server]).expect("made");
+        let line = format!("{} --name vps", made["command"].as_str().expect("a command"));
+        let mut vps = start(&up, &line, dir);
+        vps.wait_for_line("vps has joined");
+        assert_eq!(vps.stop(), 0);
+        let get = ["get", "prober", "vps"];
+        admin.wait_json("its end", &get, |prober| prober["status"]["alive"] == false);
+        succeed(&admin, &["ca", "revoke", "vps"]);
+        succeed(&admin, &["delete", "prober", "vps"]);
+    }
+}
+
+#[test]
+fn invite_without_a_certificate_names_the_flag() {
+    let up = Up::new();
+    let _server = up.start(&["--login"]);
+
+    let invite = probity(&["invite", "--zone", "sin", "--server", &up.admin().server]);
+
+    assert_refused(invite, "needs --tls-dir");
+}
+
+#[test]
 fn terms_of_an_invitation_survive_the_restore_of_an_earlier_backup() {
     let up = Up::new();
     let mut server = up.start(&["--login"]);
