@@ -211,6 +211,7 @@ def restore(stopped: tuple[str, ...], trial: Trial) -> None:
         eventually(f"{member} to join", join)
     cluster.wait_until_healthy()
     cluster.must("halt", "lift")
+    trial.workload.expect_repeats()
     trial.writer.start()
     trial.check()
     if running := [prober for prober in PROBERS if prober not in stopped]:

@@ -4,6 +4,7 @@ Each alert watches a path of the target with the same name. The workload knows w
 the receiver must have got, so any other notification is a failure.
 """
 
+from collections import Counter
 from pathlib import Path
 
 from scripting.waiting import require_equal, wait_for
@@ -97,6 +98,11 @@ class Workload:
         self.expected += [(name, "firing") for name in names]
         self.wait_for_notifications()
 
+    def expect_repeats(self) -> None:
+        """A restored cluster sends each firing alert once more."""
+        self.expected += [(name, "firing") for name in self.paged()]
+        self.wait_for_notifications()
+
     def repair_targets(self, *names: str) -> None:
         self.services.down.difference_update(names)
         self.expected += [(name, "resolved") for name in names]
@@ -110,8 +116,8 @@ class Workload:
         """Waits until the cluster has recorded the deliveries: else it may rightly repeat them."""
 
         def delivered() -> bool:
-            missing = set(self.expected) - set(self.notifications())
-            require_equal("notifications that did not arrive", missing, set())
+            missing = Counter(self.expected) - Counter(self.notifications())
+            require_equal("notifications that did not arrive", set(missing), set())
             sources = {source for source, _ in self.expected}
             # Failures that begin together share a key at a pager, whose resolve waits for the last.
             return all(
