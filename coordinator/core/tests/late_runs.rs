@@ -174,3 +174,29 @@ fn runs_that_alternate_from_the_start_are_not_called_late() {
     let summary = &world.texts(page)["summary"];
     assert!(summary.starts_with("web is failing"), "{summary}");
 }
+
+#[test]
+fn game_day_does_not_pass_if_late_runs_would_have_fired_its_alert() {
+    for (bad, result) in [(1, GameDayResult::Passed), (5, GameDayResult::Inconclusive)] {
+        let mut stage = game_day::Stage::new();
+        let steps = vec![game_day::step("cut", "db", 40)];
+        stage.start(game_day::plan(steps, vec![game_day::never("shop/down")]));
+        stage.play(2);
+        stage.probers_report = false;
+        stage.play(8);
+        for prober in game_day::PROBERS {
+            let world = &mut stage.world;
+            let a = world.open("default/shop", prober).expect("an assignment").clone();
+            let good = (assign::end_n(&a, world.time_us) - a.next_n) as u32 - bad;
+            let outcomes = [(bad, Reason::ConnectRefused), (good, Reason::Good)];
+            let row = world.next_row(prober, a.id, a.next_n, &outcomes);
+            world.rows(vec![row]);
+        }
+        stage.probers_report = true;
+
+        let day = stage.finish();
+
+        assert_eq!(day.result(), result, "{:#?}", day.measured);
+        assert_eq!(day.result_reason.contains("too late"), bad > 1, "{}", day.result_reason);
+    }
+}

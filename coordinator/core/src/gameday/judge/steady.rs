@@ -1,12 +1,13 @@
 //! Judges the expectations that something does not happen. Each needs runs as evidence, because
 //! nothing happens to a probe that does not run.
 
-use probity_proto::percent;
 use probity_proto::units::format_duration;
 use probity_proto::v1::*;
+use probity_proto::{key, percent};
 
 use super::case::{Case, Line};
 use crate::alerting::alerts::named::named;
+use crate::alerting::{AlertSource, HasSource};
 use crate::gameday::conditions;
 use crate::gameday::step_runs::SHARE_RUNS_MIN;
 use crate::gameday::{down_time, external, pages, ramps, readings, step_runs};
@@ -147,6 +148,9 @@ pub(super) fn never_fires(case: &Case<'_>) -> Line {
     if let Some(doubt) = case.doubt() {
         return line.unknown(doubt);
     }
+    if case.state.follows(Rule::Proof) && was_due_late(case) {
+        return line.unknown("runs that were reported too late would have fired it".to_owned());
+    }
     let is_last = case.is_current() && case.day.phase() != GameDayPhase::Steps;
     let failing = case.probe.filter(|p| readings::probe(state, namespace, p) == Reading::Bad);
     if let Some(probe) = failing.filter(|_| is_last) {
@@ -160,6 +164,21 @@ pub(super) fn never_fires(case: &Case<'_>) -> Line {
         None => line.judged(true, "did not fire", counts(case)),
     };
     line.open_if(may_fire && is_early)
+}
+
+/// Whether the alert has an outage during the step that was over when its runs were reported.
+fn was_due_late(case: &Case<'_>) -> bool {
+    let Some((source, rule)) = case.subject.rsplit_once('/') else { return false };
+    let is_named = |episode: &EpisodeRecord| {
+        let is_of_probe =
+            matches!(episode.source(), AlertSource::Probe { probe, .. } if probe == source);
+        episode.rule == rule && (is_of_probe || episode.slo == source)
+    };
+    let is_during = |runs: BadRuns| {
+        runs.last_us >= case.clock.injected.at_us && runs.first_us < case.clock.until_us
+    };
+    let mut own = case.state.episodes.prefix(&key::prefix(&[&case.plan.namespace]));
+    own.any(|e| e.reported_late && is_named(e) && e.outage.is_some_and(is_during))
 }
 
 pub(super) fn undisturbed(case: &Case<'_>) -> Line {
