@@ -164,7 +164,7 @@ fn shifts_with_rare_coincidences_break_no_rule() {
         9_200_215, // A relapse ends within its silence, and its page must resolve.
         9_200_360, // Two targets of a list fail in the same second.
         9_300_080, // A burn alert is renewed just after the outage of another target is over.
-        9_300_303, // The first alert fires in a relapse, which is no partial failure.
+        9_300_303, // The first alert fires in a relapse, after a pause.
         9_300_387, // Two probes with a common dependency fail in the same second, by themselves.
     ] {
         assert_no_violation(run_shift, seed..seed + 1, "--shifts");

@@ -65,7 +65,7 @@ fn drop_past_targets(
     let is_past = |subject: &OutageSubject| {
         let was_watched = episode.onset_us != 0
             || subjects::burn_episodes(state, subject)
-                .any(|other| other.slo == episode.slo && !super::is_new(state, &other.id));
+                .any(|other| other.slo == episode.slo && other.incident != 0);
         was_watched && !state.outages.holds(&outage_key(subject))
     };
     if !failing.iter().all(|(subject, _)| is_past(subject)) {
