@@ -3,33 +3,69 @@
 //! A prober that has lost its link can tell so only when the link is back. Its next self-check then
 //! succeeds, and a ticket would be about a problem that is over. The wait changes no count: the
 //! prober itself marks its runs as missed, and a sickness is dated from its start.
+//!
+//! Short failures that keep coming are a problem too, so the fifth within an hour does not wait.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use probity_proto::v1::ProberSickness;
 
+use super::SICK_REASON_CHARS_MAX;
+
 /// By default, a prober checks itself every 5 s, and a check can take some seconds.
 const LASTS: Duration = Duration::from_secs(8);
+/// The failures of a prober are counted for this long, from the first one.
+const WINDOW: Duration = Duration::from_secs(3_600);
+/// This failure of a window does not wait. Later ones wait again, which limits the tickets.
+const REPORTED_FAILURE: u32 = 5;
 
-/// When the leader first heard each sickness that is not in the log yet.
+/// How often the self-check of a prober has begun to fail in its current window.
+#[derive(Debug)]
+struct Failures {
+    first_at: Instant,
+    count: u32,
+}
+
+/// The recent failures of self-checks, by prober.
 #[derive(Debug, Default)]
-pub(super) struct Waiting(BTreeMap<String, Instant>);
+pub(super) struct Waiting {
+    /// When the leader first heard each sickness that is not in the log yet.
+    heard_at: BTreeMap<String, Instant>,
+    failures: BTreeMap<String, Failures>,
+}
 
 impl Waiting {
     /// Takes all changes that a scan has found, and returns those to commit now.
     pub(super) fn due(
         &mut self,
-        mut changes: Vec<ProberSickness>,
+        changes: Vec<ProberSickness>,
         now: Instant,
     ) -> Vec<ProberSickness> {
-        let earlier = std::mem::take(&mut self.0);
-        for change in changes.iter().filter(|change| change.sick) {
+        self.failures.retain(|_, failures| now - failures.first_at < WINDOW);
+        let earlier = std::mem::take(&mut self.heard_at);
+        let mut due = Vec::new();
+        for mut change in changes {
+            if !change.sick {
+                due.push(change);
+                continue;
+            }
             let heard_at = earlier.get(&change.prober).copied().unwrap_or(now);
-            self.0.insert(change.prober.clone(), heard_at);
+            self.heard_at.insert(change.prober.clone(), heard_at);
+            let none_yet = Failures { first_at: now, count: 0 };
+            let failures = self.failures.entry(change.prober.clone()).or_insert(none_yet);
+            if !earlier.contains_key(&change.prober) {
+                failures.count += 1;
+            }
+            if failures.count == REPORTED_FAILURE {
+                let reason = format!("{} ({REPORTED_FAILURE} times within an hour)", change.reason);
+                change.reason = reason.chars().take(SICK_REASON_CHARS_MAX).collect();
+                due.push(change);
+            } else if now - heard_at >= LASTS {
+                due.push(change);
+            }
         }
-        changes.retain(|change| self.0.get(&change.prober).is_none_or(|at| now - *at >= LASTS));
-        changes
+        due
     }
 }
 
@@ -51,6 +87,20 @@ mod tests {
     #[test]
     fn sickness_that_ends_with_the_next_self_check_is_not_committed() {
         assert_eq!(due_seconds("ssssss..ssssss.."), [0; 0]);
+    }
+
+    #[test]
+    fn frequent_short_failures_are_due_once_an_hour() {
+        let two_hours = "ss........".repeat(720);
+
+        assert_eq!(due_seconds(&two_hours), [40, 41, 3_640, 3_641]);
+    }
+
+    #[test]
+    fn rare_short_failures_do_not_add_up() {
+        let twenty_minutes = format!("ssssss{}", ".".repeat(1_194));
+
+        assert_eq!(due_seconds(&twenty_minutes.repeat(12)), [0; 0]);
     }
 
     #[test]
