@@ -197,9 +197,7 @@ impl Api {
         let message = match status.code() {
             Code::Unavailable if is_certificate_error(status) => cause(status),
             _ if refusal == Some(Refusal::Unknown) => {
-                // A server with TLS answers plain text with bytes that are no frame of HTTP/2.
-                let tls =
-                    if status.message().contains("frame with invalid size") { tls } else { "" };
+                // A server with TLS breaks a plain connection, which looks like a lost answer.
                 format!("{} (`probity audit` shows whether it was applied{tls})", status.message())
             }
             code if broke || code == Code::Unavailable && !answered => {
@@ -344,18 +342,30 @@ mod tests {
         assert_eq!(one, probe("b", &[1, 2]));
     }
 
-    #[test]
-    fn broken_connection_means_that_no_coordinator_answers() {
-        let api = Api {
+    fn api(web_scheme: &'static str) -> Api {
+        Api {
             operator: Operator::new(Vec::new(), None, Duration::ZERO),
             namespace: String::new(),
             namespace_given: false,
-            web_scheme: "http",
+            web_scheme,
             servers: "c1:7601".to_owned(),
             stale: false,
-        };
+        }
+    }
+
+    #[test]
+    fn lost_answer_names_the_tls_flag_only_if_it_is_missing() {
+        for (scheme, has_hint) in [("http", true), ("https", false)] {
+            let fail = api(scheme).fail(&Refusal::Unknown.status());
+
+            assert_eq!(fail.message.contains("--tls-dir"), has_hint, "{}", fail.message);
+        }
+    }
+
+    #[test]
+    fn broken_connection_means_that_no_coordinator_answers() {
         let reset = std::io::Error::from(std::io::ErrorKind::ConnectionReset);
-        let fail = api.fail(&Status::from_error(Box::new(reset)));
+        let fail = api("http").fail(&Status::from_error(Box::new(reset)));
         assert!(
             fail.code == exit::UNREACHABLE
                 && fail.message.starts_with("no coordinator answers at c1:7601 (connection reset"),
