@@ -199,6 +199,21 @@ impl AccessService {
         self.issue(&authority, request, &subject, &serial).await
     }
 
+    /// Commits the use of a token. A revocation covers its whole second, so a use in that second is
+    /// repeated in the next one, and dated then. The repeated command sees any newer revocation.
+    async fn use_token(&self, command: Command) -> Result<Applied, ProposeError> {
+        let node = &self.operator.node;
+        let applied = node.propose(command.clone()).await?;
+        let (used_s, revoked_s) = commit_and_revocation_s(&applied);
+        if used_s != revoked_s {
+            return Ok(applied);
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let owed_since_us = node.now_us();
+        let repeated = node.propose(command).await?;
+        Ok(Applied { owed_since_us, ..repeated })
+    }
+
     async fn issue(
         &self,
         authority: &Authority,
@@ -339,7 +354,7 @@ impl Access for AccessService {
             op: Some(Op::UseToken(op)),
             ..Command::default()
         };
-        let applied = self.operator.node.propose(command).await.map_err(refused_as_stranger)?;
+        let applied = self.use_token(command).await.map_err(refused_as_stranger)?;
         let (valid_from_s, after_s) = commit_and_revocation_s(&applied);
         let token = applied.token.unwrap_or_default();
         let lifetime = if token.lifetime_us == 0 {
@@ -466,9 +481,6 @@ impl Access for AccessService {
             .propose(admitted.command(&request_id, op))
             .await
             .map_err(Status::from)?;
-        // A name gets no certificate in the second of its revocation. A script that enrols it again
-        // at once would use up its token for nothing.
-        tokio::time::sleep(Duration::from_secs(1)).await;
         Ok(Response::new(RevokeReply { kind: applied.name }))
     }
 }
