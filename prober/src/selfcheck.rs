@@ -23,7 +23,8 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
 
-use gateway::{Gateway, default_routes, read};
+use gateway::{Gateway, default_routes};
+use per_run::routes::Interfaces;
 use servers::{ATTEMPTS_MAX, CHECK_GAP, first_success, is_reachable, server_answers};
 
 /// How many results can be queued for the driver.
@@ -146,7 +147,8 @@ async fn check(config: &SelfCheckConfig, worked_before: &mut WorkedBefore) -> Op
 
 async fn check_once(config: &SelfCheckConfig, worked_before: &mut WorkedBefore) -> Option<String> {
     if config.route {
-        let up = default_route_is_up(Path::new("/"));
+        let interfaces = Interfaces::read();
+        let up = default_route_is_up(Path::new("/"), |name| interfaces.has_link(name));
         if worked_before.route && !up {
             return Some("there is no default route over an interface that is up".to_owned());
         }
@@ -196,12 +198,9 @@ async fn check_once(config: &SelfCheckConfig, worked_before: &mut WorkedBefore) 
     None
 }
 
-/// Whether this host has a default route over an interface that is up, according to the files below
-/// `root`.
-fn default_route_is_up(root: &Path) -> bool {
-    // Tunnels report the state "unknown", which counts as up.
-    let state = |interface: &str| read(root, &format!("sys/class/net/{interface}/operstate"));
-    default_routes(root).iter().any(|route| state(&route.interface).trim() != "down")
+/// Whether the routing tables below `root` have a default route over an interface with a link.
+fn default_route_is_up(root: &Path, has_link: impl Fn(&str) -> bool) -> bool {
+    default_routes(root).iter().any(|route| has_link(&route.interface))
 }
 
 #[cfg(test)]
@@ -212,7 +211,7 @@ mod tests {
 
     use super::*;
 
-    fn has_default_route(v4: &str, v6: &str, states: &[(&str, &str)]) -> bool {
+    fn has_default_route(v4: &str, v6: &str, linked: &[&str]) -> bool {
         let dir = tempfile::tempdir().expect("a directory");
         let write = |path: &str, text: &str| {
             let path = dir.path().join(path);
@@ -227,10 +226,7 @@ mod tests {
             ),
         );
         write("proc/thread-self/net/ipv6_route", v6);
-        states.iter().for_each(|(interface, state)| {
-            write(&format!("sys/class/net/{interface}/operstate"), state)
-        });
-        default_route_is_up(dir.path())
+        default_route_is_up(dir.path(), |name| linked.contains(&name))
     }
 
     #[test]
@@ -244,16 +240,15 @@ mod tests {
                  00000003 {interface}\n"
             )
         };
-        assert!(has_default_route(v4, "", &[("eth0", "up\n")]));
-        assert!(has_default_route(v4, "", &[("eth0", "unknown\n")]));
-        assert!(!has_default_route(v4, "", &[("eth0", "down\n")]));
+        assert!(has_default_route(v4, "", &["eth0"]));
+        assert!(!has_default_route(v4, "", &["eth1"]));
         assert!(
-            !has_default_route(v4.lines().nth(1).expect("a line"), "", &[("eth0", "up\n")]),
+            !has_default_route(v4.lines().nth(1).expect("a line"), "", &["eth0"]),
             "a route to a single network is not a default route"
         );
-        assert!(has_default_route("", &v6("eth1"), &[("eth1", "up\n")]));
+        assert!(has_default_route("", &v6("eth1"), &["eth1"]));
         assert!(
-            !has_default_route("", &v6("lo"), &[("lo", "unknown\n")]),
+            !has_default_route("", &v6("lo"), &["lo"]),
             "the kernel's own unreachable route does not count"
         );
         assert!(!has_default_route("", "", &[]));

@@ -13,6 +13,7 @@ use std::time::Duration;
 use surge_ping::{Client, Config, ICMP, PingIdentifier, PingSequence};
 use tokio::task::JoinHandle;
 
+use super::per_run::routes::index_of;
 use crate::kinds::icmp::permission_hint;
 
 /// If a gateway has never answered after this many pings, the prober stops pinging it. Many
@@ -105,8 +106,7 @@ impl Gateway {
             return None;
         }
         // Link-local addresses need the interface.
-        let index = read(root, &format!("sys/class/net/{interface}/ifindex"));
-        let scope = index.trim().parse().unwrap_or(0);
+        let scope = index_of(&interface);
         Some(Ping { gateway, answered: tokio::spawn(answers(gateway, scope, timeout)) })
     }
 

@@ -7,7 +7,7 @@
 //! The gateway and the resolver count as lost only if they have answered the same test before. The
 //! prober learns that after runs that used them, so it sends nothing while it probes only its host.
 
-mod routes;
+pub(super) mod routes;
 mod witness;
 
 use std::net::{IpAddr, SocketAddr};

@@ -39,10 +39,10 @@ struct Assigned {
 
 /// The interfaces of this host at one moment.
 #[derive(Debug)]
-pub(super) struct Interfaces(Vec<Assigned>);
+pub(crate) struct Interfaces(Vec<Assigned>);
 
 impl Interfaces {
-    pub(super) fn read() -> Interfaces {
+    pub(crate) fn read() -> Interfaces {
         let all = nix::ifaddrs::getifaddrs().into_iter().flatten().map(|found| Assigned {
             network: found.address.and_then(ip_of).zip(found.netmask.and_then(ip_of)),
             flags: found.flags,
@@ -52,7 +52,7 @@ impl Interfaces {
     }
 
     /// Whether an interface is up and has a carrier. An unknown one counts as working.
-    pub(super) fn has_link(&self, interface: &str) -> bool {
+    pub(crate) fn has_link(&self, interface: &str) -> bool {
         let found = self.0.iter().find(|one| one.interface == interface);
         found.is_none_or(|one| one.flags.contains(InterfaceFlags::IFF_RUNNING))
     }
@@ -81,7 +81,7 @@ impl Interfaces {
 }
 
 /// The index of an interface, or 0.
-pub(super) fn index_of(interface: &str) -> u32 {
+pub(crate) fn index_of(interface: &str) -> u32 {
     if_nametoindex(interface).unwrap_or(0)
 }
 
