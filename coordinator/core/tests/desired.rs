@@ -167,3 +167,25 @@ fn unknown_or_old_revision_gets_the_full_set() {
     }
     assert_eq!(desired_since(&world.state, "p1", first, 0).base_revision, 0);
 }
+
+#[test]
+fn deleted_prober_is_forgotten_and_gets_the_full_set_when_it_returns() {
+    let mut world = World::new();
+    fleet(&mut world);
+    let before = world.state.meta().desired_revision;
+    world.put(vec![probe("web", S)]);
+    let mut follower = Follower::default();
+    follower.follow(&world.state, "p1");
+    world.leave(&["p1"]);
+    world.pass(10 * S);
+
+    world.apply(command::Op::RemoveProber(RemoveProber { name: "p1".to_owned() }));
+
+    let Touched::These(known) = touched_since(&world.state, before) else { panic!("everybody") };
+    assert!(!known.contains(&"p1".to_owned()), "{known:?}");
+    world.join("p1", "b");
+    world.pass(120 * S);
+    follower.follow(&world.state, "p1");
+    follower.assert_complete(&world.state, "p1");
+    assert_eq!(follower.full_sets, 2);
+}

@@ -163,6 +163,7 @@ fn is_zone_silent(state: &State, prober: &ProberRecord) -> bool {
 fn drop_record(state: &mut State, name: &str) {
     if let Some(old) = state.probers.remove(name) {
         state.index.remove_prober(&old);
+        state.desired.forget(name);
         // A silent zone has left its votes in checks that it no longer runs.
         if state.follows(Rule::Zones) && is_zone_silent(state, &old) {
             rebalance::place_all(state);

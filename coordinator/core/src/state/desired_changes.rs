@@ -50,7 +50,8 @@ pub fn touched_since(state: &State, revision: u64) -> Touched {
 /// Returns `None` if `revision` is 0, which means that the prober has no set yet. Also returns
 /// `None` if `revision` is outside the history that this member remembers.
 pub(crate) fn changes(state: &State, prober: &str, revision: u64) -> Option<BTreeSet<u64>> {
-    if revision == 0 || revision > state.meta().desired_revision {
+    let is_forgotten = revision < state.desired.forgotten && !state.probers.holds(prober);
+    if revision == 0 || revision > state.meta().desired_revision || is_forgotten {
         None
     } else {
         state.desired.since(prober, revision)

@@ -18,6 +18,8 @@ pub(crate) struct Log {
     /// starts, when a halt begins or ends, and when a game day's faults change.
     pub(super) everybody: u64,
     probers: BTreeMap<String, Changes>,
+    /// The newest change of any deleted prober.
+    pub(super) forgotten: u64,
     /// One (revision, prober name) pair per prober. The revision says when that prober's
     /// assignments last changed.
     pub(super) newest: BTreeSet<(u64, String)>,
@@ -50,6 +52,20 @@ impl Log {
         {
             changes.floor = dropped;
         }
+    }
+
+    /// Drops the changes of a deleted prober.
+    pub(crate) fn forget(&mut self, prober: &str) {
+        if let Some((name, changes)) = self.probers.remove_entry(prober) {
+            self.newest.remove(&(changes.newest, name));
+            self.forgotten = self.forgotten.max(changes.newest);
+        }
+    }
+
+    /// Notes a new prober. It may be a deleted one that returns, and then needs the whole set.
+    pub(super) fn admit(&mut self, prober: &str) {
+        let changes = self.probers.entry(prober.to_owned()).or_default();
+        changes.floor = changes.floor.max(self.forgotten);
     }
 
     /// Returns the ids of the prober's assignments that have changed since version `revision` of

@@ -401,8 +401,9 @@ impl State {
 
     /// Stores a prober and updates the indexes.
     pub(crate) fn put_prober(&mut self, prober: ProberRecord) {
-        if let Some(old) = self.probers.get(&prober.name) {
-            self.index.remove_prober(old);
+        match self.probers.get(&prober.name) {
+            Some(old) => self.index.remove_prober(old),
+            None => self.desired.admit(&prober.name),
         }
         self.index.add_prober(&prober);
         self.probers.put(prober);
