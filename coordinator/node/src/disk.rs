@@ -22,7 +22,7 @@ const WINDOW: Duration = Duration::from_secs(10);
 const SAMPLES_MAX: usize = 4_096;
 /// Size of redb's page cache. A small cache is enough: the state is in memory anyway, so redb reads
 /// pages mainly during writes. redb's default is 1 GiB.
-pub(crate) const CACHE_BYTES: usize = 2 << 20;
+pub(crate) const CACHE_BYTES: usize = 512 << 10;
 /// Linux caches a large write as one unit (a folio), and counts all of it as written again whenever
 /// a byte changes. After one write of 1 MiB, each later log record would count as up to 1 MiB.
 const WRITE_BYTES_MAX: usize = 32 << 10;

@@ -60,7 +60,8 @@ pub(crate) struct Channels {
 
 /// Starts the thread that applies large changes. Returns a function that sends a job to the thread.
 fn start_applier(messages: mpsc::Sender<Event>) -> std::io::Result<impl FnMut(ApplyJob) + Send> {
-    let (jobs, todo) = std::sync::mpsc::channel::<ApplyJob>();
+    // A channel reserves room for 31 items at once, and a job takes about 30 kB.
+    let (jobs, todo) = std::sync::mpsc::channel::<Box<ApplyJob>>();
     std::thread::Builder::new().name("apply".to_owned()).spawn(move || {
         for job in todo {
             let began = Instant::now();
@@ -75,7 +76,7 @@ fn start_applier(messages: mpsc::Sender<Event>) -> std::io::Result<impl FnMut(Ap
         }
     })?;
     // The thread ends only with the driver, or with the process if it panics.
-    Ok(move |job| drop(jobs.send(job)))
+    Ok(move |job| drop(jobs.send(Box::new(job))))
 }
 
 /// The state of the thread that owns the replica.
@@ -344,6 +345,7 @@ impl ReplicaThread {
             shared.fleet.wake(&desired::touched_since(state, self.woken_for));
             self.woken_for = revision;
         }
+        shared.fleet.forget_deleted(state, Instant::now());
         if let Ok(mut revisions) = shared.revisions.lock() {
             *revisions = state.revisions();
         }

@@ -2,9 +2,11 @@
 //! wake when a desired set changes.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
+use probity_core::State;
 use probity_core::desired::Touched;
 use probity_proto::v1::{Heartbeat, Pod, PodList};
 use prost::Message;
@@ -17,6 +19,8 @@ use crate::trial_lines::TrialLines;
 /// and a pod has about 300 bytes of labels.
 const PODS_MAX: usize = 512;
 const PODS_BYTES_MAX: usize = 256 << 10;
+/// A new prober is heard before its record is committed.
+const JOINING_MAX: Duration = Duration::from_secs(60);
 
 /// The last heartbeat of a prober.
 #[derive(Debug, Clone)]
@@ -39,6 +43,8 @@ pub struct FleetMemory {
     /// Signals that a prober may have become sick, or may have recovered.
     pub sickness_changed: Notify,
     heard: Mutex<HashMap<String, LastHeartbeat>>,
+    /// The revision of the table of departed probers when `heard` was last cleaned.
+    departed_revision: AtomicU64,
     grace_from: Mutex<Option<Instant>>,
     /// The wake-up signals for each prober, one for each of its open gRPC streams. A signal tells
     /// the stream's task that the prober's desired set has changed. The number of open streams is
@@ -121,6 +127,17 @@ impl FleetMemory {
         }
     }
 
+    /// Forgets the heartbeats and pods of deleted probers, if one was deleted since the last call.
+    /// A prober that was heard within [`JOINING_MAX`] stays until the next deletion.
+    pub(crate) fn forget_deleted(&self, state: &State, now: Instant) {
+        let revision = state.departed.revision();
+        if self.departed_revision.swap(revision, Ordering::Relaxed) != revision {
+            self.lock().retain(|name, last| {
+                state.probers.get(name).is_some() || now < last.at + JOINING_MAX
+            });
+        }
+    }
+
     /// Starts the grace period of a new leader, in which the probers have time to find it.
     pub(crate) fn start_grace(&self) {
         if let (Ok(mut grace), Ok(mut heard)) = (self.grace_from.lock(), self.heard.lock()) {
@@ -165,5 +182,30 @@ impl FleetMemory {
     /// other method of this memory.
     pub fn lock(&self) -> MutexGuard<'_, HashMap<String, LastHeartbeat>> {
         self.heard.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use probity_proto::v1::{DepartedProberRecord, ProberRecord};
+
+    use super::*;
+
+    #[test]
+    fn prober_without_a_record_is_forgotten_unless_it_may_be_joining() {
+        let memory = FleetMemory::default();
+        let mut state = State::new();
+        state.probers.put(ProberRecord { name: "known".to_owned(), ..ProberRecord::default() });
+        let start = Instant::now();
+        memory.record_hello("known");
+        memory.record_hello("other");
+
+        state.departed.put(DepartedProberRecord::default());
+        memory.forget_deleted(&state, start);
+        assert_eq!(memory.lock().len(), 2);
+
+        state.departed.put(DepartedProberRecord::default());
+        memory.forget_deleted(&state, Instant::now() + JOINING_MAX);
+        assert_eq!(Vec::from_iter(memory.lock().keys()), ["known"]);
     }
 }
