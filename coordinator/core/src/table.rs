@@ -389,7 +389,8 @@ impl<R: Record> Table<R> {
     /// Decodes a stored record and inserts it, without marking it as changed. Returns the record's
     /// hash, which the caller adds to the state hash.
     pub(crate) fn load(&mut self, key: &str, value: &[u8]) -> Result<u64, prost::DecodeError> {
-        let record = R::decode(value)?;
+        // A decoded list has room for at least four items, and its copy has none to spare.
+        let record = R::decode(value)?.clone();
         let hash = row_hash(R::TABLE, key, value);
         self.revision += 1;
         let row = Row { record, hash, changed: 0, written: 0 };
@@ -399,6 +400,16 @@ impl<R: Record> Table<R> {
             *old = row;
         }
         Ok(hash)
+    }
+}
+
+/// Sets a text of a record from [`Table::blank`], and reuses its memory only if the size is about
+/// right. Otherwise each record would grow to the longest text that its memory has ever held.
+pub(crate) fn refill(field: &mut String, text: &str) {
+    if (text.len()..=text.len() + text.len() / 4).contains(&field.capacity()) {
+        text.clone_into(field);
+    } else {
+        *field = text.to_owned();
     }
 }
 

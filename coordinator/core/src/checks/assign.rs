@@ -7,6 +7,7 @@ use probity_proto::key;
 use probity_proto::slots::Schedule;
 use probity_proto::v1::*;
 use prost::Message;
+use prost::bytes::Bytes;
 
 use super::recency;
 use crate::state::facts::{Fact, LateSlots};
@@ -180,7 +181,7 @@ pub(crate) fn start(state: &mut State, check: &CheckRecord, prober: &str, first:
         first_n,
         next_n: first_n,
         awaited_from_us: recency::now(state),
-        spec: check.spec.as_ref().map(|s| s.encode_to_vec().into()).unwrap_or_default(),
+        spec: encode_spec(state, check),
         timeout_us: check.spec.as_ref().map_or(0, CheckSpec::longest_us),
         thresholds_us: check.thresholds_us.clone(),
         ..AssignmentRecord::default()
@@ -188,6 +189,13 @@ pub(crate) fn start(state: &mut State, check: &CheckRecord, prober: &str, first:
     state.index.add(&assignment);
     state.assignments.put(assignment);
     desired_changes::changed(state, prober, id);
+}
+
+/// Encodes the request of a check. Its assignments share these bytes.
+fn encode_spec(state: &State, check: &CheckRecord) -> Bytes {
+    let spec = check.spec.as_ref().map(CheckSpec::encode_to_vec).unwrap_or_default();
+    let sibling = of_check(state, &check.check).find(|a| a.spec == spec);
+    sibling.map_or_else(|| spec.into(), |a| a.spec.clone())
 }
 
 /// Changes an assignment, and the data derived from it. Its check, prober and id must stay the

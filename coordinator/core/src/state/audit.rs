@@ -8,7 +8,7 @@ use probity_proto::v1::{AuditRecord, Command};
 
 use super::State;
 use crate::bounds::shortened;
-use crate::table::number_key;
+use crate::table::{number_key, refill};
 
 /// Maximum number of records.
 pub const AUDIT_KEPT: usize = 2_000;
@@ -45,12 +45,12 @@ pub(crate) fn record_in(
     let sequence = meta.next_audit;
     meta.next_audit += 1;
     let mut record = AuditRecord { sequence, at_us, ..state.audit.blank() };
-    record.actor.push_str(&command.actor);
-    record.origin.push_str(&command.origin);
-    record.credential.push_str(&command.credential);
-    record.namespace.push_str(namespace);
-    record.action.push_str(action);
-    record.subject.push_str(subject);
+    refill(&mut record.actor, &command.actor);
+    refill(&mut record.origin, &command.origin);
+    refill(&mut record.credential, &command.credential);
+    refill(&mut record.namespace, namespace);
+    refill(&mut record.action, action);
+    refill(&mut record.subject, subject);
     push_kept(&mut record.before_json, before);
     push_kept(&mut record.after_json, after);
     state.index.audit.add(&record);
@@ -64,7 +64,7 @@ pub(crate) fn record_in(
 
 fn push_kept(field: &mut String, text: &str) {
     if text.len() <= TEXT_BYTES_KEPT {
-        field.push_str(text);
+        refill(field, text);
     } else {
         *field = shortened(text, TEXT_BYTES_KEPT);
     }

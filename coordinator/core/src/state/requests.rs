@@ -10,7 +10,7 @@ use probity_proto::v1::{Command, CommandResult, RefusalCode, RequestRecord, comm
 use prost::Message;
 
 use super::State;
-use crate::table::{Key, Record, pair_key};
+use crate::table::{Key, Record, pair_key, refill};
 
 /// How long the result of a client's request is remembered, in case the client retries. The
 /// timestamps in the Raft log serve as the clock.
@@ -51,9 +51,10 @@ pub(crate) fn remember(state: &mut State, command: &Command, result: &CommandRes
     }
     let now = state.now();
     let mut request = RequestRecord { at_us: now, ..state.requests.blank() };
-    request.id.push_str(&key_of(&command.actor, id));
+    refill(&mut request.id, &key_of(&command.actor, id));
     // A `Vec` has no size limit, so the encoding cannot fail.
     let _ = result.encode(&mut request.result);
+    request.result.shrink_to(2 * request.result.len());
     state.index.add_request(&request);
     // Remove the index entry of a replaced request, unless it has the same time: then it is the
     // entry that was just added.
