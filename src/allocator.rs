@@ -10,11 +10,15 @@ const PURGE_DELAY: &str = "MIMALLOC_PURGE_DELAY";
 /// Call this before any thread starts: it may replace the process with a new start of itself.
 pub(crate) fn configure(command: &Command) {
     let runs_probes = matches!(command, Up(_) | Prober(_) | Blackbox(_));
-    if runs_probes || matches!(command, Coordinator(_)) {
-        avoid_huge_pages();
+    if !runs_probes && !matches!(command, Coordinator(_)) {
+        return;
     }
+    avoid_huge_pages();
     if runs_probes && probity_prober::kinds::is_memory_scarce() {
         return_memory_at_once();
+    }
+    if let Err(error) = probity_allocator::keep_returning_memory() {
+        crate::output::print_err!("warning: cannot start the thread that returns memory: {error}");
     }
 }
 

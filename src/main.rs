@@ -2,8 +2,6 @@
 //! library while its dependencies are still being optimised. A binary has to wait for its
 //! dependencies.
 
-use probity_allocator as _;
-
 fn main() -> std::process::ExitCode {
     // Only this small crate is compiled again when the commit changes.
     probity::run(option_env!("PROBITY_COMMIT"))
