@@ -26,7 +26,8 @@ TOLERANCES = {
     # The connections of the guests and the watcher move between the members.
     "descriptors": (0.0, 4),
     "threads": (0.0, 2),
-    "store_bytes": (0.05, 0),
+    # The state is written in pieces, and each takes up to 512 KiB.
+    "store_bytes": (0.05, MIB),
     # The two files are reused in turn, and each reserves up to 1 MiB at a time.
     "raft_log_bytes": (0.0, MIB),
     "backups_bytes": (0.0, 0),

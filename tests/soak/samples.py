@@ -38,13 +38,19 @@ def kind_of_file(path: Path) -> str:
     return {".redb": "store", ".wal": "raft_log"}.get(path.suffix, "other")
 
 
+def size_of_file(path: Path) -> int:
+    """redb doubles the length of a full file, and the new half takes no disk space."""
+    status = path.stat()
+    return status.st_blocks * 512 if path.suffix == ".redb" else status.st_size
+
+
 def measure_disk(data: Path) -> dict[str, int]:
     sizes = Counter({"other_bytes": 0})
     for path in data.rglob("*"):
         # The server renames and deletes files meanwhile.
         with suppress(FileNotFoundError):
             if path.is_file():
-                sizes[f"{kind_of_file(path.relative_to(data))}_bytes"] += path.stat().st_size
+                sizes[f"{kind_of_file(path.relative_to(data))}_bytes"] += size_of_file(path)
     return dict(sizes)
 
 
