@@ -57,8 +57,6 @@ const LATE: Duration = Duration::from_millis(500);
 /// heartbeats may just be stuck in its own queue. Without this limit, dead probers would keep their
 /// checks for as long as the overload lasts.
 const LATE_MAX: Duration = Duration::from_secs(30);
-/// Length limit for the text that says why a prober is sick. The text is stored in the log.
-const SICK_REASON_CHARS_MAX: usize = 256;
 
 /// Runs the leader's regular work while this member leads.
 pub(crate) async fn run(
@@ -195,6 +193,6 @@ fn changed_sickness(prober: &ProberRecord, heard: &LastHeartbeat) -> Option<Prob
         prober: prober.name.clone(),
         sick: said.sick,
         since_us: said.sick_since_us,
-        reason: said.sick_reason.chars().take(SICK_REASON_CHARS_MAX).collect(),
+        reason: said.sick_reason.chars().take(sickness::REASON_CHARS_MAX).collect(),
     })
 }

@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 
 use probity_proto::v1::ProberSickness;
 
-use super::SICK_REASON_CHARS_MAX;
-
+/// Length limit for the text that says why a prober is sick. The text is stored in the log.
+pub(super) const REASON_CHARS_MAX: usize = 256;
 /// By default, a prober checks itself every 5 s, and a check can take some seconds.
 const LASTS: Duration = Duration::from_secs(8);
 /// The failures of a prober are counted for this long, from the first one.
@@ -59,7 +59,7 @@ impl Waiting {
             }
             if failures.count == REPORTED_FAILURE {
                 let reason = format!("{} ({REPORTED_FAILURE} times within an hour)", change.reason);
-                change.reason = reason.chars().take(SICK_REASON_CHARS_MAX).collect();
+                change.reason = reason.chars().take(REASON_CHARS_MAX).collect();
                 due.push(change);
             } else if now - heard_at >= LASTS {
                 due.push(change);

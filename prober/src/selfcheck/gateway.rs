@@ -10,10 +10,10 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::Path;
 use std::time::Duration;
 
+use nix::net::if_::if_nametoindex;
 use surge_ping::{Client, Config, ICMP, PingIdentifier, PingSequence};
 use tokio::task::JoinHandle;
 
-use super::per_run::routes::index_of;
 use crate::kinds::icmp::permission_hint;
 
 /// If a gateway has never answered after this many pings, the prober stops pinging it. Many
@@ -106,7 +106,7 @@ impl Gateway {
             return None;
         }
         // Link-local addresses need the interface.
-        let scope = index_of(&interface);
+        let scope = if_nametoindex(interface.as_str()).unwrap_or(0);
         Some(Ping { gateway, answered: tokio::spawn(answers(gateway, scope, timeout)) })
     }
 

@@ -81,7 +81,7 @@ impl Interfaces {
 }
 
 /// The index of an interface, or 0.
-pub(crate) fn index_of(interface: &str) -> u32 {
+pub(super) fn index_of(interface: &str) -> u32 {
     if_nametoindex(interface).unwrap_or(0)
 }
 
