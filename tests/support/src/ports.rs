@@ -23,8 +23,8 @@ pub fn free_ports(count: usize) -> Vec<u16> {
     let mut next = NEXT.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     if *next == 0 {
         // Test binaries run one after another, but tests of another checkout may run at the same
-        // time.
-        *next = 20_000 + (std::process::id() % 10_000) as u16;
+        // time. Programs that start together have neighbouring ids, so a factor sets them apart.
+        *next = 20_000 + (std::process::id() % 10_000 * 617 % 10_000) as u16;
     }
     let mut found = Vec::new();
     while found.len() < count {
