@@ -31,11 +31,12 @@ const GRACE: Duration = Duration::from_secs(20);
 const TARGET_S: f64 = 1.5;
 
 /// One probe with its SLO. NAME and PORT are replaced.
+/// An extra run would start the clock too early, because it counts for no budget.
 const PROBE_AND_SLO: &str = "---
 apiVersion: probity/v1
 kind: Probe
 metadata: {name: NAME}
-spec: {interval: 60s, target: 'http://127.0.0.1:PORT/NAME'}
+spec: {interval: 60s, extraRuns: 0s, target: 'http://127.0.0.1:PORT/NAME'}
 ---
 apiVersion: openslo/v1
 kind: SLO
