@@ -9,7 +9,7 @@ import json
 import shutil
 import signal
 from collections.abc import Iterator
-from itertools import cycle, permutations
+from itertools import chain, cycle, permutations, repeat
 from pathlib import Path
 
 from scripting.waiting import Failure, eventually, require, wait_for
@@ -17,6 +17,7 @@ from upgrade.harness.cluster import MEMBERS, SERVICES_PORT, Cluster, Json, http_
 
 ZONES = ("north", "south", "west")
 STAYING = (*MEMBERS, *ZONES)
+TURNS_PER_LEADER = 20
 
 
 class Fleet(Cluster):
@@ -46,6 +47,16 @@ class Fleet(Cluster):
         config: Json = {"coordinators": self.servers().split(","), "labels": {"zone": zone}}
         self.write_config(name, config | {"selfCheck": {"route": False, "resolver": False}})
         self.start(self.client, name)
+
+    def leader_turns(self) -> Iterator[None]:
+        """Each member leads for a while, and the last one then stays the leader.
+
+        A leader needs more memory, so an election on a busy host would look like a leak.
+        """
+        first_leaders = (member for member in MEMBERS for _ in range(TURNS_PER_LEADER))
+        for member in chain(first_leaders, repeat(MEMBERS[-1])):
+            self.lead(member)
+            yield
 
     def guest_turns(self) -> Iterator[None]:
         """In each turn, one guest leaves or arrives."""
