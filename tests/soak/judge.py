@@ -6,7 +6,8 @@ last. A leak below the tolerances goes unseen.
 
 These things cannot be configured, and do not reach their bound in hours:
 - The history keeps 90 days, in at most 1,000 MiB. Its files may grow by 1 MiB an hour.
-- The state lists these files, and up to 1,000 deleted probers. That must fit the tolerances.
+- The state lists these files, and up to 1,000 deleted probers. It keeps the history of a deleted
+  probe for a day. That must fit the tolerances.
 """
 
 import math
@@ -26,8 +27,9 @@ TOLERANCES = {
     # The connections of the guests and the watcher move between the members.
     "descriptors": (0.0, 4),
     "threads": (0.0, 2),
-    # The state is written in pieces, and each takes up to 512 KiB.
-    "store_bytes": (0.05, MIB),
+    # A store collects 8 MiB of changes before it writes the whole state again, and redb returns
+    # the freed pages only at times. So its size rises and falls.
+    "store_bytes": (0.0, 8 * MIB),
     # The two files are reused in turn, and each reserves up to 1 MiB at a time.
     "raft_log_bytes": (0.0, MIB),
     "backups_bytes": (0.0, 0),
