@@ -14,6 +14,7 @@ mod local_up;
 mod outcome;
 mod output;
 mod renewal;
+mod runtime;
 mod screen;
 mod settings;
 mod trace;
@@ -23,17 +24,6 @@ use std::process::ExitCode;
 use clap::Parser;
 
 pub(crate) use outcome::{Fail, Outcome, exit};
-
-fn start_runtime(command: &args::Command) -> std::io::Result<tokio::runtime::Runtime> {
-    let mut builder = tokio::runtime::Builder::new_multi_thread();
-    if let args::Command::Proxy(_) = command {
-        // The proxy uses half of the cores, because the programs under test need the rest.
-        // Additional threads would mostly just wake each other.
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        builder.worker_threads(cores.div_ceil(2));
-    }
-    builder.enable_all().build()
-}
 
 /// The tree of all subcommands and flags.
 pub fn command_line() -> clap::Command {
@@ -53,7 +43,7 @@ pub fn run(commit: Option<&str>) -> ExitCode {
         args::help::grouped(command_line()).try_get_matches().err().unwrap_or(error).exit()
     });
     allocator::configure(&cli.command);
-    let runtime = match start_runtime(&cli.command) {
+    let runtime = match runtime::start(&cli.command) {
         Ok(runtime) => runtime,
         Err(error) => {
             output::print_err!("error: cannot start the async runtime: {error}");
