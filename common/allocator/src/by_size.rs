@@ -17,6 +17,9 @@ const SMALL_BYTES_MAX: usize = 1_024;
 const MAPPED_BYTES_MIN: libc::c_int = 128 << 10;
 /// A heap keeps this much free memory at its end, which saves system calls under load.
 const SPARE_BYTES_MAX: libc::c_int = 512 << 10;
+/// glibc would make up to eight heaps for each core of the host. A burst of threads adds heaps, and
+/// each keeps its spare memory after its thread has ended.
+const HEAPS_PER_CORE: usize = 2;
 const TRIM_EVERY: Duration = Duration::from_secs(10);
 
 pub(crate) struct BySize;
@@ -76,6 +79,9 @@ pub(crate) fn keep_returning_memory() -> std::io::Result<()> {
         libc::mallopt(libc::M_MMAP_THRESHOLD, MAPPED_BYTES_MIN);
         libc::mallopt(libc::M_TRIM_THRESHOLD, SPARE_BYTES_MAX);
     }
+    if std::env::var_os("MALLOC_ARENA_MAX").is_none() {
+        limit_heaps();
+    }
     std::thread::Builder::new().name("trim".to_owned()).spawn(|| {
         loop {
             std::thread::sleep(TRIM_EVERY);
@@ -83,6 +89,14 @@ pub(crate) fn keep_returning_memory() -> std::io::Result<()> {
         }
     })?;
     Ok(())
+}
+
+fn limit_heaps() {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    if let Ok(heaps) = libc::c_int::try_from(cores * HEAPS_PER_CORE) {
+        // SAFETY: the call takes no pointer, and only sets a limit.
+        unsafe { libc::mallopt(libc::M_ARENA_MAX, heaps) };
+    }
 }
 
 /// Returns the free pages between blocks. By itself, glibc returns only the end of a heap.
