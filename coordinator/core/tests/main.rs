@@ -19,6 +19,7 @@ mod desired;
 mod discovery;
 mod drills;
 mod encoding;
+mod episode_limit;
 mod extra_runs;
 mod fleet;
 mod gameday;

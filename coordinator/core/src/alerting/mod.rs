@@ -82,6 +82,10 @@ pub(crate) fn advance(state: &mut State) {
     for namespace in std::mem::take(&mut state.current.routed).union(&changed) {
         pages::update(state, namespace);
     }
+    // Only now does the outbox show what is left to send about the episodes that have just ended.
+    if std::mem::take(&mut state.current.is_trim_due) {
+        alerts::retention::trim(state, &outbox::with_waiting_resolves(state));
+    }
 }
 
 /// The namespaces in which an alert, an outage, a hold or a route has changed. If a timer is due,

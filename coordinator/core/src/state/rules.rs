@@ -72,4 +72,6 @@ rules! {
     ShortDetails = 5;
     /// A resolve does not wait for a message that is dropped in the same command.
     DroppedHoldsNothing = 5;
+    /// An episode is not removed before its resolve has been sent.
+    TrimSparesResolves = 5;
 }

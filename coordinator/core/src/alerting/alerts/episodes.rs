@@ -80,7 +80,7 @@ pub(crate) fn open(
     let (namespace, source) = (alert.namespace.clone(), alert.source());
     let alert = source.alert_name(&alert.rule);
     state.record_fact(Fact::AlertFired { namespace, alert });
-    retention::trim(state);
+    retention::on_opened(state);
     id
 }
 

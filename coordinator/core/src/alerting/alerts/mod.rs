@@ -15,7 +15,7 @@ pub(crate) mod named;
 pub(crate) mod observations;
 mod permit;
 pub(crate) mod regional;
-mod retention;
+pub(super) mod retention;
 pub(super) mod timeline;
 
 pub(crate) use episodes::{add_labels, record_ended_ticket};

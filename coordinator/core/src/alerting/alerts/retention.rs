@@ -6,21 +6,33 @@ use probity_proto::v1::EpisodeRecord;
 
 use super::failure::HasFailure;
 use super::permit::episodes_mut;
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::{Record, pair_prefix};
 
 /// How many episodes are kept.
 const EPISODES_KEPT: usize = 500;
 
+pub(super) fn on_opened(state: &mut State) {
+    if state.follows(Rule::TrimSparesResolves) {
+        state.current.is_trim_due = true;
+    } else {
+        trim(state, &BTreeSet::new());
+    }
+}
+
 /// Removes the oldest episodes beyond [`EPISODES_KEPT`]. Episodes that fire, or that a receiver
 /// still has to be told about, stay. A closed incident goes as a whole, or it would shrink.
-pub(super) fn trim(state: &mut State) {
+/// `spared` has the ids of further episodes that stay.
+pub(crate) fn trim(state: &mut State, spared: &BTreeSet<String>) {
     let surplus = state.episodes.len().saturating_sub(EPISODES_KEPT);
     if surplus == 0 {
         return;
     }
     let is_done = |e: &&EpisodeRecord| {
-        e.resolved_at_us != 0 && !e.awaits_outage_end() && is_settled(state, &e.id)
+        e.resolved_at_us != 0
+            && !e.awaits_outage_end()
+            && is_settled(state, &e.id)
+            && !spared.contains(&e.id)
     };
     let (mut old, kept): (Vec<_>, Vec<_>) = state.episodes.iter().partition(is_done);
     old.sort_unstable_by_key(|episode| episode.number);

@@ -70,6 +70,18 @@ pub(crate) fn of_episode(state: &State, episode: &str) -> Vec<Key> {
     state.outbox.prefix(&pair_prefix(episode)).map(crate::Record::key).collect()
 }
 
+/// The ids of the episodes that a waiting resolve needs. A pager's key can stay open while any
+/// number of its alerts come and go, and one of them is enough to resolve it.
+pub(crate) fn with_waiting_resolves(state: &State) -> BTreeSet<String> {
+    let mut keys = BTreeSet::new();
+    let waiting = state.outbox.iter().filter(|row| Stage::of(row) == Stage::ResolveWaits);
+    let needed = waiting.filter(|&row| {
+        routes::audience(state, &row.namespace, &row.receiver) != Some(Audience::Pager)
+            || keys.insert((&row.receiver, name_at_pager(row)))
+    });
+    needed.map(|row| row.episode.clone()).collect()
+}
+
 /// Holds back or releases a notification of a firing episode. It is never held back once its
 /// receiver knows of the alert.
 pub(crate) fn hold_or_release(state: &mut State, key: &str, is_held: bool) {
