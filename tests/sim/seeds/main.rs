@@ -172,6 +172,12 @@ fn shifts_with_rare_coincidences_break_no_rule() {
 }
 
 #[test]
+fn late_relapse_is_not_dated_by_a_silent_prober() {
+    let seed = 3_189_220_458;
+    assert_no_violation(run, seed..seed + 1, "");
+}
+
+#[test]
 fn wide_network_causes_no_election_and_no_flood() {
     assert_no_violation(run_wide, search::seeds(4), "--wide");
 }

@@ -74,4 +74,6 @@ rules! {
     DroppedHoldsNothing = 5;
     /// An episode is not removed before its resolve has been sent.
     TrimSparesResolves = 5;
+    /// A relapse that is reported late begins with a bad run, and not where a prober fell silent.
+    RelapseBeginsBad = 5;
 }

@@ -16,7 +16,7 @@ use crate::checks::votes::LATE_US;
 use crate::checks::zones::panel::{Panel, Pattern};
 use crate::checks::{job_schedule, looks, pace, verdict};
 use crate::pair_key;
-use crate::state::State;
+use crate::state::{Rule, State};
 
 /// The time that a prober normally needs to report a bad run.
 const REPORT_US: i64 = 1_000_000;
@@ -128,7 +128,8 @@ pub(super) fn relapsed_at_us(state: &State, check: &str) -> Option<i64> {
         // A prober with extra runs reports in time.
         let voter = panel.voter(a).filter(|voter| voter.extra_results.is_none())?;
         let mut recovery = newest_recovery(voter, a.interval_us as i64, rule.recover_after)?;
-        recovery.end = first_bad_us(voter, a.interval_us as i64, recovery.end);
+        recovery.end =
+            first_bad_us(voter, a.interval_us as i64, recovery.end).unwrap_or(recovery.end);
         Some((a.id, recovery))
     };
     let witnesses = panel.voters.iter().filter(|a| verdict::is_trusted(state, &a.prober));
@@ -138,17 +139,25 @@ pub(super) fn relapsed_at_us(state: &State, check: &str) -> Option<i64> {
             recoveries.get(&a.id).is_none_or(|up| !up.contains(&(at_us - 1)))
         })
     };
-    recoveries.values().map(|up| up.end).filter(lacked_quorum).max()
+    let end_us = recoveries.values().map(|up| up.end).filter(lacked_quorum).max()?;
+    if !state.follows(Rule::RelapseBeginsBad) {
+        return Some(end_us);
+    }
+    // A recovery also ends where its prober fell silent.
+    let recovered = panel.voters.iter().filter(|a| recoveries.contains_key(&a.id));
+    let starts =
+        recovered.filter_map(|a| first_bad_us(panel.voter(a)?, a.interval_us as i64, end_us));
+    starts.min().or(Some(end_us))
 }
 
-/// Returns the time of a prober's first bad run since `from_us`, or else `from_us`.
-fn first_bad_us(voter: &VoterRecord, interval_us: i64, from_us: i64) -> i64 {
+/// Returns the time of a prober's first bad run since `from_us`.
+fn first_bad_us(voter: &VoterRecord, interval_us: i64, from_us: i64) -> Option<i64> {
     let mut start_us = voter.last_at_us.saturating_add(interval_us);
-    let mut first_us = from_us;
+    let mut first_us = None;
     for run in voter.recent.iter().rev() {
         start_us -= i64::from(run.count) * interval_us;
         if start_us >= from_us && run.reason().class() == Class::Bad {
-            first_us = start_us;
+            first_us = Some(start_us);
         }
     }
     first_us
