@@ -159,13 +159,14 @@ fn each_outage_of_a_shift_wakes_a_person_once() {
 #[test]
 fn shifts_with_rare_coincidences_break_no_rule() {
     for seed in [
-        7_014_110, // A burn alert spans an open page and an acknowledged one.
-        9_200_102, // The page at the end of a silence waits for its group.
-        9_200_215, // A relapse ends within its silence, and its page must resolve.
-        9_200_360, // Two targets of a list fail in the same second.
-        9_300_080, // A burn alert is renewed just after the outage of another target is over.
-        9_300_303, // The first alert fires in a relapse, after a pause.
+        7_014_110,     // A burn alert spans an open page and an acknowledged one.
+        9_200_102,     // The page at the end of a silence waits for its group.
+        9_200_215,     // A relapse ends within its silence, and its page must resolve.
+        9_200_360,     // Two targets of a list fail in the same second.
+        9_300_080,     // A burn alert is renewed just after the outage of another target is over.
+        9_300_303,     // The first alert fires in a relapse, after a pause.
         9_300_387, // Two probes with a common dependency fail in the same second, by themselves.
+        3_189_219_848, // A silence ends between the bad runs of a partial failure.
     ] {
         assert_no_violation(run_shift, seed..seed + 1, "--shifts");
     }

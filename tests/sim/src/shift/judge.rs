@@ -13,6 +13,8 @@ const TOGETHER_S: u64 = 75;
 const FLAPS_WITHIN_S: u64 = 90;
 /// All pages end within this time after the repair, and the calm time.
 const RESOLVED_WITHIN_S: u64 = 90;
+/// The time between the runs of a prober.
+const INTERVAL_S: u64 = 5;
 /// The probes that fail with `db`.
 const CONSEQUENCES: usize = 2;
 /// The calm time. Each relapse adds it again, up to ten times as much.
@@ -190,12 +192,14 @@ fn noise(script: &Script, log: &Log, page: &Page) -> Option<&'static str> {
             })
     };
     let renewals = own().filter(is_renewal).count();
-    // A muted outage that still fails is told when its silence ends, or a `groupWait` later.
+    // A muted outage that still fails is told when its silence ends, or a `groupWait` later. If it
+    // is partial, the message also waits for the next bad run.
     let ends_silence = |at_s: u64| {
         let silenced_s = at_s.saturating_sub(SILENCE_S);
-        let earliest_s = silenced_s.saturating_sub(1 + script.group_wait_s());
-        log.has(Act::Silence, &page.family, earliest_s, silenced_s)
-            && own().any(|failure| (failure.from_s..failure.until_s).contains(&at_s))
+        own().filter(|failure| (failure.from_s..failure.until_s).contains(&at_s)).any(|failure| {
+            let wait_s = 1 + script.group_wait_s() + (failure.one_in - 1) * INTERVAL_S;
+            log.has(Act::Silence, &page.family, silenced_s.saturating_sub(wait_s), silenced_s)
+        })
     };
     let times = log.pages_of(&page.family).map(|other| other.opened_s);
     let woken = times.filter(|at_s| *at_s <= page.opened_s && !ends_silence(*at_s)).count();
