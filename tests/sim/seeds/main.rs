@@ -167,6 +167,7 @@ fn shifts_with_rare_coincidences_break_no_rule() {
         9_300_303,     // The first alert fires in a relapse, after a pause.
         9_300_387, // Two probes with a common dependency fail in the same second, by themselves.
         3_189_219_848, // A silence ends between the bad runs of a partial failure.
+        3_189_219_921, // A target recovers and relapses before its burn alert is renewed.
     ] {
         assert_no_violation(run_shift, seed..seed + 1, "--shifts");
     }

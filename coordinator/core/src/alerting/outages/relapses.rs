@@ -30,7 +30,8 @@ const DOWN_FOR_TIMES: u64 = 3;
 const ROUNDS_MIN: u64 = 6;
 const USUAL_US: u64 = 3 * MINUTE_US as u64;
 
-/// Notes that the subject of an outage works again.
+/// Notes that the subject of an outage works again. Its episodes may all be outdated: a burn alert
+/// is renewed only after enough bad runs, and can then get an old key.
 pub(super) fn note_recovery(state: &mut State, key: &str) {
     if !state.follows(Rule::RelapsesRing) || bugs::is_active(Bug::RelapseStaysQuiet) {
         return;
@@ -38,7 +39,7 @@ pub(super) fn note_recovery(state: &mut State, key: &str) {
     let newest = state.meta().next_episode;
     let is_news = |outage: &OutageRecord| {
         outage.recovered_after_episode != newest
-            && subjects::present_episodes(state, outage).next().is_some()
+            && !outage.episodes.is_empty()
             && works(state, outage)
     };
     if state.outages.get(key).is_some_and(is_news)
