@@ -174,9 +174,13 @@ fn shifts_with_rare_coincidences_break_no_rule() {
 }
 
 #[test]
-fn late_relapse_is_not_dated_by_a_silent_prober() {
-    let seed = 3_189_220_458;
-    assert_no_violation(run, seed..seed + 1, "");
+fn faults_with_rare_coincidences_break_no_rule() {
+    for seed in [
+        3_189_220_458, // A prober falls silent before a relapse that another reports late.
+        3_189_220_650, // A delivered alert moves to a new page.
+    ] {
+        assert_no_violation(run, seed..seed + 1, "");
+    }
 }
 
 #[test]

@@ -11,8 +11,9 @@ use super::Checks;
 use super::truth::Truth;
 use crate::setup::{ESCALATE_AFTER_US, FIRST_LINE, REPEAT_EVERY_US, SECOND_LINE, TIMED_ROUTE};
 
-/// The time of the first delivery that the cluster has shown, by episode and receiver.
-pub(super) type FirstDeliveries = BTreeMap<(String, String), i64>;
+/// The time of the first delivery that the cluster has shown, by episode and receiver, and by
+/// page: an alert that nobody sees on its old page is sent anew.
+pub(super) type FirstDeliveries = BTreeMap<((String, String), u64), i64>;
 
 impl Checks {
     /// Returns the first false statement that `state` makes about a delivery.
@@ -25,7 +26,7 @@ impl Checks {
                     "{receiver} counts as notified of {episode}, but got nothing"
                 ));
             }
-            let shown = *self.first_deliveries.entry(key).or_insert(at_us);
+            let shown = *self.first_deliveries.entry((key, row.group)).or_insert(at_us);
             if shown != at_us {
                 return Some(format!(
                     "the first delivery of {episode} to {receiver} moved from {shown} to {at_us}"
