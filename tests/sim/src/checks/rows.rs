@@ -80,12 +80,16 @@ impl Rows {
     }
 
     /// Returns the runs in acknowledged rows. A prober that starts with a wrong clock after a crash
-    /// can run a slot that an earlier row has reported as missed. That slot is counted already.
+    /// can run a slot that an earlier row has reported as missed, even from a spool that it has
+    /// lost. That slot is counted already.
     fn acked_runs(&self) -> BTreeSet<(u64, u64)> {
         let mut acked = BTreeSet::new();
-        for (spool, sequence) in &self.acked {
+        let mut missed: BTreeMap<u64, Vec<&Range<u64>>> = BTreeMap::new();
+        // The ids of a prober's spools end in a rising number.
+        let mut oldest_first: Vec<_> = self.acked.iter().collect();
+        oldest_first.sort_by_key(|(spool, _)| spool.len());
+        for (spool, sequence) in oldest_first {
             let rows = (spool.clone(), 0)..=(spool.clone(), *sequence);
-            let mut missed: BTreeMap<u64, Vec<&Range<u64>>> = BTreeMap::new();
             for (key, runs) in self.sent.range(rows) {
                 let is_first_report = |(assignment, n): &&(u64, u64)| {
                     missed.get(assignment).is_none_or(|all| !all.iter().any(|s| s.contains(n)))
