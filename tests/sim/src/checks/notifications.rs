@@ -11,9 +11,15 @@ use super::Checks;
 use super::truth::Truth;
 use crate::setup::{ESCALATE_AFTER_US, FIRST_LINE, REPEAT_EVERY_US, SECOND_LINE, TIMED_ROUTE};
 
-/// The time of the first delivery that the cluster has shown, by episode and receiver, and by
-/// page: an alert that nobody sees on its old page is sent anew.
-pub(super) type FirstDeliveries = BTreeMap<((String, String), u64), i64>;
+/// The time of the first delivery that the cluster has shown, by episode and receiver.
+pub(super) type FirstDeliveries = BTreeMap<((String, String), Carrier), i64>;
+
+/// The message that has told a receiver of an alert. An alert that nobody sees there is sent anew.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Carrier {
+    page: u64,
+    is_of_other_alert: bool,
+}
 
 impl Checks {
     /// Returns the first false statement that `state` makes about a delivery.
@@ -26,7 +32,8 @@ impl Checks {
                     "{receiver} counts as notified of {episode}, but got nothing"
                 ));
             }
-            let shown = *self.first_deliveries.entry((key, row.group)).or_insert(at_us);
+            let carrier = Carrier { page: row.group, is_of_other_alert: row.covered };
+            let shown = *self.first_deliveries.entry((key, carrier)).or_insert(at_us);
             if shown != at_us {
                 return Some(format!(
                     "the first delivery of {episode} to {receiver} moved from {shown} to {at_us}"
