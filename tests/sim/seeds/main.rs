@@ -168,6 +168,8 @@ fn shifts_with_rare_coincidences_break_no_rule() {
         9_300_387, // Two probes with a common dependency fail in the same second, by themselves.
         3_189_219_848, // A silence ends between the bad runs of a partial failure.
         3_189_219_921, // A target recovers and relapses before its burn alert is renewed.
+        4_253_232_284, // A partial failure returns in full, and is acknowledged before its alert.
+        4_253_232_435, // The slow rule of a partial failure is acknowledged before the fast one.
     ] {
         assert_no_violation(run_shift, seed..seed + 1, "--shifts");
     }

@@ -15,6 +15,8 @@ const FLAPS_WITHIN_S: u64 = 90;
 const RESOLVED_WITHIN_S: u64 = 90;
 /// The time between the runs of a prober.
 const INTERVAL_S: u64 = 5;
+/// The short window of the fastest burn rule.
+const SHORT_WINDOW_S: u64 = 60;
 /// The probes that fail with `db`.
 const CONSEQUENCES: usize = 2;
 /// The calm time. Each relapse adds it again, up to ten times as much.
@@ -140,6 +142,18 @@ fn untold(script: &Script, log: &Log, failure: &Failure) -> Option<&'static str>
     None
 }
 
+/// Whether a person has acknowledged just as a failure returned, and it or the last one is partial.
+/// The windows of an SLO hold both, so they may show only later how bad the new one is.
+fn is_acknowledged_early(script: &Script, log: &Log, new: &Failure) -> bool {
+    let probe = new.thing.0;
+    let has_slo = ["web", "search"].contains(&probe) || probe == "pages" && script.list_has_slo;
+    let mut same = script.failures.iter().filter(|old| old.thing == new.thing);
+    let last = same.rfind(|old| old.from_s < new.from_s);
+    has_slo
+        && last.is_some_and(|old| old.one_in > 1 || new.one_in > 1)
+        && log.has(Act::Acknowledge, family(probe), new.from_s, new.from_s + SHORT_WINDOW_S)
+}
+
 fn noise(script: &Script, log: &Log, page: &Page) -> Option<&'static str> {
     let own = || script.failures.iter().filter(|failure| family(failure.thing.0) == page.family);
     let troubled: Vec<_> = own().map(|f| f.from_s..=ends_by_s(script, f)).collect();
@@ -203,5 +217,8 @@ fn noise(script: &Script, log: &Log, page: &Page) -> Option<&'static str> {
     };
     let times = log.pages_of(&page.family).map(|other| other.opened_s);
     let woken = times.filter(|at_s| *at_s <= page.opened_s && !ends_silence(*at_s)).count();
-    (woken > reasons.len() + unseen + renewals).then_some("a person is woken twice for one outage")
+    let early =
+        own().filter(|f| f.from_s <= page.opened_s && is_acknowledged_early(script, log, f));
+    let allowed = reasons.len() + unseen + renewals + early.count();
+    (woken > allowed).then_some("a person is woken twice for one outage")
 }
