@@ -1,10 +1,10 @@
-//! Tests that an interrupted `cluster init` can be repeated.
+//! Tests how a cluster forms: by a repeated `cluster init`, or by itself.
 
 use std::collections::BTreeMap;
 
 use probity_rpc::client::{Operator, channel};
 use probity_rpc::v1::peer_client::PeerClient;
-use probity_rpc::v1::{FormRequest, InitClusterRequest};
+use probity_rpc::v1::{FormRequest, IdentifyRequest, InitClusterRequest};
 
 use super::*;
 use crate::members::find::identify;
@@ -69,4 +69,34 @@ async fn interrupted_cluster_init_can_be_repeated() {
     let reply = operator.call(init).await.expect("the second attempt succeeds");
 
     assert_eq!((reply.cluster_id, reply.members.len()), (formation.cluster_id, 3));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn member_that_forms_its_own_cluster_answers_nobody_before() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let stop = CancellationToken::new();
+    let _guard = stop.clone().drop_guard();
+    let file = dir.path().join("c1.yaml");
+    let text = format!(
+        "cluster: test\nname: c1\ndataDir: {}\n\
+         listen: {{http: \"127.0.0.1:0\", grpc: \"127.0.0.1:0\"}}\n",
+        dir.path().join("c1").display(),
+    );
+    std::fs::write(&file, text).expect("written");
+    let config = CoordinatorConfig::load(&file, true).expect("valid");
+    let config = CoordinatorConfig { auto_init: true, ..config };
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let common = Common::new(&config).await.expect("its clients");
+    let listeners = Listeners::open(&config).await.expect("its ports");
+    let address = listeners.grpc_addr.to_string();
+    let member = Member::start(&config, &listeners, stop).expect("it starts");
+    let mut early = PeerClient::new(channel(&address, None).expect("valid"));
+
+    let (reply, served) = tokio::join!(
+        early.identify(IdentifyRequest::default()),
+        member.serve(&config, listeners, common)
+    );
+
+    served.expect("it serves");
+    assert_ne!(reply.expect("an answer").into_inner().cluster_id, "");
 }

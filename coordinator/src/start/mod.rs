@@ -161,7 +161,6 @@ async fn start_parts(
     member.spawn_member_tasks(&config, &common);
     let operator = member.serve(&config, listeners, common).await?;
     if config.auto_init {
-        form_cluster_once(&operator).await?;
         upkeep::wait_for_own_upgrade(&member.node, command_version()).await;
     }
     if config.auto_members {
@@ -377,6 +376,10 @@ impl Member {
             clients: common.clients,
             stop: stop.clone(),
         };
+        // Early clients wait in the listeners' queues, so that none is told to run `cluster init`.
+        if config.auto_init {
+            form_cluster_once(&operator).await?;
+        }
         let Listeners { http, http_tls, grpc, grpc_tls, .. } = listeners;
         let incoming = listen::incoming(grpc, grpc_tls, connections.clone(), stop.clone());
         self.spawn_grpc_server(config, operator.clone(), gate.clone(), forward, incoming);
