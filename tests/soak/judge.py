@@ -7,7 +7,8 @@ last. A leak below the tolerances goes unseen.
 These things cannot be configured, and do not reach their bound in hours:
 - The history keeps 90 days, in at most 1,000 MiB. Its files may grow by 1 MiB an hour.
 - The state lists these files, and up to 1,000 deleted probers. It keeps the history of a deleted
-  probe for a day. That must fit the tolerances.
+  probe for a day, and the hourly buckets of each check too. That must fit the tolerances.
+- Each vote keeps its last eight failures, which takes the sites about two hours.
 """
 
 import math
