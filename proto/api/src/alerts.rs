@@ -176,7 +176,7 @@ pub struct Delivery {
     pub resolved: bool,
     /// Whether the receiver accepted the newest notification.
     pub delivered: bool,
-    /// When the receiver first learned of the episode.
+    /// When the receiver first learned of the episode. An alert that is sent anew gets a new time.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub first_delivered_at: Option<Timestamp>,
     /// When the receiver last accepted a notification. A newer one may still be waiting.
