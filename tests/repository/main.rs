@@ -1,14 +1,11 @@
-//! Checks the repository itself: its style, its documents, and the files that tests generate.
+//! Compares the manual and the generated files with the product.
 
 mod configuration;
 #[cfg(feature = "kubernetes")]
 mod custom_resources;
 mod dashboards;
-mod dependencies;
-mod documents;
 mod generated;
 mod manual;
 mod oddities;
 mod references;
 mod skips;
-mod tidy;

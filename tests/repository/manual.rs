@@ -4,8 +4,7 @@
 //! follows clap's tree word by word, and demands no required argument.
 
 use clap::{Arg, Command};
-
-use crate::documents::{paths, prose_and_blocks, read};
+use probity_style::{paths, prose_and_blocks, read};
 
 /// On these pages, a flag without its command belongs to the simulator or to the benchmarks.
 const PAGES_OF_TOOLS: [&str; 2] = ["docs/design/simulation.md", "docs/reference/benchmarks.md"];

@@ -15,13 +15,13 @@ full_real_time=(all-units stored-data prober host-faults processes)
 full_browser=(first-hour pages daily-work logins behind-nginx runner)
 full_waiting=(operator burn-alerts traces alert-sources alertmanager blackbox toxiproxy
     odd-servers receivers)
-full_cheap=(repository custom-resources examples)
+full_cheap=(style repository custom-resources examples)
 system_waiting=(real-weather quiet-hour soak)
 system_alone=(deny more-seeds new-seeds fuzz upgrade bad-days game-day-kills differences vm
     drills explore tutorial packages crates cross kubernetes live-burn-alerts journeys second-look
     dashboard playwright failover own-traffic places imported-slos)
 declare -A steps_of=(
-    [basic]="build repository ${basic_real_time[*]} ${basic_pure[*]} ${basic_busy[*]}"
+    [basic]="style build repository ${basic_real_time[*]} ${basic_pure[*]} ${basic_busy[*]}"
     [full]="install full-build ${full_cheap[*]} ${full_real_time[*]} ${full_browser[*]}
         ${full_waiting[*]} ${full_pure[*]} ${full_busy[*]}"
     [system]="install program ${system_alone[*]} ${system_waiting[*]}"
@@ -88,6 +88,8 @@ seed_of_commit() {
     echo $((16#${hash:0:8}))
 }
 
+# This crate has no dependencies, so selecting it alone compiles nothing twice.
+step_style() { require_tests cargo test --package probity-style --test style --; }
 step_build() {
     cargo_test --no-run --lib --test core --test replica --test resources --test seeds \
         --test weather --test upgrade --test processes --test repository

@@ -1,15 +1,15 @@
 //! Refuses growth of two kinds of signature in product code: `Result<_, String>`, and functions
 //! with a parameter of type `bool`.
 //!
-//! tests/repository/tidy/signatures.txt has the count of each crate, so moving code within a crate
-//! changes nothing. `PROBITY_WRITE=1 cargo test --test repository tidy` lowers a count, and never
+//! tests/style/tests/tidy/signatures.txt has the count of each crate, so moving code within a crate
+//! changes nothing. `PROBITY_WRITE=1 tests/run style` lowers a count, and never
 //! raises one.
 
 use std::collections::BTreeMap;
 
 use super::{product_code, root, texts};
 
-const RECORDED: &str = "tests/repository/tidy/signatures.txt";
+const RECORDED: &str = "tests/style/tests/tidy/signatures.txt";
 /// The crates below this path are not part of the product.
 const TEST_CRATES: &str = "tests/";
 
@@ -131,7 +131,7 @@ fn string_errors_and_boolean_parameters_do_not_grow() {
         assert!(
             now == recorded,
             "the style has improved: lower the numbers in {RECORDED} with \
-             `PROBITY_WRITE=1 cargo test --test repository tidy`"
+             `PROBITY_WRITE=1 tests/run style`"
         );
     }
 }

@@ -2,9 +2,9 @@
 //! make a sentence hard to read, and dependency cycles between files. `signatures` has two more
 //! checks, which count by crate.
 //!
-//! tests/repository/tidy/allowed.txt lists how many times each file may break a rule. The numbers
+//! tests/style/tests/tidy/allowed.txt lists how many times each file may break a rule. The numbers
 //! may only shrink.
-//! `PROBITY_WRITE=1 cargo test --test repository tidy` lowers them after an improvement.
+//! `PROBITY_WRITE=1 tests/run style` lowers them after an improvement.
 
 mod coordinator_levels;
 mod imports;
@@ -13,9 +13,9 @@ mod product_code;
 mod signatures;
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use natural_circles::NATURAL_CIRCLES;
+use probity_style::root;
 
 const COLUMNS_MAX: usize = 100;
 const FUNCTION_LINES_MAX: usize = 70;
@@ -39,14 +39,10 @@ const METADATA_SERVICES: [&str; 8] = [
 /// In these files, the tests that name such an address open no socket.
 const MAY_NAME_METADATA_SERVICES: [&str; 2] =
     ["coordinator/src/egress/mod.rs", "proto/rpc/src/address.rs"];
-const ALLOWED: &str = "tests/repository/tidy/allowed.txt";
+const ALLOWED: &str = "tests/style/tests/tidy/allowed.txt";
 
 /// For each rule and file: the lines at which the file breaks the rule.
 type Findings = BTreeMap<(&'static str, String), Vec<usize>>;
-
-fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-}
 
 /// All Rust and protobuf sources, relative to the root of the repository.
 fn sources() -> Vec<String> {
@@ -181,7 +177,7 @@ fn sources_follow_the_style() {
         assert!(
             now == list,
             "the style has improved: lower the numbers in {ALLOWED} with \
-             `PROBITY_WRITE=1 cargo test --test repository tidy`"
+             `PROBITY_WRITE=1 tests/run style`"
         );
     }
 }
@@ -191,7 +187,7 @@ fn natural_circles_still_exist() {
     let needless = imports::circles(&texts(), &natural_circles()).needlessly_allowed;
     assert!(
         needless.is_empty(),
-        "remove these entries from tests/repository/tidy/natural_circles.rs, they close no circle \
+        "remove these entries from tests/style/tests/tidy/natural_circles.rs, they close no circle \
          any more: {needless:#?}"
     );
 }

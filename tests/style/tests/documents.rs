@@ -5,56 +5,11 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use probity_style::{paths, prose_and_blocks, read, root};
+
 /// If a page mentions a file with one of these endings, the file must be in the repository. Other
 /// file names, such as `prober.yaml`, refer to files of users.
 const SOURCES: [&str; 2] = [".rs", ".proto"];
-/// Folders with files that are not part of the repository.
-const NOT_OURS: [&str; 2] = ["target", ".git"];
-
-fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-}
-
-pub(crate) fn read(path: &str) -> String {
-    std::fs::read_to_string(root().join(path)).unwrap_or_else(|e| panic!("{path}: {e}"))
-}
-
-/// All files and folders of the repository, relative to its root. Folders end with a slash.
-pub(crate) fn paths() -> BTreeSet<String> {
-    let mut found = BTreeSet::new();
-    let mut folders = vec![String::new()];
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(root().join(&folder)).expect("a folder") {
-            let entry = entry.expect("an entry");
-            let name = entry.file_name().to_string_lossy().into_owned();
-            if NOT_OURS.contains(&name.as_str()) {
-                continue;
-            }
-            if entry.file_type().expect("its type").is_dir() {
-                folders.push(format!("{folder}{name}/"));
-                found.insert(format!("{folder}{name}/"));
-            } else {
-                found.insert(format!("{folder}{name}"));
-            }
-        }
-    }
-    found
-}
-
-/// Splits a page into its prose and the content of its code blocks.
-pub(crate) fn prose_and_blocks(page: &str) -> (String, String) {
-    let (mut prose, mut blocks, mut in_block) = (String::new(), String::new(), false);
-    for line in page.lines() {
-        if line.trim_start().starts_with("```") {
-            in_block = !in_block;
-            continue;
-        }
-        let part = if in_block { &mut blocks } else { &mut prose };
-        part.push_str(line);
-        part.push('\n');
-    }
-    (prose, blocks)
-}
 
 /// A page's reference to a file or folder. It can also name a function or type in the file, as in
 /// `tests/processes/cluster/failover.rs: name`.

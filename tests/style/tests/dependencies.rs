@@ -4,6 +4,8 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use probity_style::root;
+
 /// Dependencies that are needed although no source file mentions them. Each entry has the crate's
 /// folder, the dependency and the reason. Remove an entry when a source file mentions the
 /// dependency, or when the crate no longer declares it.
@@ -43,7 +45,7 @@ fn files(folder: &Path, ending: &str, found: &mut Vec<PathBuf>) {
 
 /// The folders of all crates, relative to the root.
 fn crates() -> Vec<String> {
-    let manifest = read(&Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml"));
+    let manifest = read(&root().join("Cargo.toml"));
     let members = manifest.split("members = [").nth(1).and_then(|rest| rest.split(']').next());
     let members = members.expect("the workspace has members").split(',');
     let members = members.map(|member| member.trim().trim_matches('"').to_owned());
@@ -84,7 +86,7 @@ fn words(files: &[PathBuf]) -> BTreeSet<String> {
 
 #[test]
 fn every_declared_dependency_is_used() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = root();
     let mut problems = Vec::new();
     let mut declared = BTreeSet::new();
     let mut needed_anyway = BTreeSet::new();
@@ -123,7 +125,7 @@ fn every_declared_dependency_is_used() {
     }
     for entry in NEEDED_ANYWAY.iter().filter(|entry| !needed_anyway.contains(entry)) {
         problems
-            .push(format!("tests/repository/dependencies.rs: {entry:?} is not needed any more"));
+            .push(format!("tests/style/tests/dependencies.rs: {entry:?} is not needed any more"));
     }
 
     assert!(problems.is_empty(), "{}", problems.join("\n"));
@@ -132,8 +134,8 @@ fn every_declared_dependency_is_used() {
 /// The crates that a build with these arguments compiles, each with its features.
 fn built_crates(arguments: &[&str]) -> BTreeSet<String> {
     let mut tree = std::process::Command::new(env!("CARGO"));
-    tree.args(["tree", "--frozen", "--edges=no-dev", "--prefix=none", "--format={p} {f}"]);
-    let output = tree.args(arguments).output().expect("cargo runs");
+    tree.args(["tree", "--locked", "--edges=no-dev", "--prefix=none", "--format={p} {f}"]);
+    let output = tree.args(arguments).current_dir(root()).output().expect("cargo runs");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let text = String::from_utf8_lossy(&output.stdout).replace(" (*)", "");
     text.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect()
@@ -143,7 +145,9 @@ fn built_crates(arguments: &[&str]) -> BTreeSet<String> {
 fn default_members_add_nothing_to_the_program() {
     let mut added = &built_crates(&[]) - &built_crates(&["--package=probity"]);
 
-    // This package has only tests.
-    added.retain(|line| !line.starts_with("probity-sim-seeds "));
+    // These packages serve only tests.
+    added.retain(|line| {
+        !line.starts_with("probity-sim-seeds ") && !line.starts_with("probity-style ")
+    });
     assert!(added.is_empty(), "`cargo run` and the packages would also get {added:#?}");
 }
