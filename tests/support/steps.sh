@@ -38,7 +38,6 @@ step() {
 
 # claim NAME: succeeds only for the first caller, so that no two lanes or tiers run the same step.
 claim() { mkdir "$PROBITY_STEPS/claimed-$1" 2>/dev/null; }
-release() { rmdir "$PROBITY_STEPS/claimed-$1"; }
 is_claimed() { [ -d "$PROBITY_STEPS/claimed-$1" ]; }
 has_ended() { cut -c 18- "$PROBITY_STEPS/steps" | grep -xF -- "$1" >/dev/null; }
 # has_failed NAME: whether this step has failed. The empty name stands for any step.

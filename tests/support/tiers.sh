@@ -3,10 +3,9 @@
 
 # How a step uses the processors decides what may run beside it; tests/README.md has the rules.
 # No clock can fail these steps, so they can run on spare time. The longest are first.
-basic_pure=(core seeds replica resources)
-full_pure=(put-back-bugs "${basic_pure[@]}")
+basic_pure=(resources)
+full_pure=(put-back-bugs core seeds replica "${basic_pure[@]}")
 # These keep the processors busy too, but also have time-outs.
-basic_busy=(weather)
 full_busy=(weather parsers)
 # Rust tests in real time. Each step runs several of them at once.
 basic_real_time=(units main-job stored-data)
@@ -21,7 +20,7 @@ system_alone=(deny more-seeds new-seeds fuzz upgrade bad-days game-day-kills dif
     drills explore tutorial packages crates cross kubernetes live-burn-alerts journeys second-look
     dashboard playwright failover own-traffic places imported-slos)
 declare -A steps_of=(
-    [basic]="style build repository ${basic_real_time[*]} ${basic_pure[*]} ${basic_busy[*]}"
+    [basic]="style build repository ${basic_real_time[*]} ${basic_pure[*]}"
     [full]="install full-build ${full_cheap[*]} ${full_real_time[*]} ${full_browser[*]}
         ${full_waiting[*]} ${full_pure[*]} ${full_busy[*]}"
     [system]="install program ${system_alone[*]} ${system_waiting[*]}"
@@ -29,20 +28,23 @@ declare -A steps_of=(
 
 # Every step of the profile `test` builds one of these two sets. Any other, such as
 # `-p probity-core`, changes the features of dependencies, and so compiles them again.
-not_basic=(probity-bench probity-kubernetes probity-fuzz)
+not_basic=(probity-bench probity-kubernetes probity-fuzz probity-sim probity-sim-seeds)
 basic_crates=(--workspace "${not_basic[@]/#/--exclude=}")
 all_crates=(--workspace --features full)
-# All other crates of the first set are built in the same way in both. .ci/run checks this.
-crates_with_features=(probity probity-coordinator probity-prober)
+# All other crates of the first set have the same features in both. .ci/run checks this.
+crates_with_features=(probity probity-coordinator probity-core probity-prober probity-session)
+
+# Builds are incremental, except in CI.
+build_settings=()
+[ -z "${CI-}${PROBITY_BUILD_ONCE-}" ] || build_settings=(--config tests/support/build-once.toml)
 
 built_program=$(realpath -m "${CARGO_TARGET_DIR:-target}/debug/probity")
 test_arguments=()
 
 cargo_test() {
-    local test=(cargo test)
-    [ -z "${PROBITY_INCREMENTAL-}" ] || test+=(--config tests/support/incremental.toml)
+    local test=(cargo test "${build_settings[@]}")
     if [ "$PROBITY_TIER" = basic ]; then
-        "${test[@]}" "${basic_crates[@]}" "$@"
+        "${test[@]}" --config tests/support/unoptimised.toml "${basic_crates[@]}" "$@"
     else
         "${test[@]}" "${all_crates[@]}" "$@"
     fi
@@ -91,8 +93,7 @@ seed_of_commit() {
 # This crate has no dependencies, so selecting it alone compiles nothing twice.
 step_style() { require_tests cargo test --package probity-style --test style --; }
 step_build() {
-    cargo_test --no-run --lib --test core --test replica --test resources --test seeds \
-        --test weather --test upgrade --test processes --test repository
+    cargo_test --no-run --lib --test resources --test upgrade --test processes --test repository
 }
 step_repository() {
     # One of these tests plays a skip, which a test of the basic tier would refuse.

@@ -9,18 +9,17 @@ use probity_style::root;
 /// Dependencies that are needed although no source file mentions them. Each entry has the crate's
 /// folder, the dependency and the reason. Remove an entry when a source file mentions the
 /// dependency, or when the crate no longer declares it.
-const NEEDED_ANYWAY: [(&str, &str, &str); 11] = [
+const NEEDED_ANYWAY: [(&str, &str, &str); 10] = [
     ("", "memchr", SHARED),
     ("", "protobuf", SHARED),
     ("", "regex-automata", SHARED),
-    ("tests/support", "futures-util", TIERS),
-    ("tests/support", "hyper-rustls", TIERS),
-    ("tests/support", "libc", TIERS),
+    ("", "email_address", TIERS),
+    ("", "hashbrown", TIERS),
+    ("", "hyper-rustls", TIERS),
+    ("", "libc", TIERS),
+    ("", "syn", TIERS),
+    ("", "tower", TIERS),
     ("tests/support", "serde-saphyr", TIERS),
-    ("tests/support", "syn", TIERS),
-    ("tests/support", "tokio-util", TIERS),
-    ("tests/support", "tower", TIERS),
-    ("tests/support", "tracing", TIERS),
 ];
 const TIERS: &str = "it has the same features in all tiers of tests/run";
 const SHARED: &str = "it gives build scripts and the program the same features";
