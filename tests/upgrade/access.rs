@@ -49,3 +49,17 @@ fn check_context(commit: &str, fixture: &Fixture) {
         assert_eq!(said.code == 0, is_allowed, "the read token in {namespace}: {said:?}");
     }
 }
+
+/// `pool-1` has joined with the invitation of a pool, and `pool-2` joins now.
+pub(crate) fn check_invitation(commit: &str) {
+    let fixture = Fixture::open(commit, "single-stopped");
+    let _member = fixture.start_single_member();
+    for (name, flags) in [("pool-1", ""), ("pool-2", " --token-file pool.token")] {
+        let _prober = fixture.start(name, &format!("prober --config {name}.yaml{flags}"));
+
+        let prober = fixture
+            .wait_json(&format!("get prober {name}"), |prober| prober["status"]["alive"] == true);
+
+        assert_eq!(prober["status"]["zone"], "z3", "{prober}");
+    }
+}

@@ -74,7 +74,9 @@ impl Fixture {
         write("c1-plain.yaml", member.to_string());
         member["tls"] = json!({"dir": "tls/c1"});
         write("c1.yaml", member.to_string());
-        for (name, zone) in PROBERS.into_iter().zip(["z1", "z2"]) {
+        // The zone of an invitation replaces the configured one.
+        let invited = [("pool-1", "own"), ("pool-2", "own")];
+        for (name, zone) in PROBERS.into_iter().zip(["z1", "z2"]).chain(invited) {
             let prober = json!({
                 "name": name,
                 "coordinators": [self.grpc],

@@ -54,3 +54,9 @@ release!(release_46b040b8, "46b040b8");
 release!(release_1382bee7, "1382bee7");
 release!(release_35de8dd3, "35de8dd3");
 release!(release_c84a47ea, "c84a47ea");
+release!(release_b1f8c337, "b1f8c337");
+
+#[test]
+fn invitation_and_its_prober_keep_their_terms() {
+    access::check_invitation("b1f8c337");
+}

@@ -64,13 +64,6 @@ fn only_a_prober_that_has_seen_more_of_this_cluster_causes_the_page() {
 }
 
 #[test]
-fn cluster_with_an_older_member_does_not_react() {
-    let mut world = World::at_version(probity_core::LAST_RELEASE_VERSION);
-    show_later_fence(&mut world);
-    assert_eq!(lineage::id(&world.state), "c1");
-}
-
-#[test]
 fn page_and_halt_last_until_the_repair_and_a_late_prober_renews_neither() {
     let mut world = with_a_report();
     let late = ProberHello { fence: 99, ..level_hello(&world) };

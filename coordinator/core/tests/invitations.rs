@@ -1,10 +1,9 @@
 //! Whom an invitation admits, and on which terms.
 
-use probity_core::{invitations, invited, upgrade};
+use probity_core::{invitations, invited};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::command_result::Result as Answer;
 use probity_proto::v1::*;
-use prost::Message;
 
 use crate::common::{HOUR, S, World, probe};
 
@@ -179,17 +178,5 @@ fn revoked_probers_leave_without_a_ticket() {
 
         assert_refused(&mut world, "next", "was revoked");
         assert_eq!(has_ticket(&world, "vps"), is_missed, "{kind}");
-    }
-}
-
-#[test]
-fn invitations_wait_for_the_end_of_an_upgrade() {
-    for (op, waits) in [
-        (invitation("t-1", Invitation::default()), true),
-        (revocation("t-1", invitations::WITH_PROBERS), true),
-        (creation("t-1", "vps", None), false),
-    ] {
-        let command = Command { op: Some(op), ..Command::default() };
-        assert_eq!(upgrade::waits_for_upgrade(&command.encode_to_vec()), waits, "{command:?}");
     }
 }

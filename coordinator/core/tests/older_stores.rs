@@ -12,6 +12,7 @@ use probity_proto::v1::*;
 
 use crate::common::*;
 use crate::on_call::*;
+use crate::recorded_logs::replay_older;
 
 const NOTHING: [&str; 0] = [];
 
@@ -77,6 +78,7 @@ fn end_of_an_older_log_opens_the_keys_that_its_release_has_sent() {
         (1, "", &["pager firing web", "pager firing shop"][..]),
         (2, "c1", &["pager firing web", "pager firing shop"]),
         (3, "c1", &["pager firing web"]),
+        (4, "c1", &["pager firing web"]),
     ] {
         let mut on_call = shop(version);
         on_call.break_(&["web"]);
@@ -215,7 +217,7 @@ fn resolved_names(on_call: &OnCall) -> Vec<String> {
 
 #[test]
 fn page_that_only_the_older_rules_have_sent_resolves_under_its_key() {
-    for (version, cluster_id) in [(1, ""), (2, "c1"), (3, "c1")] {
+    for (version, cluster_id) in [(1, ""), (2, "c1"), (3, "c1"), (4, "c1")] {
         let mut on_call = shop(version);
         replay_page(&mut on_call, "default/probe:web/down#1");
         assert_eq!(on_call.run(5), NOTHING, "version {version}");
@@ -257,5 +259,51 @@ fn older_page_stays_open_only_if_a_later_alert_has_its_key() {
         assert_eq!(resolved_names(&on_call).len(), resolves, "{episode}");
         let open = Vec::from_iter(pager_keys(&on_call, Stage::Firing));
         assert_eq!(open, ["default/probe:web/down#1"], "{episode}");
+    }
+}
+
+#[test]
+fn burn_alert_that_joins_a_page_resolves_the_key_that_it_may_have_had() {
+    let targets = [("a", "127.0.0.1:1"), ("b", "127.0.0.1:2")];
+    let web = probe_with("web", S, Placement::default(), &targets);
+    let resources = [vec![web, watched("cart", "a", 3, &[])], burning("web", "page")].concat();
+    let mut on_call = OnCall::in_world(World::at_version(4), to(&["pager"]), resources);
+    on_call.break_(&["cart", "default/web/a", "default/web/b"]);
+    on_call.run(30);
+
+    raise_version(&mut on_call);
+    on_call.run(5);
+
+    assert_eq!(resolved_names(&on_call), ["default/shop/burn#2"]);
+    let open = Vec::from_iter(pager_keys(&on_call, Stage::Firing));
+    assert_eq!(open, ["default/probe:cart/down#1"]);
+}
+
+#[test]
+fn end_of_an_older_log_makes_the_assignments_that_its_rows_name() {
+    replay_older("assignments");
+}
+
+#[test]
+fn end_of_an_older_log_keeps_the_results_of_its_game_days() {
+    replay_older("game_days");
+}
+
+#[test]
+fn revision_that_only_the_older_rules_have_made_is_not_a_sign_of_an_old_copy() {
+    for (way, start) in STARTS {
+        let mut on_call = shop(4);
+        let hello = ProberHello {
+            name: "p0".to_owned(),
+            cluster_id: "c1".to_owned(),
+            desired_revision: on_call.world.state.meta().desired_revision + 100,
+            ..ProberHello::default()
+        };
+        start(&mut on_call);
+
+        let joined = vec![ProberJoined { hello: Some(hello) }];
+        on_call.world.apply(Op::FleetChange(FleetChange { joined, ..FleetChange::default() }));
+
+        assert_eq!(on_call.world.state.meta().went_back, None, "{way}");
     }
 }

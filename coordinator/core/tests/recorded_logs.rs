@@ -11,11 +11,13 @@
 //! make the changed rule wait for the next command version.
 
 use std::collections::BTreeSet;
+use std::fmt::Debug;
 use std::io::Write;
 use std::path::Path;
 
-use flate2::Compression;
 use flate2::write::GzEncoder;
+use flate2::{Compression, Crc};
+use probity_core::checks::pace;
 use probity_core::{Record, State, account, apply, next_deadline};
 use probity_proto::v1::*;
 use prost::Message;
@@ -47,11 +49,18 @@ fn decisions(s: &State) -> BTreeSet<String> {
         lines!(s.probers, |p| p.name, p.alive, p.sick, p.eligible_at_us, p.last_sequence),
         lines!(s.probers, |p| p.name, p.lonely, p.self_sick, p.sick_since_us, p.sick_until_us),
         lines!(s.checks, |c| c.check, c.verdict, c.verdict_since_us, c.failing_since_us),
-        lines!(s.voters, |v| v.check, v.prober, v.voice),
+        lines!(s.voters, |v| v.check, v.prober, v.voice, v.failing_since_us),
+        lines!(s.voters, |v| v.check, v.prober, [v.good_streak, v.bad_streak, v.missed_streak]),
+        lines!(s.checks, |c| c.check, c.zones.as_deref().map(zone_decisions)),
+        lines!(s.probers, |p| p.name, p.unanswered, p.awaited_until_us),
+        s.assignments.iter().map(standing_line).collect(),
+        lines!(s.open_history, |h| h.check, checksum(&h.times)),
+        lines!(s.history_segments, |h| h.tier, h.number, h.hash),
+        lines!(s.invited, |i| i.name),
         lines!(s.assignments, |a| a.id, a.check, a.prober, a.from_us, a.until_us),
         lines!(s.discoveries, |d| d.namespace, d.probe, d.targets.len(), d.held.len()),
         lines!(s.alerts, |a| a.namespace, a.slo, a.rule, a.state, a.since_us, a.episode),
-        lines!(s.episodes, |e| e.id, e.labels, e.fired_at_us, e.resolved_at_us),
+        lines!(s.episodes, |e| e.id, e.cluster_id, e.labels, e.fired_at_us, e.resolved_at_us),
         lines!(s.episodes, |e| e.id, e.cooling_since_us, e.acknowledgement.is_some()),
         lines!(s.outbox, |o| o.episode, o.receiver, o.revision, o.resolved, o.notice, o.suppressed),
         lines!(s.outbox, |o| o.episode, o.receiver, o.delivered_revision, o.next_attempt_at_us),
@@ -72,6 +81,26 @@ fn decisions(s: &State) -> BTreeSet<String> {
     all.into_iter().flatten().collect()
 }
 
+fn zone_decisions(zones: &CheckZones) -> impl Debug {
+    let all = Vec::from_iter(zones.all.iter().map(|z| {
+        let times = [z.worked_at_us, z.failing_since_us, z.working_since_us];
+        (&z.name, z.is_placed, z.vote, times, z.fast_us, z.obstacle, z.is_told)
+    }));
+    (all, &zones.hosts, zones.is_searching, zones.has_quorum, zones.accepts_one_zone)
+}
+
+fn standing_line(a: &AssignmentRecord) -> String {
+    let extra_run = pace::order_of(a).map(|order| (order.due_us, order.until_us));
+    format!("standing {} {} {} {extra_run:?}", a.id, a.standing, a.stale)
+}
+
+/// Stands for the settled uptime of a check. Its bytes go into segments, which members share.
+fn checksum(bytes: &[u8]) -> u32 {
+    let mut crc = Crc::new();
+    crc.update(bytes);
+    crc.sum()
+}
+
 /// For each finding of a drill: its zone, and when its failure was seen and fired an alert.
 fn drill_times(drill: &DrillRecord) -> Vec<(Option<&str>, Option<u64>, Option<u64>)> {
     drill.findings.iter().map(|f| (f.zone.as_deref(), f.seen_us, f.fired_us)).collect()
@@ -89,13 +118,19 @@ fn result_line(result: CommandResult) -> String {
 }
 
 /// Applies the entry in the first line of `record`. Returns the command, and the record that this
-/// build would write.
-fn replay(state: &mut State, known: &mut BTreeSet<String>, record: &str) -> (Command, String) {
+/// build would write, with the decisions that begin with `prefix`.
+fn replay(
+    state: &mut State,
+    known: &mut BTreeSet<String>,
+    record: &str,
+    prefix: &str,
+) -> (Command, String) {
     let entry = record.lines().next().expect("an entry");
     let (index, hex) = entry.split_once(' ').expect("an index and a command");
     let command = Command::decode(&from_hex(hex)[..]).expect("a command");
     let result = apply(state, index.parse().expect("an index"), &command);
-    let now = decisions(state);
+    let mut now = decisions(state);
+    now.retain(|line| line.starts_with(prefix));
     let gone = known.difference(&now).map(|line| format!("- {line}\n"));
     let new = now.difference(known).map(|line| format!("+ {line}\n"));
     let changes: String = gone.chain(new).collect();
@@ -105,7 +140,7 @@ fn replay(state: &mut State, known: &mut BTreeSet<String>, record: &str) -> (Com
 
 /// Replays one file, which may hold several logs. A new log begins where the index goes back.
 /// Returns the number of entries.
-fn replay_file(path: &Path) -> usize {
+fn replay_file(path: &Path, prefix: &str) -> usize {
     let text = format!("\n{}", unpack(path));
     let is_recording = std::env::var_os("PROBITY_RECORD").is_some() && !text.contains("\n=");
     let (mut state, mut known, mut last_index) = (State::new(), BTreeSet::new(), 0);
@@ -115,9 +150,12 @@ fn replay_file(path: &Path) -> usize {
         if index <= std::mem::replace(&mut last_index, index) {
             (state, known) = (State::new(), BTreeSet::new());
         }
-        let (command, ours) = replay(&mut state, &mut known, record);
+        let (command, ours) = replay(&mut state, &mut known, record, prefix);
+        // Today's rules can number the incidents of an older log differently. Its page is repeated.
+        let may_differ =
+            !prefix.is_empty() && matches!(command.op, Some(command::Op::Acknowledge(_)));
         assert!(
-            is_recording || ours.trim_end() == record.trim_end(),
+            is_recording || may_differ || ours.trim_end() == record.trim_end(),
             "{}: this build decides differently on {command:?}\nrecorded: {record}\nnow: {ours}",
             path.display()
         );
@@ -133,10 +171,17 @@ fn replay_file(path: &Path) -> usize {
     written.len()
 }
 
+/// Replays logs of 0.4.0 with its decisions in one table, for which a rule has stayed.
+pub(crate) fn replay_older(table: &str) {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/older_logs");
+    let entries = replay_file(&dir.join(format!("c84a47ea-{table}.txt.gz")), &format!("{table} "));
+    assert!(entries > 100, "only {entries} entries were replayed");
+}
+
 #[test]
 fn logs_of_the_last_release_give_the_same_decisions() {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/logs");
     let files = std::fs::read_dir(dir).expect("the fixtures").map(|e| e.expect("a file").path());
-    let entries: usize = files.map(|path| replay_file(&path)).sum();
+    let entries: usize = files.map(|path| replay_file(&path, "")).sum();
     assert!(entries > 1_000, "only {entries} entries were replayed");
 }

@@ -2,9 +2,7 @@
 //! answer. If the receiver accepts the test, earlier notifications to it that failed are retried.
 
 use probity_coordinator_node::Node;
-use probity_core::COMMAND_VERSION;
 use probity_proto::ResourceKind;
-use probity_proto::receiver_kind::UNCONFIRMED;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{ReceiverAnswer, ResourceKey, RetryNotifications, TestReceiver};
 use probity_rpc::v1::{TestReceiverReply, TestReceiverRequest};
@@ -33,12 +31,7 @@ impl OperatorService {
         let reply = self.notifier.test(&self.node, key, &asked.request_id).await?;
         // Store the answer. `status` and `alert explain` use it until the receiver changes.
         let (at_us, status) = (self.node.now_us(), reply.status);
-        let mut error = reply.error.clone();
-        // A member of the last release would take this remark for a failure.
-        let is_upgrading = self.node.query(|state, _| state.meta().version < COMMAND_VERSION);
-        if error.starts_with(UNCONFIRMED) && is_upgrading.await.unwrap_or(true) {
-            error.clear();
-        }
+        let error = reply.error.clone();
         let answer = Some(ReceiverAnswer { at_us, status, error });
         let op = Op::TestReceiver(TestReceiver { answer, ..begin });
         let _ = self.node.propose(Node::command(op)).await;

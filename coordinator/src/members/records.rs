@@ -115,13 +115,11 @@ async fn with_warnings(node: &Node, mut own: MemberRecord) -> Result<MemberRecor
         if let Some(stored) = state.members.get(&number_key(own.id)) {
             warnings.inherit(&stored.warnings);
         }
-        // A leader of the last release would drop them, and get this record again and again.
-        if state.meta().version <= probity_core::LAST_RELEASE_VERSION {
-            own.settings.clear();
-        }
         if state.has_version() {
             own.backup_error = warnings.detail(WarningKind::BackupFails).unwrap_or_default();
             own.warnings = warnings.all();
+        } else {
+            own.settings.clear();
         }
         own
     })

@@ -173,7 +173,7 @@ fn add_commands(system: &System, lines: &mut Lines) {
 
 /// Commands and their arguments, in an order that leaves the system as it was. `DIR` is empty at
 /// first, `OPEN` accepts connections, and `CLOSED` refuses them.
-const SESSION: [(&str, &str); 28] = [
+const SESSION: [(&str, &str); 31] = [
     ("add", "tcp://OPEN --dir DIR/new"),
     ("add", "--notify http://CLOSED/ --dir DIR/chat --secrets-dir DIR/secrets"),
     ("probe -f", "DIR/new"),
@@ -187,6 +187,9 @@ const SESSION: [(&str, &str); 28] = [
     ("maintenance end", "secure"),
     ("delete", "maintenance secure"),
     ("history", "web"),
+    ("uptime", ""),
+    ("zones", ""),
+    ("invite", "--zone b --url OPEN"),
     ("slo budget", "web"),
     ("slo explain", "web"),
     ("slo report", ""),

@@ -7,9 +7,9 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
-OLDER_RELEASES = ("4742b6e", "46b040b8", "1382bee7", "35de8dd3")
+OLDER_RELEASES = ("4742b6e", "46b040b8", "1382bee7", "35de8dd3", "c84a47ea")
 # Members of earlier commits cannot run beside the working tree.
-LAST_RELEASE = "c84a47ea"
+LAST_RELEASE = "b1f8c337"
 
 
 def git(*arguments: str) -> subprocess.CompletedProcess[bytes]:

@@ -105,13 +105,13 @@ class Cluster:
         config["allowLoopback"] = True
         (self.directory / f"{name}.yaml").write_text(json.dumps(config, indent=2) + "\n")
 
-    def start(self, program: Path, *names: str) -> None:
+    def start(self, program: Path, *names: str, flags: tuple[str, ...] = ()) -> None:
         for name in names:
             role = "coordinator" if name in MEMBERS else "prober"
             with (self.directory / f"{name}.log").open("a") as log:
                 print(f"== {program}", file=log, flush=True)
                 self.processes[name] = subprocess.Popen(
-                    [program, role, "--config", f"{name}.yaml"],
+                    [program, role, "--config", f"{name}.yaml", *flags],
                     cwd=self.directory,
                     env=self.environment,
                     stdin=subprocess.DEVNULL,

@@ -70,6 +70,9 @@ class Maker:
             wait_for("history files", lambda: len(list(cluster.data("c1").glob("history/*"))) > 1)
         if self.workload.offers("explain", "probe.spec.domain"):
             self.add_records_since_0_4()
+        if self.workload.offers("invite", "--help"):
+            self.add_records_since_0_5()
+            self.add_invitations()
         self.add_access()
         cluster.must("cluster", "backup", "out/cluster.backup")
         self.capture_member("member-stopped", SIGTERM)
@@ -106,6 +109,32 @@ class Maker:
         require(workload.wait_for_result(game_day).get("outages"), f"{game_day} has no outage")
         self.newer_paths += ["incidents", "statuspages", f"gamedays/default/{game_day}"]
         self.newer_paths += ["probes/default/orders", "probes/default/registration"]
+
+    def add_records_since_0_5(self) -> None:
+        """Adds a target that fails in its only zone, and pages early because of extra runs."""
+        self.services.down.add("branches")
+        self.workload.apply("since-0.5.0.yaml")
+        self.workload.break_targets("branches")
+        self.newer_paths += ["zones", "probes/default/branches", f"uptime?month={FIRST_DAY:%Y-%m}"]
+
+    def add_invitations(self) -> None:
+        """Adds an unused invitation, and that of a pool whose prober has joined and left."""
+        cluster, name = self.cluster, "pool-1"
+        invite = ["invite", "--valid=7d", f"--url={cluster.address('c1')}", "-o", "json"]
+        cluster.must(*invite, "--zone=z4")
+        pool = json.loads(cluster.must(*invite, "--zone=z3", "--pool=3", "--label=rack=r1"))
+        (self.out / "pool.token").write_text(pool["token"])
+        config = json.loads((cluster.directory / f"{PROBERS[1]}.yaml").read_text())
+        cluster.write_config(name, config | {"labels": {}, "faultsOnly": True})
+        cluster.start(self.program, name, flags=("--token-file", "out/pool.token"))
+        wait_for("the invited prober", lambda: name in cluster.statuses("probers"))
+        cluster.stop(SIGTERM, name)
+
+        def is_deleted() -> bool:
+            cluster.run("delete", "prober", name)
+            return name not in cluster.statuses("probers")
+
+        wait_for("the invited prober to leave", is_deleted)
 
     def add_access(self) -> None:
         """Adds tokens, an enrolled certificate, a revocation and a context."""

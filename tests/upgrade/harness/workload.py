@@ -9,7 +9,7 @@ from pathlib import Path
 
 from scripting.waiting import require_equal, wait_for
 
-from .cluster import PROXY_PORT, SERVICES_PORT, Cluster, Json
+from .cluster import PROBERS, PROXY_PORT, SERVICES_PORT, Cluster, Json
 from .services import Services
 
 RESOURCES = Path(__file__).resolve().parent.parent / "resources"
@@ -41,6 +41,17 @@ class Workload:
     def add_alert(self, name: str) -> None:
         """Adds a probe with an alert. A release without alerts on probes gets an SLO."""
         self.apply("probe-alert.yaml" if self.has_probe_alerts else "slo.yaml", name)
+        self.wait_for_good_runs(name)
+
+    def wait_for_good_runs(self, name: str) -> None:
+        """A zone in which a check has never worked would not count, and would cause a notice."""
+
+        def has_worked() -> bool:
+            (check,) = self.cluster.ask(f"probes/default/{name}")["status"]["checks"]
+            reasons = [each.get("lastReason") for each in check.get("probers", [])]
+            return reasons.count("good") == len(PROBERS)
+
+        wait_for(f"a good run of {name} in each zone", has_worked)
 
     def add_healed(self) -> None:
         """Adds an SLO whose first few requests fail. A second look would use up these failures."""
@@ -59,6 +70,7 @@ class Workload:
         if self.offers("alert", "silence", "--help"):
             self.apply("slo.yaml", "silenced")
             self.cluster.must("alert", "silence", "silenced/page", "--for", "3d")
+            self.wait_for_good_runs("silenced")
             self.services.down.add("silenced")
         self.break_targets("burning", "broken")
         if self.offers("alert", "ack", "--help"):

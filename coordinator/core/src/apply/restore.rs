@@ -21,7 +21,7 @@ use crate::cluster::{silent_members, state_differences, upgrade};
 use crate::fleet::{closing, rows};
 use crate::gameday;
 use crate::refusal::refused;
-use crate::state::{Rule, State, audit, events};
+use crate::state::{State, audit, events};
 
 /// How far the log index of a restored cluster jumps ahead of the backup. Fences and revisions jump
 /// with it. The jump must be larger than the old cluster's progress after the backup, so that no
@@ -133,7 +133,5 @@ pub(crate) fn make_up_for_lost_time(state: &mut State) {
         rows::count_missed(state, &a, a.next_n..assign::end_n(&a, now), Reason::ProberLost);
         closing::fold_if_done(state, a.id);
     }
-    if state.follows(Rule::Copies) {
-        reminders::repeat_all(state);
-    }
+    reminders::repeat_all(state);
 }

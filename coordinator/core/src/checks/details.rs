@@ -8,7 +8,7 @@ use probity_proto::v1::*;
 use prost::Message;
 
 use crate::pair_key;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// How many run details are kept per check and prober.
 pub(crate) const KEPT: usize = 4;
@@ -68,11 +68,10 @@ pub(crate) fn keep(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
     if row.details.is_empty() {
         return;
     }
-    let encode = if state.follows(Rule::ShortDetails) { pack } else { RunDetail::encode_to_vec };
     let Some(voter) = state.voters.get_mut(&pair_key(&a.check, &a.prober)) else { return };
     // A list that doubles would stay half empty.
     voter.details.reserve_exact(row.details.len());
-    voter.details.extend(row.details.iter().map(encode));
+    voter.details.extend(row.details.iter().map(pack));
     drop_old(voter);
     if let Some(newest) = row.details.last() {
         voter.last_duration_us = newest.duration_us;

@@ -5,22 +5,22 @@ use probity_proto::slots::{GAME_DAY_PACE_US, PACE_US};
 use probity_proto::v1::*;
 
 use super::assign;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// The time between the extra runs of a check. `None` if it gets none.
-pub fn of_check(state: &State, check: &CheckRecord) -> Option<u64> {
-    with_default(state, check, PACE_US)
+pub fn of_check(check: &CheckRecord) -> Option<u64> {
+    with_default(check, PACE_US)
 }
 
 /// Like [`of_check`], for a game day. A command or a journey is too costly for the default pace.
-pub(crate) fn of_game_day(state: &State, check: &CheckRecord) -> Option<u64> {
+pub(crate) fn of_game_day(check: &CheckRecord) -> Option<u64> {
     let has_runner = probity_proto::runner::wait_us(check.spec.as_ref()?.kind.as_ref()).is_some();
-    with_default(state, check, if has_runner { PACE_US } else { GAME_DAY_PACE_US })
+    with_default(check, if has_runner { PACE_US } else { GAME_DAY_PACE_US })
 }
 
-fn with_default(state: &State, check: &CheckRecord, default_us: u64) -> Option<u64> {
+fn with_default(check: &CheckRecord, default_us: u64) -> Option<u64> {
     let pace_us = check.extra_pace_us.unwrap_or(default_us);
-    if !(1..check.interval_us).contains(&pace_us) || !state.follows(Rule::ExtraRuns) {
+    if !(1..check.interval_us).contains(&pace_us) {
         return None;
     }
     let spec = check.spec.as_ref()?;
@@ -32,7 +32,7 @@ fn with_default(state: &State, check: &CheckRecord, default_us: u64) -> Option<u
 
 /// Has the extra runs of a check planned again at the end of this command.
 pub(crate) fn replan(state: &mut State, check: &str) {
-    if state.checks.get(check).is_some_and(|record| of_check(state, record).is_some()) {
+    if state.checks.get(check).is_some_and(|record| of_check(record).is_some()) {
         state.current.replanned.insert(check.to_owned());
     }
 }

@@ -58,7 +58,7 @@ pub(crate) fn round_us(a: &AssignmentRecord, voter: &VoterRecord) -> u64 {
 /// Like [`round_us`], for the quickest prober of a check.
 pub(crate) fn check_round_us(state: &State, check: &CheckRecord) -> u64 {
     let mut voters = state.voters.prefix(&pair_prefix(&check.check));
-    match pace::of_check(state, check) {
+    match pace::of_check(check) {
         Some(pace_us) if voters.any(|voter| voter.extra_results.is_some()) => pace_us,
         Some(_) | None => check.interval_us.max(1),
     }

@@ -17,7 +17,7 @@ use probity_proto::v1::*;
 use crate::checks::looks;
 use crate::pair_key;
 use crate::ranking::mix;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// How often a forecast is made.
 pub(super) const TRIALS: u32 = 8;
@@ -25,9 +25,9 @@ pub(super) const TRIALS: u32 = 8;
 const FOLLOW_UP_US: i64 = 27 * SECOND_US;
 
 /// Whether chance decides the runs of a copy.
-pub(super) fn decides(state: &State, copy: &DrillCopy) -> bool {
+pub(super) fn decides(copy: &DrillCopy) -> bool {
     let is_partial = |a: &DrillAssignment| a.mode() == DrillMode::PartialErrors;
-    state.follows(Rule::DrillsRepeat) && copy.assignments.iter().any(is_partial)
+    copy.assignments.iter().any(is_partial)
 }
 
 /// A number below [`PARTIAL_ONE_IN`] for a request at `at_us`. It depends on no name and no date.

@@ -51,7 +51,7 @@ pub(super) fn horizon_us(Sandbox(state): &Sandbox) -> u64 {
 
 /// When a forecast ends. Chance can still fire an alert after the rules have had their windows.
 pub(super) fn deadline_us(sandbox: &Sandbox, copy: &DrillCopy, interval_us: u64) -> i64 {
-    let least_us = if chance::decides(&sandbox.0, copy) { drill_mode::PAGE_WITHIN_US } else { 0 };
+    let least_us = if chance::decides(copy) { drill_mode::PAGE_WITHIN_US } else { 0 };
     copy.since_us + horizon_us(sandbox).max(least_us).min(RUNS_MAX * interval_us) as i64
 }
 
@@ -96,7 +96,7 @@ struct Runs<'a> {
 impl Runs<'_> {
     fn outcome(&self, n: u64) -> Option<OutcomeRun> {
         let DrillAssignment { sample, next_n, .. } = self.sampled;
-        if chance::decides(self.state, self.copy) {
+        if chance::decides(self.copy) {
             let fails = chance::draw(self.copy, self.a, assign::schedule(self.a).time_of(n)) == 0;
             let drawn = sample.iter().find(|run| fails == (run.reason() != Reason::Good));
             return drawn.or(sample.first()).copied();
@@ -124,7 +124,7 @@ impl Runs<'_> {
             first_n: a.next_n,
             ..ReportRow::default()
         };
-        if chance::decides(state, copy) {
+        if chance::decides(copy) {
             row.look = chance::look(state, copy, a, &self.detail(n)?).map(Box::new);
         }
         Some(row)

@@ -95,7 +95,7 @@ impl<'a> Watched<'a> {
 
     fn profile(&self) -> Vec<u8> {
         let Watched { state, check, .. } = *self;
-        let (spec, extra_pace_us) = sandbox::only_repeats(state, check);
+        let (spec, extra_pace_us) = sandbox::only_repeats(check);
         let timeout_us = check.spec.as_ref().map_or(0, |spec| spec.timeout_us);
         let schedule = CheckRecord {
             spec: Some(CheckSpec { timeout_us, ..spec.unwrap_or_default() }),
@@ -179,7 +179,7 @@ impl<'a> Watched<'a> {
 
     fn forecast(&self, fault: &Fault) -> Vec<Firing> {
         let mut copy = self.copy(fault);
-        let trials = if chance::decides(self.state, &copy) { chance::TRIALS } else { 1 };
+        let trials = if chance::decides(&copy) { chance::TRIALS } else { 1 };
         let mut times: BTreeMap<(Option<usize>, Labels), Vec<u64>> = BTreeMap::new();
         for trial in 0..trials {
             copy.trials = trial;
@@ -203,7 +203,7 @@ impl<'a> Watched<'a> {
         let just_before = |_: &str, interval_us: u64| (SINCE_US as u64 - 1_000) % interval_us;
         let mut sandbox = Sandbox::with_phases(self.state, &self.drill, copy, just_before);
         copy.deadline_us = forecast::deadline_us(&sandbox, copy, self.check.interval_us);
-        let is_trial = chance::decides(self.state, copy);
+        let is_trial = chance::decides(copy);
         if is_trial {
             copy.deadline_us = copy.deadline_us.min(SINCE_US + self.drill.page_within_us as i64);
         }

@@ -10,9 +10,8 @@ use probity_proto::v1::*;
 use probity_proto::{ResourceKind, drill_mode};
 
 use super::records::{mode_name, zone_of};
-use crate::fleet::last_release::sickness::would_be_sick;
 use crate::fleet::placement::is_one_host;
-use crate::state::{Rule, State, resource_key};
+use crate::state::{State, resource_key};
 
 /// Gives a drill its findings, and the goals of its probe.
 pub(super) fn choose(state: &State, drill: &mut DrillRecord, spec: &CheckSpec) {
@@ -73,15 +72,7 @@ fn one_zone(state: &State, drill: &DrillRecord, spec: &CheckSpec) -> Option<Dril
     if zones.len() < 2 {
         return None;
     }
-    let is_discarded = |(zone, probers): &(&&String, &Vec<&String>)| {
-        let is_cut = |prober: &str| zone_of(state, &drill.check, prober) == Some(zone);
-        !state.follows(Rule::Zones) && probers.iter().all(|p| would_be_sick(state, p, is_cut))
-    };
-    let mut outage = drill.findings.iter().find(|f| f.mode() == drill_mode::outage(spec))?.clone();
-    let discarded = zones.iter().find(is_discarded);
-    if discarded.is_some() {
-        outage.outcome.get_or_insert(Outcome::Gap(DrillGap::SickProber as i32));
-    }
-    let (zone, _) = discarded.or(zones.iter().min_by_key(|(_, probers)| probers.len()))?;
+    let outage = drill.findings.iter().find(|f| f.mode() == drill_mode::outage(spec))?.clone();
+    let (zone, _) = zones.iter().min_by_key(|(_, probers)| probers.len())?;
     Some(DrillFinding { zone: Some((*zone).clone()), ..outage })
 }

@@ -6,7 +6,6 @@ use probity_proto::v1::*;
 use probity_proto::{ResourceKind, drill_mode, key};
 
 use crate::checks::zones::record;
-use crate::state::Rule;
 use crate::state::{State, resource_key, slos};
 use crate::table::path_key;
 
@@ -110,13 +109,8 @@ pub fn next_at_us(state: &State, drill: &DrillRecord) -> Option<i64> {
     [drill.probe.as_str(), ""].into_iter().filter_map(schedule).map(|s| s.next_at_us).min()
 }
 
-/// The zone of a prober. The last release takes the label over which the check is spread.
+/// The zone of a prober, if the check has a record of that zone.
 pub(super) fn zone_of<'a>(state: &'a State, check: &str, prober: &str) -> Option<&'a String> {
-    if state.follows(Rule::Zones) {
-        let known = record::find(state.checks.get(check)?, record::zone_of(state, prober))?;
-        return Some(&known.name);
-    }
-    let placement = state.checks.get(check)?.placement.as_ref();
-    let label = placement.map(|p| p.spread_by.as_str()).filter(|label| !label.is_empty());
-    state.probers.get(prober)?.labels.get(label.unwrap_or("zone"))
+    let known = record::find(state.checks.get(check)?, record::zone_of(state, prober))?;
+    Some(&known.name)
 }

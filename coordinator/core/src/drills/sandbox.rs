@@ -15,7 +15,7 @@ use crate::checks::zones::record;
 use crate::checks::{assign, pace};
 use crate::fleet::{extra_runs, rows};
 use crate::slo::{layout, ledger, policy};
-use crate::state::{CurrentCommand, Rule, State};
+use crate::state::{CurrentCommand, State};
 use crate::table::{Record, Table};
 
 /// The state of one copy.
@@ -45,7 +45,7 @@ impl Sandbox {
         }
         let original = real.checks.get(&drill.check).cloned().unwrap_or_default();
         let timeout_us = original.spec.as_ref().map_or(0, |spec| spec.timeout_us);
-        let (spec, extra_pace_us) = only_repeats(real, &original);
+        let (spec, extra_pace_us) = only_repeats(&original);
         let mut check =
             CheckRecord { spec, extra_pace_us, verdict: Verdict::Up as i32, ..original };
         for zone in check.zones.iter_mut().flat_map(|zones| &mut zones.all) {
@@ -143,10 +143,7 @@ pub(super) fn phase_us(drill: &DrillRecord, copy: &DrillCopy, prober: &str, inte
 
 /// A small request in place of the real one, and the pace of its extra runs. The request has a
 /// second look if a look repeats the real one.
-pub(super) fn only_repeats(real: &State, check: &CheckRecord) -> (Option<CheckSpec>, Option<u64>) {
-    if !real.follows(Rule::DrillsRepeat) {
-        return (None, check.extra_pace_us);
-    }
+pub(super) fn only_repeats(check: &CheckRecord) -> (Option<CheckSpec>, Option<u64>) {
     let is_repeated = check.spec.as_ref().is_some_and(|spec| {
         let look = spec.second_look();
         look != LookMode::None
@@ -157,13 +154,13 @@ pub(super) fn only_repeats(real: &State, check: &CheckRecord) -> (Option<CheckSp
         second_look: if is_repeated { LookMode::Safe } else { LookMode::None } as i32,
         ..CheckSpec::default()
     };
-    (Some(spec), Some(pace::of_check(real, check).unwrap_or(0)))
+    (Some(spec), Some(pace::of_check(check).unwrap_or(0)))
 }
 
 /// Copies the zone of a prober, and whether it makes extra runs.
 pub(super) fn only_zone(real: &State, name: &str) -> ProberRecord {
     let able = real.probers.get(name).into_iter().flat_map(|prober| &prober.capabilities);
-    let able = able.filter(|able| able.name == EXTRA_RUNS && real.follows(Rule::DrillsRepeat));
+    let able = able.filter(|able| able.name == EXTRA_RUNS);
     ProberRecord {
         name: name.to_owned(),
         labels: [(zone::LABEL.to_owned(), record::zone_of(real, name).to_owned())].into(),

@@ -302,7 +302,7 @@ impl Turn<'_> {
                 _ if self.awaits_route() => break,
                 Err(_) if !is_over => {}
                 Err(_) if is_cut => return Some(Outcome::Unknown(doubt(Cause::WindowTooLong, ""))),
-                _ if chance::decides(self.state, copy) => {
+                _ if chance::decides(copy) => {
                     copy.trials += 1;
                     let fired_us = found.iter().map(|page| page.fired_at_us - copy.since_us);
                     copy.trials_fired_us.extend(fired_us.map(i64::unsigned_abs));
@@ -346,7 +346,7 @@ impl Turn<'_> {
     /// Whether the real check makes extra runs, which a measured copy would lack.
     fn has_extra_runs(&self) -> bool {
         let check = self.state.checks.get(&self.drill.check);
-        check.is_some_and(|check| pace::of_check(self.state, check).is_some())
+        check.is_some_and(|check| pace::of_check(check).is_some())
     }
 
     fn on_computed(&mut self, copy: &mut DrillCopy, page: EpisodeRecord) -> Option<Outcome> {

@@ -1,5 +1,5 @@
 //! Compares the votes of a prober with those of the others in its zone. If most of its checks fail
-//! only there, the prober is sick. The last release compares it with the probers of all zones.
+//! only there, the prober is sick.
 
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
@@ -8,7 +8,7 @@ use crate::checks::results;
 use crate::checks::zones::record;
 use crate::checks::{assign, verdict};
 use crate::pair_key;
-use crate::state::{Rule, State, hosts};
+use crate::state::{State, hosts};
 
 /// Minimum number of checks that must fail on one prober, while they are up elsewhere, to mark that
 /// prober as sick. One check is not enough, because only the route to its target may be broken.
@@ -73,7 +73,7 @@ pub(super) fn compare_votes(state: &State, prober: &str) -> Compared {
     };
     let zone = record::zone_of(state, prober);
     let is_peer = |other: &AssignmentRecord| {
-        crosses_zones(state) || record::zone_of(state, &other.prober) == zone
+        bugs::is_active(Bug::AnswersMakeSick) || record::zone_of(state, &other.prober) == zone
     };
     // With several zones, a zone has at most two of a check's usual three probers.
     let others_min = if hosts::has_zones(state) { 1 } else { OTHERS_MIN };
@@ -107,9 +107,4 @@ pub(super) fn compare_votes(state: &State, prober: &str) -> Compared {
         }
     }
     found
-}
-
-/// Whether a prober is compared with the probers of other zones too.
-pub(super) fn crosses_zones(state: &State) -> bool {
-    !state.follows(Rule::Zones) || bugs::is_active(Bug::AnswersMakeSick)
 }

@@ -6,7 +6,7 @@ use probity_proto::v1::ProberCopy;
 use probity_proto::v1::alert_evidence::Problem;
 
 use crate::alerting::built_in::{self, BuiltInAlert};
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// Further copies are refused too, but get no ticket.
 const COPIES_MAX: usize = 100;
@@ -28,9 +28,7 @@ pub fn keeper(state: &State, prober: &str, now_us: i64) -> Option<String> {
 
 /// Whether a copy of `prober` would be new, and can be recorded.
 pub fn can_add(state: &State, prober: &str) -> bool {
-    state.follows(Rule::Copies)
-        && state.meta().prober_copies.len() < COPIES_MAX
-        && find(state, prober).is_none()
+    state.meta().prober_copies.len() < COPIES_MAX && find(state, prober).is_none()
 }
 
 pub(crate) fn record(state: &mut State, copy: &ProberCopy) {

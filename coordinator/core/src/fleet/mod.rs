@@ -19,9 +19,9 @@ pub(crate) mod closing;
 mod comparison;
 pub mod copies;
 pub(crate) mod extra_runs;
-pub(crate) mod last_release;
 pub mod lineage;
 pub(crate) mod lost_slots;
+mod older_stores;
 pub mod placement;
 pub(crate) mod prober_health;
 pub mod push;
@@ -261,9 +261,8 @@ pub(crate) fn change(state: &mut State, op: &FleetChange) {
         let old = state.probers.get(&hello.name);
         let same = |p: &ProberRecord| {
             p.labels == hello.labels
-                && (!state.follows(Rule::Zones)
-                    || zone::is_for_faults_only(p)
-                        == hello.capabilities.iter().any(|c| c.name == zone::FAULTS_ONLY))
+                && zone::is_for_faults_only(p)
+                    == hello.capabilities.iter().any(|c| c.name == zone::FAULTS_ONLY)
                 && offers::usable(&p.capabilities).eq(offers::usable(&hello.capabilities))
                 && ranking::needed_capabilities(&p.capabilities)
                     == ranking::needed_capabilities(&hello.capabilities)

@@ -5,7 +5,7 @@ use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
 use super::choice::{self, Choice};
-use super::{closing, last_release, standings};
+use super::{closing, older_stores, standings};
 use crate::checks::assign::{self, FirstRun};
 use crate::checks::{verdict, votes, witnesses};
 use crate::maintenance;
@@ -21,7 +21,7 @@ pub fn explain_unplaceable(state: &State, placement: &Placement) -> Option<Strin
     let candidates = selected.iter().map(|prober| Candidate::of(prober, state.now()));
     let mut fitting = candidates.filter(|prober| prober.fits(placement)).peekable();
     if fitting.peek().is_some() {
-        if !state.follows(Rule::Zones) || fitting.any(|prober| prober.is_wanted(placement)) {
+        if fitting.any(|prober| prober.is_wanted(placement)) {
             return None;
         }
         return Some(match placement.zones.as_slice() {
@@ -72,12 +72,8 @@ impl Fleet {
     }
 
     /// The probers that would get a check that none holds yet.
-    pub(crate) fn would_run(&self, state: &State, check: &CheckRecord) -> Vec<&Candidate> {
-        if state.follows(Rule::Zones) {
-            choice::choose(&self.0, check, &[]).probers
-        } else {
-            last_release::placement::choose(&self.0, check, &[])
-        }
+    pub(crate) fn would_run(&self, check: &CheckRecord) -> Vec<&Candidate> {
+        choice::choose(&self.0, check, &[]).probers
     }
 
     /// How many probers are connected, and have not just come back.
@@ -97,7 +93,7 @@ pub(crate) fn place(state: &mut State, fleet: &Fleet, check: &str) -> bool {
     } else if state.follows(Rule::Zones) {
         choice::choose(&fleet.0, record, &holders)
     } else {
-        let probers = last_release::placement::choose(&fleet.0, record, &holders);
+        let probers = older_stores::choose(&fleet.0, record, &holders);
         Choice { probers, ..Choice::default() }
     };
     bugs::shuffle(Bug::HashMapOrder, &mut choice.probers);

@@ -19,8 +19,7 @@ use probity_proto::reason::{self, Class};
 use probity_proto::v1::alert_evidence::{ProberSick, Problem};
 use probity_proto::v1::*;
 
-use super::comparison::{self, ALONE_MIN, OTHERS_MIN, compare_votes};
-use super::last_release::sickness::whole_zone_fails;
+use super::comparison::{ALONE_MIN, OTHERS_MIN, compare_votes};
 use super::{blindness, rebalance, unanswered};
 use crate::alerting::built_in::{self, BuiltInAlert};
 use crate::alerting::conditions::probe_alerts;
@@ -82,9 +81,6 @@ pub(crate) fn compare_suspects(state: &mut State, turned: &BTreeSet<String>) {
         let is_recovering = compared.failing_since.len() < ALONE_MIN;
         let falls_sick = compared.most_fail_alone() && !is_recovering;
         let lonely = if prober.lonely { !compared.has_recovered() } else { falls_sick };
-        let lonely = lonely
-            && !(comparison::crosses_zones(state)
-                && whole_zone_fails(state, &prober, |name| compare_votes(state, name)));
         if lonely != prober.lonely {
             let reason = format!(
                 "{} of {} checks fail here but are up elsewhere",

@@ -26,7 +26,7 @@ const PLACED_PER_COMMAND: usize = 1_000;
 /// Maximum number of checks that one command examines to see whether they need different probers.
 /// Each is compared with the whole fleet.
 const EXAMINED_PER_COMMAND: usize = 500;
-/// The same limit in the last release, which could skip most checks.
+/// The same limit up to 0.4.0. The batches decide the ids of new assignments.
 const FORMER_EXAMINED_PER_COMMAND: usize = 2_000;
 /// If more probers join at once, each examined check counts as placed.
 const COMPARED_NEWCOMERS_MAX: usize = 16;
@@ -38,7 +38,7 @@ const PLACE_ALL_SHARE: usize = 8;
 /// marks the check for a later rebalancing pass instead.
 pub(crate) fn place_or_defer(state: &mut State, fleet: &Fleet, check: &str) {
     if state.current.placed_now < bugs::batch_size(PLACED_PER_COMMAND) {
-        place_now(state, fleet, check, true);
+        place_now(state, fleet, check);
         state.current.placed_now += state.checks.get(check).map_or(1, weight);
         return;
     }
@@ -126,7 +126,7 @@ pub(crate) fn continue_rebalance(state: &mut State) {
             placements_left = placements_left.saturating_sub(weight(record));
         }
         if due || !pass.newcomers.is_empty() {
-            to_place.push((check.clone(), due));
+            to_place.push(check.clone());
         }
         pass.after.clone_from(check);
     }
@@ -139,13 +139,12 @@ pub(crate) fn continue_rebalance(state: &mut State) {
         pass.wrapped = true;
         state.passes.put(pass);
     }
-    for (check, is_due) in to_place {
-        place_now(state, &fleet, &check, is_due);
+    for check in to_place {
+        place_now(state, &fleet, &check);
     }
 }
 
-/// Unless the placement `is_due`, the last release leaves a check alone that keeps its probers.
-fn place_now(state: &mut State, fleet: &Fleet, check: &str, is_due: bool) {
+fn place_now(state: &mut State, fleet: &Fleet, check: &str) {
     if state.checks.get(check).is_some_and(|c| c.unsettled)
         && let Some(check) = state.checks.get_mut(check)
     {
@@ -154,12 +153,7 @@ fn place_now(state: &mut State, fleet: &Fleet, check: &str, is_due: bool) {
     match state.checks.get(check).and_then(push::spec_of) {
         Some(_) => push::follow_check(state, check),
         None => {
-            let has_moved = placement::place(state, fleet, check);
-
-            // A prober that has kept its check through a silence votes again.
-            if !has_moved && !is_due && !state.follows(Rule::Zones) {
-                return;
-            }
+            placement::place(state, fleet, check);
         }
     }
     // A prober that left must lose its vote, even if no other prober can run the check.

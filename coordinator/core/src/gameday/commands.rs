@@ -8,7 +8,7 @@ use probity_proto::commands::{self, API_SERVER, Commands, OBSERVED_KIND, UNDO_TI
 use probity_proto::v1::*;
 
 use super::timeline::Event;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// `gameday observe` counts as gone if it reports nothing for this long.
 pub const OBSERVER_LEASE_US: i64 = 20 * 1_000_000;
@@ -112,8 +112,7 @@ pub(super) fn is_too_short(fault: &FaultRecord, interval_us: u64) -> bool {
 }
 
 /// Whether a command without an undo has exited with 0. Its step no longer needs its prober.
-pub(super) fn has_done_its_work(state: &State, fault: &FaultRecord) -> bool {
-    state.follows(Rule::Proof)
-        && fault.seen_at_us != 0
+pub(super) fn has_done_its_work(fault: &FaultRecord) -> bool {
+    fault.seen_at_us != 0
         && fault.spec.as_ref().is_some_and(|spec| spec.kind == commands::PERMANENT_KIND)
 }

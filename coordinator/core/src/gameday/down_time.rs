@@ -12,7 +12,7 @@ use probity_proto::v1::*;
 use super::clocks::{self, Clock};
 use super::outage_bounds::{self, DownTime};
 use super::tracks::Track;
-use super::{extra_runs, last_release, readings, streaks};
+use super::{extra_runs, older_stores, readings, streaks};
 use crate::checks::zones::excuses;
 use crate::checks::zones::panel::{Panel, Pattern};
 use crate::checks::zones::record::zone_of;
@@ -39,7 +39,7 @@ pub(super) fn of_step(
     let mut worst = DownTime { watched_until_us: i64::MAX, ..DownTime::default() };
     if !state.follows(Rule::Proof) {
         for (check, streaks) in by_check {
-            worst.add_target(last_release::down_time::of_check(state, check, streaks, clock));
+            worst.add_target(older_stores::down_time::of_check(state, check, streaks, clock));
         }
         return Some(worst);
     }

@@ -49,7 +49,7 @@ pub(super) fn paces(state: &State, plan: &GameDayPlan) -> BTreeMap<String, u64> 
     let mut runs = 0;
     for probe in streaks::probes(plan) {
         if let Some(check) = checks::records_of_probe(state, &plan.namespace, probe).next()
-            && let Some(pace_us) = pace::of_game_day(state, check)
+            && let Some(pace_us) = pace::of_game_day(check)
             && let count @ 1.. = assignments(state, &plan.namespace, probe).len()
         {
             runs += count as u64;
@@ -103,7 +103,7 @@ pub(super) fn pace_us(day: &GameDayRecord, probe: &str) -> Option<u64> {
 pub(crate) fn order_of(state: &State, a: &AssignmentRecord) -> Option<ExtraOrder> {
     let check =
         state.checks.get(&a.check).filter(|c| c.generation == a.generation && a.until_us == 0)?;
-    let fastest_us = pace::of_game_day(state, check)?;
+    let fastest_us = pace::of_game_day(check)?;
     let running = state.game_days.iter().filter(|day| day.ended_at_us == 0);
     let own = running.filter(|day| readings::namespace_of(day) == check.namespace);
     let wanted = own.filter_map(|day| Some((pace_us(day, &check.probe)?, of(day)?.until_us)));

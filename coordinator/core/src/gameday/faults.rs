@@ -109,7 +109,7 @@ pub(super) fn end_unreported(state: &mut State, faults: &[FaultRecord]) {
     let now = state.now();
     for fault in faults.iter().filter(|f| f.ended_at_us == 0) {
         if !fault.wanted
-            && commands::has_done_its_work(state, fault)
+            && commands::has_done_its_work(fault)
             && (fault.is_left || heard_until_us(state, &fault.prober) < now)
         {
             end_without_prober(state, fault.clone());
@@ -205,7 +205,7 @@ pub(crate) fn on_reports(state: &mut State, reports: &[ProberFaultReport]) {
 fn is_left(state: &State, fault: &FaultRecord, report: &FaultReport) -> bool {
     let end_us = commands::hold_ends_us(fault, fault.hold_us);
     let is_early = report.at_us.saturating_add_unsigned(EARLY_TOLERANCE_US) < end_us;
-    commands::has_done_its_work(state, fault)
+    commands::has_done_its_work(fault)
         && has_ended(report.state())
         && (fault.wanted || is_early && state.now() >= end_us)
 }

@@ -15,8 +15,8 @@ use super::{deliveries, late, pages, running, sightings};
 use crate::alerting::HasSource;
 use crate::alerting::conditions::watched;
 use crate::alerting::routes::{self, Audience};
+use crate::state::State;
 use crate::state::facts::{Fact, Moment};
-use crate::state::{Rule, State};
 
 /// A timeline of this length takes no more events of probes and alerts. The result does not depend
 /// on them.
@@ -276,7 +276,7 @@ fn mark_recovered(progress: &mut ExpectationProgress, at: Moment) {
 /// What the timeline adds to a delivery that is not yet one to a person.
 fn unseen_part(state: &State, namespace: &str, receiver: &str) -> &'static str {
     let passes_on = routes::audience(state, namespace, receiver) == Some(Audience::Alertmanager);
-    if passes_on && state.follows(Rule::Proof) { "; its onward delivery is not seen" } else { "" }
+    if passes_on { "; its onward delivery is not seen" } else { "" }
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use probity_proto::v1::*;
 
 use super::{faults, key, lanes};
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// How many game days are usually kept.
 const KEPT: usize = 100;
@@ -25,8 +25,7 @@ pub(super) fn trim(state: &mut State) {
     for day in ended.into_iter().rev() {
         let count =
             counts.entry(day.plan.as_ref().map(|p| (&p.namespace, &p.scenario))).or_insert(0);
-        let newer = if state.follows(Rule::Proof) { *count } else { OF_SCENARIO };
-        ranked.push((Reverse(newer), day.ended_at_us, key(day)));
+        ranked.push((Reverse(*count), day.ended_at_us, key(day)));
         *count += 1;
     }
     ranked.sort();

@@ -13,8 +13,8 @@ use super::timeline::{Event, note};
 use super::{clocks, readings};
 use crate::addresses::host_and_port;
 use crate::checks;
+use crate::state::State;
 use crate::state::facts::Moment;
-use crate::state::{Rule, State};
 
 /// How many targets a message names.
 const NAMED_MAX: usize = 5;
@@ -176,9 +176,7 @@ pub(super) fn settle(
         narrow(load, &chosen);
     } else if let Some(first) = plan.steps.iter().position(|known| known == step) {
         let more_levels = plan.steps[first + 1..].iter().take_while(|next| next.level > 1).count();
-        if let Some(stored) = &mut plan.steps[first].role
-            && state.follows(Rule::Proof)
-        {
+        if let Some(stored) = &mut plan.steps[first].role {
             stored.standbys = standbys(state, &plan.namespace, &role.probe, step);
         }
         for index in first..=first + more_levels {

@@ -5,7 +5,7 @@ use probity_proto::reason::{self, Class};
 use probity_proto::slots;
 use probity_proto::v1::*;
 
-use super::{clocks, extra_runs, lanes, last_release, responses, step_runs, streaks};
+use super::{clocks, extra_runs, lanes, older_stores, responses, step_runs, streaks};
 use crate::checks::assign::SlotSpan;
 use crate::checks::verdict;
 use crate::checks::zones::learning;
@@ -45,7 +45,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
         if state.follows(Rule::Proof) {
             add_planned(state, &key, name.probe, span, row);
         } else if let Some(day) = state.game_days.get_mut(&key) {
-            last_release::streaks::add(day, name.probe, span);
+            older_stores::streaks::add(day, name.probe, span);
         }
     }
 }

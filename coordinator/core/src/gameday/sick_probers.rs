@@ -7,12 +7,11 @@ use probity_proto::v1::*;
 use super::clocks;
 use crate::alerting::built_in::{self, BuiltInAlert};
 use crate::checks::zones::excuses;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 fn explains(state: &State, day: &GameDayRecord, prober: &str) -> bool {
     let Some(plan) = &day.plan else { return false };
-    state.follows(Rule::Proof)
-        && plan.notifications.iter().any(|n| n.mode() == NotificationMode::Suppress)
+    plan.notifications.iter().any(|n| n.mode() == NotificationMode::Suppress)
         && clocks::faults_of(state, &plan.steps).any(|f| excuses::is_inside(state, f, prober))
 }
 

@@ -82,13 +82,13 @@ impl Side {
     /// Returns the probers whose runs would count, and leaves the check with only their zones.
     fn place(&self, check: &mut CheckRecord) -> (Vec<String>, Option<Doubt>) {
         let counts = |prober: &&Candidate| record::counts(check, &prober.zone);
-        let mut chosen = self.present.would_run(&self.state, check);
+        let mut chosen = self.present.would_run(check);
         chosen.retain(|p| {
             counts(p) && !record::of_host(check, &p.host).is_some_and(Reason::is_inability)
         });
         let doubt = chosen.is_empty().then_some(Doubt::Probers);
         if chosen.is_empty() {
-            chosen = self.whole.would_run(&self.state, check);
+            chosen = self.whole.would_run(check);
         }
         chosen.sort_by_key(|prober| &prober.zone);
         let pools = || chosen.chunk_by(|a, b| a.zone == b.zone);

@@ -23,8 +23,8 @@ macro_rules! rules {
 }
 
 rules! {
-    // The end of the log of an older store is applied under today's rules. These four stay,
-    // because that end can hold a page or a silence that people already rely on.
+    // The end of the log of an older store is applied under today's rules. These stay,
+    // because that end can hold a page, a silence or a result that users already rely on.
 
     /// The keys of an episode at its receivers include the cluster's id. A page that 0.1.0 has sent
     /// must get its resolve under the key that the pager knows.
@@ -38,42 +38,18 @@ rules! {
     /// Failures that begin together share a key, and a message can wait for further results.
     /// Releases up to 0.3.0 have sent a key for each failure at once, and each needs its resolve.
     OneKeyPerTrouble = 4;
-
-    /// The zone is the unit of placement and of votes. `fleet/last_release/` has the rules that
-    /// this replaces.
-    Zones = 5;
-    /// The history records uptime, which changes the content of its segments.
-    Uptime = 5;
-    /// The resolve for a chat also waits for outages with relapses that end within a minute.
-    ResolvesTogether = 5;
-    /// The cluster notices copies of machines: of a prober, and old ones of its own.
-    Copies = 5;
-    /// A check also runs between its slots when an answer is needed.
-    ExtraRuns = 5;
-    /// Impossible counts give at most a ticket, and a few good events prove no recovery.
-    DoubtsAboutEvents = 5;
-    /// A game day passes only if its runs exclude a breach, and each scenario keeps its last
-    /// results. `gameday/last_release/` has the rules that this replaces.
-    Proof = 5;
-    /// A relapse that lasts gets one new key, also without an acknowledgement.
-    RelapsesRing = 5;
-    /// An acknowledgement covers only the outages that its person was told of.
-    /// `alerting/incidents/last_release/` has the rule that this replaces.
-    AcknowledgesNamed = 5;
-    /// The keys of an episode at its receivers include the time at which it fired.
+    /// The keys of an episode at its receivers include the time at which it fired. A page of a
+    /// release up to 0.4.0 must get its resolve under the key without it.
     KeysNameTime = 5;
-    /// The sandboxes of drills get second looks and extra runs, and partial errors come by chance.
-    DrillsRepeat = 5;
-    /// A label of a probe can stand for a label of each target.
-    TargetLabels = 5;
-    /// A message that a chat has not confirmed makes no other message wait.
-    ChatsConfirm = 5;
-    /// The details of runs are stored in a shorter form.
-    ShortDetails = 5;
-    /// A resolve does not wait for a message that is dropped in the same command.
-    DroppedHoldsNothing = 5;
-    /// An episode is not removed before its resolve has been sent.
-    TrimSparesResolves = 5;
-    /// A relapse that is reported late begins with a bad run, and not where a prober fell silent.
-    RelapseBeginsBad = 5;
+    /// Checks have records of their zones, and are placed by zone. Rows name assignments by id, so
+    /// without `fleet/older_stores.rs` their runs would be lost, or count for another check.
+    Zones = 5;
+    /// A game day passes only if its runs exclude a breach, which takes longer. Without
+    /// `gameday/older_stores/`, a finished game day would be open again, and lose its result.
+    Proof = 5;
+    /// A prober that knows a later state makes the cluster start afresh. Today's rules can count
+    /// fewer revisions in an older log, and that false alarm would cost its runs and game days.
+    Copies = 5;
+
+    // The rules of command version 6 follow here.
 }

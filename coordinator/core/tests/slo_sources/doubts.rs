@@ -87,7 +87,7 @@ fn few_good_requests_are_not_a_recovery_while_the_rule_fires() {
 }
 
 #[test]
-fn differences_of_the_last_release_are_read_again_without_a_lasting_mark() {
+fn differences_of_version_4_are_read_again_without_a_lasting_mark() {
     let mut world = World::at_version(4);
     world.put(vec![data_source(), named("web", spec())]);
     read_past(&mut world, "web", &healthy);
@@ -95,7 +95,8 @@ fn differences_of_the_last_release_are_read_again_without_a_lasting_mark() {
     let apart = |counts| ObjectiveCounts { counting: Counting::GoodApart.into(), ..counts };
     let wrong = next_step(&mut world, &broken);
     commit(&mut world, apart(wrong));
-    world.apply(Op::SetClusterVersion(SetClusterVersion { version: 5 }));
+    world
+        .apply(Op::SetClusterVersion(SetClusterVersion { version: probity_core::COMMAND_VERSION }));
     let from_us = floor(world.time_us - 2 * HOUR, HOUR);
     let mut again = counts(&world, "web", from_us, world.time_us, 30 * S, &healthy);
     again.points[..120].fill(CountPoint::default());

@@ -1,6 +1,6 @@
-//! The step from the rules of the last release to zones.
+//! The step from a store of 0.4.0 to zones.
 
-use probity_core::{COMMAND_VERSION, LAST_RELEASE_VERSION};
+use probity_core::COMMAND_VERSION;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 
@@ -10,7 +10,7 @@ use crate::common::*;
 #[test]
 fn zone_that_fails_during_the_upgrade_counts_if_the_check_has_worked_there() {
     let sites = vec![site("shop", |_| {}), site("nas", |_| {})];
-    let mut places = Places::of(World::at_version(LAST_RELEASE_VERSION), &["fra", "sin"], sites);
+    let mut places = Places::of(World::at_version(4), &["fra", "sin"], sites);
     places.set("sin", "nas", Reason::ConnectRefused);
     places.run(60);
     places.set("sin", "shop", Reason::ConnectRefused);
@@ -28,8 +28,7 @@ fn zone_that_fails_during_the_upgrade_counts_if_the_check_has_worked_there() {
 
 #[test]
 fn open_page_outlasts_the_upgrade_and_resolves() {
-    let mut places =
-        Places::of(World::at_version(LAST_RELEASE_VERSION), &["fra", "nyc", "sin"], shop());
+    let mut places = Places::of(World::at_version(4), &["fra", "nyc", "sin"], shop());
     places.fail(&["nyc", "sin"]);
     assert_told(places.run(60), &["FIRING"]);
     places.world.apply(Op::SetClusterVersion(SetClusterVersion { version: COMMAND_VERSION }));

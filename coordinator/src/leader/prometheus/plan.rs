@@ -13,8 +13,6 @@ use super::cells::{Meaning, Slices};
 
 /// Limit for the part of a query that a message quotes.
 const QUOTED_BYTES_MAX: usize = 200;
-/// The first command version in which counts can correct their indicator.
-const CORRECTION_VERSION: u32 = 5;
 
 /// All that decides the counts of one objective, copied from the state.
 #[derive(Debug, Clone, PartialEq)]
@@ -49,7 +47,7 @@ impl Objective {
     pub(crate) fn of(state: &State, wanted: &Wanted<'_>) -> Objective {
         let mut indicator = wanted.spec.indicator.as_ref().and_then(|spec| spec.kind.clone());
         let as_events = match &indicator {
-            Some(Kind::Raw(raw)) if state.meta().version >= CORRECTION_VERSION => as_events(raw),
+            Some(Kind::Raw(raw)) => as_events(raw),
             Some(_) | None => None,
         };
         let no_data = policy::of(state, wanted.namespace, wanted.spec).and_then(|p| p.no_data);

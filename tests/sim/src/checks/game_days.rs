@@ -68,9 +68,7 @@ impl Checks {
         match expectation.expect.as_ref()? {
             Expect::Verdict(e) if e.within_us == 0 => (good == 0).then_some("no run was good"),
             Expect::Alert(e) if e.never => {
-                // Until its upgrade, a cluster keeps the rule of 0.4.0, which overlooks late runs.
-                let counts = |e: &&EpisodeRecord| !e.reported_late || state.meta().version >= 5;
-                let has_fired = episodes(state, &e.alert).filter(counts).any(|episode| {
+                let has_fired = episodes(state, &e.alert).any(|episode| {
                     // The record of an outage that was reported late has the time of that report.
                     let late = episode.outage.filter(|_| episode.reported_late);
                     let end_us = late.map_or(episode.resolved_at_us, |runs| runs.last_us);

@@ -67,8 +67,7 @@ impl Period {
 /// The resources that `probity add` has written for each set-up.
 #[derive(Debug)]
 pub struct Benchmark {
-    /// By set-up and command version.
-    resources: BTreeMap<(Setup, u32), Vec<Resource>>,
+    resources: BTreeMap<Setup, Vec<Resource>>,
 }
 
 impl Benchmark {
@@ -77,10 +76,7 @@ impl Benchmark {
         let written = in_parallel(setups, setups.len(), |setup| Files::write(program, *setup));
         let mut resources = BTreeMap::new();
         for (setup, files) in setups.iter().zip(written) {
-            let files = files?;
-            for version in [LAST_RELEASE_VERSION, COMMAND_VERSION] {
-                resources.insert((*setup, version), files.resources(*setup, version)?);
-            }
+            resources.insert(*setup, files?.resources(*setup)?);
         }
         Ok(Benchmark { resources })
     }
@@ -94,8 +90,7 @@ impl Benchmark {
     ) -> Log {
         let run = |version| {
             bugs::set(period.bug);
-            let log =
-                cluster::run(weather, &self.resources[&(setup, version)], version, period.pace);
+            let log = cluster::run(weather, &self.resources[&setup], version, period.pace);
             bugs::set(None);
             log
         };

@@ -11,7 +11,6 @@ use std::process::{Command, Stdio};
 use std::{fs, io};
 
 use clap::ValueEnum;
-use probity_core::LAST_RELEASE_VERSION;
 use probity_proto::v1::Resource;
 use probity_resources::{SourceFile, proposal};
 
@@ -80,14 +79,13 @@ impl Setup {
     }
 
     /// The placement that `add` writes for a site. With zones, every second site has the default.
-    fn placement(self, site: usize, version: u32) -> Option<&'static str> {
-        let is_old = version == LAST_RELEASE_VERSION;
+    fn placement(self, site: usize) -> Option<&'static str> {
         let fleet = self.fleet();
         let is_private = self.has_private_address(site);
-        if is_private && fleet.hosts_per_zone == 1 || is_old && fleet.size() == 1 {
+        if is_private && fleet.hosts_per_zone == 1 {
             return Some(ONE_PROBER);
         }
-        if is_private || is_old || fleet.has_zones() && site % 2 == 1 {
+        if is_private || fleet.has_zones() && site % 2 == 1 {
             return None;
         }
         Some("{zones: all}")
@@ -127,15 +125,15 @@ impl Files {
         Ok(Files { origin: url(&server, ""), texts })
     }
 
-    /// The resources of a set-up, for a cluster at this command version.
-    pub(super) fn resources(&self, setup: Setup, version: u32) -> io::Result<Vec<Resource>> {
+    /// The resources of a set-up.
+    pub(super) fn resources(&self, setup: Setup) -> io::Result<Vec<Resource>> {
         let mut files =
             vec![SourceFile { name: "guides".to_owned(), text: FROM_GUIDES.to_owned() }];
         for (name, text) in &self.texts {
             let mut text: String =
-                text.lines().map(|line| self.adapt(line, setup, version) + "\n").collect();
+                text.lines().map(|line| self.adapt(line, setup) + "\n").collect();
             let site = Sites::named_in(name).iter().next();
-            if site.is_some_and(|site| setup.placement(site, version).is_none()) {
+            if site.is_some_and(|site| setup.placement(site).is_none()) {
                 text = proposal::slo_policy_for_zones(&text);
             }
             files.push(SourceFile { name: name.clone(), text });
@@ -148,7 +146,7 @@ impl Files {
         Ok(parsed.resources.into_iter().map(|parsed| parsed.resource).collect())
     }
 
-    fn adapt(&self, line: &str, setup: Setup, version: u32) -> String {
+    fn adapt(&self, line: &str, setup: Setup) -> String {
         if line.starts_with("  placement:")
             || setup == Setup::ThreeZonesSlo && line.contains("downFor:")
         {
@@ -163,7 +161,7 @@ impl Files {
         } else {
             format!("{}.example", NAMES[site])
         };
-        let placement = setup.placement(site, version).map(|text| format!("  placement: {text}"));
+        let placement = setup.placement(site).map(|text| format!("  placement: {text}"));
         format!("  target: https://{host}/\n{}", placement.unwrap_or_default())
     }
 }

@@ -81,7 +81,7 @@ pub(crate) fn labels_by_target(after: &After<'_>, resource: &Resource) -> Vec<(S
     let mut all = std::collections::BTreeSet::new();
     for target in crate::checks::targets(after.state, resource, spec) {
         for (rule, mut labels) in rules.clone() {
-            labels::fill(after.state, &mut labels, Some(&target.labels));
+            labels::fill(&mut labels, Some(&target.labels));
             labels.extend(is_routed_by_key.then(|| ("target".to_owned(), target.key.clone())));
             all.insert((rule, labels));
         }

@@ -10,7 +10,6 @@ use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
 use super::permit::episodes_mut;
-use super::retention;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::alerts::{labels, timeline};
 use crate::alerting::{AlertSource, HasSource};
@@ -80,7 +79,7 @@ pub(crate) fn open(
     let (namespace, source) = (alert.namespace.clone(), alert.source());
     let alert = source.alert_name(&alert.rule);
     state.record_fact(Fact::AlertFired { namespace, alert });
-    retention::on_opened(state);
+    state.current.is_trim_due = true;
     id
 }
 

@@ -8,7 +8,7 @@ use probity_proto::{ResourceKind, lower};
 
 use crate::alerting::AlertSource;
 use crate::slo;
-use crate::state::{Rule, State, resource_key};
+use crate::state::{State, resource_key};
 
 /// The names and values of an alert's labels.
 pub(crate) type Labels = BTreeMap<String, String>;
@@ -103,10 +103,7 @@ pub(crate) fn add_of_source(
 }
 
 /// Fills the labels that stand for one of the target. An alert without that one lacks them.
-pub(crate) fn fill(state: &State, labels: &mut Labels, of_target: Option<&Labels>) {
-    if !state.follows(Rule::TargetLabels) {
-        return;
-    }
+pub(crate) fn fill(labels: &mut Labels, of_target: Option<&Labels>) {
     labels.retain(|_, value| {
         let Some(name) = lower::only_target_label(value) else { return true };
         let Some(own) = of_target.and_then(|all| all.get(name)) else { return false };
@@ -126,5 +123,5 @@ pub(crate) fn fill_for_source(
     if let AlertSource::Probe { probe, target } = source {
         check = state.checks.get(&CheckName { namespace, probe, target }.to_string());
     }
-    fill(state, labels, check.map(|check| &check.labels));
+    fill(labels, check.map(|check| &check.labels));
 }

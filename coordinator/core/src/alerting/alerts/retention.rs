@@ -6,19 +6,11 @@ use probity_proto::v1::EpisodeRecord;
 
 use super::failure::HasFailure;
 use super::permit::episodes_mut;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::{Record, pair_prefix};
 
 /// How many episodes are kept.
 const EPISODES_KEPT: usize = 500;
-
-pub(super) fn on_opened(state: &mut State) {
-    if state.follows(Rule::TrimSparesResolves) {
-        state.current.is_trim_due = true;
-    } else {
-        trim(state, &BTreeSet::new());
-    }
-}
 
 /// Removes the oldest episodes beyond [`EPISODES_KEPT`]. Episodes that fire, or that a receiver
 /// still has to be told about, stay. A closed incident goes as a whole, or it would shrink.

@@ -30,8 +30,8 @@ use crate::checks::results;
 use crate::checks::zones::record;
 use crate::checks::{assign, verdict};
 use crate::slo::{self, bad_runs, buckets, burn, policy};
+use crate::state::State;
 use crate::state::hosts::is_one_host;
-use crate::state::{Rule, State};
 use crate::table::Record;
 use crate::table::{pair_key, path_key};
 
@@ -62,8 +62,8 @@ pub(crate) fn of_burn(
         ..Burn::default()
     });
     let mut found = gather(state, alert, problem, outage);
-    found.evidence.is_regional = state.follows(Rule::Zones)
-        && burn_zones::extent(state, &alert.namespace, slo, rule) == Extent::Few;
+    found.evidence.is_regional =
+        burn_zones::extent(state, &alert.namespace, slo, rule) == Extent::Few;
     found
 }
 

@@ -20,7 +20,7 @@ use crate::alerting::outages::worsening::{self, stands_for};
 use crate::alerting::outages::{self, subjects};
 use crate::checks;
 use crate::slo::buckets::scaled;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::{Key, path_key};
 
 /// An alert of a probe is renewed after this many bad runs. One is enough for a job.
@@ -51,7 +51,7 @@ fn follow_check(state: &mut State, key: &Key) {
     worsening::follow_results(state, key);
     let Some(outage) = state.outages.get(key) else { return };
     let job = subjects::check(state, subjects::of(outage)).and_then(checks::push_spec);
-    let needed = if job.is_some() && state.follows(Rule::RelapsesRing) { 1 } else { RENEWED_RUNS };
+    let needed = if job.is_some() { 1 } else { RENEWED_RUNS };
     let Some(runs) = outage.runs.filter(|r| r.bad >= needed && r.good_after == 0) else {
         return;
     };

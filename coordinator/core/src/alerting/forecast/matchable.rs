@@ -11,7 +11,6 @@ use crate::alerting::alerts::catalog::{self, BuiltInAlert};
 use crate::alerting::alerts::definitions;
 use crate::alerting::alerts::labels::{self, Labels};
 use crate::alerting::alerts::regional;
-use crate::state::Rule;
 use crate::state::resource_change::{After, Change};
 use crate::state::{State, slos};
 use crate::{checks, slo};
@@ -139,9 +138,6 @@ fn of_probe(after: &After<'_>, probe: &Resource, wanted: &Labels) -> bool {
         && definitions::labels_by_target(after, probe).into_iter().any(|(_, mut labels)| {
             let is_own = labels::has_all(&labels, &shared);
             regional::mark(&mut labels);
-            is_own
-                || after.state.follows(Rule::Zones)
-                    && regional::has_ticket(&labels)
-                    && labels::has_all(&labels, &shared)
+            is_own || regional::has_ticket(&labels) && labels::has_all(&labels, &shared)
         })
 }

@@ -8,12 +8,11 @@ use std::collections::BTreeSet;
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
-use super::last_release::onsets;
 use super::view::current_number;
 use crate::alerting::alerts::decisions;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::outages::subjects;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::Record;
 
 /// Whether `other` says nothing worse than `own` about an outage of both.
@@ -46,9 +45,6 @@ pub(crate) fn with_covered<'a>(
     state: &'a State,
     mut named: Vec<&'a EpisodeRecord>,
 ) -> Vec<&'a EpisodeRecord> {
-    if !state.follows(Rule::AcknowledgesNamed) {
-        return onsets::with_covered(state, named);
-    }
     let numbers: BTreeSet<u64> = named.iter().map(|episode| episode.number).collect();
     let is_named = |episode: &EpisodeRecord| numbers.contains(&episode.number);
     let others = state.episodes.iter().filter(|e| e.is_ongoing() && !is_named(e));
@@ -58,9 +54,6 @@ pub(crate) fn with_covered<'a>(
 
 /// Copies acknowledgements to those of the `new` episodes that they cover.
 pub(super) fn pass_on(state: &mut State, new: &BTreeSet<u64>) {
-    if !state.follows(Rule::AcknowledgesNamed) {
-        return onsets::pass_on(state, new);
-    }
     let mut covered = Vec::new();
     for episode in state.episodes.iter().filter(|e| e.is_ongoing() && new.contains(&e.number)) {
         let by = covering(state, episode, |own| own.acknowledgement.is_some());

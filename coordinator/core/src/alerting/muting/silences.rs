@@ -197,7 +197,7 @@ fn labels_of_alert(
         Some((source, rule)) => (source, Some(rule)),
         None => (alert, None),
     };
-    let is_of_zone = rule.is_some_and(regional::is_name) && state.follows(Rule::Zones);
+    let is_of_zone = rule.is_some_and(regional::is_name);
     let rule = if is_of_zone { rule.map(regional::written) } else { rule };
     let mut source = AlertSource::parse(source);
     if let AlertSource::Slo(name) = source {

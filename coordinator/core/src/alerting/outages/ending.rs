@@ -20,7 +20,7 @@ use super::subjects;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::checks;
 use crate::slo::{self, bad_runs, burn};
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::path_key;
 
 /// The calm time of an outage without relapses, and its limit.
@@ -192,7 +192,5 @@ pub(crate) fn is_recovering(state: &State, episode: &EpisodeRecord) -> bool {
 /// Whether an episode is only about failures that were acknowledged, and have ended since.
 fn is_dealt_with(state: &State, episode: &EpisodeRecord) -> bool {
     let mut own = subjects::outages_of(state, episode).filter(|o| o.episodes.contains(&episode.id));
-    state.follows(Rule::AcknowledgesNamed)
-        && episode.acknowledgement.is_some()
-        && own.all(|outage| episode.number < outage.first_episode)
+    episode.acknowledgement.is_some() && own.all(|outage| episode.number < outage.first_episode)
 }

@@ -7,7 +7,7 @@ use super::{results, subjects, worsening};
 use crate::alerting::alerts::failure::{HasFailure, TOGETHER_US};
 use crate::checks;
 use crate::slo::bad_runs;
-use crate::state::{Rule, State, outage_key};
+use crate::state::{State, outage_key};
 use crate::table::Key;
 
 /// An outage keeps this many of its episodes. A service can flap for days.
@@ -44,10 +44,8 @@ fn failing_subjects(
         Some((subject.clone(), Some(results::recent(state, subject, since_us).or_else(known)?)))
     };
     let mut failing: Vec<_> = all.iter().filter_map(with_runs).collect();
-    if state.follows(Rule::AcknowledgesNamed) {
-        drop_past_targets(state, episode, &mut failing);
-        keep_own_targets(state, episode, &mut failing);
-    }
+    drop_past_targets(state, episode, &mut failing);
+    keep_own_targets(state, episode, &mut failing);
     if failing.is_empty() {
         // The probers that saw the failures have handed their checks over.
         failing.extend(all.into_iter().next().map(|subject| (subject, episode.outage)));
@@ -112,8 +110,7 @@ fn add(
     let mut outage = known.unwrap_or(OutageRecord { subject: Some(subject), ..Default::default() });
     // A burn alert dates the failures of all its checks together, so their own records know better.
     // So does an outage that has begun again, if the episode still counts the failures before that.
-    let reaches_back = state.follows(Rule::AcknowledgesNamed)
-        && runs.is_some_and(|runs| runs.first_us < outage.notified_until_us);
+    let reaches_back = runs.is_some_and(|runs| runs.first_us < outage.notified_until_us);
     let knows_better = reaches_back || subjects::burn_of_runs(episode).is_some();
     let runs = if knows_better { outage.runs.or(runs) } else { runs };
     let is_partial = runs.as_ref().is_some_and(bad_runs::is_partial)

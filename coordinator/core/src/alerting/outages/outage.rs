@@ -19,7 +19,7 @@ use crate::checks::results;
 use crate::checks::zones::panel::Panel;
 use crate::checks::{self, verdict};
 use crate::slo::{self, bad_runs};
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::pair_prefix;
 
 /// Returns the outage of an episode. Returns `None` if the alert is not about bad or slow runs.
@@ -67,7 +67,7 @@ fn status(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> Status {
         return Status::Unknown;
     }
     if runs.good_after == 0
-        || may_be_luck(state, episode, runs)
+        || may_be_luck(episode, runs)
         || bugs::is_active(Bug::FailingWhileFiring)
     {
         return Status::Failing;
@@ -77,10 +77,9 @@ fn status(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> Status {
 
 /// Whether a rule on events still fires, and the good events since the last failure are so few that
 /// a service which fails half of its requests can have them.
-fn may_be_luck(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> bool {
+fn may_be_luck(episode: &EpisodeRecord, runs: &BadRuns) -> bool {
     const LUCKY_MILLI_EVENTS_MAX: u64 = 30_000;
-    state.follows(Rule::DoubtsAboutEvents)
-        && subjects::burn(episode).is_some_and(|burn| burn.unit() == CountUnit::MilliEvents)
+    subjects::burn(episode).is_some_and(|burn| burn.unit() == CountUnit::MilliEvents)
         && episode.cooling_since_us == 0
         && runs.good_after <= LUCKY_MILLI_EVENTS_MAX
 }

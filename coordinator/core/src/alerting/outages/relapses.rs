@@ -22,7 +22,7 @@ use crate::checks::results::check_round_us;
 use crate::checks::zones::panel::{Panel, Pattern, Seat};
 use crate::pair_prefix;
 use crate::slo::bad_runs;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::Record;
 
 /// A relapse lasts after three times `downFor`. It also needs six rounds of runs, or three minutes.
@@ -33,7 +33,7 @@ const USUAL_US: u64 = 3 * MINUTE_US as u64;
 /// Notes that the subject of an outage works again. Its episodes may all be outdated: a burn alert
 /// is renewed only after enough bad runs, and can then get an old key.
 pub(super) fn note_recovery(state: &mut State, key: &str) {
-    if !state.follows(Rule::RelapsesRing) || bugs::is_active(Bug::RelapseStaysQuiet) {
+    if bugs::is_active(Bug::RelapseStaysQuiet) {
         return;
     }
     let newest = state.meta().next_episode;

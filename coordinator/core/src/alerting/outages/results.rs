@@ -15,7 +15,7 @@ use crate::checks::assign::SlotSpan;
 use crate::checks::zones::panel::{Panel, Pattern};
 use crate::checks::zones::record;
 use crate::slo::{self, bad_runs, budget, ledger};
-use crate::state::{Rule, State, outage_key};
+use crate::state::{State, outage_key};
 use crate::table::{Key, Record, pair_key};
 
 /// If a quorum of probers sees this share of the results fail, the outage goes on.
@@ -128,12 +128,9 @@ fn count_bad(state: &State, outage: &mut OutageRecord, span: &SlotSpan<'_>) {
         return;
     }
     // The pause after a long failure says nothing about the share of the runs that fail.
-    let has_known_share =
-        state.follows(Rule::RelapsesRing) && outage.runs.is_some_and(|runs| runs.bad >= SHARE_RUNS);
+    let has_known_share = outage.runs.is_some_and(|runs| runs.bad >= SHARE_RUNS);
     if ending::has_recovered(state, outage)
         && (has_known_share || has_ended_with_streak(state, outage, span))
-        && (subjects::present_episodes(state, outage).next().is_some()
-            || state.follows(Rule::RelapsesRing))
         && let Some(runs) = outage.runs.as_mut().filter(|r| r.newest_good_us < failed_at_us)
     {
         *runs = BadRuns { good_after: 0, first_good_us: 0, newest_good_us: 0, ..*runs };
@@ -214,10 +211,8 @@ pub(super) fn recent(state: &State, subject: &OutageSubject, since_us: i64) -> O
     let failed = spans.iter().filter(|span| class_of(span, subject.limit_us) == Class::Bad);
     let witnesses: Vec<u64> = failed.map(|span| span.assignment.id).collect();
     spans.retain(|span| witnesses.contains(&span.assignment.id));
-    if state.follows(Rule::RelapsesRing) {
-        let of_probers = spans.chunk_by(|a, b| a.assignment.id == b.assignment.id);
-        spans = of_probers.flat_map(|own| without_pauses(own, subject.limit_us)).collect();
-    }
+    let of_probers = spans.chunk_by(|a, b| a.assignment.id == b.assignment.id);
+    spans = of_probers.flat_map(|own| without_pauses(own, subject.limit_us)).collect();
     spans.sort_by_key(|span| class_of(span, subject.limit_us) != Class::Bad);
     let mut runs = None;
     for span in &spans {

@@ -10,7 +10,7 @@ use probity_proto::v1::*;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::alerts::regional;
 use crate::alerting::{AlertSource, HasSource};
-use crate::state::{Rule, State, outage_key};
+use crate::state::{State, outage_key};
 use crate::{checks, slo};
 
 /// The subject of a stored outage.
@@ -47,7 +47,7 @@ pub(crate) fn burn(episode: &EpisodeRecord) -> Option<&Burn> {
 }
 
 /// Whether both are equally urgent burn alerts of one SLO, and `new` has the faster rule.
-pub(crate) fn burns_faster(new: &EpisodeRecord, old: &EpisodeRecord) -> bool {
+fn burns_faster(new: &EpisodeRecord, old: &EpisodeRecord) -> bool {
     let rates = burn(new).zip(burn(old)).map(|(new, old)| (new.rule_milli, old.rule_milli));
     new.slo == old.slo
         && new.is_urgent() == old.is_urgent()
@@ -63,7 +63,7 @@ pub(crate) fn has_grown(state: &State, new: &EpisodeRecord, old: &EpisodeRecord)
             || new.onset_us == 0 && outage.runs.as_ref().is_some_and(slo::bad_runs::is_partial)
     };
     let mut own = outages_of(state, new).filter(|outage| outage.episodes.contains(&new.id));
-    burns_faster(new, old) && (!state.follows(Rule::RelapsesRing) || own.any(can_grow))
+    burns_faster(new, old) && own.any(can_grow)
 }
 
 /// The evidence of a burn alert that counts the runs of a probe.

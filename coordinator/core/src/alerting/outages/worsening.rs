@@ -13,7 +13,7 @@ use crate::checks::verdict;
 use crate::checks::zones::panel::Panel;
 use crate::checks::zones::record;
 use crate::slo::bad_runs;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::{Key, Record, pair_prefix};
 
 /// A partial outage has become full after this many bad runs in a row from a quorum of probers.
@@ -44,9 +44,7 @@ fn end_acknowledgement(state: &mut State, key: &str) {
     // A person can acknowledge a key at the pager after its alert has resolved.
     let is_handled = |episode: &EpisodeRecord| {
         let mut rows = state.outbox.prefix(&pair_prefix(&episode.id));
-        state.follows(Rule::AcknowledgesNamed)
-            && !episode.is_ongoing()
-            && rows.any(|row| row.event_at_us != 0)
+        !episode.is_ongoing() && rows.any(|row| row.event_at_us != 0)
     };
     let is_acknowledged = subjects::present_episodes(state, outage)
         .any(|e| e.acknowledgement.is_some() || is_handled(e));

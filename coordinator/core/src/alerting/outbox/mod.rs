@@ -138,14 +138,14 @@ pub(crate) fn is_heard(state: &State, episode: &str) -> bool {
     let is_free = state.episodes.get(episode).is_some_and(|episode| !episode.held);
     state.outbox.prefix(&pair_prefix(episode)).any(|row| {
         let receiver = resource_key(ResourceKind::Receiver.name(), &row.namespace, &row.receiver);
-        (is_accepted_or_promising(state, row) || is_free && Stage::of(row) == Stage::Waiting)
+        (is_accepted_or_promising(row) || is_free && Stage::of(row) == Stage::Waiting)
             && (row.delivered_revision != 0 || state.resources.get(&receiver).is_some())
     })
 }
 
-fn is_accepted_or_promising(state: &State, row: &OutboxRecord) -> bool {
+fn is_accepted_or_promising(row: &OutboxRecord) -> bool {
     let is_promising = !row.suppressed && !row.given_up && !undelivered::has_failed_often(row);
-    (row.delivered_revision != 0 || is_promising) && !undelivered::is_unconfirmed(state, row)
+    (row.delivered_revision != 0 || is_promising) && !undelivered::is_unconfirmed(row)
 }
 
 /// Queues the notification that an episode has ended for one receiver.
@@ -243,8 +243,7 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
     for effect in done {
         timeline::note_delivery(state, effect);
         let key = pair_key(&effect.episode, &effect.receiver);
-        let was_promising =
-            state.outbox.get(&key).is_some_and(|row| is_accepted_or_promising(state, row));
+        let was_promising = state.outbox.get(&key).is_some_and(is_accepted_or_promising);
         let Some(row) = state.outbox.get_mut(&key) else { continue };
         // The episode changed while the notification was sent. The newer state still has to be
         // sent.
@@ -283,7 +282,7 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
         state.current.routed.insert(row.namespace.clone());
         // An urgent alert holds back other alerts only while it reaches a receiver. If that has
         // changed, the holds are checked again.
-        if is_accepted_or_promising(state, &row) != was_promising
+        if is_accepted_or_promising(&row) != was_promising
             && let Some(episode) = state.episodes.get(&row.episode)
         {
             state.current.recheck_holds(&[&episode.namespace, &episode.slo]);

@@ -13,7 +13,7 @@ use probity_proto::v1::*;
 
 use crate::alerting::alerts::firings;
 use crate::alerting::recipients::routes::{self, Audience};
-use crate::state::{Rule, State, events, resource_key};
+use crate::state::{State, events, resource_key};
 use crate::table::{Key, Record};
 
 /// After this many failed attempts in a row, a receiver is not expected to answer soon.
@@ -118,6 +118,6 @@ pub(crate) fn replace_earlier(state: &mut State, key: &str) {
 }
 
 /// Whether a chat has taken the message without its usual answer, so that nobody may have seen it.
-pub(crate) fn is_unconfirmed(state: &State, row: &OutboxRecord) -> bool {
-    row.last_error.starts_with(UNCONFIRMED) && state.follows(Rule::ChatsConfirm)
+pub(crate) fn is_unconfirmed(row: &OutboxRecord) -> bool {
+    row.last_error.starts_with(UNCONFIRMED)
 }

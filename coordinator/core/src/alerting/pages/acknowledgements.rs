@@ -19,11 +19,10 @@ use crate::alerting::alerts::failure::{self, HasFailure};
 use crate::alerting::alerts::named::named;
 use crate::alerting::alerts::{decisions, timeline};
 use crate::alerting::incidents::coverage::with_covered;
-use crate::alerting::incidents::last_release::onsets;
 use crate::alerting::recipients::routes::{self, Audience};
 use crate::alerting::{HasSource, incidents, outbox};
 use crate::refusal::refused;
-use crate::state::{Rule, State, audit, events};
+use crate::state::{State, audit, events};
 use crate::table::{Key, Record, pair_key};
 
 /// How far a receiver's clock may be ahead of the cluster's clock.
@@ -46,7 +45,7 @@ pub(crate) fn change(
     let asked = if op.incident == 0 { episodes.clone() } else { Vec::new() };
     let mut episodes = with_their_incidents(state, episodes);
     let mut later = Vec::new();
-    if !op.undo && state.follows(Rule::AcknowledgesNamed) {
+    if !op.undo {
         let mut unsent = unseen::take_unsent(state, &mut episodes);
         episodes.extend(unsent.extract_if(.., |e| asked.iter().any(|own| own.number == e.number)));
         episodes = with_covered(state, episodes);
@@ -226,13 +225,12 @@ fn set(
         if episode.is_over() && failure::acknowledged_in_time(episode).is_some() {
             continue;
         }
-        let covers_until_us = onsets::seen_until_us(episode, now);
         let given = reason.map(|reason| Acknowledgement {
             actor: command.actor.clone(),
             reason: reason.to_owned(),
             at_us: now,
             receiver: receiver.to_owned(),
-            covers_until_us,
+            ..Acknowledgement::default()
         });
         if recorded.insert((episode.namespace.clone(), incidents::current_number(episode))) {
             record(state, command, id, reason, receiver);

@@ -88,8 +88,7 @@ impl<'a> Notified<'a> {
 
     /// Whether a person has acknowledged this one of the several outages of `new`.
     fn is_handled(&self, outage: &OutageRecord, new: Line<'_>) -> bool {
-        self.state.follows(Rule::AcknowledgesNamed)
-            && new.episode.acknowledgement.is_none()
+        new.episode.acknowledgement.is_none()
             && subjects::present_episodes(self.state, outage).any(|old| {
                 old.acknowledgement.is_some()
                     && self.lines.contains_key(old.id.as_str())
@@ -125,8 +124,7 @@ impl<'a> Notified<'a> {
 
     /// Finds the alert whose message has told the receiver all that `new` would.
     fn covering(&self, new: Line<'a>) -> Option<Line<'a>> {
-        let names_target =
-            self.state.follows(Rule::RelapsesRing) && new.episode.labels.contains_key("target");
+        let names_target = new.episode.labels.contains_key("target");
         self.about(new, |old| {
             // A covered burn alert can have the key of another target, which would hide a relapse.
             if names_target && old.row.covered && subjects::burn(old.episode).is_some() {
@@ -142,9 +140,6 @@ impl<'a> Notified<'a> {
     /// When the newest target of a burn alert began to fail that no open page has. The alert itself
     /// can date from an earlier failure in its window.
     fn untold_since_us(&self, new: Line<'a>) -> Option<i64> {
-        if !self.state.follows(Rule::AcknowledgesNamed) {
-            return None;
-        }
         let untold = subjects::under_burn(self.state, new.episode).filter(|outage| {
             let mut episodes = subjects::present_episodes(self.state, outage);
             outage.episodes.contains(&new.episode.id)

@@ -16,7 +16,7 @@ use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::muting::holds;
 use crate::alerting::outages::{ending, subjects};
 use crate::alerting::outbox::stage::Stage;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::{Key, Record};
 
 /// Returns the steps for the rows of a channel whose alerts have ended.
@@ -41,7 +41,7 @@ pub(super) fn plan(state: &State, channel: &Channel<'_>) -> Vec<(Key, Step)> {
         newest.filter(|new| is_replaced && new.episode.number > line.episode.number)
     };
     // No delivery follows a dropped row, so nothing would plan the resolve again.
-    let dropped = dropped_rows(state, &steps);
+    let dropped = dropped_rows(&steps);
     let hands_over = |line: &Line<'_>| {
         successor(*line).is_some_and(|new| {
             !new.stage().has_ended()
@@ -64,10 +64,7 @@ pub(super) fn plan(state: &State, channel: &Channel<'_>) -> Vec<(Key, Step)> {
 }
 
 /// The rows that these steps end without a message.
-fn dropped_rows(state: &State, steps: &[(Key, Step)]) -> BTreeSet<Key> {
-    if !state.follows(Rule::DroppedHoldsNothing) {
-        return BTreeSet::new();
-    }
+fn dropped_rows(steps: &[(Key, Step)]) -> BTreeSet<Key> {
     let dropped = steps.iter().filter(|(_, step)| matches!(step, Step::Drop));
     dropped.map(|(key, _)| key.clone()).collect()
 }
@@ -76,8 +73,7 @@ fn dropped_rows(state: &State, steps: &[(Key, Step)]) -> BTreeSet<Key> {
 fn is_about_to_end(state: &State, episode: &EpisodeRecord) -> bool {
     let ends_soon = |outage: &OutageRecord| {
         outage.relapses == 0
-            || state.follows(Rule::ResolvesTogether)
-                && ending::calm_left_us(state, outage).is_some_and(|left_us| left_us <= MINUTE_US)
+            || ending::calm_left_us(state, outage).is_some_and(|left_us| left_us <= MINUTE_US)
     };
     let mut outages = subjects::outages_of(state, episode);
     outages.all(|outage| outage.state() == OutageState::Recovering && ends_soon(outage))

@@ -6,7 +6,7 @@ use probity_proto::v1::*;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::outbox;
 use crate::alerting::outbox::stage::{Stage, Transition};
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::{Key, pair_prefix};
 
 /// Whether a row has a message that has not arrived yet.
@@ -40,9 +40,6 @@ pub(super) fn take_later<'a>(
 ) -> Vec<&'a OutboxRecord> {
     let first_us = rows.iter().map(|row| row.first_delivered_at_us).filter(|us| *us != 0).min();
     let Some(first_us) = first_us else { return Vec::new() };
-    if !state.follows(Rule::AcknowledgesNamed) {
-        return Vec::new();
-    }
     let is_later = |row: &mut &OutboxRecord| {
         (row.delivered_revision == 0 || row.first_delivered_at_us > at_us.max(first_us))
             && state.episodes.get(&row.episode).is_some_and(|e| e.number != row.group)

@@ -47,7 +47,7 @@ pub struct ZoneView<'a> {
 }
 
 /// The zones that run a check or should do so, sorted by name. A push check has none, and neither
-/// has any check while the cluster runs the last release's rules.
+/// has any check before command version 5.
 pub fn of_check<'a>(state: &'a State, check: &'a CheckRecord) -> Vec<ZoneView<'a>> {
     let open = assign::of_check(state, &check.check).filter(|a| a.until_us == 0);
     let probers: Vec<&ProberRecord> = open.filter_map(|a| state.probers.get(&a.prober)).collect();

@@ -13,22 +13,19 @@
 mod last_release;
 mod older_pages;
 pub(crate) mod older_stores;
+mod older_zones;
 
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use prost::Message as _;
 
-use crate::cluster::invitations;
-use crate::fleet::last_release::migration;
-use crate::fleet::rebalance;
 use crate::gameday;
 use crate::refusal::refused;
-use crate::slo::recount;
 use crate::state::{Rule, State, audit};
 
 /// The newest command version that this build understands. A cluster can use a version only if
 /// every member understands it.
-pub const COMMAND_VERSION: u32 = 5;
+pub const COMMAND_VERSION: u32 = 6;
 /// The command version of the last release, the oldest that may run beside this build.
 pub const LAST_RELEASE_VERSION: u32 = COMMAND_VERSION - 1;
 
@@ -41,8 +38,6 @@ pub fn waits_for_upgrade(command: &[u8]) -> bool {
 
 fn needs_new_rules(op: &Op) -> bool {
     matches!(op, Op::StartGameDay(_))
-        || matches!(op, Op::CreateToken(op) if op.token.iter().any(|t| t.invitation.is_some()))
-        || matches!(op, Op::Revoke(op) if op.kind == invitations::WITH_PROBERS)
 }
 
 /// Refuses a command that needs a newer command version than the cluster's.
@@ -95,17 +90,15 @@ pub(crate) fn set_version(
 pub(crate) fn migrate(state: &mut State, version: u32) {
     older_stores::convert(state);
     older_stores::plan_again(state);
-    if state.meta().version == 4 {
-        recount::mark_differences(state);
-    }
+    let had_zones = state.follows(Rule::Zones);
     let members = state.members.iter().map(|m| m.id).collect();
     let meta = state.meta_mut();
     meta.version = version;
     meta.is_converted = false;
     meta.unaligned_members = members;
-    if state.follows(Rule::Zones) {
-        migration::add_zones(state);
-        rebalance::place_all(state);
+    // The end of an older log can also raise the version to one without zones.
+    if !had_zones && state.follows(Rule::Zones) {
+        older_zones::add_zones(state);
     }
     gameday::abort_for_upgrade(state);
 }

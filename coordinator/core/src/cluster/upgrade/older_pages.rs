@@ -1,4 +1,4 @@
-//! Resolves the pages that only the rules of a release up to 0.3.0 have sent (rule R4).
+//! Resolves the pages that only the rules of a release up to 0.4.0 have sent (rule R4).
 //!
 //! Today's rules may not fire an alert at the end of an older log, or give it another number. But
 //! the log also has each delivery, with the episode's id, from which a pager's key follows. A row
@@ -10,7 +10,9 @@
 use probity_proto::receiver_kind::Audience;
 use probity_proto::v1::*;
 
+use crate::alerting::HasSource;
 use crate::alerting::alerts::record_ended_ticket;
+use crate::alerting::outages::subjects;
 use crate::alerting::outbox::stage::{Stage, Transition};
 use crate::alerting::outbox::{self, name_at_pager};
 use crate::alerting::recipients::routes;
@@ -27,7 +29,8 @@ pub(super) fn note(state: &mut State, effect: &EffectDone) {
     let EffectDone { episode, receiver, .. } = effect;
     let Some((namespace, _)) = episode.split_once('/') else { return };
     let is_pager = routes::audience(state, namespace, receiver) == Some(Audience::Pager);
-    if !is_pager || effect.revision != 1 || is_sent(state, episode, receiver) {
+    let is_drill = state.drill_notices.holds(&pair_key(episode, receiver));
+    if !is_pager || is_drill || effect.revision != 1 || is_sent(state, episode, receiver) {
         return;
     }
     let names_cluster = state.follows(Rule::KeysNameCluster);
@@ -63,8 +66,20 @@ pub(super) fn resolve_noted(state: &mut State) {
 fn is_sent(state: &State, episode: &str, receiver: &str) -> bool {
     let row = state.outbox.get(&pair_key(episode, receiver));
     row.is_some_and(|row| {
-        !row.covered && !matches!(Stage::of(row), Stage::Waiting | Stage::Dropped)
+        !row.covered
+            && !matches!(Stage::of(row), Stage::Waiting | Stage::Dropped)
+            && !may_have_had_own_key(state, row)
     })
+}
+
+/// Whether a burn alert about several targets has joined the key of another alert. 0.4.0 also
+/// counted its acknowledged and recovered targets, and so may have opened a new key.
+fn may_have_had_own_key(state: &State, row: &OutboxRecord) -> bool {
+    let Some(episode) = state.episodes.get(&row.episode) else { return false };
+    state.meta().version == 4
+        && row.group != episode.number
+        && subjects::burn(episode).is_some()
+        && subjects::checks_of(state, &episode.namespace, episode.source()).len() > 1
 }
 
 /// The name at a pager of the group that an episode begins.

@@ -16,17 +16,22 @@ use crate::alerting::incidents::migration;
 use crate::alerting::{self, AlertSource, HasSource};
 use crate::fleet::{push, rebalance};
 use crate::slo::recount;
-use crate::state::State;
+use crate::state::{State, desired_changes};
 use crate::table::{Record, pair_prefix};
 
-/// Whether the state has the command version of a release up to 0.3.0.
+/// More revisions than the end of a log can make. The older rules may have made more than today's,
+/// and a prober with a later revision would raise `ProbityWentBack`.
+const REVISION_JUMP: u64 = 1 << 20;
+
+/// Whether the state has the command version of a release up to 0.4.0.
 fn is_older(state: &State) -> bool {
-    matches!(state.meta().version, 1..=3)
+    matches!(state.meta().version, 1..=4)
 }
 
 /// Gives the records of an older release today's shape.
 pub(crate) fn convert(state: &mut State) {
-    if !is_older(state) {
+    // The records of 0.4.0 lack only their zones, which `older_zones.rs` adds later.
+    if !matches!(state.meta().version, 1..=3) {
         return;
     }
     if !state.meta().is_converted {
@@ -69,8 +74,14 @@ pub(super) fn plan_again(state: &mut State) {
     if !is_older(state) {
         return;
     }
-    forget_failures(state);
     older_pages::resolve_noted(state);
+    state.meta_mut().desired_revision += REVISION_JUMP;
+    desired_changes::mark_all_changed(state);
+    if state.meta().version == 4 {
+        recount::mark_differences(state);
+        return;
+    }
+    forget_failures(state);
     recount::mark_all(state);
     alerting::examine_all(state);
     if state.meta().version > 2 {

@@ -57,7 +57,7 @@ impl<'a> Situation<'a> {
         if bugs::is_active(Bug::NoExtraRuns) {
             return None;
         }
-        let pace_us = pace::of_check(state, check)?;
+        let pace_us = pace::of_check(check)?;
         let mut alerts = probe_alerts::down_alerts(state, &check.check);
         let keys = results::keys_of(state, check);
         let mut outages = keys.iter().filter_map(|key| state.outages.get(key));

@@ -8,8 +8,8 @@ mod checks;
 mod ending;
 mod explored;
 mod failover;
-mod last_release;
 mod moved;
+mod older_stores;
 mod receivers;
 mod recovery;
 mod rehearsed;
@@ -157,7 +157,7 @@ fn of_expectation(
         Some(Expect::Verdict(e)) if e.explores => {}
         Some(Expect::Verdict(e)) if e.outage_max_us > 0 => {
             let outage =
-                if state.follows(Rule::Proof) { failover::outage } else { last_release::outage };
+                if state.follows(Rule::Proof) { failover::outage } else { older_stores::outage };
             for case in &cases {
                 lines.push(outage(case, e.outage_max_us));
                 lines.extend(e.errors_max_ppm.map(|max_ppm| steady::errors(case, max_ppm)));

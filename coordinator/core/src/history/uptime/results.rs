@@ -11,7 +11,7 @@ use super::timeline::{Stretch, Timeline};
 use crate::checks::assign::{self, SlotSpan};
 use crate::history::records::{ensure_record, probe_of};
 use crate::maintenance;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// With more ended stretches, the older half is settled at once. This limits the work for a row.
 const STRETCHES_MAX: usize = 96;
@@ -58,8 +58,7 @@ pub(crate) fn take_back(state: &mut State, a: &AssignmentRecord, from_us: i64) {
 }
 
 fn add(state: &mut State, a: &AssignmentRecord, runs_us: RangeInclusive<i64>, reason: Reason) {
-    let counts = reason.class() != Class::Missed && state.follows(Rule::Uptime);
-    if !counts || !ensure_record(state, &a.check) {
+    if reason.class() == Class::Missed || !ensure_record(state, &a.check) {
         return;
     }
     let Some(record) = state.open_history.get(&a.check) else { return };

@@ -30,7 +30,7 @@ use crate::checks::assign::{self, SlotSpan};
 use crate::checks::zones::record;
 use crate::slo::{bad_runs, ledger};
 use crate::state::facts::Fact;
-use crate::state::{Rule, State, resource_key};
+use crate::state::{State, resource_key};
 
 use evidence::{BUCKETS, bucket_width_us, runs_of};
 pub use rules::predicted_us;
@@ -165,8 +165,8 @@ fn change_counts(state: &mut State, span: &SlotSpan<'_>, change: impl Fn(&mut u6
     let schedule = assign::schedule(span.assignment);
     // Any new run can end an alert. Without an alert, only slow runs require an evaluation.
     let has_alert = rules::has_alert(state, check);
-    let is_by_zone = span.slower_than > 0 && state.follows(Rule::Zones);
-    let zone = is_by_zone.then(|| record::zone_of(state, &span.assignment.prober).to_owned());
+    let zone =
+        (span.slower_than > 0).then(|| record::zone_of(state, &span.assignment.prober).to_owned());
     update(state, check, |record| {
         for runs in &mut record.slow_runs {
             let Some(series) = &mut runs.series else { continue };

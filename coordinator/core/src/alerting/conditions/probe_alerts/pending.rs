@@ -16,7 +16,7 @@ use crate::checks::votes::LATE_US;
 use crate::checks::zones::panel::{Panel, Pattern};
 use crate::checks::{job_schedule, looks, pace, verdict};
 use crate::pair_key;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// The time that a prober normally needs to report a bad run.
 const REPORT_US: i64 = 1_000_000;
@@ -140,9 +140,6 @@ pub(super) fn relapsed_at_us(state: &State, check: &str) -> Option<i64> {
         })
     };
     let end_us = recoveries.values().map(|up| up.end).filter(lacked_quorum).max()?;
-    if !state.follows(Rule::RelapseBeginsBad) {
-        return Some(end_us);
-    }
     // A recovery also ends where its prober fell silent.
     let recovered = panel.voters.iter().filter(|a| recoveries.contains_key(&a.id));
     let starts =

@@ -347,7 +347,7 @@ pub fn predicted_us(state: &State, namespace: &str, probe: &str, rule: &str) -> 
             // The first failure comes after half an interval on average. The verdict needs
             // `down_after` failures in a row.
             let check = checks::records_of_probe(state, namespace, probe).next();
-            let pace_us = check.and_then(|check| pace::of_check(state, check));
+            let pace_us = check.and_then(pace::of_check);
             let round_us = pace_us.unwrap_or(spec.interval_us);
             let verdict_us = u64::from(down_after - 1) * round_us;
             let shown_us = pending::shown_after_us(spec, round_us, *for_us);

@@ -28,7 +28,7 @@ impl<'a> SlowZones<'a> {
         let runs = evidence::runs_of(state.check_alerts.get(check)?, rule)?;
         let together = evidence::count_slow(state, check, rule);
         let slow_in = |series| evidence::count_window(state, series).slow;
-        // The last release has counted slow runs without their zones.
+        // Releases up to 0.4.0 have counted slow runs without their zones.
         if runs.zones.values().map(slow_in).sum::<u64>() < together.slow {
             return None;
         }

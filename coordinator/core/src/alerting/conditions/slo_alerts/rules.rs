@@ -30,7 +30,7 @@ use crate::alerting::conditions::{evidence, firing, past_outages};
 use crate::checks::{self, assign};
 use crate::slo::buckets::{self};
 use crate::slo::{self, burn, counts_runs, find, impossible, ledger, partial, policy};
-use crate::state::{Rule, State, events};
+use crate::state::{State, events};
 use crate::table::{Key, path_key};
 use crate::{Record, maintenance};
 
@@ -224,7 +224,6 @@ fn evaluate_impossible(state: &mut State, slo: &SloRules, seen: Option<String>, 
     if seen.is_some() || is_known {
         let mut rule = no_data_rule(slo).cloned().or(policy::workbook().no_data);
         if let Some(rule) = &mut rule
-            && state.follows(Rule::DoubtsAboutEvents)
             && missing_ppm <= rule.missing_ppm
             && is_urgent(rule.severity_text())
         {
