@@ -184,8 +184,8 @@ pub(crate) struct CaSignArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct CaRevokeArgs {
-    /// Name of a prober, coordinator or person, serial number of a certificate, or id of a token. A
-    /// hexadecimal value is read as a serial number if it is long or has colons
+    /// Name of a prober, coordinator or user, serial number of a certificate, or a token or its id.
+    /// A hexadecimal value is read as a serial number if it is long or has colons
     pub(crate) what: String,
     /// Treat the argument as a serial number, even if it is short
     #[arg(long, conflicts_with = "name")]

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use probity_api::{Member, Status};
 use probity_coordinator::config::{Grown, UpConfig};
+use probity_core::tokens;
 use probity_proto::text::shell_word;
 use probity_proto::v1::{Invitation, TokenUse};
 use probity_proto::{names, zone};
@@ -157,7 +158,7 @@ impl Growth {
             hosts: vec![host.name.clone()],
             valid_us,
             lifetime_us: super::authority::YEAR.as_micros() as u64,
-            id: invite::coordinator_id(&created.request.id),
+            id: tokens::coordinator_id(&created.request.id),
             hash: created.request.hash.clone(),
         };
         let create = async |via| AccessClient::new(via).create_token(request.clone()).await;

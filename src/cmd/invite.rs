@@ -32,12 +32,6 @@ impl Created {
     }
 }
 
-/// The id of the coordinator's token that `cluster grow` makes beside an invitation. Both have the
-/// same secret, so a host needs only one word.
-pub(super) fn coordinator_id(invitation: &str) -> String {
-    format!("{invitation}-c")
-}
-
 /// Creates an invitation. The cluster gets only the hash of its secret.
 pub(super) async fn create(
     api: &mut Api,

@@ -32,6 +32,7 @@ mod shortening;
 pub mod slo;
 mod state;
 mod table;
+pub mod token_text;
 
 pub use alerting::{annotations, news, probe_alerts};
 pub use apply::deadline::next_deadline;
@@ -39,7 +40,9 @@ pub use apply::workload::is_long;
 pub use apply::{apply, deadline, invariants, restore};
 pub use checks::{account, assign, verdict, votes};
 pub use cluster::upgrade::{COMMAND_VERSION, LAST_RELEASE_VERSION};
-pub use cluster::{access, invitations, members, silent_members, state_differences, upgrade};
+pub use cluster::{
+    access, invitations, members, silent_members, state_differences, tokens, upgrade,
+};
 pub use fleet::{blindness, placement, push, rows, runner_notes};
 pub use gameday::lanes;
 pub use resources::windows::{Unplanned, unplanned};

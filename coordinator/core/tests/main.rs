@@ -50,6 +50,7 @@ mod recorded_logs;
 mod rehearsals;
 mod relapses;
 mod replicated;
+mod revocations;
 mod route_hours;
 mod routing;
 mod rows;

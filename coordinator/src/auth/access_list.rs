@@ -12,7 +12,7 @@ use std::time::Duration;
 use probity_coordinator_api as api;
 use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::access::revoked_until_us;
-use probity_core::{State, access, invited};
+use probity_core::{State, invited, tokens};
 use probity_proto::v1::{InvitedProberRecord, RevocationRecord, TokenRecord, TokenUse};
 use probity_rpc::access::{Caller, Credential, Grant, READ, Role};
 use probity_rpc::enrol::secret_hash;
@@ -156,9 +156,7 @@ impl AccessList {
             .get(id)
             .filter(|t| t.hash == secret_hash(secret))
             .ok_or("the token is not known here")?;
-        if let Some(why) = access::unusable(record, now_us) {
-            return Err(why);
-        }
+        tokens::check_validity(record, now_us).map_err(|why| format!("token {id} {why}"))?;
         let is_login = record.r#use() == TokenUse::Login;
         if is_login && self.names.get(&record.name).is_some_and(|r| record.created_at_us <= r.at_us)
         {

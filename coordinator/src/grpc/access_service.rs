@@ -10,6 +10,8 @@
 //! before the certificate is signed. To cover this case, the coordinator dates each certificate no
 //! later than its record.
 
+mod revoked_tokens;
+
 use std::time::Duration;
 
 use probity_coordinator_node::ProposeError;
@@ -343,7 +345,7 @@ impl Access for AccessService {
         let usable = self
             .operator
             .node
-            .query(move |state, _| access::check_use(state, &wanted, now_us))
+            .query(move |state, _| access::check_request(state, &wanted, now_us))
             .await
             .map_err(Status::from)?;
         usable.map_err(|refused| Status::permission_denied(refused.message))?;
@@ -472,15 +474,14 @@ impl Access for AccessService {
     ) -> Result<Response<RevokeReply>, Status> {
         let admitted = Admitted::of(&request)?;
         self.operator.must_lead_or_hint().await?;
-        let asked = request.into_inner();
+        let node = &self.operator.node;
+        let asked = revoked_tokens::replace_pasted(node, request.into_inner()).await?;
         let request_id = asked.request_id.clone();
-        let op = Op::Revoke(to_revocation(asked)?);
-        let applied = self
-            .operator
-            .node
-            .propose(admitted.command(&request_id, op))
-            .await
-            .map_err(Status::from)?;
+        let op = to_revocation(asked)?;
+        let applied = node.propose(admitted.command(&request_id, Op::Revoke(op.clone()))).await?;
+        if matches!(applied.name.as_str(), "token" | invitations::WITH_PROBERS) {
+            revoked_tokens::revoke_paired(node, &admitted, op).await?;
+        }
         Ok(Response::new(RevokeReply { kind: applied.name }))
     }
 }

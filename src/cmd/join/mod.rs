@@ -10,6 +10,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
+use probity_core::tokens;
 use probity_prober::ProberConfig;
 use probity_rpc::access::Role;
 use probity_rpc::client::{Operator, cause};
@@ -18,7 +19,7 @@ use probity_rpc::v1::{DescribeHostRequest, EnrolReply};
 
 use super::ca::{enrol_with, write};
 use super::member_host::Host;
-use super::{invite, server};
+use super::server;
 use crate::args::{JoinArgs, ProberArgs, ServerArgs};
 use crate::output::print_out;
 use crate::{Fail, Outcome, exit};
@@ -114,7 +115,7 @@ async fn prepare_coordinator(
     host: &Host,
 ) -> Result<(), Fail> {
     let (id, secret) = invitation.token.split_once('.').unwrap_or_default();
-    let token = format!("{}.{secret}", invite::coordinator_id(id));
+    let token = format!("{}.{secret}", tokens::coordinator_id(id));
     let token = JoinToken { token, ..invitation.clone() };
     let enrolled = enrol(home, Role::Coordinator, args, &token).await.map_err(|mut fail| {
         if fail.code == exit::UNREACHABLE {

@@ -73,6 +73,21 @@ fn invited_host_probes_on_the_terms_of_its_invitation_until_it_is_revoked() {
 }
 
 #[test]
+fn revoked_grow_line_gives_no_certificate() {
+    let up = Up::new();
+    let _server = up.start(&["--login"]);
+    let admin = up.admin();
+    let [b, c] = ["b", "c"].map(|name| format!("{name}={}", host()));
+    let grow = Server::spawn(admin.command(&["cluster", "grow", &b, &c]), &up.path("grow.log"));
+    let line = grow.wait_for_line("--coordinator");
+
+    succeed(&admin, &["ca", "revoke", &line]);
+
+    assert_refused(pasted(&up, &line, "b"), "-c was revoked");
+    assert!(!up.path("b/tls/coordinator/tls.crt").exists());
+}
+
+#[test]
 fn revoked_name_can_join_again_at_once() {
     let up = Up::new();
     let _server = up.start(&["--login"]);

@@ -11,6 +11,7 @@ mod login;
 mod one_command;
 mod own_network;
 mod panics;
+mod revocation;
 mod second_try;
 mod status;
 mod up;

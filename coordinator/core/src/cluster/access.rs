@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use probity_proto::v1::*;
 
 use super::invitations;
+use super::tokens::{self, InvalidToken};
 use crate::refusal::refused;
 use crate::state::{State, audit};
 
@@ -141,20 +142,25 @@ fn drop_old_tokens(state: &mut State) {
     }
 }
 
-/// Why a token cannot be used at `now`; `None` if it can.
-pub fn unusable(token: &TokenRecord, now: i64) -> Option<String> {
-    if token.revoked_at_us != 0 {
-        Some(format!("token {} was revoked", token.id))
-    } else if now >= token.expires_at_us {
-        Some(format!("token {} has expired", token.id))
-    } else {
-        None
+/// Checks a request to enrol before the leader proposes it, so that attempts with guessed tokens do
+/// not fill the log. It also rejects a `cluster grow` line of which an older release has revoked
+/// only one token. That need not wait for the upgrade, because no member applies the request.
+pub fn check_request(state: &State, op: &UseToken, now: i64) -> Result<(), Refused> {
+    let token = check_use(state, op, now)?;
+    if tokens::paired(state, &token.id).is_some_and(|other| other.revoked_at_us != 0) {
+        return Err(reject(state, &token, InvalidToken::Revoked));
     }
+    Ok(())
 }
 
-/// Checks whether a join token can be used at `now`. The coordinator also calls this before it
-/// proposes a command, so that attempts with guessed tokens do not fill the log.
-pub fn check_use(state: &State, op: &UseToken, now: i64) -> Result<TokenRecord, Refused> {
+fn reject(state: &State, token: &TokenRecord, why: InvalidToken) -> Refused {
+    let command = tokens::paired(state, &token.id).map_or("ca token", |_| "cluster grow");
+    let message = format!("token {} {why} (`probity {command}` creates another)", token.id);
+    refused(RefusalCode::Invalid, message)
+}
+
+/// Checks whether a join token can be used at `now`.
+fn check_use(state: &State, op: &UseToken, now: i64) -> Result<TokenRecord, Refused> {
     // An unknown id and a wrong secret give the same error, so that a guess reveals no ids.
     let known =
         state.tokens.get(&op.id).filter(|t| t.hash == op.hash && t.r#use() == TokenUse::Enrol);
@@ -182,12 +188,8 @@ pub fn check_use(state: &State, op: &UseToken, now: i64) -> Result<TokenRecord, 
         return Err(refused(RefusalCode::Invalid, message));
     }
     // A retry is allowed after the token expired, but not after a revocation.
-    if let Some(why) = unusable(token, if is_retry { token.used_at_us } else { now }) {
-        return Err(refused(
-            RefusalCode::Invalid,
-            format!("{why} (`probity ca token` creates another)"),
-        ));
-    }
+    let used_at_us = if is_retry { token.used_at_us } else { now };
+    tokens::check_validity(token, used_at_us).map_err(|why| reject(state, token, why))?;
     if is_retry
         && state
             .revocations
@@ -263,11 +265,8 @@ pub(crate) fn revoke(
     if op.kind == invitations::WITH_PROBERS {
         return invitations::revoke(state, command, op).map(|()| invitations::WITH_PROBERS);
     }
-    if op.kind.is_empty()
-        && let Some(token) = state.tokens.get_mut(&op.what)
-    {
-        token.revoked_at_us = now;
-        state.meta_mut().access_revision += 1;
+    if op.kind.is_empty() && state.tokens.holds(&op.what) {
+        tokens::revoke(state, &op.what);
         audit::record(state, command, "revoke", &format!("Token/{}", op.what), "", &op.reason);
         return Ok("token");
     }

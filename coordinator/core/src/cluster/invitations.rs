@@ -9,6 +9,7 @@ use probity_proto::names::{self, NAME_BYTES_MAX};
 use probity_proto::times::HOUR_US;
 use probity_proto::v1::*;
 
+use super::tokens::{self, InvalidToken};
 use crate::refusal::refused;
 use crate::state::{State, audit};
 
@@ -46,8 +47,10 @@ pub(super) fn check_use(
         Some(known) => known.alive,
         None => is_arriving(prober),
     };
-    if token.revoked_at_us != 0 {
-        return refuse("was revoked");
+    // A retry is allowed after the invitation expired, but not after a revocation.
+    let validity = tokens::check_validity(token, now);
+    if let Err(why @ InvalidToken::Revoked) = validity {
+        return refuse(&why.to_string());
     }
     if let Some(first_try) = own().find(|prober| prober.key == op.key && is_arriving(prober)) {
         return Ok(first_try.clone());
@@ -55,8 +58,8 @@ pub(super) fn check_use(
     if terms.pool == 0 && token.used_at_us != 0 {
         return refuse("works once, and was used already");
     }
-    if now >= token.expires_at_us {
-        return refuse("has expired");
+    if let Err(why) = validity {
+        return refuse(&why.to_string());
     }
     if terms.pool > 0 && own().filter(has_place).count() >= terms.pool as usize {
         return refuse(&format!("is for a pool of {}, which is full", terms.pool));
@@ -172,10 +175,7 @@ pub(super) fn on_renewal(state: &mut State, name: &str) {
 /// Revokes an invitation and its probers. It does not revoke their names: a host may have chosen
 /// that of a person whom the cluster has not seen yet.
 pub(super) fn revoke(state: &mut State, command: &Command, op: &Revoke) -> Result<(), Refused> {
-    let now = state.now();
-    let Some(TokenRecord { invitation: Some(terms), revoked_at_us, .. }) =
-        state.tokens.get_mut(&op.what)
-    else {
+    let Some(TokenRecord { invitation: Some(terms), .. }) = state.tokens.get_mut(&op.what) else {
         let message = format!(
             "{:?} is not the id of an invitation: see `probity get tokens`; if a restore has \
              lost it, leave out --with-probers, which locks out its probers too",
@@ -184,8 +184,7 @@ pub(super) fn revoke(state: &mut State, command: &Command, op: &Revoke) -> Resul
         return Err(refused(RefusalCode::NotFound, message));
     };
     terms.probers_revoked = true;
-    *revoked_at_us = now;
-    state.meta_mut().access_revision += 1;
+    tokens::revoke(state, &op.what);
     let after = format!("with its probers: {}", op.reason);
     audit::record(state, command, "revoke", &format!("Token/{}", op.what), "", &after);
     Ok(())

@@ -6,4 +6,5 @@ pub mod invitations;
 pub mod members;
 pub mod silent_members;
 pub mod state_differences;
+pub mod tokens;
 pub mod upgrade;

@@ -51,5 +51,6 @@ rules! {
     /// fewer revisions in an older log, and that false alarm would cost its runs and game days.
     Copies = 5;
 
-    // The rules of command version 6 follow here.
+    /// Revoking one token of a `cluster grow` line also revokes the other.
+    RevokesPairedToken = 6;
 }

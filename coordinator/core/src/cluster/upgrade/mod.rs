@@ -10,6 +10,7 @@
 //! ([`crate::cluster::state_differences`]). `older_stores.rs` takes over the state of a release
 //! before the last one.
 
+mod failed_revocations;
 mod last_release;
 mod older_pages;
 pub(crate) mod older_stores;
@@ -99,6 +100,9 @@ pub(crate) fn migrate(state: &mut State, version: u32) {
     // The end of an older log can also raise the version to one without zones.
     if !had_zones && state.follows(Rule::Zones) {
         older_zones::add_zones(state);
+    }
+    if state.follows(Rule::RevokesPairedToken) {
+        failed_revocations::complete(state);
     }
     gameday::abort_for_upgrade(state);
 }

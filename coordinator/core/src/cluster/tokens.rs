@@ -1,0 +1,65 @@
+//! Decides whether a stored token is valid, and marks it as revoked. All kinds of token go through
+//! [`check_validity`].
+//!
+//! A `cluster grow` line is one secret with two records: an invitation for the host's prober, and a
+//! token for its coordinator. The two are called paired, and are revoked together.
+
+use probity_proto::v1::TokenRecord;
+
+use crate::state::{Rule, State};
+
+const COORDINATOR_SUFFIX: &str = "-c";
+
+/// Why a token with the correct secret is rejected.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidToken {
+    /// An admin or an upgrade has revoked the token.
+    #[error("was revoked")]
+    Revoked,
+    /// The token's validity has ended.
+    #[error("has expired")]
+    Expired,
+}
+
+/// Checks that a token is neither revoked nor expired at `now`.
+pub fn check_validity(token: &TokenRecord, now: i64) -> Result<(), InvalidToken> {
+    if token.revoked_at_us != 0 {
+        Err(InvalidToken::Revoked)
+    } else if now >= token.expires_at_us {
+        Err(InvalidToken::Expired)
+    } else {
+        Ok(())
+    }
+}
+
+/// The id of the coordinator's token that `cluster grow` creates beside an invitation.
+pub fn coordinator_id(invitation: &str) -> String {
+    format!("{invitation}{COORDINATOR_SUFFIX}")
+}
+
+/// The id that the other token has, if `id` belongs to a `cluster grow` line.
+pub fn paired_id(id: &str) -> String {
+    id.strip_suffix(COORDINATOR_SUFFIX).map_or_else(|| coordinator_id(id), str::to_owned)
+}
+
+/// The other token of the same `cluster grow` line.
+pub fn paired<'s>(state: &'s State, id: &str) -> Option<&'s TokenRecord> {
+    let token = state.tokens.get(id)?;
+    state.tokens.get(&paired_id(id)).filter(|other| other.hash == token.hash)
+}
+
+/// Revokes a token, and its paired token.
+pub(super) fn revoke(state: &mut State, id: &str) {
+    let now = state.now();
+    let mut ids = vec![id.to_owned()];
+    if state.follows(Rule::RevokesPairedToken) {
+        let valid = paired(state, id).filter(|other| other.revoked_at_us == 0);
+        ids.extend(valid.map(|other| other.id.clone()));
+    }
+    for id in ids {
+        if let Some(token) = state.tokens.get_mut(&id) {
+            token.revoked_at_us = now;
+        }
+    }
+    state.meta_mut().access_revision += 1;
+}

@@ -1,0 +1,146 @@
+//! `ca revoke` with pasted tokens and unknown names.
+
+use std::path::Path;
+
+use probity_rpc::tls::TlsFiles;
+use probity_rpc::v1::RevokeRequest;
+use probity_rpc::v1::access_client::AccessClient;
+
+use super::up::{Up, succeed};
+
+struct Token {
+    id: String,
+    text: String,
+    secret: String,
+}
+
+fn create(up: &Up, flag: &str, holder: &str) -> Token {
+    let created = up.admin().json(&["ca", "token", flag, holder]).expect("a token");
+    let [id, text] = ["id", "token"].map(|key| created[key].as_str().expect(key).to_owned());
+    let secret = text.split('.').nth(1).expect("a secret").to_owned();
+    Token { id, text, secret }
+}
+
+fn is_revoked(up: &Up, token: &Token) -> bool {
+    let list = up.admin().json(&["get", "tokens"]).expect("a list");
+    let mut items = list["items"].as_array().expect("items").iter();
+    items.any(|t| t["metadata"]["name"] == token.id && t["status"]["revokedAt"].is_string())
+}
+
+fn contains(path: &Path, text: &str) -> bool {
+    if let Ok(entries) = std::fs::read_dir(path) {
+        return entries.flatten().any(|entry| contains(&entry.path(), text));
+    }
+    String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).contains(text)
+}
+
+#[track_caller]
+fn assert_not_stored(up: &Up, token: &Token) {
+    for kind in ["audit", "revocations", "events"] {
+        let list = succeed(&up.admin(), &["get", kind, "-o", "json"]);
+        assert!(!list.contains(&token.secret), "{list}");
+    }
+    assert!(contains(up.dir.path(), &token.id), "the search can read the Raft log");
+    assert!(!contains(up.dir.path(), &token.secret), "a file has the secret of {}", token.id);
+}
+
+/// Sends the text unchanged, as the command does up to 0.5.0. Returns the kind, or the error.
+#[tokio::main(flavor = "current_thread")]
+async fn revoke_as_older_client(up: &Up, what: &str, kind: &str) -> String {
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let request = RevokeRequest {
+        what: what.to_owned(),
+        kind: kind.to_owned(),
+        reason: format!("leaked: {what}"),
+        ..RevokeRequest::default()
+    };
+    let files = TlsFiles::new(up.path("data/tls/admin"));
+    let channel = probity_rpc::client::channel(&up.admin().server, Some(&files));
+    match AccessClient::new(channel.expect("valid")).revoke(request).await {
+        Ok(reply) => reply.into_inner().kind,
+        Err(status) => status.message().to_owned(),
+    }
+}
+
+#[test]
+fn pasted_token_of_each_kind_is_revoked_and_not_stored() {
+    let up = Up::new();
+    let _server = up.start(&["--login"]);
+    for (flag, holder) in
+        [("--login", "anna=admin"), ("--read", "wall"), ("--annotate", "ci"), ("--prober", "edge")]
+    {
+        let token = create(&up, flag, holder);
+
+        let said = succeed(&up.admin(), &["ca", "revoke", &token.text, "--reason", &token.text]);
+
+        assert_eq!(said, format!("token {} is revoked", token.id));
+        assert!(is_revoked(&up, &token), "{flag}");
+        assert_not_stored(&up, &token);
+    }
+}
+
+#[test]
+fn server_revokes_the_token_that_an_older_client_sends() {
+    let up = Up::new();
+    let _server = up.start(&["--login"]);
+    for (form, kind) in [
+        ("probity-read-<id>.<secret>", ""),
+        ("Bearer probity-read-<id>.<secret>", "name"),
+        ("<id>.<secret>x", "serial"),
+        ("probity-read-t-00000000.<secret>", ""),
+        ("<secret>", ""),
+    ] {
+        let token = create(&up, "--read", "wall");
+        let what = form.replace("<id>", &token.id).replace("<secret>", &token.secret);
+
+        assert_eq!(revoke_as_older_client(&up, &what, kind), "token", "{form}");
+
+        assert!(is_revoked(&up, &token), "{form}");
+        assert_not_stored(&up, &token);
+    }
+}
+
+#[test]
+fn unknown_or_ambiguous_token_is_an_error_and_not_stored() {
+    let up = Up::new();
+    let _server = up.start(&["--login"]);
+    let token = create(&up, "--read", "wall");
+    let unknown = format!("probity-read-t-00000000.{}x", token.secret);
+    for what in [format!("{} {unknown}", token.text), unknown] {
+        let said = up.admin().run(&["ca", "revoke", &what]);
+
+        assert_eq!(said.code, 1, "{said:?}");
+        for error in [said.err, revoke_as_older_client(&up, &what, "invitation")] {
+            assert!(error.contains("nothing was revoked"), "{error}");
+            assert!(!error.contains(&token.secret), "{error}");
+        }
+    }
+    assert_not_stored(&up, &token);
+}
+
+#[test]
+fn revocation_warns_about_unknown_names_and_remaining_access() {
+    let up = Up::new();
+    let _server = up.start(&["--login"]);
+    let admin = up.admin();
+    let wall = create(&up, "--read", "wall");
+    let used = create(&up, "--client", "otto=viewer");
+    up.write("token", &used.text);
+    succeed(&admin, &["ca", "enrol", "--token-file", &up.text("token"), "--dir", &up.text("otto")]);
+
+    for (what, warning) in [
+        ("oto", "check the spelling"),
+        ("t-00000000", "check the spelling"),
+        ("wall", wall.id.as_str()),
+        (used.id.as_str(), "`probity ca revoke otto`"),
+        ("otto", ""),
+    ] {
+        let said = admin.run(&["ca", "revoke", what]);
+
+        assert_eq!(said.code, 0, "{said:?}");
+        assert!(said.err.contains(warning), "{what}: {said:?}");
+        assert_eq!(said.err.is_empty(), warning.is_empty(), "{what}: {said:?}");
+    }
+    assert!(succeed(&admin, &["get", "revocations"]).contains("oto"));
+    succeed(&admin, &["ca", "revoke", "admin"]);
+}
