@@ -3,7 +3,7 @@
 
 # How a step uses the processors decides what may run beside it; tests/README.md has the rules.
 # No clock can fail these steps, so they can run on spare time. The longest are first.
-basic_pure=(resources)
+basic_pure=(evaluator resources)
 full_pure=(put-back-bugs core seeds replica "${basic_pure[@]}")
 # These keep the processors busy too, but also have time-outs.
 full_busy=(weather parsers)
@@ -90,7 +90,8 @@ seed_of_commit() {
     echo $((16#${hash:0:8}))
 }
 
-# This crate has no dependencies, so selecting it alone compiles nothing twice.
+# These two crates have no dependencies, so selecting one alone compiles no other crate again.
+step_evaluator() { require_tests cargo test --package probity-evaluator --test evaluator --; }
 step_style() { require_tests cargo test --package probity-style --test style --; }
 step_build() {
     cargo_test --no-run --lib --test resources --test upgrade --test processes --test repository

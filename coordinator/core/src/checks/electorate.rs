@@ -1,9 +1,11 @@
 //! Tells which probers of a check have a say, and what each one says.
 
+use probity_evaluator::Vote;
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
 use super::assign;
+use super::conversions::{load_verdict, store_verdict};
 use crate::pair_key;
 use crate::state::State;
 
@@ -17,20 +19,10 @@ pub fn rule(state: &State, check: &str) -> VerdictRule {
     }
 }
 
-/// Combines the votes of the assigned probers into a verdict. If fewer probers are assigned than
-/// `quorum`, the quorum is lowered to their number. A prober that abstains still counts as
-/// assigned.
-pub fn from_votes(quorum: u32, voices: &[Verdict]) -> Verdict {
-    let quorum = (quorum as usize).clamp(1, voices.len().max(1));
-    let count = |verdict: Verdict| voices.iter().filter(|v| **v == verdict).count();
-    let (up, down) = (count(Verdict::Up), count(Verdict::Down));
-    if down >= quorum {
-        Verdict::Down
-    } else if up + down >= quorum {
-        Verdict::Up
-    } else {
-        Verdict::Unknown
-    }
+/// Combines the votes of probers by a quorum.
+pub fn from_votes(quorum: u32, votes: &[Verdict]) -> Verdict {
+    let votes = votes.iter().copied().map(load_verdict);
+    store_verdict(probity_evaluator::Verdict::by_quorum(quorum as usize, votes))
 }
 
 /// The assignments that count for the quorum of a check. Probers that are sick or have no recent
@@ -45,7 +37,7 @@ pub(crate) fn deciding<'a>(
 
 /// Whether a working prober has had a check too briefly for a vote. This ends with its first missed
 /// run, or after enough runs for a streak.
-pub(super) fn is_newcomer(state: &State, a: &AssignmentRecord) -> bool {
+fn is_newcomer(state: &State, a: &AssignmentRecord) -> bool {
     let rule = rule(state, &a.check);
     let runs_max = u64::from(rule.down_after) + u64::from(rule.recover_after) - 1;
     a.prober != assign::JOB
@@ -82,34 +74,19 @@ pub(crate) fn effective_vote(state: &State, check: &str, prober: &str) -> Verdic
     voter.map_or(Verdict::Unknown, |v| v.voice())
 }
 
+/// What a prober contributes to the verdict.
+pub(super) fn vote_for_verdict(state: &State, a: &AssignmentRecord) -> Vote {
+    let vote = effective_vote(state, &a.check, &a.prober);
+    if vote == Verdict::Unknown && is_newcomer(state, a) {
+        return Vote::New;
+    }
+    Vote::Cast(load_verdict(vote))
+}
+
 /// The open assignments of a check whose runs count.
 pub(crate) fn counting<'a>(
     state: &'a State,
     check: &str,
 ) -> impl Iterator<Item = &'a AssignmentRecord> {
     assign::of_check(state, check).filter(|a| a.until_us == 0 && a.standing() == Standing::Counts)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use Verdict::{Down, Unknown, Up};
-
-    #[test]
-    fn verdict_needs_a_quorum_of_votes() {
-        let cases: &[(u32, &[Verdict], Verdict)] = &[
-            (2, &[Up, Up, Up], Up),
-            (2, &[Up, Up, Down], Up),
-            (2, &[Up, Down, Down], Down),
-            (2, &[Unknown, Unknown, Up], Unknown),
-            (2, &[Unknown, Up, Down], Up),
-            (2, &[Up], Up),
-            (2, &[Down], Down),
-            (1, &[Up, Down], Down),
-            (2, &[], Unknown),
-        ];
-        for (quorum, voices, expected) in cases {
-            assert_eq!(from_votes(*quorum, voices), *expected, "{quorum} of {voices:?}");
-        }
-    }
 }

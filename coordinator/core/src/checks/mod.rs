@@ -5,6 +5,7 @@
 
 pub mod account;
 pub mod assign;
+mod conversions;
 pub mod details;
 mod electorate;
 pub(crate) mod failures;

@@ -4,6 +4,7 @@
 //! Ages are measured in watch time, which stands still while the cluster can take no results. So a
 //! full stop or a step of the clock makes no result old, and restarts never begin the wait again.
 
+use probity_evaluator::alert::LATE_US;
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
@@ -11,8 +12,6 @@ use crate::state::State;
 use crate::state::slots::SlotSpan;
 use crate::{number_key, pair_key};
 
-/// Outcomes older than this still count for the error budget, but never change a verdict.
-pub(crate) const LATE_US: i64 = 120 * 1_000_000;
 /// A result is recent for three intervals, and for at least this long. A restart or an upgrade of a
 /// prober takes less time.
 pub(crate) const RECENT_MIN_US: i64 = 60 * 1_000_000;

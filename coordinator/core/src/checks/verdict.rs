@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use probity_proto::v1::*;
 
-use super::electorate::is_newcomer;
 pub(crate) use super::electorate::{
     counting, deciding, effective_vote, is_trusted, is_witness, probers_down,
 };
@@ -22,26 +21,14 @@ pub(crate) fn update(state: &mut State, check: &str, seen_at_us: i64, clock_erro
     voting::update(state, check);
     pace::replan(state, check);
     let Some(record) = state.checks.get(check) else { return };
-    let (rule, old) = (rule(state, check), record.verdict());
+    let old = record.verdict();
     let open = || deciding(state, check);
-    // A move to another prober says nothing about the target, so it must not change the verdict.
-    let voice = |a: &AssignmentRecord| match effective_vote(state, check, &a.prober) {
-        Verdict::Unknown if is_newcomer(state, a) => old,
-        vote => vote,
-    };
-    let voices: Vec<Verdict> = open().map(voice).collect();
-    let is_blind = state.blind_checks.holds(check);
     let panel = Panel::of(state, check);
-    let new = if is_blind {
-        Verdict::Unknown
-    } else if panel.has_zones() {
-        voting::verdict(state, record, &panel)
-    } else {
-        from_votes(rule.quorum, &voices)
-    };
+    let new = if state.blind_checks.holds(check) { Verdict::Unknown } else { panel.verdict(old) };
     if old == new {
         return;
     }
+    let probers = open().count();
     let down = probers_down(state, check).count();
     let failing_since_us = panel.down_since_us(|_, voter| voter.failing_since_us);
     let (namespace, probe) = (record.namespace.clone(), record.probe.clone());
@@ -62,7 +49,7 @@ pub(crate) fn update(state: &mut State, check: &str, seen_at_us: i64, clock_erro
     }
     let mut message = format!("{check}: {} -> {}", verdict_label(old), verdict_label(new));
     if state.checks.get(check).and_then(super::push_spec).is_none() {
-        message += &format!(" ({down} of {} probers say down)", voices.len());
+        message += &format!(" ({down} of {probers} probers say down)");
     }
     events::record(state, "verdict", &namespace, &format!("Probe/{probe}"), message);
     let fact = Fact::VerdictChanged {
@@ -70,7 +57,7 @@ pub(crate) fn update(state: &mut State, check: &str, seen_at_us: i64, clock_erro
         verdict: new,
         seen: Moment { at_us: seen_at_us, clock_error_us },
         down,
-        probers: voices.len(),
+        probers,
     };
     state.record_fact(fact);
 }

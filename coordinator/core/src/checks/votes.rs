@@ -6,18 +6,17 @@
 
 use std::ops::Range;
 
+use probity_evaluator::{MISSED_RUNS_MAX, Streaks, VoteRule};
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
 use super::assign::{self, SlotSpan};
-pub(crate) use super::recency::LATE_US;
+use super::conversions::{load_outcome, store_verdict};
 use super::zones::record;
 use super::{failures, recency, results, verdict, witnesses};
 use crate::state::State;
 use crate::{number_key, pair_key, pair_prefix};
 
-/// A prober abstains from voting on a check after it misses this many consecutive runs.
-const MISSED_ABSTAINS: u32 = 3;
 /// How many outcomes are kept per check and prober.
 pub const RECENT_KEPT: u64 = 60;
 
@@ -67,7 +66,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     }
     let before = voter.voice();
     let (next, after) = count_streak(voter, span, &rule, span.last_us());
-    if is_late && voter.missed_streak >= MISSED_ABSTAINS {
+    if is_late && voter.missed_streak >= MISSED_RUNS_MAX {
         let absence = note_absence(voter, a, end_n);
         state.current.ended_failures.push((a.check.clone(), absence));
     }
@@ -113,23 +112,17 @@ fn count_streak(
     last_due: i64,
 ) -> (Verdict, u32) {
     let count = u32::try_from(span.count).unwrap_or(u32::MAX);
-    // A missed run does not end a streak of good or bad runs.
-    let (streak, needed, turns_to) = match span.reason.class() {
-        Class::Good => {
-            (voter.missed_streak, voter.bad_streak) = (0, 0);
-            (&mut voter.good_streak, rule.recover_after, Verdict::Up)
-        }
-        Class::Bad => {
-            (voter.missed_streak, voter.good_streak) = (0, 0);
-            voter.last_bad_at_us = last_due;
-            (&mut voter.bad_streak, rule.down_after, Verdict::Down)
-        }
-        Class::Missed => (&mut voter.missed_streak, MISSED_ABSTAINS, Verdict::Unknown),
-    };
-    let after = needed.saturating_sub(*streak).max(1);
-    *streak = streak.saturating_add(count);
-    let turned = *streak >= needed;
-    (if turned { turns_to } else { voter.voice() }, after)
+    let rule = VoteRule { down_after: rule.down_after, recover_after: rule.recover_after };
+    let mut streaks =
+        Streaks { good: voter.good_streak, bad: voter.bad_streak, missed: voter.missed_streak };
+    let vote = streaks.add(rule, load_outcome(span.reason.class()), count);
+    voter.good_streak = streaks.good;
+    voter.bad_streak = streaks.bad;
+    voter.missed_streak = streaks.missed;
+    if span.reason.class() == Class::Bad {
+        voter.last_bad_at_us = last_due;
+    }
+    vote.map_or((voter.voice(), 1), |(vote, position)| (store_verdict(vote), position))
 }
 
 /// The outcomes of a check since `since_us` that the votes of its working probers keep. Those of
@@ -204,7 +197,7 @@ pub(crate) fn withdraw_stale(state: &mut State, check: &str) {
 /// move of the check would hold up the verdict of the working probers again.
 fn has_only_missed(state: &State, a: &AssignmentRecord) -> bool {
     let voter = || state.voters.get(&pair_key(&a.check, &a.prober));
-    a.good + a.bad == 0 && voter().is_some_and(|voter| voter.missed_streak >= MISSED_ABSTAINS)
+    a.good + a.bad == 0 && voter().is_some_and(|voter| voter.missed_streak >= MISSED_RUNS_MAX)
 }
 
 /// Drops the votes of probers that no longer run the check.

@@ -1,7 +1,7 @@
 //! The zone is the unit (rule R19): a check runs in each zone, and each zone has one vote.
 //!
 //! `record` says which zones count for a check, and `learning` follows the runs that change that.
-//! `panel` has the threshold that verdicts, alerts, drills and game days share. `excuses` knows
+//! `panel` passes the zones to the evaluator, and `voting` stores their states. `excuses` knows
 //! when one zone alone raises no alert, and `view` reads all this for people.
 
 pub(crate) mod excuses;

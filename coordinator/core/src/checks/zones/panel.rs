@@ -1,40 +1,17 @@
-//! The threshold: whether the probers that see a problem are enough for its written severity.
-//!
-//! A zone fails if two of its probers do, or its only one. A check is down if two zones fail, or
-//! half of them, or all that are heard. With one zone, or with a written quorum, probers are
-//! counted.
-//!
-//! | Zones (x fails, . works, s silent for a minute) | Enough |
-//! |---|---|
-//! | `x .` | yes: half |
-//! | `x . .`, `x . s` | no: the loss of a zone says nothing about the target |
-//! | `x x . . . .` | yes: two |
-//! | `x s s` | yes: all that are heard |
-//!
-//! Half is not enough for scattered failures, because one lossy line causes these.
+//! Collects the zones and probers of one check from the state, and passes them to the evaluator.
+//! Verdicts, alerts, drills and game days all apply the evaluator's threshold through this file.
 
+pub(crate) use probity_evaluator::Pattern;
+use probity_evaluator::{Fleet, Release, Unit, Vote, Zone, probers_needed};
 use probity_proto::bugs::{self, Bug};
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
 use super::{excuses, record};
-use crate::checks::electorate::{self, from_votes};
+use crate::checks::conversions::{load_verdict, load_zone_state, store_verdict};
+use crate::checks::electorate;
 use crate::state::State;
 use crate::{pair_key, ranking};
-
-/// How many probers of a zone, and how many zones, must agree if there are as many.
-const AGREEING: usize = 2;
-
-/// How a problem shows in the runs of a prober.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Pattern {
-    /// Each run fails. The failing votes that silent zones have left count too.
-    Down,
-    /// Another problem that lasts, such as slowness, or a failure at a past time.
-    Lasting,
-    /// Some runs fail.
-    Scattered,
-}
 
 /// A zone that counts for a check.
 pub(crate) struct Seat<'a> {
@@ -48,16 +25,7 @@ pub(crate) struct Seat<'a> {
 impl Seat<'_> {
     /// Whether enough of its probers see something.
     pub(crate) fn agrees(&self, sees: impl Fn(&AssignmentRecord) -> bool) -> bool {
-        self.is_enough(self.voters.iter().filter(|a| sees(a)).count())
-    }
-
-    fn is_enough(&self, probers: usize) -> bool {
-        probers >= self.voters.len().clamp(1, AGREEING)
-    }
-
-    /// Combines a vote of each of its probers.
-    pub(crate) fn vote(&self, vote: impl Fn(&AssignmentRecord) -> Verdict) -> Verdict {
-        from_votes(AGREEING as u32, &Vec::from_iter(self.voters.iter().map(|a| vote(a))))
+        self.voters.iter().filter(|a| sees(a)).count() >= probers_needed(self.voters.len())
     }
 
     pub(crate) fn fails(&self) -> bool {
@@ -159,49 +127,57 @@ impl<'a> Panel<'a> {
         pattern: Pattern,
         sees: impl Fn(&AssignmentRecord) -> bool,
     ) -> bool {
-        let seeing = self.voters.iter().filter(|a| sees(a));
-        let probers: Vec<&str> = seeing.map(|a| a.prober.as_str()).collect();
-        let are_all = if self.counts_zones() {
-            self.seats.iter().all(|seat| !seat.is_heard || seat.agrees(&sees))
-        } else {
-            probers.len() == self.voters.len()
-        };
-        !probers.is_empty() && (are_all || self.is_enough(pattern, &probers))
+        self.fleet().agrees(pattern, |prober| sees(self.voters[prober]))
     }
 
     /// Whether these probers are enough, even if all others see no problem. They may have lost the
     /// check since.
     pub(crate) fn is_enough(&self, pattern: Pattern, probers: &[&str]) -> bool {
-        let has_left_vote = |seat: &Seat<'_>| pattern == Pattern::Down && seat.has_left_vote();
-        if !self.counts_zones() {
-            let left = self.seats.iter().filter(|seat| self.has_zones() && has_left_vote(seat));
-            return probers.len() + left.count() >= self.quorum;
-        }
-        let zones: Vec<&str> = probers.iter().map(|p| record::zone_of(self.state, p)).collect();
-        let failing = self.seats.iter().filter(|seat| {
-            let own = zones.iter().filter(|zone| **zone == seat.zone.name).count();
-            seat.is_enough(own) || has_left_vote(seat)
-        });
-        self.are_enough_zones(pattern, &Vec::from_iter(failing))
+        let zones = probers.iter().map(|prober| record::zone_of(self.state, prober));
+        let places = zones.map(|zone| self.seats.iter().position(|seat| seat.zone.name == zone));
+        self.fleet().is_enough(pattern, &Vec::from_iter(places))
     }
 
-    /// Whether these are two zones, or half of all.
-    pub(crate) fn are_enough_zones(&self, pattern: Pattern, failing: &[&Seat<'_>]) -> bool {
-        let Some(check) = self.check else { return false };
-        // A target that has worked nowhere may be private to the zone whose turn comes last.
+    /// The verdict that follows `previous`.
+    pub(crate) fn verdict(&self, previous: Verdict) -> Verdict {
+        store_verdict(self.fleet().verdict(load_verdict(previous), &self.votes()))
+    }
+
+    fn votes(&self) -> Vec<Vote> {
+        self.voters.iter().map(|a| electorate::vote_for_verdict(self.state, a)).collect()
+    }
+
+    fn fleet(&self) -> Fleet {
+        let zones = self.seats.iter().map(|seat| Zone {
+            state: load_zone_state(seat.zone.vote()),
+            is_present: seat.is_heard,
+            is_muted: self.counts_zones() && self.is_excused(seat),
+        });
+        // With several zones, the probers are in the order of their zones.
+        let places = self.seats.iter().enumerate();
+        let places = places.flat_map(|(place, seat)| seat.voters.iter().map(move |_| Some(place)));
+        let placement = self.check.and_then(|check| check.placement.as_ref());
+        Fleet {
+            zones: zones.collect(),
+            probers: if self.has_zones() {
+                places.collect()
+            } else {
+                vec![None; self.voters.len()]
+            },
+            unit: if self.counts_zones() { Unit::Zones } else { Unit::Probers },
+            quorum: self.quorum,
+            probers_max: placement.map_or(usize::MAX, ranking::prober_count),
+            awaits_first_runs: self.awaits_first_runs(),
+            release: Release::Last,
+        }
+    }
+
+    fn awaits_first_runs(&self) -> bool {
         let has_run = |a: &&AssignmentRecord| {
             a.next_n > a.first_n || self.voter(a).is_some_and(|v| v.extra_results.is_some())
         };
-        if !record::has_worked(check)
-            && !record::is_chosen(check)
+        self.check.is_some_and(|check| !record::has_worked(check) && !record::is_chosen(check))
             && !self.voters.iter().all(has_run)
-        {
-            return false;
-        }
-        let [only] = failing else { return failing.len() >= AGREEING };
-        let count = check.placement.as_ref().map_or(usize::MAX, ranking::prober_count);
-        let is_half = self.seats.len().min(count) <= AGREEING;
-        is_half && pattern != Pattern::Scattered && !self.is_excused(only)
     }
 
     /// Whether a problem in this zone alone raises no alert.
@@ -231,20 +207,7 @@ impl<'a> Panel<'a> {
 
     /// Combines a vote of each present prober.
     pub(crate) fn tally(&self, vote: impl Fn(&AssignmentRecord) -> Verdict) -> Verdict {
-        if !self.counts_zones() {
-            let votes = Vec::from_iter(self.voters.iter().map(|a| vote(a)));
-            return from_votes(self.quorum as u32, &votes);
-        }
-        if self.agrees(Pattern::Lasting, |a| vote(a) == Verdict::Down) {
-            return Verdict::Down;
-        }
-        let present = self.seats.iter().filter(|seat| !seat.voters.is_empty());
-        let votes: Vec<Verdict> = present.map(|seat| seat.vote(&vote)).collect();
-        let known = votes.iter().filter(|vote| **vote != Verdict::Unknown).count();
-        if votes.contains(&Verdict::Up) && known >= votes.len().min(AGREEING) {
-            return Verdict::Up;
-        }
-        Verdict::Unknown
+        store_verdict(self.fleet().tally(|prober| load_verdict(vote(self.voters[prober]))))
     }
 
     /// The zones that have had a good run after `since_us`, and no failure since that run.

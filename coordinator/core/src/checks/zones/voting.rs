@@ -1,31 +1,17 @@
-//! Keeps the vote of each zone on a check, and makes a verdict of these votes.
+//! Keeps the vote of each zone on a check.
 //!
 //! A zone's vote outlives its probers. One that says nothing keeps its failing vote until it has
 //! another, or until its probers are deleted or have moved. So the loss of a zone never ends an
 //! outage (rule R10).
 
+use probity_evaluator::Zone;
 use probity_proto::v1::*;
 
-use super::panel::{Panel, Pattern, Seat};
+use super::panel::{Panel, Seat};
 use super::record;
+use crate::checks::conversions::{load_verdict, load_zone_state, store_zone_state};
 use crate::checks::{assign, electorate};
 use crate::state::State;
-
-/// The vote of a prober. A move says nothing about the target, so a new prober upholds what is
-/// known of its zone.
-fn voice(state: &State, check: &CheckRecord, a: &AssignmentRecord) -> Verdict {
-    let vote = electorate::effective_vote(state, &a.check, &a.prober);
-    if vote != Verdict::Unknown || !electorate::is_newcomer(state, a) {
-        return vote;
-    }
-    let zone = record::find(check, record::zone_of(state, &a.prober));
-    match zone.map_or(ZoneVote::None, ZoneRecord::vote) {
-        _ if check.verdict() == Verdict::Unknown => Verdict::Unknown,
-        ZoneVote::Works => Verdict::Up,
-        ZoneVote::Fails => Verdict::Down,
-        ZoneVote::None => check.verdict(),
-    }
-}
 
 /// Stores the present vote of each zone.
 pub(crate) fn update(state: &mut State, name: &str) {
@@ -64,13 +50,12 @@ pub(crate) fn update(state: &mut State, name: &str) {
 }
 
 fn vote_of(state: &State, check: &CheckRecord, seat: &Seat<'_>) -> ZoneVote {
-    match seat.vote(|a| electorate::effective_vote(state, &a.check, &a.prober)) {
-        Verdict::Up => ZoneVote::Works,
-        Verdict::Down => ZoneVote::Fails,
-        Verdict::Unknown if seat.fails() && !is_withdrawn(state, check, seat) => ZoneVote::Fails,
-        Verdict::Unknown if seat.is_heard && !seat.fails() => seat.zone.vote(),
-        Verdict::Unknown => ZoneVote::None,
-    }
+    let is_withdrawn = seat.fails() && is_withdrawn(state, check, seat);
+    let previous = if is_withdrawn { ZoneVote::None } else { seat.zone.vote() };
+    let zone =
+        Zone { state: load_zone_state(previous), is_present: seat.is_heard, ..Zone::default() };
+    let votes = seat.voters.iter().map(|a| electorate::effective_vote(state, &a.check, &a.prober));
+    store_zone_state(zone.next_state(votes.map(load_verdict)))
 }
 
 /// Whether a failing vote came from a prober that was sick by then.
@@ -83,31 +68,4 @@ fn is_withdrawn(state: &State, check: &CheckRecord, seat: &Seat<'_>) -> bool {
             && prober.sick
             && prober.sick_since_us <= began_us
     })
-}
-
-/// The verdict of a check for which several zones count.
-pub(crate) fn verdict(state: &State, check: &CheckRecord, panel: &Panel<'_>) -> Verdict {
-    let voice = |a: &AssignmentRecord| voice(state, check, a);
-    let is_down = |a: &AssignmentRecord| voice(a) == Verdict::Down;
-    if panel.agrees(Pattern::Down, is_down) {
-        return Verdict::Down;
-    }
-    let failing: Vec<&Seat<'_>> = panel.seats.iter().filter(|seat| seat.fails()).collect();
-    let still_fails = if panel.counts_zones() {
-        panel.are_enough_zones(Pattern::Down, &failing)
-    } else {
-        panel.is_enough(Pattern::Down, &[])
-    };
-    let has_votes = panel.voters.iter().any(|a| voice(a) != Verdict::Unknown);
-    match check.verdict() {
-        Verdict::Down if still_fails && has_votes => Verdict::Down,
-        Verdict::Down | Verdict::Unknown if still_fails => Verdict::Unknown,
-        // A zone without a vote says nothing about the target.
-        Verdict::Up
-            if panel.counts_zones() && panel.seats.iter().any(|s| s.vote(voice) == Verdict::Up) =>
-        {
-            Verdict::Up
-        }
-        Verdict::Down | Verdict::Unknown | Verdict::Up => panel.tally(voice),
-    }
 }

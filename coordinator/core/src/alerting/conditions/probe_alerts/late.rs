@@ -6,12 +6,12 @@
 
 use std::collections::BTreeMap;
 
+use probity_evaluator::alert::NEXT_RUN_US;
 use probity_proto::check::CheckName;
 use probity_proto::key;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
-use super::pending::NEXT_RUN_US;
 use crate::alerting::AlertSource;
 use crate::alerting::alerts::definitions::{probe_labels, rules_of};
 use crate::alerting::alerts::{episodes, observations};

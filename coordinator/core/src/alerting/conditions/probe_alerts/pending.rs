@@ -1,29 +1,19 @@
 //! Decides whether the runs bear out a pending `downFor` alert (rule R15).
 //!
-//! The clock says when the alert is due, but a vote can be older than the failure's end. That is so
-//! after a restart of the coordinators, while the probers have not reported yet. So the alert fires
-//! only if the times of the runs show one failure that lasted long enough. If the next run is due
-//! within a minute, the alert waits for it: two bad runs 30 s apart do not show a minute. If a
-//! second look got good answers during the failure, the alert needs one bad run more.
+//! The evaluator decides for each prober. This file supplies its input, and handles the reports
+//! that arrive late, one prober after the other.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use probity_evaluator::alert::{DownFor, Failure, NEXT_RUN_US, Pending};
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
-use crate::checks::votes::LATE_US;
 use crate::checks::zones::panel::{Panel, Pattern};
 use crate::checks::{job_schedule, looks, pace, verdict};
 use crate::pair_key;
 use crate::state::State;
-
-/// The time that a prober normally needs to report a bad run.
-const REPORT_US: i64 = 1_000_000;
-/// The time that it normally needs for the rest of a backlog.
-const BACKLOG_US: i64 = 2_000_000;
-/// An alert that is due waits for the next run, if that is due within this time.
-pub(super) const NEXT_RUN_US: i64 = 60 * 1_000_000;
 
 /// How long after the first bad run a `downFor` alert fires, if all further runs fail.
 pub(super) fn shown_after_us(spec: &ProbeSpec, round_us: u64, for_us: u64) -> u64 {
@@ -75,17 +65,20 @@ pub(super) fn confirms(
     } else {
         voter.last_bad_at_us.saturating_add_unsigned(a.interval_us)
     };
-    let own_us = voter.failing_since_us.saturating_add_unsigned(for_us);
-    let due_us = if voter.failing_since_us == 0 { until_us } else { until_us.min(own_us) };
-    let is_next_soon = voter.last_bad_at_us < due_us && next_us - due_us <= NEXT_RUN_US;
-    let round_us = next_us.abs_diff(voter.last_bad_at_us);
-    if voter.bad_streak == 0 || is_next_soon || is_doubted(state, a, voter, for_us, round_us) {
-        return false;
-    }
-    // The next run may be waiting for its time-out, as the last one did.
-    let overdue_us = state.now() - next_us.saturating_add_unsigned(voter.last_duration_us);
-    let has_waited = state.now() - pending_us >= BACKLOG_US;
-    overdue_us < REPORT_US || has_waited && next_us >= until_us && overdue_us < LATE_US
+    let mut repeats =
+        looks::repeats(a, voter).filter(|(at_us, _)| *at_us >= voter.failing_since_us);
+    let failure = Failure {
+        runs: voter.bad_streak,
+        first_us: Some(voter.failing_since_us).filter(|at_us| *at_us != 0),
+        latest_us: voter.last_bad_at_us,
+        duration_us: voter.last_duration_us,
+        next_us,
+        has_blip: repeats.any(|(_, repeats)| repeats.works()),
+        awaits_repeats: looks::awaited_until_us(state, voter).is_some(),
+    };
+    let condition = DownFor { for_us, down_after: verdict::rule(state, &a.check).down_after };
+    Pending { condition, since_us: pending_us, due_us: until_us }
+        .is_confirmed_by(&failure, state.now())
 }
 
 /// Whether a check is up only by votes from before the failure that began at `since_us`, while
@@ -96,25 +89,6 @@ pub(super) fn is_up_by_old_votes(state: &State, check: &str, since_us: i64) -> b
     let mut up = voters.filter(|voter| voter.voice() == Verdict::Up);
     verdict::probers_down(state, check).any(|(_, voter)| voter.bad_streak > 0)
         && up.all(|voter| voter.last_at_us < since_us || voter.bad_streak > 0)
-}
-
-/// Whether a prober has just the bad runs that `downFor` needs, and a look doubts one of them or
-/// may still do so. A further bad run ends the doubt, whatever the looks say.
-fn is_doubted(
-    state: &State,
-    a: &AssignmentRecord,
-    voter: &VoterRecord,
-    for_us: u64,
-    round_us: u64,
-) -> bool {
-    let down_after = verdict::rule(state, &a.check).down_after;
-    let needed = (for_us.div_ceil(round_us.max(1)) + 1).max(down_after.into());
-    let is_blip =
-        |(at_us, repeats): (i64, Repeats)| at_us >= voter.failing_since_us && repeats.works();
-    let is_next_soon = round_us <= NEXT_RUN_US as u64;
-    u64::from(voter.bad_streak) <= needed
-        && (looks::awaited_until_us(state, voter).is_some()
-            || is_next_soon && looks::repeats(a, voter).any(is_blip))
 }
 
 /// Returns when the check last began to fail again after a recovery, by the times of its runs.

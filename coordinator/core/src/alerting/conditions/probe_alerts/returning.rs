@@ -1,26 +1,9 @@
-//! Finds a failure that keeps returning, although none of its parts lasts for `downFor`.
-//!
-//! A target that flaps, or fails a third of its requests, is broken for its users. So `downFor`
-//! also fires if three separate failures among the newest 20 runs have more bad runs together than
-//! it needs in a row. With `downFor: 1m` and a run every 30 s, three in a row or four in all fire:
-//!
-//! | Newest runs | Fires |
-//! |---|---|
-//! | `....xx......xx` | no: these are two restarts |
-//! | `..x....x.....x` | no: these are three bad runs |
-//! | `..x...xx.....x` | yes |
-//!
-//! A second look corrects its run in both directions. If its repeats fail (`F`), the run counts as
-//! a failure of its own, even if it was good. If they work, the bad run was a blip (`b`) and does
-//! not count, unless there are ten blips in 60 runs. So looks cannot hide runs that keep failing.
-//!
-//! | Newest runs | Fires |
-//! |---|---|
-//! | `..b...bb.....b` | no: 2 % of the requests fail at random |
-//! | `..........FFFF` | yes: 30 % fail |
+//! Finds the probers and zones whose failures recur, by the rule in the evaluator's `recurrence`.
 //!
 //! This is a part of `downFor`, and not an alert of its own, so that it also guards stored probes.
 
+use probity_evaluator::alert::DownFor;
+use probity_evaluator::recurrence::{self, Run, WINDOW_RUNS};
 use probity_proto::reason::Class;
 use probity_proto::times::MINUTE_US;
 use probity_proto::v1::*;
@@ -32,13 +15,8 @@ use crate::slo::bad_runs;
 use crate::state::State;
 use crate::table::{pair_key, pair_prefix};
 
-/// The newest runs of a prober that count, unless they are older than `WINDOW_MAX_US`.
-const WINDOW_RUNS: i64 = 20;
+/// Older runs do not count.
 const WINDOW_MAX_US: i64 = 10 * MINUTE_US;
-const FAILURES_MIN: usize = 3;
-const BAD_RUNS_MIN: u64 = 4;
-/// With 2 % of random failures, twenty checks reach this about once a year.
-const BLIPS_MAX: usize = 9;
 
 /// Whether the run that a look is under way for counts already.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -99,16 +77,15 @@ struct Seen<'a> {
 
 fn look_back<'a>(state: &'a State, check: &str, for_us: u64, awaited: Awaited) -> Option<Seen<'a>> {
     let record = state.checks.get(check).filter(|c| checks::push_spec(c).is_none())?;
-    let rule = verdict::rule(state, check);
-    let in_a_row = |round_us: u64| (for_us.div_ceil(round_us) + 1).max(rule.down_after.into());
-    let window_us = (record.interval_us as i64).saturating_mul(WINDOW_RUNS).min(WINDOW_MAX_US);
+    let condition = DownFor { for_us, down_after: verdict::rule(state, check).down_after };
+    let window_us =
+        (record.interval_us as i64).saturating_mul(WINDOW_RUNS as i64).min(WINDOW_MAX_US);
     // Missing results must not end the alert, so the window ends with the newest result.
     let voters = state.voters.prefix(&pair_prefix(check));
     let newest_us = voters.map(|voter| voter.last_at_us).max()?;
     let since_us = newest_us - window_us + 1;
     let returns = |own: &[SlotSpan<'_>], round_us| {
-        let (failed, failures) = count(state, own, awaited);
-        failures >= FAILURES_MIN && failed >= BAD_RUNS_MIN.max(in_a_row(round_us) + 1)
+        recurs(state, own, condition.runs_needed(round_us), awaited)
     };
     let interval_us = record.interval_us.max(1);
     let mut seen = Seen { spans: Vec::new(), witnesses: Vec::new() };
@@ -117,7 +94,7 @@ fn look_back<'a>(state: &'a State, check: &str, for_us: u64, awaited: Awaited) -
         let mut own = results::since(a, voter, since_us);
         own.retain(|span| span.reason.class() != Class::Missed);
         let planned = Vec::from_iter(own.iter().copied().filter(|span| !span.is_extra()));
-        if let Some(failed) = only_planned_fail(a, voter, in_a_row(interval_us) + 1) {
+        if let Some(failed) = only_planned_fail(a, voter, condition.runs_needed(interval_us) + 1) {
             own = failed;
             seen.witnesses.push(a.id);
         } else if returns(&planned, interval_us)
@@ -155,26 +132,27 @@ fn sum(mut spans: Vec<SlotSpan<'_>>) -> Option<BadRuns> {
     runs
 }
 
-/// Counts the failed runs of one prober, and the separate failures that they form. The newest span
-/// comes first.
-fn count(state: &State, spans: &[SlotSpan<'_>], awaited: Awaited) -> (u64, usize) {
-    let Some(a) = spans.first().map(|span| span.assignment) else { return (0, 0) };
-    let Some(voter) = state.voters.get(&pair_key(&a.check, &a.prober)) else { return (0, 0) };
+/// Whether the failures of one prober recur. The newest span comes first.
+fn recurs(state: &State, spans: &[SlotSpan<'_>], runs_needed: u64, awaited: Awaited) -> bool {
+    let Some(a) = spans.first().map(|span| span.assignment) else { return false };
+    let Some(voter) = state.voters.get(&pair_key(&a.check, &a.prober)) else { return false };
     let repeated: Vec<(i64, Repeats)> = looks::repeats(a, voter).collect();
-    let forgives = repeated.iter().filter(|(_, repeats)| repeats.works()).count() <= BLIPS_MAX;
     let waits = awaited == Awaited::Waits && looks::awaited_until_us(state, voter).is_some();
-    let (mut failed, mut failures, mut is_in_failure) = (0, 0, false);
-    for span in spans {
-        for n in (span.first_n..span.first_n + span.count).rev() {
-            let at_us = assign::schedule(a).time_of(n);
-            let repeats = repeated.iter().find(|(of_us, _)| *of_us == at_us).map(|(_, r)| *r);
-            let repeats = repeats.unwrap_or_default();
-            let is_doubted = forgives && repeats.works() || waits && at_us == voter.last_bad_at_us;
-            let has_failed = repeats.fails() || span.reason.class() == Class::Bad && !is_doubted;
-            failed += u64::from(has_failed);
-            failures += usize::from(has_failed && (!is_in_failure || repeats.fails_partly()));
-            is_in_failure = has_failed;
+    let classify = |reason: Reason, at_us: i64| {
+        let repeats = repeated.iter().find(|(of_us, _)| *of_us == at_us);
+        let repeats = repeats.map(|(_, repeats)| *repeats).unwrap_or_default();
+        if repeats.fails() {
+            return if repeats.fails_partly() { Run::Partial } else { Run::Bad };
         }
-    }
-    (failed, failures)
+        if reason.class() != Class::Bad || waits && at_us == voter.last_bad_at_us {
+            return Run::Good;
+        }
+        if repeats.works() { Run::Blip } else { Run::Bad }
+    };
+    let runs = spans.iter().flat_map(|span| {
+        let slots = (span.first_n..span.first_n + span.count).rev();
+        slots.map(|n| classify(span.reason, assign::schedule(a).time_of(n)))
+    });
+    let blips = repeated.iter().filter(|(_, repeats)| repeats.works()).count();
+    recurrence::recurs(runs, runs_needed, blips)
 }
