@@ -53,4 +53,6 @@ rules! {
 
     /// Revoking one token of a `cluster grow` line also revokes the other.
     RevokesPairedToken = 6;
+    /// An absent zone does not count towards half of the zones.
+    AbsentZones = 6;
 }

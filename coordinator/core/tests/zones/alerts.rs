@@ -94,15 +94,31 @@ fn silent_zone_keeps_its_failing_vote_until_its_prober_is_deleted() {
 }
 
 #[test]
-fn lost_zones_turn_a_ticket_into_a_page_only_if_no_other_is_heard() {
+fn zone_that_is_absent_for_a_minute_is_left_out() {
     let mut places = Places::healthy(&THREE, shop());
     places.fail(&["sin"]);
     places.run(60);
     places.world.leave(&["fra"]);
-    assert_eq!(places.run(120), NOTHING);
-    places.world.leave(&["nyc"]);
     assert_eq!(places.run(55), NOTHING);
-    assert_told(pages(places.run(15)), &["FIRING: shop is down"]);
+    assert_told(pages(places.run(15)), &["FIRING: shop is down from sin"]);
+    places.join("fra");
+    assert_eq!(places.world.verdict(SHOP), Verdict::Down, "fra has had no run yet");
+}
+
+#[test]
+fn one_of_two_zones_pages_while_a_third_cannot_report() {
+    let losses: [fn(&mut Places); 3] = [
+        |places| places.world.leave(&["nyc"]),
+        |places| places.world.sick("nyc", true),
+        |places| places.set("nyc", "", Reason::SecretMissing),
+    ];
+    for lose in losses {
+        let mut places = Places::healthy(&THREE, shop());
+        lose(&mut places);
+        places.run(100);
+        places.set("sin", "", Reason::StatusMismatch);
+        assert_told(pages(places.run(40)), &["FIRING: shop is down from sin"]);
+    }
 }
 
 #[test]

@@ -10,7 +10,7 @@ use probity_proto::v1::*;
 use super::{excuses, record};
 use crate::checks::conversions::{load_verdict, load_zone_state, store_verdict};
 use crate::checks::electorate;
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::{pair_key, ranking};
 
 /// A zone that counts for a check.
@@ -168,7 +168,11 @@ impl<'a> Panel<'a> {
             quorum: self.quorum,
             probers_max: placement.map_or(usize::MAX, ranking::prober_count),
             awaits_first_runs: self.awaits_first_runs(),
-            release: Release::Last,
+            release: if self.state.follows(Rule::AbsentZones) {
+                Release::Current
+            } else {
+                Release::Last
+            },
         }
     }
 
