@@ -114,8 +114,6 @@ pub enum Bug {
     NoExtraRuns,
     /// A failure in one zone raises no alert, even if there is only one other zone.
     OneZoneIsNoise,
-    /// A prober counts as sick although the failing targets answer it.
-    AnswersMakeSick,
     /// A burn alert stays pending while only one zone fails.
     BurnNeedsTwoZones,
     /// A zone counts for a check that has never worked there.
@@ -180,7 +178,6 @@ pub const BUGS: &[(&str, Bug)] = &[
     ("relapse-stays-quiet", Bug::RelapseStaysQuiet),
     ("no-extra-runs", Bug::NoExtraRuns),
     ("one-zone-is-noise", Bug::OneZoneIsNoise),
-    ("answers-make-sick", Bug::AnswersMakeSick),
     ("burn-needs-two-zones", Bug::BurnNeedsTwoZones),
     ("new-zone-counts", Bug::NewZoneCounts),
     ("probers-of-up-vote-apart", Bug::ProbersOfUpVoteApart),

@@ -217,9 +217,13 @@ pub(crate) fn prober(live: &Live<'_>, p: &ProberRecord, checks: usize) -> Object
     prober.with(wire::Prober {
         alive: p.alive,
         since: time(p.since_us),
-        sick: p.sick,
+        sick: p.sick || p.lonely,
         sick_reason: text(&p.sick_reason),
-        sick_since: time(p.sick_since_us).filter(|_| p.sick),
+        sick_since: match (p.sick, p.lonely) {
+            (true, _) => time(p.sick_since_us),
+            (false, true) => time(p.lonely_changed_at_us),
+            (false, false) => None,
+        },
         zone: p.labels.get("zone").cloned(),
         pool: crate::zones::names::pool(p),
         version: p.version.clone(),

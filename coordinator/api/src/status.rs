@@ -94,7 +94,7 @@ impl Overview {
     pub(crate) fn prober(&mut self, state: &State, live: &Live<'_>, p: &ProberRecord) {
         self.probers.total += 1;
         self.probers.alive += u64::from(p.alive);
-        self.probers.sick += u64::from(p.sick);
+        self.probers.sick += u64::from(p.sick || p.lonely);
         if !p.alive && invited::may_leave(state, p) {
             return;
         }
@@ -106,7 +106,7 @@ impl Overview {
                      {name}`"
                 )
             });
-        } else if p.sick {
+        } else if p.sick || p.lonely {
             let ProberRecord { name, sick_reason, .. } = p;
             self.sickly.add(|| format!("prober {name} is sick: {sick_reason}; repair its network"));
         }

@@ -52,7 +52,8 @@ fn seconds(world: &mut World, seconds: usize, probers: &[&str], reason: Reason, 
 }
 
 fn is_sick(world: &World, prober: &str) -> bool {
-    world.state.probers.get(prober).expect("joined").sick
+    let prober = world.state.probers.get(prober).expect("joined");
+    prober.sick || prober.lonely
 }
 
 #[test]
@@ -238,4 +239,24 @@ fn first_prober_to_see_an_outage_is_not_sick() {
     seconds(&mut world, 4, &["p0", "p1", "p2"], Reason::ConnectRefused, &CHECKS);
 
     assert_eq!(world.account().missed.get(&SICK), None);
+}
+
+#[test]
+fn outlier_keeps_its_votes_and_spares_only_the_checks_that_a_peer_passes() {
+    let mut world = watched(&POOL);
+    for _ in 0..90 {
+        world.pass(S);
+        report(&mut world, &["p0"], Reason::StatusMismatch, &CHECKS);
+        report(&mut world, &["p1", "p2"], Reason::Good, &CHECKS);
+    }
+    assert!(world.state.alerts.iter().any(|alert| alert.rule == "sick"), "it has a ticket");
+
+    seconds(&mut world, 2, &["p1", "p0"], Reason::StatusMismatch, &["db"]);
+    seconds(&mut world, 1, &["p2", "p1", "p0"], Reason::StatusMismatch, &["web"]);
+
+    let probers = vec!["p0".to_owned(), "p1".to_owned()];
+    assert_eq!(findings(&world.state, "default/db"), [Finding::TargetDown { probers }]);
+    let bad = |check| account::of_check(&world.state, check, world.time_us).bad;
+    assert_eq!(bad("default/db"), 2, "p2 still passes this check");
+    assert_eq!(bad("default/web"), 9, "no prober passes this check");
 }

@@ -147,7 +147,7 @@ pub struct ProberCounts {
     pub total: u64,
     /// The probers that send heartbeats.
     pub alive: u64,
-    /// The sick probers. Their runs do not count.
+    /// The probers that fail their self-check, or most of the checks that their zone passes.
     pub sick: u64,
 }
 
@@ -353,7 +353,7 @@ pub struct Prober {
     /// When `alive` last changed.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
-    /// Whether its network is broken, so that its runs do not count.
+    /// Whether it fails its self-check, or most of the checks that its zone passes.
     pub sick: bool,
     /// Why it is sick.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -205,11 +205,10 @@ mod put_back_bugs {
     use super::*;
 
     /// The judge of the weather finds these, in tests/sim/tests/weather.rs.
-    const IN_WEATHER: [Bug; 8] = [
+    const IN_WEATHER: [Bug; 7] = [
         Bug::RelapseStaysQuiet,
         Bug::NoExtraRuns,
         Bug::OneZoneIsNoise,
-        Bug::AnswersMakeSick,
         Bug::BurnNeedsTwoZones,
         Bug::NewZoneCounts,
         Bug::ProbersOfUpVoteApart,

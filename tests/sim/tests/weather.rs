@@ -102,7 +102,7 @@ fn each_event_in_several_places_is_told_rightly() {
     let in_two = [Kind::ProberJoins, Kind::FarProberJoins, Kind::LossyLine, Kind::DownInDyingZone];
     for (seed, setup, kinds) in [
         (0, Setup::TwoZones, &in_two[..]),
-        (1, Setup::ThreeZones, &[Kind::ProberRestarts]),
+        (1, Setup::ThreeZones, &[Kind::ProberRestarts, Kind::EdgeFails]),
         (2, Setup::SixZones, &[Kind::ProberReplaced, Kind::DownMeanwhile]),
     ] {
         let score = score(setup, Monitor::ThisBuild, seed, kinds.len(), kinds);
@@ -112,11 +112,10 @@ fn each_event_in_several_places_is_told_rightly() {
 }
 
 /// Known faults: each with its put-back bug, its weather, and the complaint.
-const FAULTS: [(Bug, Setup, Kind, u64, &str); 8] = [
+const FAULTS: [(Bug, Setup, Kind, u64, &str); 7] = [
     (Bug::RelapseStaysQuiet, Setup::Plain, Kind::Relapse, 0, "untold"),
     (Bug::AcknowledgementCoversAll, Setup::Plain, Kind::Cascade, 0, "untold"),
     (Bug::OneZoneIsNoise, Setup::TwoZones, Kind::DownInZone, 0, "untold"),
-    (Bug::AnswersMakeSick, Setup::ThreeZones, Kind::EdgeFails, 1, "untold"),
     (Bug::BurnNeedsTwoZones, Setup::ThreeZonesSlo, Kind::StaysDownInZone, 0, "untold"),
     (Bug::NewZoneCounts, Setup::ThreeZones, Kind::ZoneDies, 0, "a needless page"),
     (Bug::ProbersOfUpVoteApart, Setup::ThreeZones, Kind::DownInTwoZones, 0, "all its sites"),

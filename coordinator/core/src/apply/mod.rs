@@ -23,7 +23,7 @@ use crate::alerting::outbox::undelivered;
 use crate::alerting::pages::acknowledgements;
 use crate::checks::recency;
 use crate::cluster::{access, clocks, members, silent_members, state_differences, upgrade};
-use crate::fleet::{self, blindness, lost_slots, prober_health, push, rebalance, rows};
+use crate::fleet::{self, blindness, lost_slots, outliers, push, rebalance, rows};
 use crate::gameday::launch;
 use crate::refusal::refused;
 use crate::resources::{self, discovery, windows};
@@ -214,7 +214,7 @@ fn follow_up(state: &mut State, before: i64) {
     push::apply_deadlines(state, before);
     blindness::continue_round(state);
     let turned = std::mem::take(&mut state.current.turned);
-    prober_health::compare_suspects(state, &turned);
+    outliers::compare_suspects(state, &turned);
     slo_alerts::evaluate(state);
     probe_alerts::evaluate(state);
     probe_alerts::late::record_outages(state);

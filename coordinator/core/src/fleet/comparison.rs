@@ -1,7 +1,6 @@
 //! Compares the votes of a prober with those of the others in its zone. If most of its checks fail
-//! only there, the prober is sick.
+//! only there, the prober is an outlier (`outliers.rs`).
 
-use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
 use crate::checks::results;
@@ -72,9 +71,7 @@ pub(super) fn compare_votes(state: &State, prober: &str) -> Compared {
         state.voters.get(&pair_key(&other.check, &other.prober)).is_some_and(|v| v.bad_streak > 0)
     };
     let zone = record::zone_of(state, prober);
-    let is_peer = |other: &AssignmentRecord| {
-        bugs::is_active(Bug::AnswersMakeSick) || record::zone_of(state, &other.prober) == zone
-    };
+    let is_peer = |other: &AssignmentRecord| record::zone_of(state, &other.prober) == zone;
     // With several zones, a zone has at most two of a check's usual three probers.
     let others_min = if hosts::has_zones(state) { 1 } else { OTHERS_MIN };
     let mut found = Compared::default();

@@ -19,9 +19,11 @@ pub(crate) mod closing;
 mod comparison;
 pub mod copies;
 pub(crate) mod extra_runs;
+pub(crate) mod last_release;
 pub mod lineage;
 pub(crate) mod lost_slots;
 mod older_stores;
+pub(crate) mod outliers;
 pub mod placement;
 pub(crate) mod prober_health;
 pub mod push;
@@ -31,7 +33,6 @@ pub mod runner_notes;
 mod silent_tickets;
 mod standings;
 pub mod trials;
-mod unanswered;
 
 use std::collections::BTreeSet;
 

@@ -1,11 +1,7 @@
 //! Detects sick probers. A sick prober has a broken network, so its outcomes say nothing about the
 //! targets.
 //!
-//! A prober is sick in three cases:
-//!
-//! - Its self-check fails. The self-check is the prober's test of its own network.
-//! - Most of its checks fail, although the others of its zone find them up (`comparison.rs`).
-//! - No host answers it any more, while several answer another zone (`unanswered.rs`).
+//! A prober is sick while its self-check fails, which is its test of its own network.
 //!
 //! From the start of a sickness, the prober's runs count as missed, with the reason `prober_sick`
 //! (rule R10). A sickness takes time to notice, so some runs are already counted by then. They are
@@ -19,15 +15,14 @@ use probity_proto::reason::{self, Class};
 use probity_proto::v1::alert_evidence::{ProberSick, Problem};
 use probity_proto::v1::*;
 
-use super::comparison::{ALONE_MIN, OTHERS_MIN, compare_votes};
-use super::{blindness, rebalance, unanswered};
+use super::{blindness, rebalance};
 use crate::alerting::built_in::{self, BuiltInAlert};
 use crate::alerting::conditions::probe_alerts;
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::{verdict, votes};
 use crate::gameday::run_evidence;
 use crate::gameday::sick_probers;
-use crate::state::{State, events, hosts};
+use crate::state::{Rule, State, events, hosts};
 use crate::{history, pair_key, slo};
 
 /// Stores the result of a self-check, in which a prober tests its own network. A prober is sick
@@ -46,76 +41,21 @@ pub(crate) fn on_self_check(state: &mut State, op: &ProberSickness) {
     update_sickness(state, ProberRecord { self_sick: op.sick, ..prober }, since_us, reason);
 }
 
-/// Decides whether each suspect prober is sick, by comparing its votes with the votes of other
-/// probers. `turned` lists the checks that have a changed vote.
-///
-/// A prober is a suspect if it finds one of these checks down. A prober that an earlier comparison
-/// found sick is a suspect too, because it may have recovered.
-pub(crate) fn compare_suspects(state: &mut State, turned: &BTreeSet<String>) {
-    if turned.is_empty() {
-        return;
-    }
-    let has_zones = hosts::has_zones(state);
-    let probers_down = |check: &String| {
-        let open: Vec<&AssignmentRecord> =
-            assign::of_check(state, check).filter(|a| a.until_us == 0).collect();
-        // With fewer probers a check cannot show whether one of them fails alone.
-        let voters = if open.len() > OTHERS_MIN || has_zones { open } else { Vec::new() };
-        let down = voters.into_iter().filter(|a| {
-            state
-                .voters
-                .get(&pair_key(check, &a.prober))
-                .is_some_and(|v| v.voice() == Verdict::Down)
-        });
-        down.map(|a| a.prober.clone()).collect::<Vec<_>>()
-    };
-    let mut suspects: BTreeSet<String> = turned.iter().flat_map(probers_down).collect();
-    suspects
-        .extend(state.probers.iter().filter(|p| p.lonely || p.unanswered).map(|p| p.name.clone()));
-    for name in suspects {
-        if has_zones || state.probers.get(&name).is_some_and(|prober| prober.unanswered) {
-            follow_answers(state, &name);
-        }
-        let Some(prober) = state.probers.get(&name).filter(|p| p.alive).cloned() else { continue };
-        let compared = compare_votes(state, &name);
-        let is_recovering = compared.failing_since.len() < ALONE_MIN;
-        let falls_sick = compared.most_fail_alone() && !is_recovering;
-        let lonely = if prober.lonely { !compared.has_recovered() } else { falls_sick };
-        if lonely != prober.lonely {
-            let reason = format!(
-                "{} of {} checks fail here but are up elsewhere",
-                compared.down_alone, compared.comparable
-            );
-            update_sickness(state, ProberRecord { lonely, ..prober }, compared.onset(), reason);
-        }
-    }
-}
-
-/// Decides whether a prober is sick because no host answers it.
-fn follow_answers(state: &mut State, name: &str) {
-    let Some(prober) = state.probers.get(name).filter(|p| p.alive).cloned() else { return };
-    if prober.unanswered {
-        if unanswered::has_ended(state, &prober) {
-            update_sickness(state, ProberRecord { unanswered: false, ..prober }, 0, String::new());
-        }
-    } else if let Some(found) = unanswered::find(state, &prober) {
-        update_sickness(
-            state,
-            ProberRecord { unanswered: true, ..prober },
-            found.since_us,
-            found.to_string(),
-        );
-    }
-}
-
 /// Decides from the flags in `prober` whether the prober is sick, and stores the record.
 ///
 /// If the prober has just become sick or recovered, records an event and updates the verdicts of
 /// its checks. A new sickness also opens an alert, and changes the runs since `since_us` to missed.
 /// A recovery resolves that alert.
-fn update_sickness(state: &mut State, mut prober: ProberRecord, since_us: i64, reason: String) {
+pub(super) fn update_sickness(
+    state: &mut State,
+    mut prober: ProberRecord,
+    since_us: i64,
+    reason: String,
+) {
     let now = state.now();
-    let (was, is) = (prober.sick, prober.self_sick || prober.lonely || prober.unanswered);
+    let guesses = !state.follows(Rule::OnlySelfCheckExcludes);
+    let was = prober.sick;
+    let is = prober.self_sick || guesses && (prober.lonely || prober.unanswered);
     prober.sick = is;
     if is == was {
         state.put_prober(prober);
@@ -124,23 +64,23 @@ fn update_sickness(state: &mut State, mut prober: ProberRecord, since_us: i64, r
     let name = prober.name.clone();
     if is {
         // The new sickness must not overlap the previous one, whose runs already count as missed.
-        prober.sick_since_us = since_us.min(now).max(prober.sick_until_us).max(1);
+        // Neither may it overlap the spared runs of an outlier.
+        let spared_us = if prober.lonely && !guesses { now } else { prober.lonely_changed_at_us };
+        prober.sick_since_us = since_us.min(now).max(spared_us).max(prober.sick_until_us).max(1);
         prober.sick_until_us = 0;
         prober.sick_reason = reason.clone();
     } else {
         prober.sick_until_us = now;
         prober.sick_reason.clear();
+        if prober.lonely {
+            prober.sick_reason.push_str("most checks fail here but are up elsewhere");
+        }
     }
     let onset = prober.sick_since_us;
     state.put_prober(prober);
     let message = if is { format!("is sick: {reason}") } else { "has recovered".to_owned() };
     events::record(state, "prober", "", &format!("Prober/{name}"), message);
-    let ticket = BuiltInAlert::ProberSick { prober: &name };
-    if !is {
-        built_in::resolve(state, ticket);
-    } else if !sick_probers::is_ticket_deferred(state, &name) {
-        built_in::open(state, ticket, Problem::ProberSick(ProberSick { reason }));
-    }
+    update_ticket(state, &name);
     let checks: BTreeSet<String> = assign::of_prober(state, &name)
         .filter(|a| a.until_us == 0)
         .map(|a| a.check.clone())
@@ -161,9 +101,21 @@ fn update_sickness(state: &mut State, mut prober: ProberRecord, since_us: i64, r
     }
 }
 
+/// Keeps one ticket open while a prober is sick, or is an outlier in its zone.
+pub(super) fn update_ticket(state: &mut State, name: &str) {
+    let ticket = BuiltInAlert::ProberSick { prober: name };
+    let Some(prober) = state.probers.get(name).filter(|p| p.sick || p.lonely) else {
+        return built_in::resolve(state, ticket);
+    };
+    let problem = Problem::ProberSick(ProberSick { reason: prober.sick_reason.clone() });
+    if !sick_probers::is_ticket_deferred(state, name) {
+        built_in::open(state, ticket, problem);
+    }
+}
+
 /// Changes a sick prober's recent runs of `check` to missed, with the reason `prober_sick`. This
 /// affects both good and bad runs, from the start of the sickness (`onset`).
-fn recount_since_onset(state: &mut State, check: &str, prober: &str, onset: i64) {
+pub(super) fn recount_since_onset(state: &mut State, check: &str, prober: &str, onset: i64) {
     let open =
         assign::of_check(state, check).find(|a| a.until_us == 0 && a.prober == prober).cloned();
     let (Some(a), Some(voter)) = (open, state.voters.get(&pair_key(check, prober))) else { return };

@@ -14,7 +14,8 @@ use probity_proto::slots::GAME_DAY_RUNS_MAX;
 use probity_proto::v1::*;
 use prost::Message;
 
-use super::{blindness, closing, extra_runs, standings, unanswered};
+use super::last_release::unanswered;
+use super::{blindness, closing, extra_runs, outliers, standings};
 use crate::alerting::alerts::observations;
 use crate::alerting::conditions::{firing, probe_alerts};
 use crate::alerting::outages;
@@ -326,7 +327,11 @@ fn count_as(
     // The vote uses the reported reason even while the prober is sick. This is how a recovery is
     // noticed.
     let for_vote = learning::as_counted(state, SlotSpan { reason: reported.reason, ..span });
-    let span = learning::as_counted(state, span);
+    let for_alerts = learning::as_counted(state, span);
+    let mut span = for_alerts;
+    if span.reason.class() == Class::Bad && outliers::is_spared(state, a) {
+        span.reason = Reason::ProberSick;
+    }
     let reason = span.reason;
     assign::update(state, a.id, |a| {
         a.next_n = a.next_n.max(slots.end);
@@ -340,7 +345,7 @@ fn count_as(
         }
     });
 
-    recency::on_slots(state, &span);
+    recency::on_slots(state, &for_alerts);
     history::on_slots(state, &span, reported.row);
     // Runs that nobody awaits must not make a budget or a game day look uncertain.
     if a.standing() != Standing::Excluded || reason.class() != Class::Missed {
@@ -349,8 +354,8 @@ fn count_as(
         }
         run_evidence::on_slots(state, &span, reported.row);
     }
-    probe_alerts::on_slots(state, &span);
-    outages::results::on_slots(state, &span);
+    probe_alerts::on_slots(state, &for_alerts);
+    outages::results::on_slots(state, &for_alerts);
     assign::record_late_slots(state, &span, false);
     if reason.class() == Class::Bad {
         let ended = Moment {

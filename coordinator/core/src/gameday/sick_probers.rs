@@ -21,7 +21,8 @@ pub(crate) fn is_ticket_deferred(state: &State, prober: &str) -> bool {
 }
 
 pub(super) fn open_deferred_tickets(state: &mut State, day: &GameDayRecord) {
-    let sick = state.probers.iter().filter(|p| p.sick && explains(state, day, &p.name));
+    let sick =
+        state.probers.iter().filter(|p| (p.sick || p.lonely) && explains(state, day, &p.name));
     for ProberRecord { name, sick_reason: reason, .. } in Vec::from_iter(sick.cloned()) {
         let ticket = BuiltInAlert::ProberSick { prober: &name };
         built_in::open(state, ticket, Problem::ProberSick(ProberSick { reason }));

@@ -55,4 +55,7 @@ rules! {
     RevokesPairedToken = 6;
     /// An absent zone does not count towards half of the zones.
     AbsentZones = 6;
+    /// Only a failed self-check withdraws the votes of a prober. `fleet/last_release/` has the
+    /// heuristics that did so too.
+    OnlySelfCheckExcludes = 6;
 }

@@ -161,11 +161,11 @@ fn written_quorum_and_accepted_gap_replace_the_threshold() {
 }
 
 #[test]
-fn prober_is_sick_only_if_no_host_answers_it() {
+fn failure_of_all_sites_in_one_zone_is_one_page_whatever_its_reason() {
     for (reason, mail, told) in [
         (Reason::StatusMismatch, Reason::StatusMismatch, &["FIRING"; 4][..]),
         (Reason::ConnectTimeout, Reason::Good, &["FIRING"; 3]),
-        (Reason::ConnectTimeout, Reason::ConnectTimeout, &["NOTICE: prober sin is sick"]),
+        (Reason::ConnectTimeout, Reason::ConnectTimeout, &["FIRING"; 4]),
     ] {
         let sites = ["shop", "blog", "docs", "mail"].map(|name| site(name, |_| {}));
         let mut places = Places::healthy(&["fra", "sin"], sites.into());
@@ -174,6 +174,10 @@ fn prober_is_sick_only_if_no_host_answers_it() {
         let messages = places.messages(120);
         assert_eq!(messages.len(), 1, "{messages:?}");
         assert_told(messages.concat(), told);
+        let episode = places.world.state.episodes.iter().next().expect("an alert");
+        let text = &places.world.texts(episode)["description"];
+        let has_hint = text.contains("from sin; its network may be the cause");
+        assert_eq!(has_hint, reason == Reason::ConnectTimeout, "{text}");
         places.fail(&[]);
         let episodes = places.world.state.episodes.len();
         places.run(60);
@@ -281,14 +285,14 @@ fn zone_keeps_its_failing_vote_when_it_cannot_run_the_check_any_more() {
 }
 
 #[test]
-fn earlier_failures_do_not_hide_that_no_host_answers() {
+fn upgrade_pages_for_the_failures_that_the_last_release_blamed_on_a_prober() {
     let sites = ["shop", "blog", "docs"].map(|name| site(name, |_| {}));
-    let mut places = Places::healthy(&THREE, sites.into());
-    places.set("sin", "shop", Reason::StatusMismatch);
+    let mut places = Places::of(World::at_version(5), &["fra", "sin"], sites.into());
     places.run(60);
-    places.fail(&[]);
     places.set("sin", "", Reason::ConnectTimeout);
-    assert_told(places.run(300), &["NOTICE: prober sin is sick"]);
+    assert_told(places.run(120), &["NOTICE: prober sin is unhealthy"]);
+    places.world.apply(Op::SetClusterVersion(SetClusterVersion { version: 6 }));
+    assert_told(pages(places.run(60)), &["FIRING"; 3]);
 }
 
 #[test]

@@ -119,7 +119,7 @@ pub(super) fn describe(
         }
         Some(Problem::NoData(missing)) => no_data(name, missing),
         Some(Problem::ProberSick(sick)) => {
-            format!("prober {name} is sick, its runs do not count: {}", sick.reason)
+            format!("prober {name} is unhealthy: {}", sick.reason)
         }
         Some(Problem::ProberSilent(silent)) => zones::prober_silent(name, silent, now, state),
         Some(Problem::ProberCopy(first)) => {

@@ -4,20 +4,24 @@
 use std::collections::BTreeSet;
 
 use probity_proto::v1::*;
+use probity_proto::zone;
 
 use super::fact::{Fact, FactKind};
+use super::zones;
 use crate::alerting::HasSource;
 use crate::alerting::alerts::failure::{HasFailure, TOGETHER_US};
 use crate::alerting::outages::subjects;
-use crate::checks;
+use crate::checks::{self, assign};
 use crate::state::State;
 use crate::state::hosts::is_one_host;
-use crate::table::pair_prefix;
+use crate::table::{pair_key, pair_prefix};
 
 /// With fewer targets, a common failure says little.
 const TARGETS_MIN: usize = 3;
 /// One host runs no more checks than this.
 const EXAMINED_MAX: usize = 10_000;
+/// Each alert of a failing zone examines this many of the zone's checks.
+const SAMPLED_MAX: usize = 100;
 
 /// A refusal or a wrong status has passed the uplink, and these have not.
 const SILENCES: [Reason; 6] = [
@@ -39,8 +43,11 @@ fn is_unanswered(state: &State, check: &CheckRecord) -> bool {
 /// The others can be on its own side of the uplink.
 pub(super) fn hint(state: &State, episode: &EpisodeRecord) -> Option<Fact> {
     let own = subjects::checks_of(state, &episode.namespace, episode.source());
-    if !own.first().is_some_and(|check| is_unanswered(state, check)) || !is_one_host(state) {
+    if !own.first().is_some_and(|check| is_unanswered(state, check)) {
         return None;
+    }
+    if !is_one_host(state) {
+        return zone_hint(state, episode);
     }
     let probed = state.checks.iter().filter(|check| checks::push_spec(check).is_none());
     let (failing, others): (Vec<_>, Vec<_>) = probed.take(EXAMINED_MAX).partition(|check| {
@@ -49,6 +56,25 @@ pub(super) fn hint(state: &State, episode: &EpisodeRecord) -> Option<Fact> {
             && is_unanswered(state, check)
     });
     line(failing.len(), others.len(), "be")
+}
+
+/// A line for the alert about one zone, if most targets have stopped responding there.
+fn zone_hint(state: &State, episode: &EpisodeRecord) -> Option<Fact> {
+    let observed = episode.evidence.as_ref()?.observed.as_ref()?;
+    let [name] = observed.failing_zones.as_slice() else { return None };
+    let probers = state.probers.iter().filter(|prober| zone::of(prober) == name);
+    let assigned = probers.flat_map(|prober| assign::of_prober(state, &prober.name));
+    let sample = assigned.take(SAMPLED_MAX).filter(|a| a.until_us == 0);
+    let voters = sample.filter_map(|a| state.voters.get(&pair_key(&a.check, &a.prober)));
+    let (failing, others): (Vec<_>, Vec<_>) =
+        voters.partition(|voter| SILENCES.contains(&voter.last_reason()));
+    let targets = BTreeSet::from_iter(failing.iter().map(|voter| &voter.check)).len();
+    if targets < TARGETS_MIN || failing.len() < others.len() {
+        return None;
+    }
+    let name = zones::name(name);
+    let text = format!("most targets do not respond from {name}; its network may be the cause");
+    Some(FactKind::Meanwhile.with(text))
 }
 
 /// The same line for a failure that is over, because a receiver behind the uplink gets its message

@@ -20,6 +20,7 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use prost::Message as _;
 
+use crate::fleet::last_release::sickness;
 use crate::gameday;
 use crate::refusal::refused;
 use crate::state::{Rule, State, audit};
@@ -103,6 +104,9 @@ pub(crate) fn migrate(state: &mut State, version: u32) {
     }
     if state.follows(Rule::RevokesPairedToken) {
         failed_revocations::complete(state);
+    }
+    if state.follows(Rule::OnlySelfCheckExcludes) {
+        sickness::migrate(state);
     }
     gameday::abort_for_upgrade(state);
 }

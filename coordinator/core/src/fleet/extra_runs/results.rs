@@ -11,7 +11,8 @@ use crate::checks::assign::{self, SlotSpan};
 use crate::checks::details;
 use crate::checks::zones::{learning, record};
 use crate::checks::{looks, recency, verdict, votes};
-use crate::fleet::{blindness, standings, unanswered};
+use crate::fleet::last_release::unanswered;
+use crate::fleet::{blindness, outliers, standings};
 use crate::state::State;
 use crate::{history, number_key, pair_key, pair_prefix};
 
@@ -50,7 +51,9 @@ pub(in crate::fleet) fn count(state: &mut State, row: &ReportRow) {
     }
     if is_witness {
         recency::on_slots(state, &span);
-        history::on_extra_run(state, &a, at_us, span.reason);
+        if span.reason == Reason::Good || !outliers::is_spared(state, &a) {
+            history::on_extra_run(state, &a, at_us, span.reason);
+        }
         probe_alerts::on_slots(state, &span);
         outages::results::on_slots(state, &span);
     }

@@ -15,7 +15,7 @@ use crate::alerting::alerts::catalog::PROBER_NAMESPACE;
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::zones::record;
 use crate::checks::{results, verdict};
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::{addresses, pair_key};
 
 /// So many hosts with different domains or addresses rarely share a fault.
@@ -139,7 +139,10 @@ pub(super) fn has_ended(state: &State, prober: &ProberRecord) -> bool {
 }
 
 /// Has a prober examined whose answers have just ceased or returned. Call this after the vote.
-pub(super) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
+pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
+    if state.follows(Rule::OnlySelfCheckExcludes) {
+        return;
+    }
     let a = span.assignment;
     let is_news = if is_silence(span.reason) {
         let voter = state.voters.get(&pair_key(&a.check, &a.prober));
