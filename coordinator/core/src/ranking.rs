@@ -140,6 +140,7 @@ impl Presence {
 pub(crate) struct Candidate {
     pub(crate) name: String,
     pub(crate) zone: String,
+    pub(crate) former_zone: Option<String>,
     pub(crate) host: String,
     pub(crate) presence: Presence,
     pub(crate) is_sick: bool,
@@ -156,6 +157,7 @@ impl Candidate {
         Candidate {
             name: prober.name.clone(),
             zone: zone::of(prober).to_owned(),
+            former_zone: prober.former_zone.clone(),
             host: zone::host_of(prober).to_owned(),
             presence: Presence::of(prober, now),
             is_sick: prober.sick,

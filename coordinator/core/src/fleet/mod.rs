@@ -33,6 +33,7 @@ pub mod runner_notes;
 mod silent_tickets;
 mod standings;
 pub mod trials;
+mod zone_renames;
 
 use std::collections::BTreeSet;
 
@@ -169,6 +170,7 @@ fn drop_record(state: &mut State, name: &str) {
         if state.follows(Rule::Zones) && is_zone_silent(state, &old) {
             rebalance::place_all(state);
         }
+        let zone = state.follows(Rule::ZoneRecordsLast).then(|| zone::of(&old).to_owned());
         let ProberRecord { name, spool_id, last_sequence, retired_spools, .. } = old;
         state.departed.put(DepartedProberRecord {
             name,
@@ -176,6 +178,7 @@ fn drop_record(state: &mut State, name: &str) {
             last_sequence,
             retired_spools,
             gone_at_us: state.now(),
+            zone,
         });
         if state.departed.len() > DEPARTED_KEPT
             && let Some(oldest) =
@@ -363,6 +366,7 @@ fn join(state: &mut State, hello: &ProberHello) {
             Some("joined")
         }
     };
+    zone_renames::on_join(state, &mut prober);
     if let Some(gone) = state.departed.remove(&hello.name) {
         // Its rows continue after the last accepted one, even if the prober never got the
         // acknowledgement.

@@ -5,7 +5,7 @@ use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
 use super::choice::{self, Choice};
-use super::{closing, older_stores, standings};
+use super::{closing, older_stores, standings, zone_renames};
 use crate::checks::assign::{self, FirstRun};
 use crate::checks::{verdict, votes, witnesses};
 use crate::maintenance;
@@ -85,6 +85,7 @@ impl Fleet {
 /// Starts and ends assignments until the check runs on the probers that placement chooses. Returns
 /// whether the check has moved.
 pub(crate) fn place(state: &mut State, fleet: &Fleet, check: &str) -> bool {
+    zone_renames::apply(state, &fleet.0, check);
     let Some(record) = state.checks.get(check) else { return false };
     let open: Vec<_> = assign::of_check(state, check).filter(|a| a.until_us == 0).collect();
     let holders: Vec<&str> = open.iter().map(|a| a.prober.as_str()).collect();

@@ -69,7 +69,7 @@ fn put(state: &mut State, fleet: &placement::Fleet, mut new: CheckRecord) {
     }
     match state.checks.get(&new.check) {
         Some(old) => {
-            checks::zones::record::inherit(&mut new, old);
+            checks::zones::record::inherit(state, &mut new, old);
             // A shorter interval must not make the newest result too old at once.
             let waits_anew =
                 new.interval_us < old.interval_us && !blindness::is_blind(state, &new.check);

@@ -344,7 +344,7 @@ fn judge(
     let mut all = BTreeMap::new();
     for mut check in checks::of_targets(&side.state, namespace, name, targets) {
         if let Ok(place) = known.binary_search_by(|old| old.check.cmp(&check.check)) {
-            record::inherit(&mut check, &known[place]);
+            record::inherit(&side.state, &mut check, &known[place]);
         }
         let target = check.target_key.clone();
         let token = checks::push_spec(&check).map(|job| job.token_secret_ref.clone());

@@ -58,4 +58,6 @@ rules! {
     /// Only a failed self-check withdraws the votes of a prober. `fleet/last_release/` has the
     /// heuristics that did so too.
     OnlySelfCheckExcludes = 6;
+    /// The zones in which a check has succeeded still count after a new target or zone name.
+    ZoneRecordsLast = 6;
 }

@@ -56,16 +56,45 @@ fn zone_counts_once_the_check_has_worked_there() {
 }
 
 #[test]
-fn only_a_new_address_clears_the_record() {
+fn zones_still_count_for_a_new_address() {
     let mut places = Places::healthy(&["fra", "sin"], shop());
     places.fail(&["sin"]);
-    places.run(60);
+    places.world.put(vec![site("shop", |spec| spec.targets[0].address = "www.example:1".into())]);
+    assert_told(places.run(60), &["FIRING: shop is down from sin"]);
     places.world.put(vec![site("shop", |spec| spec.targets[0].address += "/health")]);
     assert_eq!(places.run(300), NOTHING);
     assert_eq!(places.world.verdict(SHOP), Verdict::Down);
-    places.world.put(vec![site("shop", |spec| spec.targets[0].address = "nas:1".to_owned())]);
+}
+
+fn in_zone(zone: &str) -> ProberHello {
+    ProberHello { labels: [("zone".to_owned(), zone.to_owned())].into(), ..Default::default() }
+}
+
+#[test]
+fn renamed_zone_keeps_its_outage() {
+    let mut places = Places::healthy(&["fra", "sin"], shop());
+    places.fail(&["sin"]);
     places.run(60);
-    assert_eq!(places.world.verdict(SHOP), Verdict::Up);
+    places.greet("sin", in_zone("asia"));
+    assert_eq!(places.run(300), NOTHING);
+    places.fail(&[]);
+    assert_told(places.run(300), &["RESOLVED"]);
+}
+
+#[test]
+fn deleted_prober_renames_its_zone_only_if_no_other_stays_there() {
+    for (fleet, expected) in [
+        (&["fra", "sin-1"][..], "FIRING: shop is down from asia"),
+        (&["fra", "sin-1", "sin-2"], "NOTICE: zone asia does not count"),
+    ] {
+        let mut places = Places::healthy(fleet, shop());
+        places.world.leave(&["sin-1"]);
+        places.run(10);
+        places.world.apply(command::Op::RemoveProber(RemoveProber { name: "sin-1".to_owned() }));
+        places.fail(&["sin-1"]);
+        places.greet("sin-1", in_zone("asia"));
+        assert_told(places.run(200), &[expected]);
+    }
 }
 
 #[test]

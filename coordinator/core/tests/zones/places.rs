@@ -96,7 +96,9 @@ impl Places {
             Some(("local", zone)) => vec![("zone", zone), ("host", "office")],
             other => vec![("zone", other.map_or(name, |(zone, _)| zone))],
         };
-        hello.labels.extend(labels.iter().map(|(k, v)| (k.to_string(), v.to_string())));
+        for (key, value) in labels {
+            hello.labels.entry(key.to_owned()).or_insert_with(|| value.to_owned());
+        }
         hello.name = name.to_owned();
         self.world.spools.entry(name.to_owned()).or_insert_with(|| (name.to_owned(), 0));
         let joined = vec![ProberJoined { hello: Some(hello) }];

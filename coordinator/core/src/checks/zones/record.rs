@@ -34,16 +34,18 @@ fn has_written_quorum(probe: &Resource, spec: &ProbeSpec) -> bool {
         || objects.any(|keys| keys.contains(r#""quorum":"#) && !keys.contains(r#""quorum":null"#))
 }
 
-/// Lets an edited check keep what it has learnt. Only a new host or port clears that.
-pub(crate) fn inherit(new: &mut CheckRecord, old: &CheckRecord) {
-    if is_same_target(new, old)
+/// Lets an edited check keep what it has learnt of its zones. A new host name must not make an
+/// outage look like a private target.
+pub(crate) fn inherit(state: &State, new: &mut CheckRecord, old: &CheckRecord) {
+    let is_same_target = is_same_target(new, old);
+    if (is_same_target || state.follows(Rule::ZoneRecordsLast))
         && let Some((own, known)) = new.zones.as_mut().zip(old.zones.as_ref())
     {
         own.all.clone_from(&known.all);
         own.hosts.clone_from(&known.hosts);
         own.is_searching = known.is_searching;
         if new.spec != old.spec {
-            own.hosts.retain(|_, reason| *reason == Reason::Good as i32);
+            own.hosts.retain(|_, reason| is_same_target && *reason == Reason::Good as i32);
         }
     }
 }
