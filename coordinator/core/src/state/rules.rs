@@ -60,4 +60,6 @@ rules! {
     OnlySelfCheckExcludes = 6;
     /// The zones in which a check has succeeded still count after a new target or zone name.
     ZoneRecordsLast = 6;
+    /// A zone that an alert called healthy, and that then fails for `downFor`, is reported again.
+    SpreadPages = 6;
 }

@@ -5,4 +5,5 @@ mod game_days;
 mod losses;
 mod placement;
 mod places;
+mod spreading;
 mod upgrade;

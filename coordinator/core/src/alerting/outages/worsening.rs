@@ -4,16 +4,17 @@
 //! become full. Its episodes so far are then outdated, and `conditions/renewals.rs` replaces them.
 
 use probity_proto::v1::*;
+use probity_proto::zone::ZONES_MAX;
 
 use super::{ending, relapses, results, subjects};
-use crate::alerting::alerts::definitions;
 use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::alerts::{definitions, regional};
 use crate::checks::results::check_round_us;
 use crate::checks::verdict;
-use crate::checks::zones::panel::Panel;
+use crate::checks::zones::panel::{Panel, Seat};
 use crate::checks::zones::record;
 use crate::slo::bad_runs;
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::{Key, Record, pair_prefix};
 
 /// A partial outage has become full after this many bad runs in a row from a quorum of probers.
@@ -58,7 +59,18 @@ pub(crate) fn follow_results(state: &mut State, key: &Key) {
     end_acknowledgement(state, key);
     relapses::note_recovery(state, key);
     let Some(outage) = state.outages.get(key) else { return };
-    if let Some(runs) = full_failure(state, outage).or_else(|| further_zones(state, outage)) {
+    if let Some((zone, runs)) = spread(state, outage) {
+        begin_again(state, key, Some(runs));
+        // An alert that has just fired, and so has no incident yet, already names the zone.
+        let touched = state.current.episodes.iter().filter_map(|id| state.episodes.get(id));
+        let fired = touched.filter(|e| e.incident == 0 && e.is_ongoing()).map(|e| e.number).min();
+        if let Some(outage) = state.outages.get_mut(key) {
+            outage.first_episode = fired.unwrap_or(outage.first_episode);
+            outage.spread_zones.insert(0, zone);
+            outage.spread_zones.truncate(ZONES_MAX);
+        }
+    } else if let Some(runs) = full_failure(state, outage).or_else(|| further_zones(state, outage))
+    {
         begin_again(state, key, Some(runs));
     } else if let Some(runs) = relapses::lasting(state, outage)
         && !relapses::tell_the_rest(state, key)
@@ -86,6 +98,40 @@ pub(super) fn full_failure(state: &State, outage: &OutageRecord) -> Option<BadRu
     results::recent(state, subject, newest.failing_since_us).filter(|r| !bad_runs::is_partial(r))
 }
 
+/// A zone that the alert of an outage called healthy, and that has since failed for `downFor`, with
+/// the bad runs since then. Each zone is reported once per outage.
+fn spread(state: &State, outage: &OutageRecord) -> Option<(String, BadRuns)> {
+    let subject = subjects::of(outage);
+    if !state.follows(Rule::SpreadPages)
+        || subject.kind() != SubjectKind::Check
+        || subject.limit_us != 0
+    {
+        return None;
+    }
+    let episodes = subjects::present_episodes(state, outage);
+    let reported = episodes.min_by_key(|e| (!e.is_urgent(), e.fired_at_us))?;
+    let check = subjects::check(state, subject)?;
+    // If the failure crosses the threshold in either direction, another alert reports it.
+    let verdict = if regional::is_ticket(reported) { Verdict::Up } else { Verdict::Down };
+    if check.verdict() != verdict || working_zones(reported).is_empty() {
+        return None;
+    }
+    let panel = Panel::of(state, &check.check);
+    let seat = panel.seats.iter().find(|seat| {
+        working_zones(reported).contains(&seat.zone.name)
+            && !outage.spread_zones.contains(&seat.zone.name)
+            && has_lasted(state, check, &panel, seat)
+    })?;
+    Some((seat.zone.name.clone(), results::recent(state, subject, seat.zone.failing_since_us)?))
+}
+
+/// Whether a zone has failed for `downFor`.
+fn has_lasted(state: &State, check: &CheckRecord, panel: &Panel<'_>, seat: &Seat<'_>) -> bool {
+    let for_us = definitions::down_for_us(state, &check.check).unwrap_or(0);
+    let runs_min = for_us.div_ceil(check_round_us(state, check)) + 1;
+    seat.fails() && seat.agrees(|a| u64::from(panel.newest_failures(a, 0)) >= runs_min)
+}
+
 /// The bad runs since an outage of some zones has reached the last one that worked, or since it has
 /// reached any further one while its first zones are silent. People believe that these zones work.
 fn further_zones(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
@@ -109,8 +155,6 @@ fn further_zones(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
         return None;
     }
     let round_us = check_round_us(state, check);
-    let runs_min =
-        definitions::down_for_us(state, &check.check).unwrap_or(0).div_ceil(round_us) + 1;
     let news = new.into_iter().filter(|seat| {
         let ZoneRecord { working_since_us, failing_since_us, .. } = *seat.zone;
         // A zone that flaps is news only once.
@@ -120,7 +164,7 @@ fn further_zones(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
         has_worked
             && failing_since_us > covered_until_us(told, round_us)
             && failing_since_us.abs_diff(first_us) > round_us
-            && seat.agrees(|a| u64::from(panel.newest_failures(a, 0)) >= runs_min)
+            && has_lasted(state, check, &panel, seat)
     });
     results::recent(state, subject, news.map(|seat| seat.zone.failing_since_us).max()?)
 }
@@ -136,7 +180,7 @@ fn covered_until_us(told: &EpisodeRecord, round_us: u64) -> i64 {
 }
 
 /// Whether `new` is a relapse in all zones, while the message about `told` said that some work.
-/// Without a recovery in between, [`further_zones`] decides.
+/// Only the last release needs this rule, because [`spread`] includes it.
 pub(crate) fn has_returned_everywhere(
     state: &State,
     outage: &OutageRecord,
@@ -145,7 +189,8 @@ pub(crate) fn has_returned_everywhere(
 ) -> bool {
     let Some(check) = subjects::check(state, subjects::of(outage)) else { return false };
     let mut zones = working_zones(told).iter().filter_map(|zone| record::find(check, zone));
-    zones.any(|zone| zone.vote() == ZoneVote::Fails)
+    !state.follows(Rule::SpreadPages)
+        && zones.any(|zone| zone.vote() == ZoneVote::Fails)
         && working_zones(new).is_empty()
         && (!told.is_ongoing() || subjects::burn(new).is_none())
 }

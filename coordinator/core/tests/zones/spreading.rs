@@ -1,0 +1,43 @@
+//! A failure that reaches a zone which its alert called healthy.
+
+use super::places::*;
+
+const FIVE: [&str; 5] = ["fra", "lon", "nyc", "sin", "syd"];
+
+#[test]
+fn failure_that_spreads_to_two_more_zones_pages_once_more() {
+    let mut places = Places::healthy(&FIVE, shop());
+    places.fail(&FIVE[..2]);
+    places.run(150);
+    places.fail(&FIVE[..4]);
+    assert_told(places.run(300), &["FIRING: shop is down from fra, lon, nyc, sin"]);
+    places.fail(&[]);
+    assert_told(places.run(400), &["RESOLVED"]);
+}
+
+#[test]
+fn failure_that_moves_is_reported_with_or_without_a_gap() {
+    for (fleet, word) in [(&FIVE[..2], "FIRING"), (&FIVE, "NOTICE")] {
+        for gap_s in [0, 5, 10, 30] {
+            let mut places = Places::healthy(fleet, shop());
+            places.fail(&["fra"]);
+            places.run(150);
+            places.fail(&[]);
+            places.run(gap_s);
+            places.fail(&["lon"]);
+            assert_told(places.run(45), &[&format!("{word}: shop is down from lon")]);
+            assert_eq!(places.run(120), NOTHING, "{word} after {gap_s} s");
+        }
+    }
+}
+
+#[test]
+fn zone_that_flaps_during_an_outage_pages_once() {
+    let mut places = Places::healthy(&FIVE, shop());
+    let mut headings = Vec::new();
+    for failing in [2, 3, 2, 3, 2, 3] {
+        places.fail(&FIVE[..failing]);
+        headings.extend(places.run(100));
+    }
+    assert_told(headings, &["FIRING: shop is down from fra, lon (", "FIRING"]);
+}
