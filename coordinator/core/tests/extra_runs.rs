@@ -1,5 +1,7 @@
 //! Extra runs, with the sessions of real probers. The probe has `downFor: 1m`.
 
+use std::cell::Cell;
+
 use probity_core::{assign, desired};
 use probity_proto::slots::EXTRA_RUNS;
 use probity_proto::v1::command::Op;
@@ -13,6 +15,9 @@ use crate::on_call::watched;
 
 const WEB: &str = "default/web";
 const INTERVAL_S: i64 = 900;
+
+// The time of the current run, for the simulated targets.
+thread_local!(static NOW_US: Cell<i64> = const { Cell::new(0) });
 
 struct Fleet {
     world: World,
@@ -80,6 +85,7 @@ impl Fleet {
         for _ in 0..seconds {
             self.world.pass(S);
             let now = self.world.time_us;
+            NOW_US.set(now);
             for (name, session) in &mut self.sessions {
                 let set = desired::desired_since(&self.world.state, name, session.revision(), 0);
                 session.on_desired(set, now);
@@ -177,22 +183,60 @@ fn rate_limit_postpones_the_alert_by_five_minutes_at_most() {
     assert!((300..=305).contains(&seconds), "{seconds} s");
 }
 
-#[test]
-fn rate_limit_that_only_extra_runs_reach_fires_nothing() {
-    fn limit<const STATUS: u16>(start: &SlotStart) -> RunDone {
-        if start.is_planned() {
-            return good(start);
-        }
-        RunDone { reason: Reason::StatusMismatch, http_status: STATUS, ..RunDone::default() }
+fn status<const STATUS: u16>(_: &SlotStart) -> RunDone {
+    RunDone { reason: Reason::StatusMismatch, http_status: STATUS, ..RunDone::default() }
+}
+
+/// Responds as nginx does with `limit_req` and `rate=1r/m`.
+fn one_a_minute(start: &SlotStart) -> RunDone {
+    thread_local!(static PASSED_US: Cell<i64> = const { Cell::new(0) });
+    if (0..60 * S).contains(&(NOW_US.get() - PASSED_US.get())) {
+        return status::<503>(start);
     }
-    for answer in [limit::<429>, limit::<503>] {
-        let mut fleet = Fleet::new(1, web(|_| {}));
-        fleet.run(2, good);
+    PASSED_US.set(NOW_US.get());
+    good(start)
+}
 
-        fleet.run(INTERVAL_S, answer);
+#[test]
+fn status_429_for_extra_runs_fires_nothing() {
+    let mut fleet = Fleet::new(1, web(|_| {}));
+    fleet.run(2, good);
 
-        assert!(fleet.world.state.episodes.is_empty());
-        assert_eq!(fleet.world.verdict(WEB), Verdict::Up);
+    fleet.run(
+        INTERVAL_S,
+        |start| if start.is_planned() { good(start) } else { status::<429>(start) },
+    );
+
+    assert!(fleet.world.state.episodes.is_empty());
+    assert_eq!(fleet.world.verdict(WEB), Verdict::Up);
+}
+
+#[test]
+fn new_check_behind_a_limit_of_one_request_a_minute_fires_nothing() {
+    for probers in [1, 3] {
+        let mut fleet = Fleet::new(probers, web(|_| {}));
+
+        fleet.run(2 * INTERVAL_S, one_a_minute);
+
+        assert!(fleet.world.state.episodes.is_empty(), "{probers}: {:?}", fleet.extra_s);
+        assert_eq!(fleet.world.verdict(WEB), Verdict::Up, "{probers} probers");
+    }
+}
+
+#[test]
+fn status_503_fires_as_soon_as_502_or_at_most_two_minutes_later_after_a_good_run() {
+    for probers in [1, 3] {
+        let answers = [status::<502>, status::<503>];
+        let plain = answers
+            .map(|answer| Fleet::failing(probers, web(|_| {}), answer).run_until(answer, fires));
+        let new = answers.map(|answer| {
+            let mut fleet = Fleet::new(probers, web(|spec| spec.interval_us *= 48));
+            fleet.run(2, good);
+            fleet.run_until(answer, fires)
+        });
+
+        assert_eq!(plain[0], plain[1], "{probers} probers");
+        assert!(new[1] <= new[0] + 120, "{probers} probers: {new:?}");
     }
 }
 
@@ -237,17 +281,10 @@ fn only_what_may_be_repeated_gets_extra_runs() {
 
 #[test]
 fn outage_ends_behind_a_limit_of_one_request_a_minute() {
-    thread_local!(static REQUESTS: std::cell::Cell<u32> = const { std::cell::Cell::new(0) });
-    fn each_second_passes(start: &SlotStart) -> RunDone {
-        if REQUESTS.replace(REQUESTS.get() + 1).is_multiple_of(2) {
-            return good(start);
-        }
-        RunDone { reason: Reason::StatusMismatch, http_status: 503, ..RunDone::default() }
-    }
     let mut fleet = Fleet::failing(1, web(|_| {}), refused);
     fleet.run_until(refused, fires);
 
-    fleet.run(120, each_second_passes);
+    fleet.run(300, one_a_minute);
 
     assert_eq!(fleet.world.verdict(WEB), Verdict::Up);
 }

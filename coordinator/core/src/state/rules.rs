@@ -62,4 +62,6 @@ rules! {
     ZoneRecordsLast = 6;
     /// A zone that an alert called healthy, and that then fails for `downFor`, is reported again.
     SpreadPages = 6;
+    /// The status 503 counts for an extra run too, and can only slow down the next ones.
+    UnavailableCounts = 6;
 }

@@ -5,6 +5,7 @@ use probity_proto::slots::EXTRA_RUNS;
 use probity_proto::times::{MINUTE_US, SECOND_US};
 use probity_proto::v1::*;
 
+use super::backoff;
 use crate::alerting::conditions::probe_alerts;
 use crate::alerting::outages::{results, subjects};
 use crate::checks::{assign, looks, pace, verdict};
@@ -106,13 +107,20 @@ impl<'a> Situation<'a> {
         let need = self.need_of(a, voter)?;
         let runs = old.filter(|old| old.need() == need).map_or(0, |old| old.runs);
 
-        let due_us = ran_at_us
+        let mut due_us = ran_at_us
             .max(voter.last_at_us)
             .saturating_add_unsigned(self.gap_us(need, runs))
             .max(self.turn_at_us(a, voter));
-        let until_us = pace::last_start_us(a, self.pace_us);
+        let mut pace_us = self.pace_us;
+        if let Some(backoff) = backoff::find(self.state, a, voter) {
+            // The result of the first prober postpones the orders of the others.
+            let wait_us = backoff.pause_us + backoff.probers_ahead as u64 * self.turn_us();
+            due_us = due_us.max(backoff.since_us.saturating_add_unsigned(wait_us));
+            pace_us = pace_us.max(wait_us);
+        }
+        let until_us = pace::last_start_us(a, pace_us);
         let need = need as i32;
-        let mut plan = ExtraPlan { need, pace_us: self.pace_us, runs, ran_at_us, order: None };
+        let mut plan = ExtraPlan { need, pace_us, runs, ran_at_us, order: None };
         if due_us < until_us {
             let host = addresses::host_and_port(&addresses::target_of(self.check)).0.to_owned();
             plan.order = Some(ExtraOrder { need, due_us, until_us, host, every_us: 0 });

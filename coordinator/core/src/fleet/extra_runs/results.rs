@@ -2,9 +2,9 @@
 
 use probity_proto::reason::{self, Class};
 use probity_proto::slots;
-use probity_proto::times::SECOND_US;
 use probity_proto::v1::*;
 
+use super::backoff::{self, LIMIT_US, UNAVAILABLE};
 use crate::alerting::conditions::probe_alerts;
 use crate::alerting::outages;
 use crate::checks::assign::{self, SlotSpan};
@@ -13,14 +13,10 @@ use crate::checks::zones::{learning, record};
 use crate::checks::{looks, recency, verdict, votes};
 use crate::fleet::last_release::unanswered;
 use crate::fleet::{blindness, outliers, standings};
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::{history, number_key, pair_key, pair_prefix};
 
 const TOO_MANY_REQUESTS: u32 = 429;
-/// nginx's `limit_req` answers with this status.
-const UNAVAILABLE: u32 = 503;
-/// Its lowest rate is one request a minute.
-const LIMIT_US: i64 = 62 * SECOND_US;
 
 /// Counts the extra run of a row, after the planned runs that were due before it.
 pub(in crate::fleet) fn count(state: &mut State, row: &ReportRow) {
@@ -59,7 +55,11 @@ pub(in crate::fleet) fn count(state: &mut State, row: &ReportRow) {
     }
     let details = vec![run.clone()];
     let mut own = ReportRow { details, clock_error_us: row.clock_error_us, ..ReportRow::default() };
+    let begins_backoff = backoff::begins(state, &a, run, at_us);
     votes::on_slots(state, &span, Some(&own));
+    if begins_backoff && let Some(voter) = state.voters.get_mut(&pair_key(&a.check, &a.prober)) {
+        voter.extra_results.get_or_insert_default().limited_at_us = at_us;
+    }
     unanswered::on_slots(state, &span);
     if blindness::is_blind(state, &a.check) {
         blindness::update(state, &a.check);
@@ -76,10 +76,10 @@ pub(in crate::fleet) fn count(state: &mut State, row: &ReportRow) {
 fn is_news(state: &State, a: &AssignmentRecord, run: &RunDetail, at_us: i64) -> bool {
     let voter = state.voters.get(&pair_key(&a.check, &a.prober));
     let is_new = a.extra_plan.as_ref().is_some_and(|plan| plan.need() == ExtraNeed::Vote);
-    let may_be_limit =
-        run.http_status == TOO_MANY_REQUESTS || is_new && run.http_status == UNAVAILABLE;
+    let drops_503 = run.http_status == UNAVAILABLE && !state.follows(Rule::UnavailableCounts);
+    let may_be_limit = run.http_status == TOO_MANY_REQUESTS || is_new && drops_503;
     let is_too_soon = |voter: &VoterRecord| {
-        matches!(run.http_status, TOO_MANY_REQUESTS | UNAVAILABLE)
+        (run.http_status == TOO_MANY_REQUESTS || drops_503)
             && voter.good_streak > 0
             && at_us - voter.last_at_us < LIMIT_US
             && !looks::sees_share(a, voter)
