@@ -288,3 +288,23 @@ fn outage_ends_behind_a_limit_of_one_request_a_minute() {
 
     assert_eq!(fleet.world.verdict(WEB), Verdict::Up);
 }
+
+#[test]
+fn crash_loop_fires_at_a_long_interval_and_resolves_after_its_repair() {
+    fn crashing(start: &SlotStart) -> RunDone {
+        if NOW_US.get() / S % 97 < 50 { status::<503>(start) } else { good(start) }
+    }
+    for interval_s in [120, 300, 900] {
+        let mut fleet =
+            Fleet::failing(1, web(|spec| spec.interval_us = (interval_s * S) as u64), crashing);
+
+        let fired_s = (0..20 * interval_s).find(|_| {
+            fleet.run(1, crashing);
+            fires(&fleet.world)
+        });
+        let resolved_s = fleet.run_until(good, |world| !fires(world));
+
+        assert!(fired_s.is_some(), "no alert within 20 intervals of {interval_s} s");
+        assert!(resolved_s <= 900, "{interval_s} s: resolved after {resolved_s} s");
+    }
+}

@@ -64,4 +64,6 @@ rules! {
     SpreadPages = 6;
     /// The status 503 counts for an extra run too, and can only slow down the next ones.
     UnavailableCounts = 6;
+    /// Recurring failures are found in the latest 20 runs, however long the interval is.
+    RecurrenceByRuns = 6;
 }

@@ -12,10 +12,11 @@ use crate::checks::assign::{self, SlotSpan};
 use crate::checks::zones::panel::{Panel, Pattern};
 use crate::checks::{self, looks, results, verdict};
 use crate::slo::bad_runs;
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::{pair_key, pair_prefix};
 
-/// Older runs do not count.
+/// The alert describes the runs of this time, and ends when none of them is bad. Otherwise it would
+/// outlast the repair of an hourly check by most of a day.
 const WINDOW_MAX_US: i64 = 10 * MINUTE_US;
 
 /// Whether the run that a look is under way for counts already.
@@ -78,12 +79,13 @@ struct Seen<'a> {
 fn look_back<'a>(state: &'a State, check: &str, for_us: u64, awaited: Awaited) -> Option<Seen<'a>> {
     let record = state.checks.get(check).filter(|c| checks::push_spec(c).is_none())?;
     let condition = DownFor { for_us, down_after: verdict::rule(state, check).down_after };
-    let window_us =
-        (record.interval_us as i64).saturating_mul(WINDOW_RUNS as i64).min(WINDOW_MAX_US);
+    let window_us = (record.interval_us as i64).saturating_mul(WINDOW_RUNS as i64);
     // Missing results must not end the alert, so the window ends with the newest result.
     let voters = state.voters.prefix(&pair_prefix(check));
     let newest_us = voters.map(|voter| voter.last_at_us).max()?;
-    let since_us = newest_us - window_us + 1;
+    let recent_us = newest_us - window_us.min(WINDOW_MAX_US) + 1;
+    let since_us =
+        if state.follows(Rule::RecurrenceByRuns) { newest_us - window_us + 1 } else { recent_us };
     let returns = |own: &[SlotSpan<'_>], round_us| {
         recurs(state, own, condition.runs_needed(round_us), awaited)
     };
@@ -91,18 +93,27 @@ fn look_back<'a>(state: &'a State, check: &str, for_us: u64, awaited: Awaited) -
     let mut seen = Seen { spans: Vec::new(), witnesses: Vec::new() };
     for a in verdict::deciding(state, check) {
         let Some(voter) = state.voters.get(&pair_key(check, &a.prober)) else { continue };
-        let mut own = results::since(a, voter, since_us);
-        own.retain(|span| span.reason.class() != Class::Missed);
-        let planned = Vec::from_iter(own.iter().copied().filter(|span| !span.is_extra()));
         if let Some(failed) = only_planned_fail(a, voter, condition.runs_needed(interval_us) + 1) {
-            own = failed;
             seen.witnesses.push(a.id);
-        } else if returns(&planned, interval_us)
-            || planned.len() < own.len() && returns(&own, results::round_us(a, voter))
+            seen.spans.extend(failed);
+            continue;
+        }
+        let results_since = |since_us| {
+            let mut spans = results::since(a, voter, since_us);
+            spans.retain(|span| span.reason.class() != Class::Missed);
+            spans
+        };
+        let recent = results_since(recent_us);
+        let mut all = results_since(since_us);
+        let planned = Vec::from_iter(all.iter().copied().filter(|span| !span.is_extra()));
+        // With extra runs, each span has one run.
+        all.truncate(WINDOW_RUNS.max(recent.len()));
+        if returns(&planned, interval_us)
+            || all.iter().any(|span| span.is_extra()) && returns(&all, results::round_us(a, voter))
         {
             seen.witnesses.push(a.id);
         }
-        seen.spans.extend(own);
+        seen.spans.extend(recent);
     }
     Some(seen).filter(|seen| !seen.witnesses.is_empty())
 }
