@@ -66,4 +66,6 @@ rules! {
     UnavailableCounts = 6;
     /// Recurring failures are found in the latest 20 runs, however long the interval is.
     RecurrenceByRuns = 6;
+    /// The ticket about a zone in which a check has never succeeded stays open while that is so.
+    ZoneTicketStays = 6;
 }

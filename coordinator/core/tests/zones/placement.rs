@@ -43,14 +43,11 @@ fn zone_counts_once_the_check_has_worked_there() {
     let mut places = Places::healthy(&UP, shop());
     places.fail(&["vps"]);
     places.join("vps");
-    assert_told(
-        places.run(1_200),
-        &["NOTICE: zone vps does not count for 1 check: shop (never", "ENDED"],
-    );
+    assert_told(places.run(1_200), &["NOTICE: zone vps does not count for 1 check: shop (never"]);
     assert_eq!(places.world.account().bad, 0);
     assert_eq!(places.world.runners(SHOP).len(), 4, "three probers that count");
     places.fail(&[]);
-    assert_eq!(places.run(60), NOTHING);
+    assert_told(places.run(60), &["ENDED"]);
     places.fail(&["vps"]);
     assert_told(places.run(60), &["FIRING: shop is down from vps"]);
 }
@@ -207,4 +204,22 @@ fn one_bad_node_wakes_nobody_with_the_probers_of_the_chart() {
         places.fail(&[""]);
         assert_eq!(pages(places.run(90)).len(), 4, "{nodes:?}");
     }
+}
+
+#[test]
+fn zone_has_one_ticket_until_its_probes_list_other_zones() {
+    let mut places = Places::healthy(&["office"], shop());
+    places.fail(&["vps"]);
+    places.join("vps");
+    places.run(1_200);
+
+    places.world.put(vec![site("nas", |_| {})]);
+    assert_told(places.run(1_200), &["NOTICE: zone vps does not count for 2 checks, such as nas"]);
+
+    let listed =
+        |spec: &mut ProbeSpec| spec.placement.get_or_insert_default().zones = vec!["office".into()];
+    places.world.put(vec![site("shop", listed)]);
+    assert_eq!(places.run(30), NOTHING);
+    places.world.put(vec![site("nas", listed)]);
+    assert_told(places.run(30), &["ENDED"]);
 }

@@ -50,8 +50,8 @@ pub enum Pace {
 struct Backlog {
     revision: u64,
     first_due_us: Option<i64>,
-    /// Whether a receiver has yet to hear of an alert or of its end. Tickets about budgets stay
-    /// open for days, and do not count.
+    /// Whether a receiver has yet to hear of an alert or of its end. Tickets about budgets and
+    /// about zones that do not count stay open for days, and do not count.
     has_open_alert: bool,
 }
 
@@ -66,7 +66,10 @@ impl Backlog {
         Backlog {
             revision: state.outbox.revision(),
             first_due_us: waiting.map(|row| row.next_attempt_at_us - EPOCH_US).min(),
-            has_open_alert: open.any(|e| is_urgent(e.severity_text()) || topic(e) != Topic::Budget),
+            has_open_alert: open.any(|e| {
+                is_urgent(e.severity_text())
+                    || !matches!(topic(e), Topic::Budget | Topic::UncountedZone)
+            }),
         }
     }
 }

@@ -1,18 +1,19 @@
-//! Resolves the tickets that `conditions/past_outages.rs` and `zone_notices.rs` open. They
-//! leave nothing to wait for, so each ends some time after its delivery.
+//! Resolves the tickets that `conditions/past_outages.rs` and `zone_notices.rs` open. Each
+//! ends some time after its delivery, but a zone's ticket stays while its failures are ignored.
 
 use probity_proto::key;
 use probity_proto::times::DAY_US;
-use probity_proto::v1::EpisodeRecord;
+use probity_proto::v1::{CheckRecord, EpisodeRecord};
 
 use crate::alerting::alerts::episodes;
 use crate::alerting::alerts::regional;
 use crate::alerting::conditions::past_outages::{is_failing, outage_of};
 use crate::alerting::muting::hours;
-use crate::state::State;
+use crate::checks::zones::record;
+use crate::state::{Rule, State};
 use crate::table::pair_prefix;
 
-const OPEN_US: i64 = 15 * 60 * 1_000_000;
+pub(super) const OPEN_US: i64 = 15 * 60 * 1_000_000;
 const OPEN_MAX_US: i64 = 3 * DAY_US;
 
 /// When a ticket resolves: its time counts from its delivery, which a route can delay for a week.
@@ -29,6 +30,19 @@ fn end_us(state: &State, ticket: &EpisodeRecord) -> i64 {
     (delivered.fold(from_us, i64::max) + OPEN_US).min(from_us + OPEN_MAX_US)
 }
 
+/// Whether the zone of a ticket still runs a check that has never succeeded there.
+fn ignores_failures(state: &State, ticket: &EpisodeRecord) -> bool {
+    let Some(notice) = regional::notice_of(ticket).filter(|notice| !notice.is_doubted) else {
+        return false;
+    };
+    let is_ignored = |check: &CheckRecord| {
+        record::find(check, &notice.zone).is_some_and(|zone| zone.is_placed && zone.is_told)
+            && !record::counts(check, &notice.zone)
+    };
+    state.follows(Rule::ZoneTicketStays)
+        && state.checks.prefix(&key::prefix(&[&ticket.namespace])).any(is_ignored)
+}
+
 /// The tickets that are open.
 pub(crate) fn open(state: &State) -> impl Iterator<Item = &EpisodeRecord> {
     state.episodes.iter().filter(|e| {
@@ -38,7 +52,9 @@ pub(crate) fn open(state: &State) -> impl Iterator<Item = &EpisodeRecord> {
 
 /// Resolves the tickets that have been open for long enough.
 pub(crate) fn resolve_due(state: &mut State) {
-    let due = open(state).filter(|episode| end_us(state, episode) <= state.now());
+    let due = open(state).filter(|episode| {
+        end_us(state, episode) <= state.now() && !ignores_failures(state, episode)
+    });
     for id in due.map(|episode| episode.id.clone()).collect::<Vec<_>>() {
         episodes::resolve(state, &id);
     }

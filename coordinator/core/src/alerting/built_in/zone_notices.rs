@@ -2,8 +2,8 @@
 //! there.
 //!
 //! Each receiver that would get a ticket of these probes gets one notice for the zone. The notice
-//! is an episode without an alert, because a private target needs no repair. `past_tickets.rs` ends
-//! it, and `status` goes on naming the checks.
+//! is an episode without an alert. `past_tickets.rs` ends it when the checks succeed there, or no
+//! longer run there.
 //!
 //! After a restore or a return to an old copy, a check may have worked in a zone during the lost
 //! time. Its notice is then a page (rule R17). The zone still does not count, or a private target
@@ -18,16 +18,16 @@ use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::uncounted_zone::Example;
 use probity_proto::v1::*;
 
-use super::blind;
+use super::{blind, past_tickets};
 use crate::alerting::alerts::catalog::BuiltInAlert;
 use crate::alerting::alerts::labels::Labels;
-use crate::alerting::alerts::{decisions, episodes, observations};
+use crate::alerting::alerts::{decisions, episodes, observations, regional};
 use crate::alerting::recipients::routes;
 use crate::checks::assign;
 use crate::checks::zones::record;
 use crate::checks::zones::view::{self, Condition, ZoneView};
 use crate::ranking;
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::Record;
 
 /// A new zone gets this time, so that one notice has the results of most checks.
@@ -165,14 +165,22 @@ fn open_notice(
     let slo = format!("fleet:{kind}-{:x}", ranking::score(zone, &receiver));
     let alert = AlertRecord { slo, ..notice.record() };
     let prefix = format!("{}#", &*alert.key());
-    if let Some(open) = state.episodes.prefix(&prefix).find(|e| e.resolved_at_us == 0) {
-        return open.id.clone();
+    let mut about = about.clone();
+    let open = state.episodes.prefix(&prefix).find(|e| e.resolved_at_us == 0).cloned();
+    if let Some(open) = open {
+        let is_recent = state.now() - open.fired_at_us < past_tickets::OPEN_US;
+        if is_recent || !state.follows(Rule::ZoneTicketStays) {
+            return open.id;
+        }
+        // An addition to an old ticket would notify no one.
+        about.checks = regional::notice_of(&open).map_or(0, |notice| notice.checks);
+        episodes::end(state, &open.id, Ending::Replaced);
     }
     let mut labels = notice.labels();
     if !receiver.is_empty() {
         labels.insert("receiver".to_owned(), receiver.clone());
     }
-    let problem = Problem::UncountedZone(about.clone());
+    let problem = Problem::UncountedZone(about);
     let id = episodes::open(state, &alert, labels, BTreeMap::new(), problem.into());
     let inheritance = Inheritance { receiver, routes: Vec::new(), round: zone.to_owned() };
     decisions::inherit(state, &id, Vec::new(), inheritance);
