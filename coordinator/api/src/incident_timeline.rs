@@ -123,6 +123,7 @@ fn of_event(episode: &EpisodeRecord, event: &EpisodeEvent) -> IncidentEvent {
             let how = match episode.ending() {
                 Ending::Recovered => "resolved",
                 Ending::Deleted => "was deleted while it fired",
+                Ending::ZoneRemoved => "ended because a failing zone was removed",
                 Ending::Replaced => "went on as a new alert",
             };
             (Kind::Resolved, format!("{alert} {how}"))

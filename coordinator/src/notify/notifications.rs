@@ -37,7 +37,7 @@ pub(super) fn due(state: &State, row: &OutboxRecord) -> Option<Due> {
         source: words::marked(episode, probe.unwrap_or(&episode.slo)),
         number: episode.number,
         leads_incident: !episode.is_consequence && episode.ending() != Ending::Replaced,
-        is_deleted: episode.ending() == Ending::Deleted,
+        is_deleted: matches!(episode.ending(), Ending::Deleted | Ending::ZoneRemoved),
         is_urgent: severity::is_urgent(episode.severity_text()),
     })
 }

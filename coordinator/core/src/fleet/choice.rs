@@ -49,6 +49,8 @@ enum Merit {
     /// Only this zone can tell when its outage ends.
     Fails,
     WorkedSince(i64),
+    /// It was failing when it lost the check.
+    Failed,
     Untried,
     NeverWorked,
 }
@@ -181,6 +183,7 @@ impl<'a> Chooser<'a, '_> {
     fn merit(&self, zone: &str) -> Merit {
         match record::find(self.check, zone) {
             Some(zone) if zone.vote() == ZoneVote::Fails => Merit::Fails,
+            Some(zone) if zone.removed_at_us != 0 && zone.worked_at_us != 0 => Merit::Failed,
             Some(zone) if zone.worked_at_us != 0 => Merit::WorkedSince(zone.worked_at_us),
             Some(known)
                 if known.obstacle() != Reason::Good && !record::counts(self.check, zone) =>

@@ -60,6 +60,7 @@ fn forget_former(all: &mut Vec<ZoneRecord>) {
             || zone.worked_at_us != 0
             || zone.obstacle() != Reason::Good
             || zone.vote() == ZoneVote::Fails
+            || zone.removed_at_us != 0
     });
     let mut former: Vec<&ZoneRecord> = all.iter().filter(|zone| !zone.is_placed).collect();
     former.sort_by_key(|zone| zone.worked_at_us);

@@ -68,4 +68,7 @@ rules! {
     RecurrenceByRuns = 6;
     /// The ticket about a zone in which a check has never succeeded stays open while that is so.
     ZoneTicketStays = 6;
+    /// An alert whose failing zone is removed has not recovered. A lower `count` prefers the zones
+    /// in which the check succeeds.
+    RemovedZones = 6;
 }

@@ -91,6 +91,7 @@ fn silent_zone_keeps_its_failing_vote_until_its_prober_is_deleted() {
     assert_eq!(places.world.verdict(SHOP), Verdict::Down);
     places.world.apply(Op::RemoveProber(RemoveProber { name: "sin".to_owned() }));
     assert_eq!(places.world.verdict(SHOP), Verdict::Up);
+    assert_told(places.run(300), &["ENDED: shop is no longer checked from a zone"]);
 }
 
 #[test]

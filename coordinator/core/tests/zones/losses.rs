@@ -98,5 +98,5 @@ fn revoked_zone_leaves_no_failing_vote() {
     places.world.leave(&["sin"]);
     places.fail(&[]);
 
-    assert_told(places.run(900), &["RESOLVED"]);
+    assert_told(places.run(900), &["ENDED"]);
 }

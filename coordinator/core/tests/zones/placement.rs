@@ -223,3 +223,21 @@ fn zone_has_one_ticket_until_its_probes_list_other_zones() {
     places.world.put(vec![site("nas", listed)]);
     assert_told(places.run(30), &["ENDED"]);
 }
+
+#[test]
+fn target_that_became_private_moves_to_its_working_zone_and_stays_there() {
+    for placement in [once(), Placement { zones: vec!["office".into()], ..Placement::default() }] {
+        let mut places = Places::healthy(&["fra", "office", "sin"], shop());
+        places.fail(&["fra", "sin"]);
+        places.run(60);
+
+        places.world.put(placed(placement));
+
+        assert_told(places.run(300), &["ENDED: shop is no longer checked from a zone"]);
+        places.fail(&["office"]);
+        assert_told(places.run(60), &["FIRING"]);
+        assert_eq!(places.world.runners(SHOP), ["office"]);
+        places.fail(&[]);
+        assert_told(places.run(300), &["RESOLVED"]);
+    }
+}

@@ -172,6 +172,7 @@ impl Notification {
         );
         let word = match self.lead().event() {
             Event::Resolved if self.lead().episode.ending() == Ending::Deleted => "DELETED",
+            Event::Resolved if self.lead().episode.ending() == Ending::ZoneRemoved => "ENDED",
             Event::Resolved => "RESOLVED",
             Event::Reminder => STILL_FIRING,
             Event::Firing | Event::Acknowledged | Event::Unacknowledged => {

@@ -42,6 +42,7 @@ pub fn newest(state: &State, episode: &EpisodeRecord) -> Option<Outage> {
     let status = if episode.is_ongoing() { status(state, episode, &runs) } else { Status::Ended };
     let mut newest = period(state, episode, runs, status);
     newest.is_end_seen &= episode.ending() != Ending::Deleted || runs.good_after > 0;
+    newest.is_end_seen &= episode.ending() != Ending::ZoneRemoved;
     Some(newest)
 }
 

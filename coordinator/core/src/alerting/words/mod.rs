@@ -408,6 +408,11 @@ fn say_unrepaired(words: &mut Words, episode: &EpisodeRecord) -> Option<String> 
             words.summary = format!("{}, so the problem may go on", words.headline);
             "DELETED"
         }
+        Ending::ZoneRemoved => {
+            words.headline = format!("{subject} is no longer checked from a zone where it failed");
+            words.summary = format!("{}, so the problem may continue", words.headline);
+            "ENDED"
+        }
         Ending::Replaced if regional::is_ticket(episode) => {
             words.summary =
                 format!("a later alert about {subject} has taken the place of this ticket");

@@ -48,6 +48,25 @@ pub(crate) fn inherit(state: &State, new: &mut CheckRecord, old: &CheckRecord) {
             own.hosts.retain(|_, reason| is_same_target && *reason == Reason::Good as i32);
         }
     }
+    if state.follows(Rule::RemovedZones) {
+        release_failing_zones(new, old, state.now());
+    }
+}
+
+/// A failing zone keeps its check, unless a user sets a new `count` that the working zones can fill.
+fn release_failing_zones(new: &mut CheckRecord, old: &CheckRecord, now: i64) {
+    let count = |check: &CheckRecord| check.placement.as_ref().map_or(0, |p| p.count as usize);
+    let working = all(new).iter().filter(|zone| zone.vote() == ZoneVote::Works).count();
+    if count(new) == count(old) || !(1..=working).contains(&count(new)) {
+        return;
+    }
+    let zones = new.zones.iter_mut().flat_map(|zones| &mut zones.all);
+    for zone in zones.filter(|zone| zone.vote() == ZoneVote::Fails) {
+        zone.set_vote(ZoneVote::None);
+        zone.is_placed = false;
+        zone.failing_since_us = 0;
+        zone.removed_at_us = now;
+    }
 }
 
 pub(crate) fn is_same_target(one: &CheckRecord, other: &CheckRecord) -> bool {

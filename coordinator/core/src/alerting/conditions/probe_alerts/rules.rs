@@ -179,7 +179,10 @@ fn follow_evidence(
         };
         match next {
             // Only alerts of SLOs cool down.
-            AlertState::Inactive | AlertState::CoolingDown => end(state, &key, Ending::Recovered),
+            AlertState::Inactive | AlertState::CoolingDown => {
+                let ending = ending_of(state, subject.check, condition, &key);
+                end(state, &key, ending);
+            }
             AlertState::Pending => {
                 state.alerts.put(alert);
             }
@@ -188,6 +191,19 @@ fn follow_evidence(
     }
     firing::follow_severity(state, &key, &rule.severity);
     again_at
+}
+
+/// Why the condition of an alert has ended. Only successful runs are a recovery.
+fn ending_of(state: &State, check: &str, condition: &Condition, key: &Key) -> Ending {
+    let fired_us = state.alerts.get(key).map_or(0, |alert| alert.since_us);
+    let voters = state.voters.prefix(&pair_prefix(check));
+    let failed_us = voters.map(|voter| voter.last_bad_at_us).fold(fired_us, i64::max);
+    let mut zones = state.checks.get(check).into_iter().flat_map(record::all);
+    let is_removed = zones.any(|zone| !zone.is_placed && zone.removed_at_us >= failed_us);
+    if is_removed && matches!(condition, Condition::DownForUs(_)) {
+        return Ending::ZoneRemoved;
+    }
+    Ending::Recovered
 }
 
 /// Whether a check has an alert that is pending or firing.
@@ -292,6 +308,8 @@ fn end(state: &mut State, key: &Key, ending: Ending) {
             "was deleted"
         } else if ending == Ending::Replaced {
             "has widened"
+        } else if ending == Ending::ZoneRemoved {
+            "ended because a failing zone was removed"
         } else {
             "resolved"
         };
