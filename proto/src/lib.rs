@@ -20,6 +20,7 @@ pub mod drill_mode;
 pub mod expectations;
 pub mod finding;
 pub mod footprint;
+pub mod host_scope;
 mod json_text;
 pub mod key;
 pub mod lower;

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use probity_proto::host_scope::HostScope;
 use probity_proto::lower;
 use probity_proto::v1::CheckRecord;
 
@@ -31,6 +32,16 @@ pub(crate) fn ip(host: &str) -> Option<IpAddr> {
 /// Whether a host means another machine to each prober.
 pub(crate) fn is_loopback(host: &str) -> bool {
     host.rsplit('.').next() == Some("localhost") || ip(host).is_some_and(|ip| ip.is_loopback())
+}
+
+/// Whether a check has an address that means another machine in each network.
+pub(crate) fn is_private(check: &CheckRecord) -> bool {
+    let kind = check.spec.as_ref().and_then(|spec| spec.kind.as_ref()?.kind.as_ref());
+    kind.into_iter().flat_map(|kind| kind.description().addresses()).any(|address| {
+        let host =
+            if ip(address.text).is_some() { address.text } else { host_and_port(address.text).0 };
+        !host.is_empty() && HostScope::of(host.trim_matches(['[', ']'])) == HostScope::Private
+    })
 }
 
 /// What related hosts have in common: the last two labels of a name, or else the address.

@@ -4,8 +4,7 @@
 //! of hosts: there the default placement keeps one bad host from paging. Only the address as it is
 //! written decides, because a public name can have a private address inside its own network.
 
-use std::net::IpAddr;
-
+use probity_proto::host_scope::HostScope;
 use probity_proto::lower;
 use probity_proto::probe_kind::ProbeKind;
 use probity_proto::v1::CheckSpec;
@@ -21,9 +20,6 @@ pub(super) const ALL_ZONES: &str = "placement: {zones: all}  # also those that j
 pub(super) const ONE_PROBER: &str = "placement: {count: 1}  # it stays in the zone where it works";
 /// What releases up to 0.4.0 wrote for each target.
 const EARLIER: &str = "placement: {count: 1}  # remove this when you have probers on several hosts";
-/// The last labels of names that the public DNS does not resolve.
-const PRIVATE_ENDINGS: [&str; 8] =
-    ["arpa", "corp", "home", "internal", "lan", "local", "localdomain", "svc"];
 
 /// From where it makes sense to run a check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,19 +50,11 @@ impl Vantage {
     }
 
     fn of_host(host: &str) -> Vantage {
-        let host = host.trim_end_matches('.').to_ascii_lowercase();
-        let ending = host.rsplit('.').next().unwrap_or_default();
-        let is_private = match host.parse().map(|ip: IpAddr| ip.to_canonical()) {
-            Ok(ip) if ip.is_loopback() || ip.is_unspecified() => return Vantage::OneHost,
-            Err(_) if ending == "localhost" => return Vantage::OneHost,
-            // VPNs use the shared range 100.64.0.0/10.
-            Ok(IpAddr::V4(ip)) => {
-                ip.is_private() || ip.is_link_local() || matches!(ip.octets(), [100, 64..128, ..])
-            }
-            Ok(IpAddr::V6(ip)) => ip.is_unique_local() || ip.is_unicast_link_local(),
-            Err(_) => ending == host || PRIVATE_ENDINGS.contains(&ending),
-        };
-        if is_private { Vantage::OneZone } else { Vantage::AllZones }
+        match HostScope::of(host) {
+            HostScope::Loopback => Vantage::OneHost,
+            HostScope::Private => Vantage::OneZone,
+            HostScope::Public => Vantage::AllZones,
+        }
     }
 }
 

@@ -18,6 +18,7 @@ use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 use probity_proto::zone::{self, ZONES_MAX};
 
+use crate::addresses;
 use crate::checks::zones::record;
 use crate::ranking::{self, Candidate, DEFAULT_COUNT, Presence};
 
@@ -67,15 +68,18 @@ struct Offer<'a> {
     /// How many better probers have the same value of the label `spreadBy`.
     round: usize,
     merit: Merit,
+    /// For a private address on one prober: when the zone joined. Otherwise 0.
+    zone_joined_us: i64,
     score: u64,
 }
 
 impl<'a> Offer<'a> {
     /// The best offer has the lowest rank.
     fn rank(&self) -> impl Ord + use<'a> {
-        let Offer { prober, aptitude, waits, shares_node, round, merit, score } = *self;
+        let Offer { prober, aptitude, waits, shares_node, round, merit, zone_joined_us, score } =
+            *self;
         let drawbacks = (aptitude == Aptitude::Unable, waits, shares_node);
-        (drawbacks, round, aptitude, merit, Reverse(score), &prober.name)
+        (drawbacks, round, aptitude, merit, zone_joined_us, Reverse(score), &prober.name)
     }
 
     fn is_promising(&self) -> bool {
@@ -199,9 +203,14 @@ impl<'a> Chooser<'a, '_> {
         let label = ranking::spread_by(self.placement);
         let needed = ranking::prober_count(self.placement).saturating_add(ZONES_MAX);
         let hash = ranking::hash(&self.check.check);
+        // A later zone can have another machine at a private address.
+        let prefers_oldest =
+            self.placement.count == 1 && self.has_zones() && addresses::is_private(self.check);
         let mut all = Vec::new();
         for zone in self.suitable.chunk_by(|a, b| a.zone == b.zone) {
             let merit = self.merit(&zone[0].zone);
+            let joined = zone.iter().map(|prober| prober.joined_at_us);
+            let zone_joined_us = if prefers_oldest { joined.min().unwrap_or(0) } else { 0 };
             let available = zone.iter().filter(|prober| self.is_available(prober));
             let mut own = Vec::from_iter(available.map(|prober| Offer {
                 prober,
@@ -210,6 +219,7 @@ impl<'a> Chooser<'a, '_> {
                 shares_node: false,
                 round: 0,
                 merit,
+                zone_joined_us,
                 score: prober.score(hash),
             }));
             if label == zone::LABEL && own.len() > needed {

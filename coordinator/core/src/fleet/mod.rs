@@ -363,6 +363,9 @@ fn join(state: &mut State, hello: &ProberHello) {
         }
         None => {
             prober.since_us = now;
+            if state.follows(Rule::OldestZoneFirst) {
+                prober.joined_at_us = now;
+            }
             Some("joined")
         }
     };

@@ -71,4 +71,6 @@ rules! {
     /// An alert whose failing zone is removed has not recovered. A lower `count` prefers the zones
     /// in which the check succeeds.
     RemovedZones = 6;
+    /// Probers record when they first joined, so that a private address prefers the oldest zone.
+    OldestZoneFirst = 6;
 }

@@ -241,3 +241,21 @@ fn target_that_became_private_moves_to_its_working_zone_and_stays_there() {
         assert_told(places.run(300), &["RESOLVED"]);
     }
 }
+
+#[test]
+fn private_address_on_one_prober_begins_in_the_oldest_zone() {
+    for (old, new) in [("office", "home"), ("home", "office")] {
+        let mut places = Places::healthy(&[old], Vec::new());
+        places.join(new);
+        for (n, address) in
+            ["192.168.1.1:80", "[fd00::1]:80", "nas:445", "tv.lan:80"].iter().enumerate()
+        {
+            places.world.put(vec![site(&format!("device{n}"), |spec| {
+                spec.placement = Some(once());
+                spec.targets[0].address = address.to_string();
+            })]);
+            places.run(30);
+            assert_eq!(places.world.runners(&format!("default/device{n}")), [old], "{address}");
+        }
+    }
+}

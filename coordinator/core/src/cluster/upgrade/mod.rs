@@ -20,7 +20,7 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use prost::Message as _;
 
-use crate::fleet::last_release::sickness;
+use crate::fleet::last_release::{join_times, sickness};
 use crate::gameday;
 use crate::refusal::refused;
 use crate::state::{Rule, State, audit};
@@ -107,6 +107,9 @@ pub(crate) fn migrate(state: &mut State, version: u32) {
     }
     if state.follows(Rule::OnlySelfCheckExcludes) {
         sickness::migrate(state);
+    }
+    if state.follows(Rule::OldestZoneFirst) {
+        join_times::migrate(state);
     }
     gameday::abort_for_upgrade(state);
 }

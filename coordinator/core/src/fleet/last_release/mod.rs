@@ -1,4 +1,5 @@
-//! The last release withdraws all votes of a prober if its failures suggest a broken network.
+//! The last release's heuristics for sick probers, and the migration of its records.
 
+pub(crate) mod join_times;
 pub(crate) mod sickness;
 pub(super) mod unanswered;
