@@ -150,7 +150,7 @@ fn finding_needs_most_of_the_probers_that_have_one() {
         (["10.0.0.1"; 3], Some(format!("{sentence} All 3 probers see this."))),
         (
             ["10.0.0.1", "10.0.0.2", "10.0.0.1"],
-            Some(format!("{sentence} 2 of 3 probers see this.")),
+            Some(format!("From p0, p2: {sentence} 2 of 3 probers see this.")),
         ),
         (["10.0.0.1", "10.0.0.2", "10.0.0.3"], None),
     ] {

@@ -309,3 +309,45 @@ fn relapse_everywhere_pages_although_the_page_about_some_zones_is_open() {
         assert_told(places.run(55), told);
     }
 }
+
+/// Reports one more run of each prober, which `describe` completes. Returns the text of the alert.
+fn description_after(places: &mut Places, reason: Reason, describe: fn(&mut ReportRow)) -> String {
+    let world = &mut places.world;
+    world.pass(10 * S);
+    for prober in THREE {
+        let a = world.open(SHOP, prober).expect("an assignment");
+        let mut row = world.next_row(prober, a.id, a.next_n, &[(1, reason)]);
+        row.details = vec![RunDetail { n: a.next_n, reason: reason as i32, ..Default::default() }];
+        describe(&mut row);
+        world.rows(vec![row]);
+    }
+    world.texts(world.state.episodes.iter().next().expect("an alert"))["description"].clone()
+}
+
+#[test]
+fn finding_names_its_zone_if_other_failing_zones_lack_it() {
+    let mut places = Places::healthy(&THREE, shop());
+    places.fail(&[""]);
+    places.run(60);
+    let text = description_after(&mut places, Reason::ConnectRefused, |row| {
+        if row.prober == "sin" {
+            let look = row.look.get_or_insert_default();
+            look.n = row.first_n;
+            look.set_reason(Reason::ConnectRefused);
+            look.finding.get_or_insert_default().set_cause(Cause::PortClosed);
+        }
+    });
+    assert!(text.contains("Finding: From sin: "), "{text}");
+}
+
+#[test]
+fn certificate_alert_names_the_zone_and_address_with_the_old_certificate() {
+    let rule = page("tls", Condition::CertificateExpiresWithinUs(2 * HOUR as u64));
+    let mut places = Places::healthy(&THREE, vec![site("shop", |spec| spec.alerts = vec![rule])]);
+    let text = description_after(&mut places, Reason::Good, |row| {
+        let hours = if row.prober == "sin" { 1 } else { 100 };
+        row.details[0].certificate_expires_s = (START + hours * HOUR) / S;
+        row.details[0].peer = format!("192.0.2.{hours}:443");
+    });
+    assert!(text.contains("sin at 192.0.2.1:443; other probers"), "{text}");
+}

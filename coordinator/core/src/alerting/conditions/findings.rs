@@ -40,8 +40,8 @@ pub(crate) fn of_check(state: &State, check: &str) -> (Vec<ProberLook>, Vec<Stri
     (found, zones_work.into_keys().map(str::to_owned).collect())
 }
 
-/// The newest look with the finding that most probers have, and the number of these probers.
-pub(crate) fn common(looks: &[ProberLook]) -> Option<(&SecondLook, usize)> {
+/// The newest look with the finding that most probers have, and these probers.
+pub(crate) fn common(looks: &[ProberLook]) -> Option<(&SecondLook, Vec<&str>)> {
     let key = |look: &ProberLook| {
         let finding = look.look.as_ref()?.finding.as_ref()?;
         // Each sample of a share can meet other addresses.
@@ -50,8 +50,11 @@ pub(crate) fn common(looks: &[ProberLook]) -> Option<(&SecondLook, usize)> {
     };
     let agreeing = |one: &ProberLook| looks.iter().filter(|other| key(other) == key(one)).count();
     let newest = looks.iter().max_by_key(|look| (agreeing(look), look.at_us))?;
-    let count = agreeing(newest);
-    Some((newest.look.as_ref()?, count)).filter(|_| 2 * count > looks.len())
+    if 2 * agreeing(newest) <= looks.len() {
+        return None;
+    }
+    let same = looks.iter().filter(|look| key(look) == key(newest));
+    Some((newest.look.as_ref()?, same.map(|look| look.prober.as_str()).collect()))
 }
 
 /// The failing part that an episode can share with others.

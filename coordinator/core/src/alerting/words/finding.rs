@@ -3,12 +3,22 @@
 use probity_proto::finding::list;
 use probity_proto::v1::{AlertEvidence, Observed};
 
+use super::zones;
 use crate::alerting::conditions::findings;
+use crate::checks::zones::record;
+use crate::state::State;
 
 /// The finding of most probers, with how many have it, and the zones from which the target works.
-pub(super) fn sentence(observed: &Observed) -> Option<String> {
+pub(super) fn sentence(state: &State, observed: &Observed) -> Option<String> {
     let (look, probers) = findings::common(&observed.looks)?;
     let mut text = look.sentence()?;
+    // The other failing zones can have another cause.
+    let mut seen_in = observed.zones.clone();
+    seen_in.retain(|zone| probers.iter().any(|prober| record::zone_of(state, prober) == zone));
+    if (1..observed.zones.len()).contains(&seen_in.len()) {
+        text = format!("From {}: {text}", zones::list(&seen_in));
+    }
+    let probers = probers.len();
     match observed.probers_assigned as usize {
         0 | 1 => {}
         all if all == probers => text += &format!(" All {all} probers see this."),

@@ -189,9 +189,8 @@ fn from_evidence(
         facts.push(FactKind::Text.with(late.to_owned()));
     }
     if is_present {
-        let how_bad = [parts.extent.as_str(), &parts.outlook];
-        let how_bad: Vec<&str> = how_bad.into_iter().filter(|part| !part.is_empty()).collect();
-        facts.push(FactKind::HowBad.with(how_bad.join("; ")));
+        facts.push(impact(&parts.extent, &parts.outlook));
+        facts.extend(zones::certificate_source(state, episode));
     }
     facts.extend(uplink::hint(state, episode).filter(|_| is_present));
     if let Some(observed) = observed.filter(|o| o.probers_bad > 0 && !o.from_job) {
@@ -202,7 +201,7 @@ fn from_evidence(
     if !is_outdated {
         facts.push(FactKind::Output.with(problem::output(evidence)));
     }
-    let finding = observed.filter(|_| is_present).and_then(finding::sentence);
+    let finding = observed.filter(|_| is_present).and_then(|o| finding::sentence(state, o));
     facts.extend(finding.clone().map(|text| FactKind::Finding.with(text)));
     let headline = match (is_present, parts.past.is_empty()) {
         (true, _) => parts.present.clone(),
@@ -224,6 +223,11 @@ fn from_evidence(
         finding,
         ..Words::default()
     }
+}
+
+fn impact(extent: &str, outlook: &str) -> Fact {
+    let parts: Vec<&str> = [extent, outlook].into_iter().filter(|part| !part.is_empty()).collect();
+    FactKind::HowBad.with(parts.join("; "))
 }
 
 /// Says what is new about a burn alert that has fired because its outage grew.

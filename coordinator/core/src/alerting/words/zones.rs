@@ -1,15 +1,19 @@
 //! Words about zones and their probers.
 
+use std::collections::BTreeSet;
+
 use probity_proto::text::printable;
 use probity_proto::times::duration;
-use probity_proto::v1::alert_evidence::ProberSilent;
+use probity_proto::v1::alert_evidence::{ProberSilent, Problem};
 use probity_proto::v1::*;
 use probity_proto::zone;
 
+use super::fact::{Fact, FactKind};
 use crate::alerting::HasSource;
 use crate::alerting::outages::subjects;
-use crate::checks::assign;
 use crate::checks::zones::record;
+use crate::checks::{assign, details};
+use crate::pair_prefix;
 use crate::state::State;
 
 /// A list names this many zones.
@@ -109,4 +113,25 @@ pub(super) fn still_failing(state: &State, episode: &EpisodeRecord) -> String {
         zones.any(|zone| (1..=episode.fired_at_us).contains(&zone.failing_since_us))
     });
     list(&named)
+}
+
+/// Names the zones and addresses whose certificate expires first, if others have a later one.
+pub(super) fn certificate_source(state: &State, episode: &EpisodeRecord) -> Option<Fact> {
+    let Problem::Certificate(_) = episode.evidence.as_ref()?.problem.as_ref()? else { return None };
+    let check = &subjects::checks_of(state, &episode.namespace, episode.source()).first()?.check;
+    let known = &state.check_alerts.get(check)?.certificates;
+    let voters = state.voters.prefix(&pair_prefix(check));
+    let seen = Vec::from_iter(voters.filter_map(|voter| Some((voter, *known.get(&voter.prober)?))));
+    let first_s = seen.iter().map(|(_, expires_s)| *expires_s).min()?;
+    if seen.iter().all(|(_, expires_s)| *expires_s == first_s) {
+        return None;
+    }
+    let sources = seen.iter().filter(|(_, expires_s)| *expires_s == first_s).map(|(voter, _)| {
+        let zone = zone::shown(record::zone_of(state, &voter.prober));
+        let run = details::of(voter)
+            .rfind(|run| run.certificate_expires_s == first_s && !run.peer.is_empty());
+        run.map_or(zone.to_owned(), |run| format!("{zone} at {}", run.peer))
+    });
+    let sources = list(&Vec::from_iter(BTreeSet::from_iter(sources)));
+    Some(FactKind::SeenFrom.with(format!("{sources}; other probers get a later certificate")))
 }
