@@ -246,6 +246,32 @@ pub struct Check {
     pub probers: Vec<Voter>,
     /// The causes of failures, as the votes reveal them.
     pub findings: Vec<Finding>,
+    /// How the failures compare with the threshold. Absent before release 0.6.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub evaluation: Option<Evaluation>,
+}
+
+/// The numbers behind a verdict, such as "1 of 3 zones fails, and 2 are needed".
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Evaluation {
+    /// What the numbers count.
+    pub unit: EvaluationUnit,
+    /// How many take part in the verdict.
+    pub counted: usize,
+    /// How many of these fail.
+    pub failing: usize,
+    /// How many must fail for the verdict `down`.
+    pub needed: usize,
+}
+
+words! {
+    /// What the threshold of a check counts.
+    EvaluationUnit {
+        /// Zones, without the absent ones.
+        Zones = "zones",
+        /// Probers: the check has one zone, or a written quorum.
+        Probers = "probers",
+    }
 }
 
 impl Check {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+pub use probity_evaluator::{Explanation, Unit};
 use probity_proto::v1::*;
 
 pub(crate) use super::electorate::{
@@ -60,6 +61,11 @@ pub(crate) fn update(state: &mut State, check: &str, seen_at_us: i64, clock_erro
         probers,
     };
     state.record_fact(fact);
+}
+
+/// How the current failures of a check compare with its threshold.
+pub fn explain(state: &State, check: &str) -> Explanation {
+    Panel::of(state, check).explain()
 }
 
 /// Whether all probers of a check have results but no vote, because good and bad runs alternate.

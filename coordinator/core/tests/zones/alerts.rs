@@ -1,5 +1,6 @@
 //! What a failure in some zones tells people, and what the loss of a zone does.
 
+use probity_core::verdict::{self, Explanation, Unit};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::resource::Spec;
@@ -119,6 +120,8 @@ fn one_of_two_zones_pages_while_a_third_cannot_report() {
         places.run(100);
         places.set("sin", "", Reason::StatusMismatch);
         assert_told(pages(places.run(40)), &["FIRING: shop is down from sin"]);
+        let expected = Explanation { unit: Unit::Zones, counted: 2, failing: 1, needed: 1 };
+        assert_eq!(verdict::explain(&places.world.state, SHOP), expected);
     }
 }
 

@@ -2,7 +2,7 @@
 //! Verdicts, alerts, drills and game days all apply the evaluator's threshold through this file.
 
 pub(crate) use probity_evaluator::Pattern;
-use probity_evaluator::{Fleet, Release, Unit, Vote, Zone, probers_needed};
+use probity_evaluator::{Explanation, Fleet, Release, Unit, Vote, Zone, probers_needed};
 use probity_proto::bugs::{self, Bug};
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
@@ -141,6 +141,11 @@ impl<'a> Panel<'a> {
     /// The verdict that follows `previous`.
     pub(crate) fn verdict(&self, previous: Verdict) -> Verdict {
         store_verdict(self.fleet().verdict(load_verdict(previous), &self.votes()))
+    }
+
+    /// How the current failures compare with the threshold.
+    pub(crate) fn explain(&self) -> Explanation {
+        self.fleet().explain(&self.votes())
     }
 
     fn votes(&self) -> Vec<Vote> {
