@@ -158,3 +158,27 @@ fn long_interval_delays_no_page_after_the_first_bad_run() {
         assert_eq!(outages.to_page_us.is_empty(), bug.is_some(), "{minutes} min: {outages:?}");
     }
 }
+
+#[test]
+fn outages_that_the_last_release_hides_are_reported() {
+    let mut wrong = Vec::new();
+    for (setup, kind, minutes, spells) in [
+        (Setup::TwoZones, Kind::FirewallCloses, None, 1),
+        (Setup::ThreeZones, Kind::DownBesideAbsentZone, None, 1),
+        (Setup::ThreeZones, Kind::NewHostFails, None, 1),
+        (Setup::TwoZones, Kind::FailureMoves, None, 1),
+        (Setup::SixZones, Kind::FailureSpreads, None, 1),
+        (Setup::Plain, Kind::CrashLoop, Some(5), 8),
+    ] {
+        let long_interval_us = minutes.map(|minutes| minutes * MINUTE_US as u64);
+        let period = Period { long_interval_us, ..period(0, spells, &[kind]) };
+        for monitor in [Monitor::LastRelease, Monitor::ThisBuild] {
+            let score = run((setup, Climate::Usual, monitor), &period);
+
+            if (score.total().untold > 0) != (monitor == Monitor::LastRelease) {
+                wrong.push(format!("{kind:?}, {monitor:?}: {:?}", score.complaints()));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}

@@ -217,7 +217,8 @@ impl Cluster<'_> {
                 let report = PushReport { check, id: self.index, ..PushReport::default() };
                 self.apply(Op::PushReport(report));
             }
-            Act::Edit(sites) => self.edit(sites),
+            Act::Edit(sites) => self.edit(sites, |probe| probe.timeout_us -= 1_000),
+            Act::ChangeHost(sites) => self.edit(sites, change_host),
             Act::Link(link) => {
                 for op in roster::change(&mut self.probers.roster, self.weather.fleet, link) {
                     self.apply(op);
@@ -245,14 +246,13 @@ impl Cluster<'_> {
         }
     }
 
-    /// Shortens the timeout of these probes a little.
-    fn edit(&mut self, sites: Sites) {
+    fn edit(&mut self, sites: Sites, change: fn(&mut ProbeSpec)) {
         let mut edited = Vec::new();
         for resource in &mut self.resources {
             if let Some(Spec::Probe(probe)) = &mut resource.spec
                 && sites.overlaps(Sites::named_in(&resource.name))
             {
-                probe.timeout_us -= 1_000;
+                change(probe);
                 resource.document_json.push(' ');
                 edited.push(resource.clone());
             }
@@ -286,6 +286,15 @@ impl Cluster<'_> {
         if !done.is_empty() {
             self.apply(Op::EffectsDone(EffectsDone { done }));
         }
+    }
+}
+
+fn change_host(probe: &mut ProbeSpec) {
+    if let Some(CheckKind { kind: Some(check_kind::Kind::Http(http)) }) = &mut probe.kind {
+        http.url = http.url.replace("://", "://w");
+    }
+    for target in &mut probe.targets {
+        target.address = target.address.replace("://", "://w");
     }
 }
 

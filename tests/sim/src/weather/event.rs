@@ -29,6 +29,8 @@ pub enum Kind {
     FlapsFast,
     /// A site is down and up for 90 s each, for half an hour
     FlapsSlowly,
+    /// A site returns 503 for 50 of every 97 s, for 40 min
+    CrashLoop,
     /// A site fails 30 % of its requests for half an hour
     FailsPartly,
     /// The proxy in front of all sites stops
@@ -81,6 +83,16 @@ pub enum Kind {
     DownAfterCuts,
     /// A site is down everywhere during an event of a prober or a zone
     DownMeanwhile,
+    /// All public sites time out in one remote zone, which still reaches the coordinator
+    FirewallCloses,
+    /// A site is down in one of three zones, while another one is offline
+    DownBesideAbsentZone,
+    /// A site gets a new host name, which fails in all remote zones
+    NewHostFails,
+    /// The failure of a site ends in one zone, and begins in another
+    FailureMoves,
+    /// A site that is down in two zones fails in two more
+    FailureSpreads,
 }
 
 impl Kind {
@@ -89,7 +101,16 @@ impl Kind {
     }
 
     pub(super) fn can_happen_in(self, fleet: Fleet) -> bool {
-        fleet.has_zones() || !self.needs_zones()
+        match self {
+            Kind::DownBesideAbsentZone => fleet.zones == 3,
+            Kind::FailureSpreads => fleet.zones > 4,
+            _ => fleet.has_zones() || !self.needs_zones(),
+        }
+    }
+
+    /// Whether some requests succeed during the event.
+    pub(super) fn is_intermittent(self) -> bool {
+        matches!(self, Kind::FlapsFast | Kind::FlapsSlowly | Kind::FailsPartly | Kind::CrashLoop)
     }
 }
 

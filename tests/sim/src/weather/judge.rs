@@ -26,6 +26,8 @@ const BURN_WINDOW_US: i64 = 6 * HOUR_US;
 const NAMED_WITHIN_US: i64 = 2 * MINUTE_US;
 /// The same for a relapse.
 const RELAPSE_NAMED_WITHIN_US: i64 = 5 * MINUTE_US;
+/// With a long interval, an intermittent outage is seen after this many failures for each prober.
+const SEPARATE_FAILURES: usize = 4;
 /// A budget may page once in this time.
 const BUDGET_PERIOD_US: i64 = 30 * DAY_US;
 
@@ -126,7 +128,8 @@ fn ringing_since_us(page: &Page, event: &Event) -> Option<i64> {
     let (named_us, _) = page.triggers.iter().find(|(_, sites)| sites.overlaps(event.sites))?;
     let since_us = event.from_us.max(*named_us);
     // A person who has seen the site work again no longer looks at its page.
-    let stale_us = if event.kind == Kind::Relapse { 0 } else { STALE_US };
+    let is_news = matches!(event.kind, Kind::Relapse | Kind::FailureMoves | Kind::FailureSpreads);
+    let stale_us = if is_news { 0 } else { STALE_US };
     let rings = page.opened_us >= event.from_us - stale_us
         && since_us <= event.until_us + TOLD_WITHIN_US
         && page.resolved_us.is_none_or(|at_us| at_us > event.from_us)
@@ -146,6 +149,19 @@ fn names_all_sites(ringing: &[(i64, &Page)], event: &Event) -> bool {
 impl<'a> Judge<'a> {
     fn tally(&mut self, kind: Option<Kind>) -> &mut Tally {
         self.score.tallies.entry(kind).or_default()
+    }
+
+    /// When an event must have been named, counted from its start. The probes have `downFor: 1m`.
+    fn deadline_us(&self, event: &Event) -> i64 {
+        let minutes = match event.kind {
+            // This set-up has only an SLO, whose budget must burn first.
+            _ if self.budget_ppm.is_some() && self.weather.fleet.has_zones() => 30,
+            Kind::ZoneDies | Kind::FailsPartly => 15,
+            Kind::JobDies | Kind::FlapsFast | Kind::CrashLoop => 10,
+            Kind::Relapse | Kind::FlapsSlowly => 5,
+            _ => 3,
+        };
+        event.from_us + minutes * MINUTE_US
     }
 
     fn complain(&mut self, at_us: i64, text: String) {
@@ -212,6 +228,7 @@ impl<'a> Judge<'a> {
             ringing.filter_map(|page| Some((ringing_since_us(page, event)?, page))).collect();
         // A page that came only when the outage had widened has not told of it.
         let told_us = ringing.iter().map(|(since_us, _)| *since_us).min();
+        let told_us = told_us.filter(|at_us| *at_us <= self.deadline_us(event));
         let Some(told_us) = told_us.filter(|at_us| !has_widened(self.weather, event, *at_us))
         else {
             self.tally(kind).untold += 1;
@@ -234,13 +251,11 @@ impl<'a> Judge<'a> {
         self.count_resolves(event, early.count(), ends_us.last().copied());
     }
 
-    /// Judges an event that can fall between two runs. Each site that is seen to fail without a
-    /// pause, and for long enough, must be named in time.
+    /// Judges an event that can fall between two runs. Each site that is seen to fail for long
+    /// enough, or often enough, must be named in time.
     fn judge_rare_runs(&mut self, event: &Event) {
         let right = Right::of(event.kind);
-        let has_pauses =
-            matches!(event.kind, Kind::FlapsFast | Kind::FlapsSlowly | Kind::FailsPartly);
-        if has_pauses || !matches!(right, Right::OnePage | Right::OneMessage) {
+        if !matches!(right, Right::OnePage | Right::OneMessage) {
             return;
         }
         let within_us =
@@ -253,7 +268,14 @@ impl<'a> Judge<'a> {
         for site in event.sites.iter() {
             let failed = self.log.failed.iter().filter(|(at, of)| *of == site && event.covers(*at));
             let mut times = failed.map(|(at_us, _)| *at_us);
-            let Some(seen_us) = times.find(|at_us| !is_cut_short(*at_us)) else { continue };
+            let seen_us = if event.kind.is_intermittent() {
+                let mut separate = Vec::from_iter(times);
+                separate.dedup_by(|later_us, first_us| *later_us - *first_us < 90 * SECOND_US);
+                separate.get(SEPARATE_FAILURES * self.weather.fleet.size().min(3) - 1).copied()
+            } else {
+                times.find(|at_us| !is_cut_short(*at_us))
+            };
+            let Some(seen_us) = seen_us else { continue };
             if seen_us + within_us > event.until_us {
                 continue;
             }
@@ -325,8 +347,9 @@ impl<'a> Judge<'a> {
 
     /// Judges whether the chat has read of an event, under one key and with its zone.
     fn judge_news(&mut self, event: &Event, told: &[&Message]) {
+        let deadline_us = self.deadline_us(event);
         let tally = self.tally(Some(event.kind));
-        let Some(first) = told.first() else {
+        let Some(first) = told.first().filter(|first| first.at_us <= deadline_us) else {
             tally.untold += 1;
             return self.complain_of(event, "untold");
         };
@@ -395,6 +418,14 @@ impl<'a> Judge<'a> {
         if pages.len() > 1 {
             self.tally(Some(event.kind)).needless_pages += pages.len() as u64 - 1;
             self.complain_of(event, &format!("{} pages", pages.len()));
+        }
+        let is_alone = self.weather.fleet.hosts_per_zone == 1;
+        if event.kind == Kind::UplinkGone && is_alone && self.deadline_us(event) <= event.until_us {
+            let messages = self.chat_about(event, Status::Firing);
+            if !messages.iter().any(|message| message.at_us <= self.deadline_us(event)) {
+                self.tally(Some(event.kind)).untold += 1;
+                self.complain_of(event, "untold");
+            }
         }
         // Behind a working gateway, a monitor cannot tell its uplink from the sites.
         if event.kind == Kind::LinkGone && pages.iter().any(|page| page.topic != Topic::Monitor) {

@@ -109,7 +109,7 @@ pub(super) fn run(weather: &Weather) -> Log {
                     awake_us = until_us;
                     reported_us += until_us - at_us;
                 }
-                Act::Edit(_) | Act::Link(_) => {}
+                Act::Edit(_) | Act::ChangeHost(_) | Act::Link(_) => {}
             }
         }
         if now_us < awake_us {

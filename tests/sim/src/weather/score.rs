@@ -37,6 +37,11 @@ impl Right {
             Kind::DownInZone | Kind::StaysDownInZone => Right::OneMessage,
             Kind::EdgeFails | Kind::DownInDyingZone => Right::OneMessage,
             Kind::DownInTwoZones | Kind::DownAfterCuts | Kind::DownMeanwhile => Right::OnePage,
+            Kind::CrashLoop
+            | Kind::DownBesideAbsentZone
+            | Kind::NewHostFails
+            | Kind::FailureSpreads => Right::OnePage,
+            Kind::FirewallCloses | Kind::FailureMoves => Right::OneMessage,
             Kind::ZoneDies => Right::NewsOfZone,
         }
     }
@@ -47,7 +52,7 @@ impl Right {
 pub struct Tally {
     /// The number of events.
     pub events: u64,
-    /// The events that needed a page or a notice, and got none while they lasted.
+    /// The events that needed a page or a notice, and got none by their deadline.
     pub untold: u64,
     /// All pages about the events.
     pub pages: u64,

@@ -57,6 +57,7 @@ pub(super) enum Answer {
 pub(super) enum Act {
     JobReports,
     Edit(Sites),
+    ChangeHost(Sites),
     Link(Link),
     /// A person acknowledges all open pages, at the pager.
     Acknowledge,
@@ -163,7 +164,11 @@ impl Weather {
                 Kind::Relapse => return Answer::Refused,
                 Kind::Crashes if age_us % CRASH_EVERY_US < CRASH_US => return Answer::Refused,
                 Kind::RollingDeploy if mix(dice).is_multiple_of(3) => return Answer::ServerError,
-                Kind::Crashes | Kind::RollingDeploy => {}
+                Kind::CrashLoop if age_us / SECOND_US % 97 < 50 => return Answer::ServerError,
+                Kind::Crashes | Kind::RollingDeploy | Kind::CrashLoop => {}
+                Kind::FirewallCloses => return Answer::Lost,
+                Kind::DownBesideAbsentZone | Kind::NewHostFails => return Answer::ServerError,
+                Kind::FailureMoves | Kind::FailureSpreads => return Answer::ServerError,
                 Kind::FlapsFast if is_down_in_turn(40) => return Answer::Refused,
                 Kind::FlapsSlowly if is_down_in_turn(90) => return Answer::Refused,
                 Kind::FailsPartly if mix(dice) % 100 < 30 => return Answer::ServerError,
@@ -206,6 +211,8 @@ impl Weather {
         for &Event { kind, sites, from_us, until_us, .. } in self.spells.iter().flatten() {
             if kind == Kind::Edit {
                 acts.push((from_us, Act::Edit(sites)));
+            } else if kind == Kind::NewHostFails {
+                acts.push((from_us, Act::ChangeHost(sites)));
             } else if kind == Kind::Suspend {
                 acts.push((from_us, Act::Suspend { until_us }));
             } else if kind == Kind::SecondOutage {
@@ -241,7 +248,7 @@ fn events(rng: &mut Rng, kind: Kind, start_us: i64) -> Vec<Event> {
         Kind::LinkGone | Kind::UplinkGone => SITES as u64,
         Kind::Restart | Kind::Down | Kind::TimingOut | Kind::JobDies | Kind::SecondOutage => 1,
         Kind::FlapsFast | Kind::FlapsSlowly | Kind::FailsPartly => 1,
-        Kind::Crashes | Kind::RollingDeploy => 1,
+        Kind::Crashes | Kind::RollingDeploy | Kind::CrashLoop => 1,
         _ => unreachable!("{kind:?} needs zones"),
     };
     let length_us = match kind {
@@ -258,6 +265,7 @@ fn events(rng: &mut Rng, kind: Kind, start_us: i64) -> Vec<Event> {
         }
         Kind::SecondOutage => seconds(rng, 180, 600),
         // Flapping ends with a turn in which the site is down.
+        Kind::CrashLoop => (24 * 97 + 50) * SECOND_US,
         Kind::FlapsFast => 45 * 40 * SECOND_US,
         Kind::FlapsSlowly => 19 * 90 * SECOND_US,
         Kind::FailsPartly | Kind::Certificate | Kind::MixedCertificates => HALF_HOUR_US,

@@ -3,6 +3,8 @@
 //! Half of the troubles of a prober or a zone come with an outage everywhere. The judge gives a
 //! message to the last event that explains it, so an outage follows its trouble in the list.
 
+use std::ops::Range;
+
 use probity_proto::times::{MINUTE_US, SECOND_US};
 
 use super::event::{Event, Kind, seconds};
@@ -46,6 +48,9 @@ pub(super) enum Link {
 pub(super) fn draw(rng: &mut Rng, fleet: Fleet, kind: Kind, start_us: i64) -> Vec<Event> {
     let first = if kind == Kind::DownMeanwhile { *rng.pick(&TROUBLES) } else { kind };
     let from_us = start_us + seconds(rng, 300, 600);
+    if let Some(events) = draw_sequence(rng, fleet, kind, from_us) {
+        return events;
+    }
     let event = Event {
         kind: first,
         sites: draw_sites(rng, first),
@@ -73,6 +78,39 @@ pub(super) fn draw(rng: &mut Rng, fleet: Fleet, kind: Kind, start_us: i64) -> Ve
         return vec![event, draw_outage_during(rng, &event)];
     }
     vec![event]
+}
+
+/// Draws an outage in fixed zones, with the event that precedes it. `None` for other kinds.
+fn draw_sequence(rng: &mut Rng, fleet: Fleet, kind: Kind, start_us: i64) -> Option<Vec<Event>> {
+    if kind < Kind::FirewallCloses {
+        return None;
+    }
+    let site = Sites::PUBLIC.draw(rng, 1);
+    let middle_us = start_us + seconds(rng, 300, 600);
+    let end_us = start_us + 20 * MINUTE_US;
+    let event = |kind, sites, zones, time: Range<i64>| Event {
+        kind,
+        sites,
+        hosts: fleet.hosts_in(zones),
+        from_us: time.start,
+        until_us: time.end,
+    };
+    let later = |zones| event(kind, site, zones, middle_us..end_us);
+    Some(match kind {
+        Kind::FirewallCloses => vec![Event { sites: Sites::PUBLIC, ..later(1..2) }],
+        Kind::NewHostFails => vec![later(1..fleet.zones)],
+        Kind::DownBesideAbsentZone => {
+            let absence = start_us..end_us + 5 * MINUTE_US;
+            vec![event(Kind::ZoneDies, Sites::ALL, 2..3, absence), later(1..2)]
+        }
+        Kind::FailureMoves => {
+            vec![event(Kind::DownInZone, site, 0..1, start_us..middle_us), later(1..2)]
+        }
+        Kind::FailureSpreads => {
+            vec![event(Kind::DownInTwoZones, site, 1..3, start_us..end_us), later(3..5)]
+        }
+        _ => unreachable!("{kind:?} has no fixed zones"),
+    })
 }
 
 fn draw_sites(rng: &mut Rng, kind: Kind) -> Sites {
