@@ -152,8 +152,12 @@ fn same_seed_gives_the_same_run() {
 }
 
 #[test]
-fn each_outage_of_a_shift_wakes_a_person_once() {
-    assert_no_violation(run_shift, chosen_seeds(FEW), "--shifts");
+fn each_outage_of_a_shift_pages_and_few_page_twice() {
+    let counts = assert_no_violation(run_shift, chosen_seeds(FEW), "--shifts");
+
+    let pages = counts.get("shift: pages");
+    let outages = counts.get("shift: outages");
+    assert!(10 * pages <= 11 * outages, "{pages} pages for {outages} outages");
 }
 
 #[test]
@@ -205,7 +209,8 @@ mod put_back_bugs {
     use super::*;
 
     /// The judge of the weather finds these, in tests/sim/tests/weather.rs.
-    const IN_WEATHER: [Bug; 7] = [
+    const IN_WEATHER: [Bug; 8] = [
+        Bug::NoTimeToCalm,
         Bug::RelapseStaysQuiet,
         Bug::NoExtraRuns,
         Bug::OneZoneIsNoise,

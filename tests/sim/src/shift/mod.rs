@@ -57,7 +57,8 @@ pub(crate) fn run(seed: u64) -> Report {
     shift.set_up();
     let broken = (1..SHIFT_S).find_map(|second| shift.turn(second));
     let broken = broken.or_else(|| Some(("R17", judge::complaint(&shift.script, &shift.log)?)));
-    let Shift { script, log, counts, second, .. } = shift;
+    let Shift { script, log, mut counts, second, .. } = shift;
+    counts.add_n("shift: outages", judge::outages(&script));
     let story = format!("{script:?}; {:?}; {:?}", log.pages, log.acts);
     let mut trace = Trace::new();
     trace.bytes(story.as_bytes());
@@ -191,7 +192,7 @@ impl Shift {
             return;
         }
         let page = self.log.pages.entry(key).or_insert_with(|| {
-            self.counts.add("shift: a person was woken");
+            self.counts.add("shift: pages");
             let family = family(&named.0).to_owned();
             Page { family, link: episode.incident, opened_s: at_s, ..Page::default() }
         });
