@@ -96,6 +96,15 @@ pub(crate) struct Assignment {
     pub(crate) row_at: Deadline,
 }
 
+/// How a new version of an assignment differs from the known one.
+pub(crate) enum Update {
+    Unchanged,
+    /// Only the order for an extra run differs.
+    OnlyOrder,
+    /// Has the encoded assignment to write to the store.
+    Changed(Packed),
+}
+
 impl Assignment {
     pub(crate) fn new(spec: &AssignmentSpec, not_before: (i64, Reason)) -> Assignment {
         Assignment {
@@ -123,18 +132,19 @@ impl Assignment {
         &self.packed
     }
 
-    /// Applies a new version of the assignment, but keeps the original first slot. If anything
-    /// changed, returns the encoded assignment to write to the store.
-    pub(crate) fn update(&mut self, spec: AssignmentSpec) -> Option<Packed> {
+    /// Applies a new version of the assignment, but keeps the original first slot.
+    pub(crate) fn update(&mut self, spec: AssignmentSpec) -> Update {
         let new = AssignmentSpec { next_n: self.first_n, ..spec };
         let packed = pack(&new);
         if packed == self.packed {
-            return None;
+            return Update::Unchanged;
         }
+        let is_only_order = AssignmentSpec::decode(&*self.packed)
+            .is_ok_and(|old| AssignmentSpec { extra_order: new.extra_order.clone(), ..old } == new);
         (self.schedule, self.until_us, self.thresholds_us, self.packed) =
             (schedule(&new), until_us(&new), new.thresholds_us.clone().into(), packed);
         self.is_watched = !new.game_day_trace.is_empty();
-        Some(self.stored(new))
+        if is_only_order { Update::OnlyOrder } else { Update::Changed(self.stored(new)) }
     }
 
     /// Encodes the assignment for the prober's database, so that a restarted prober can continue
@@ -147,8 +157,8 @@ impl Assignment {
         pack(&AssignmentSpec { next_n: self.row.first_n().unwrap_or(self.row_n), ..spec })
     }
 
-    /// Encodes the assignment with its current progress, to fill a new, empty store.
-    pub(crate) fn encode_for_new_store(&self) -> Result<Packed, prost::DecodeError> {
+    /// Encodes the assignment with its current progress.
+    pub(crate) fn encode_with_progress(&self) -> Result<Packed, prost::DecodeError> {
         Ok(self.stored(AssignmentSpec::decode(&*self.packed)?))
     }
 

@@ -7,7 +7,6 @@
 use probity_proto::bugs::{self, Bug};
 
 use crate::Session;
-use crate::store::Change;
 
 impl Session {
     /// Call this when [`crate::Clock`] has stepped by `step_us`, and now shows `now_us`. Returns
@@ -29,7 +28,7 @@ impl Session {
                 let Some(running) = self.assignments.get_mut(&id) else { continue };
                 running.go_back(now_us);
                 self.writes.positions.insert(id, running.row_n);
-                changed.extend(running.encode_for_new_store().map(|packed| (id, packed)));
+                changed.extend(running.encode_with_progress().map(|packed| (id, packed)));
             }
             self.update_deadlines(id);
         }
@@ -37,7 +36,7 @@ impl Session {
             return false;
         }
         let revision = self.revision;
-        self.writes.push(Change::Assignments { revision, changed, removed: Vec::new() });
+        self.save_assignments(revision, changed, Vec::new());
         true
     }
 }

@@ -20,7 +20,7 @@ impl Session {
     pub fn replace_store(&mut self, db: redb::Database) -> Result<OldStore, StoreError> {
         let changed = self.assignments.iter().map(|(id, running)| {
             let stored = running
-                .encode_for_new_store()
+                .encode_with_progress()
                 .map_err(|e| StoreError::Damaged(format!("cannot decode assignment {id}: {e}")))?;
             Ok((*id, stored))
         });

@@ -4,7 +4,8 @@
 //! a row causes a batch only if it stays unacknowledged.
 
 use crate::Session;
-use crate::store::StoreError;
+use crate::assignment::Packed;
+use crate::store::{Change, StoreError};
 use crate::write_queue::{Batch, WriteNeed, Written};
 
 /// A row is written when it has been in the spool for this long. A crash loses younger rows.
@@ -25,6 +26,21 @@ impl Session {
             return WriteNeed::Soon;
         }
         WriteNeed::None
+    }
+
+    /// Queues the changes of the desired set up to `revision`.
+    ///
+    /// A new order for an extra run causes no write of its own, because each run changes it. After
+    /// a restart, the coordinator sends all changes since the stored revision again.
+    pub(crate) fn save_assignments(
+        &mut self,
+        revision: u64,
+        mut changed: Vec<(u64, Packed)>,
+        removed: Vec<u64>,
+    ) {
+        let encode = |id| Some((id, self.assignments.get(&id)?.encode_with_progress().ok()?));
+        changed.extend(std::mem::take(&mut self.unwritten_orders).into_iter().filter_map(encode));
+        self.writes.push(Change::Assignments { revision, changed, removed });
     }
 
     /// Takes everything that is not on the disk, whether or not a write is needed. Pass the result

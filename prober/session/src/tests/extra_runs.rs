@@ -63,3 +63,33 @@ fn bad_extra_run_waits_for_the_self_check() {
         assert_eq!(outcomes(&rows), []);
     }
 }
+
+#[test]
+fn order_is_written_only_with_a_later_revision() {
+    for (has_later_change, revision, runs) in [(false, 1, 0), (true, 3, 1)] {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let mut session = open_session_on(file.path(), SECOND);
+        let change = |revision, spec| DesiredSet {
+            revision,
+            base_revision: revision - 1,
+            ..desired(vec![spec])
+        };
+        session.on_desired(change(1, assignment_spec(1, 2_000)), SECOND);
+        session.commit().expect("written");
+
+        let extra_order = order(ExtraNeed::Vote, 0);
+        session.on_desired(
+            change(2, AssignmentSpec { extra_order, ..assignment_spec(1, 2_000) }),
+            SECOND,
+        );
+        assert_eq!(session.write_need(SECOND), crate::WriteNeed::None);
+        if has_later_change {
+            session.on_desired(change(3, assignment_spec(2, 2_000)), SECOND);
+        }
+        session.commit().expect("written");
+        drop(session);
+
+        let mut restarted = open_session_on(file.path(), SECOND);
+        assert_eq!((restarted.revision(), restarted.due(SECOND).len()), (revision, runs));
+    }
+}

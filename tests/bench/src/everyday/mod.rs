@@ -30,7 +30,7 @@ pub(crate) struct Options {
     /// The systems to measure
     #[arg(long, value_delimiter = ',', value_enum, default_value = "up,cluster,prometheus")]
     systems: Vec<Kind>,
-    /// Seconds before each measurement; the first two runs of a check are reported at once
+    /// Seconds of the start, which is measured separately: new checks get extra runs
     #[arg(long, default_value_t = 135)]
     warm_up: u64,
     /// Seconds per measurement; `up` saves its state every 10 minutes
@@ -46,8 +46,12 @@ pub(crate) async fn run(probity: &Path, options: Options) -> Result<(), Error> {
             for kind in &options.systems {
                 systems.push(System::start(*kind, probity, &site).await?);
             }
-            println!("\n{count} probes over {}, measured for {} s", scheme.name(), options.seconds);
-            tokio::time::sleep(Duration::from_secs(options.warm_up)).await;
+            let load = format!("{count} probes over {}", scheme.name());
+            if options.warm_up > 0 {
+                println!("\n{load}, in their first {} s", options.warm_up);
+                measure(&systems, Duration::from_secs(options.warm_up)).await?;
+            }
+            println!("\n{load}, measured for {} s", options.seconds);
             measure(&systems, Duration::from_secs(options.seconds)).await?;
         }
     }
