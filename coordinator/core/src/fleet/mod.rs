@@ -19,6 +19,7 @@ pub(crate) mod closing;
 mod comparison;
 pub mod copies;
 pub(crate) mod extra_runs;
+mod flapping;
 pub(crate) mod last_release;
 pub mod lineage;
 pub(crate) mod lost_slots;
@@ -47,7 +48,8 @@ use crate::offers;
 use crate::ranking;
 use crate::refusal::refused;
 use crate::state::presence::{
-    FORGET_AFTER_US, UNTIL_ANY_RETURNS, eligible, forget_at, keeps_checks, silent_alert_at,
+    FLAPS_RESET_US, FORGET_AFTER_US, UNTIL_ANY_RETURNS, eligible, forget_at, keeps_checks,
+    silent_alert_at, stable_at,
 };
 use crate::state::{Rule, State, events, hosts, invited};
 
@@ -62,9 +64,6 @@ const RETURN_US: i64 = 30 * 1_000_000;
 const RETURN_MAX_US: i64 = 600 * 1_000_000;
 /// A zone that has been silent for this long is not heard any more. A restart takes less time.
 const AWAITED_US: i64 = 60 * 1_000_000;
-/// The cluster counts how often each prober drops out and comes back ("flaps"). That count is reset
-/// to zero if the prober stays alive this long.
-const FLAPS_RESET_US: i64 = 600 * 1_000_000;
 /// Maximum number of removed probers for which the state remembers the last accepted row. A prober
 /// that returns may have missed the acknowledgement of that row, and would send it again.
 pub const DEPARTED_KEPT: usize = 1_000;
@@ -108,6 +107,9 @@ pub(crate) fn apply_due_changes(state: &mut State, before: i64) {
         if !prober.alive && passed(silent_alert_at(&prober)) && !invited::may_leave(state, &prober)
         {
             silent_tickets::open(state, &prober);
+        }
+        if stable_at(&prober).is_some_and(passed) {
+            flapping::on_stable(state, &prober);
         }
         if !prober.alive && passed(forget_at(&prober)) {
             forget(state, prober);
@@ -189,6 +191,7 @@ fn drop_record(state: &mut State, name: &str) {
     }
     built_in::resolve(state, BuiltInAlert::ProberSilent { prober: name });
     built_in::resolve(state, BuiltInAlert::ProberSick { prober: name });
+    built_in::resolve(state, BuiltInAlert::ProberFlapping { prober: name });
 }
 
 /// Removes a prober for good, on request. Its unreported slots become missed(prober_lost), its
@@ -359,6 +362,7 @@ fn join(state: &mut State, hello: &ProberHello) {
             } else {
                 prober.eligible_at_us = now;
             }
+            flapping::on_return(state, &mut prober);
             Some("is back")
         }
         None => {

@@ -32,7 +32,8 @@ pub(super) fn open(state: &mut State, prober: &ProberRecord) {
         (vec![prober], None)
     };
     for ProberRecord { name, since_us, .. } in Vec::from_iter(silent.into_iter().cloned()) {
-        let problem = Problem::ProberSilent(ProberSilent { since_us, zone: zone.clone() });
+        let problem =
+            Problem::ProberSilent(ProberSilent { since_us, zone: zone.clone(), reconnects: 0 });
         built_in::open(state, BuiltInAlert::ProberSilent { prober: &name }, problem);
     }
 }

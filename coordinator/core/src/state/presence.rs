@@ -10,6 +10,9 @@ const SILENT_ALERT_AFTER_US: i64 = 600 * 1_000_000;
 /// short-lived probers from piling up. A record stays longer if some of the prober's slots are not
 /// accounted for yet.
 pub(crate) const FORGET_AFTER_US: i64 = 7 * 24 * 3_600 * 1_000_000;
+/// The cluster counts how often each prober drops out and comes back ("flaps"). That count is reset
+/// to zero if the prober stays alive this long.
+pub(crate) const FLAPS_RESET_US: i64 = 600 * 1_000_000;
 /// A special value of `kept_until_us`: the absent prober keeps its checks without a deadline. All
 /// probers get this value when the whole fleet is down, because no prober could take the checks
 /// over. When the first prober comes back, the others get a real deadline.
@@ -28,8 +31,8 @@ pub(crate) fn keeps_checks(prober: &ProberRecord, now: i64) -> bool {
 
 /// Returns the times at which something changes for a prober without any new input.
 ///
-/// A live prober has at most one such time: when checks may be assigned to it. An absent prober has
-/// up to four:
+/// A live prober has at most two such times: when checks may be assigned to it, and when its
+/// connection counts as stable. An absent prober has up to four:
 ///
 /// - when its zone has been silent for a minute
 /// - when its checks move to other probers
@@ -43,6 +46,7 @@ pub(crate) fn change_times(prober: &ProberRecord) -> impl Iterator<Item = i64> {
     let awaited = (!prober.alive).then_some(prober.awaited_until_us);
     eligible
         .into_iter()
+        .chain(stable_at(prober))
         .chain(kept)
         .chain(awaited)
         .chain(absent.into_iter().flatten())
@@ -55,4 +59,12 @@ pub(crate) fn silent_alert_at(prober: &ProberRecord) -> i64 {
 
 pub(crate) fn forget_at(prober: &ProberRecord) -> i64 {
     prober.forget_at_us.max(prober.since_us.saturating_add(FORGET_AFTER_US))
+}
+
+/// When a prober that has reconnected stops counting as flapping.
+pub(crate) fn stable_at(prober: &ProberRecord) -> Option<i64> {
+    if !prober.alive || prober.reconnects == 0 {
+        return None;
+    }
+    Some(prober.since_us.saturating_add(FLAPS_RESET_US))
 }

@@ -73,4 +73,6 @@ rules! {
     RemovedZones = 6;
     /// Probers record when they first joined, so that a private address prefers the oldest zone.
     OldestZoneFirst = 6;
+    /// A prober that keeps losing its connection gets a ticket.
+    FlappingTicket = 6;
 }

@@ -100,3 +100,18 @@ fn revoked_zone_leaves_no_failing_vote() {
 
     assert_told(places.run(900), &["ENDED"]);
 }
+
+#[test]
+fn flapping_link_is_one_ticket_until_it_is_stable() {
+    let mut places = Places::healthy(&["home", "office"], shop());
+    let mut headings = Vec::new();
+    for cut in 1..=8 {
+        places.world.leave(&["home"]);
+        headings.extend(places.run(45));
+        places.join("home");
+        headings.extend(places.run(75));
+        assert_eq!(headings.len(), usize::from(cut >= 5), "after {cut} cuts: {headings:?}");
+    }
+    assert_told(headings, &["NOTICE: prober home has lost its connection at least 5 times"]);
+    assert_told(places.run(600), &["RESOLVED"]);
+}

@@ -23,6 +23,8 @@ pub(crate) enum BuiltInAlert<'a> {
     ProberSick { prober: &'a str },
     /// A prober has been silent for some time.
     ProberSilent { prober: &'a str },
+    /// A prober keeps losing its connection.
+    ProberFlapping { prober: &'a str },
     /// Two processes use the name of one prober.
     ProberCopied { prober: &'a str },
     /// The coordinators run on an old copy of their data.
@@ -64,6 +66,9 @@ impl<'a> BuiltInAlert<'a> {
             }
             Self::ProberSilent { prober } => {
                 (PROBER_NAMESPACE, Prober(prober), ("silent", "ProbityProberSilent"), TICKET)
+            }
+            Self::ProberFlapping { prober } => {
+                (PROBER_NAMESPACE, Prober(prober), ("flapping", "ProbityProberFlapping"), TICKET)
             }
             Self::ProberCopied { prober } => {
                 (PROBER_NAMESPACE, Prober(prober), ("copied", "ProbityProberCopied"), TICKET)
@@ -187,6 +192,7 @@ pub(crate) fn can_have(namespace: &str, wanted: &Labels) -> bool {
     let of_fleet = [
         BuiltInAlert::ProberSick { prober },
         BuiltInAlert::ProberSilent { prober },
+        BuiltInAlert::ProberFlapping { prober },
         BuiltInAlert::Blind { namespace },
         BuiltInAlert::ProberCopied { prober },
         BuiltInAlert::WentBack { namespace },

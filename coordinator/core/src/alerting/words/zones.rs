@@ -90,6 +90,12 @@ pub(super) fn prober_silent(
     now: i64,
     state: Option<&State>,
 ) -> String {
+    if silent.reconnects > 0 {
+        return format!(
+            "prober {prober} has lost its connection at least {} times; check its host and network",
+            silent.reconnects
+        );
+    }
     let mut others = state.map(|state| takeover(state, prober)).unwrap_or_default();
     if let Some(lost) = &silent.zone
         && state.is_none_or(|s| s.probers.iter().all(|p| !p.alive || zone::of(p) != lost.name))
