@@ -34,14 +34,17 @@ pub(crate) fn is_loopback(host: &str) -> bool {
     host.rsplit('.').next() == Some("localhost") || ip(host).is_some_and(|ip| ip.is_loopback())
 }
 
+/// The hosts that a check names, without brackets.
+pub(crate) fn hosts(check: &CheckRecord) -> impl Iterator<Item = &str> {
+    let kind = check.spec.as_ref().and_then(|spec| spec.kind.as_ref()?.kind.as_ref());
+    let texts = kind.into_iter().flat_map(|kind| kind.description().addresses()).map(|a| a.text);
+    let hosts = texts.map(|text| if ip(text).is_some() { text } else { host_and_port(text).0 });
+    hosts.map(|host| host.trim_matches(['[', ']'])).filter(|host| !host.is_empty())
+}
+
 /// Whether a check has an address that means another machine in each network.
 pub(crate) fn is_private(check: &CheckRecord) -> bool {
-    let kind = check.spec.as_ref().and_then(|spec| spec.kind.as_ref()?.kind.as_ref());
-    kind.into_iter().flat_map(|kind| kind.description().addresses()).any(|address| {
-        let host =
-            if ip(address.text).is_some() { address.text } else { host_and_port(address.text).0 };
-        !host.is_empty() && HostScope::of(host.trim_matches(['[', ']'])) == HostScope::Private
-    })
+    hosts(check).any(|host| HostScope::of(host) == HostScope::Private)
 }
 
 /// What related hosts have in common: the last two labels of a name, or else the address.

@@ -308,3 +308,24 @@ fn crash_loop_fires_at_a_long_interval_and_resolves_after_its_repair() {
         assert!(resolved_s <= 900, "{interval_s} s: resolved after {resolved_s} s");
     }
 }
+
+#[test]
+fn other_checks_of_a_failing_host_join_its_incident() {
+    let daily = |name: &str, address: &str| {
+        let probe = web(|spec| {
+            spec.interval_us *= 96;
+            spec.targets[0].address = address.to_owned();
+        });
+        Resource { name: name.to_owned(), ..probe }
+    };
+    let mut fleet = Fleet::new(1, web(|_| {}));
+    fleet.world.put(vec![daily("mail", "shop.example:25"), daily("other", "other.example:25")]);
+    fleet.run(60, good);
+
+    fleet.run_until(refused, fires);
+    fleet.run(40, refused);
+
+    let episodes = Vec::from_iter(fleet.world.state.episodes.iter());
+    assert_eq!(Vec::from_iter(episodes.iter().map(|e| &e.labels["probe"])), ["mail", "web"]);
+    assert_eq!(episodes[0].incident, episodes[1].incident);
+}

@@ -215,6 +215,7 @@ fn follow_up(state: &mut State, before: i64) {
     blindness::continue_round(state);
     let turned = std::mem::take(&mut state.current.turned);
     outliers::compare_suspects(state, &turned);
+    fleet::extra_runs::recheck_hosts(state);
     slo_alerts::evaluate(state);
     probe_alerts::evaluate(state);
     probe_alerts::late::record_outages(state);

@@ -75,4 +75,6 @@ rules! {
     OldestZoneFirst = 6;
     /// A prober that keeps losing its connection gets a ticket.
     FlappingTicket = 6;
+    /// When a check goes down, the other checks of its host get an extra run.
+    HostRechecks = 6;
 }

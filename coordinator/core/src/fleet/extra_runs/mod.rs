@@ -19,6 +19,8 @@
 mod backoff;
 mod orders;
 mod results;
+mod same_host;
 
 pub(crate) use orders::plan;
 pub(super) use results::count;
+pub(crate) use same_host::recheck_hosts;

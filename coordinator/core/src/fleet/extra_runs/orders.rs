@@ -5,7 +5,7 @@ use probity_proto::slots::EXTRA_RUNS;
 use probity_proto::times::{MINUTE_US, SECOND_US};
 use probity_proto::v1::*;
 
-use super::backoff;
+use super::{backoff, same_host};
 use crate::alerting::conditions::probe_alerts;
 use crate::alerting::outages::{results, subjects};
 use crate::checks::{assign, looks, pace, verdict};
@@ -76,7 +76,15 @@ impl<'a> Situation<'a> {
         });
         let open = assign::of_check(state, &check.check).filter(|a| a.until_us == 0);
         let turns = open.map(|a| a.id).collect();
-        Some(Situation { state, check, pace_us, need, doubted: doubts.max(), turns })
+        let requested = same_host::requested_at_us(state, check).map(|at_us| (at_us, 0));
+        Some(Situation {
+            state,
+            check,
+            pace_us,
+            need,
+            doubted: doubts.chain(requested).max(),
+            turns,
+        })
     }
 
     fn turn_us(&self) -> u64 {
