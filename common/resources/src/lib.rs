@@ -51,6 +51,7 @@ mod typed_selector;
 mod urls;
 pub mod web_url;
 mod webhook_headers;
+mod written_settings;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -425,12 +426,15 @@ fn read(
         let path = format!("metadata.annotations.{}", group_by::ANNOTATION);
         mistakes.add(&path, tree.place_of(&path), message, "");
     }
+    let document_json = stored_document::json(tree, &mistakes.readings);
+    let is_probe = kind == ResourceKind::Probe;
     Some(Resource {
         kind: kind.into(),
         namespace,
         name: metadata.name,
         labels: metadata.labels,
-        document_json: stored_document::json(tree, &mistakes.readings),
+        written: if is_probe { written_settings::read(&document_json).map(Box::new) } else { None },
+        document_json,
         spec,
         ..Resource::default()
     })

@@ -18,6 +18,10 @@ impl Description for BrowserCheck {
         all
     }
 
+    fn endpoint(&self) -> &str {
+        &self.base_url
+    }
+
     fn addresses(&self) -> Vec<Address<'_>> {
         Vec::new()
     }

@@ -18,6 +18,10 @@ impl Description for CommandCheck {
         all
     }
 
+    fn endpoint(&self) -> &str {
+        &self.address
+    }
+
     fn addresses(&self) -> Vec<Address<'_>> {
         Vec::new()
     }

@@ -27,6 +27,11 @@ pub trait Description {
     /// The texts that name a host.
     fn addresses(&self) -> Vec<Address<'_>>;
 
+    /// The host, address or URL that a run contacts first. Empty if the probe names none.
+    fn endpoint(&self) -> &str {
+        self.addresses().first().map_or("", |address| address.text)
+    }
+
     /// The name of an option, such as `followRedirects`, that leads the check to a second host.
     fn second_host_option(&self) -> Option<&'static str> {
         None

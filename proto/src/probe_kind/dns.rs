@@ -19,6 +19,10 @@ impl Description for DnsCheck {
         vec![Template::Text(&mut self.server), Template::Text(&mut self.name)]
     }
 
+    fn endpoint(&self) -> &str {
+        &self.server
+    }
+
     fn addresses(&self) -> Vec<Address<'_>> {
         let mut all = vec![Address::new("name", Form::Query, &self.name)];
         // Without a server, the prober asks its own resolver.

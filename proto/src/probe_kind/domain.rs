@@ -16,6 +16,10 @@ impl Description for DomainCheck {
         vec![Template::Text(&mut self.name)]
     }
 
+    fn endpoint(&self) -> &str {
+        ""
+    }
+
     fn addresses(&self) -> Vec<Address<'_>> {
         vec![Address::new("name", Form::Host, &self.name)]
     }

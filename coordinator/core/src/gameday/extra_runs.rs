@@ -11,8 +11,7 @@ use probity_proto::v1::*;
 
 use super::timeline::{Event, entries, note};
 use super::{readings, streaks, traces};
-use crate::addresses;
-use crate::checks::{self, assign, pace, verdict};
+use crate::checks::{self, assign, endpoint, pace, verdict};
 use crate::state::State;
 use crate::state::facts::Moment;
 
@@ -116,7 +115,7 @@ pub(crate) fn order_of(state: &State, a: &AssignmentRecord) -> Option<ExtraOrder
         due_us: turn_us as i64,
         until_us,
         every_us,
-        host: addresses::host_and_port(&addresses::target_of(check)).0.to_owned(),
+        host: endpoint::rate_limit_key(state, check),
     })
 }
 

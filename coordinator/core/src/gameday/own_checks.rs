@@ -9,10 +9,11 @@ use probity_proto::v1::*;
 use probity_proto::{key, zone};
 
 use super::roles;
-use crate::addresses::{host_and_port, is_loopback, target_of};
+use crate::addresses::is_loopback;
 use crate::alerting::conditions::watched;
 use crate::alerting::forecast::unnotified::lacks_alerts;
 use crate::checks;
+use crate::checks::endpoint::{Endpoint, endpoint};
 use crate::state::State;
 
 /// Limits the size of a fault's record. Further checks page as usual.
@@ -23,12 +24,12 @@ const PREVIEWED_MAX: usize = 10;
 const STOPPING: [&str; 4] = ["network.partition", "network.reject", "process.", "pod."];
 
 /// The host of a check's target. On loopback, only the port tells two servers apart.
-fn place_of(check: &CheckRecord) -> String {
-    let target = target_of(check);
-    match host_and_port(&target) {
-        (host, port) if is_loopback(host) => format!("{host}:{}", port.unwrap_or_default()),
-        (host, _) => host.trim_matches(['[', ']']).to_owned(),
+fn place_of(state: &State, check: &CheckRecord) -> Option<String> {
+    let Endpoint { host, port } = endpoint(state, check)?;
+    if is_loopback(&host) {
+        return Some(format!("{host}:{}", port.unwrap_or_default()));
     }
+    Some(host.trim_matches(['[', ']']).to_owned())
 }
 
 pub(super) fn of_fault<'a>(
@@ -48,13 +49,15 @@ pub(super) fn of_fault<'a>(
     }
     if let Some(role) = &step.role {
         let all = checks::records_of_probe(state, &plan.namespace, &role.probe);
-        places.extend(all.filter(|check| is_named(check)).map(place_of));
+        places.extend(all.filter(|check| is_named(check)).filter_map(|c| place_of(state, c)));
     }
     let watched = watched::probes(state, plan);
     let all = state.checks.prefix(&key::prefix(&[&plan.namespace]));
     let others = all.filter(|check| !watched.contains(&check.probe));
     others
-        .filter(|check| is_named(check) || places.contains(&place_of(check)))
+        .filter(|check| {
+            is_named(check) || place_of(state, check).is_some_and(|p| places.contains(&p))
+        })
         .take(CHECKS_MAX)
         .collect()
 }

@@ -18,7 +18,7 @@ use super::side::{Outlooks, Side};
 use super::tokens::Tokens;
 use crate::alerting::reach::{Answers, ReceiverReach};
 use crate::alerting::routes;
-use crate::checks::{self, zones::record};
+use crate::checks::{self, older_documents, zones::record};
 use crate::drills::foresight::Foresight;
 use crate::resources::objective_sync::{self, Names};
 use crate::state::resource_change::resource_key_of;
@@ -101,8 +101,8 @@ impl Comparison {
             let namespace = || key.namespace.clone();
             if key.kind == Kind::Probe {
                 self.probes.insert((namespace(), key.name.clone()));
-                let secrets = new.iter().flat_map(secrets_of);
-                self.new_secrets.extend(secrets.map(|name| (namespace(), name.to_owned())));
+                let secrets = new.iter().flat_map(|new| secrets_of(&self.after.state, new));
+                self.new_secrets.extend(secrets.map(|name| (namespace(), name)));
             } else if key.kind == Kind::Maintenance && new.is_some() {
                 let subject = Subject::new(Kind::Maintenance, &key.namespace, &key.name);
                 self.findings.leave_open(Unjudged::Maintenance, &subject);
@@ -128,7 +128,7 @@ impl Comparison {
             return;
         }
         if !self.new_secrets.is_empty() {
-            secrets_of(resource).into_iter().for_each(|name| self.know_secret(namespace, name));
+            secrets_of(real, resource).iter().for_each(|name| self.know_secret(namespace, name));
         }
         if *kind == Kind::Receiver
             && let Some(error) = ReceiverReach::of(real, resource, &self.answers).failure()
@@ -284,8 +284,8 @@ impl Comparison {
         new: &Resource,
         stored: Option<&StoredProbe>,
     ) -> BTreeMap<String, Judged> {
-        let named = if self.new_secrets.is_empty() { Vec::new() } else { secrets_of(new) };
-        let mut named = named.into_iter().map(|name| (new.namespace.clone(), name.to_owned()));
+        let named = secrets_of(&self.after.state, new);
+        let mut named = named.into_iter().map(|name| (new.namespace.clone(), name));
         let unknown = named.find(|secret| self.new_secrets.contains(secret));
         let doubt = unknown.map(|(_, name)| Doubt::Secret(name));
         judge(&mut self.after, &mut self.foresight, new, stored, doubt.as_ref())
@@ -380,11 +380,11 @@ fn alert_labels(probe: &Resource) -> impl PartialEq {
     Some((&probe.labels, Vec::from_iter(spec.alerts.iter().map(|a| (&a.name, &a.severity)))))
 }
 
-/// The secrets that a probe needs on its probers. Its stored document is compact JSON.
-fn secrets_of(probe: &Resource) -> Vec<&str> {
+/// The secrets that a probe needs on its probers.
+fn secrets_of(state: &State, probe: &Resource) -> Vec<String> {
     let Some(Spec::Probe(spec)) = &probe.spec else { return Vec::new() };
-    let written = probe.document_json.split(r#""secretRef":""#).skip(1);
-    let written = written.filter_map(|rest| rest.split('"').next());
-    let names = written.chain(spec.secrets.iter().map(String::as_str));
-    names.filter(|name| !name.contains("$(")).collect()
+    let mut names = older_documents::written_settings(state, probe).secret_refs;
+    names.extend_from_slice(&spec.secrets);
+    names.retain(|name| !name.contains("$("));
+    names
 }

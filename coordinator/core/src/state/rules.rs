@@ -77,4 +77,6 @@ rules! {
     FlappingTicket = 6;
     /// When a check goes down, the other checks of its host get an extra run.
     HostRechecks = 6;
+    /// A probe's written quorum, secrets and host come from typed fields, and not from texts.
+    TypedSettings = 6;
 }

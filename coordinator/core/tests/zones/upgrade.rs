@@ -36,3 +36,23 @@ fn open_page_outlasts_the_upgrade_and_resolves() {
     places.fail(&[]);
     assert_told(places.run(300), &["RESOLVED"]);
 }
+
+#[test]
+fn written_quorum_can_be_applied_during_the_upgrade_and_holds_after_it() {
+    let document_json = r#"{"spec":{"verdict":{"quorum":2}}}"#.to_owned();
+    let old = Resource { document_json, ..site("shop", |_| {}) };
+    let written = Some(WrittenSettings { has_quorum: true, ..WrittenSettings::default() }.into());
+    let put = vec![Resource { written: written.clone(), ..old.clone() }];
+    let op = Op::ApplyResources(ApplyResources { put, ..ApplyResources::default() });
+    let command = prost::Message::encode_to_vec(&Command { op: Some(op), ..Command::default() });
+    assert!(!probity_core::upgrade::waits_for_upgrade(&command));
+
+    let mut places = Places::of(World::at_version(5), &["fra", "sin"], vec![old]);
+    places.world.apply(Op::SetClusterVersion(SetClusterVersion { version: 6 }));
+    places.run(60);
+    places.fail(&["sin"]);
+
+    assert_eq!(pages(places.run(60)), NOTHING);
+    let stored = places.world.state.resources.iter().find(|one| one.name == "shop");
+    assert_eq!(stored.expect("the probe").written, written);
+}

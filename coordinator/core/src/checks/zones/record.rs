@@ -6,6 +6,8 @@ use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 use probity_proto::{drill_mode, lower, zone};
 
+use crate::checks::endpoint::endpoint;
+use crate::checks::older_documents;
 use crate::state::{Rule, State};
 use crate::{addresses, ranking};
 
@@ -16,28 +18,22 @@ pub(crate) fn new(state: &State, probe: &Resource, spec: &ProbeSpec) -> Option<B
     }
     let mut accepted = spec.drill.iter().flat_map(|goals| goals.accepted.keys());
     Some(Box::new(CheckZones {
-        has_quorum: has_written_quorum(probe, spec),
+        has_quorum: has_written_quorum(state, probe, spec),
         accepts_one_zone: accepted.any(|mode| mode == drill_mode::ONE_ZONE),
         ..CheckZones::default()
     }))
 }
 
-/// A stored rule cannot tell the default quorum from a written one of the same value, so this
-/// searches the stored document. That is compact JSON, in whose texts each quote is escaped. A new
-/// field in the rule would have these files refused during a rolling upgrade.
-fn has_written_quorum(probe: &Resource, spec: &ProbeSpec) -> bool {
+fn has_written_quorum(state: &State, probe: &Resource, spec: &ProbeSpec) -> bool {
     let is_alone = spec.placement.as_ref().is_some_and(|placement| placement.count == 1);
     let quorum = spec.verdict.map_or(1, |rule| rule.quorum);
-    let objects = probe.document_json.split(r#""verdict":{"#).skip(1);
-    let mut objects = objects.filter_map(|rest| rest.split('}').next());
-    quorum != 2 && !is_alone
-        || objects.any(|keys| keys.contains(r#""quorum":"#) && !keys.contains(r#""quorum":null"#))
+    quorum != 2 && !is_alone || older_documents::written_settings(state, probe).has_quorum
 }
 
 /// Lets an edited check keep what it has learnt of its zones. A new host name must not make an
 /// outage look like a private target.
 pub(crate) fn inherit(state: &State, new: &mut CheckRecord, old: &CheckRecord) {
-    let is_same_target = is_same_target(new, old);
+    let is_same_target = is_same_target(state, new, old);
     if (is_same_target || state.follows(Rule::ZoneRecordsLast))
         && let Some((own, known)) = new.zones.as_mut().zip(old.zones.as_ref())
     {
@@ -69,9 +65,8 @@ fn release_failing_zones(new: &mut CheckRecord, old: &CheckRecord, now: i64) {
     }
 }
 
-pub(crate) fn is_same_target(one: &CheckRecord, other: &CheckRecord) -> bool {
-    let [one, other] = [one, other].map(addresses::target_of);
-    addresses::host_and_port(&one) == addresses::host_and_port(&other)
+pub(crate) fn is_same_target(state: &State, one: &CheckRecord, other: &CheckRecord) -> bool {
+    endpoint(state, one) == endpoint(state, other)
 }
 
 /// The zone of a known prober.
@@ -146,8 +141,8 @@ pub(crate) fn inability(check: &CheckRecord, prober: &ProberRecord) -> Option<Re
     of_host(check, zone::host_of(prober)).filter(|reason| reason.is_inability())
 }
 
-pub(crate) fn is_loopback(check: &CheckRecord) -> bool {
-    addresses::is_loopback(addresses::host_and_port(&addresses::target_of(check)).0)
+pub(crate) fn is_loopback(state: &State, check: &CheckRecord) -> bool {
+    endpoint(state, check).is_some_and(|to| addresses::is_loopback(&to.host))
 }
 
 pub(crate) fn is_safe_to_repeat(check: &CheckRecord) -> bool {
@@ -167,24 +162,4 @@ pub(crate) fn speaks_for_failing(state: &State, check: &CheckRecord, prober: &st
 /// How much of a command's batch a check takes: one share for each three zones.
 pub(crate) fn weight(check: &CheckRecord) -> usize {
     all(check).iter().filter(|zone| zone.is_placed).count().div_ceil(3).max(1)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn written_quorum_is_told_from_the_default() {
-        for (document, quorum, expected) in [
-            (r#"{"spec":{"verdict":{"downAfter":3,"quorum":2}}}"#, 2, true),
-            (r#"{"spec":{"verdict":{"downAfter":3},"x":{"quorum":2}}}"#, 2, false),
-            (r#"{"spec":{"body":"\"verdict\":{\"quorum\":2}"}}"#, 2, false),
-            ("{}", 1, true),
-        ] {
-            let probe = Resource { document_json: document.to_owned(), ..Resource::default() };
-            let verdict = Some(VerdictRule { quorum, ..VerdictRule::default() });
-            let spec = ProbeSpec { verdict, ..ProbeSpec::default() };
-            assert_eq!(has_written_quorum(&probe, &spec), expected, "{document}");
-        }
-    }
 }

@@ -20,6 +20,7 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use prost::Message as _;
 
+use crate::checks::older_documents;
 use crate::fleet::last_release::{join_times, sickness};
 use crate::gameday;
 use crate::refusal::refused;
@@ -93,11 +94,15 @@ pub(crate) fn migrate(state: &mut State, version: u32) {
     older_stores::convert(state);
     older_stores::plan_again(state);
     let had_zones = state.follows(Rule::Zones);
+    let had_settings = state.follows(Rule::TypedSettings);
     let members = state.members.iter().map(|m| m.id).collect();
     let meta = state.meta_mut();
     meta.version = version;
     meta.is_converted = false;
     meta.unaligned_members = members;
+    if !had_settings && state.follows(Rule::TypedSettings) {
+        older_documents::migrate(state);
+    }
     // The end of an older log can also raise the version to one without zones.
     if !had_zones && state.follows(Rule::Zones) {
         older_zones::add_zones(state);

@@ -8,9 +8,9 @@ use probity_proto::v1::*;
 use super::{backoff, same_host};
 use crate::alerting::conditions::probe_alerts;
 use crate::alerting::outages::{results, subjects};
-use crate::checks::{assign, looks, pace, verdict};
+use crate::checks::{assign, endpoint, looks, pace, verdict};
+use crate::pair_key;
 use crate::state::{State, desired_changes};
-use crate::{addresses, pair_key};
 
 /// The probers of a check take turns within half of its pace, each for at most this time. Runs in
 /// step could trip a rate limit, and then keep each other failing.
@@ -130,7 +130,7 @@ impl<'a> Situation<'a> {
         let need = need as i32;
         let mut plan = ExtraPlan { need, pace_us, runs, ran_at_us, order: None };
         if due_us < until_us {
-            let host = addresses::host_and_port(&addresses::target_of(self.check)).0.to_owned();
+            let host = endpoint::rate_limit_key(self.state, self.check);
             plan.order = Some(ExtraOrder { need, due_us, until_us, host, every_us: 0 });
         }
         Some(plan)
