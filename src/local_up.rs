@@ -43,6 +43,9 @@ impl LocalUp {
 pub(crate) struct LocalFiles {
     pub(crate) paths: Vec<PathBuf>,
     pub(crate) secrets_dir: PathBuf,
+    /// The zone of its probers. The demo has several, and release 0.5.0 names none.
+    #[serde(default)]
+    pub(crate) zone: Option<String>,
 }
 
 impl LocalFiles {

@@ -119,7 +119,8 @@ async fn propose_probe(
 ) -> Result<ProposedProbe, String> {
     let subject = Subject::parse(&order.target)?;
     let name = CheckName::parse(&order.check).ok_or("the order names no probe")?.probe.to_owned();
-    let options = Options { name, slo: None, one_prober: order.one_prober };
+    let options =
+        Options { name, slo: None, one_prober: order.one_prober, zone: order.zone.clone() };
     let (subject, samples) = look(context, &subject).await;
     let mut proposal = propose(&subject, &samples, &options);
     if let Some(untrusted) = samples.iter().find(|sample| sample.is_untrusted) {

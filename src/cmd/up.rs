@@ -308,7 +308,7 @@ impl System {
         let _paths = if self.args.demo && self.args.file.is_empty() {
             None
         } else {
-            resources.announce(&self.config)
+            resources.announce(&self.config, new_files::own_zone(&self.args, &self.config))
         };
         let data_dir = self.config.data_dir.clone();
         let mut api = Api::new(&self.settings(UpConfig::FILES))?;

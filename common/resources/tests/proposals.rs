@@ -11,7 +11,8 @@ use crate::short_forms::{parse_text, probe_in};
 
 fn proposed(samples: &[Sample]) -> Proposal {
     let subject = Subject::parse("www.acme.test").unwrap();
-    let options = Options { name: "007".into(), slo: Some("99.9%".into()), one_prober: true };
+    let options =
+        Options { name: "007".into(), slo: Some("99.9%".into()), one_prober: true, zone: None };
     let proposal = propose(&subject, samples, &options);
     assert!(probe_in(&proposal.yaml).secrets.is_empty());
     proposal
@@ -137,7 +138,8 @@ fn slo_pages_only_after_ten_bad_runs_of_each_prober() {
     for (target, one_prober, bad_runs) in
         [("nas.lan", true, 10), ("nas.lan", false, 30), ("shop.test", true, 10)]
     {
-        let options = Options { name: "shop".into(), slo: Some("99.9%".into()), one_prober };
+        let options =
+            Options { name: "shop".into(), slo: Some("99.9%".into()), one_prober, zone: None };
 
         let yaml = propose(&Subject::parse(target).unwrap(), &[good("")], &options).yaml;
 

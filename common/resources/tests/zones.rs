@@ -13,7 +13,8 @@ fn placed(keys: &str) -> String {
 }
 
 fn proposed(target: &str) -> String {
-    let options = Options { name: "a".into(), slo: Some("99.9%".into()), one_prober: true };
+    let options =
+        Options { name: "a".into(), slo: Some("99.9%".into()), one_prober: true, zone: None };
     propose(&Subject::parse(target).unwrap(), &[], &options).yaml
 }
 
@@ -79,4 +80,23 @@ fn earlier_file_gets_the_present_placement_and_keeps_its_comments() {
     assert_eq!(new(&private), Some(proposed("nas.lan")));
     assert_eq!(probe_in(&new(&posting).unwrap()).placement.unwrap().count, 1);
     assert_eq!(new(&public.replace(comment, "on purpose")), None);
+}
+
+#[test]
+fn private_target_stays_in_the_zone_in_which_it_has_succeeded() {
+    let good = [probity_resources::proposal::Sample::default()];
+    for (target, samples, expected) in [
+        ("192.168.1.5:445", &good[..], "a], b"),
+        ("https://nas.lan", &good, "a], b"),
+        ("https://nas.lan", &[], ""),
+        ("https://shop.example", &good, ""),
+        ("localhost:80", &good, ""),
+    ] {
+        let zone = Some("a], b".to_owned());
+        let options = Options { name: "a".into(), slo: None, one_prober: true, zone };
+
+        let yaml = propose(&Subject::parse(target).unwrap(), samples, &options).yaml;
+
+        assert_eq!(probe_in(&yaml).placement.unwrap().zones.concat(), expected, "{yaml}");
+    }
 }

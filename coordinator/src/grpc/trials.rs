@@ -137,6 +137,13 @@ fn has_pool_of_hosts(state: &State) -> bool {
     probers.any(|p| *hosts.entry(zone::of(p)).or_insert(zone::host_of(p)) != zone::host_of(p))
 }
 
+/// The zone of all probers. With several zones, a trial runs in an arbitrary one.
+fn only_zone(state: &State) -> Option<&str> {
+    let mut zones = state.probers.iter().map(zone::of);
+    let first = zones.next()?;
+    zones.all(|zone| zone == first).then_some(first)
+}
+
 /// Chooses a free name for the new probe, and the prober that would run it.
 fn plan_look(
     state: &State,
@@ -152,6 +159,7 @@ fn plan_look(
         check,
         target: subject.typed().to_owned(),
         one_prober: !has_pool_of_hosts(state),
+        zone: only_zone(state).map(str::to_owned),
         ..TrialOrder::default()
     };
     Ok((prober, order))

@@ -50,6 +50,8 @@ pub(super) struct Surroundings<'a> {
     pub(super) other_files: &'a [PathBuf],
     pub(super) address_policy: AddressPolicy,
     pub(super) is_one_host: bool,
+    /// The zone of this host, if it runs `up`.
+    pub(super) zone: Option<String>,
     pub(super) stored: Vec<Stored>,
 }
 
@@ -107,6 +109,7 @@ pub(super) async fn run(args: AddArgs, global: &Global) -> Outcome {
         other_files: &[],
         address_policy: AddressPolicy::Anywhere,
         is_one_host,
+        zone: if is_one_host { LocalFiles::find().and_then(|up| up.zone) } else { None },
         stored: find_stored(&args, global).await?,
     };
     let added = write_files(&args.new, &surroundings).await?;
@@ -214,6 +217,7 @@ async fn add_probes(
         name: name.to_owned(),
         slo: new.slo.clone(),
         one_prober: around.is_one_host,
+        zone: around.zone.clone(),
     };
     let mut added = Vec::new();
     let mut missing = Vec::new();

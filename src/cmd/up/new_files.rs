@@ -28,12 +28,18 @@ pub(super) async fn add(args: &mut UpArgs, config: &UpConfig) -> Result<Added, F
         other_files: &args.file,
         address_policy: config.coordinator.address_policy,
         stored,
+        zone: own_zone(args, config),
         is_one_host: config.coordinator.other_members.is_empty(),
     };
     let added = add::write_files(&args.new, &surroundings).await?;
     print_lines(&[added.lines(), vec![String::new()]].concat());
     follow(&mut args.file, &args.new.dir);
     Ok(added)
+}
+
+/// The zone of the probers of this `up`. The demo simulates three zones instead.
+pub(super) fn own_zone(args: &UpArgs, config: &UpConfig) -> Option<String> {
+    if args.demo { None } else { Some(config.coordinator.name.clone()) }
 }
 
 /// Adds `dir` to the paths so that no file is read twice.

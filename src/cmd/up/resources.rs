@@ -97,10 +97,14 @@ impl Resources {
     }
 
     /// Lets `add` tell whether this `up` applies its files.
-    pub(super) fn announce(&self, config: &UpConfig) -> Option<std::fs::File> {
+    pub(super) fn announce(
+        &self,
+        config: &UpConfig,
+        zone: Option<String>,
+    ) -> Option<std::fs::File> {
         let paths = self.paths.iter().flat_map(std::path::absolute).collect();
         let secrets_dir = std::path::absolute(config.coordinator.secrets_dir.as_ref()?).ok()?;
-        LocalFiles { paths, secrets_dir }.announce(&config.data_dir).ok()
+        LocalFiles { paths, secrets_dir, zone }.announce(&config.data_dir).ok()
     }
 
     fn present_paths(&self) -> impl Iterator<Item = &PathBuf> {

@@ -86,15 +86,25 @@ pub struct Options {
     pub slo: Option<String>,
     /// Whether no zone has several hosts, so that one prober is enough for a private target.
     pub one_prober: bool,
+    /// The zone in which the samples were taken, if that is known.
+    pub zone: Option<String>,
 }
 
 impl Options {
     /// The line of the placement, and the number of probers whose bad runs an SLO adds up.
-    fn placement(&self, subject: &Subject) -> (Option<&'static str>, u32) {
+    fn placement(&self, subject: &Subject, good: &[&Sample]) -> (Option<String>, u32) {
+        let zone = self.zone.as_deref().filter(|zone| !["", "all"].contains(zone));
+        if let Some(zone) = zone
+            && !good.is_empty()
+            && places::is_private(subject.check())
+        {
+            let probers = if self.one_prober { 1 } else { PROBERS_USUAL };
+            return (Some(places::in_zone(zone, probers)), probers);
+        }
         match Vantage::of(subject.check()) {
-            Vantage::AllZones => (Some(places::ALL_ZONES), 1),
+            Vantage::AllZones => (Some(places::ALL_ZONES.to_owned()), 1),
             Vantage::OneZone if !self.one_prober => (None, PROBERS_USUAL),
-            Vantage::OneZone | Vantage::OneHost => (Some(places::ONE_PROBER), 1),
+            Vantage::OneZone | Vantage::OneHost => (Some(places::ONE_PROBER.to_owned()), 1),
         }
     }
 }
@@ -135,8 +145,8 @@ pub fn propose(subject: &Subject, samples: &[Sample], options: &Options) -> Prop
     if !is_domain {
         draft.add(format!("interval: {}", crate::DEFAULT_INTERVAL));
     }
-    let (placement, probers) = options.placement(subject);
-    draft.lines.extend(placement.map(str::to_owned));
+    let (placement, probers) = options.placement(subject, &good);
+    draft.lines.extend(placement);
     draft.lines.extend(subject.kind_lines());
     if let Some(record_type) = &subject.record_type {
         draft.summary.push(format!("must have a record of type {record_type}"));

@@ -39,14 +39,21 @@ impl Vantage {
             return Vantage::OneZone;
         };
         let suits_zones = kind.is_safe_to_repeat() && kind.probe_kind() != ProbeKind::Domain;
-        let target = check.kind.as_ref().map(|kind| lower::describe(kind).1).unwrap_or_default();
+        let widest = if suits_zones { Vantage::AllZones } else { Vantage::OneZone };
+        Vantage::of_addresses(kind).min(widest)
+    }
+
+    fn of_addresses(kind: &Kind) -> Vantage {
+        let target = kind.description().target_text();
         let mut addresses = vec![target.as_str()];
         if let Kind::Dns(dns) = kind {
             addresses = vec![&dns.name, &dns.server];
         }
         addresses.retain(|address| !address.is_empty());
-        let widest = if suits_zones { Vantage::AllZones } else { Vantage::OneZone };
-        addresses.iter().map(|a| Vantage::of_host(place_of(a).0)).fold(widest, Vantage::min)
+        addresses
+            .iter()
+            .map(|a| Vantage::of_host(place_of(a).0))
+            .fold(Vantage::AllZones, Vantage::min)
     }
 
     fn of_host(host: &str) -> Vantage {
@@ -56,6 +63,19 @@ impl Vantage {
             HostScope::Public => Vantage::AllZones,
         }
     }
+}
+
+/// Whether another zone can have another machine at the address of a check.
+pub(super) fn is_private(check: &CheckSpec) -> bool {
+    let kind = check.kind.as_ref().and_then(|kind| kind.kind.as_ref());
+    kind.is_some_and(|kind| Vantage::of_addresses(kind) == Vantage::OneZone)
+}
+
+/// The line that keeps a probe in one zone.
+pub(super) fn in_zone(zone: &str, probers: u32) -> String {
+    let count = if probers == 1 { ", count: 1" } else { "" };
+    let zone = serde_json::Value::from(zone);
+    format!("placement: {{zones: [{zone}]{count}}}  # the address is private to this zone")
 }
 
 /// Gives a proposed file of an earlier release today's placement, and keeps all its other lines.
