@@ -43,6 +43,13 @@ impl Reason {
         matches!(self, AddressForbidden | NoPermission | SecretMissing | Unsupported)
     }
 
+    /// Whether nothing responded. A refusal or a wrong status has crossed the prober's network.
+    pub fn is_no_response(self) -> bool {
+        use Reason::{ConnectTimeout, ConnectUnreachable, DnsError, DnsServfail, DnsTimeout};
+        matches!(self, ConnectTimeout | ConnectUnreachable | DnsError | DnsServfail | DnsTimeout)
+            || matches!(self, Reason::IcmpNoReply | Reason::IcmpUnreachable)
+    }
+
     /// The label in messages and metrics, such as `connect_refused`.
     pub fn label(self) -> String {
         let name = self.as_str_name();

@@ -362,7 +362,7 @@ fn join(state: &mut State, hello: &ProberHello) {
             } else {
                 prober.eligible_at_us = now;
             }
-            flapping::on_return(state, &mut prober);
+            flapping::on_return(state, &mut prober, &old);
             Some("is back")
         }
         None => {

@@ -119,6 +119,8 @@ pub(super) fn recount_since_onset(state: &mut State, check: &str, prober: &str, 
     let open =
         assign::of_check(state, check).find(|a| a.until_us == 0 && a.prober == prober).cloned();
     let (Some(a), Some(voter)) = (open, state.voters.get(&pair_key(check, prober))) else { return };
+    // The runs of a cut may count as missed already.
+    let onset = onset.max(state.probers.get(prober).map_or(0, |prober| prober.cut_until_us));
     let from = assign::schedule(&a).first_at_or_after(onset).max(a.first_n);
     let mut end = a.next_n;
     let mut pieces = Vec::new();

@@ -73,7 +73,7 @@ rules! {
     RemovedZones = 6;
     /// Probers record when they first joined, so that a private address prefers the oldest zone.
     OldestZoneFirst = 6;
-    /// A prober that keeps losing its connection gets a ticket.
+    /// A prober that keeps losing its connection gets a ticket, and its cuts cost no uptime.
     FlappingTicket = 6;
     /// When a check goes down, the other checks of its host get an extra run.
     HostRechecks = 6;

@@ -115,3 +115,24 @@ fn flapping_link_is_one_ticket_until_it_is_stable() {
     assert_told(headings, &["NOTICE: prober home has lost its connection at least 5 times"]);
     assert_told(places.run(600), &["RESOLVED"]);
 }
+
+#[test]
+fn cut_costs_no_budget_if_one_zone_alone_got_no_response() {
+    for (cut, failing, reason, is_spared) in [
+        (&["home"][..], "home", Reason::ConnectTimeout, true),
+        (&["home"], "home", Reason::StatusMismatch, false),
+        (&["home"], "", Reason::ConnectTimeout, false),
+        (&["home", "vps"], "home", Reason::ConnectTimeout, false),
+    ] {
+        let mut places = Places::healthy(&["home", "office", "vps"], shop());
+        places.world.leave(cut);
+        places.set(failing, "", reason);
+        places.run(45);
+
+        places.join("home");
+        places.run(1);
+
+        let home = places.world.open(SHOP, "home").expect("an assignment");
+        assert_eq!(home.bad == 0, is_spared, "{cut:?} cut, {failing:?} fails: {home:?}");
+    }
+}

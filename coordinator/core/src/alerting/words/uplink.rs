@@ -23,20 +23,10 @@ const EXAMINED_MAX: usize = 10_000;
 /// Each alert of a failing zone examines this many of the zone's checks.
 const SAMPLED_MAX: usize = 100;
 
-/// A refusal or a wrong status has passed the uplink, and these have not.
-const SILENCES: [Reason; 6] = [
-    Reason::ConnectTimeout,
-    Reason::ConnectUnreachable,
-    Reason::DnsError,
-    Reason::DnsServfail,
-    Reason::DnsTimeout,
-    Reason::IcmpNoReply,
-];
-
 /// Whether a check got no answer at all.
 fn is_unanswered(state: &State, check: &CheckRecord) -> bool {
     let mut voters = state.voters.prefix(&pair_prefix(&check.check));
-    voters.any(|voter| SILENCES.contains(&voter.last_reason()))
+    voters.any(|voter| voter.last_reason().is_no_response())
 }
 
 /// A line for the alert of a failure, if most targets of one host have stopped answering with it.
@@ -67,7 +57,7 @@ fn zone_hint(state: &State, episode: &EpisodeRecord) -> Option<Fact> {
     let sample = assigned.take(SAMPLED_MAX).filter(|a| a.until_us == 0);
     let voters = sample.filter_map(|a| state.voters.get(&pair_key(&a.check, &a.prober)));
     let (failing, others): (Vec<_>, Vec<_>) =
-        voters.partition(|voter| SILENCES.contains(&voter.last_reason()));
+        voters.partition(|voter| voter.last_reason().is_no_response());
     let targets = BTreeSet::from_iter(failing.iter().map(|voter| &voter.check)).len();
     if targets < TARGETS_MIN || failing.len() < others.len() {
         return None;
@@ -94,7 +84,7 @@ pub fn past_uplink_hint(state: &State, episode: &EpisodeRecord) -> Option<Fact> 
 
 fn unanswered_target(episode: &EpisodeRecord) -> Option<&str> {
     let observed = episode.evidence.as_ref()?.observed.as_ref()?;
-    SILENCES.contains(&observed.reasons().next()?).then_some(&observed.target)
+    observed.reasons().next()?.is_no_response().then_some(&observed.target)
 }
 
 fn line(failing: usize, others: usize, verb: &str) -> Option<Fact> {
