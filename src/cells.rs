@@ -19,6 +19,11 @@ pub(crate) fn optional(value: &Option<impl Display>) -> String {
     value.as_ref().map_or_else(|| "-".to_owned(), cell)
 }
 
+/// The zone of a prober. `pool` is the zone in which it votes, if that is not its `label`.
+pub(crate) fn zone(label: &Option<String>, pool: &Option<String>) -> String {
+    optional(if pool.is_some() && crate::output::shows_voting_zones() { pool } else { label })
+}
+
 /// The cell of a list.
 pub(crate) fn joined(parts: impl Iterator<Item = String>, separator: &str) -> String {
     cell(parts.collect::<Vec<_>>().join(separator))

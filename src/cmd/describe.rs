@@ -15,7 +15,7 @@ use crate::Outcome;
 use crate::api::{Api, encode, parse};
 use crate::args::{Format, OneArgs};
 use crate::cells::{
-    age, cell, date_time, duration, joined, optional, pairs, time_since, written, yes_no,
+    age, cell, date_time, duration, joined, optional, pairs, time_since, written, yes_no, zone,
 };
 use crate::kind::Kind;
 use crate::output::{Column, Line, Table, print_json, print_lines, print_yaml};
@@ -29,7 +29,7 @@ const EVENT_COLUMNS: &[Column<Event>] =
 /// The columns of the table that lists a check's probers.
 const VOTER_COLUMNS: &[Column<Voter>] = &[
     ("PROBER", |v| cell(&v.prober)),
-    ("ZONE", |v| optional(&v.zone)),
+    ("ZONE", |v| zone(&v.zone, &v.pool)),
     ("SAYS", |v| cell(&v.voice)),
     ("LAST RUN", |v| optional(&v.last_reason)),
     ("TOOK", |v| duration(v.last_duration_seconds)),

@@ -8,7 +8,7 @@ use crate::Outcome;
 use crate::api::{Api, encode, print_answer};
 use crate::args::{Format, HistoryArgs};
 use crate::cells::{cell, date_time, duration, optional, seconds};
-use crate::output::{Line, Table};
+use crate::output::{Line, Table, shows_voting_zones};
 
 /// How many characters a sparkline has without `--step`.
 const COLUMNS: u64 = 48;
@@ -32,7 +32,8 @@ fn lines(name: &str, history: &History) -> Vec<Line> {
     let mut runs = Table::new(&["ZONE", "SHARE OF BAD RUNS", "UPTIME", "BAD", "MISSED"]);
     let mut latency = Table::new(&["ZONE", "P95 OF GOOD RUNS", "LOWEST", "HIGHEST"]);
     runs.row(runs_row("all".to_owned(), &history.total));
-    for series in &history.zones {
+    let is_pooled = shows_voting_zones() && !history.pools.is_empty();
+    for series in if is_pooled { &history.pools } else { &history.zones } {
         runs.row(runs_row(cell(&series.zone), series));
         latency.row(latency_row(series));
     }

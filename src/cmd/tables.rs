@@ -18,7 +18,7 @@ use super::{approval_request, cluster, maintenance_cells, slo};
 use crate::Fail;
 use crate::api::parse;
 use crate::cells::{
-    age, ago, cell, date_time, decimal, duration, optional, pairs, remaining, yes_no,
+    age, ago, cell, date_time, decimal, duration, optional, pairs, remaining, yes_no, zone,
 };
 use crate::kind::Kind;
 use crate::output::{Column, Line, Table};
@@ -224,7 +224,7 @@ pub(super) const MAINTENANCES: Layout<maintenance_cells::Status> = Layout::of(&[
 const PROBERS: Layout<Prober> = Layout::of(&[
     ("PROBER", name),
     ("ALIVE", |p| yes_no(p.status.alive)),
-    ("ZONE", |p| optional(&p.status.zone)),
+    ("ZONE", |p| zone(&p.status.zone, &p.status.pool)),
     ("CHECKS", |p| cell(p.status.checks)),
     ("SEEN", |p| duration(p.status.last_heartbeat_seconds)),
     ("SPOOLED", |p| optional(&p.status.spooled_rows)),
