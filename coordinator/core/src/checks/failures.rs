@@ -12,7 +12,7 @@ use probity_proto::v1::*;
 
 use super::assign::{self, SlotSpan};
 use super::witnesses::{self, History};
-use super::zones::panel::{Panel, Pattern};
+use super::zones::evaluation::{Evaluation, Pattern};
 use super::{results, verdict};
 use crate::pair_key;
 use crate::state::State;
@@ -95,7 +95,7 @@ pub(crate) fn find(state: &State, check: &str, during: &Range<i64>) -> Vec<Failu
     let streaks: Vec<BadRuns> = named.iter().map(|(_, runs)| *runs).collect();
     let Some(first) = streaks.first() else { return Vec::new() };
     let history = History::of(state, check);
-    let panel = Panel::of(state, check);
+    let evaluation = Evaluation::of(state, check);
     // A failure goes on until the probers that return have had the time to vote.
     let delay_us = first.interval_us.saturating_mul(u64::from(rule.down_after) + 1);
     let delay_us = delay_us.min(assign::SPOOL_AGE_US as u64) as i64;
@@ -112,7 +112,7 @@ pub(crate) fn find(state: &State, check: &str, during: &Range<i64>) -> Vec<Failu
         let down = named.iter().filter(|(_, streak)| vote(streak).contains(&at_us));
         let starts: Vec<_> = down.map(|(prober, streak)| (*prober, streak.first_us)).collect();
         let failing: Vec<&str> = starts.iter().map(|(prober, _)| *prober).collect();
-        let mut start_us = panel.reached_us(Pattern::Lasting, &starts);
+        let mut start_us = evaluation.reached_us(Pattern::Lasting, &starts);
         if history.all_fail(&failing, at_us, if since.is_some() { delay_us } else { 0 }) {
             start_us = start_us.or(starts.iter().map(|(_, first_us)| *first_us).max());
         }

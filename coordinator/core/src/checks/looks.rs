@@ -9,7 +9,7 @@ use probity_proto::times::{MINUTE_US, SECOND_US};
 use probity_proto::v1::*;
 use prost::Message;
 
-use super::zones::panel::{Panel, Pattern};
+use super::zones::evaluation::{Evaluation, Pattern};
 use super::{assign, results};
 use crate::pair_key;
 use crate::state::State;
@@ -91,7 +91,7 @@ pub(crate) fn fails_partly(state: &State, check: &str) -> bool {
     let sees_it = |a: &AssignmentRecord| {
         state.voters.get(&pair_key(check, &a.prober)).is_some_and(|voter| sees_share(a, voter))
     };
-    Panel::of(state, check).agrees(Pattern::Scattered, sees_it)
+    Evaluation::of(state, check).agrees(Pattern::Scattered, sees_it)
 }
 
 /// The look whose finding describes what a prober sees now (rule R15).

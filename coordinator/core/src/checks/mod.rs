@@ -61,9 +61,9 @@ pub(crate) fn usual_probers(state: &State, check: &CheckRecord) -> usize {
         return 1;
     }
     let placement = check.placement.clone().unwrap_or_default();
-    let panel = zones::panel::Panel::of(state, &check.check);
+    let evaluation = zones::evaluation::Evaluation::of(state, &check.check);
     if ranking::names_zones(&placement) || zones::record::all(check).len() > 1 {
-        let present = panel.voters.len().max(panel.seats.len());
+        let present = evaluation.voters.len().max(evaluation.counted_zones.len());
         return if placement.count == 0 { present } else { present.min(placement.count as usize) };
     }
     let has_lived = |prober: &&ProberRecord| prober.alive || prober.since_us > check.created_at_us;

@@ -11,7 +11,7 @@ pub(crate) use super::electorate::{
 };
 pub use super::electorate::{from_votes, rule};
 use super::pace;
-use super::zones::panel::Panel;
+use super::zones::evaluation::Evaluation;
 use super::zones::voting;
 use crate::pair_key;
 use crate::state::facts::{Fact, Moment};
@@ -24,14 +24,15 @@ pub(crate) fn update(state: &mut State, check: &str, seen_at_us: i64, clock_erro
     let Some(record) = state.checks.get(check) else { return };
     let old = record.verdict();
     let open = || deciding(state, check);
-    let panel = Panel::of(state, check);
-    let new = if state.blind_checks.holds(check) { Verdict::Unknown } else { panel.verdict(old) };
+    let evaluation = Evaluation::of(state, check);
+    let new =
+        if state.blind_checks.holds(check) { Verdict::Unknown } else { evaluation.verdict(old) };
     if old == new {
         return;
     }
     let probers = open().count();
     let down = probers_down(state, check).count();
-    let failing_since_us = panel.down_since_us(|_, voter| voter.failing_since_us);
+    let failing_since_us = evaluation.down_since_us(|_, voter| voter.failing_since_us);
     let (namespace, probe) = (record.namespace.clone(), record.probe.clone());
     let now = state.now();
     // A recovery dates from the first good run, like the end of its outage.
@@ -65,7 +66,7 @@ pub(crate) fn update(state: &mut State, check: &str, seen_at_us: i64, clock_erro
 
 /// How the current failures of a check compare with its threshold.
 pub fn explain(state: &State, check: &str) -> Explanation {
-    Panel::of(state, check).explain()
+    Evaluation::of(state, check).explain()
 }
 
 /// Whether all probers of a check have results but no vote, because good and bad runs alternate.

@@ -18,7 +18,7 @@ use probity_proto::v1::*;
 
 use super::assign::{self, SlotSpan};
 use super::verdict;
-use super::zones::panel::{Panel, Pattern};
+use super::zones::evaluation::{Evaluation, Pattern};
 use crate::pair_key;
 use crate::state::State;
 
@@ -48,7 +48,7 @@ pub(crate) fn before_move(state: &mut State, check: &str, ending: &[u64]) {
     let witnesses = open().filter(|a| a.from_us <= from_us).filter(stays);
     let probers: Vec<String> = witnesses.map(|a| a.prober.clone()).collect();
     let names: Vec<&str> = probers.iter().map(String::as_str).collect();
-    if Panel::of(state, check).is_enough(Pattern::Scattered, &names) {
+    if Evaluation::of(state, check).is_enough(Pattern::Scattered, &names) {
         return;
     }
     let Some(record) = state.checks.get_mut(check) else { return };

@@ -130,8 +130,9 @@ fn retire(state: &mut State, command: &Command, id: u64) {
     state_differences::end(state, id);
     silent_members::end(state, id);
     // A member that replaces this one can have its name, and so shares its alerts.
-    let heirs = by_name(state, &gone.name).map(|heir| heir.warnings.clone()).unwrap_or_default();
-    warnings::update(state, &gone.name, &gone.warnings, &heirs);
+    let successors =
+        by_name(state, &gone.name).map(|successor| successor.warnings.clone()).unwrap_or_default();
+    warnings::update(state, &gone.name, &gone.warnings, &successors);
     let retired = &mut state.meta_mut().retired_members;
     retired.push(id);
     if retired.len() > RETIRED_KEPT {

@@ -37,7 +37,7 @@ pub(super) struct Choice<'a> {
 
 /// What the runs of a check have shown of a host. The best comes first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Aptitude {
+enum HostAbility {
     /// The loopback target is on this host.
     Home,
     Usual,
@@ -46,7 +46,7 @@ enum Aptitude {
 
 /// What they have shown of a zone. The best comes first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Merit {
+enum ZoneHistory {
     /// Only this zone can tell when its outage ends.
     Fails,
     WorkedSince(i64),
@@ -60,14 +60,14 @@ enum Merit {
 #[derive(Clone, Copy)]
 struct Offer<'a> {
     prober: &'a Candidate,
-    aptitude: Aptitude,
+    ability: HostAbility,
     /// It has just come back, and may drop out again.
     waits: bool,
     /// A better prober stands on the same node of Kubernetes, and would fail with it.
     shares_node: bool,
     /// How many better probers have the same value of the label `spreadBy`.
     round: usize,
-    merit: Merit,
+    history: ZoneHistory,
     /// For a private address on one prober: when the zone joined. Otherwise 0.
     zone_joined_us: i64,
     score: u64,
@@ -76,14 +76,14 @@ struct Offer<'a> {
 impl<'a> Offer<'a> {
     /// The best offer has the lowest rank.
     fn rank(&self) -> impl Ord + use<'a> {
-        let Offer { prober, aptitude, waits, shares_node, round, merit, zone_joined_us, score } =
+        let Offer { prober, ability, waits, shares_node, round, history, zone_joined_us, score } =
             *self;
-        let drawbacks = (aptitude == Aptitude::Unable, waits, shares_node);
-        (drawbacks, round, aptitude, merit, zone_joined_us, Reverse(score), &prober.name)
+        let drawbacks = (ability == HostAbility::Unable, waits, shares_node);
+        (drawbacks, round, ability, history, zone_joined_us, Reverse(score), &prober.name)
     }
 
     fn is_promising(&self) -> bool {
-        self.aptitude != Aptitude::Unable && self.merit != Merit::NeverWorked
+        self.ability != HostAbility::Unable && self.history != ZoneHistory::NeverWorked
     }
 }
 
@@ -135,21 +135,21 @@ impl<'a> Chooser<'a, '_> {
             offers.iter().take(ranking::prober_count(self.placement)).copied().collect()
         };
         let is_seen =
-            chosen.iter().any(|o| o.aptitude != Aptitude::Unable && self.counts(o.prober));
+            chosen.iter().any(|o| o.ability != HostAbility::Unable && self.counts(o.prober));
         let is_searching = self.check.zones.as_ref().is_some_and(|zones| zones.is_searching);
         if is_searching || !is_seen && record::is_safe_to_repeat(self.check) {
             add_distinct(&mut chosen, &offers, |prober| &prober.zone);
         }
         if !is_seen {
             // These send no requests, and any of them may get the secret.
-            let unable = offers.iter().filter(|offer| offer.aptitude == Aptitude::Unable);
+            let unable = offers.iter().filter(|offer| offer.ability == HostAbility::Unable);
             add_distinct(&mut chosen, &Vec::from_iter(unable.copied()), |prober| &prober.host);
         }
 
         // A silent prober may still run the check (rule R9), and a sick one shows its recovery.
         away.retain(|p| is_awaited(p) || p.presence.is_connected() || !is_seen && self.counts(p));
         let has_refusal =
-            offers.iter().any(|o| o.aptitude == Aptitude::Unable && self.holds(o.prober));
+            offers.iter().any(|o| o.ability == HostAbility::Unable && self.holds(o.prober));
         let probers = chosen.iter().map(|offer| offer.prober).chain(away).collect();
         Choice { probers, is_urgent: is_searching || !is_seen || has_refusal, absent_zones }
     }
@@ -176,25 +176,25 @@ impl<'a> Chooser<'a, '_> {
         }
     }
 
-    fn aptitude(&self, prober: &Candidate) -> Aptitude {
+    fn ability(&self, prober: &Candidate) -> HostAbility {
         match record::of_host(self.check, &prober.host) {
-            Some(Reason::Good) if self.has_zones() => Aptitude::Home,
-            Some(Reason::Good) | None => Aptitude::Usual,
-            Some(_) => Aptitude::Unable,
+            Some(Reason::Good) if self.has_zones() => HostAbility::Home,
+            Some(Reason::Good) | None => HostAbility::Usual,
+            Some(_) => HostAbility::Unable,
         }
     }
 
-    fn merit(&self, zone: &str) -> Merit {
+    fn history(&self, zone: &str) -> ZoneHistory {
         match record::find(self.check, zone) {
-            Some(zone) if zone.vote() == ZoneVote::Fails => Merit::Fails,
-            Some(zone) if zone.removed_at_us != 0 && zone.worked_at_us != 0 => Merit::Failed,
-            Some(zone) if zone.worked_at_us != 0 => Merit::WorkedSince(zone.worked_at_us),
+            Some(zone) if zone.vote() == ZoneVote::Fails => ZoneHistory::Fails,
+            Some(zone) if zone.removed_at_us != 0 && zone.worked_at_us != 0 => ZoneHistory::Failed,
+            Some(zone) if zone.worked_at_us != 0 => ZoneHistory::WorkedSince(zone.worked_at_us),
             Some(known)
                 if known.obstacle() != Reason::Good && !record::counts(self.check, zone) =>
             {
-                Merit::NeverWorked
+                ZoneHistory::NeverWorked
             }
-            Some(_) | None => Merit::Untried,
+            Some(_) | None => ZoneHistory::Untried,
         }
     }
 
@@ -208,17 +208,17 @@ impl<'a> Chooser<'a, '_> {
             self.placement.count == 1 && self.has_zones() && addresses::is_private(self.check);
         let mut all = Vec::new();
         for zone in self.suitable.chunk_by(|a, b| a.zone == b.zone) {
-            let merit = self.merit(&zone[0].zone);
+            let history = self.history(&zone[0].zone);
             let joined = zone.iter().map(|prober| prober.joined_at_us);
             let zone_joined_us = if prefers_oldest { joined.min().unwrap_or(0) } else { 0 };
             let available = zone.iter().filter(|prober| self.is_available(prober));
             let mut own = Vec::from_iter(available.map(|prober| Offer {
                 prober,
-                aptitude: self.aptitude(prober),
-                waits: prober.presence == Presence::Waiting && merit != Merit::Fails,
+                ability: self.ability(prober),
+                waits: prober.presence == Presence::Waiting && history != ZoneHistory::Fails,
                 shares_node: false,
                 round: 0,
-                merit,
+                history,
                 zone_joined_us,
                 score: prober.score(hash),
             }));
@@ -232,8 +232,8 @@ impl<'a> Chooser<'a, '_> {
             all.append(&mut own);
         }
         // On another host, a loopback address is another service.
-        let has_home = self.suitable.iter().any(|prober| self.aptitude(prober) == Aptitude::Home);
-        if has_home && all.iter().all(|offer| offer.aptitude != Aptitude::Home) {
+        let has_home = self.suitable.iter().any(|prober| self.ability(prober) == HostAbility::Home);
+        if has_home && all.iter().all(|offer| offer.ability != HostAbility::Home) {
             all.retain(|offer| self.holds(offer.prober));
         }
         all.sort_unstable_by_key(|offer| (offer.prober.value_of(label), offer.rank()));
@@ -253,8 +253,11 @@ impl<'a> Chooser<'a, '_> {
         let mut filled = awaited + chosen.iter().filter(|offer| offer.is_promising()).count();
         let needs_own_host = ranking::names_zones(self.placement);
         // The order of zones must not decide, or the oldest would get all further runs.
-        let mut further: Vec<_> = offers.iter().filter(|o| o.merit != Merit::NeverWorked).collect();
-        further.sort_unstable_by_key(|offer| Offer { merit: Merit::Untried, ..**offer }.rank());
+        let mut further: Vec<_> =
+            offers.iter().filter(|o| o.history != ZoneHistory::NeverWorked).collect();
+        further.sort_unstable_by_key(|offer| {
+            Offer { history: ZoneHistory::Untried, ..**offer }.rank()
+        });
         for offer in further {
             if filled >= DEFAULT_COUNT {
                 break;
@@ -274,7 +277,8 @@ impl<'a> Chooser<'a, '_> {
     /// One of two zones is enough for a page, so one bad host must not speak for its zone.
     fn add_second_witnesses(&self, chosen: &mut Vec<Offer<'a>>, offers: &[Offer<'a>]) {
         let zones = self.suitable.chunk_by(|a, b| a.zone == b.zone);
-        if zones.filter(|zone| self.merit(&zone[0].zone) != Merit::NeverWorked).count() != 2 {
+        if zones.filter(|zone| self.history(&zone[0].zone) != ZoneHistory::NeverWorked).count() != 2
+        {
             return;
         }
         for offer in offers.iter().filter(|offer| offer.is_promising() && !offer.shares_node) {

@@ -13,8 +13,8 @@ use super::clocks::{self, Clock};
 use super::outage_bounds::{self, DownTime};
 use super::tracks::Track;
 use super::{extra_runs, older_stores, readings, streaks};
+use crate::checks::zones::evaluation::{Evaluation, Pattern};
 use crate::checks::zones::excuses;
-use crate::checks::zones::panel::{Panel, Pattern};
 use crate::checks::zones::record::zone_of;
 use crate::checks::{self, verdict};
 use crate::state::{Rule, State};
@@ -82,15 +82,15 @@ fn of_check(
         Track { is_inside: has_outsider && is_inside(track.prober), ..track }
     };
     let tracks = Vec::from_iter(streaks.chunk_by(|a, b| a.prober == b.prober).map(track));
-    let panel = Panel::of(state, check);
+    let evaluation = Evaluation::of(state, check);
     let is_expected =
         day.plan.iter().zip(record).any(|(plan, c)| excuses::expects_failure(state, plan, c));
     let is_enough = |failing: &[&str]| {
         let is_of_one_zone = |prober: &str| zone_of(state, prober) == zone_of(state, failing[0]);
-        let is_excused = panel.counts_zones()
+        let is_excused = evaluation.counts_zones()
             && !is_expected
             && failing.iter().all(|p| is_inside(p) && is_of_one_zone(p));
-        !is_excused && panel.is_enough(Pattern::Lasting, failing)
+        !is_excused && evaluation.is_enough(Pattern::Lasting, failing)
     };
     let mut found = outage_bounds::measure(&tracks, is_enough, time.clone());
     if record.is_none() {

@@ -80,14 +80,14 @@ fn length_us(range: &Range<i64>) -> u64 {
 }
 
 /// The probers of one target in one step.
-struct Jury<'a, F> {
+struct Observers<'a, F> {
     tracks: &'a [Track<'a>],
     is_enough: F,
     /// Nothing changes between two of these times.
     edges: Vec<i64>,
 }
 
-impl<F: Fn(&[&str]) -> bool> Jury<'_, F> {
+impl<F: Fn(&[&str]) -> bool> Observers<'_, F> {
     fn when(&self, holds: impl Fn(i64) -> bool) -> Vec<Range<i64>> {
         Times::of(self.edges.windows(2).filter(|pair| holds(pair[0])).map(|pair| pair[0]..pair[1]))
             .0
@@ -130,21 +130,22 @@ pub(super) fn measure(
 ) -> DownTime {
     let edges = tracks.iter().flat_map(Track::edges).filter(|at_us| time.contains(at_us));
     let edges = BTreeSet::from_iter(edges.chain([time.start, time.end])).into_iter().collect();
-    let jury = Jury { tracks, is_enough, edges };
-    let step_us = jury.outsiders().map(|track| track.step_us).max().unwrap_or(0);
-    let late_us = jury.outsiders().map(|track| track.late_us).max().unwrap_or(0);
-    let certain = jury.when(|at_us| jury.agrees(at_us, |track| track.failing.contain(at_us)));
-    let outages = jury.when(|at_us| jury.is_down(at_us));
-    let suspect = jury.when(|at_us| jury.may_be_down(at_us));
+    let observers = Observers { tracks, is_enough, edges };
+    let step_us = observers.outsiders().map(|track| track.step_us).max().unwrap_or(0);
+    let late_us = observers.outsiders().map(|track| track.late_us).max().unwrap_or(0);
+    let certain =
+        observers.when(|at_us| observers.agrees(at_us, |track| track.failing.contain(at_us)));
+    let outages = observers.when(|at_us| observers.is_down(at_us));
+    let suspect = observers.when(|at_us| observers.may_be_down(at_us));
     // One late or missed run among good ones only widens the gap in which an outage can hide.
-    let (unrest, holes): (Vec<_>, Vec<_>) = jury
-        .when(|at_us| jury.may_be_down(at_us) || jury.is_blind(at_us))
+    let (unrest, holes): (Vec<_>, Vec<_>) = observers
+        .when(|at_us| observers.may_be_down(at_us) || observers.is_blind(at_us))
         .into_iter()
         .partition(|t| length_us(t) > step_us || suspect.iter().any(|s| t.contains(&s.start)));
     let hidden_us = holes.iter().map(length_us).max().unwrap_or(0) + step_us + late_us;
     let widest_us =
         |t: &Range<i64>| length_us(t) + step_us.min(t.start.abs_diff(time.start)) + late_us;
-    let at_worst = jury.when(|at_us| jury.is_down(at_us) || jury.is_blind(at_us));
+    let at_worst = observers.when(|at_us| observers.is_down(at_us) || observers.is_blind(at_us));
     // The first failure after the injection is the fault's own, however short it is.
     let own = unrest.first().filter(|t| t.start.abs_diff(time.start) < calm_us(step_us));
     let is_stray =

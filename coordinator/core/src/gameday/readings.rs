@@ -10,7 +10,7 @@ use probity_proto::v1::*;
 use super::metrics::Metric;
 use super::{external, names};
 use crate::alerting::alerts::named::named;
-use crate::checks::zones::panel::Panel;
+use crate::checks::zones::evaluation::Evaluation;
 use crate::checks::{self, assign, verdict};
 use crate::pair_key;
 use crate::state::{State, slos};
@@ -152,9 +152,9 @@ fn combine(
     if checks::push_spec(check).is_some() {
         return of_verdict(check.verdict());
     }
-    let panel = Panel::of(state, &check.check);
-    if panel.has_zones() {
-        return of_verdict(panel.tally(vote));
+    let evaluation = Evaluation::of(state, &check.check);
+    if evaluation.has_zones() {
+        return of_verdict(evaluation.tally(vote));
     }
     let votes: Vec<Verdict> = verdict::counting(state, &check.check)
         // As for the verdict, the others decide without a sick prober.

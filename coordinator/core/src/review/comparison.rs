@@ -265,12 +265,12 @@ impl Comparison {
         let none = Outlooks::new();
         for old in std::mem::take(&mut self.gone) {
             let address = (old.subject.namespace.clone(), old.address.clone());
-            let heir = self.added.get_mut(&address).and_then(Vec::pop);
-            match &heir {
+            let successor = self.added.get_mut(&address).and_then(Vec::pop);
+            match &successor {
                 Some(new) => self.compare(&old, new),
                 None => self.findings.compare(&old.subject, [&old.outlooks, &none], &old.goals),
             }
-            self.findings.lost_histories.insert(old.subject, heir.map(|new| new.subject));
+            self.findings.lost_histories.insert(old.subject, successor.map(|new| new.subject));
         }
         for new in self.added.values().flatten() {
             self.findings.compare(&new.subject, [&none, &new.outlooks], &new.goals);

@@ -150,15 +150,18 @@ impl Outlook {
     /// The worst that happens to any of today's pages. One that only chance brings is not counted.
     pub(super) fn loss(&self, new: &Outlook, way: &Way, within_us: u64) -> Option<Loss> {
         let of_page = |old: &Told| {
-            let heirs = new.told.iter().filter(|new| self.is_heir(old, new));
-            heirs.map(|new| loss_of(old, new, way, within_us)).min().unwrap_or(Some(Loss::Lost))
+            let successors = new.told.iter().filter(|new| self.is_successor(old, new));
+            successors
+                .map(|new| loss_of(old, new, way, within_us))
+                .min()
+                .unwrap_or(Some(Loss::Lost))
         };
         let is_page = |old: &&Told| !old.is_ticket && old.doubt != Some(Doubt::Chance);
         self.told.iter().filter(is_page).filter_map(of_page).max()
     }
 
     /// A page can move to a new receiver that wakes as surely. A pager also stands for a chat.
-    fn is_heir(&self, old: &Told, new: &Told) -> bool {
+    fn is_successor(&self, old: &Told, new: &Told) -> bool {
         let is_new =
             self.told.iter().all(|known| known.receiver != new.receiver || known.is_ticket);
         let is_louder = new.rank == Rank::Pager && old.rank < new.rank;

@@ -7,7 +7,7 @@ use probity_proto::v1::alert_evidence::{Problem, Slow};
 use probity_proto::v1::*;
 
 use super::probe_alerts::slow_zones::SlowZones;
-use crate::checks::zones::panel::Panel;
+use crate::checks::zones::evaluation::Evaluation;
 use crate::slo::bad_runs;
 use crate::state::State;
 
@@ -35,12 +35,14 @@ pub(super) fn add(
         let is_scattered =
             bad_runs::is_partial(outage) || matches!(evidence.problem, Some(Problem::Burn(_)));
         for check in checks {
-            let panel = Panel::of(state, &check.check);
-            let seeing = panel.seats.iter().filter(|seat| {
-                seat.fails() || is_scattered && observed.zones.contains(&seat.zone.name)
+            let evaluation = Evaluation::of(state, &check.check);
+            let seeing = evaluation.counted_zones.iter().filter(|counted| {
+                counted.fails() || is_scattered && observed.zones.contains(&counted.zone.name)
             });
-            failing.extend(seeing.map(|seat| seat.zone.name.clone()));
-            working.extend(panel.working_after(outage.first_us).map(|seat| seat.zone.name.clone()));
+            failing.extend(seeing.map(|counted| counted.zone.name.clone()));
+            working.extend(
+                evaluation.working_after(outage.first_us).map(|counted| counted.zone.name.clone()),
+            );
         }
     }
     working.retain(|zone| !failing.contains(zone));

@@ -16,7 +16,7 @@ use crate::alerting::alerts::definitions::rules_of;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::{AlertSource, HasSource};
 use crate::checks::results;
-use crate::checks::zones::panel::Panel;
+use crate::checks::zones::evaluation::Evaluation;
 use crate::checks::{self, verdict};
 use crate::slo::{self, bad_runs};
 use crate::state::State;
@@ -162,7 +162,7 @@ pub(crate) fn of_down_check(state: &State, check: &str, known_us: Option<i64>) -
         0 => voter.last_bad_at_us - i64::from(voter.bad_streak.saturating_sub(1)) * interval_us,
         since_us => since_us,
     };
-    let quorum_us = Panel::of(state, check).down_since_us(|_, voter| streak(voter));
+    let quorum_us = Evaluation::of(state, check).down_since_us(|_, voter| streak(voter));
     // The probers that saw the start may have handed the check over.
     let stored_us = Some(record.failing_since_us).filter(|at| *at != 0);
     let first_us = [quorum_us, known_us, stored_us].into_iter().flatten().min()?;

@@ -19,7 +19,7 @@ use crate::alerting::alerts::definitions;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::checks;
 use crate::checks::results::check_round_us;
-use crate::checks::zones::panel::{Panel, Pattern, Seat};
+use crate::checks::zones::evaluation::{CountedZone, Evaluation, Pattern};
 use crate::pair_prefix;
 use crate::slo::bad_runs;
 use crate::state::State;
@@ -62,7 +62,7 @@ fn works(state: &State, outage: &OutageRecord) -> bool {
         return subjects::present_episodes(state, outage).all(|episode| !episode.is_ongoing());
     }
     if subjects::is_regional(outage) {
-        return !Panel::of(state, &check.check).seats.iter().any(Seat::fails);
+        return !Evaluation::of(state, &check.check).counted_zones.iter().any(CountedZone::fails);
     }
     check.verdict() == Verdict::Up
 }
@@ -82,24 +82,24 @@ pub(super) fn lasting(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
         return if due_us <= state.now() { episode.outage } else { None };
     }
     let check = subjects::check(state, subject)?;
-    let panel = Panel::of(state, &check.check);
+    let evaluation = Evaluation::of(state, &check.check);
     let length_us = length_us(state, check);
     let since_us = |a: &AssignmentRecord| {
-        let voter = panel.voter(a).filter(|voter| voter.failing_since_us != 0)?;
+        let voter = evaluation.voter(a).filter(|voter| voter.failing_since_us != 0)?;
         Some(voter.failing_since_us).filter(|us| voter.last_bad_at_us.abs_diff(*us) >= length_us)
     };
     let has_lasted = |a: &AssignmentRecord| since_us(a).is_some();
     let is_seen = if subjects::is_regional(outage) {
-        panel.seats.iter().any(|seat| seat.agrees(has_lasted))
+        evaluation.counted_zones.iter().any(|counted| counted.agrees(has_lasted))
     } else {
-        check.verdict() == Verdict::Down && panel.agrees(Pattern::Down, has_lasted)
+        check.verdict() == Verdict::Down && evaluation.agrees(Pattern::Down, has_lasted)
     };
     if !is_seen {
         // An edit, or the restart of a prober, begins its streak anew.
         let period = newest_period(state, outage, episode, length_us);
         return period.filter(|runs| runs.good_between == 0 && check.verdict() == Verdict::Down);
     }
-    let first_us = panel.voters.iter().filter_map(|a| since_us(a)).max()?;
+    let first_us = evaluation.voters.iter().filter_map(|a| since_us(a)).max()?;
     // A vote keeps only its newest runs.
     Some(BadRuns { first_us, ..results::recent(state, subject, first_us)? })
 }

@@ -12,7 +12,7 @@ use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::alerts::regional;
 use crate::checks;
 use crate::checks::assign::SlotSpan;
-use crate::checks::zones::panel::{Panel, Pattern};
+use crate::checks::zones::evaluation::{Evaluation, Pattern};
 use crate::checks::zones::record;
 use crate::slo::{self, bad_runs, budget, ledger};
 use crate::state::{State, outage_key};
@@ -164,22 +164,22 @@ fn is_seen_by_quorum(state: &State, outage: &OutageRecord, span: &SlotSpan<'_>) 
     let AssignmentRecord { check, prober, .. } = span.assignment;
     let since_us = outage.calm.map_or(0, |calm| calm.failed_at_us);
     let limit_us = subjects::of(outage).limit_us;
-    let panel = Panel::of(state, check);
-    if subjects::is_regional(outage) || limit_us != 0 && !panel.has_zones() {
+    let evaluation = Evaluation::of(state, check);
+    if subjects::is_regional(outage) || limit_us != 0 && !evaluation.has_zones() {
         return true;
     }
     if limit_us != 0 {
-        let panel = panel.of_fast(limit_us);
-        return panel.agrees(Pattern::Lasting, |a| {
-            a.prober == *prober || panel.newest_failures(a, limit_us) > 0
+        let evaluation = evaluation.of_fast(limit_us);
+        return evaluation.agrees(Pattern::Lasting, |a| {
+            a.prober == *prober || evaluation.newest_failures(a, limit_us) > 0
         });
     }
-    let others = panel.voters.iter().filter(|a| a.prober != *prober);
-    let (failed, good): (Vec<&AssignmentRecord>, Vec<_>) =
-        others.partition(|a| panel.voter(a).is_some_and(|voter| voter.last_bad_at_us >= since_us));
+    let others = evaluation.voters.iter().filter(|a| a.prober != *prober);
+    let (failed, good): (Vec<&AssignmentRecord>, Vec<_>) = others
+        .partition(|a| evaluation.voter(a).is_some_and(|voter| voter.last_bad_at_us >= since_us));
     let probers: Vec<&str> =
         failed.iter().map(|a| a.prober.as_str()).chain([prober.as_str()]).collect();
-    good.is_empty() || panel.is_enough(Pattern::Down, &probers)
+    good.is_empty() || evaluation.is_enough(Pattern::Down, &probers)
 }
 
 /// The lowest share of bad runs that fires a burn alert of the outage. A ticket does not count

@@ -11,7 +11,7 @@ use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::alerts::{definitions, regional};
 use crate::checks::results::check_round_us;
 use crate::checks::verdict;
-use crate::checks::zones::panel::{Panel, Seat};
+use crate::checks::zones::evaluation::{CountedZone, Evaluation};
 use crate::checks::zones::record;
 use crate::slo::bad_runs;
 use crate::state::{Rule, State};
@@ -116,20 +116,28 @@ fn spread(state: &State, outage: &OutageRecord) -> Option<(String, BadRuns)> {
     if check.verdict() != verdict || working_zones(reported).is_empty() {
         return None;
     }
-    let panel = Panel::of(state, &check.check);
-    let seat = panel.seats.iter().find(|seat| {
-        working_zones(reported).contains(&seat.zone.name)
-            && !outage.spread_zones.contains(&seat.zone.name)
-            && has_lasted(state, check, &panel, seat)
+    let evaluation = Evaluation::of(state, &check.check);
+    let counted = evaluation.counted_zones.iter().find(|counted| {
+        working_zones(reported).contains(&counted.zone.name)
+            && !outage.spread_zones.contains(&counted.zone.name)
+            && has_lasted(state, check, &evaluation, counted)
     })?;
-    Some((seat.zone.name.clone(), results::recent(state, subject, seat.zone.failing_since_us)?))
+    Some((
+        counted.zone.name.clone(),
+        results::recent(state, subject, counted.zone.failing_since_us)?,
+    ))
 }
 
 /// Whether a zone has failed for `downFor`.
-fn has_lasted(state: &State, check: &CheckRecord, panel: &Panel<'_>, seat: &Seat<'_>) -> bool {
+fn has_lasted(
+    state: &State,
+    check: &CheckRecord,
+    evaluation: &Evaluation<'_>,
+    counted: &CountedZone<'_>,
+) -> bool {
     let for_us = definitions::down_for_us(state, &check.check).unwrap_or(0);
     let runs_min = for_us.div_ceil(check_round_us(state, check)) + 1;
-    seat.fails() && seat.agrees(|a| u64::from(panel.newest_failures(a, 0)) >= runs_min)
+    counted.fails() && counted.agrees(|a| u64::from(evaluation.newest_failures(a, 0)) >= runs_min)
 }
 
 /// The bad runs since an outage of some zones has reached the last one that worked, or since it has
@@ -146,17 +154,18 @@ fn further_zones(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
     let told = subjects::present_episodes(state, outage).filter(|episode| episode.is_ongoing());
     let told = told.min_by_key(|e| (!e.is_urgent(), e.fired_at_us))?;
     let told_us = told.fired_at_us;
-    let panel = Panel::of(state, &check.check);
-    let failing = panel.seats.iter().filter(|seat| seat.fails());
+    let evaluation = Evaluation::of(state, &check.check);
+    let failing = evaluation.counted_zones.iter().filter(|counted| counted.fails());
     let (old, new): (Vec<_>, Vec<_>) = failing.partition(|s| s.zone.failing_since_us <= told_us);
-    let first_us = old.iter().map(|seat| seat.zone.failing_since_us).min()?;
-    let is_everywhere = panel.seats.iter().all(|seat| seat.fails() || seat.voters.is_empty());
-    if !is_everywhere && !old.iter().all(|seat| seat.voters.is_empty()) {
+    let first_us = old.iter().map(|counted| counted.zone.failing_since_us).min()?;
+    let is_everywhere =
+        evaluation.counted_zones.iter().all(|counted| counted.fails() || counted.voters.is_empty());
+    if !is_everywhere && !old.iter().all(|counted| counted.voters.is_empty()) {
         return None;
     }
     let round_us = check_round_us(state, check);
-    let news = new.into_iter().filter(|seat| {
-        let ZoneRecord { working_since_us, failing_since_us, .. } = *seat.zone;
+    let news = new.into_iter().filter(|counted| {
+        let ZoneRecord { working_since_us, failing_since_us, .. } = *counted.zone;
         // A zone that flaps is news only once.
         let has_worked = working_since_us != 0
             && (working_since_us < told_us
@@ -164,9 +173,9 @@ fn further_zones(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
         has_worked
             && failing_since_us > covered_until_us(told, round_us)
             && failing_since_us.abs_diff(first_us) > round_us
-            && has_lasted(state, check, &panel, seat)
+            && has_lasted(state, check, &evaluation, counted)
     });
-    results::recent(state, subject, news.map(|seat| seat.zone.failing_since_us).max()?)
+    results::recent(state, subject, news.map(|counted| counted.zone.failing_since_us).max()?)
 }
 
 /// An alert that has called no zone working also stands for a zone that sees the failure late,

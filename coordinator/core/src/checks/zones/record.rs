@@ -49,7 +49,7 @@ pub(crate) fn inherit(state: &State, new: &mut CheckRecord, old: &CheckRecord) {
     }
 }
 
-/// A failing zone keeps its check, unless a user sets a new `count` that the working zones can fill.
+/// A failing zone keeps its check, unless a user sets a new `count` that working zones can fill.
 fn release_failing_zones(new: &mut CheckRecord, old: &CheckRecord, now: i64) {
     let count = |check: &CheckRecord| check.placement.as_ref().map_or(0, |p| p.count as usize);
     let working = all(new).iter().filter(|zone| zone.vote() == ZoneVote::Works).count();

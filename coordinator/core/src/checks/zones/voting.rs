@@ -7,7 +7,7 @@
 use probity_evaluator::Zone;
 use probity_proto::v1::*;
 
-use super::panel::{Panel, Seat};
+use super::evaluation::{CountedZone, Evaluation};
 use super::record;
 use crate::checks::conversions::{load_verdict, load_zone_state, store_zone_state};
 use crate::checks::{assign, electorate};
@@ -16,11 +16,12 @@ use crate::state::{Rule, State};
 /// Stores the present vote of each zone.
 pub(crate) fn update(state: &mut State, name: &str) {
     let Some(check) = state.checks.get(name).filter(|check| check.zones.is_some()) else { return };
-    let panel = Panel::of(state, name);
+    let evaluation = Evaluation::of(state, name);
     let mut changed = Vec::new();
     for zone in record::all(check) {
-        let seat = panel.seats.iter().find(|seat| seat.zone.name == zone.name);
-        let vote = seat.map_or(ZoneVote::None, |seat| vote_of(state, check, seat));
+        let counted =
+            evaluation.counted_zones.iter().find(|counted| counted.zone.name == zone.name);
+        let vote = counted.map_or(ZoneVote::None, |counted| vote_of(state, check, counted));
         if vote == zone.vote() {
             continue;
         }
@@ -35,7 +36,8 @@ pub(crate) fn update(state: &mut State, name: &str) {
             ZoneVote::None => new.working_since_us = 0,
             ZoneVote::Works => new.working_since_us = state.now(),
             ZoneVote::Fails => {
-                let voters = seat.iter().flat_map(|s| &s.voters).filter_map(|a| panel.voter(a));
+                let voters =
+                    counted.iter().flat_map(|s| &s.voters).filter_map(|a| evaluation.voter(a));
                 // A vote outlasts its streak by a good run.
                 let down = voters.filter(|voter| voter.voice() == Verdict::Down);
                 let starts = down.map(|voter| match voter.failing_since_us {
@@ -55,22 +57,23 @@ pub(crate) fn update(state: &mut State, name: &str) {
     }
 }
 
-fn vote_of(state: &State, check: &CheckRecord, seat: &Seat<'_>) -> ZoneVote {
-    let is_withdrawn = seat.fails() && is_withdrawn(state, check, seat);
-    let previous = if is_withdrawn { ZoneVote::None } else { seat.zone.vote() };
+fn vote_of(state: &State, check: &CheckRecord, counted: &CountedZone<'_>) -> ZoneVote {
+    let is_withdrawn = counted.fails() && is_withdrawn(state, check, counted);
+    let previous = if is_withdrawn { ZoneVote::None } else { counted.zone.vote() };
     let zone =
-        Zone { state: load_zone_state(previous), is_present: seat.is_heard, ..Zone::default() };
-    let votes = seat.voters.iter().map(|a| electorate::effective_vote(state, &a.check, &a.prober));
+        Zone { state: load_zone_state(previous), is_present: counted.is_heard, ..Zone::default() };
+    let votes =
+        counted.voters.iter().map(|a| electorate::effective_vote(state, &a.check, &a.prober));
     store_zone_state(zone.next_state(votes.map(load_verdict)))
 }
 
 /// Whether a failing vote came from a prober that was sick by then.
-fn is_withdrawn(state: &State, check: &CheckRecord, seat: &Seat<'_>) -> bool {
+fn is_withdrawn(state: &State, check: &CheckRecord, counted: &CountedZone<'_>) -> bool {
     let mut open = assign::of_check(state, &check.check).filter(|a| a.until_us == 0);
     open.any(|a| {
         let Some(prober) = state.probers.get(&a.prober) else { return false };
-        let began_us = seat.zone.failing_since_us.saturating_add_unsigned(a.interval_us);
-        probity_proto::zone::of(prober) == seat.zone.name
+        let began_us = counted.zone.failing_since_us.saturating_add_unsigned(a.interval_us);
+        probity_proto::zone::of(prober) == counted.zone.name
             && prober.sick
             && prober.sick_since_us <= began_us
     })

@@ -24,8 +24,8 @@ use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
 use super::{clocks, commands, external, extra_runs, metrics, names, readings, sightings, streaks};
+use crate::checks::zones::evaluation::Evaluation;
 use crate::checks::zones::excuses;
-use crate::checks::zones::panel::Panel;
 use crate::slo::fault_periods::rejoin_us;
 use crate::state::{Rule, State};
 use case::{Case, Line, MARGIN_US};
@@ -233,12 +233,15 @@ fn zones_inside<'a>(
     faults: &[&FaultRecord],
     check: &CheckRecord,
 ) -> Vec<&'a str> {
-    let panel = Panel::of(state, &check.check);
-    if !panel.counts_zones() || excuses::expects_failure(state, plan, check) {
+    let evaluation = Evaluation::of(state, &check.check);
+    if !evaluation.counts_zones() || excuses::expects_failure(state, plan, check) {
         return Vec::new();
     }
-    let inside = panel.seats.iter().filter(|seat| {
-        seat.voters.iter().any(|a| faults.iter().any(|f| excuses::is_inside(state, f, &a.prober)))
+    let inside = evaluation.counted_zones.iter().filter(|counted| {
+        counted
+            .voters
+            .iter()
+            .any(|a| faults.iter().any(|f| excuses::is_inside(state, f, &a.prober)))
     });
-    inside.map(|seat| probity_proto::zone::shown(&seat.zone.name)).collect()
+    inside.map(|counted| probity_proto::zone::shown(&counted.zone.name)).collect()
 }

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use probity_proto::v1::*;
 
-use crate::checks::zones::panel::{Panel, Pattern};
+use crate::checks::zones::evaluation::{Evaluation, Pattern};
 use crate::checks::{assign, verdict};
 use crate::gameday::clocks::Clock;
 use crate::gameday::outage_bounds::DownTime;
@@ -21,8 +21,8 @@ pub(in crate::gameday) fn of_check(
 ) -> DownTime {
     streaks.sort_by_key(|streak| (&streak.prober, streak.from_us));
     let rule = verdict::rule(state, check);
-    let panel = Panel::of(state, check);
-    let is_enough = |failing: &[&str]| panel.is_enough(Pattern::Lasting, failing);
+    let evaluation = Evaluation::of(state, check);
+    let is_enough = |failing: &[&str]| evaluation.is_enough(Pattern::Lasting, failing);
     let Some(record) = state.checks.get(check) else {
         // The outage of a target ends with its removal.
         let end_us = streaks.iter().map(|s| s.until_us).max().unwrap_or(0).min(clock.until_us);

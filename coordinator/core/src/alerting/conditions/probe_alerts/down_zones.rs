@@ -16,7 +16,7 @@ use probity_proto::v1::*;
 use super::evidence::{CONFIRM_US, Evidence};
 use super::pending;
 use super::returning::{self, Awaited};
-use crate::checks::zones::panel::{Panel, Pattern, Seat};
+use crate::checks::zones::evaluation::{CountedZone, Evaluation, Pattern};
 use crate::slo::ledger::NEVER;
 use crate::state::State;
 
@@ -30,69 +30,77 @@ pub(super) fn evaluate(
     known: Option<&AlertRecord>,
 ) -> Evidence {
     let Some(record) = state.checks.get(check) else { return Evidence::Unknown };
-    let panel = Panel::of(state, check);
+    let evaluation = Evaluation::of(state, check);
     if known.is_some_and(|alert| alert.state() == AlertState::Firing) {
         let goes_on = record.verdict() != Verdict::Up
-            || failing(&panel).next().is_some()
-            || returning::in_some_zone(state, &panel, check, for_us, Awaited::Counts).is_some();
+            || failing(&evaluation).next().is_some()
+            || returning::in_some_zone(state, &evaluation, check, for_us, Awaited::Counts)
+                .is_some();
         return if goes_on { Evidence::Unknown } else { ABSENT };
     }
-    if record.verdict() != Verdict::Up || !panel.has_zones() {
+    if record.verdict() != Verdict::Up || !evaluation.has_zones() {
         return ABSENT;
     }
     let now = state.now();
     let is_after_recovery = |a: &AssignmentRecord| {
-        panel
+        evaluation
             .voter(a)
             .is_some_and(|v| v.bad_streak > 0 && v.last_bad_at_us > record.verdict_since_us)
     };
-    let present = failing(&panel).filter(|seat| seat.agrees(is_after_recovery));
-    let Some(seat) = present.min_by_key(|seat| seat.zone.failing_since_us) else {
-        return match returning::in_some_zone(state, &panel, check, for_us, Awaited::Waits) {
+    let present = failing(&evaluation).filter(|counted| counted.agrees(is_after_recovery));
+    let Some(counted) = present.min_by_key(|counted| counted.zone.failing_since_us) else {
+        return match returning::in_some_zone(state, &evaluation, check, for_us, Awaited::Waits) {
             Some(runs) => Evidence::Holds { since_us: runs.first_us, fires_at_us: now },
-            None => of_silent_zones(state, &panel, record),
+            None => of_silent_zones(state, &evaluation, record),
         };
     };
-    let since_us = seat.zone.failing_since_us;
+    let since_us = counted.zone.failing_since_us;
     let due_us = since_us.saturating_add_unsigned(for_us);
-    if panel.agrees(Pattern::Down, |a| panel.newest_failures(a, 0) > 0)
-        || panel.working_after(since_us).next().is_none()
+    if evaluation.agrees(Pattern::Down, |a| evaluation.newest_failures(a, 0) > 0)
+        || evaluation.working_after(since_us).next().is_none()
     {
         // The good runs of the other zones cause no evaluation.
         return Evidence::Absent { until_us: now + CONFIRM_US };
     }
     let pending_us = known.map_or(now, |alert| alert.since_us);
-    let waits =
-        due_us <= now && !seat.agrees(|a| pending::confirms(state, a, for_us, due_us, pending_us));
+    let waits = due_us <= now
+        && !counted.agrees(|a| pending::confirms(state, a, for_us, due_us, pending_us));
     Evidence::Holds { since_us, fires_at_us: if waits { now + CONFIRM_US } else { due_us } }
 }
 
 /// A zone that fell silent during a wider outage has not seen its end.
-fn of_silent_zones(state: &State, panel: &Panel<'_>, check: &CheckRecord) -> Evidence {
-    let mut silent = failing(panel).filter(|seat| seat.has_left_vote());
-    match silent.find(|seat| seat.zone.failing_since_us < check.verdict_since_us) {
-        Some(seat) if seat.is_heard => Evidence::Absent { until_us: state.now() + CONFIRM_US },
-        Some(seat) => {
-            Evidence::Holds { since_us: seat.zone.failing_since_us, fires_at_us: state.now() }
+fn of_silent_zones(state: &State, evaluation: &Evaluation<'_>, check: &CheckRecord) -> Evidence {
+    let mut silent = failing(evaluation).filter(|counted| counted.has_left_vote());
+    match silent.find(|counted| counted.zone.failing_since_us < check.verdict_since_us) {
+        Some(counted) if counted.is_heard => {
+            Evidence::Absent { until_us: state.now() + CONFIRM_US }
+        }
+        Some(counted) => {
+            Evidence::Holds { since_us: counted.zone.failing_since_us, fires_at_us: state.now() }
         }
         None => ABSENT,
     }
 }
 
-fn failing<'p, 'a>(panel: &'p Panel<'a>) -> impl Iterator<Item = &'p Seat<'a>> {
-    panel.seats.iter().filter(|seat| seat.fails() && !panel.is_excused(seat))
+fn failing<'p, 'a>(evaluation: &'p Evaluation<'a>) -> impl Iterator<Item = &'p CountedZone<'a>> {
+    evaluation
+        .counted_zones
+        .iter()
+        .filter(|counted| counted.fails() && !evaluation.is_excused(counted))
 }
 
 /// The bad runs behind a ticket that fires now.
 pub(crate) fn runs(state: &State, check: &str, for_us: u64) -> Option<BadRuns> {
-    let panel = Panel::of(state, check);
-    let voters = failing(&panel).flat_map(|seat| &seat.voters).filter_map(|a| panel.voter(a));
+    let evaluation = Evaluation::of(state, check);
+    let voters = failing(&evaluation)
+        .flat_map(|counted| &counted.voters)
+        .filter_map(|a| evaluation.voter(a));
     let voters: Vec<&VoterRecord> = voters.filter(|voter| voter.failing_since_us != 0).collect();
     let interval_us = state.checks.get(check)?.interval_us;
     if voters.is_empty() {
-        let scattered = returning::in_some_zone(state, &panel, check, for_us, Awaited::Counts);
+        let scattered = returning::in_some_zone(state, &evaluation, check, for_us, Awaited::Counts);
         // Of a silent zone, only the start is known.
-        let start_us = failing(&panel).map(|seat| seat.zone.failing_since_us).min();
+        let start_us = failing(&evaluation).map(|counted| counted.zone.failing_since_us).min();
         return scattered.or(start_us.map(|first_us| BadRuns {
             first_us,
             last_us: first_us,

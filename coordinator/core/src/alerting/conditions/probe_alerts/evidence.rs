@@ -4,7 +4,7 @@ use probity_proto::check::CheckName;
 use probity_proto::v1::*;
 
 use super::pending;
-use crate::checks::zones::panel::Panel;
+use crate::checks::zones::evaluation::Evaluation;
 use crate::checks::{self, assign, verdict};
 use crate::slo::ledger::{self, NEVER};
 use crate::state::State;
@@ -88,7 +88,7 @@ pub(super) fn down(
 /// A prober votes "down" only after several consecutive bad runs. So the failure begins before the
 /// verdict changes. With a long probe interval, the gap can be hours.
 fn failing_since_us(state: &State, check: &str) -> i64 {
-    let mut failed = Panel::of(state, check).down_since_us(|a, voter| {
+    let mut failed = Evaluation::of(state, check).down_since_us(|a, voter| {
         // A vote outlasts its bad runs: by a good run, or into the prober's next assignment.
         checks::results::first_bad_us(a, voter).min(voter.last_bad_at_us)
     });

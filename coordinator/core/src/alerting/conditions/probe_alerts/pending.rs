@@ -10,7 +10,7 @@ use probity_evaluator::alert::{DownFor, Failure, NEXT_RUN_US, Pending};
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
-use crate::checks::zones::panel::{Panel, Pattern};
+use crate::checks::zones::evaluation::{Evaluation, Pattern};
 use crate::checks::{job_schedule, looks, pace, verdict};
 use crate::pair_key;
 use crate::state::State;
@@ -45,7 +45,7 @@ pub(super) fn is_confirmed(
     }
     let confirms = |a: &AssignmentRecord| confirms(state, a, for_us, until_us, pending_us);
     !down.is_empty() && down.iter().all(|(a, _)| confirms(a))
-        || Panel::of(state, check).agrees(Pattern::Down, confirms)
+        || Evaluation::of(state, check).agrees(Pattern::Down, confirms)
 }
 
 /// Like [`is_confirmed`], for one prober.
@@ -97,27 +97,27 @@ pub(super) fn is_up_by_old_votes(state: &State, check: &str, since_us: i64) -> b
 /// moment, and the verdict misses the recovery.
 pub(super) fn relapsed_at_us(state: &State, check: &str) -> Option<i64> {
     let rule = verdict::rule(state, check);
-    let panel = Panel::of(state, check);
+    let evaluation = Evaluation::of(state, check);
     let of_prober = |a: &&AssignmentRecord| {
         // A prober with extra runs reports in time.
-        let voter = panel.voter(a).filter(|voter| voter.extra_results.is_none())?;
+        let voter = evaluation.voter(a).filter(|voter| voter.extra_results.is_none())?;
         let mut recovery = newest_recovery(voter, a.interval_us as i64, rule.recover_after)?;
         recovery.end =
             first_bad_us(voter, a.interval_us as i64, recovery.end).unwrap_or(recovery.end);
         Some((a.id, recovery))
     };
-    let witnesses = panel.voters.iter().filter(|a| verdict::is_trusted(state, &a.prober));
+    let witnesses = evaluation.voters.iter().filter(|a| verdict::is_trusted(state, &a.prober));
     let recoveries: BTreeMap<_, _> = witnesses.filter_map(of_prober).collect();
     let lacked_quorum = |at_us: &i64| {
-        !panel.agrees(Pattern::Down, |a| {
+        !evaluation.agrees(Pattern::Down, |a| {
             recoveries.get(&a.id).is_none_or(|up| !up.contains(&(at_us - 1)))
         })
     };
     let end_us = recoveries.values().map(|up| up.end).filter(lacked_quorum).max()?;
     // A recovery also ends where its prober fell silent.
-    let recovered = panel.voters.iter().filter(|a| recoveries.contains_key(&a.id));
+    let recovered = evaluation.voters.iter().filter(|a| recoveries.contains_key(&a.id));
     let starts =
-        recovered.filter_map(|a| first_bad_us(panel.voter(a)?, a.interval_us as i64, end_us));
+        recovered.filter_map(|a| first_bad_us(evaluation.voter(a)?, a.interval_us as i64, end_us));
     starts.min().or(Some(end_us))
 }
 

@@ -9,7 +9,7 @@ use probity_proto::times::MINUTE_US;
 use probity_proto::v1::*;
 
 use crate::checks::assign::{self, SlotSpan};
-use crate::checks::zones::panel::{Panel, Pattern};
+use crate::checks::zones::evaluation::{Evaluation, Pattern};
 use crate::checks::{self, looks, results, verdict};
 use crate::slo::bad_runs;
 use crate::state::{Rule, State};
@@ -37,15 +37,15 @@ pub(crate) fn failures(
     awaited: Awaited,
 ) -> Option<BadRuns> {
     let Seen { mut spans, witnesses } = look_back(state, check, for_us, awaited)?;
-    let panel = Panel::of(state, check);
+    let evaluation = Evaluation::of(state, check);
     let pattern = match awaited {
         Awaited::Counts => Pattern::Lasting,
         Awaited::Waits => Pattern::Scattered,
     };
-    if !panel.agrees(pattern, |a| witnesses.contains(&a.id)) {
+    if !evaluation.agrees(pattern, |a| witnesses.contains(&a.id)) {
         return None;
     }
-    spans.retain(|span| !panel.has_zones() || witnesses.contains(&span.assignment.id));
+    spans.retain(|span| !evaluation.has_zones() || witnesses.contains(&span.assignment.id));
     sum(spans)
 }
 
@@ -53,20 +53,25 @@ pub(crate) fn failures(
 /// no bad run meanwhile.
 pub(super) fn in_some_zone(
     state: &State,
-    panel: &Panel<'_>,
+    evaluation: &Evaluation<'_>,
     check: &str,
     for_us: u64,
     awaited: Awaited,
 ) -> Option<BadRuns> {
     let Seen { mut spans, witnesses } = look_back(state, check, for_us, awaited)?;
-    let mut seats = panel.seats.iter().filter(|seat| seat.agrees(|a| witnesses.contains(&a.id)));
-    let seat = seats.find(|seat| panel.has_zones() && !panel.is_excused(seat))?;
-    spans.retain(|span| seat.voters.iter().any(|a| a.id == span.assignment.id));
+    let mut counted_zones = evaluation
+        .counted_zones
+        .iter()
+        .filter(|counted| counted.agrees(|a| witnesses.contains(&a.id)));
+    let counted =
+        counted_zones.find(|counted| evaluation.has_zones() && !evaluation.is_excused(counted))?;
+    spans.retain(|span| counted.voters.iter().any(|a| a.id == span.assignment.id));
     let runs = sum(spans)?;
-    let has_failed =
-        |a: &AssignmentRecord| panel.voter(a).is_some_and(|v| v.last_bad_at_us >= runs.first_us);
+    let has_failed = |a: &AssignmentRecord| {
+        evaluation.voter(a).is_some_and(|v| v.last_bad_at_us >= runs.first_us)
+    };
     let is_news = runs.good_after == 0
-        && panel.working_after(runs.first_us).any(|other| !other.agrees(has_failed));
+        && evaluation.working_after(runs.first_us).any(|other| !other.agrees(has_failed));
     (is_news || awaited == Awaited::Counts).then_some(runs)
 }
 

@@ -7,7 +7,7 @@
 use probity_proto::v1::*;
 
 use super::evidence::{self, Counted, Evidence};
-use crate::checks::zones::panel::{Panel, Pattern};
+use crate::checks::zones::evaluation::{Evaluation, Pattern};
 use crate::checks::zones::record;
 use crate::slo::ledger::NEVER;
 use crate::state::State;
@@ -16,15 +16,15 @@ use crate::state::State;
 pub(crate) struct SlowZones<'a> {
     state: &'a State,
     rule: &'a SlowerThan,
-    panel: Panel<'a>,
-    /// One for each seat of the panel.
+    evaluation: Evaluation<'a>,
+    /// One for each counted zone.
     counts: Vec<Counted>,
 }
 
 impl<'a> SlowZones<'a> {
     /// `None` if the runs of the check are judged together.
     pub(crate) fn of(state: &'a State, check: &str, rule: &'a SlowerThan) -> Option<SlowZones<'a>> {
-        let panel = Some(Panel::of(state, check)).filter(Panel::has_zones)?;
+        let evaluation = Some(Evaluation::of(state, check)).filter(Evaluation::has_zones)?;
         let runs = evidence::runs_of(state.check_alerts.get(check)?, rule)?;
         let together = evidence::count_slow(state, check, rule);
         let slow_in = |series| evidence::count_window(state, series).slow;
@@ -32,36 +32,43 @@ impl<'a> SlowZones<'a> {
         if runs.zones.values().map(slow_in).sum::<u64>() < together.slow {
             return None;
         }
-        let probers = panel.voters.len().max(1) as u64;
-        let panel = panel.of_fast(rule.limit_us);
-        let counts = Vec::from_iter(panel.seats.iter().map(|seat| {
-            let slow = runs.zones.get(&seat.zone.name).map_or(0, slow_in);
-            let all = together.all * seat.voters.len() as u64 / probers;
+        let probers = evaluation.voters.len().max(1) as u64;
+        let evaluation = evaluation.of_fast(rule.limit_us);
+        let counts = Vec::from_iter(evaluation.counted_zones.iter().map(|counted| {
+            let slow = runs.zones.get(&counted.zone.name).map_or(0, slow_in);
+            let all = together.all * counted.voters.len() as u64 / probers;
             Counted { slow, all: all.max(slow) }
         }));
-        Some(SlowZones { state, rule, panel, counts })
+        Some(SlowZones { state, rule, evaluation, counts })
     }
 
     /// The zones that are heard, and too slow for an alert in the state `was`.
     pub(crate) fn slow(&self, was: AlertState) -> Vec<(&'a str, Counted)> {
-        let heard = self.panel.seats.iter().zip(&self.counts).filter(|(s, _)| !s.voters.is_empty());
+        let heard = self
+            .evaluation
+            .counted_zones
+            .iter()
+            .zip(&self.counts)
+            .filter(|(s, _)| !s.voters.is_empty());
         let slow = heard.filter(|(_, counted)| counted.is_too_slow(self.rule, was));
-        slow.map(|(seat, counted)| (seat.zone.name.as_str(), *counted)).collect()
+        slow.map(|(counted, runs)| (counted.zone.name.as_str(), *runs)).collect()
     }
 
     /// The zones in which the newest runs are fast, and the window is far from an alert.
     pub(crate) fn fast(&self) -> Vec<&'a str> {
-        let fast = self.panel.seats.iter().zip(&self.counts).filter(|(seat, counted)| {
-            !counted.is_too_slow(self.rule, AlertState::Firing)
-                && seat.agrees(|a| self.panel.newest_failures(a, self.rule.limit_us) == 0)
-        });
-        fast.map(|(seat, _)| seat.zone.name.as_str()).collect()
+        let fast =
+            self.evaluation.counted_zones.iter().zip(&self.counts).filter(|(counted, runs)| {
+                !runs.is_too_slow(self.rule, AlertState::Firing)
+                    && counted
+                        .agrees(|a| self.evaluation.newest_failures(a, self.rule.limit_us) == 0)
+            });
+        fast.map(|(counted, _)| counted.zone.name.as_str()).collect()
     }
 
     /// The evidence for the rule's own alert.
     pub(super) fn for_alert(&self, known: Option<&AlertRecord>) -> Evidence {
         let slow = self.slow(known.map_or(AlertState::Inactive, AlertRecord::state));
-        let holds = self.panel.agrees(Pattern::Lasting, |a| {
+        let holds = self.evaluation.agrees(Pattern::Lasting, |a| {
             slow.iter().any(|(zone, _)| *zone == record::zone_of(self.state, &a.prober))
         });
         if holds { self.holds() } else { self.absence(known) }
@@ -70,13 +77,14 @@ impl<'a> SlowZones<'a> {
     /// The evidence for the ticket about few zones.
     pub(super) fn for_ticket(&self, known: Option<&AlertRecord>) -> Evidence {
         let slow = self.slow(known.map_or(AlertState::Inactive, AlertRecord::state));
-        let mut seats = self.panel.seats.iter().filter(|seat| {
-            slow.iter().any(|(zone, _)| *zone == seat.zone.name) && !self.panel.is_excused(seat)
+        let mut counted_zones = self.evaluation.counted_zones.iter().filter(|counted| {
+            slow.iter().any(|(zone, _)| *zone == counted.zone.name)
+                && !self.evaluation.is_excused(counted)
         });
         // When all zones get slow or recover, their windows follow one after the other.
-        let holds = seats.any(|seat| {
+        let holds = counted_zones.any(|counted| {
             known.is_some()
-                || seat.agrees(|a| self.panel.newest_failures(a, self.rule.limit_us) > 0)
+                || counted.agrees(|a| self.evaluation.newest_failures(a, self.rule.limit_us) > 0)
                     && !self.fast().is_empty()
         });
         if holds { self.holds() } else { self.absence(known) }
@@ -91,8 +99,9 @@ impl<'a> SlowZones<'a> {
         let episode = known.and_then(|alert| self.state.episodes.get(&alert.episode));
         let observed = episode.and_then(|episode| episode.evidence.as_ref()?.observed.as_ref());
         let named = observed.map_or(&[][..], |observed| &observed.failing_zones);
-        let mut silent = self.panel.seats.iter().filter(|seat| seat.voters.is_empty());
-        if silent.any(|seat| named.contains(&seat.zone.name)) {
+        let mut silent =
+            self.evaluation.counted_zones.iter().filter(|counted| counted.voters.is_empty());
+        if silent.any(|counted| named.contains(&counted.zone.name)) {
             return Evidence::Unknown;
         }
         Evidence::Absent { until_us: NEVER }

@@ -12,7 +12,7 @@ use probity_proto::v1::*;
 use super::evidence::Evidence;
 use crate::alerting::alerts::definitions::rules_of;
 use crate::checks::assign;
-use crate::checks::zones::panel::Panel;
+use crate::checks::zones::evaluation::Evaluation;
 use crate::slo::ledger::NEVER;
 use crate::state::State;
 
@@ -59,7 +59,7 @@ pub(super) fn evaluate(state: &State, check: &str, for_us: u64, was: AlertState)
         Some(_) => Verdict::Up,
         None => Verdict::Unknown,
     };
-    match Panel::of(state, check).tally(vote) {
+    match Evaluation::of(state, check).tally(vote) {
         Verdict::Down => Evidence::Holds { since_us: state.now(), fires_at_us: state.now() },
         Verdict::Up => Evidence::Absent { until_us: NEVER },
         Verdict::Unknown => Evidence::Unknown,

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
-use crate::checks::zones::panel::{Panel, Pattern};
+use crate::checks::zones::evaluation::{Evaluation, Pattern};
 use crate::checks::zones::record;
 use crate::slo::{burn, policy};
 use crate::state::State;
@@ -47,31 +47,31 @@ pub(crate) fn extent(
     let mut zones = BTreeSet::new();
     let mut result = None;
     for check in checks::records_of_probe(state, namespace, &spec.probe) {
-        let panel = Panel::of(state, &check.check);
-        let witnesses = witnesses(&panel, spec, rule, since_us);
+        let evaluation = Evaluation::of(state, &check.check);
+        let witnesses = witnesses(&evaluation, spec, rule, since_us);
         if witnesses.is_empty() {
             continue;
         }
-        if !panel.has_zones() || probers != USUAL_PROBERS {
+        if !evaluation.has_zones() || probers != USUAL_PROBERS {
             if by_probers == Extent::Enough {
                 return Extent::Enough;
             }
         } else {
             zones.extend(witnesses.iter().map(|a| record::zone_of(state, &a.prober)));
-            if is_wide(&panel, spec, &witnesses)
-                || panel.counts_zones() && zones.len() > 1 && result.is_some()
+            if is_wide(&evaluation, spec, &witnesses)
+                || evaluation.counts_zones() && zones.len() > 1 && result.is_some()
             {
                 return Extent::Enough;
             }
         }
-        let is_few = result == Some(Extent::Few) || is_narrow(&panel, spec, &witnesses);
+        let is_few = result == Some(Extent::Few) || is_narrow(&evaluation, spec, &witnesses);
         result = Some(if is_few { Extent::Few } else { Extent::Unproved });
     }
     result.unwrap_or(by_probers)
 }
 
 fn witnesses<'a>(
-    panel: &Panel<'a>,
+    evaluation: &Evaluation<'a>,
     spec: &SloSpec,
     rule: &BurnRateRule,
     since_us: i64,
@@ -79,40 +79,42 @@ fn witnesses<'a>(
     let failures = |a: &AssignmentRecord| {
         let mut left = rule.long_us.div_ceil(a.interval_us.max(1));
         let mut failed = 0;
-        for (fails, count) in panel.results(a, spec.max_duration_us) {
+        for (fails, count) in evaluation.results(a, spec.max_duration_us) {
             let within = left.min(count.into());
             left -= within;
             failed += if fails { within } else { 0 };
         }
         failed
     };
-    let mut all = panel.voters.clone();
-    all.retain(|a| panel.voter(a).is_some_and(|voter| burn::has_failed(a, voter, spec, since_us)));
+    let mut all = evaluation.voters.clone();
+    all.retain(|a| {
+        evaluation.voter(a).is_some_and(|voter| burn::has_failed(a, voter, spec, since_us))
+    });
     let worst = all.iter().map(|a| failures(a)).max().unwrap_or(0);
     all.retain(|a| {
-        2 * (failures(a) + 1) > worst || panel.newest_failures(a, spec.max_duration_us) > 2
+        2 * (failures(a) + 1) > worst || evaluation.newest_failures(a, spec.max_duration_us) > 2
     });
     all
 }
 
-fn is_wide(panel: &Panel<'_>, spec: &SloSpec, witnesses: &[&AssignmentRecord]) -> bool {
-    panel.agrees(Pattern::Scattered, |a| witnesses.iter().any(|known| known.id == a.id))
-        || panel.agrees(Pattern::Down, |a| {
-            panel.newest_failures(a, spec.max_duration_us) >= LASTING_RUNS
+fn is_wide(evaluation: &Evaluation<'_>, spec: &SloSpec, witnesses: &[&AssignmentRecord]) -> bool {
+    evaluation.agrees(Pattern::Scattered, |a| witnesses.iter().any(|known| known.id == a.id))
+        || evaluation.agrees(Pattern::Down, |a| {
+            evaluation.newest_failures(a, spec.max_duration_us) >= LASTING_RUNS
         })
 }
 
 /// Whether the failures are more than the first runs of a wider outage.
-fn is_narrow(panel: &Panel<'_>, spec: &SloSpec, witnesses: &[&AssignmentRecord]) -> bool {
+fn is_narrow(evaluation: &Evaluation<'_>, spec: &SloSpec, witnesses: &[&AssignmentRecord]) -> bool {
     let is_plain = |a: &&AssignmentRecord| {
         witnesses.iter().any(|known| known.id == a.id)
-            && !(1..LASTING_RUNS).contains(&panel.newest_failures(a, spec.max_duration_us))
+            && !(1..LASTING_RUNS).contains(&evaluation.newest_failures(a, spec.max_duration_us))
     };
-    panel.has_zones()
-        && panel
-            .seats
+    evaluation.has_zones()
+        && evaluation
+            .counted_zones
             .iter()
-            .any(|seat| seat.voters.iter().any(is_plain) && !panel.is_excused(seat))
+            .any(|counted| counted.voters.iter().any(is_plain) && !evaluation.is_excused(counted))
         && !bugs::is_active(Bug::BurnNeedsTwoZones)
 }
 
@@ -129,6 +131,6 @@ pub(super) fn evidence_factor(
     let growing =
         all.take_while(|check| check.placement.as_ref().is_some_and(ranking::names_zones));
     let counts =
-        growing.map(|c| witnesses(&Panel::of(state, &c.check), spec, rule, since_us).len());
+        growing.map(|c| witnesses(&Evaluation::of(state, &c.check), spec, rule, since_us).len());
     counts.fold(1, usize::max) as u64
 }

@@ -14,7 +14,7 @@ use crate::state::{Rule, State};
 use crate::{pair_key, ranking};
 
 /// A zone that counts for a check.
-pub(crate) struct Seat<'a> {
+pub(crate) struct CountedZone<'a> {
     pub(crate) zone: &'a ZoneRecord,
     /// Its probers that are connected and healthy, and have recent results.
     pub(crate) voters: Vec<&'a AssignmentRecord>,
@@ -22,7 +22,7 @@ pub(crate) struct Seat<'a> {
     pub(crate) is_heard: bool,
 }
 
-impl Seat<'_> {
+impl CountedZone<'_> {
     /// Whether enough of its probers see something.
     pub(crate) fn agrees(&self, sees: impl Fn(&AssignmentRecord) -> bool) -> bool {
         self.voters.iter().filter(|a| sees(a)).count() >= probers_needed(self.voters.len())
@@ -39,54 +39,67 @@ impl Seat<'_> {
 }
 
 /// The zones and the probers that decide on one check.
-pub(crate) struct Panel<'a> {
+pub(crate) struct Evaluation<'a> {
     state: &'a State,
     check: Option<&'a CheckRecord>,
     quorum: usize,
     pub(crate) voters: Vec<&'a AssignmentRecord>,
-    pub(crate) seats: Vec<Seat<'a>>,
+    pub(crate) counted_zones: Vec<CountedZone<'a>>,
 }
 
-impl<'a> Panel<'a> {
-    pub(crate) fn of(state: &'a State, name: &str) -> Panel<'a> {
+impl<'a> Evaluation<'a> {
+    pub(crate) fn of(state: &'a State, name: &str) -> Evaluation<'a> {
         let check = state.checks.get(name);
-        let mut seats = Vec::new();
+        let mut counted_zones = Vec::new();
         if let Some(check) = check {
             let placed = record::all(check).iter().filter(|zone| zone.is_placed);
             let counting = placed.filter(|zone| record::counts(check, &zone.name));
-            seats.extend(counting.map(|zone| Seat { zone, voters: Vec::new(), is_heard: false }));
+            counted_zones.extend(counting.map(|zone| CountedZone {
+                zone,
+                voters: Vec::new(),
+                is_heard: false,
+            }));
         }
         let mut voters: Vec<_> = electorate::deciding(state, name).collect();
         for a in &voters {
             let Some(prober) = state.probers.get(&a.prober) else { continue };
             let zone = probity_proto::zone::of(prober);
-            let Some(seat) = seats.iter_mut().find(|seat| seat.zone.name == zone) else { continue };
-            seat.is_heard |= prober.alive || state.now() < prober.awaited_until_us;
+            let Some(counted) = counted_zones.iter_mut().find(|counted| counted.zone.name == zone)
+            else {
+                continue;
+            };
+            counted.is_heard |= prober.alive || state.now() < prober.awaited_until_us;
             if prober.alive {
-                seat.voters.push(a);
+                counted.voters.push(a);
             }
         }
-        if seats.len() > 1 {
-            voters = seats.iter().flat_map(|seat| seat.voters.iter().copied()).collect();
+        if counted_zones.len() > 1 {
+            voters =
+                counted_zones.iter().flat_map(|counted| counted.voters.iter().copied()).collect();
         }
         let quorum = electorate::rule(state, name).quorum as usize;
-        Panel { state, check, quorum, voters, seats }
+        Evaluation { state, check, quorum, voters, counted_zones }
     }
 
     /// Leaves out the zones that were never as fast as `limit_us`.
-    pub(crate) fn of_fast(mut self, limit_us: u64) -> Panel<'a> {
+    pub(crate) fn of_fast(mut self, limit_us: u64) -> Evaluation<'a> {
         if let Some(check) = self.check
             && self.has_zones()
         {
-            self.seats.retain(|seat| record::counts_as_slow(check, &seat.zone.name, limit_us));
-            self.voters = self.seats.iter().flat_map(|seat| seat.voters.iter().copied()).collect();
+            self.counted_zones
+                .retain(|counted| record::counts_as_slow(check, &counted.zone.name, limit_us));
+            self.voters = self
+                .counted_zones
+                .iter()
+                .flat_map(|counted| counted.voters.iter().copied())
+                .collect();
         }
         self
     }
 
     /// Whether several zones count.
     pub(crate) fn has_zones(&self) -> bool {
-        self.seats.len() > 1
+        self.counted_zones.len() > 1
     }
 
     /// Whether the threshold counts zones, and not probers.
@@ -134,7 +147,8 @@ impl<'a> Panel<'a> {
     /// check since.
     pub(crate) fn is_enough(&self, pattern: Pattern, probers: &[&str]) -> bool {
         let zones = probers.iter().map(|prober| record::zone_of(self.state, prober));
-        let places = zones.map(|zone| self.seats.iter().position(|seat| seat.zone.name == zone));
+        let places = zones
+            .map(|zone| self.counted_zones.iter().position(|counted| counted.zone.name == zone));
         self.fleet().is_enough(pattern, &Vec::from_iter(places))
     }
 
@@ -153,14 +167,15 @@ impl<'a> Panel<'a> {
     }
 
     fn fleet(&self) -> Fleet {
-        let zones = self.seats.iter().map(|seat| Zone {
-            state: load_zone_state(seat.zone.vote()),
-            is_present: seat.is_heard,
-            is_muted: self.counts_zones() && self.is_excused(seat),
+        let zones = self.counted_zones.iter().map(|counted| Zone {
+            state: load_zone_state(counted.zone.vote()),
+            is_present: counted.is_heard,
+            is_muted: self.counts_zones() && self.is_excused(counted),
         });
         // With several zones, the probers are in the order of their zones.
-        let places = self.seats.iter().enumerate();
-        let places = places.flat_map(|(place, seat)| seat.voters.iter().map(move |_| Some(place)));
+        let places = self.counted_zones.iter().enumerate();
+        let places =
+            places.flat_map(|(place, counted)| counted.voters.iter().map(move |_| Some(place)));
         let placement = self.check.and_then(|check| check.placement.as_ref());
         Fleet {
             zones: zones.collect(),
@@ -190,8 +205,8 @@ impl<'a> Panel<'a> {
     }
 
     /// Whether a problem in this zone alone raises no alert.
-    pub(crate) fn is_excused(&self, seat: &Seat<'_>) -> bool {
-        self.check.is_some_and(|check| excuses::is_excused(self.state, check, &seat.voters))
+    pub(crate) fn is_excused(&self, counted: &CountedZone<'_>) -> bool {
+        self.check.is_some_and(|check| excuses::is_excused(self.state, check, &counted.voters))
             || bugs::is_active(Bug::OneZoneIsNoise)
     }
 
@@ -220,10 +235,10 @@ impl<'a> Panel<'a> {
     }
 
     /// The zones that have had a good run after `since_us`, and no failure since that run.
-    pub(crate) fn working_after(&self, since_us: i64) -> impl Iterator<Item = &Seat<'a>> {
-        self.seats.iter().filter(move |seat| {
-            let mut voters = seat.voters.iter().filter_map(|a| self.voter(a));
-            !seat.fails()
+    pub(crate) fn working_after(&self, since_us: i64) -> impl Iterator<Item = &CountedZone<'a>> {
+        self.counted_zones.iter().filter(move |counted| {
+            let mut voters = counted.voters.iter().filter_map(|a| self.voter(a));
+            !counted.fails()
                 && voters.any(|v| v.last_reason() == Reason::Good && v.last_at_us > since_us)
         })
     }
