@@ -105,3 +105,18 @@ pub(super) fn compare_votes(state: &State, prober: &str) -> Compared {
     }
     found
 }
+
+/// Whether the bad runs of an outlier cost no budget now.
+pub(super) fn is_spared(state: &State, a: &AssignmentRecord) -> bool {
+    let Some(prober) = state.probers.get(&a.prober).filter(|p| p.lonely && !p.sick) else {
+        return false;
+    };
+    let passes = |peer: &AssignmentRecord| {
+        let voter = state.voters.get(&pair_key(&peer.check, &peer.prober));
+        peer.prober != a.prober
+            && record::zone_of(state, &peer.prober) == record::zone_of(state, &prober.name)
+            && verdict::is_trusted(state, &peer.prober)
+            && voter.is_some_and(|voter| voter.last_reason() == Reason::Good)
+    };
+    verdict::deciding(state, &a.check).any(passes)
+}

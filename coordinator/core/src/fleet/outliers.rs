@@ -7,13 +7,11 @@
 use std::collections::BTreeSet;
 
 use probity_proto::v1::*;
-use probity_proto::zone;
 
-use super::comparison::{ALONE_MIN, OTHERS_MIN, compare_votes};
+use super::comparison::{ALONE_MIN, OTHERS_MIN, compare_votes, is_spared};
 use super::last_release::sickness;
 use super::prober_health;
-use crate::checks::zones::record;
-use crate::checks::{assign, verdict};
+use crate::checks::assign;
 use crate::pair_key;
 use crate::state::{Rule, State, events, hosts};
 
@@ -86,19 +84,4 @@ fn update(state: &mut State, mut prober: ProberRecord, since_us: i64, reason: St
     {
         prober_health::recount_since_onset(state, &check, &name, since_us.max(failed_us));
     }
-}
-
-/// Whether the bad runs of an assignment cost no budget now.
-pub(super) fn is_spared(state: &State, a: &AssignmentRecord) -> bool {
-    let Some(prober) = state.probers.get(&a.prober).filter(|p| p.lonely && !p.sick) else {
-        return false;
-    };
-    let passes = |peer: &AssignmentRecord| {
-        let voter = state.voters.get(&pair_key(&peer.check, &peer.prober));
-        peer.prober != a.prober
-            && record::zone_of(state, &peer.prober) == zone::of(prober)
-            && verdict::is_trusted(state, &peer.prober)
-            && voter.is_some_and(|voter| voter.last_reason() == Reason::Good)
-    };
-    verdict::deciding(state, &a.check).any(passes)
 }

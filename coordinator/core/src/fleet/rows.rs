@@ -15,7 +15,7 @@ use probity_proto::v1::*;
 use prost::Message;
 
 use super::last_release::unanswered;
-use super::{blindness, closing, extra_runs, flapping, outliers, standings};
+use super::{blindness, closing, comparison, extra_runs, flapping, standings};
 use crate::alerting::alerts::observations;
 use crate::alerting::conditions::{firing, probe_alerts};
 use crate::alerting::outages;
@@ -329,7 +329,7 @@ fn count_as(
     let for_vote = learning::as_counted(state, SlotSpan { reason: reported.reason, ..span });
     let for_alerts = learning::as_counted(state, span);
     let mut span = for_alerts;
-    if span.reason.class() == Class::Bad && outliers::is_spared(state, a)
+    if span.reason.class() == Class::Bad && comparison::is_spared(state, a)
         || flapping::is_spared(state, &span)
     {
         span.reason = Reason::ProberSick;

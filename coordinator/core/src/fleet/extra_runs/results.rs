@@ -12,7 +12,7 @@ use crate::checks::details;
 use crate::checks::zones::{learning, record};
 use crate::checks::{looks, recency, verdict, votes};
 use crate::fleet::last_release::unanswered;
-use crate::fleet::{blindness, flapping, outliers, standings};
+use crate::fleet::{blindness, comparison, flapping, standings};
 use crate::state::{Rule, State};
 use crate::{history, number_key, pair_key, pair_prefix};
 
@@ -47,7 +47,7 @@ pub(in crate::fleet) fn count(state: &mut State, row: &ReportRow) {
     }
     if is_witness {
         recency::on_slots(state, &span);
-        let is_spared = outliers::is_spared(state, &a) || flapping::is_spared(state, &span);
+        let is_spared = comparison::is_spared(state, &a) || flapping::is_spared(state, &span);
         if span.reason == Reason::Good || !is_spared {
             history::on_extra_run(state, &a, at_us, span.reason);
         }
