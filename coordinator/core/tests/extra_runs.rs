@@ -75,7 +75,7 @@ impl Fleet {
     /// Returns a fleet that has just made its first bad run.
     fn failing(probers: usize, probe: Resource, answer: fn(&SlotStart) -> RunDone) -> Fleet {
         let mut fleet = Fleet::new(probers, probe);
-        fleet.run(60, good);
+        fleet.run(90, good);
         fleet.extra_s.clear();
         fleet.run_until(answer, |world| assign::of_check(&world.state, WEB).any(|a| a.bad > 0));
         fleet

@@ -23,7 +23,7 @@ use crate::checks::assign::{self, SlotSpan};
 use crate::checks::details;
 use crate::checks::looks;
 use crate::checks::zones::learning;
-use crate::checks::{pace, recency, votes};
+use crate::checks::{pace, recency};
 use crate::gameday::run_evidence;
 use crate::state::State;
 use crate::state::facts::{Fact, Moment};
@@ -367,7 +367,7 @@ fn count_as(
         let (check, prober) = (a.check.clone(), a.prober.clone());
         state.record_fact(Fact::BadRun { check, prober, ended, reason });
     }
-    votes::on_slots(state, &for_vote, reported.row);
+    extra_runs::backoff::vote(state, &for_vote, reported.row);
     if reason != Reason::Good {
         unanswered::on_slots(state, &for_vote);
     }

@@ -10,10 +10,11 @@
 use probity_proto::times::SECOND_US;
 use probity_proto::v1::*;
 
-use crate::checks::looks;
+use crate::checks::assign::SlotSpan;
 use crate::checks::zones::record;
+use crate::checks::{looks, votes};
 use crate::state::{Rule, State};
-use crate::{pair_prefix, ranking};
+use crate::{pair_key, pair_prefix, ranking};
 
 pub(super) const UNAVAILABLE: u32 = 503;
 /// The lowest rate of `limit_req` is one request a minute.
@@ -36,23 +37,45 @@ fn voters_of_zone<'a>(state: &'a State, a: &AssignmentRecord) -> Vec<&'a VoterRe
     all.filter(|voter| record::zone_of(state, &voter.prober) == zone).collect()
 }
 
-/// Whether an extra run that is not counted yet begins a backoff.
-pub(super) fn begins(state: &State, a: &AssignmentRecord, run: &RunDetail, at_us: i64) -> bool {
-    if run.http_status != UNAVAILABLE || !state.follows(Rule::UnavailableCounts) {
-        return false;
+/// Checks whether a run that has not voted yet begins a backoff: it returned 503 soon after a good
+/// run, and one of the two was an extra run. Returns the prober of that extra run.
+fn find_cause(state: &State, span: &SlotSpan<'_>, row: &ReportRow) -> Option<String> {
+    let a = span.assignment;
+    let is_503 = |run: &RunDetail| run.n == span.first_n && run.http_status == UNAVAILABLE;
+    if !row.details.iter().any(is_503) || !state.follows(Rule::UnavailableCounts) {
+        return None;
     }
-    let latest = voters_of_zone(state, a).into_iter().max_by_key(|voter| voter.last_at_us);
-    latest.is_some_and(|voter| {
-        voter.good_streak > 0 && at_us - voter.last_at_us < LIMIT_US && !looks::sees_share(a, voter)
-    })
+    let latest = voters_of_zone(state, a).into_iter().max_by_key(|voter| voter.last_at_us)?;
+    if latest.good_streak == 0
+        || span.first_us() - latest.last_at_us >= LIMIT_US
+        || looks::sees_share(a, latest)
+    {
+        return None;
+    }
+    if span.is_extra() {
+        return Some(a.prober.clone());
+    }
+    let was_extra = latest.extra_results.as_ref()?.planned_at_us < latest.last_at_us;
+    was_extra.then(|| latest.prober.clone())
+}
+
+/// Adds runs to their prober's vote, and begins a backoff if extra runs may have made them fail.
+pub(in crate::fleet) fn vote(state: &mut State, span: &SlotSpan<'_>, row: Option<&ReportRow>) {
+    let cause = row.and_then(|row| find_cause(state, span, row));
+    votes::on_slots(state, span, row);
+    let Some(prober) = cause else { return };
+    let voter = state.voters.get_mut(&pair_key(&span.assignment.check, &prober));
+    if let Some(results) = voter.and_then(|voter| voter.extra_results.as_mut()) {
+        results.limited_at_us = span.first_us();
+    }
 }
 
 /// The active backoff in the zone of `a`, whose vote is `own`.
 pub(super) fn find(state: &State, a: &AssignmentRecord, own: &VoterRecord) -> Option<Backoff> {
     let voters = voters_of_zone(state, a);
-    let failed = voters.iter().max_by_key(|voter| voter.last_bad_at_us)?;
-    let limited_at_us = failed.extra_results.as_ref()?.limited_at_us;
-    if limited_at_us == 0 || limited_at_us != failed.last_bad_at_us {
+    let failed_us = voters.iter().map(|voter| voter.last_bad_at_us).max()?;
+    let mut results = voters.iter().filter_map(|voter| voter.extra_results.as_ref());
+    if failed_us == 0 || !results.any(|results| results.limited_at_us == failed_us) {
         return None;
     }
     let jitter_us = ranking::score(&a.check, record::zone_of(state, &a.prober)) % JITTER_US;

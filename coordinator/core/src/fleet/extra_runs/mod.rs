@@ -16,7 +16,7 @@
 //!
 //! A game day adds a standing order of its own (`gameday/extra_runs.rs`).
 
-mod backoff;
+pub(super) mod backoff;
 mod orders;
 mod results;
 mod same_host;

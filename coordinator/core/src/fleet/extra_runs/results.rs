@@ -10,7 +10,7 @@ use crate::alerting::outages;
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::details;
 use crate::checks::zones::{learning, record};
-use crate::checks::{looks, recency, verdict, votes};
+use crate::checks::{looks, recency, verdict};
 use crate::fleet::last_release::unanswered;
 use crate::fleet::{blindness, comparison, flapping, standings};
 use crate::state::{Rule, State};
@@ -56,11 +56,7 @@ pub(in crate::fleet) fn count(state: &mut State, row: &ReportRow) {
     }
     let details = vec![run.clone()];
     let mut own = ReportRow { details, clock_error_us: row.clock_error_us, ..ReportRow::default() };
-    let begins_backoff = backoff::begins(state, &a, run, at_us);
-    votes::on_slots(state, &span, Some(&own));
-    if begins_backoff && let Some(voter) = state.voters.get_mut(&pair_key(&a.check, &a.prober)) {
-        voter.extra_results.get_or_insert_default().limited_at_us = at_us;
-    }
+    backoff::vote(state, &span, Some(&own));
     unanswered::on_slots(state, &span);
     if blindness::is_blind(state, &a.check) {
         blindness::update(state, &a.check);
