@@ -27,6 +27,11 @@ fn relapse_rings_again_only_if_it_lasts() {
         let in_chat = messages.iter().filter(|message| *message == "chat firing web").count();
         assert_eq!((in_chat, keys_at_pager(&on_call).len()), (pages, pages), "{messages:?}");
         assert!(!messages.contains(&"chat resolved web".to_owned()), "{messages:?}");
+
+        on_call.break_(&[]);
+        let ends = on_call.run(900);
+        let count = |start: &str| ends.iter().filter(|end| end.starts_with(start)).count();
+        assert_eq!((count("chat resolved"), count("pager resolved")), (1, pages), "{ends:?}");
     }
 }
 

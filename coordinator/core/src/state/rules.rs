@@ -79,4 +79,6 @@ rules! {
     HostRechecks = 6;
     /// A probe's written quorum, secrets and host come from typed fields, and not from texts.
     TypedSettings = 6;
+    /// A chat gets one resolve for an outage, however often its alert has fired.
+    OneResolve = 6;
 }

@@ -27,6 +27,8 @@ fn failure_that_moves_is_reported_with_or_without_a_gap() {
             places.fail(&["lon"]);
             assert_told(places.run(45), &[&format!("{word}: shop is down from lon")]);
             assert_eq!(places.run(120), NOTHING, "{word} after {gap_s} s");
+            places.fail(&[]);
+            assert_told(places.run(900), &["RESOLVED"]);
         }
     }
 }

@@ -16,7 +16,8 @@ use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::muting::holds;
 use crate::alerting::outages::{ending, subjects};
 use crate::alerting::outbox::stage::Stage;
-use crate::state::State;
+use crate::alerting::recipients::routes::{self, Audience};
+use crate::state::{Rule, State};
 use crate::table::{Key, Record};
 
 /// Returns the steps for the rows of a channel whose alerts have ended.
@@ -52,7 +53,9 @@ pub(super) fn plan(state: &State, channel: &Channel<'_>) -> Vec<(Key, Step)> {
     open.extend(lines().filter(|line| line.stage().owes_resolve()).filter(hands_over).map(page));
     for line in lines().filter(|line| line.stage().owes_resolve()) {
         let waits = line.episode.awaits_outage_end() || open.contains(&page(line));
+        let latest = newest.get(&(&line.episode.slo, &line.episode.rule));
         let step = match line.stage() {
+            _ if latest.is_some_and(|new| resolves_for(state, *new, line)) => Step::Drop,
             _ if !channel.is_pager && successor(line).is_some_and(|l| l.row.offered) => Step::Drop,
             Stage::Resolving if waits => Step::DelayResolve,
             Stage::ResolveWaits if !waits => Step::SendResolve,
@@ -61,6 +64,19 @@ pub(super) fn plan(state: &State, channel: &Channel<'_>) -> Vec<(Key, Step)> {
         steps.push((line.row.key(), step));
     }
     steps
+}
+
+/// Whether a chat has got the same outage again under a later key, whose resolve is enough.
+fn resolves_for(state: &State, new: Line<'_>, old: Line<'_>) -> bool {
+    state.follows(Rule::OneResolve)
+        && old.episode.awaits_outage_end()
+        && new.row.group > old.row.group
+        && new.row.delivered_revision != 0
+        && !new.row.covered
+        && new.is_open()
+        && subjects::burn(old.episode).is_none()
+        && routes::audience(state, &old.episode.namespace, &old.row.receiver)
+            == Some(Audience::Readers)
 }
 
 /// The rows that these steps end without a message.
