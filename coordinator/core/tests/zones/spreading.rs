@@ -1,5 +1,7 @@
 //! A failure that reaches a zone which its alert called healthy.
 
+use probity_proto::v1::probe_alert::Condition;
+
 use super::places::*;
 
 const FIVE: [&str; 5] = ["fra", "lon", "nyc", "sin", "syd"];
@@ -42,4 +44,23 @@ fn zone_that_flaps_during_an_outage_pages_once() {
         headings.extend(places.run(100));
     }
     assert_told(headings, &["FIRING: shop is down from fra, lon (", "FIRING"]);
+}
+
+#[test]
+fn failure_that_moves_with_an_overlap_names_its_zone_each_time() {
+    for overlap_s in [5, 15, 30] {
+        let rule = page("down", Condition::DownForUs(60_000_000));
+        let shop = vec![site("shop", |spec| spec.alerts = vec![rule])];
+        let mut places = Places::healthy(&["fra", "local-a", "local-b", "local-c"], shop);
+        places.fail(&["local"]);
+        places.run(150);
+        for (probers, zone) in [("fra", "fra"), ("local", "office")] {
+            places.fail(&[""]);
+            places.run(overlap_s);
+            places.fail(&[probers]);
+            let headings = places.run(300);
+            assert_eq!(headings.len(), 1, "after {overlap_s} s: {headings:?}");
+            assert_told(headings, &[&format!("FIRING: shop is down from {zone}")]);
+        }
+    }
 }

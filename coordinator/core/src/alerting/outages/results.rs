@@ -15,7 +15,7 @@ use crate::checks::assign::SlotSpan;
 use crate::checks::zones::evaluation::{Evaluation, Pattern};
 use crate::checks::zones::record;
 use crate::slo::{self, bad_runs, budget, ledger};
-use crate::state::{State, outage_key};
+use crate::state::{Rule, State, outage_key};
 use crate::table::{Key, Record, pair_key};
 
 /// If a quorum of probers sees this share of the results fail, the outage goes on.
@@ -207,6 +207,9 @@ pub(super) fn recent(state: &State, subject: &OutageSubject, since_us: i64) -> O
     if !subject.rule.is_empty() && subject.limit_us == 0 {
         spans.retain(|span| record::speaks_for_failing(state, check, &span.assignment.prober));
     }
+    if subject.limit_us == 0 && state.follows(Rule::SpreadPages) {
+        spans.retain(|span| !has_recovered_alone(state, check, &span.assignment.prober));
+    }
     // A prober that still reaches the target does not make its outage a partial one.
     let failed = spans.iter().filter(|span| class_of(span, subject.limit_us) == Class::Bad);
     let witnesses: Vec<u64> = failed.map(|span| span.assignment.id).collect();
@@ -219,6 +222,16 @@ pub(super) fn recent(state: &State, subject: &OutageSubject, since_us: i64) -> O
         bad_runs::count_in_period(&mut runs, span, class_of(span, subject.limit_us));
     }
     runs
+}
+
+/// Whether the zone of a prober has recovered while another zone kept failing. Its good runs would
+/// make a failure that has moved look like a partial one.
+fn has_recovered_alone(state: &State, check: &CheckRecord, prober: &str) -> bool {
+    let zone = record::find(check, record::zone_of(state, prober));
+    let voter = state.voters.get(&crate::pair_key(&check.check, prober));
+    zone.zip(voter).is_some_and(|(zone, voter)| {
+        zone.vote() == ZoneVote::Works && voter.last_bad_at_us < zone.working_since_us
+    }) && !record::speaks_for_failing(state, check, prober)
 }
 
 /// Drops the good runs between a long failure and its relapse, as [`count_bad`] does for an open
