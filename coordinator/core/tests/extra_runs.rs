@@ -36,7 +36,11 @@ fn web(edit: impl FnOnce(&mut ProbeSpec)) -> Resource {
 
 pub(crate) fn join(world: &mut World, name: String) -> (String, Session) {
     let able = Capability { name: EXTRA_RUNS.to_owned(), available: true, ..Default::default() };
-    let hello = ProberHello { name: name.clone(), capabilities: vec![able], ..Default::default() };
+    // `fra-0` is in the zone `fra`.
+    let zone = name.split_once('-').map(|(zone, _)| ("zone".to_owned(), zone.to_owned()));
+    let labels = zone.into_iter().collect();
+    let hello =
+        ProberHello { name: name.clone(), labels, capabilities: vec![able], ..Default::default() };
     let joined = vec![ProberJoined { hello: Some(hello) }];
     world.apply(Op::FleetChange(FleetChange { joined, ..FleetChange::default() }));
     let config = Config {

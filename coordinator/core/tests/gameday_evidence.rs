@@ -332,7 +332,8 @@ fn members_run_side_by_side_and_levels_in_turn() {
     let steps = vec![member(low, 1), member(high, 2), member(late, 0), step("next", "next", 1)];
     let mut stage = Stage::new();
     stage.start(plan(steps, vec![stays_up("shop")]));
-    for active in ["low", "low late", "high late", "high late", "late", "next", ""] {
+    // The next step waits for the runs that follow the undo.
+    for active in ["low", "low late", "high late", "high late", "late", "", "", "", "next", ""] {
         assert_eq!(stage.active().join(" "), active);
         stage.play(1);
     }

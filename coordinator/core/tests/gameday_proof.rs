@@ -3,6 +3,8 @@
 //!
 //! `PROBITY_OUTAGES` sets the number of outages of each test, and `--nocapture` shows the counts.
 
+mod stays_up;
+
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
 
@@ -39,6 +41,10 @@ struct Truth {
     pace_us: Option<u64>,
     /// Whether each extra run fails.
     is_fragile: bool,
+    /// With three zones: how many of them see the outage.
+    failing_zones: Option<usize>,
+    /// The `Retry-After` of a failure.
+    pause_us: u64,
 }
 
 impl Truth {
@@ -53,6 +59,8 @@ impl Truth {
             interval_us: 30 * S,
             pace_us: None,
             is_fragile: false,
+            failing_zones: None,
+            pause_us: 0,
         }
     }
 
@@ -73,6 +81,7 @@ impl Truth {
             reason,
             started_at_us: start.due_us,
             duration_us: took_us as u64,
+            pause_us: if is_hit { self.pause_us } else { 0 },
             ..RunDone::default()
         }
     }
@@ -89,8 +98,11 @@ struct Lab {
 impl Lab {
     fn without_verdict(truth: &Truth) -> Lab {
         let mut world = World::new();
-        let probers = 1 + truth.seed % 3;
-        let sessions = (0..probers).map(|n| join(&mut world, format!("p{n}"))).collect();
+        let names = match truth.failing_zones {
+            Some(_) => Vec::from_iter((0..3).map(|n| format!("z{n}-0"))),
+            None => Vec::from_iter((0..=truth.seed % 3).map(|n| format!("p{n}"))),
+        };
+        let sessions = names.into_iter().map(|name| join(&mut world, name)).collect();
         let mut probe =
             probe_with("web", truth.interval_us, Placement::default(), &[("", "shop.example:443")]);
         let Some(Spec::Probe(spec)) = &mut probe.spec else { unreachable!() };
@@ -135,7 +147,8 @@ impl Lab {
                 .on_desired(desired::desired_since(&world.state, name, session.revision(), 0), now);
             for start in session.due(now) {
                 self.extra_runs += usize::from(!start.is_planned());
-                let run = self.truth.answer(&start, injected_us);
+                let is_spared = self.truth.failing_zones.is_some_and(|zones| index >= zones);
+                let run = self.truth.answer(&start, if is_spared { None } else { injected_us });
                 self.under_way.push((index, start, run));
             }
             let is_done = |(of, _, run): &mut (usize, SlotStart, RunDone)| {
@@ -156,8 +169,12 @@ impl Lab {
     }
 
     fn run(&mut self, expected: VerdictExpectation) -> GameDayRecord {
-        let plan =
-            plan(vec![step("cut", "db", (FAULT_US / S) as u64)], vec![Expect::Verdict(expected)]);
+        self.run_all(vec![expected])
+    }
+
+    fn run_all(&mut self, expected: Vec<VerdictExpectation>) -> GameDayRecord {
+        let expect = expected.into_iter().map(Expect::Verdict).collect();
+        let plan = plan(vec![step("cut", "db", (FAULT_US / S) as u64)], expect);
         self.stage.start(plan);
         for _ in 0..1_000 {
             self.pass(S);

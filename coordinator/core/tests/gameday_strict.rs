@@ -117,9 +117,9 @@ fn alertmanager_must_pass_the_page_on() {
 }
 
 #[test]
-fn scattered_errors_are_limited_or_counted() {
+fn scattered_errors_fail_unless_max_errors_allows_them() {
     for (errors_max_ppm, result, bad_runs) in
-        [(None, Passed, 10), (Some(250_000), Passed, 0), (Some(240_000), Failed, 0)]
+        [(None, Failed, 0), (Some(250_000), Passed, 0), (Some(240_000), Failed, 0)]
     {
         let Expect::Verdict(up) = stays_up("shop") else { unreachable!() };
         let up = Expect::Verdict(VerdictExpectation { errors_max_ppm, ..up });

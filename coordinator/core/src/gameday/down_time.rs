@@ -12,10 +12,10 @@ use probity_proto::v1::*;
 use super::clocks::{self, Clock};
 use super::outage_bounds::{self, DownTime};
 use super::tracks::Track;
-use super::{extra_runs, older_stores, readings, streaks};
+use super::{extra_runs, interruptions, older_stores, readings, streaks};
 use crate::checks::zones::evaluation::{Evaluation, Pattern};
 use crate::checks::zones::excuses;
-use crate::checks::zones::record::zone_of;
+use crate::checks::zones::record::{self, zone_of};
 use crate::checks::{self, verdict};
 use crate::state::{Rule, State};
 
@@ -93,6 +93,10 @@ fn of_check(
         !is_excused && evaluation.is_enough(Pattern::Lasting, failing)
     };
     let mut found = outage_bounds::measure(&tracks, is_enough, time.clone());
+    if record.is_none_or(|record| checks::push_spec(record).is_none()) {
+        let zones = by_zone(state, record, &tracks, day.started_at_us);
+        found.interruptions = interruptions::find(&zones, &time);
+    }
     if record.is_none() {
         // The outage of a target ends with its removal.
         for outage in
@@ -103,6 +107,25 @@ fn of_check(
         found.watched_until_us = i64::MAX;
     }
     found
+}
+
+/// Groups the probers by zone. It leaves out those inside the fault, and the zones that have failed
+/// since before the game day.
+fn by_zone<'a>(
+    state: &'a State,
+    check: Option<&CheckRecord>,
+    tracks: &'a [Track<'a>],
+    started_us: i64,
+) -> Vec<(&'a str, Vec<&'a Track<'a>>)> {
+    let mut zones: BTreeMap<&str, Vec<&Track<'_>>> = BTreeMap::new();
+    for track in tracks.iter().filter(|track| !track.is_inside) {
+        zones.entry(zone_of(state, track.prober)).or_default().push(track);
+    }
+    zones.retain(|name, _| {
+        let zone = check.and_then(|check| record::find(check, name));
+        zone.is_none_or(|zone| !(1..started_us).contains(&zone.failing_since_us))
+    });
+    zones.into_iter().collect()
 }
 
 /// Notes each outage that may have exceeded its limit. Its pages are real from now on.

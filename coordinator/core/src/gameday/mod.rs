@@ -27,6 +27,7 @@ mod failure_words;
 mod faults;
 mod helper_steps;
 mod helpers;
+mod interruptions;
 mod judge;
 pub mod lanes;
 mod late;

@@ -7,7 +7,8 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use super::tracks::{Times, Track, calm_us};
+use super::interruptions::Interruption;
+use super::tracks::{self, Times, Track, calm_us};
 
 /// The outages of a target, or of a probe. One that is not over ends at `i64::MAX`.
 #[derive(Debug, Default)]
@@ -31,6 +32,8 @@ pub(super) struct DownTime {
     /// How much later than its time a good run can have got its answer.
     pub(super) late_us: u64,
     pub(super) watched_until_us: i64,
+    /// What the zones have seen, each by itself.
+    pub(super) interruptions: Vec<Interruption>,
 }
 
 impl DownTime {
@@ -50,6 +53,7 @@ impl DownTime {
         self.outages.extend(other.outages);
         self.lasting.extend(other.lasting);
         self.unrest.extend(other.unrest);
+        self.interruptions.extend(other.interruptions);
         self.strays_us.extend(other.strays_us);
     }
 
@@ -89,8 +93,7 @@ struct Observers<'a, F> {
 
 impl<F: Fn(&[&str]) -> bool> Observers<'_, F> {
     fn when(&self, holds: impl Fn(i64) -> bool) -> Vec<Range<i64>> {
-        Times::of(self.edges.windows(2).filter(|pair| holds(pair[0])).map(|pair| pair[0]..pair[1]))
-            .0
+        tracks::when(&self.edges, holds)
     }
 
     fn outsiders(&self) -> impl Iterator<Item = &Track<'_>> {
@@ -128,8 +131,7 @@ pub(super) fn measure(
     is_enough: impl Fn(&[&str]) -> bool,
     time: Range<i64>,
 ) -> DownTime {
-    let edges = tracks.iter().flat_map(Track::edges).filter(|at_us| time.contains(at_us));
-    let edges = BTreeSet::from_iter(edges.chain([time.start, time.end])).into_iter().collect();
+    let edges = tracks::edges(tracks.iter(), &time);
     let observers = Observers { tracks, is_enough, edges };
     let step_us = observers.outsiders().map(|track| track.step_us).max().unwrap_or(0);
     let late_us = observers.outsiders().map(|track| track.late_us).max().unwrap_or(0);
@@ -164,6 +166,7 @@ pub(super) fn measure(
         step_us,
         late_us,
         watched_until_us: time.end,
+        interruptions: Vec::new(),
     }
 }
 

@@ -11,11 +11,11 @@ use probity_proto::v1::*;
 
 use crate::checks;
 use crate::checks::assign::{self, SlotSpan};
-use crate::state::State;
+use crate::state::{Rule, State};
 
 /// Limits the size of a game day. One outage takes three streaks for each target and prober.
 pub(super) const STREAKS_MAX: usize = 2_000;
-/// The probes without a time limit get only this part, because no result depends on them.
+/// Up to command version 5, the probes without a time limit get only this part.
 pub(super) const UNJUDGED_MAX: usize = 400;
 /// A probe with many targets gets this many streaks for each of the first `TARGETS_MAX`.
 const OF_TARGET_MAX: usize = 12;
@@ -115,7 +115,8 @@ pub(super) fn add(state: &mut State, key: &str, probe: &str, new: RunStreak) {
 
 fn limit(state: &State, plan: &GameDayPlan, probe: &str) -> usize {
     let mut own = expected(plan).filter(|e| e.probe == probe).peekable();
-    if own.peek().is_some()
+    if !state.follows(Rule::OneMeasurement)
+        && own.peek().is_some()
         && own.all(|e| e.outage_max_us + e.within_us + e.recovers_within_us == 0)
     {
         return UNJUDGED_MAX;

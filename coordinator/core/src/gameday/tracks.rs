@@ -9,6 +9,7 @@
 //! | `....x..x...x......` | 8 s | 6 s longer at each end |
 //! | one bad run each 20 s | 1 s each time | all the time |
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use probity_proto::v1::RunStreak;
@@ -121,11 +122,27 @@ impl<'a> Track<'a> {
         self.failing.contain(at_us) || self.waiting.contain(at_us) && !self.good.contain(at_us)
     }
 
+    /// Whether a run stands for this time, whatever its outcome.
+    pub(super) fn has_run(&self, at_us: i64) -> bool {
+        self.good.contain(at_us) || self.lacks_answer(at_us)
+    }
+
     /// The times at which anything changes.
-    pub(super) fn edges(&self) -> impl Iterator<Item = i64> {
+    fn edges(&self) -> impl Iterator<Item = i64> {
         let all = [&self.good, &self.failing, &self.suspect, &self.waiting];
         all.into_iter().flat_map(|times| &times.0).flat_map(|range| [range.start, range.end])
     }
+}
+
+/// Divides `time` so that nothing changes for these probers between two of the results.
+pub(super) fn edges<'a>(all: impl Iterator<Item = &'a Track<'a>>, time: &Range<i64>) -> Vec<i64> {
+    let edges = all.flat_map(Track::edges).filter(|at_us| time.contains(at_us));
+    BTreeSet::from_iter(edges.chain([time.start, time.end])).into_iter().collect()
+}
+
+/// The times between these edges in which a condition holds.
+pub(super) fn when(edges: &[i64], holds: impl Fn(i64) -> bool) -> Vec<Range<i64>> {
+    Times::of(edges.windows(2).filter(|pair| holds(pair[0])).map(|pair| pair[0]..pair[1])).0
 }
 
 fn whole(chain: &[Range<i64>]) -> Range<i64> {

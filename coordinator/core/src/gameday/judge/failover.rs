@@ -92,7 +92,12 @@ pub(super) fn doubt_about_length(
     let why = if bounds.greatest_us.saturating_sub(bounds.least_us) <= 3 * case.step_us() {
         format!("it ran every {}", exact(case.step_us()))
     } else {
-        "some runs failed, hung or were missed".to_owned()
+        let time = down_time::of_step(case.state, case.day, case.subject, &case.clock);
+        let all = time.iter().flat_map(|time| &time.interruptions);
+        all.min_by_key(|one| (one.time.start - one.time.end, one.kind))
+            .map_or("single runs failed or were missed".to_owned(), |one| {
+                one.describe(case.subject)
+            })
     };
     let limit = exact(limit_us);
     Some(format!(

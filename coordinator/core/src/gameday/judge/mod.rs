@@ -8,12 +8,14 @@ mod checks;
 mod ending;
 mod explored;
 mod failover;
+mod last_release;
 mod moved;
 mod older_stores;
 mod receivers;
 mod recovery;
 mod rehearsed;
 mod siblings;
+mod stays_up;
 mod steady;
 mod timed;
 
@@ -168,7 +170,7 @@ fn of_expectation(
         Some(Expect::Verdict(e)) if e.within_us == 0 && e.recovers_within_us == 0 => {
             match (e.verdict(), cases.last()) {
                 (Verdict::Up, _) => {
-                    lines.extend(cases.iter().map(|case| steady::stays_up(case, e.errors_max_ppm)))
+                    lines.extend(cases.iter().map(|case| stays_up::line(case, e.errors_max_ppm)))
                 }
                 (other, Some(last)) if is_over || names_step => {
                     let line = steady::ends_as(last, other);

@@ -5,7 +5,7 @@ use probity_proto::times::measured;
 use probity_proto::v1::*;
 
 use super::case::{Case, Line};
-use super::{failover, steady};
+use super::{failover, stays_up};
 use crate::checks;
 use crate::gameday::down_time;
 use crate::gameday::outage_bounds::DownTime;
@@ -35,7 +35,7 @@ pub(super) fn after_injection(case: &Case<'_>, line: Line, within_us: u64) -> Li
         return line.unknown(failover::too_restless(case.subject));
     };
     if time.unrest.is_empty() && time.greatest_us.max(case.step_us()) <= within_us {
-        return steady::stays_up(case, None);
+        return stays_up::line(case, None);
     }
     let line = back(case, line, &time, case.clock.injected, within_us);
     let line = failover::unless_undone(case, line, &failover::until_answers(&time));

@@ -10,7 +10,7 @@ use crate::alerting::alerts::named::named;
 use crate::alerting::{AlertSource, HasSource};
 use crate::gameday::conditions;
 use crate::gameday::step_runs::SHARE_RUNS_MIN;
-use crate::gameday::{down_time, external, pages, ramps, readings, step_runs};
+use crate::gameday::{external, pages, ramps, readings};
 use crate::slo;
 use crate::state::Rule;
 
@@ -24,39 +24,6 @@ pub(super) fn counts(case: &Case<'_>) -> String {
     }
     let sum = |count: fn(&StepRuns) -> u64| case.runs().map(count).sum::<u64>();
     format!("runs during the fault: {} good, {} bad", sum(|r| r.good), sum(|r| r.bad))
-}
-
-pub(super) fn stays_up(case: &Case<'_>, errors_max_ppm: Option<u32>) -> Line {
-    let mut line = case.line(MeasuredKind::Verdict, format!("{} stays up", case.subject));
-    line.measured.limit.extend(errors_max_ppm.map(|ppm| errors_text(ppm.into())));
-    if case.was(Reading::Bad) {
-        return line.judged(false, "was down", counts(case));
-    }
-    if let Some(doubt) = case.doubt() {
-        return line.unknown(doubt);
-    }
-    let is_failing = if case.extra_runs().next().is_some() {
-        case.extra_runs().any(|runs| runs.bad > runs.good)
-            || errors_max_ppm.is_none() && had_outage(case)
-    } else {
-        case.runs().any(|runs| step_runs::is_short_outage(case.state, runs))
-    };
-    if is_failing {
-        let note = format!("{}; too short for the verdict down", counts(case));
-        return line.judged(false, "was failing", note);
-    }
-    let mut line = line.judged(true, "up", sample(case));
-    if let Some(max_ppm) = errors_max_ppm {
-        return limit_errors(case, line, max_ppm);
-    }
-    note_bad_runs(case, &mut line);
-    line
-}
-
-/// Whether the runs show more than stray failures.
-fn had_outage(case: &Case<'_>) -> bool {
-    down_time::of_step(case.state, case.day, case.subject, &case.clock)
-        .is_none_or(|time| time.least_us > 0 && !time.lasting.is_empty())
 }
 
 /// Like [`counts`], with the share of failures that good runs miss one time in twenty.
@@ -84,7 +51,7 @@ fn share_ppm((bad, all): (u64, u64)) -> u64 {
 }
 
 /// Changes a line that is met, unless each fault had enough runs, and few enough bad ones.
-fn limit_errors(case: &Case<'_>, line: Line, max_ppm: u32) -> Line {
+pub(super) fn limit_errors(case: &Case<'_>, line: Line, max_ppm: u32) -> Line {
     let entries = case.clock.entries.clone().map(|entry| (entry, case.errors_in(entry)));
     if let Some((entry, (bad, all))) = entries.clone().find(|(_, e)| share_ppm(*e) > max_ppm.into())
     {
@@ -114,7 +81,7 @@ pub(super) fn note_bad_runs(case: &Case<'_>, line: &mut Line) {
     line.measured.runs = all;
 }
 
-fn errors_text(ppm: u64) -> String {
+pub(super) fn errors_text(ppm: u64) -> String {
     format!("{} errors", percent::exact(ppm))
 }
 

@@ -7,7 +7,7 @@ use probity_proto::v1::*;
 
 use super::case::{Case, Line, MARGIN_US};
 use super::receivers::Receivers;
-use super::{failover, recovery, rehearsed, siblings, steady};
+use super::{failover, recovery, rehearsed, siblings, stays_up, steady};
 use crate::alerting::HasSource;
 use crate::alerting::conditions::probe_alerts;
 use crate::alerting::forecast::reach;
@@ -138,7 +138,7 @@ fn fails_over(case: &Case<'_>, line: Line, within_us: u64) -> Line {
         return recovery::after_injection(case, line, within_us);
     }
     if !case.was(Reading::Bad) {
-        return steady::stays_up(case, None);
+        return stays_up::line(case, None);
     }
     let line = recovered(case, line, case.clock.injected, within_us);
     let outage = case.recovery().map(|back| case.clock.ordered_us..back.at_us);

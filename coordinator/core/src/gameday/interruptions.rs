@@ -1,0 +1,138 @@
+//! Finds the times in which a target was not seen to work, apart from isolated failures.
+//!
+//! The length of an outage counts only while enough zones fail. But a service has not stayed up if
+//! the users of one zone lost it, so this applies the same tracks to each zone by itself.
+
+use std::ops::Range;
+
+use probity_evaluator::probers_needed;
+use probity_proto::times::measured;
+use probity_proto::zone;
+
+use super::tracks::{self, Track, calm_us};
+
+/// What happened during an interruption. The first two are failures of the target.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Kind {
+    /// The runs of a zone failed, all or in part.
+    Errors,
+    /// The requests of a zone waited, and none got a response.
+    Hang,
+    /// A prober made no runs after a bad one, as it does for `Retry-After`.
+    Pause,
+    /// One prober kept failing, while the others of its zone did not.
+    OneProber,
+    /// No prober had a run.
+    NoRuns,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Interruption {
+    pub(super) kind: Kind,
+    /// The zone or the prober that saw it.
+    place: String,
+    pub(super) time: Range<i64>,
+}
+
+impl Interruption {
+    pub(super) fn is_failure(&self) -> bool {
+        matches!(self.kind, Kind::Errors | Kind::Hang)
+    }
+
+    pub(super) fn describe(&self, probe: &str) -> String {
+        let place = zone::shown(&self.place);
+        let length = measured(length_us(&self.time) as f64 / 1e6);
+        match self.kind {
+            Kind::Errors => format!("runs of {probe} failed in zone {place} for {length}"),
+            Kind::Hang => format!("requests of {probe} hung in zone {place} for {length}"),
+            Kind::Pause => format!(
+                "prober {place} did not run {probe} for {length} after a bad run; Probity pauses \
+                 extra runs for 429 and Retry-After"
+            ),
+            Kind::OneProber => format!("{probe} failed for {length}, but only on prober {place}"),
+            Kind::NoRuns => format!("{probe} had no run for {length}"),
+        }
+    }
+}
+
+fn length_us(time: &Range<i64>) -> u64 {
+    time.end.abs_diff(time.start)
+}
+
+/// Examines one target during `time`. `zones` has the name and the probers of each counting zone.
+pub(super) fn find(zones: &[(&str, Vec<&Track<'_>>)], time: &Range<i64>) -> Vec<Interruption> {
+    let all = || zones.iter().flat_map(|(_, tracks)| tracks).copied();
+    let Some(step_us) = all().map(|track| track.step_us).max() else { return Vec::new() };
+    let edges = tracks::edges(all(), time);
+    let mut found = Vec::new();
+    let mut add = |kind, place: &str, beyond_us, times: Vec<Range<i64>>| {
+        let long = times.into_iter().filter(|time| length_us(time) > beyond_us);
+        found.extend(long.map(|time| Interruption { kind, place: place.to_owned(), time }));
+    };
+    for (zone, own) in zones {
+        let step_us = own.iter().map(|track| track.step_us).max().unwrap_or(step_us);
+        let fails = |at_us| agrees(own, at_us, |track| track.failing.contain(at_us));
+        let hangs = |at_us| !fails(at_us) && agrees(own, at_us, |t| t.lacks_answer(at_us));
+        add(Kind::Errors, zone, step_us, tracks::when(&edges, fails));
+        add(Kind::Hang, zone, step_us, tracks::when(&edges, hangs));
+    }
+    for track in all() {
+        let mut pauses = tracks::when(&edges, |at_us| !track.has_run(at_us));
+        pauses.retain(|pause| track.failing.contain(pause.start - 1));
+        add(Kind::Pause, track.prober, 2 * track.step_us, pauses);
+        let fails = |at_us| !track.has_failed_before && track.lacks_answer(at_us);
+        let failures = tracks::when(&edges, fails);
+        add(Kind::OneProber, track.prober, calm_us(track.step_us), failures);
+    }
+    let gaps = tracks::when(&edges, |at_us| !all().any(|track| track.has_run(at_us)));
+    add(Kind::NoRuns, "", calm_us(step_us), gaps);
+    found
+}
+
+/// Whether two probers of a zone see something, or the only one that has a run.
+fn agrees(zone: &[&Track<'_>], at_us: i64, sees: impl Fn(&Track<'_>) -> bool) -> bool {
+    let reporting = zone.iter().filter(|track| track.has_run(at_us)).count();
+    zone.iter().filter(|track| sees(track)).count() >= probers_needed(reporting)
+}
+
+#[cfg(test)]
+mod tests {
+    use probity_proto::v1::RunStreak;
+
+    use super::*;
+
+    /// `.` is a good run, `x` a bad one, `w` a waiting one, and a blank is missed.
+    fn streaks(runs: &str) -> Vec<RunStreak> {
+        let runs = (0..).zip(runs.bytes()).filter(|(_, run)| *run != b' ');
+        Vec::from_iter(runs.map(|(from_us, run)| RunStreak {
+            from_us,
+            until_us: from_us + 1,
+            is_bad: run == b'x',
+            is_wait: run == b'w',
+            step_us: 1,
+            ..RunStreak::default()
+        }))
+    }
+
+    #[test]
+    fn only_isolated_failures_and_short_gaps_do_not_interrupt() {
+        for (probers, expected) in [
+            (&["..x...w..  ..."][..], None),
+            (&["..xx.........."], Some(Kind::Errors)),
+            (&["..x..x..x....."], Some(Kind::Errors)),
+            (&["..www........."], Some(Kind::Hang)),
+            (&["..x    ......."], Some(Kind::Pause)),
+            (&[".           .."], Some(Kind::NoRuns)),
+            (&["..xx..........", ".............."], None),
+            (&["..xx..........", "..xx.........."], Some(Kind::Errors)),
+            (&[".xxxxxxxxxxxx.", ".............."], Some(Kind::OneProber)),
+        ] {
+            let all = Vec::from_iter(probers.iter().copied().map(streaks));
+            let tracks = Vec::from_iter(all.iter().map(|s| Track::of(&Vec::from_iter(s), 0, 14)));
+
+            let found = find(&[("a", tracks.iter().collect())], &(0..14));
+
+            assert_eq!(found.iter().map(|one| one.kind).min(), expected, "{probers:?}");
+        }
+    }
+}
