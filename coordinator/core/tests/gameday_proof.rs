@@ -3,6 +3,7 @@
 //!
 //! `PROBITY_OUTAGES` sets the number of outages of each test, and `--nocapture` shows the counts.
 
+mod rate_limits;
 mod stays_up;
 
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -93,6 +94,7 @@ struct Lab {
     sessions: Vec<(String, Session)>,
     under_way: Vec<(usize, SlotStart, RunDone)>,
     extra_runs: usize,
+    limit: Option<rate_limits::Limit>,
 }
 
 impl Lab {
@@ -117,7 +119,14 @@ impl Lab {
             receiver_works: true,
             refusing: None,
         };
-        Lab { truth: truth.clone(), stage, sessions, under_way: Vec::new(), extra_runs: 0 }
+        Lab {
+            truth: truth.clone(),
+            stage,
+            sessions,
+            under_way: Vec::new(),
+            extra_runs: 0,
+            limit: None,
+        }
     }
 
     fn new(truth: &Truth) -> Lab {
@@ -148,7 +157,11 @@ impl Lab {
             for start in session.due(now) {
                 self.extra_runs += usize::from(!start.is_planned());
                 let is_spared = self.truth.failing_zones.is_some_and(|zones| index >= zones);
-                let run = self.truth.answer(&start, if is_spared { None } else { injected_us });
+                let mut run = self.truth.answer(&start, if is_spared { None } else { injected_us });
+                if self.limit.as_mut().is_some_and(|limit| !limit.accepts(now)) {
+                    run.reason = Reason::StatusMismatch;
+                    run.http_status = 503;
+                }
                 self.under_way.push((index, start, run));
             }
             let is_done = |(of, _, run): &mut (usize, SlotStart, RunDone)| {

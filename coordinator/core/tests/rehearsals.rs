@@ -266,3 +266,29 @@ fn suppressed_alert_is_measured_by_its_firing_if_it_has_a_receiver() {
         assert!(!day.measured.iter().any(|line| line.ok && line.kind() == MeasuredKind::Paged));
     }
 }
+
+#[test]
+fn second_attempt_waits_for_good_runs_and_is_suppressed_too() {
+    for failed_s in [1, 5] {
+        let resources = [vec![probe("web", S), probe("cart", S)], burning("web", "page")].concat();
+        let mut shop = OnCall::new(to(&["pager"]), resources);
+        inject(&mut shop, with(NotificationMode::Suppress));
+        shop.break_(&["web"]);
+        shop.run(failed_s);
+        let name = "outage-1".to_owned();
+        let abort = AbortGameDay { namespace: "default".to_owned(), name, ..Default::default() };
+        shop.world.apply(Op::AbortGameDay(abort));
+        report_fault(&mut shop, FaultState::Undone);
+        shop.break_(&[]);
+
+        let plan = Some(with(NotificationMode::Suppress));
+        shop.world.apply(Op::StartGameDay(StartGameDay { plan, ..Default::default() }));
+        assert_eq!(shop.world.state.faults.len(), 1, "the second fault waits");
+        shop.run(3);
+        report_fault(&mut shop, FaultState::Active);
+        shop.break_(&["web"]);
+
+        assert_eq!(shop.run(25), NOTHING, "after {failed_s} s");
+        assert_eq!(shop.world.state.episodes.len(), 1, "the burn alert has fired");
+    }
+}

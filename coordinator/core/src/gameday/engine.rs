@@ -10,8 +10,8 @@ use super::readiness::{self, Obstacle};
 use super::timeline::{self, Event, note};
 use super::{
     RUNNING_MAX, clocks, commands, conditions, down_time, end_of_steps_us, extra_runs,
-    failure_ticket, faults, helper_steps, helpers, judge, key, lanes, overlap, report, responses,
-    retention, sick_probers, steps, traces, undo, version_1,
+    failure_ticket, faults, helper_steps, helpers, judge, key, lanes, overlap, rate_limits, report,
+    responses, retention, sick_probers, steps, traces, undo, version_1,
 };
 use crate::alerting::conditions::watched;
 use crate::refusal::refused;
@@ -207,6 +207,7 @@ fn advance_one(state: &mut State, day: &mut GameDayRecord) {
     }
     if day.phase() != GameDayPhase::Ended {
         down_time::note_overruns(state, day, &plan);
+        rate_limits::advance(state, day, &plan);
         extra_runs::update_orders(state, day);
     }
     if let Some(reason) = reason_to_abort(state, day, &plan) {

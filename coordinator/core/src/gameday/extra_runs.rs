@@ -98,6 +98,12 @@ pub(super) fn pace_us(day: &GameDayRecord, probe: &str) -> Option<u64> {
     Some(of(day)?.probes.get(probe)?.pace_us)
 }
 
+fn is_paused(day: &GameDayRecord, probe: &str) -> bool {
+    let allowance = of(day).and_then(|extra| extra.probes.get(probe));
+    allowance
+        .is_some_and(|own| matches!(own.limit_test(), LimitTest::Paused | LimitTest::Confirmed))
+}
+
 /// The standing order for an assignment. Of two game days, the quicker one serves both.
 pub(crate) fn order_of(state: &State, a: &AssignmentRecord) -> Option<ExtraOrder> {
     let check =
@@ -105,6 +111,7 @@ pub(crate) fn order_of(state: &State, a: &AssignmentRecord) -> Option<ExtraOrder
     let fastest_us = pace::of_game_day(check)?;
     let running = state.game_days.iter().filter(|day| day.ended_at_us == 0);
     let own = running.filter(|day| readings::namespace_of(day) == check.namespace);
+    let own = own.filter(|day| !is_paused(day, &check.probe));
     let wanted = own.filter_map(|day| Some((pace_us(day, &check.probe)?, of(day)?.until_us)));
     let (pace_us, until_us) = wanted.min()?;
     let every_us = pace_us.max(fastest_us);

@@ -46,6 +46,7 @@ mod people;
 mod precision;
 pub mod preview;
 pub mod ramps;
+mod rate_limits;
 mod readiness;
 mod readings;
 mod report;

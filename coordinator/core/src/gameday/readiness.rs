@@ -9,12 +9,16 @@ use super::{
     clocks, conditions, external, extra_runs, judge, readings, roles, sightings, turns, undo,
 };
 use crate::alerting::alerts::named::named;
-use crate::slo::fault_periods::REJOIN_US_MAX;
-use crate::state::State;
+use crate::slo::fault_periods::{REJOIN_US_MAX, may_fail};
 use crate::state::facts::Moment;
+use crate::state::{Rule, State};
+use crate::{checks, pair_prefix};
 
 /// A wait shorter than this is not worth a line in the timeline.
 const QUIET_US: i64 = 1_000_000;
+
+/// An outage is over after this many good runs of each prober.
+const RECOVERY_RUNS: u32 = 2;
 
 /// Why a step cannot begin.
 pub(super) struct Obstacle {
@@ -129,7 +133,32 @@ pub(super) fn obstacle(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -
         let what = "for the first extra runs".to_owned();
         return Some(Obstacle { what, patience_us: i64::MAX });
     }
-    found
+    earlier_outage(state, day, plan).or(found)
+}
+
+/// The alerts of a game day are real if their outage began before it. So the first fault waits for
+/// good runs, but not during a real outage, and not for ever.
+fn earlier_outage(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Option<Obstacle> {
+    if !state.follows(Rule::SpareTargets)
+        || plan.notifications.is_none()
+        || day.injected_at_us != 0
+        || state.now() >= day.started_at_us + judge::patience_us(state, day, plan)
+    {
+        return None;
+    }
+    let is_recovering = |check: &CheckRecord| {
+        let mut voters = state.voters.prefix(&pair_prefix(&check.check));
+        let is_real = check.verdict() == Verdict::Down
+            && state.game_days.iter().all(|earlier| earlier.ended_at_us < check.failing_since_us);
+        !is_real
+            && voters.any(|voter| voter.last_bad_at_us != 0 && voter.good_streak < RECOVERY_RUNS)
+    };
+    let probe = day.accounts.iter().map(|account| &account.probe).find(|probe| {
+        may_fail(state, plan, probe)
+            && checks::records_of_probe(state, &plan.namespace, probe).any(is_recovering)
+    })?;
+    let what = format!("for the previous outage of {probe} to end");
+    Some(Obstacle { what, patience_us: i64::MAX })
 }
 
 fn of_expectation(

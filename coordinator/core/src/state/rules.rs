@@ -84,4 +84,7 @@ rules! {
     /// `verdict: up` uses the measurement of `outageAtMost`, for each zone.
     /// `gameday/judge/last_release/` has the rules that this replaces.
     OneMeasurement = 6;
+    /// A game day tests whether its own extra runs cause failures, and waits for the outage of an
+    /// earlier attempt to end.
+    SpareTargets = 6;
 }

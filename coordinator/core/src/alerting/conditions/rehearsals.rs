@@ -14,7 +14,7 @@ use crate::alerting::alerts::{decisions, definitions};
 use crate::alerting::outages::outage::{self, Status};
 use crate::alerting::{AlertSource, HasSource};
 use crate::slo::fault_periods;
-use crate::state::{State, slos};
+use crate::state::{Rule, State, slos};
 use crate::{checks, pair_prefix};
 
 /// Makes a new episode a rehearsal, if a game day with `notifications` explains it.
@@ -48,7 +48,16 @@ pub(crate) fn explains(state: &State, day: &GameDayRecord, episode: &EpisodeReco
     let mut periods = fault_periods::of(state, day, probe);
     periods.extend(own_periods(state, plan, episode));
     slo.into_iter().for_each(|(slo, _)| fault_periods::widen(state, slo, &mut periods));
-    [runs.first_us, runs.last_us].iter().all(|at| periods.iter().any(|period| period.contains(at)))
+    let covers = |at_us: i64| periods.iter().any(|period| period.contains(&at_us));
+    // The window of a burn alert can still hold the bad runs of an earlier attempt.
+    let began_in = |earlier: &GameDayRecord| {
+        earlier.plan.iter().any(|p| p.namespace == plan.namespace && p.scenario == plan.scenario)
+            && fault_periods::of(state, earlier, probe).iter().any(|p| p.contains(&runs.first_us))
+    };
+    let is_second_attempt =
+        || is_of_slo && state.follows(Rule::SpareTargets) && state.game_days.iter().any(began_in);
+    covers(runs.last_us)
+        && (covers(runs.first_us) || is_second_attempt())
         && !lacks_recovery(state, day, episode)
 }
 

@@ -25,7 +25,10 @@ use std::collections::BTreeSet;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
-use super::{clocks, commands, external, extra_runs, metrics, names, readings, sightings, streaks};
+use super::{
+    clocks, commands, external, extra_runs, metrics, names, rate_limits, readings, sightings,
+    streaks,
+};
 use crate::checks::zones::evaluation::Evaluation;
 use crate::checks::zones::excuses;
 use crate::slo::fault_periods::rejoin_us;
@@ -69,7 +72,7 @@ pub(super) fn patience_us(state: &State, day: &GameDayRecord, plan: &GameDayPlan
 /// Whether the steps so far are judged, or have had all their time.
 pub(super) fn is_settled(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> bool {
     let Some(last) = clocks::of_step(state, plan, "").pop() else { return true };
-    if super::explore::is_open(day, plan, last.entries.start) {
+    if super::explore::is_open(day, plan, last.entries.start) || rate_limits::is_testing(day) {
         return false;
     }
     let limit_us = |e: &Expectation| match &e.expect {
@@ -99,6 +102,7 @@ pub(super) fn is_settled(state: &State, day: &GameDayRecord, plan: &GameDayPlan)
             && streaks::probes(plan).into_iter().all(has_streaks)
             && metrics::all(state, plan).iter().all(|metric| metric.is_read(last.undone.at_us))
             && external::is_read_after(state, plan, last.undone.at_us + MARGIN_US)
+            && !rate_limits::is_suspected(state, day)
             && !lines(state, day, plan).iter().any(|l| l.is_open)
 }
 
@@ -106,6 +110,13 @@ pub(super) fn is_settled(state: &State, day: &GameDayRecord, plan: &GameDayPlan)
 pub(super) fn measure(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Vec<Measured> {
     let mut lines = lines(state, day, plan);
     lines.retain(|line| !(day.abort_asked && line.is_open && line.measured.unknown));
+    if let Some(doubt) = rate_limits::doubt(day) {
+        let is_doubted = |m: &Measured| !m.ok && m.kind() != MeasuredKind::Check;
+        let mark = |line: Line| {
+            if is_doubted(&line.measured) { line.unknown(doubt.clone()) } else { line }
+        };
+        lines = lines.into_iter().map(mark).collect();
+    }
     lines.sort_by_key(|line| (line.position, line.measured.kind));
     let is_complete = day.evidence.as_ref().is_some_and(|evidence| evidence.sightings_dropped == 0);
     if is_complete && !day.cut_by_upgrade {

@@ -1,0 +1,183 @@
+//! Tests whether the extra runs of a game day cause the failures that they measure.
+//!
+//! A rate limit rejects a part of the requests, with any status. If such failures outlast the undo
+//! or threaten an unexpected page, the extra runs pause and then resume. A target that works after
+//! the pause and then fails again has a rate limit, and the game day is inconclusive. Otherwise its
+//! failures count. Scheduled runs and alerts go on meanwhile (rule R20).
+
+use std::collections::BTreeMap;
+
+use probity_proto::check::CheckName;
+use probity_proto::times::SECOND_US;
+use probity_proto::v1::*;
+
+use super::timeline::{Event, note};
+use super::{clocks, extra_runs, step_runs, streaks, traces, undo};
+use crate::alerting::forecast::unnotified::lacks_alerts;
+use crate::checks::zones::excuses;
+use crate::checks::zones::record::zone_of;
+use crate::slo::fault_periods;
+use crate::state::facts::Moment;
+use crate::state::{Rule, State};
+use crate::{checks, pair_prefix};
+
+const PAUSE_US: i64 = 30 * SECOND_US;
+/// The failures get this long to return after the pause.
+const RETURN_US: i64 = 60 * SECOND_US;
+/// One prober must see this many separate failures within `PAUSE_US` for a test.
+const FAILURES_MIN: usize = 5;
+/// This many separate failures after the pause confirm a rate limit.
+const RETURNS_MIN: usize = 3;
+/// A rate limit accepts this many requests after the pause.
+const ACCEPTED_RUNS: u64 = 5;
+/// Failures that recur may still be going on for this long after the latest one.
+const RECENT_US: i64 = 8 * SECOND_US;
+/// Limits the work for a probe with many failing targets.
+const EXAMINED_MAX: usize = 200;
+
+fn allowances(day: &GameDayRecord) -> impl Iterator<Item = (&String, &ExtraAllowance)> {
+    day.evidence.iter().flat_map(|evidence| &evidence.extra_runs).flat_map(|extra| &extra.probes)
+}
+
+/// Whether the result of a step must wait for a test that has begun.
+pub(super) fn is_testing(day: &GameDayRecord) -> bool {
+    allowances(day).any(|(_, a)| matches!(a.limit_test(), LimitTest::Paused | LimitTest::Resumed))
+}
+
+/// Whether failures keep recurring, so that a test may yet begin.
+pub(super) fn is_suspected(state: &State, day: &GameDayRecord) -> bool {
+    state.follows(Rule::SpareTargets)
+        && allowances(day).any(|(probe, allowance)| {
+            allowance.limit_test() == LimitTest::None
+                && count_failures(state, day, probe, state.now() - PAUSE_US) >= RETURNS_MIN
+                && count_failures(state, day, probe, state.now() - RECENT_US) > 0
+        })
+}
+
+/// Says why no failure of the game day proves anything, or returns `None`.
+pub(super) fn doubt(day: &GameDayRecord) -> Option<String> {
+    let (probe, _) = allowances(day).find(|(_, a)| a.limit_test() == LimitTest::Confirmed)?;
+    Some(format!(
+        "{probe} failed only under the game day's extra runs, as with a rate limit: set a longer \
+         extraRuns in the probe"
+    ))
+}
+
+/// Begins, continues or ends the test of each probe.
+pub(super) fn advance(state: &mut State, day: &mut GameDayRecord, plan: &GameDayPlan) {
+    if day.abort_asked || !state.follows(Rule::SpareTargets) {
+        return;
+    }
+    let now = state.now();
+    let changes = allowances(day)
+        .filter_map(|(probe, old)| Some((probe.clone(), next(state, day, plan, probe, old)?)));
+    for (probe, (test, text)) in Vec::from_iter(changes) {
+        if let Some(own) = extra_runs::of_mut(day).and_then(|extra| extra.probes.get_mut(&probe)) {
+            own.set_limit_test(test);
+            own.limit_test_at_us = now;
+        }
+        note(day, now, Event::ExtraRuns, Moment::exact(now), format!("{probe}: {text}"));
+        traces::traces_changed(state, &plan.namespace, &[probe].into());
+    }
+    if let Some(reason) = doubt(day) {
+        undo::give_up(state, day, &reason);
+    }
+}
+
+fn next(
+    state: &State,
+    day: &GameDayRecord,
+    plan: &GameDayPlan,
+    probe: &str,
+    allowance: &ExtraAllowance,
+) -> Option<(LimitTest, &'static str)> {
+    let since_us = allowance.limit_test_at_us;
+    match allowance.limit_test() {
+        LimitTest::None if needs_test(state, day, plan, probe) => {
+            Some((LimitTest::Paused, "paused for 30 s, to test whether they cause its failures"))
+        }
+        LimitTest::Paused if state.now() >= since_us + PAUSE_US => {
+            Some((LimitTest::Resumed, "resumed"))
+        }
+        LimitTest::Resumed => {
+            let probers = extra_runs::assignments(state, &plan.namespace, probe).len().max(1);
+            let accepted_us = (ACCEPTED_RUNS * allowance.pace_us / probers as u64) as i64;
+            let fails_at_once = failures(day, probe, since_us)
+                .any(|failure| failure.from_us < since_us + accepted_us);
+            if fails_at_once || state.now() >= since_us + RETURN_US {
+                Some((LimitTest::Cleared, "they are not the cause of its failures"))
+            } else if count_failures(state, day, probe, since_us) >= RETURNS_MIN {
+                Some((LimitTest::Confirmed, "stopped, because the failures returned with them"))
+            } else {
+                None
+            }
+        }
+        LimitTest::None | LimitTest::Paused | LimitTest::Cleared | LimitTest::Confirmed => None,
+    }
+}
+
+fn needs_test(state: &State, day: &GameDayRecord, plan: &GameDayPlan, probe: &str) -> bool {
+    let recent_us = state.now() - PAUSE_US;
+    let recurs_since = |since_us: i64| count_failures(state, day, probe, since_us) >= FAILURES_MIN;
+    let Some(clock) = clocks::of_step(state, plan, "").pop() else { return false };
+    let expected = || streaks::expected(plan).filter(|e| e.probe == probe);
+    let extra = step_runs::extra_of_probe(day, probe, clock.entries.clone());
+    let bad: u64 = extra.clone().map(|runs| runs.bad).sum();
+    let all: u64 = extra.map(|runs| runs.bad + runs.good).sum();
+    let max_ppm = expected().filter_map(|e| e.errors_max_ppm).min();
+    if !recurs_since(recent_us)
+        || max_ppm.is_some_and(|ppm| bad * 1_000_000 <= all * u64::from(ppm))
+    {
+        return false;
+    }
+    let mut overruns = day.evidence.iter().flat_map(|evidence| &evidence.overruns);
+    let checks = checks::records_of_probe(state, &plan.namespace, probe);
+    let mut voters = checks.flat_map(|check| state.voters.prefix(&pair_prefix(&check.check)));
+    let would_page = voters.any(|voter| voter.last_bad_at_us >= clock.ordered_us)
+        && !lacks_alerts(state, &plan.namespace, probe)
+        && (!fault_periods::may_fail(state, plan, probe) || overruns.any(|one| one.probe == probe));
+    let recovery_us = expected().map(|e| e.recovers_within_us).max().unwrap_or(0) as i64;
+    let undone_us = clocks::relief_us(state, &plan.steps[clock.entries]);
+    would_page || undone_us.is_some_and(|at_us| recurs_since(recent_us.max(at_us + recovery_us)))
+}
+
+fn failures<'a>(
+    day: &'a GameDayRecord,
+    probe: &'a str,
+    since_us: i64,
+) -> impl Iterator<Item = &'a RunStreak> {
+    day.evidence.iter().flat_map(|evidence| &evidence.streaks).filter(move |streak| {
+        streak.is_bad
+            && streak.until_us > since_us
+            && CheckName::parse(&streak.check).is_some_and(|name| name.probe == probe)
+    })
+}
+
+/// The most separate failures that one prober has seen of one target since this time.
+///
+/// The probers of a zone take turns, so a shared limit can reject all runs of one of them. The good
+/// runs of the others then separate its failures.
+fn count_failures(state: &State, day: &GameDayRecord, probe: &str, since_us: i64) -> usize {
+    let mut counts: BTreeMap<(&str, &str), usize> = BTreeMap::new();
+    for bad in failures(day, probe, since_us).take(EXAMINED_MAX) {
+        // A prober inside the fault must not cost the others their runs.
+        let mut faults = day.plan.iter().flat_map(|plan| clocks::faults_of(state, &plan.steps));
+        if faults.any(|fault| excuses::is_inside(state, fault, &bad.prober)) {
+            continue;
+        }
+        let from_us = bad.from_us.max(since_us);
+        let all = day.evidence.iter().flat_map(|evidence| &evidence.streaks);
+        let peers = all.filter(|good| {
+            !good.is_bad
+                && !good.is_wait
+                && good.until_us > from_us
+                && good.check == bad.check
+                && zone_of(state, &good.prober) == zone_of(state, &bad.prober)
+        });
+        let overlaps =
+            peers.map(|good| good.until_us.min(bad.until_us) - good.from_us.max(from_us));
+        let runs = overlaps.max().unwrap_or(0) / bad.step_us.max(1) as i64;
+        *counts.entry((&bad.check, &bad.prober)).or_default() += runs.max(1) as usize;
+    }
+    counts.into_values().max().unwrap_or(0)
+}
