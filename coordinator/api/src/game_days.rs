@@ -335,7 +335,16 @@ fn account(a: &ProbeAccount) -> Option<wire::Account> {
     let (planned, good, bad) = (growth(|a| a.planned), growth(|a| a.good), growth(|a| a.bad));
     let missed = growth(|a| a.missed.values().sum());
     let pending = planned.saturating_sub(good + bad + missed);
-    Some(wire::Account { probe: a.probe.clone(), planned, good, bad, missed, pending })
+    Some(wire::Account {
+        probe: a.probe.clone(),
+        planned,
+        good,
+        bad,
+        missed,
+        pending,
+        extra_good: a.extra_good,
+        extra_bad: a.extra_bad,
+    })
 }
 
 /// The chart data of a game day. A lane shows the runs of one probe, or the burn rates of one

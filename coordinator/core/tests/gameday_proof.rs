@@ -4,6 +4,7 @@
 //! `PROBITY_OUTAGES` sets the number of outages of each test, and `--nocapture` shows the counts.
 
 mod rate_limits;
+mod report;
 mod stays_up;
 
 use std::hash::{DefaultHasher, Hash, Hasher};

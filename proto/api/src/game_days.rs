@@ -225,6 +225,7 @@ words! {
 
 /// The counts of one probe's runs during a game day.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct Account {
     /// The name of the probe.
     pub probe: String,
@@ -238,6 +239,12 @@ pub struct Account {
     pub missed: u64,
     /// The runs that were not reported when the game day ended.
     pub pending: u64,
+    /// The good extra runs of the game day. `good` counts only scheduled runs.
+    #[serde(default)]
+    pub extra_good: u64,
+    /// The bad extra runs of the game day. `bad` counts only scheduled runs.
+    #[serde(default)]
+    pub extra_bad: u64,
 }
 
 /// The error budget that one SLO spent during a game day.
@@ -260,7 +267,7 @@ pub struct BudgetSpent {
 pub struct Lane {
     /// The name of the probe or the alert.
     pub subject: String,
-    /// The runs of a probe.
+    /// The runs of a probe, scheduled and extra.
     pub runs: Vec<LaneRuns>,
     /// The number of runs that are missing from `runs`, because the lane was full.
     pub left_out: u64,

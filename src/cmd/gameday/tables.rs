@@ -126,10 +126,15 @@ pub(super) fn remarks(day: &GameDay) -> Vec<String> {
     if exploration_words::explores(day) {
         return remarks;
     }
-    for probity_api::Account { probe, planned, good, bad, missed, pending } in &day.accounts {
+    for account in &day.accounts {
+        let probity_api::Account { probe, planned, missed, pending, .. } = account;
+        let good = account.good + account.extra_good;
+        let bad = account.bad + account.extra_bad;
+        let extra = account.extra_good + account.extra_bad;
+        let extra = if extra > 0 { format!(" + {extra} extra") } else { String::new() };
         let pending = if *pending > 0 { format!(" + {pending} pending") } else { String::new() };
         remarks.push(format!(
-            "{probe}: {planned} planned = {good} good + {bad} bad + {missed} missed{pending}"
+            "{probe}: {planned} planned{extra} = {good} good + {bad} bad + {missed} missed{pending}"
         ));
     }
     remarks

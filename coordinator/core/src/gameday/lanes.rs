@@ -17,10 +17,10 @@ use crate::table::{Key, Record, path_key};
 /// Maximum number of probes in the chart of one game day. The chart can also show this many alerts.
 /// Each probe or alert gets its own data series, called a lane.
 const LANES_MAX: usize = 8;
-/// Maximum number of entries in one data series (lane) of a game day's chart. For a probe, an entry
-/// is a streak of runs with the same outcome. For an alert, an entry is one sample of the burn
-/// rate.
-const ENTRIES_MAX: usize = 200;
+/// Maximum number of streaks of runs with the same outcome in the lane of a probe.
+const ENTRIES_MAX: usize = 600;
+/// Maximum number of samples of the burn rate in the lane of an alert.
+const SAMPLES_MAX: usize = 200;
 const SAMPLE_PAUSE_US: i64 = 500_000;
 
 /// Creates the empty data series (lanes) for the chart of a new game day. Each of `probes` gets
@@ -94,7 +94,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
         let is_continued = |last: &LaneRuns| {
             last.reason == reason && schedule.first_at_or_after(last.from_us) + last.count == first
         };
-        match lane.runs.iter_mut().rfind(|runs| runs.assignment == a.id) {
+        match lane.runs.iter_mut().rfind(|runs| runs.assignment == a.id && !runs.is_extra) {
             Some(last) if is_continued(last) => last.count += count,
             _ if is_full => lane.dropped_slots += count,
             _ => lane.runs.push(LaneRuns {
@@ -104,9 +104,70 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
                 interval_us: a.interval_us,
                 count,
                 reason,
+                is_extra: false,
             }),
         }
     }
+}
+
+fn of_probe_mut<'a>(
+    state: &'a mut State,
+    game_day: &str,
+    probe: &str,
+) -> Option<&'a mut GameDayLaneRecord> {
+    let plan = state.game_days.get(game_day)?.plan.as_ref()?;
+    let key = path_key([plan.namespace.as_str(), probe, plan.name.as_str()]);
+    state.game_day_lanes.get_mut(&key)
+}
+
+/// Adds one extra run to the chart of a game day.
+pub(super) fn add_extra(
+    state: &mut State,
+    game_day: &str,
+    probe: &str,
+    span: &SlotSpan<'_>,
+    pace_us: u64,
+) {
+    let Some(lane) = of_probe_mut(state, game_day, probe) else { return };
+    let new = LaneRuns {
+        assignment: span.assignment.id,
+        prober: span.assignment.prober.clone(),
+        from_us: span.first_us(),
+        interval_us: pace_us,
+        count: 1,
+        reason: span.reason as i32,
+        is_extra: true,
+    };
+    let is_full = lane.runs.len() >= ENTRIES_MAX;
+    let is_continued = |last: &LaneRuns| {
+        let next_us = last.from_us.saturating_add_unsigned(last.count * last.interval_us);
+        last.reason == new.reason && next_us == new.from_us
+    };
+    match lane.runs.iter_mut().rfind(|runs| runs.is_extra && runs.assignment == new.assignment) {
+        Some(last) if is_continued(last) => last.count += 1,
+        _ if is_full => lane.dropped_slots += 1,
+        _ => lane.runs.push(new),
+    }
+}
+
+/// Removes the extra runs of an assignment, from the first slot of `span` on. Returns their
+/// outcomes, each with a count.
+pub(super) fn take_extra_since(
+    state: &mut State,
+    game_day: &str,
+    probe: &str,
+    span: &SlotSpan<'_>,
+) -> Vec<(Reason, u64)> {
+    let mut taken = Vec::new();
+    let Some(lane) = of_probe_mut(state, game_day, probe) else { return taken };
+    for runs in lane.runs.iter_mut().filter(|r| r.is_extra && r.assignment == span.assignment.id) {
+        let before_us = span.first_us().saturating_sub(runs.from_us).max(0) as u64;
+        let kept = before_us.div_ceil(runs.interval_us.max(1)).min(runs.count);
+        taken.push((runs.reason(), runs.count - kept));
+        runs.count = kept;
+    }
+    lane.runs.retain(|runs| runs.count > 0);
+    taken
 }
 
 /// Draws the runs of an assignment as missed, from the first slot of `span` on.
@@ -114,7 +175,9 @@ pub(super) fn recount_as_missed(state: &mut State, name: &CheckName<'_>, span: &
     let schedule = assign::schedule(span.assignment);
     let kept =
         |runs: &LaneRuns| span.first_n.saturating_sub(schedule.first_at_or_after(runs.from_us));
-    let is_hit = |runs: &LaneRuns| runs.assignment == span.assignment.id && kept(runs) < runs.count;
+    let is_hit = |runs: &LaneRuns| {
+        !runs.is_extra && runs.assignment == span.assignment.id && kept(runs) < runs.count
+    };
     let lanes = state.game_day_lanes.prefix(&key::prefix(&[name.namespace, name.probe]));
     for key in
         lanes.filter(|lane| lane.runs.iter().any(is_hit)).map(Record::key).collect::<Vec<Key>>()
@@ -153,7 +216,7 @@ pub(crate) fn sample_burn_rates(state: &mut State, game_day: &str) {
         let (long_milli, short_milli) =
             alert.map_or((0, 0), |alert| (alert.long_burn_milli, alert.short_burn_milli));
         let Some(lane) = state.game_day_lanes.get_mut(&key) else { continue };
-        if lane.burns.len() >= ENTRIES_MAX {
+        if lane.burns.len() >= SAMPLES_MAX {
             lane.burns = lane.burns.iter().step_by(2).copied().collect();
             lane.sample_pause_us *= 2;
         }

@@ -40,7 +40,7 @@ pub(crate) fn accounts_at_start(state: &State, plan: &GameDayPlan) -> Vec<ProbeA
     let account = |probe: String| ProbeAccount {
         start: Some(account_of(state, &plan.namespace, &probe)),
         probe,
-        end: None,
+        ..ProbeAccount::default()
     };
     watched::probes(state, plan).into_iter().map(account).collect()
 }

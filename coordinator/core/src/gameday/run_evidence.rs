@@ -9,6 +9,7 @@ use super::{clocks, extra_runs, lanes, older_stores, responses, step_runs, strea
 use crate::checks::assign::SlotSpan;
 use crate::checks::verdict;
 use crate::checks::zones::learning;
+use crate::state::facts::{Fact, Moment};
 use crate::state::{Rule, State};
 use crate::{history, pair_key};
 
@@ -98,7 +99,7 @@ pub(crate) fn on_extra_runs(state: &mut State, a: &AssignmentRecord, row: &Repor
     let Some(name) = CheckName::parse(&a.check) else { return };
     for key in watching(state, &name) {
         for run in &row.game_day_runs {
-            add_extra(state, &key, name.probe, a, run);
+            add_extra(state, &key, name.probe, a, run, row.clock_error_us);
         }
         extra_runs::give_up_harmful(state, &key);
     }
@@ -110,6 +111,7 @@ fn add_extra(
     probe: &str,
     a: &AssignmentRecord,
     run: &RunDetail,
+    clock_error_us: u64,
 ) -> Option<()> {
     let at_us = slots::extra_at_us(run.n).filter(|at_us| *at_us <= state.now() + AHEAD_US_MAX)?;
     let reason = reason::from_number(run.reason);
@@ -143,8 +145,35 @@ fn add_extra(
     if is_counted {
         step_runs::add_extra(state, key, probe, &span);
         responses::add_extra(state, key, probe, &span, run);
+        lanes::add_extra(state, key, probe, &span, pace_us);
+        *extra_total(state, key, probe, span.reason)? += 1;
+    }
+    if span.reason.class() == Class::Bad {
+        let at_us = run.started_at_us.saturating_add_unsigned(run.duration_us);
+        state.record_fact(Fact::BadRun {
+            check: a.check.clone(),
+            prober: a.prober.clone(),
+            ended: Moment { at_us, clock_error_us },
+            reason: span.reason,
+        });
     }
     Some(())
+}
+
+/// The report's count of a probe's extra runs with this outcome.
+fn extra_total<'a>(
+    state: &'a mut State,
+    key: &str,
+    probe: &str,
+    reason: Reason,
+) -> Option<&'a mut u64> {
+    let day = state.game_days.get_mut(key)?;
+    let account = day.accounts.iter_mut().find(|account| account.probe == probe)?;
+    match reason.class() {
+        Class::Good => Some(&mut account.extra_good),
+        Class::Bad => Some(&mut account.extra_bad),
+        Class::Missed => None,
+    }
 }
 
 /// Counts runs as missed, because their prober has been sick since the first of them (rule R10).
@@ -156,6 +185,11 @@ pub(crate) fn recount_as_missed(state: &mut State, span: &SlotSpan<'_>) {
     lanes::recount_as_missed(state, &name, span);
     for key in watching(state, &name) {
         step_runs::recount_as_missed(state, &key, name.probe, span);
+        for (reason, count) in lanes::take_extra_since(state, &key, name.probe, span) {
+            if let Some(total) = extra_total(state, &key, name.probe, reason) {
+                *total = total.saturating_sub(count);
+            }
+        }
         if let Some(evidence) = state.game_days.get_mut(&key).and_then(|d| d.evidence.as_mut()) {
             streaks::forget_since(evidence, span);
             responses::forget_since(evidence, name.probe, span);

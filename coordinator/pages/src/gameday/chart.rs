@@ -55,7 +55,7 @@ pub(super) fn chart(day: &GameDay, now: Now<'_>) -> Markup {
     faults.sort_by_key(|fault| fault.active_at.unwrap_or(end));
     let lanes = html! {
         @for one in faults.iter().take(ROWS_MAX) { (fault(&axis, one)) }
-        @for probe in probes { (runs(&axis, probe)) (verdict(&axis, day, &probe.subject)) }
+        @for probe in probes { (runs(&axis, day, probe)) (verdict(&axis, day, &probe.subject)) }
         @for alert in alerts { (burn_rate(&axis, alert)) }
         (firing(&axis, day))
         (deliveries(&axis, day))
@@ -101,7 +101,7 @@ fn fault(axis: &Axis, fault: &Fault) -> Markup {
 }
 
 /// Draws a row for each prober, with a short stroke for a good run and a tall one for a bad run.
-fn runs(axis: &Axis, probe: &Lane) -> Markup {
+fn runs(axis: &Axis, day: &GameDay, probe: &Lane) -> Markup {
     let probers: BTreeSet<&str> = probe.runs.iter().map(|runs| runs.prober.as_str()).collect();
     let of_class = |wanted| probe.runs.iter().filter(move |runs| runs.reason.class() == wanted);
     let strokes = |wanted: Class, length: u32| -> String {
@@ -115,7 +115,10 @@ fn runs(axis: &Axis, probe: &Lane) -> Markup {
         }
         places.into_iter().map(|(row, x)| format!("M{x} {}v-{length}", 10 * row + 9)).collect()
     };
-    let bad: u64 = of_class(Class::Bad).map(|runs| runs.count).sum();
+    let bad: u64 = match day.accounts.iter().find(|account| account.probe == probe.subject) {
+        Some(account) if probe.left_out > 0 => account.bad + account.extra_bad,
+        Some(_) | None => of_class(Class::Bad).map(|runs| runs.count).sum(),
+    };
     let (name, height) = (text(&probe.subject), 10 * probers.len().clamp(1, ROWS_MAX));
     let drawing = html! {
         svg.tick viewBox={ "0 0 " (PLACES) " " (height) } preserveAspectRatio="none" height=(height)

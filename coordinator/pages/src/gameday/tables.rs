@@ -13,8 +13,9 @@ use crate::words::{count, duration, optional, text, thousands};
 const RUNS: &[Column<Account>] = &[
     ("PROBE", |account| account.probe.clone()),
     ("PLANNED", |account| thousands(account.planned)),
-    ("GOOD", |account| thousands(account.good)),
-    ("BAD", |account| thousands(account.bad)),
+    ("EXTRA", |account| thousands(account.extra_good + account.extra_bad)),
+    ("GOOD", |account| thousands(account.good + account.extra_good)),
+    ("BAD", |account| thousands(account.bad + account.extra_bad)),
     ("MISSED", |account| thousands(account.missed)),
 ];
 

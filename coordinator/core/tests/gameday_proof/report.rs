@@ -1,0 +1,22 @@
+//! The report shows the runs that decided the result.
+
+use super::*;
+
+/// An outage that is too short for the verdict of a default probe.
+fn brief_outage() -> Truth {
+    Truth { outage: S..15 * S, hangs: false, ..Truth::new(0, 0..1) }
+}
+
+#[test]
+fn chart_totals_and_timeline_include_extra_runs() {
+    let mut lab = Lab::new(&brief_outage());
+
+    let day = lab.run(short_outage());
+
+    let drawn = lab.stage.world.state.game_day_lanes.iter().flat_map(|lane| &lane.runs);
+    let bad = drawn.filter(|runs| runs.is_extra && runs.reason() == Reason::ConnectRefused);
+    assert_eq!(Vec::from_iter(bad.map(|runs| runs.count)), [14]);
+    assert_eq!(day.accounts[0].extra_bad, 14);
+    let first = day.timeline.iter().find(|entry| entry.what == "first_bad").expect("an entry");
+    assert!(first.at_us - day.injected_at_us <= 2 * S, "{:?}", day.timeline);
+}
