@@ -102,7 +102,7 @@ impl Ended {
         }
         spans.extend(report.measured.iter().map(|line| expectation_span(day, report, line)));
         spans.extend(bad_runs.iter().map(|(probe, run)| bad_run_span(day, probe, run)));
-        let links = bad_runs.iter().map(|(_, run)| run.trace_id.clone()).collect();
+        let links = bad_runs.iter().filter_map(|(_, run)| link_to(run)).collect();
         spans.push(Span { links, ..whole(day, plan) });
         spans
     }
@@ -120,6 +120,24 @@ fn bad_run(state: &State, day: &GameDayRecord, probe: &str) -> Option<RunDetail>
         .filter(|run| run.reason().class() == Class::Bad && is_trace_id(&run.trace_id))
         .filter(|run| (day.started_at_us..=day.ended_at_us).contains(&run.started_at_us))
         .max_by_key(|run| (run.sampled, run.started_at_us))
+        .or_else(|| first_error(day, probe))
+}
+
+/// The first bad run that the game day has recorded. It can be an extra run, which no vote keeps.
+fn first_error(day: &GameDayRecord, probe: &str) -> Option<RunDetail> {
+    let responses = day.evidence.as_ref()?.responses.iter().find(|one| one.probe == probe)?;
+    let error = responses.errors.first()?;
+    Some(RunDetail {
+        started_at_us: error.at_us,
+        duration_us: error.duration_us,
+        message: error.message.clone(),
+        trace_id: error.trace_id.clone(),
+        ..RunDetail::default()
+    })
+}
+
+fn link_to(run: &RunDetail) -> Option<String> {
+    Some(run.trace_id.clone()).filter(|id| is_trace_id(id))
 }
 
 /// A prober can send any text as the id of a trace.
@@ -178,7 +196,7 @@ fn bad_run_span(day: &GameDayRecord, probe: &str, run: &RunDetail) -> Span {
     let times = (run.started_at_us, run.started_at_us.saturating_add_unsigned(run.duration_us));
     let attributes = vec![KeyValue::new("probity.detail", run.message.clone())];
     Span {
-        links: vec![run.trace_id.clone()],
+        links: Vec::from_iter(link_to(run)),
         ..part(day, format!("bad run {probe}"), times, attributes)
     }
 }
@@ -247,6 +265,18 @@ fn whole(day: &GameDayRecord, plan: &GameDayPlan) -> Span {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn bad_run_is_found_without_a_vote() {
+        let errors = vec![FirstError { trace_id: "a".repeat(32), ..Default::default() }];
+        let responses = vec![ProbeResponses { probe: "shop".into(), errors, ..Default::default() }];
+        let mut day = GameDayRecord { plan: Some(Default::default()), ..Default::default() };
+        day.evidence.get_or_insert_default().responses = responses;
+
+        let run = bad_run(&State::new(), &day, "shop").expect("a run");
+
+        assert_eq!(link_to(&run), Some("a".repeat(32)));
+    }
 
     #[test]
     fn span_of_an_event_names_its_subject() {

@@ -19,6 +19,7 @@ const PROBES_MAX: usize = 8;
 const ERRORS_MAX: usize = 8;
 const ERRORS_OF_REASON_MAX: usize = 3;
 const TEXT_BYTES_MAX: usize = 256;
+const TRACE_ID_BYTES: usize = 32;
 
 /// Begins with the newest run of each prober, because the first fault can follow at once.
 pub(super) fn at_start(
@@ -108,6 +109,8 @@ fn add_error(errors: &mut Vec<FirstError>, prober: &str, run: &RunDetail) {
             reason: run.reason,
             message,
             body_excerpt,
+            duration_us: run.duration_us,
+            trace_id: run.trace_id.get(..TRACE_ID_BYTES).unwrap_or_default().to_owned(),
         });
     }
 }
