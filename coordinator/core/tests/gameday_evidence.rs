@@ -167,10 +167,10 @@ fn expectation_without_a_step_is_for_the_steps_that_disturb_its_probe() {
     assert_result(&Stage::new().run(both.clone()), Passed, "");
 
     both.expect[1].step = "a".to_owned();
-    assert_result(&Stage::new().run(both), Failed, "cart was not down within 5 s");
+    assert_result(&Stage::new().run(both), Failed, "cart was not detected as down within 5 s");
 
     let none = plan(vec![step("a", "other", 6)], vec![goes_down("shop", 0)]);
-    assert_result(&Stage::new().run(none), Failed, "shop was not down within 5 s");
+    assert_result(&Stage::new().run(none), Failed, "shop was not detected as down within 5 s");
 }
 
 #[test]

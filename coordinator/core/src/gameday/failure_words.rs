@@ -28,8 +28,14 @@ fn describe(m: &Measured) -> String {
         MeasuredKind::Detection if subject.contains('/') => {
             format!("{subject} did not fire within {within}")
         }
-        MeasuredKind::Detection => format!("{subject} was not down within {within}"),
+        MeasuredKind::Detection => format!("{subject} was not detected as down within {within}"),
         MeasuredKind::Paged => format!("{subject} did not page within {within}"),
+        MeasuredKind::Recovery if note.contains(NO_OUTAGE) => {
+            format!("{subject} had no lasting outage to recover from")
+        }
+        MeasuredKind::Resolution if note.contains(NOT_FIRED) => {
+            format!("{subject} did not fire, so it could not resolve")
+        }
         MeasuredKind::Recovery => format!("{subject} did not recover within {within}"),
         MeasuredKind::Resolution => format!("{subject} did not resolve within {within}"),
         MeasuredKind::Move => format!("{subject} did not move within {within}"),
@@ -63,3 +69,7 @@ fn describe(m: &Measured) -> String {
 
 /// The note of a line whose outage only the undo has ended.
 pub(super) const NOT_BACK: &str = "not back while the fault was in force";
+/// The note of a recovery that could not be measured.
+pub(super) const NO_OUTAGE: &str = "there was no lasting outage to end";
+/// The same for the resolution of an alert.
+pub(super) const NOT_FIRED: &str = "the alert did not fire";

@@ -51,6 +51,8 @@ rules! {
     /// fewer revisions in an older log, and that false alarm would cost its runs and game days.
     Copies = 5;
 
+    /// `recoversWithin` also measures an outage that was too short for the verdict "down".
+    RecoveryWithoutVerdict = 6;
     /// Revoking one token of a `cluster grow` line also revokes the other.
     RevokesPairedToken = 6;
     /// An absent zone does not count towards half of the zones.

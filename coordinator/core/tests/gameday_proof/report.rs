@@ -20,3 +20,14 @@ fn chart_totals_and_timeline_include_extra_runs() {
     let first = day.timeline.iter().find(|entry| entry.what == "first_bad").expect("an entry");
     assert!(first.at_us - day.injected_at_us <= 2 * S, "{:?}", day.timeline);
 }
+
+#[test]
+fn recovery_of_an_undetected_outage_is_measured() {
+    let truth = Truth { outage: FAULT_US - 19 * S..FAULT_US, ..brief_outage() };
+
+    let day = Lab::new(&truth).run(VerdictExpectation { within_us: 10 * S as u64, ..recovers() });
+
+    assert_eq!(day.result_reason, "web was not detected as down within 10 s");
+    let outages = &day.evidence.as_ref().expect("evidence").outages;
+    assert!(outages[0].is_over, "{outages:?}");
+}

@@ -21,6 +21,15 @@ pub(super) fn applies(case: &Case<'_>) -> bool {
         && case.reading_at(case.clock.until_us) != Reading::Bad
 }
 
+/// Whether the step had an outage. Its runs can show one that was too short for the verdict.
+pub(super) fn had_outage(case: &Case<'_>) -> bool {
+    case.was(Reading::Bad)
+        || case.state.follows(Rule::RecoveryWithoutVerdict)
+            && applies(case)
+            && down_time::of_step(case.state, case.day, case.subject, &case.clock)
+                .is_some_and(|time| !time.lasting.is_empty())
+}
+
 /// Judges `recoversWithin`.
 pub(super) fn after_undo(case: &Case<'_>, line: Line, undone: Moment, within_us: u64) -> Line {
     match down_time::of_step(case.state, case.day, case.subject, &case.clock) {

@@ -13,6 +13,7 @@ use crate::alerting::conditions::probe_alerts;
 use crate::alerting::forecast::reach;
 use crate::alerting::muting::holds;
 use crate::gameday::clocks::{self, Clock};
+use crate::gameday::failure_words::{NO_OUTAGE, NOT_FIRED};
 use crate::gameday::sightings::reading_of;
 use crate::gameday::{external, readings};
 use crate::slo;
@@ -42,7 +43,8 @@ pub(super) fn lines(case: &Case<'_>, expect: &Expect) -> Vec<Line> {
     if recovery_us > 0 {
         let member = relieving_member(case);
         let undone = member.as_ref().unwrap_or(&case.clock).undone;
-        let mut line = if case.was(Reading::Bad) && recovery::applies(case) {
+        let had_outage = recovery::had_outage(case);
+        let mut line = if had_outage && recovery::applies(case) {
             recovery::after_undo(case, case.line(kind, what), undone, recovery_us)
         } else {
             recovered(case, case.line(kind, what), undone, recovery_us)
@@ -50,11 +52,15 @@ pub(super) fn lines(case: &Case<'_>, expect: &Expect) -> Vec<Line> {
         if let Some(member) = member.filter(|_| !line.measured.unknown) {
             line.measured.note = format!("from the undo of {}", member.name);
         }
+        let absent = if case.is_about_runs { NO_OUTAGE } else { NOT_FIRED };
+        if !had_outage && !line.measured.unknown {
+            line.measured.note = absent.to_owned();
+        }
         // An outage that did not begin in time has no end to wait for.
-        let is_awaited = case.was(Reading::Bad) || lines.iter().all(|onset| onset.is_open);
+        let is_awaited = had_outage || lines.iter().all(|onset| onset.is_open);
         lines.push(match is_awaited || case.doubt().is_some() {
             true => Line { is_open: line.is_open && is_awaited, ..line },
-            false => missed(line, "there was no outage to end".to_owned()),
+            false => missed(line, absent.to_owned()),
         });
     }
     lines
