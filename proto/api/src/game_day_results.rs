@@ -169,6 +169,12 @@ pub struct GameDayOutage {
     pub down_seconds: f64,
     /// Whether the game day has seen the end of the outage.
     pub over: bool,
+    /// The error rate, if bad and good runs alternated. Absent for a full outage.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error_percent: Option<u32>,
+    /// With `errorPercent`: the time from the first error to the last.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failing_seconds: Option<f64>,
 }
 
 /// What the targets of a probe answered during a game day.

@@ -57,7 +57,7 @@ impl GameDay {
                 probes.remove(probe);
             }
         }
-        let outages = listed(probes.into_iter().filter_map(|probe| self.describe_outage(probe)));
+        let outages = listed(probes.into_iter().filter_map(|probe| self.describe_impact(probe)));
         match (outages, self.reason.clone()) {
             (Some(outages), Some(why)) if has_failed => Some(format!("{outages}, and {why}")),
             (Some(outages), Some(why)) => Some(format!("{why}; {outages}")),
@@ -65,17 +65,33 @@ impl GameDay {
         }
     }
 
+    fn describe_impact(&self, probe: &str) -> Option<String> {
+        let parts = self.describe_outage(probe).into_iter().chain(self.describe_errors(probe));
+        let impact = parts.reduce(|outage, errors| format!("{outage} and {errors}"))?;
+        Some(format!("{probe} {impact}"))
+    }
+
+    /// The partial errors of the step with the highest error rate.
+    fn describe_errors(&self, probe: &str) -> Option<String> {
+        let own = self.outages.iter().filter(|one| one.probe == probe);
+        let worst = own.max_by_key(|one| one.error_percent)?;
+        let time = measured(worst.failing_seconds?);
+        let bound = if worst.over { "" } else { "at least " };
+        Some(format!("had {}% errors for {bound}{time}", worst.error_percent?))
+    }
+
     fn describe_outage(&self, probe: &str) -> Option<String> {
         let own = self.outages.iter().filter(|one| one.probe == probe && one.down_seconds > 0.0);
+        let own = own.filter(|one| one.error_percent.is_none());
         let longest: &GameDayOutage =
             own.clone().max_by(|a, b| a.down_seconds.total_cmp(&b.down_seconds))?;
         let time = measured(longest.down_seconds);
         Some(match own.clone().count() {
             _ if own.into_iter().any(|one| !one.over) => {
-                format!("{probe} was down for at least {time}")
+                format!("was down for at least {time}")
             }
-            1 => format!("{probe} was down for {time}"),
-            steps => format!("{probe} was down in {steps} steps, for up to {time}"),
+            1 => format!("was down for {time}"),
+            steps => format!("was down in {steps} steps, for up to {time}"),
         })
     }
 
@@ -118,6 +134,22 @@ impl GameDay {
 mod tests {
     use super::*;
     use crate::GameDayCommand;
+
+    #[test]
+    fn partial_errors_are_not_called_down() {
+        let outage = GameDayOutage {
+            probe: "pay".into(),
+            down_seconds: 14.0,
+            over: true,
+            error_percent: Some(10),
+            failing_seconds: Some(30.0),
+            ..Default::default()
+        };
+
+        let day = GameDay { outages: vec![outage], ..GameDay::default() };
+
+        assert_eq!(day.outcome().as_deref(), Some("pay had 10% errors for 30 s"));
+    }
 
     #[test]
     fn summary_has_the_outage_the_reason_and_the_caveats() {

@@ -161,6 +161,7 @@ pub(super) fn close(state: &State, day: &mut GameDayRecord, plan: &GameDayPlan) 
                 probe: probe.clone(),
                 step: clock.name.to_owned(),
                 down_us: time.down_us,
+                partial_errors: super::partial_errors::of_step(day, probe, &clock),
                 // Missing runs can hide more of the outage.
                 is_over: time.is_over()
                     && is_reported

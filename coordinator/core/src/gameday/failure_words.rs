@@ -50,7 +50,11 @@ fn describe(m: &Measured) -> String {
             let limit = if is_late { format!(" (limit {within})") } else { String::new() };
             let how =
                 if note.contains(NOT_BACK) { format!(", and {NOT_BACK}") } else { String::new() };
-            format!("{subject} was down for {time}{limit}{how}")
+            let Some(PartialErrors { percent, length_us }) = &m.partial_errors else {
+                return format!("{subject} was down for {time}{limit}{how}");
+            };
+            let errors = format!("{percent}% errors for {}", measured(*length_us as f64 / 1e6));
+            format!("{subject} had {errors}, counted as an outage of {time}{limit}{how}")
         }
         MeasuredKind::Verdict if note.contains(NOT_BACK) => format!("{subject} was {NOT_BACK}"),
         MeasuredKind::Verdict if m.within_us > 0 => {

@@ -42,6 +42,7 @@ mod overlap;
 mod own_checks;
 mod own_traffic;
 mod pages;
+mod partial_errors;
 mod people;
 mod precision;
 pub mod preview;

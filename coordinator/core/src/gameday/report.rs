@@ -9,7 +9,7 @@ use probity_proto::v1::*;
 use super::failure_words::describe_failures;
 use super::faults::ended_early;
 use super::sightings::SIGHTINGS_MAX;
-use super::{down_time, faults, helpers, judge, version_1};
+use super::{clocks, down_time, faults, helpers, judge, partial_errors, version_1};
 use crate::alerting::conditions::watched;
 use crate::checks::account;
 use crate::slo;
@@ -186,10 +186,16 @@ fn compare_accounts(state: &State, day: &mut GameDayRecord, plan: &GameDayPlan) 
 }
 
 fn measure(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Vec<Measured> {
-    match day.evidence {
+    let mut lines = match day.evidence {
         Some(_) => judge::measure(state, day, plan),
         None => version_1::measure(state, day, plan),
+    };
+    for line in lines.iter_mut().filter(|line| line.kind() == MeasuredKind::Outage) {
+        let clock = clocks::of_step(state, plan, &line.step).pop();
+        let errors = clock.and_then(|clock| partial_errors::of_step(day, &line.subject, &clock));
+        line.partial_errors = errors;
     }
+    lines
 }
 
 fn is_missed(line: &Measured) -> bool {

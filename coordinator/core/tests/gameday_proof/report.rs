@@ -31,3 +31,14 @@ fn recovery_of_an_undetected_outage_is_measured() {
     let outages = &day.evidence.as_ref().expect("evidence").outages;
     assert!(outages[0].is_over, "{outages:?}");
 }
+
+#[test]
+fn reason_distinguishes_partial_errors_from_an_outage() {
+    for (percent, start) in [(40, "web had "), (100, "web was down for ")] {
+        let truth = Truth { outage: 0..50 * S, percent, ..brief_outage() };
+
+        let day = Lab::new(&truth).run(VerdictExpectation { outage_max_us: 5 * S as u64, ..up() });
+
+        assert!(day.result_reason.starts_with(start), "{}", day.result_reason);
+    }
+}
