@@ -118,21 +118,33 @@ pub fn gameday_report(day: &Object<GameDay>, all: &List<GameDay>, at: jiff::Time
     skeleton(&head.title, head.tone, &html! { style { (PreEscaped(STYLE)) } }, &page)
 }
 
+/// The heading, and the text below it. The heading of a result has only its first finding.
+fn headline(day: &GameDay) -> (String, String) {
+    let paging = sentence(day);
+    let Some(lead) = words::lead(day) else { return (paging, String::new()) };
+    if day.outcome().is_none() {
+        let (first, rest) = paging.split_at(paging.find(". ").map_or(paging.len(), |at| at + 1));
+        return (format!("{} {first}", text(&lead)), rest.trim_start().to_owned());
+    }
+    let first = lead.split_once("; ").map_or_else(|| lead.clone(), |(one, _)| format!("{one}."));
+    let short = shorten(&first, LEAD_CHARS_MAX);
+    let details = if short == lead { paging } else { format!("{} {paging}", text(&lead)) };
+    (text(&short), details)
+}
+
 fn head(day: &Object<GameDay>, now: Now<'_>) -> Head {
     let (name, status) = (text(&day.metadata.name), &day.status);
     let tone = match status.result {
         Some(GameDayResult::Passed) | None => Tone::Fine,
         _ => Tone::Finding,
     };
-    let lead = words::lead(status).unwrap_or_default();
-    let short = shorten(&lead, LEAD_CHARS_MAX);
-    let sentence = format!("{} {}", text(&short), sentence(status)).trim_start().to_owned();
-    let mut head = Head::new(Section::GameDays, tone, &name, sentence);
+    let (heading, details) = headline(status);
+    let mut head = Head::new(Section::GameDays, tone, &name, heading);
     head.more = html! {
+        @if !details.is_empty() { b { (details) } " " }
         "Game day " (name) ", " (now.format(status.started_at, "%-d %b, %R")) ", by "
         (text(&actors(status))) "."
         @if status.result.is_none() { " " b { "Running" } "." }
-        @if short != lead { " " (text(&lead)) }
     };
     head
 }

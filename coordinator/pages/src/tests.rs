@@ -103,10 +103,8 @@ fn failed_game_day_says_what_it_missed_and_how_to_page_sooner() {
     let page = gameday(&site(), &of(day), &List::default());
 
     let [_, _, sentence, _] = head(&page);
-    assert_eq!(
-        sentence,
-        "FAILED: cart did not stay up. On-call was paged 53 s after the fault began."
-    );
+    assert_eq!(sentence, "FAILED: cart did not stay up.");
+    assert!(page.contains("On-call was paged 53\u{a0}s after the fault began."), "{page}");
     assert!(page.contains("37\u{a0}s less if the probe pages too"), "{page}");
 }
 
