@@ -100,8 +100,8 @@ pub(crate) struct ObserveArgs {
     /// With --expect up: the highest share of bad runs, such as 1%
     #[arg(long, value_name = "PERCENT", value_parser = probity_proto::units::parse_percent_ppm)]
     pub(crate) max_errors: Option<u32>,
-    /// Time from the command's exit to the undo [default: what the probes and their own alerts
-    /// need, at least 30s]
+    /// Time from the command's exit to the undo [default: what the probes, their own alerts and
+    /// --max-errors need, at least 30s]
     #[arg(long = "for", value_name = "DURATION", value_parser = positive_duration)]
     pub(crate) hold: Option<u64>,
     /// Limit for going down and paging, from the command's start [default: as --for]

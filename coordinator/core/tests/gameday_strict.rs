@@ -139,6 +139,24 @@ fn scattered_errors_fail_unless_max_errors_allows_them() {
     }
 }
 
+fn with_max_errors(max_ppm: u32, hold_s: u64) -> GameDayPlan {
+    let Expect::Verdict(up) = stays_up("shop") else { unreachable!() };
+    let up = Expect::Verdict(VerdictExpectation { errors_max_ppm: Some(max_ppm), ..up });
+    guarded(plan(vec![step("a", "other", hold_s)], vec![up]))
+}
+
+#[test]
+fn chosen_duration_has_enough_runs_for_max_errors() {
+    let mut stage = Stage::new();
+    let mut plan = with_max_errors(10_000, 0);
+
+    let hold_us = gameday::hold_for_max_errors_us(&stage.world.state, &plan, "shop");
+    plan.steps[0].hold_us = hold_us.expect("a probe");
+
+    assert_eq!(hold_us, Some(6 * S as u64));
+    assert_result(&stage.run(plan), Passed, "");
+}
+
 #[test]
 fn observed_command_fails_on_an_unexpected_page() {
     let mut deploy = step("command", "cart", 8);

@@ -5,7 +5,7 @@
 
 use probity_coordinator_api as api;
 use probity_coordinator_node::Live;
-use probity_core::gameday::{OBSERVER_LEASE_US, probe_of_alert};
+use probity_core::gameday::{OBSERVER_LEASE_US, hold_for_max_errors_us, probe_of_alert};
 use probity_core::{State, path_key, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::commands::{self, Commands};
@@ -87,15 +87,21 @@ fn plan(state: &State, namespace: &str, asked: &Observation) -> Result<GameDayPl
         ..Condition::default()
     };
     let faults = vec![fault(asked)];
-    Ok(GameDayPlan {
+    let mut plan = GameDayPlan {
         namespace: namespace.to_owned(),
         scenario: format!("observe-{:.48}", asked.probes[0]).trim_end_matches('-').to_owned(),
-        max_duration_us: asked.timeout_us + hold_us + commands::UNDO_TIMEOUT_US,
         steady_state: asked.probes.iter().map(is_up).collect(),
         steps: vec![PlannedStep { name: STEP.to_owned(), hold_us, faults, ..Default::default() }],
         expect: expectations(asked, limits_us),
         ..GameDayPlan::default()
-    })
+    };
+    if asked.hold_us == 0 && asked.errors_max_ppm.is_some() {
+        let needed = asked.probes.iter().filter_map(|p| hold_for_max_errors_us(state, &plan, p));
+        let needed_us = needed.max().unwrap_or(0).min(DURATION_US_MAX);
+        plan.steps[0].hold_us = hold_us.max(needed_us);
+    }
+    plan.max_duration_us = asked.timeout_us + plan.steps[0].hold_us + commands::UNDO_TIMEOUT_US;
+    Ok(plan)
 }
 
 fn fault(asked: &Observation) -> PlannedFault {

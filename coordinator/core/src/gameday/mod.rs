@@ -79,6 +79,7 @@ pub(crate) use external_answers::on_external_alerts;
 pub(crate) use faults::on_reports;
 pub use names::{probe_of_alert, unknown_alerts};
 pub(crate) use people::note;
+pub use precision::hold_for_max_errors_us;
 pub use report::tested_ppm;
 pub(crate) use traces::{trace_of_check, traceparent};
 

@@ -34,6 +34,18 @@ pub(super) fn step_us(state: &State, plan: &GameDayPlan, probe: &str) -> Option<
     }
 }
 
+/// The number of runs that a probe makes in each [`step_us`].
+fn runs_per_step(state: &State, plan: &GameDayPlan, probe: &str) -> u64 {
+    assign::of_probe(state, &plan.namespace, probe).filter(|a| a.until_us == 0).count() as u64
+}
+
+/// How long a fault must last for `maxErrors` to have enough runs of a probe. Each prober gets one
+/// spare run, because a run at either end of the fault may not count.
+pub fn hold_for_max_errors_us(state: &State, plan: &GameDayPlan, probe: &str) -> Option<u64> {
+    let steps = SHARE_RUNS_MIN.div_ceil(runs_per_step(state, plan, probe).max(1)) + 1;
+    Some(steps * step_us(state, plan, probe)?)
+}
+
 /// Says why an expectation about these entries will probably be unknown. Their faults are undone
 /// after `lasts_us`, or never if that is 0.
 pub(super) fn warning(
@@ -54,8 +66,8 @@ pub(super) fn warning(
     };
     let probe = &e.probe;
     let step_us = step_us(state, plan, probe)?.max(1);
-    let probers = assign::of_probe(state, &plan.namespace, probe).filter(|a| a.until_us == 0);
-    let runs = steps.iter().map(|step| step.hold_us).min()? * probers.count() as u64 / step_us;
+    let per_step = runs_per_step(state, plan, probe);
+    let runs = steps.iter().map(|step| step.hold_us).min()? * per_step / step_us;
     if e.errors_max_ppm.is_some() && runs < SHARE_RUNS_MIN {
         return Some(format!(
             "maxErrors needs {SHARE_RUNS_MIN} runs, and {probe} gets about {runs}"
