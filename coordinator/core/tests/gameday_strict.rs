@@ -158,6 +158,21 @@ fn chosen_duration_has_enough_runs_for_max_errors() {
 }
 
 #[test]
+fn plan_warns_of_the_error_rate_that_its_runs_can_miss() {
+    let missed = "about 40 runs of shop can miss an error rate of 7.5%";
+    for (max_ppm, hold_s, expected) in [
+        (50_000, 4, "maxErrors needs 10 runs, and shop gets about 8".to_owned()),
+        (50_000, 20, format!("maxErrors is 5%, but {missed}: the limit needs a fault of 30s")),
+        (0, 20, format!("maxErrors is 0%, but {missed}")),
+        (50_000, 30, String::new()),
+    ] {
+        let plan = with_max_errors(max_ppm, hold_s);
+        let warnings = preview::warnings(&Stage::new().world.state, &plan).join("; ");
+        assert_eq!(warnings.trim_start_matches("step a: "), expected);
+    }
+}
+
+#[test]
 fn observed_command_fails_on_an_unexpected_page() {
     let mut deploy = step("command", "cart", 8);
     deploy.faults[0].spec.as_mut().expect("a spec").kind =

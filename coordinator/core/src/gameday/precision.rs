@@ -1,10 +1,10 @@
 //! Tells the reader of a plan how often its probes will run, and which limits these runs are
 //! unlikely to prove.
 
-use probity_proto::footprint;
 use probity_proto::units::{SECOND_US, format_duration};
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
+use probity_proto::{footprint, percent};
 
 use super::step_runs::SHARE_RUNS_MIN;
 use super::{extra_runs, tracks};
@@ -13,6 +13,8 @@ use crate::state::State;
 
 /// A length is uncertain by two runs, so a limit needs twice as many to leave room for a success.
 const LIMIT_RUNS_MIN: u64 = 4;
+/// The rule of three: N runs miss an error rate of 3/N with a probability of 5%.
+const MISSED_PPM: u64 = 3_000_000;
 
 /// The load of the extra runs.
 pub(super) fn notes(state: &State, plan: &GameDayPlan) -> Vec<String> {
@@ -66,13 +68,6 @@ pub(super) fn warning(
     };
     let probe = &e.probe;
     let step_us = step_us(state, plan, probe)?.max(1);
-    let per_step = runs_per_step(state, plan, probe);
-    let runs = steps.iter().map(|step| step.hold_us).min()? * per_step / step_us;
-    if e.errors_max_ppm.is_some() && runs < SHARE_RUNS_MIN {
-        return Some(format!(
-            "maxErrors needs {SHARE_RUNS_MIN} runs, and {probe} gets about {runs}"
-        ));
-    }
     footprint::failover(expectation)?;
     let limit_us = e.outage_max_us.max(e.within_us);
     let calm_us = tracks::calm_us(step_us);
@@ -84,6 +79,39 @@ pub(super) fn warning(
         ));
     }
     coarse
+}
+
+/// Warns if these entries get too few runs for `maxErrors`, or if the runs can miss a higher rate.
+pub(super) fn max_errors_warning(
+    state: &State,
+    plan: &GameDayPlan,
+    expectation: &Expectation,
+    steps: &[PlannedStep],
+) -> Option<String> {
+    let Some(Expect::Verdict(e)) = &expectation.expect else { return None };
+    let max_ppm = u64::from(e.errors_max_ppm?);
+    let probe = &e.probe;
+    let step_us = step_us(state, plan, probe)?.max(1);
+    let per_step = runs_per_step(state, plan, probe);
+    let runs = steps.iter().map(|step| step.hold_us).min()? * per_step / step_us;
+    if runs < SHARE_RUNS_MIN {
+        return Some(format!(
+            "maxErrors needs {SHARE_RUNS_MIN} runs, and {probe} gets about {runs}"
+        ));
+    }
+    let missed_ppm = MISSED_PPM.div_ceil(runs);
+    if missed_ppm <= max_ppm {
+        return None;
+    }
+    let [missed, limit] = [missed_ppm.next_multiple_of(1_000), max_ppm].map(percent::exact);
+    let warning = format!(
+        "maxErrors is {limit}, but about {runs} runs of {probe} can miss an error rate of {missed}"
+    );
+    if max_ppm == 0 {
+        return Some(warning);
+    }
+    let needed_us = MISSED_PPM.div_ceil(max_ppm * per_step).saturating_mul(step_us);
+    Some(format!("{warning}: the limit needs a fault of {}", format_duration(needed_us)))
 }
 
 fn of_limit(probe: &str, step_us: u64, limit_us: u64) -> Option<String> {

@@ -116,6 +116,7 @@ pub fn warnings(state: &State, plan: &GameDayPlan) -> Vec<String> {
                 let name = footprint::written_name(name);
                 let steps = &plan.steps[entries];
                 let mut problems = of_step(state, plan, expectation, steps);
+                problems.extend(precision::max_errors_warning(state, plan, expectation, steps));
                 problems.extend(precision::warning(
                     state,
                     plan,
