@@ -1,6 +1,6 @@
 //! Game days that run often and unattended: kept results, new pods, reboots, and foreign pages.
 
-use probity_core::gameday::turns;
+use probity_core::gameday::{preview, turns};
 use probity_proto::commands::PERMANENT_KIND;
 use probity_proto::v1::GameDayResult::{Aborted, Passed};
 use probity_proto::v1::command::Op;
@@ -103,5 +103,8 @@ fn unnamed_alert_is_listed_and_aborts_only_within_the_labels() {
 
         let day = stage.day();
         assert_eq!((day.result(), day.pages.len()), (result, 1), "{}", day.result_reason);
+        assert_eq!(day.pages[0].alert == "am/Other without a severity", !has_labels);
+        let notes = preview::notes(&stage.world.state, &day.plan.expect("a plan"));
+        assert!(notes.iter().any(|note| note.contains("are only listed")), "{notes:?}");
     }
 }

@@ -186,10 +186,6 @@ impl Alerts {
         Err(Vec::from_iter(errors).join("; "))
     }
 
-    fn has_labels(&self, alert: &Listed) -> bool {
-        self.source.match_labels.iter().all(|(key, value)| alert.label(key) == value)
-    }
-
     /// The new urgent alerts that the scenario does not name, those with the labels first.
     async fn unnamed(
         &self,
@@ -202,7 +198,8 @@ impl Alerts {
             alert.is_routed()
                 && is_urgent(alert.label("severity"))
                 && alert.began_at().is_some_and(|at| at >= since)
-                && !(self.names.contains(alert.label("alertname")) && self.has_labels(alert))
+                && !(self.names.contains(alert.label("alertname"))
+                    && alert.has_labels(&self.source))
         });
         if all.is_empty() {
             return Vec::new();
@@ -224,7 +221,8 @@ impl Alerts {
                 &printable(&hidden.text(alert.label("alertname").to_owned())),
                 NAME_BYTES_MAX,
             );
-            let (has_labels, receiver) = (self.has_labels(alert), alert.receiver_names(hidden));
+            let has_labels = alert.is_guarded(&self.source);
+            let receiver = alert.receiver_names(hidden);
             found.insert((!has_labels, name.clone()), UnnamedAlert { name, receiver, has_labels });
         }
         found.into_values().take(UNNAMED_MAX).collect()
@@ -235,7 +233,7 @@ impl Alerts {
         let summary = |name: &String| {
             let own = listed
                 .iter()
-                .filter(|alert| alert.label("alertname") == name && self.has_labels(alert));
+                .filter(|alert| alert.label("alertname") == name && alert.has_labels(&self.source));
             let best = own.max_by_key(|alert| (alert.is_routed(), alert.is_active()))?;
             Some(ExternalAlert {
                 name: name.clone(),
@@ -342,6 +340,19 @@ impl Listed {
         self.labels.get(name).map_or("", String::as_str)
     }
 
+    fn has_labels(&self, source: &ExternalSource) -> bool {
+        source.match_labels.iter().all(|(key, value)| self.label(key) == value)
+    }
+
+    /// Whether an unnamed alert counts as an unexpected page. One without a severity may belong to
+    /// another team and page no one, so it counts only if written `matchLabels` select it.
+    fn is_guarded(&self, source: &ExternalSource) -> bool {
+        if source.match_labels.is_empty() {
+            return !self.label("severity").is_empty();
+        }
+        self.has_labels(source)
+    }
+
     /// A silenced or inhibited alert has the state `suppressed`.
     fn is_active(&self) -> bool {
         self.status.state == "active"
@@ -349,5 +360,29 @@ impl Listed {
 
     fn is_routed(&self) -> bool {
         self.is_active() && self.receivers.iter().any(|receiver| !receiver.is_dead_end)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn alert_without_a_severity_is_guarded_only_by_written_labels() {
+        for (labels, written, expected) in [
+            (json!({"team": "db"}), json!({}), false),
+            (json!({"team": "db"}), json!({"team": "db"}), true),
+            (json!({"severity": "page"}), json!({}), true),
+            (json!({"severity": "page"}), json!({"team": "db"}), false),
+        ] {
+            let listed = json!({"labels": labels, "receivers": [], "status": {"state": "active"}});
+            let alert: Listed = from_value(listed).expect("an alert");
+            let match_labels = from_value(written).expect("labels");
+            let source = ExternalSource { match_labels, ..ExternalSource::default() };
+
+            assert_eq!(alert.is_guarded(&source), expected, "{labels} in {source:?}");
+        }
     }
 }

@@ -80,6 +80,7 @@ fn lasts_us(steps: &[PlannedStep]) -> u64 {
 pub fn notes(state: &State, plan: &GameDayPlan) -> Vec<String> {
     let mut found = precision::notes(state, plan);
     found.extend(own_checks::notes(state, plan));
+    found.extend(unnamed_alerts::notes(plan));
     let turns = plan.steps.iter().filter(|step| step.awaits_pods);
     for name in BTreeSet::from_iter(turns.map(|step| footprint::written_name(&step.name))) {
         found.push(format!("step {name}: each later turn chooses at most as many pods anew"));

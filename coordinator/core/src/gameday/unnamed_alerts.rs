@@ -1,5 +1,5 @@
 //! Lists the new urgent alerts of `alertSources` that a scenario does not name. One with the
-//! `matchLabels` of its source is an unexpected page.
+//! `matchLabels` of its source is an unexpected page. A source without any requires a severity.
 
 use probity_proto::v1::*;
 
@@ -30,8 +30,14 @@ pub(super) fn record(
 }
 
 fn add(day: &mut GameDayRecord, answer: &ExternalAlertsRecord, alert: &UnnamedAlert, step: &str) {
+    let mut sources = day.plan.iter().flat_map(|plan| &plan.alert_sources);
+    let selects_all = sources.any(|s| s.name == answer.source && s.match_labels.is_empty());
     // An alert with other labels must not count as a proof of its name.
-    let scope = if alert.has_labels { "" } else { " with other labels" };
+    let scope = match (alert.has_labels, selects_all) {
+        (true, _) => "",
+        (false, true) => " without a severity",
+        (false, false) => " with other labels",
+    };
     let name = format!("{}/{}{scope}", answer.source, alert.name);
     if day.pages.iter().any(|page| page.alert == name) {
         return;
@@ -67,6 +73,22 @@ pub(super) fn silent_source(state: &State, day: &GameDayRecord) -> Option<String
             why => Some(format!("the pages of {name} are unknown ({why})")),
         }
     })
+}
+
+/// Says which alerts of each source `{page: unexpected}` aborts on.
+pub(super) fn notes(plan: &GameDayPlan) -> Vec<String> {
+    if !plan.abort_if.iter().any(|guard| guard.unexpected_page) {
+        return Vec::new();
+    }
+    let note = |source: &ExternalSource| {
+        let rule = if source.match_labels.is_empty() {
+            "abort it; those without a severity are only listed, unless you write matchLabels"
+        } else {
+            "abort it if they have its matchLabels; so do those without a severity"
+        };
+        format!("new urgent alerts of {} {rule}", source.name)
+    };
+    plan.alert_sources.iter().map(note).collect()
 }
 
 pub(super) fn warnings(state: &State, plan: &GameDayPlan) -> Vec<String> {
