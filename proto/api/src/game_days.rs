@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::exploration::{Contact, Impact};
 use crate::game_day_plans::{Plan, UndoClass};
@@ -61,7 +61,8 @@ pub struct GameDay {
     /// exports traces and has a `traceUrl`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trace_url: Option<String>,
-    /// The events of the game day.
+    /// The events of the game day. In JSON, each `routed` is followed by a copy named `delivered`.
+    #[serde(serialize_with = "write_timeline", deserialize_with = "read_timeline")]
     pub timeline: Vec<Happening>,
     /// The expectations of the scenario, with the measured values.
     pub measured: Vec<Measured>,
@@ -159,6 +160,29 @@ pub struct Happening {
     pub what: HappeningKind,
     /// The details, in words.
     pub detail: String,
+}
+
+/// Repeats each `routed` as `delivered`, which scripts for 0.4.0 look for.
+fn write_timeline<S: Serializer>(events: &[Happening], to: S) -> Result<S::Ok, S::Error> {
+    let mut written = Vec::new();
+    for event in events {
+        written.push(event.clone());
+        if event.what == HappeningKind::Routed {
+            written.push(Happening { what: HappeningKind::Delivered, ..event.clone() });
+        }
+    }
+    written.serialize(to)
+}
+
+/// Drops the copies of [`write_timeline`], so that no report claims a delivery that was not seen.
+fn read_timeline<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Happening>, D::Error> {
+    let mut events = Vec::<Happening>::deserialize(from)?;
+    events.dedup_by(|next, event| {
+        event.what == HappeningKind::Routed
+            && next.what == HappeningKind::Delivered
+            && next.detail == event.detail
+    });
+    Ok(events)
 }
 
 words! {
@@ -372,5 +396,30 @@ words! {
         Refused = "refused",
         /// The fault has ended, but its undo could not be verified.
         Unknown = "unknown",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn routed_is_also_delivered_only_in_json() {
+        let event = |what: &str| Happening {
+            what: what.into(),
+            detail: what.to_owned(),
+            ..Default::default()
+        };
+        let day =
+            GameDay { timeline: vec![event("routed"), event("delivered")], ..GameDay::default() };
+
+        let json = serde_json::to_value(day).expect("JSON");
+        let read = read_timeline(&json["timeline"]).expect("a timeline");
+
+        let written = json["timeline"].as_array().expect("a list");
+        let written = Vec::from_iter(written.iter().filter_map(|event| event["what"].as_str()));
+        assert_eq!(written, ["routed", "delivered", "delivered"]);
+        let read = Vec::from_iter(read.iter().map(|event| event.detail.as_str()));
+        assert_eq!(read, ["routed", "delivered"]);
     }
 }
