@@ -53,6 +53,10 @@ pub(crate) struct JoinArgs {
     /// They also need an injector on this host [default: none]
     #[arg(long, value_name = "KINDS", value_delimiter = ',', value_parser = proxy::allowed_fault)]
     pub(crate) allow_faults: Vec<String>,
+    /// Command that game days can run here, such as 'kubectl drain node-*'; repeatable. Replaces
+    /// faults.commands in prober.yaml [default: keep that list]
+    #[arg(long, value_name = "COMMAND")]
+    pub(crate) allow_command: Vec<probity_proto::commands::AllowedCommand>,
     /// Allow probes to connect to this host's own addresses
     #[arg(long)]
     pub(crate) allow_loopback: bool,

@@ -46,6 +46,11 @@ pub(super) fn write_prober(
         keys["coordinators"] = json!([args.url]);
     }
     keys["faults"]["allow"] = json!(args.allow_faults);
+    // Without the flag, a list that the user has written into the file stays.
+    if !args.allow_command.is_empty() {
+        let lines = Vec::from_iter(args.allow_command.iter().map(ToString::to_string));
+        keys["faults"]["commands"] = json!(lines);
+    }
     keys["allowLoopback"] = args.allow_loopback.into();
     if keys != before {
         write_keys(home, Role::Prober, &keys)?;

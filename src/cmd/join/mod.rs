@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use probity_core::tokens;
 use probity_prober::ProberConfig;
+use probity_proto::commands::ALLOWED_MAX;
 use probity_rpc::access::Role;
 use probity_rpc::client::{Operator, cause};
 use probity_rpc::enrol::JoinToken;
@@ -28,6 +29,9 @@ use home::{Home, TOKEN_ID};
 const PATIENCE: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(args: JoinArgs) -> Outcome {
+    if args.allow_command.len() > ALLOWED_MAX {
+        return Err(Fail::misuse(format!("give --allow-command at most {ALLOWED_MAX} times")));
+    }
     let token = JoinToken::parse(&args.token).map_err(Fail::misuse)?;
     let member = args.coordinator.as_deref().map(|text| Host::parse(text, 0)).transpose()?;
     let roles: &[Role] =

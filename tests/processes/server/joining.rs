@@ -37,6 +37,26 @@ fn server_that_cannot_be_joined_says_what_to_change() {
 }
 
 #[test]
+fn allowed_command_is_stored_and_survives_a_join_without_the_flag() {
+    let up = Up::new();
+    let _server = up.start(&["--login"]);
+    let admin = up.admin();
+    let made = admin.json(&["invite", "--zone", "sin", "--url", &admin.server]).expect("made");
+    let command = made["command"].as_str().expect("a command");
+    let get = ["get", "prober", "vps"];
+    for flag in [" --allow-command count-rows", ""] {
+        let mut vps = start(&up, &format!("{command} --name vps{flag}"), "vps");
+        vps.wait_for_line("vps has joined the zone sin.");
+
+        let written = std::fs::read_to_string(up.path("vps/prober.yaml")).expect("a file");
+
+        assert!(written.contains("count-rows"), "{written}");
+        assert_eq!(vps.stop(), 0);
+        admin.wait_json("its silence", &get, |prober| prober["status"]["alive"] == false);
+    }
+}
+
+#[test]
 fn invited_host_probes_on_the_terms_of_its_invitation_until_it_is_revoked() {
     let up = Up::new();
     let shop = Recorder::start();
