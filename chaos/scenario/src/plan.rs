@@ -385,6 +385,7 @@ mod tests {
             targets: vec![TargetGroup {
                 name: "app".to_owned(),
                 selector: None,
+                hosts: Vec::new(),
                 pods: None,
                 percent: 50,
                 max: 2,

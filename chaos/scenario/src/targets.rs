@@ -75,10 +75,13 @@ pub(crate) fn check_parameters(
 ) -> Vec<(String, String)> {
     let mut given = given.clone();
     let mut problems = Vec::new();
-    if let (AnyKind::Removal(_), Some(TargetGroup { pods, selector, .. })) = (kind, group)
-        && (pods.is_none() || selector.as_ref().is_some_and(|s| !s.match_labels.is_empty()))
+    if let (AnyKind::Removal(_), Some(TargetGroup { pods, selector, hosts, .. })) = (kind, group)
+        && (pods.is_none()
+            || !hosts.is_empty()
+            || selector.as_ref().is_some_and(|s| !s.match_labels.is_empty()))
     {
-        let message = format!("{} needs a group with pods, and without a selector", kind.name());
+        let message =
+            format!("{} needs a group with pods, and without a selector or hosts", kind.name());
         problems.push(("target".to_owned(), message));
     }
     if group.is_some_and(|group| group.pods.is_some()) {
@@ -165,6 +168,13 @@ pub(crate) fn choose_targets(
     fleet: &[FleetHost],
     seed: u64,
 ) -> Result<Vec<Candidate>, String> {
+    let is_live = |name: &str| fleet.iter().any(|h| h.prober.alive && h.prober.name == name);
+    if let Some(name) = group.hosts.iter().find(|name| !is_live(name)) {
+        return Err(format!(
+            "host {name:?} of target group {:?} is not a live prober: see `probity get probers`",
+            group.name
+        ));
+    }
     let mut candidates = list_candidates(group, Some(need), fleet);
     if candidates.iter().all(|c| c.mechanism.is_err()) {
         return Err(explain_no_target(group, need, &candidates));
@@ -196,7 +206,9 @@ fn list_candidates(
     let is_removal = need.is_some_and(|need| matches!(need.kind, AnyKind::Removal(_)));
     let hosts = fleet.iter().filter(|host| (host.prober.name == API_SERVER) == is_removal);
     let hosts = hosts.filter(|FleetHost { prober, .. }| {
-        prober.alive && labels.iter().all(|(key, value)| prober.labels.get(key) == Some(value))
+        prober.alive
+            && (group.hosts.is_empty() || group.hosts.contains(&prober.name))
+            && labels.iter().all(|(key, value)| prober.labels.get(key) == Some(value))
     });
     let mut candidates: Vec<Candidate> =
         hosts.flat_map(|host| candidates_on(host, group, need)).collect();
@@ -240,6 +252,7 @@ pub(crate) fn templates(group: &mut TargetGroup) -> Vec<(String, &mut String)> {
     let hosts = group.selector.iter_mut().flat_map(|selector| &mut selector.match_labels);
     let mut all =
         Vec::from_iter(hosts.map(|(key, text)| (format!("selector.matchLabels.{key}"), text)));
+    all.extend(group.hosts.iter_mut().enumerate().map(|(i, name)| (format!("hosts[{i}]"), name)));
     if let Some(PodTargets { match_labels, namespace, .. }) = &mut group.pods {
         all.extend(
             match_labels.iter_mut().map(|(key, text)| (format!("pods.matchLabels.{key}"), text)),
@@ -341,6 +354,21 @@ mod tests {
             let refusing = all.iter().filter(|c| c.mechanism.is_err() && !c.is_chosen);
             assert_eq!(refusing.count(), 5, "{all:?}");
         }
+    }
+
+    #[test]
+    fn hosts_are_selected_by_name_and_must_exist() {
+        let fleet = [host("a", 60), host("b", 60)];
+        let params = BTreeMap::new();
+        let need = Need { kind: kind("cpu.load"), params: &params, hold_us: 60, is_helper: false };
+        let mut group = TargetGroup { hosts: vec!["b".into()], percent: 100, ..Default::default() };
+
+        let found = choose_targets(&group, &need, &fleet, 7).expect("targets");
+        group.hosts.push("c".into());
+        let error = choose_targets(&group, &need, &fleet, 7).expect_err("an unknown host");
+
+        assert_eq!(Vec::from_iter(found.iter().map(Candidate::name)), ["b"]);
+        assert!(error.starts_with("host \"c\""), "{error}");
     }
 
     #[test]

@@ -103,6 +103,9 @@ fields! {
         /// Selects the probers whose hosts get the faults.
         selector: Selector =
             object(|f: SelectorFields, _| Selector { match_labels: f.match_labels }),
+        /// Selects hosts by the names of their probers. Each must be connected.
+        hosts: Vec<String> =
+            list_of(1..=LIST_MAX, "names", text_like("db1")).by_default("every host"),
         /// Selects pods on these hosts, which get the faults instead.
         pods: Option<PodTargets> = object(|f: PodFields, _| PodTargets {
             match_labels: f.match_labels,
@@ -120,7 +123,7 @@ fields! {
         /// Their alerts then follow notifications, and are not unexpected.
         may_fail: bool = flag().or("false"),
     }
-    rules [Rule::requires("whereUp", "max"), Rule::excludes("whereUp", &["percent"])]
+    rules [Rule::requires("whereUp", "max"), Rule::excludes("whereUp", &["percent", "hosts"])]
 }
 
 fields! {
@@ -175,6 +178,7 @@ fn target((name, f): (String, TargetFields)) -> TargetGroup {
     TargetGroup {
         name,
         selector: Some(f.selector),
+        hosts: f.hosts,
         percent: f.percent,
         max: f.max,
         pods: f.pods,
