@@ -242,16 +242,19 @@ fn with_helpers(exits: &[(&str, i32)], after_us: u64) -> (GameDayRecord, String)
 }
 
 #[test]
-fn exit_code_of_a_check_decides_and_the_end_of_a_load_does_not() {
+fn exit_code_of_a_check_decides_and_a_crashed_load_prevents_a_pass() {
     let whole = "check check load undone load check check";
     let early = "check check load load undone check check";
     let blocked =
         "15 lost (check before); step cut did not begin, because check before did not pass";
+    let crash = "load writes on p0 failed during the game day: exit code 2";
     let late = "check after on p0: did not exit within its timeout of 20 s";
     for (exits, result, reason, order) in [
         (&[("before", 0), ("after", 0)][..], Passed, "", whole),
         (&[("before", 0), ("after", 1)], Failed, "15 lost (check after)", whole),
-        (&[("before", 0), ("after", 0), ("writes", 2)], Passed, "", early),
+        (&[("before", 0), ("after", 0), ("writes", 0)], Passed, "", early),
+        (&[("before", 0), ("after", 0), ("writes", 2)], Inconclusive, crash, early),
+        (&[("before", 0), ("after", 1), ("writes", 2)], Failed, "15 lost (check after)", early),
         (&[("before", 1)], Failed, blocked, "check check"),
         (&[("before", 0)], Inconclusive, late, whole),
     ] {

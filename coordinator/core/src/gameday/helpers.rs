@@ -6,7 +6,7 @@ use probity_proto::v1::*;
 
 use super::clocks;
 use super::timeline::Event;
-use crate::state::State;
+use crate::state::{Rule, State};
 
 pub(super) fn is_helper(fault: &FaultRecord) -> bool {
     fault.spec.as_ref().is_some_and(|spec| commands::is_helper(&spec.kind))
@@ -33,12 +33,29 @@ pub(super) fn unpassed_check<'a>(state: &State, plan: &'a GameDayPlan) -> Option
     plan.steps.iter().find(|step| of_step(state, step).any(|check| exit_code(check) != Some(0)))
 }
 
+fn has_crashed(load: &FaultRecord) -> bool {
+    load.ended_unasked && exit_code(load) != Some(0)
+}
+
+/// Describes a load that failed before the game day stopped it.
+pub(super) fn load_crash(state: &State, plan: &GameDayPlan) -> Option<String> {
+    if !state.follows(Rule::LoadMustLast) {
+        return None;
+    }
+    plan.load.iter().find_map(|load| {
+        let crashed = of_step(state, load).find(|one| has_crashed(one))?;
+        let why = match exit_code(crashed) {
+            Some(code) => format!("exit code {code}"),
+            None => crashed.detail.clone(),
+        };
+        Some(format!("load {} on {} failed during the game day: {why}", load.name, crashed.prober))
+    })
+}
+
 /// Describes a load that failed before the first fault. A check then finds nothing lost.
 pub(super) fn load_doubt(state: &State, plan: &GameDayPlan) -> Option<String> {
     let ordered_us = clocks::ordered_at_us(state, &plan.steps)?;
-    let has_failed = |one: &FaultRecord| {
-        one.ended_unasked && one.ended_at_us <= ordered_us && exit_code(one) != Some(0)
-    };
+    let has_failed = |one: &FaultRecord| has_crashed(one) && one.ended_at_us <= ordered_us;
     let load = plan.load.iter().find(|load| of_step(state, load).any(has_failed))?;
     Some(format!("load {} failed before the first fault, so it tested nothing", load.name))
 }

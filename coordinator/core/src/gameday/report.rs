@@ -111,6 +111,9 @@ pub(crate) fn result(
     if !failed.is_empty() {
         return (GameDayResult::Failed, failed.join("; "));
     }
+    if let Some(crash) = helpers::load_crash(state, plan) {
+        return (GameDayResult::Inconclusive, crash);
+    }
     if let Some(doubt) = super::own_traffic::doubt(state, day) {
         return (GameDayResult::Inconclusive, doubt);
     }

@@ -89,4 +89,6 @@ rules! {
     /// A game day tests whether its own extra runs cause failures, and waits for the outage of an
     /// earlier attempt to end.
     SpareTargets = 6;
+    /// A game day whose load crashes cannot pass.
+    LoadMustLast = 6;
 }
