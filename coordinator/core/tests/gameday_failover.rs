@@ -197,7 +197,7 @@ fn pod_is_chosen_by_the_first_label_of_its_address() {
     assert_eq!(ordered, ["default/outage-1/p1"]);
 }
 
-fn helper(name: &str, kind: &str) -> PlannedStep {
+pub(crate) fn helper(name: &str, kind: &str) -> PlannedStep {
     let spec = Some(FaultSpec { kind: kind.to_owned(), ..FaultSpec::default() });
     let helpers = vec![PlannedFault { fault_id: name.to_owned(), prober: "p0".to_owned(), spec }];
     PlannedStep { name: name.to_owned(), hold_us: 20 * S as u64, helpers, ..Default::default() }

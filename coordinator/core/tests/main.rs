@@ -23,6 +23,7 @@ mod episode_limit;
 mod extra_runs;
 mod fleet;
 mod gameday;
+mod gameday_closing;
 mod gameday_commands;
 mod gameday_evidence;
 mod gameday_exploration;

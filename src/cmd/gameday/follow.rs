@@ -82,7 +82,7 @@ pub(super) async fn follow(
                         cluster; `probity gameday report {name}` shows its undo")));
                 }
                 aborted = true;
-                print_err!("aborting {name}: waiting for the verified undo");
+                print_err!("aborting {name}: waiting for the verified undo and any checks");
                 if let Err(fail) = send_abort(api, name, reason.to_owned()).await {
                     let day = api.get::<Object<GameDay>>(&path).await;
                     if !day.is_ok_and(|day| day.status.phase == GameDayPhase::Ended) {

@@ -9,9 +9,9 @@ use super::observe::observe;
 use super::readiness::{self, Obstacle};
 use super::timeline::{self, Event, note};
 use super::{
-    RUNNING_MAX, clocks, commands, conditions, down_time, end_of_steps_us, extra_runs,
-    failure_ticket, faults, helper_steps, helpers, judge, key, lanes, overlap, rate_limits, report,
-    responses, retention, sick_probers, steps, traces, undo, version_1,
+    RUNNING_MAX, clocks, closing_checks, commands, conditions, down_time, end_of_steps_us,
+    extra_runs, failure_ticket, faults, helper_steps, helpers, judge, key, lanes, overlap,
+    rate_limits, report, responses, retention, sick_probers, steps, traces, undo, version_1,
 };
 use crate::alerting::conditions::watched;
 use crate::refusal::refused;
@@ -140,6 +140,7 @@ pub(crate) fn abort(state: &mut State, op: &AbortGameDay) -> Result<(), Refused>
     if day.phase() == GameDayPhase::Ended {
         return Err(refused(RefusalCode::Conflict, format!("{} has ended already", op.name)));
     }
+    day.closing_cancelled |= day.closing_since_us != 0;
     undo::abort(state, &mut day, &op.reason);
     state.game_days.put(day);
     Ok(())
@@ -154,6 +155,7 @@ pub(crate) fn on_halt(state: &mut State) {
 fn abort_all(state: &mut State, reason: &str) {
     for key in super::running(state) {
         if let Some(mut day) = state.game_days.get(&key).cloned() {
+            day.closing_cancelled = true;
             undo::abort(state, &mut day, reason);
             state.game_days.put(day);
         }
@@ -258,11 +260,12 @@ fn reason_to_abort(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Op
     }
 }
 
-/// Finishes the undo phase once all faults have ended. An aborted game day then ends. Any other
-/// game day begins to wait for the expected recovery.
+/// Finishes the undo phase once all faults have ended. An aborted game day then runs its closing
+/// checks, and ends. Any other game day begins to wait for the expected recovery.
 fn finish_undo(state: &mut State, day: &mut GameDayRecord, plan: &GameDayPlan) {
     let mut faults: Vec<FaultRecord> = faults::of_game_day(state, &key(day)).cloned().collect();
     faults.retain(|fault| day.abort_asked || !helpers::is_load(fault));
+    faults.retain(|fault| day.closing_since_us == 0 || !helpers::is_helper(fault));
     if day.abort_asked && faults.iter().any(|fault| fault.wanted) {
         faults::withdraw_finished(state, &faults);
     }
@@ -287,6 +290,9 @@ fn finish_undo(state: &mut State, day: &mut GameDayRecord, plan: &GameDayPlan) {
         } else {
             GameDayResult::Aborted
         };
+        if result == GameDayResult::Aborted && !closing_checks::advance(state, day, plan) {
+            return;
+        }
         let reason = day.result_reason.clone();
         end(state, day, result, reason);
         return;

@@ -44,7 +44,11 @@ pub(super) fn ended_early(fault: &FaultRecord) -> bool {
 /// Asks the probers to inject the faults of a step.
 pub(super) fn request(state: &mut State, day: &GameDayRecord, step: &PlannedStep) {
     let now = state.now();
-    let end_of_day = super::end_of_steps_us(day);
+    let end_of_day = match day.closing_since_us {
+        0 => super::end_of_steps_us(day),
+        // A closing check gets its timeout even if `maxDuration` caused the abort.
+        _ => now + CONFIRM_US + step.hold_us as i64,
+    };
     let not_after_us =
         (now + CONFIRM_US + step.hold_us as i64 + MARGIN_US).min(end_of_day + MARGIN_US);
     let fence = state.meta().fence;

@@ -78,9 +78,14 @@ pub(super) fn run_check(state: &mut State, day: &mut GameDayRecord, plan: &GameD
         }
         return false;
     }
+    await_checks(state, &checks)
+}
+
+/// Stops the commands of a check at their timeout. Returns whether each of them has ended.
+pub(super) fn await_checks(state: &mut State, checks: &[FaultRecord]) -> bool {
     let has_time = |check: &FaultRecord| match check.active_at_us {
         0 => state.now() < check.created_at_us + faults::CONFIRM_US,
         since_us => state.now() < since_us.saturating_add_unsigned(check.hold_us),
     };
-    !checks.iter().any(|check| check.wanted && has_time(check)) && stop(state, &checks)
+    !checks.iter().any(|check| check.wanted && has_time(check)) && stop(state, checks)
 }

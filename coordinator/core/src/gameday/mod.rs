@@ -8,11 +8,13 @@
 //!
 //! An abort or a halt moves a game day from any phase to undoing. Reaching `maxDuration` during the
 //! steps counts as an abort. After an abort or a halt, the game day skips settling.
+//! After an abort, it stays in the undo phase until its `closing_checks` have run.
 //!
 //! When a game day ends, all of its faults have been withdrawn. Each fault also ends by itself, at
 //! `notAfter` or when its lease expires (rules R4, R5).
 
 mod clocks;
+mod closing_checks;
 mod commands;
 mod conditions;
 mod deliveries;

@@ -117,7 +117,11 @@ fn with_recovery(
     let Some(plan) = &day.plan else { return Vec::new() };
     let or_never = |at_us: i64| if at_us == 0 { i64::MAX } else { at_us };
     let failovers = failovers(plan, probe);
-    let end_us = or_never(day.ended_at_us).saturating_add_unsigned(unused_us(day, &failovers));
+    let mut end_us = or_never(day.ended_at_us).saturating_add_unsigned(unused_us(day, &failovers));
+    if failovers.iter().all(|(_, e)| e.outage_max_us == 0) {
+        // The closing checks of an aborted game day must not prolong the suppression of pages.
+        end_us = end_us.min(or_never(day.closing_since_us));
+    }
     let mut periods = Vec::new();
     for (index, step) in (0..).zip(&plan.steps) {
         let overruns = day.evidence.iter().flat_map(|evidence| &evidence.overruns);

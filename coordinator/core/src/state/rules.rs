@@ -91,4 +91,6 @@ rules! {
     SpareTargets = 6;
     /// A game day whose load crashes cannot pass.
     LoadMustLast = 6;
+    /// The checks after the last fault also run after an abort, or are listed as unknown.
+    ClosingChecks = 6;
 }

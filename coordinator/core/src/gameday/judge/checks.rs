@@ -5,21 +5,31 @@ use probity_proto::v1::*;
 
 use super::case::Line;
 use crate::gameday::helpers;
-use crate::state::State;
+use crate::state::{Rule, State};
 
-/// One line for each host on which a check has ended.
-pub(super) fn lines(state: &State, plan: &GameDayPlan) -> Vec<Line> {
+/// One line for each host on which a check has ended, and for each check that an abort has skipped.
+pub(super) fn lines(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Vec<Line> {
     let mut lines = Vec::new();
     for (position, step) in plan.steps.iter().enumerate() {
+        let is_unstarted = !step.helpers.is_empty() && helpers::of_step(state, step).count() == 0;
+        if is_unstarted && day.abort_asked && state.follows(Rule::ClosingChecks) {
+            let why = format!("check {} did not run", step.name);
+            lines.push(Line { position, ..new_line(step, &step.name).unknown(why) });
+        }
         let ended = helpers::of_step(state, step).filter(|check| check.ended_at_us != 0);
         lines.extend(ended.map(|check| Line { position, stands_alone: true, ..line(step, check) }));
     }
     lines
 }
 
-fn line(step: &PlannedStep, check: &FaultRecord) -> Line {
-    let mut line = Line::new(MeasuredKind::Check, &check.prober, "check passes".to_owned());
+fn new_line(step: &PlannedStep, subject: &str) -> Line {
+    let mut line = Line::new(MeasuredKind::Check, subject, "check passes".to_owned());
     line.measured.step.clone_from(&step.name);
+    line
+}
+
+fn line(step: &PlannedStep, check: &FaultRecord) -> Line {
+    let line = new_line(step, &check.prober);
     if let Some(HelperEnd { exit_code: Some(code), last_lines, .. }) = &check.helper_end {
         let last = last_lines.lines().next_back().unwrap_or_default();
         return line.judged(*code == 0, &format!("exit code {code}"), last.to_owned());

@@ -132,7 +132,7 @@ pub(super) fn measure(state: &State, day: &GameDayRecord, plan: &GameDayPlan) ->
 fn lines(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Vec<Line> {
     let of_each = plan.expect.iter().flat_map(|e| of_expectation(state, day, plan, e));
     let mut lines: Vec<Line> = of_each.chain(explored::lines(day, plan)).collect();
-    lines.extend(checks::lines(state, plan));
+    lines.extend(checks::lines(state, day, plan));
     if clocks::faults_of(state, &plan.steps).any(commands::is_observed) {
         for page in steady::unexpected_pages(day) {
             if !lines.iter().any(|line| line.measured.subject == page.measured.subject) {
