@@ -104,6 +104,53 @@ fn each_time_of_a_schedule_is_started_or_skipped_once() {
     }
 }
 
+/// Handles the next time of the schedule. Without a plan, that time is skipped.
+fn advance(shop: &mut OnCall, plan: Option<GameDayPlan>) {
+    let op = AdvanceSchedule {
+        namespace: "default".to_owned(),
+        scenario: "outage".to_owned(),
+        generation: 1,
+        due_at_us: record(shop).schedule.as_ref().expect("a schedule").next_at_us,
+        next_at_us: shop.world.time_us,
+        plan,
+        problem: "no live prober".to_owned(),
+        ..AdvanceSchedule::default()
+    };
+    by(shop, "", Op::AdvanceSchedule(op)).expect("it is due");
+}
+
+fn skip_ticket(shop: &OnCall) -> Option<&EpisodeRecord> {
+    shop.world.state.episodes.iter().find(|e| e.rule == "skipped" && e.resolved_at_us == 0)
+}
+
+#[test]
+fn third_skip_opens_a_ticket_until_the_schedule_runs_or_ends() {
+    let endings: [fn(&mut OnCall); 2] =
+        [|shop| advance(shop, Some(plan())), |shop| _ = shop.world.delete("Scenario", "outage")];
+    for end in endings {
+        let (mut shop, _) = scheduled(false);
+        for _ in 0..3 {
+            assert_eq!(skip_ticket(&shop), None);
+            advance(&mut shop, None);
+        }
+        let ticket = format!("{:?}", skip_ticket(&shop));
+        assert!(ticket.contains("no live prober"), "{ticket}");
+
+        end(&mut shop);
+
+        assert_eq!(skip_ticket(&shop), None);
+    }
+}
+
+#[test]
+fn skips_during_a_game_day_of_the_scenario_open_no_ticket() {
+    let (mut shop, _) = scheduled(false);
+    for _ in 0..4 {
+        advance(&mut shop, Some(plan()));
+    }
+    assert_eq!(skip_ticket(&shop), None);
+}
+
 #[test]
 fn schedule_ends_with_its_scenario_or_its_generation() {
     let changes: [fn(&mut World) -> Answer; 2] =

@@ -10,7 +10,7 @@ use crate::state::State;
 use crate::table::path_key;
 
 /// The reason must fit into the summary of a notification.
-const REASON_BYTES_MAX: usize = 200;
+pub(super) const REASON_BYTES_MAX: usize = 200;
 
 /// Fires or resolves the ticket, if the game day has ended.
 pub(super) fn update(state: &mut State, day: &GameDayRecord) {

@@ -93,4 +93,6 @@ rules! {
     LoadMustLast = 6;
     /// The checks after the last fault also run after an abort, or are listed as unknown.
     ClosingChecks = 6;
+    /// A schedule that is skipped three times in a row gets a ticket.
+    SkippedScheduleTicket = 6;
 }

@@ -41,6 +41,8 @@ pub(crate) enum BuiltInAlert<'a> {
     DrillRegressed { namespace: &'a str, probe: &'a str },
     /// A scheduled game day did not pass.
     GameDayFailed { namespace: &'a str, scenario: &'a str },
+    /// The game days of a schedule keep being skipped.
+    GameDaySkipped { namespace: &'a str, scenario: &'a str },
     /// The state of a member differed from that of the others.
     StateDiffers { namespace: &'a str, member: &'a str },
     /// An outage was over before it could be reported.
@@ -99,6 +101,9 @@ impl<'a> BuiltInAlert<'a> {
             }
             Self::GameDayFailed { namespace, scenario } => {
                 (namespace, Scenario(scenario), ("failed", "ProbityGameDayFailed"), TICKET)
+            }
+            Self::GameDaySkipped { namespace, scenario } => {
+                (namespace, Scenario(scenario), ("skipped", "ProbityGameDaySkipped"), TICKET)
             }
             Self::PastOutage { namespace, probe } => {
                 let source = AlertSource::Probe { probe, target: "" };

@@ -83,20 +83,25 @@ fn can_match(after: &After<'_>, namespace: &str, wanted: &Labels) -> bool {
         || candidates(ResourceKind::Probe, "probe").any(|probe| of_probe(after, probe, wanted))
         || candidates(ResourceKind::Slo, "slo").any(of_slo)
         || candidates(ResourceKind::Scenario, "scenario")
-            .flat_map(of_schedule)
+            .filter_map(of_schedule)
+            .flatten()
             .any(|labels| labels::has_all(&labels, wanted))
         || episodes.any(|e| e.resolved_at_us == 0 && labels::has_all(&e.labels, wanted))
 }
 
-/// The labels of the alert about the failed game days of a scenario, if it has a schedule.
-pub(crate) fn of_schedule(scenario: &Resource) -> Option<Labels> {
+/// The labels of the alerts about the failed and the skipped game days of a scenario's schedule.
+pub(crate) fn of_schedule(scenario: &Resource) -> Option<[Labels; 2]> {
     let Resource { namespace, name, spec: Some(Spec::Scenario(spec)), .. } = scenario else {
         return None;
     };
     spec.schedule.as_ref()?;
-    let mut labels = BuiltInAlert::GameDayFailed { namespace, scenario: name }.labels();
-    labels::add_of_probe(&mut labels, Some(scenario));
-    Some(labels)
+    let failed = BuiltInAlert::GameDayFailed { namespace, scenario: name };
+    let skipped = BuiltInAlert::GameDaySkipped { namespace, scenario: name };
+    Some([failed, skipped].map(|alert| {
+        let mut labels = alert.labels();
+        labels::add_of_probe(&mut labels, Some(scenario));
+        labels
+    }))
 }
 
 fn of_probe(after: &After<'_>, probe: &Resource, wanted: &Labels) -> bool {

@@ -202,7 +202,7 @@ pub fn of_resource(
         Some(Spec::Probe(spec)) => of_probe(&after, resource, spec, answers),
         Some(Spec::Scenario(_)) => {
             let reach = |labels| of_alert(&after, &resource.namespace, "failed", labels, answers);
-            Vec::from_iter(matchable::of_schedule(resource).map(reach))
+            Vec::from_iter(matchable::of_schedule(resource).map(|[failed, _]| reach(failed)))
         }
         _ => Vec::new(),
     }

@@ -147,6 +147,10 @@ pub(super) fn describe(
              report {game_day} -n {namespace}`"
             )
         }
+        Some(Problem::GameDaySkipped(alert_evidence::GameDaySkipped { times, reason })) => format!(
+            "the schedule of {name} was skipped {times} times in a row ({reason}): see `probity \
+             get scenario {name} -n {namespace}`"
+        ),
         Some(Problem::StateDiffers(difference)) => state_differs(name, difference),
         Some(Problem::Blind(counted)) => return blind(namespace, counted),
         Some(Problem::PastOutage(outage)) => past_outage(&subject, outage, now, zone),

@@ -7,6 +7,7 @@ mod approval;
 mod obstacles;
 mod records;
 mod schedule;
+mod skip_ticket;
 
 pub(crate) use approval::{decide, expire_requests, next_deadline, start_or_request};
 pub use records::describe;

@@ -5,6 +5,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, percent};
 
+use super::skip_ticket;
 use crate::alerting::built_in::{self, BuiltInAlert};
 use crate::state::{State, events, resource_key};
 use crate::table::path_key;
@@ -40,6 +41,7 @@ pub(crate) fn on_resources_changed(state: &mut State, changed: &[&ResourceKey], 
         let ResourceKey { namespace, name, .. } = changed;
         if scenario(state, namespace, name).is_none_or(|(_, spec)| spec.schedule.is_none()) {
             built_in::resolve(state, BuiltInAlert::GameDayFailed { namespace, scenario: name });
+            built_in::resolve(state, BuiltInAlert::GameDaySkipped { namespace, scenario: name });
         }
         let Some((generation, spec)) = scenario(state, &changed.namespace, &changed.name) else {
             state.scenarios.remove(&key);
@@ -53,6 +55,7 @@ pub(crate) fn on_resources_changed(state: &mut State, changed: &[&ResourceKey], 
             owner: actor.to_owned(),
             applied_at_us: state.now(),
             next_at_us: 0,
+            skips: 0,
         });
         let old = get_or_new(state, &changed.namespace, &changed.name);
         state.scenarios.put(ScenarioRecord { generation, schedule, ..old });
@@ -67,7 +70,11 @@ pub(super) fn attempt(outcome: LaunchOutcome, subject: &str) -> LaunchAttempt {
 /// Ends the request of a scenario, if it has one.
 pub(super) fn end_request(state: &mut State, key: &str, attempt: LaunchAttempt) {
     if let Some(request) = state.scenarios.get_mut(key).and_then(|record| record.request.take()) {
-        note(state, key, LaunchAttempt { request: request.number, ..attempt });
+        let attempt = LaunchAttempt { request: request.number, ..attempt };
+        if request.scheduled {
+            skip_ticket::update(state, key, attempt.outcome(), &describe(&attempt));
+        }
+        note(state, key, attempt);
     }
 }
 

@@ -6,7 +6,7 @@
 use probity_proto::v1::*;
 
 use super::records::{self, attempt};
-use super::{approval, obstacles};
+use super::{approval, obstacles, skip_ticket};
 use crate::refusal::refused;
 use crate::state::State;
 use crate::table::path_key;
@@ -36,6 +36,7 @@ pub(crate) fn advance_schedule(
         None => Some(attempt(LaunchOutcome::Refused, &op.problem)),
     };
     if let Some(outcome) = outcome {
+        skip_ticket::update(state, &key, outcome.outcome(), &records::describe(&outcome));
         records::note(state, &key, outcome);
     }
     Ok(())
