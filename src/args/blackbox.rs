@@ -12,7 +12,7 @@ use probity_proto::units;
         --config.check\n  probity blackbox --config.file=/etc/prometheus/blackbox.yml \
         --web.listen-address=:9115\n  curl \
         'http://127.0.0.1:9115/probe?module=http_2xx&target=https://example.com&debug=true'\n\n\
-        Differences from blackbox_exporter: docs/how-to/blackbox.md")]
+        Differences from blackbox_exporter: docs/reference/blackbox.md")]
 pub(crate) struct BlackboxArgs {
     /// Configuration file; reloaded on SIGHUP and POST /-/reload
     #[arg(long = "config.file", default_value = "blackbox.yml", value_name = "FILE")]

@@ -15,8 +15,8 @@ const METRICS: &str = "\
 # Metrics
 
 Coordinators, probers and fault proxies serve `/metrics` in Prometheus's text format 0.0.4.
-[Traces and metrics](../how-to/telemetry.md) has their addresses, and the metrics for OpenTelemetry.
-[Replace blackbox_exporter](../how-to/blackbox.md) describes the metrics of `probity blackbox`.
+[Traces and metrics](telemetry.md) has their addresses, and the metrics for OpenTelemetry.
+[Replace blackbox_exporter](blackbox.md) describes the metrics of `probity blackbox`.
 ";
 
 /// The servers that export metrics: a heading, a remark, and the metrics.

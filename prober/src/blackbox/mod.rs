@@ -1,8 +1,8 @@
 //! A replacement for prometheus/blackbox_exporter. It reads the same `blackbox.yml`, serves the
 //! same paths and exports the same metrics, but runs probes like the rest of the prober.
 //!
-//! docs/how-to/blackbox.md lists where its behaviour differs. A module that asks for something that
-//! Probity does not support fails each of its probes, and says why. Results are not sent to
+//! docs/reference/blackbox.md lists where its behaviour differs. A module that asks for something
+//! that Probity does not support fails each of its probes, and says why. Results are not sent to
 //! coordinators.
 
 mod cel;

@@ -1,4 +1,4 @@
-"""Where Probity differs from blackbox_exporter. docs/how-to/blackbox.md gives the reasons.
+"""Where Probity differs from blackbox_exporter. docs/reference/blackbox.md gives the reasons.
 
 A difference lists Probity's own series and values. A `-` marks a series that Probity lacks.
 """
