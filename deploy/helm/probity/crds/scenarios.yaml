@@ -638,6 +638,13 @@ spec:
                 additionalProperties:
                   nullable: true
                   properties:
+                    hosts:
+                      description: "Selects hosts by the names of their probers. Each must be connected. Items: 1 to 100. Default: every host."
+                      items:
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
                     max:
                       description: "The maximum number of hosts or pods that get the faults. Range: 1 to 10000."
                       nullable: true
