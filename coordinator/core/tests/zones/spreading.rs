@@ -1,5 +1,7 @@
 //! A failure that reaches a zone which its alert called healthy.
 
+use probity_proto::v1::Acknowledge;
+use probity_proto::v1::command::Op;
 use probity_proto::v1::probe_alert::Condition;
 
 use super::places::*;
@@ -62,5 +64,38 @@ fn failure_that_moves_with_an_overlap_names_its_zone_each_time() {
             assert_eq!(headings.len(), 1, "after {overlap_s} s: {headings:?}");
             assert_told(headings, &[&format!("FIRING: shop is down from {zone}")]);
         }
+    }
+}
+
+#[test]
+fn failure_that_widens_again_after_a_ticket_pages_despite_an_acknowledgement() {
+    for (was_absent, acknowledges) in [(true, true), (false, true), (true, false), (false, false)] {
+        let mut places = Places::healthy(&FIVE[..3], shop());
+        if was_absent {
+            places.world.leave(&["lon"]);
+        }
+        places.run(100);
+        places.fail(&["fra", "lon"]);
+        assert_told(pages(places.run(120)), &["FIRING"]);
+        if acknowledges {
+            let incident = places.world.state.episodes.iter().next().expect("an alert").incident;
+            let namespace = "default".to_owned();
+            places.world.apply(Op::Acknowledge(Acknowledge {
+                namespace,
+                incident,
+                ..Default::default()
+            }));
+        }
+        places.fail(&["fra"]);
+        places.join("lon");
+        let headings = places.run(70);
+        assert!(headings.iter().any(|heading| heading.starts_with("NOTICE")), "{headings:?}");
+
+        places.fail(&["fra", "lon"]);
+
+        assert_told(pages(places.run(45)), &["FIRING: shop is down from fra, lon"]);
+        let page = places.world.state.episodes.iter().max_by_key(|e| e.number).expect("an alert");
+        assert_eq!(page.acknowledgement, None, "absent: {was_absent}");
+        assert_eq!(pages(places.run(300)), NOTHING);
     }
 }

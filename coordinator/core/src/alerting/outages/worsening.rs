@@ -60,15 +60,13 @@ pub(crate) fn follow_results(state: &mut State, key: &Key) {
     relapses::note_recovery(state, key);
     let Some(outage) = state.outages.get(key) else { return };
     if let Some((zone, runs)) = spread(state, outage) {
-        begin_again(state, key, Some(runs));
-        // An alert that has just fired, and so has no incident yet, already names the zone.
-        let touched = state.current.episodes.iter().filter_map(|id| state.episodes.get(id));
-        let fired = touched.filter(|e| e.incident == 0 && e.is_ongoing()).map(|e| e.number).min();
+        widen(state, key, runs);
         if let Some(outage) = state.outages.get_mut(key) {
-            outage.first_episode = fired.unwrap_or(outage.first_episode);
             outage.spread_zones.insert(0, zone);
             outage.spread_zones.truncate(ZONES_MAX);
         }
+    } else if let Some(runs) = after_ticket(state, outage) {
+        widen(state, key, runs);
     } else if let Some(runs) = full_failure(state, outage).or_else(|| further_zones(state, outage))
     {
         begin_again(state, key, Some(runs));
@@ -77,6 +75,44 @@ pub(crate) fn follow_results(state: &mut State, key: &Key) {
     {
         begin_again(state, key, Some(runs));
     }
+}
+
+/// Like [`begin_again`]. An alert that has just fired, and so has no incident yet, already
+/// describes the wider failure.
+fn widen(state: &mut State, key: &str, runs: BadRuns) {
+    begin_again(state, key, Some(runs));
+    let touched = state.current.episodes.iter().filter_map(|id| state.episodes.get(id));
+    let fired = touched.filter(|e| e.incident == 0 && e.is_ongoing()).map(|e| e.number).min();
+    if let Some((outage, number)) = state.outages.get_mut(key).zip(fired) {
+        outage.first_episode = number;
+    }
+}
+
+/// The bad runs of a check that is down again, after a ticket has said that too few zones fail.
+fn after_ticket(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
+    let subject = subjects::of(outage);
+    if !state.follows(Rule::SpreadPages)
+        || subject.kind() != SubjectKind::Check
+        || subject.limit_us != 0
+        || subjects::is_regional(outage)
+    {
+        return None;
+    }
+    let check = subjects::check(state, subject).filter(|c| c.verdict() == Verdict::Down)?;
+    let pages = subjects::present_episodes(state, outage).filter(|e| subjects::burn(e).is_none());
+    let page = pages.max_by_key(|episode| episode.number).filter(|e| !e.is_ongoing())?;
+    let keys = results::keys_of(state, check);
+    let outages = keys.iter().filter_map(|key| state.outages.get(key));
+    let ids = outages.filter(|o| subjects::of(o).limit_us == 0).flat_map(|o| &o.episodes);
+    let mut episodes = ids.filter_map(|id| state.episodes.get(id));
+    // The ticket of a zone that failed throughout, and not of one that flaps with the others.
+    let has_kept_failing = |z: &ZoneRecord| (1..page.resolved_at_us).contains(&z.failing_since_us);
+    if !episodes.any(|later| regional::is_ticket(later) && later.number > page.number)
+        || !record::all(check).iter().any(has_kept_failing)
+    {
+        return None;
+    }
+    results::recent(state, subject, check.failing_since_us.max(page.resolved_at_us))
 }
 
 /// The bad runs of a partial outage since all runs began to fail.
