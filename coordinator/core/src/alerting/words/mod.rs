@@ -112,10 +112,7 @@ pub fn in_time_zone(state: &State, episode: &EpisodeRecord, zone: LocalTime<'_>)
     if is_resolved {
         own.remove(NEXT_STEP);
         say_resolved(&mut words, episode, outage, own.contains_key(SUMMARY));
-        let failing = zones::still_failing(state, episode);
-        if !failing.is_empty() && episode.ending() == Ending::Recovered {
-            words.summary += &format!("; no recovery was seen from {failing} yet");
-        }
+        say_unrecovered_zones(&mut words, episode, state);
         if let Some(title) = say_unrepaired(&mut words, episode) {
             own.entry(SUMMARY.to_owned()).and_modify(|summary| *summary = title);
         }
@@ -396,6 +393,21 @@ fn say_resolved(words: &mut Words, episode: &EpisodeRecord, outage: Option<Outag
     }
 }
 
+/// Names the zones that have not recovered. If none has, they were only outvoted.
+fn say_unrecovered_zones(words: &mut Words, episode: &EpisodeRecord, state: &State) {
+    let failing = zones::still_failing(state, episode);
+    if failing.is_empty() || episode.ending() != Ending::Recovered {
+        return;
+    }
+    let caveat = format!("; no recovery was seen from {failing} yet");
+    words.summary += &caveat;
+    words.heading += &caveat;
+    let observed = episode.evidence.as_ref().and_then(|evidence| evidence.observed.as_ref());
+    if observed.is_some_and(|observed| zones::list(&observed.failing_zones) == failing) {
+        words.heading = words.heading.replacen("RESOLVED", "ENDED", 1);
+    }
+}
+
 /// How long users had the problem. Requests can also have failed between the periods of bad runs.
 fn lasted(outage: Outage) -> String {
     let whole = Outage { relapses: 0, pauses_us: 0, ..outage }.length_text();
@@ -413,7 +425,7 @@ fn say_unrepaired(words: &mut Words, episode: &EpisodeRecord) -> Option<String> 
             "DELETED"
         }
         Ending::ZoneRemoved => {
-            words.headline = format!("{subject} is no longer checked from a zone where it failed");
+            words.headline = format!("{subject} is no longer checked from a zone that was failing");
             words.summary = format!("{}, so the problem may continue", words.headline);
             "ENDED"
         }

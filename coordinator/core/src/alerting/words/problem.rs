@@ -241,6 +241,7 @@ fn down(
         _ if is_partial => format!("{failed} of {all} runs have failed so far"),
         true if observed.from_job => format!("bad runs in a row: {failed}"),
         true if all == failed => format!("each run fails, {failed} so far"),
+        true | false if failed == 1 => "1 run has failed so far".to_owned(),
         true | false => format!("{failed} runs have failed so far"),
     };
     // The title has the status already.

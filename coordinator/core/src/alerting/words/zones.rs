@@ -116,7 +116,10 @@ pub(super) fn still_failing(state: &State, episode: &EpisodeRecord) -> String {
     named.retain(|name| {
         let checks = subjects::checks_of(state, &episode.namespace, episode.source());
         let mut zones = checks.into_iter().filter_map(|check| record::find(check, name));
-        zones.any(|zone| (1..=episode.fired_at_us).contains(&zone.failing_since_us))
+        zones.any(|zone| {
+            (1..=episode.fired_at_us).contains(&zone.failing_since_us)
+                || zone.removed_at_us >= episode.fired_at_us.max(1)
+        })
     });
     list(&named)
 }
