@@ -259,3 +259,13 @@ fn private_address_on_one_prober_begins_in_the_oldest_zone() {
         }
     }
 }
+
+#[test]
+fn ticket_about_an_uncounted_zone_does_not_wait_for_three_long_intervals() {
+    let shop = vec![site("shop", |spec| spec.interval_us = 900_000_000)];
+    let mut places = Places::healthy(&["office"], shop);
+    places.run(1_800);
+    places.fail(&["vps"]);
+    places.join("vps");
+    assert_told(places.run(1_000), &["NOTICE: zone vps does not count"]);
+}

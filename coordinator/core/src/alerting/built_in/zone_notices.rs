@@ -34,6 +34,8 @@ use crate::table::Record;
 const GATHER_US: i64 = 120 * 1_000_000;
 /// A single run can fail by chance.
 const RUNS_MIN: u32 = 3;
+/// A check with a long interval gets its ticket after this time, with fewer runs.
+const WAIT_MAX_US: i64 = 900 * 1_000_000;
 /// How long new assignments are doubted after a loss of data. People apply lost probes meanwhile.
 const DOUBT_US: i64 = DAY_US;
 
@@ -111,9 +113,12 @@ fn is_far(check: &CheckRecord, zone: &str) -> bool {
 fn reason(state: &State, check: &CheckRecord, view: &ZoneView<'_>) -> Option<Reason> {
     let voter = view.newest?;
     let a = assign::of_check(state, &check.check).find(|a| a.prober == voter.prober)?;
+    let is_overdue = state.follows(Rule::ZoneTicketStays)
+        && voter.missed_streak > 0
+        && state.now() - a.from_us >= WAIT_MAX_US;
     if record::find(check, view.zone)?.is_told
         || state.now() - a.from_us < GATHER_US
-        || voter.missed_streak.max(voter.good_streak) < RUNS_MIN
+        || voter.missed_streak.max(voter.good_streak) < RUNS_MIN && !is_overdue
     {
         return None;
     }
