@@ -189,6 +189,8 @@ impl Medium for DataFiles {
     fn open(&mut self) -> Result<StoreFiles, DatabaseError> {
         // redb locks its file, so only one process gets to the log files.
         let mut builder = redb::Builder::new();
+        // Without this check, a damaged page of redb's own tables causes a panic in a later write.
+        builder.set_check_integrity_on_open(true);
         let state =
             builder.set_cache_size(CACHE_BYTES).create_with_backend(self.open_file(&self.path)?)?;
         let [first, second] = LOG_FILE_NAMES.map(|name| self.open_log_file(name));

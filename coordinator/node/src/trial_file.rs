@@ -57,6 +57,7 @@ pub fn is_upgraded(path: &Path) -> bool {
 /// Opens the store whose database is at `path`, without changing its files.
 pub fn open_files(path: &Path) -> Result<StoreFiles, DatabaseError> {
     let mut builder = redb::Builder::new();
+    builder.set_check_integrity_on_open(true);
     let state = builder.set_cache_size(CACHE_BYTES).create_with_backend(TrialFile::open(path)?)?;
     let [first, second] = LOG_FILE_NAMES.map(|name| TrialFile::open(&path.with_file_name(name)));
     let log: [LogFile; 2] = [Box::new(first?), Box::new(second?)];
