@@ -292,3 +292,22 @@ fn second_attempt_waits_for_good_runs_and_is_suppressed_too() {
         assert_eq!(shop.world.state.episodes.len(), 1, "the burn alert has fired");
     }
 }
+
+#[test]
+fn aborted_attempts_do_not_add_up_to_a_real_recurring_failure() {
+    let probes = vec![watched("web", "shop", 10, &[]), probe("cart", S)];
+    let mut shop = OnCall::new(to(&["pager"]), probes);
+    for attempt in 1..=3 {
+        inject(&mut shop, with(NotificationMode::Suppress));
+        shop.break_(&["web"]);
+        assert_eq!(shop.run(5), NOTHING, "attempt {attempt}");
+        let name = format!("outage-{attempt}");
+        let abort = AbortGameDay { namespace: "default".to_owned(), name, ..Default::default() };
+        shop.world.apply(Op::AbortGameDay(abort));
+        report_fault(&mut shop, FaultState::Undone);
+        shop.break_(&[]);
+        assert_eq!(shop.run(2), NOTHING, "after attempt {attempt}");
+    }
+    assert_eq!(shop.run(60), NOTHING);
+    assert_eq!(shop.world.state.episodes.len(), 1, "the alert has fired");
+}

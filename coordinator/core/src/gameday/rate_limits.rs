@@ -5,7 +5,8 @@
 //! the pause and then fails again has a rate limit, and the game day is inconclusive. Otherwise its
 //! failures count. Scheduled runs and alerts go on meanwhile (rule R20).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use probity_proto::check::CheckName;
 use probity_proto::times::SECOND_US;
@@ -25,11 +26,14 @@ const PAUSE_US: i64 = 30 * SECOND_US;
 /// The failures get this long to return after the pause.
 const RETURN_US: i64 = 60 * SECOND_US;
 /// One prober must see this many separate failures within `PAUSE_US` for a test.
-const FAILURES_MIN: usize = 5;
-/// This many separate failures after the pause confirm a rate limit.
-const RETURNS_MIN: usize = 3;
-/// A rate limit accepts this many requests after the pause.
-const ACCEPTED_RUNS: u64 = 5;
+const FAILURES_MIN: usize = 3;
+/// Scheduled runs threaten a page if at least this percentage of the runs fails, and this many.
+const THREATENING_RUNS: u64 = 9;
+const THREATENING_PERCENT: u64 = 30;
+/// This many bad runs after the pause confirm a rate limit.
+const RETURNS_MIN: u64 = 3;
+/// Good runs after the pause show a rate limit only if chance explains them less often than this.
+const CHANCE_PPM: u64 = 10_000;
 /// Failures that recur may still be going on for this long after the latest one.
 const RECENT_US: i64 = 8 * SECOND_US;
 /// Limits the work for a probe with many failing targets.
@@ -49,7 +53,7 @@ pub(super) fn is_suspected(state: &State, day: &GameDayRecord) -> bool {
     state.follows(Rule::SpareTargets)
         && allowances(day).any(|(probe, allowance)| {
             allowance.limit_test() == LimitTest::None
-                && count_failures(state, day, probe, state.now() - PAUSE_US) >= RETURNS_MIN
+                && count_failures(state, day, probe, state.now() - PAUSE_US) >= FAILURES_MIN
                 && count_failures(state, day, probe, state.now() - RECENT_US) > 0
         })
 }
@@ -100,13 +104,18 @@ fn next(
             Some((LimitTest::Resumed, "resumed"))
         }
         LimitTest::Resumed => {
-            let probers = extra_runs::assignments(state, &plan.namespace, probe).len().max(1);
-            let accepted_us = (ACCEPTED_RUNS * allowance.pace_us / probers as u64) as i64;
-            let fails_at_once = failures(day, probe, since_us)
-                .any(|failure| failure.from_us < since_us + accepted_us);
-            if fails_at_once || state.now() >= since_us + RETURN_US {
+            let first_us = failures(day, probe, since_us).map(|bad| bad.from_us).min();
+            let earlier_us = since_us - 2 * PAUSE_US;
+            let began_us = failures(day, probe, earlier_us).map(|bad| bad.from_us).min();
+            let began_us = began_us.map_or(earlier_us, |at_us| at_us.max(earlier_us));
+            let before = Counts::of(day, probe, began_us..since_us - PAUSE_US);
+            let is_chance = first_us.is_some_and(|at_us| {
+                before.may_explain(Counts::of(day, probe, since_us..at_us).good)
+            });
+            let has_returned = Counts::of(day, probe, since_us..state.now()).bad >= RETURNS_MIN;
+            if has_returned && is_chance || state.now() >= since_us + RETURN_US {
                 Some((LimitTest::Cleared, "they are not the cause of its failures"))
-            } else if count_failures(state, day, probe, since_us) >= RETURNS_MIN {
+            } else if has_returned {
                 Some((LimitTest::Confirmed, "stopped, because the failures returned with them"))
             } else {
                 None
@@ -133,12 +142,46 @@ fn needs_test(state: &State, day: &GameDayRecord, plan: &GameDayPlan, probe: &st
     let mut overruns = day.evidence.iter().flat_map(|evidence| &evidence.overruns);
     let checks = checks::records_of_probe(state, &plan.namespace, probe);
     let mut voters = checks.flat_map(|check| state.voters.prefix(&pair_prefix(&check.check)));
+    let recent = Counts::of(day, probe, recent_us..state.now());
     let would_page = voters.any(|voter| voter.last_bad_at_us >= clock.ordered_us)
+        && recent.bad >= THREATENING_RUNS
+        && recent.bad_percent() >= THREATENING_PERCENT
         && !lacks_alerts(state, &plan.namespace, probe)
         && (!fault_periods::may_fail(state, plan, probe) || overruns.any(|one| one.probe == probe));
     let recovery_us = expected().map(|e| e.recovers_within_us).max().unwrap_or(0) as i64;
     let undone_us = clocks::relief_us(state, &plan.steps[clock.entries]);
     would_page || undone_us.is_some_and(|at_us| recurs_since(recent_us.max(at_us + recovery_us)))
+}
+
+/// The runs of a probe in some time, on the targets that have failed.
+#[derive(Default)]
+struct Counts {
+    good: u64,
+    bad: u64,
+}
+
+impl Counts {
+    fn of(day: &GameDayRecord, probe: &str, time: Range<i64>) -> Counts {
+        let failed = BTreeSet::from_iter(failures(day, probe, 0).map(|bad| &bad.check));
+        let all = day.evidence.iter().flat_map(|evidence| &evidence.streaks);
+        let mut counts = Counts::default();
+        for streak in all.filter(|streak| !streak.is_wait && failed.contains(&streak.check)) {
+            let length_us = streak.until_us.min(time.end) - streak.from_us.max(time.start);
+            let count = if streak.is_bad { &mut counts.bad } else { &mut counts.good };
+            *count += (length_us.max(0) as u64).div_ceil(streak.step_us.max(1));
+        }
+        counts
+    }
+
+    fn bad_percent(&self) -> u64 {
+        100 * self.bad / (self.good + self.bad).max(1)
+    }
+
+    /// Whether random failures at this rate can leave so many consecutive good runs.
+    fn may_explain(&self, good_runs: u64) -> bool {
+        let all = (self.good + self.bad).max(1);
+        (0..good_runs).fold(1_000_000, |ppm, _| ppm * self.good / all) >= CHANCE_PPM
+    }
 }
 
 fn failures<'a>(

@@ -31,10 +31,10 @@ fn with_alert(truth: &Truth) -> Lab {
 
 #[test]
 fn rate_limit_is_inconclusive_and_fires_no_alert() {
-    for seed in 0..12 {
-        // The limit accepts a half or a third of the requests of one to three probers.
+    for seed in 0..18 {
+        // The limit accepts a half to a tenth of the requests of one to three probers.
         let probers = 1 + seed as i64 % 3;
-        let per_minute = probers * if seed % 2 == 0 { 30 } else { 20 };
+        let per_minute = probers * [30, 20, 6][seed as usize / 3 % 3];
         let expected = if seed < 9 { up() } else { short_outage() };
         let mut lab = with_alert(&Truth::new(seed, 0..1));
         lab.limit =
@@ -53,6 +53,18 @@ fn rate_limit_is_inconclusive_and_fires_no_alert() {
 fn errors_of_the_target_still_fail_whenever_they_end() {
     for end_us in [FAULT_US, FAULT_US + 35 * S, 1_000 * S] {
         let truth = Truth { outage: 0..end_us, percent: 60, hangs: false, ..Truth::new(2, 0..1) };
+
+        let day = with_alert(&truth).run(up());
+
+        assert_eq!(day.result(), Failed, "{truth:?} {}", day.result_reason);
+    }
+}
+
+#[test]
+fn random_errors_are_not_blamed_on_a_rate_limit() {
+    for seed in 0..18 {
+        let percent = [15, 40][seed as usize % 2];
+        let truth = Truth { outage: 0..1_000 * S, percent, hangs: false, ..Truth::new(seed, 0..1) };
 
         let day = with_alert(&truth).run(up());
 

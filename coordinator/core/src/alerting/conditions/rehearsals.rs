@@ -49,13 +49,13 @@ pub(crate) fn explains(state: &State, day: &GameDayRecord, episode: &EpisodeReco
     periods.extend(own_periods(state, plan, episode));
     slo.into_iter().for_each(|(slo, _)| fault_periods::widen(state, slo, &mut periods));
     let covers = |at_us: i64| periods.iter().any(|period| period.contains(&at_us));
-    // The window of a burn alert can still hold the bad runs of an earlier attempt.
+    // A burn alert, or one about recurring failures, can count the bad runs of an earlier attempt.
     let began_in = |earlier: &GameDayRecord| {
         earlier.plan.iter().any(|p| p.namespace == plan.namespace && p.scenario == plan.scenario)
             && fault_periods::of(state, earlier, probe).iter().any(|p| p.contains(&runs.first_us))
     };
     let is_second_attempt =
-        || is_of_slo && state.follows(Rule::SpareTargets) && state.game_days.iter().any(began_in);
+        || state.follows(Rule::SpareTargets) && state.game_days.iter().any(began_in);
     covers(runs.last_us)
         && (covers(runs.first_us) || is_second_attempt())
         && !lacks_recovery(state, day, episode)
