@@ -47,6 +47,8 @@ struct Truth {
     failing_zones: Option<usize>,
     /// The `Retry-After` of a failure.
     pause_us: u64,
+    /// How long a good run takes from the injection on.
+    latency_us: i64,
 }
 
 impl Truth {
@@ -63,6 +65,7 @@ impl Truth {
             is_fragile: false,
             failing_zones: None,
             pause_us: 0,
+            latency_us: 20_000,
         }
     }
 
@@ -72,6 +75,7 @@ impl Truth {
             && draw((self.seed, start.assignment, start.n), 0..100) < self.percent;
         let (reason, took_us) = match (is_hit, self.hangs) {
             _ if self.is_fragile && !start.is_planned() => (Reason::ConnectRefused, 0),
+            (false, _) if at_us >= 0 => (Reason::Good, self.latency_us),
             (false, _) => (Reason::Good, 20_000),
             (true, false) => (Reason::ConnectRefused, 0),
             (true, true) if self.outage.end - at_us < TIMEOUT_US => {

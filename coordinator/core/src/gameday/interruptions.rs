@@ -9,7 +9,11 @@ use probity_evaluator::probers_needed;
 use probity_proto::times::measured;
 use probity_proto::zone;
 
-use super::tracks::{self, Track, calm_us};
+use super::tracks::{self, Times, Track, calm_us};
+
+/// This many separate failures in a zone are not isolated, if they take this much of the time.
+const SCATTERED_MIN: usize = 4;
+const SCATTERED_PERCENT: u64 = 2;
 
 /// What happened during an interruption. The first two are failures of the target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,7 +51,7 @@ impl Interruption {
             Kind::Hang => format!("requests of {probe} hung in zone {place} for {length}"),
             Kind::Pause => format!(
                 "prober {place} did not run {probe} for {length} after a bad run; Probity pauses \
-                 extra runs for 429 and Retry-After"
+                 extra runs for 429, Retry-After or a suspected rate limit"
             ),
             Kind::OneProber => format!("{probe} failed for {length}, but only on prober {place}"),
             Kind::NoRuns => format!("{probe} had no run for {length}"),
@@ -74,7 +78,13 @@ pub(super) fn find(zones: &[(&str, Vec<&Track<'_>>)], time: &Range<i64>) -> Vec<
         let fails = |at_us| agrees(own, at_us, |track| track.failing.contain(at_us));
         let hangs = |at_us| !fails(at_us) && agrees(own, at_us, |t| t.lacks_answer(at_us));
         add(Kind::Errors, zone, step_us, tracks::when(&edges, fails));
-        add(Kind::Hang, zone, step_us, tracks::when(&edges, hangs));
+        add(Kind::Errors, zone, step_us, Vec::from_iter(scattered(own, &edges, time)));
+        let mut hangs = tracks::when(&edges, hangs);
+        // A steady latency also begins with a gap, but its later requests wait too.
+        let is_slow =
+            |hang: &Range<i64>| own.iter().any(|t| t.waiting.contain(hang.end + step_us as i64));
+        hangs.retain(|hang| length_us(hang) > calm_us(step_us) || !is_slow(hang));
+        add(Kind::Hang, zone, step_us, hangs);
     }
     for track in all() {
         let mut pauses = tracks::when(&edges, |at_us| !track.has_run(at_us));
@@ -87,6 +97,24 @@ pub(super) fn find(zones: &[(&str, Vec<&Track<'_>>)], time: &Range<i64>) -> Vec<
     let gaps = tracks::when(&edges, |at_us| !all().any(|track| track.has_run(at_us)));
     add(Kind::NoRuns, "", calm_us(step_us), gaps);
     found
+}
+
+/// The time of failures that are each isolated on their prober, but too many for the zone.
+fn scattered(zone: &[&Track<'_>], edges: &[i64], time: &Range<i64>) -> Option<Range<i64>> {
+    let own = zone.iter().map(|track| tracks::when(edges, |at_us| track.failing.contain(at_us)));
+    let own = Vec::from_iter(own.filter(|failures| !failures.is_empty()));
+    let failed_us: u64 = own.iter().flatten().map(length_us).sum();
+    let Times(failures) = Times::of(own.iter().flatten().cloned());
+    // A track has joined the failures that are close together.
+    let is_long =
+        |failure: &Range<i64>| zone.iter().all(|t| length_us(failure) > calm_us(t.step_us));
+    if own.len() < probers_needed(zone.len())
+        || failures.len() < SCATTERED_MIN && !failures.iter().any(is_long)
+        || 100 * failed_us < SCATTERED_PERCENT * length_us(time) * zone.len() as u64
+    {
+        return None;
+    }
+    Some(failures.first()?.start..failures.last()?.end)
 }
 
 /// Whether two probers of a zone see something, or the only one that has a run.
@@ -125,6 +153,7 @@ mod tests {
             (&[".           .."], Some(Kind::NoRuns)),
             (&["..xx..........", ".............."], None),
             (&["..xx..........", "..xx.........."], Some(Kind::Errors)),
+            (&["..x.....x.....", ".....x.....x.."], Some(Kind::Errors)),
             (&[".xxxxxxxxxxxx.", ".............."], Some(Kind::OneProber)),
         ] {
             let all = Vec::from_iter(probers.iter().copied().map(streaks));

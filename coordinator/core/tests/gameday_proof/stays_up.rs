@@ -92,3 +92,12 @@ fn lower_limit_or_another_expectation_never_turns_a_failure_into_a_pass() {
     }
     assert!(compared > 0, "each game day has passed");
 }
+
+#[test]
+fn slow_service_stays_up() {
+    for seed in 0..3 {
+        let day = Lab::new(&Truth { latency_us: 3 * S, ..Truth::new(seed, 0..1) }).run(up());
+
+        assert_eq!(day.result(), Passed, "{:?}", day.measured);
+    }
+}
