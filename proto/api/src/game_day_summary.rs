@@ -75,6 +75,10 @@ impl GameDay {
     fn describe_errors(&self, probe: &str) -> Option<String> {
         let own = self.outages.iter().filter(|one| one.probe == probe);
         let worst = own.max_by_key(|one| one.error_percent)?;
+        // The reason has the rate that `maxErrors` has evaluated.
+        if self.verdict_lines(worst).any(|m| !m.ok && !m.unknown && m.limit.is_some()) {
+            return None;
+        }
         let time = measured(worst.failing_seconds?);
         let bound = if worst.over { "" } else { "at least " };
         Some(format!("had {}% errors for {bound}{time}", worst.error_percent?))
@@ -82,7 +86,7 @@ impl GameDay {
 
     fn describe_outage(&self, probe: &str) -> Option<String> {
         let own = self.outages.iter().filter(|one| one.probe == probe && one.down_seconds > 0.0);
-        let own = own.filter(|one| one.error_percent.is_none());
+        let own = own.filter(|one| one.error_percent.is_none() && !self.has_stayed_up(one));
         let longest: &GameDayOutage =
             own.clone().max_by(|a, b| a.down_seconds.total_cmp(&b.down_seconds))?;
         let time = measured(longest.down_seconds);
@@ -92,6 +96,20 @@ impl GameDay {
             }
             1 => format!("was down for {time}"),
             steps => format!("was down in {steps} steps, for up to {time}"),
+        })
+    }
+
+    /// Whether `verdict: up` has accepted the failures of a step as isolated. They are a caveat.
+    fn has_stayed_up(&self, outage: &GameDayOutage) -> bool {
+        self.verdict_lines(outage)
+            .any(|m| m.ok && m.limit.is_none() && m.what.ends_with(" stays up"))
+    }
+
+    fn verdict_lines(&self, outage: &GameDayOutage) -> impl Iterator<Item = &Measured> {
+        self.measured.iter().filter(move |m| {
+            m.kind == Some(MeasuredKind::Verdict)
+                && m.subject.as_ref() == Some(&outage.probe)
+                && m.step.as_ref() == Some(&outage.step)
         })
     }
 
@@ -149,6 +167,28 @@ mod tests {
         let day = GameDay { outages: vec![outage], ..GameDay::default() };
 
         assert_eq!(day.outcome().as_deref(), Some("pay had 10% errors for 30 s"));
+    }
+
+    #[test]
+    fn isolated_failure_of_a_probe_that_stayed_up_is_not_called_down() {
+        let outage = GameDayOutage {
+            probe: "pay".into(),
+            step: "cut".into(),
+            down_seconds: 1.0,
+            ..Default::default()
+        };
+        let line = Measured {
+            what: "pay stays up".into(),
+            kind: Some(MeasuredKind::Verdict),
+            subject: Some("pay".into()),
+            step: Some("cut".into()),
+            ok: true,
+            ..Default::default()
+        };
+
+        let day = GameDay { outages: vec![outage], measured: vec![line], ..GameDay::default() };
+
+        assert_eq!(day.outcome(), None);
     }
 
     #[test]
