@@ -179,6 +179,15 @@ pub(crate) fn choose_targets(
     if candidates.iter().all(|c| c.mechanism.is_err()) {
         return Err(explain_no_target(group, need, &candidates));
     }
+    let rejecting = candidates.iter().find_map(|c| Some((c.name(), c.mechanism.as_ref().err()?)));
+    if !group.hosts.is_empty()
+        && let Some((name, why)) = rejecting
+    {
+        return Err(format!(
+            "{name} of target group {:?} would reject the fault: {why}",
+            group.name
+        ));
+    }
     mark_chosen(group, &mut candidates, seed);
     Ok(candidates)
 }
@@ -354,6 +363,19 @@ mod tests {
             let refusing = all.iter().filter(|c| c.mechanism.is_err() && !c.is_chosen);
             assert_eq!(refusing.count(), 5, "{all:?}");
         }
+    }
+
+    #[test]
+    fn named_host_that_would_reject_the_fault_is_not_skipped() {
+        let fleet = [host("a", 60), host("b", 1)];
+        let params = BTreeMap::new();
+        let need = Need { kind: kind("cpu.load"), params: &params, hold_us: 60, is_helper: false };
+        let hosts = vec!["a".into(), "b".into()];
+        let group = TargetGroup { hosts, percent: 100, ..Default::default() };
+
+        let error = choose_targets(&group, &need, &fleet, 7).expect_err("b rejects it");
+
+        assert!(error.starts_with("b of target group"), "{error}");
     }
 
     #[test]
