@@ -19,6 +19,8 @@ pub(super) type FirstDeliveries = BTreeMap<((String, String), Carrier), i64>;
 pub(super) struct Carrier {
     page: u64,
     is_of_other_alert: bool,
+    /// The first alert of the current failure. A recurrence that lasts is sent anew too.
+    failure: Option<u64>,
 }
 
 impl Checks {
@@ -32,7 +34,9 @@ impl Checks {
                     "{receiver} counts as notified of {episode}, but got nothing"
                 ));
             }
-            let carrier = Carrier { page: row.group, is_of_other_alert: row.covered };
+            let outages = state.outages.iter().filter(|outage| outage.episodes.contains(episode));
+            let failure = outages.map(|outage| outage.first_episode).max();
+            let carrier = Carrier { page: row.group, is_of_other_alert: row.covered, failure };
             let shown = *self.first_deliveries.entry((key, carrier)).or_insert(at_us);
             if shown != at_us {
                 return Some(format!(

@@ -25,6 +25,8 @@ const CONVINCING_RUNS: usize = 4;
 #[derive(Debug)]
 struct Run {
     due_us: i64,
+    /// When it really started. The clock of its prober can be wrong.
+    true_us: i64,
     interval_us: i64,
     is_bad: bool,
 }
@@ -55,11 +57,12 @@ pub(crate) struct Truth {
 
 impl Truth {
     /// Records that a prober starts a run that will end with `reason`.
-    pub(crate) fn run_starts(&mut self, slot: &SlotStart, reason: Reason) {
+    pub(crate) fn run_starts(&mut self, slot: &SlotStart, reason: Reason, true_us: i64) {
         let Ok(spec) = slot.spec() else { return };
         let Some(name) = CheckName::parse(&spec.check) else { return };
         self.runs.entry((name.probe.to_owned(), name.target.to_owned())).or_default().push(Run {
             due_us: slot.due_us,
+            true_us,
             interval_us: spec.interval_us as i64,
             is_bad: reason.class() == Class::Bad,
         });
@@ -234,7 +237,10 @@ impl Truth {
 }
 
 fn wrong_start(outage: &Outage, runs: &[&Run]) -> Option<&'static str> {
-    (!has_run_near(runs, true, outage.start_us)).then_some("no run failed at its start")
+    // A run that is dated in the future counts from its report.
+    let is_near = |run: &&Run| run.is_bad && (run.true_us..run.due_us).contains(&outage.start_us);
+    (!has_run_near(runs, true, outage.start_us) && !runs.iter().any(is_near))
+        .then_some("no run failed at its start")
 }
 
 /// Whether three separate failures lie in the 20 intervals up to `until_us`.

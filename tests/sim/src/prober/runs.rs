@@ -37,7 +37,7 @@ impl World {
             (false, false) if self.rng.probes.percent(50) => (Reason::ConnectTimeout, 1_000_000),
             (false, false) => (Reason::ConnectRefused, self.rng.probes.skewed(200, 5_000)),
         };
-        self.checks.truth.run_starts(slot, reason);
+        self.checks.truth.run_starts(slot, reason, crate::clock::EPOCH_US + self.now as i64);
         let run = RunDone { reason, started_at_us: at_us, duration_us: took, ..RunDone::default() };
         self.after(
             took,
