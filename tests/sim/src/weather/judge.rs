@@ -157,8 +157,8 @@ impl<'a> Judge<'a> {
             // This set-up has only an SLO, whose budget must burn first.
             _ if self.budget_ppm.is_some() && self.weather.fleet.has_zones() => 30,
             Kind::ZoneDies | Kind::FailsPartly => 15,
-            Kind::JobDies | Kind::FlapsFast | Kind::CrashLoop => 10,
-            Kind::Relapse | Kind::FlapsSlowly => 5,
+            Kind::JobDies | Kind::FlapsFast | Kind::FlapsSlowly | Kind::CrashLoop => 10,
+            Kind::Relapse => 5,
             _ => 3,
         };
         event.from_us + minutes * MINUTE_US
