@@ -3,6 +3,7 @@
 //!
 //! `PROBITY_OUTAGES` sets the number of outages of each test, and `--nocapture` shows the counts.
 
+mod alerts;
 mod rate_limits;
 mod report;
 mod stays_up;
@@ -192,7 +193,10 @@ impl Lab {
 
     fn run_all(&mut self, expected: Vec<VerdictExpectation>) -> GameDayRecord {
         let expect = expected.into_iter().map(Expect::Verdict).collect();
-        let plan = plan(vec![step("cut", "db", (FAULT_US / S) as u64)], expect);
+        self.run_plan(plan(vec![step("cut", "db", (FAULT_US / S) as u64)], expect))
+    }
+
+    fn run_plan(&mut self, plan: GameDayPlan) -> GameDayRecord {
         self.stage.start(plan);
         for _ in 0..1_000 {
             self.pass(S);
