@@ -185,6 +185,7 @@ impl Lab {
         }
         world.rows(rows);
         self.stage.follow_orders();
+        self.stage.deliver();
     }
 
     fn run(&mut self, expected: VerdictExpectation) -> GameDayRecord {

@@ -95,4 +95,6 @@ rules! {
     ClosingChecks = 6;
     /// A schedule that is skipped three times in a row gets a ticket.
     SkippedScheduleTicket = 6;
+    /// `firesWithin` is unknown if only earlier failures let the alert fire in time.
+    NoHeadStart = 6;
 }

@@ -144,7 +144,7 @@ impl Stage {
         }
     }
 
-    fn deliver(&mut self) {
+    pub fn deliver(&mut self) {
         let at_us = self.world.time_us;
         let answer = |row: &OutboxRecord| EffectDone {
             episode: row.episode.clone(),

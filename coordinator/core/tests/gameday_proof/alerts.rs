@@ -2,12 +2,12 @@
 
 use super::*;
 
-/// Plays a game day whose probe has an SLO, and pages after 5 s.
-fn passes(truth: &Truth, expect: &Expect) -> bool {
+/// The probe has an SLO, and pages after `down_for_us`.
+fn alerting_lab(truth: &Truth, down_for_us: i64) -> Lab {
     let mut lab = Lab::new(truth);
     let mut probe = lab.stage.world.state.resources.iter().next().expect("the probe").clone();
     let Some(Spec::Probe(spec)) = &mut probe.spec else { unreachable!() };
-    let condition = Some(probe_alert::Condition::DownForUs(5 * S as u64));
+    let condition = Some(probe_alert::Condition::DownForUs(down_for_us as u64));
     spec.alerts = vec![ProbeAlert { name: "down".into(), severity: "page".into(), condition }];
     let route = RouteSpec { receivers: vec!["pager".to_owned()], ..RouteSpec::default() };
     lab.stage.world.put(vec![
@@ -16,6 +16,11 @@ fn passes(truth: &Truth, expect: &Expect) -> bool {
         resource("Receiver", "pager", Spec::Receiver(ReceiverSpec::default())),
         resource("Route", "all", Spec::Route(route)),
     ]);
+    lab
+}
+
+fn passes(truth: &Truth, expect: &Expect) -> bool {
+    let mut lab = alerting_lab(truth, 5 * S);
     let mut plan = plan(vec![step("cut", "db", (FAULT_US / S) as u64)], vec![expect.clone()]);
     plan.notifications.get_or_insert_default().set_mode(NotificationMode::Suppress);
     lab.run_plan(plan).result() == Passed
@@ -50,5 +55,32 @@ fn each_passes_only_for_the_outage_that_meets_it() {
                 assert_eq!(passes(&truth, &expect), expected, "{expect:?} {truth:?}");
             }
         }
+    }
+}
+
+#[test]
+fn alert_that_earlier_failures_hasten_does_not_pass() {
+    for (within_s, expected) in [(40, Inconclusive), (90, Passed)] {
+        let truth =
+            Truth { outage: 0..0, hangs: false, interval_us: 10 * S, ..Truth::new(0, 0..1) };
+        let mut lab = alerting_lab(&truth, 60 * S);
+        // Before the injection, each run has the time -1.
+        for outage in [-1..0, 0..0, -1..0, 0..0] {
+            lab.truth.outage = outage;
+            (0..30).for_each(|_| lab.pass(S));
+        }
+        lab.truth.outage = 0..FAULT_US;
+        let fires = Expect::Alert(AlertExpectation {
+            alert: "web/down".to_owned(),
+            fires_within_us: within_s * S as u64,
+            ..Default::default()
+        });
+        let mut plan = plan(vec![step("cut", "db", (FAULT_US / S) as u64)], vec![fires]);
+        plan.notifications.get_or_insert_default().set_mode(NotificationMode::Suppress);
+
+        let day = lab.run_plan(plan);
+
+        assert_eq!(day.result(), expected, "{:?}", day.measured);
+        assert_eq!(day.result_reason.contains("fired early"), expected == Inconclusive);
     }
 }

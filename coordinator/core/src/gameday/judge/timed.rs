@@ -1,6 +1,7 @@
 //! Judges the expectations that have a time limit: detection and page count from the step's
 //! injection, and recovery from its undo.
 
+use probity_proto::times::measured;
 use probity_proto::units::format_duration;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
@@ -15,10 +16,10 @@ use crate::alerting::muting::holds;
 use crate::gameday::clocks::{self, Clock};
 use crate::gameday::failure_words::{NO_OUTAGE, NOT_FIRED};
 use crate::gameday::sightings::reading_of;
-use crate::gameday::{external, readings};
+use crate::gameday::{external, partial_errors, readings, step_runs};
 use crate::slo;
-use crate::state::State;
 use crate::state::facts::Moment;
+use crate::state::{Rule, State};
 
 pub(super) fn lines(case: &Case<'_>, expect: &Expect) -> Vec<Line> {
     let mut lines = Vec::new();
@@ -34,7 +35,7 @@ pub(super) fn lines(case: &Case<'_>, expect: &Expect) -> Vec<Line> {
         }
         Expect::Alert(e) => {
             if e.fires_within_us > 0 {
-                lines.push(paged(case, e));
+                lines.push(unless_hastened(case, paged(case, e)));
             }
             (MeasuredKind::Resolution, "resolved after undo", e.resolves_within_us)
         }
@@ -196,6 +197,47 @@ fn paged(case: &Case<'_>, expected: &AlertExpectation) -> Line {
     }
     line.is_open |= receivers.awaits_route();
     line
+}
+
+/// Failures from before the step count towards burn rates and recurrences. So an alert can meet a
+/// limit that it would miss in a first outage.
+fn unless_hastened(case: &Case<'_>, line: Line) -> Line {
+    if !line.measured.ok || !case.state.follows(Rule::NoHeadStart) {
+        return line;
+    }
+    match least_time_to_fire_us(case) {
+        Some(least_us) if least_us > line.measured.within_us && has_failed_before(case) => line
+            .unknown(format!(
+                "{} fired early because of failures before step {}; without them it needs at \
+                 least {}",
+                case.subject,
+                case.clock.name,
+                measured(least_us as f64 / 1e6)
+            )),
+        Some(_) | None => line,
+    }
+}
+
+/// The shortest time in which the errors of this step alone can fire the alert.
+fn least_time_to_fire_us(case: &Case<'_>) -> Option<u64> {
+    let namespace = &case.plan.namespace;
+    let full_us = predicted_us(case.state, namespace, case.subject)?;
+    let least_us = full_us.saturating_sub(case.interval_us());
+    let (name, _) = case.subject.split_once('/')?;
+    let errors = partial_errors::of_step(case.day, case.probe?, &case.clock);
+    Some(match errors.zip(slo::find(case.state, namespace, name)) {
+        // Random errors can come twice as fast as their average.
+        Some((errors, _)) => least_us.max(least_us * 50 / u64::from(errors.percent.max(1))),
+        None => least_us,
+    })
+}
+
+fn has_failed_before(case: &Case<'_>) -> bool {
+    let Some(probe) = case.probe else { return false };
+    let accounts = case.day.accounts.iter().filter(|account| account.probe == probe);
+    accounts.flat_map(|account| &account.start).any(|start| start.bad > 0)
+        || step_runs::of_probe(case.day, probe, 0..case.clock.entries.start)
+            .any(|runs| runs.bad + runs.slow > 0)
 }
 
 /// Measures the end of the step's last outage.
