@@ -4,6 +4,7 @@
 //! `PROBITY_OUTAGES` sets the number of outages of each test, and `--nocapture` shows the counts.
 
 mod alerts;
+mod moves;
 mod rate_limits;
 mod report;
 mod stays_up;
@@ -164,6 +165,7 @@ impl Lab {
                 self.extra_runs += usize::from(!start.is_planned());
                 let is_spared = self.truth.failing_zones.is_some_and(|zones| index >= zones);
                 let mut run = self.truth.answer(&start, if is_spared { None } else { injected_us });
+                moves::fail_as_standby(&start, injected_us, &mut run);
                 if self.limit.as_mut().is_some_and(|limit| !limit.accepts(now)) {
                     run.reason = Reason::StatusMismatch;
                     run.http_status = 503;
