@@ -89,7 +89,7 @@ fn harmless_fault_passes() {
 #[test]
 fn probe_stays_up_only_with_good_runs() {
     for (interval_us, hold_s, result, reason) in [
-        (S, 3, Failed, "shop did not stay up"),
+        (S, 3, Failed, "shop did not stay up in zone a"),
         (30 * S, 1, Inconclusive, "shop had no run during step a"),
     ] {
         let mut stage = Stage::new();

@@ -44,7 +44,7 @@ impl GameDay {
         self.outages_and_reason()
             .into_iter()
             .chain(moves)
-            .reduce(|one, other| format!("{one}; {other}"))
+            .reduce(|one, other| format!("{one}, and {other}"))
     }
 
     fn outages_and_reason(&self) -> Option<String> {

@@ -165,8 +165,9 @@ pub(super) fn result_lines(day: &GameDay) -> Vec<Line> {
         lines.push(Line::default());
     }
     if day.phase == GameDayPhase::Ended {
-        let reason = day.summary().map(|summary| format!("  {summary}")).unwrap_or_default();
+        let reason = day.outcome().map(|outcome| format!("  {outcome}")).unwrap_or_default();
         lines.push(paint(&optional(&day.result).to_uppercase()).then(reason));
+        lines.extend(day.caveats().into_iter().map(|caveat| Line::from(caveat).indented()));
     } else {
         lines.push(format!("{}: still running", day.phase).into());
     }

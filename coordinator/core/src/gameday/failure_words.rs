@@ -2,6 +2,7 @@
 
 use probity_proto::times::{exact, measured};
 use probity_proto::v1::*;
+use probity_proto::zone;
 
 /// Describes the lines of a report that failed. A text names its step if another step has the same
 /// expectation.
@@ -63,6 +64,11 @@ fn describe(m: &Measured) -> String {
         }
         MeasuredKind::Verdict if text.ends_with("errors") => {
             format!("{subject} had {text} (limit {limit})")
+        }
+        MeasuredKind::Verdict if !m.failing_zones.is_empty() && m.what.ends_with(" stays up") => {
+            let zones = Vec::from_iter(m.failing_zones.iter().map(|name| zone::shown(name)));
+            let noun = if zones.len() == 1 { "zone" } else { "zones" };
+            format!("{subject} did not stay up in {noun} {}", zones.join(", "))
         }
         // Such as "web stays up" and "web must survive".
         MeasuredKind::Verdict => {

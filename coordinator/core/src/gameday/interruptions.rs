@@ -34,7 +34,7 @@ pub(super) enum Kind {
 pub(super) struct Interruption {
     pub(super) kind: Kind,
     /// The zone or the prober that saw it.
-    place: String,
+    pub(super) place: String,
     pub(super) time: Range<i64>,
 }
 

@@ -101,3 +101,12 @@ fn slow_service_stays_up() {
         assert_eq!(day.result(), Passed, "{:?}", day.measured);
     }
 }
+
+#[test]
+fn reason_names_the_failing_zone() {
+    let truth = Truth { failing_zones: Some(1), ..Truth::new(0, 20 * S..21 * S) };
+
+    let day = Lab::new(&truth).run(up());
+
+    assert_eq!(day.result_reason, "web did not stay up in zone z0");
+}

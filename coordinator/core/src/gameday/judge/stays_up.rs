@@ -4,6 +4,8 @@
 //! `maxErrors` replaces that limit for the errors that it counts. It permits neither hanging
 //! requests nor an outage that begins after the undo.
 
+use std::collections::BTreeSet;
+
 use probity_proto::v1::*;
 
 use super::case::{Case, Line};
@@ -35,7 +37,7 @@ pub(super) fn line(case: &Case<'_>, errors_max_ppm: Option<u32>) -> Line {
     line
 }
 
-fn by_runs(case: &Case<'_>, line: Line, errors_max_ppm: Option<u32>) -> Line {
+fn by_runs(case: &Case<'_>, mut line: Line, errors_max_ppm: Option<u32>) -> Line {
     let Case { state, day, clock, subject: probe, .. } = case;
     let Some(time) = down_time::of_step(state, day, probe, clock) else {
         return line.unknown(failover::too_restless(probe));
@@ -47,9 +49,11 @@ fn by_runs(case: &Case<'_>, line: Line, errors_max_ppm: Option<u32>) -> Line {
         Kind::Hang | Kind::Pause => false,
     };
     let found = time.interruptions.iter().filter(|one| !is_allowed(one));
-    let worst = found.min_by_key(|one| (one.kind, one.time.start - one.time.end));
+    let worst = found.clone().min_by_key(|one| (one.kind, one.time.start - one.time.end));
     if let Some(failure) = worst.filter(|one| one.is_failure()) {
         let note = format!("{}; {}", counts(case), failure.describe(probe));
+        let zones = found.filter(|one| one.is_failure() && !one.place.is_empty());
+        line.measured.failing_zones.extend(BTreeSet::from_iter(zones.map(|one| one.place.clone())));
         return line.judged(false, "was failing", note);
     }
     if let Some(doubt) = worst.filter(|one| one.kind == Kind::Pause) {
