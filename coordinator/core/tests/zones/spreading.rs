@@ -99,3 +99,38 @@ fn failure_that_widens_again_after_a_ticket_pages_despite_an_acknowledgement() {
         assert_eq!(pages(places.run(300)), NOTHING);
     }
 }
+
+fn latest_description(places: &Places) -> String {
+    let state = &places.world.state;
+    let own = state.episodes.iter().filter(|episode| episode.rule.starts_with("down"));
+    let latest = own.max_by_key(|episode| episode.number).expect("an alert");
+    probity_core::alerting::words::of(state, latest).annotations["description"].clone()
+}
+
+#[test]
+fn page_about_a_spread_keeps_the_start_of_the_outage() {
+    let mut places = Places::healthy(&FIVE, shop());
+    places.fail(&FIVE[..2]);
+    places.run(150);
+    let first = latest_description(&places);
+    let since = first.lines().find(|line| line.starts_with("Since")).expect("a start");
+
+    places.fail(&FIVE[..4]);
+    places.run(300);
+
+    let second = latest_description(&places);
+    assert!(second.contains(&format!("{since}; worse from")), "{second}");
+}
+
+#[test]
+fn alert_about_a_disconnected_zone_says_that_it_has_no_results() {
+    let mut places = Places::healthy(&FIVE[..3], shop());
+    places.fail(&["fra", "lon"]);
+    places.run(150);
+
+    places.world.leave(&["fra"]);
+    places.run(10);
+
+    let text = latest_description(&places);
+    assert!(text.contains("Now: no prober is connected in fra"), "{text}");
+}

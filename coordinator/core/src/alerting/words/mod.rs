@@ -13,6 +13,7 @@ mod finding;
 mod group;
 mod mark;
 mod problem;
+mod since;
 mod uplink;
 pub mod warning;
 mod zones;
@@ -34,6 +35,7 @@ use group::seems_over;
 pub use group::{predicate, still_failing};
 pub use mark::marked;
 pub use problem::{DISPLAY_NAME, since_us, subject};
+use since::since;
 pub use uplink::past_uplink_hint;
 
 /// The annotation with the title of an alert.
@@ -188,6 +190,7 @@ fn from_evidence(
     if is_present {
         facts.push(impact(&parts.extent, &parts.outlook));
         facts.extend(zones::certificate_source(state, episode));
+        facts.extend(zones::disconnected(state, observed));
     }
     facts.extend(uplink::hint(state, episode).filter(|_| is_present));
     if let Some(observed) = observed.filter(|o| o.probers_bad > 0 && !o.from_job) {
@@ -241,29 +244,6 @@ fn worse(
     };
     let since = clock::moment(state, zone, episode.onset());
     format!("; worse since {since} at {}", observed.target)
-}
-
-/// Says when a problem began, when it last came back, and when it ended.
-fn since(
-    episode: &EpisodeRecord,
-    start_us: i64,
-    outage: Option<Outage>,
-    state: &State,
-    zone: LocalTime<'_>,
-) -> String {
-    let moment = |at_us: i64| clock::moment(state, zone, at_us);
-    let first = moment(start_us);
-    let end_us = match outage {
-        Some(outage) => outage.good_us.map(|_| outage.end_us),
-        None => Some(episode.resolved_at_us).filter(|at_us| *at_us != 0),
-    };
-    if let Some(end_us) = end_us.filter(|_| episode.ending() == Ending::Recovered) {
-        return format!("{first}, until {}", moment(end_us));
-    }
-    match episode.outage.filter(|_| !episode.earlier_outages.is_empty()) {
-        Some(newest) => format!("{first}; again from {}", moment(newest.first_us)),
-        None => first,
-    }
 }
 
 /// Begins the words about an episode that an older release opened. Its texts stay whole. A title

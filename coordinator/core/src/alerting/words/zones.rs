@@ -124,6 +124,17 @@ pub(super) fn still_failing(state: &State, episode: &EpisodeRecord) -> String {
     list(&named)
 }
 
+/// Names the failing zones whose last results stand, because they have no prober now.
+pub(super) fn disconnected(state: &State, observed: Option<&Observed>) -> Option<Fact> {
+    let mut zones = observed?.failing_zones.clone();
+    zones.retain(|name| state.probers.iter().all(|p| !p.alive || zone::of(p) != name));
+    if zones.is_empty() {
+        return None;
+    }
+    let zones = list(&zones);
+    Some(FactKind::Now.with(format!("no prober is connected in {zones}; its last runs failed")))
+}
+
 /// Names the zones and addresses whose certificate expires first, if others have a later one.
 pub(super) fn certificate_source(state: &State, episode: &EpisodeRecord) -> Option<Fact> {
     let Problem::Certificate(_) = episode.evidence.as_ref()?.problem.as_ref()? else { return None };
