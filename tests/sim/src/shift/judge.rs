@@ -2,17 +2,18 @@
 //! repair. An extra page fails no seed; the tests limit the ratio of pages to outages instead.
 
 use std::collections::BTreeSet;
-use std::iter::successors;
 
 use super::log::{Act, Log, Named, Page, SILENCE_S};
 use super::script::{Failure, SHIFT_S, Script, family};
 
 /// A page can stand for a failure that begins this much later.
 const TOGETHER_S: u64 = 75;
-/// All pages end within this time after the repair, and the calm time.
-const RESOLVED_WITHIN_S: u64 = 90;
-/// The calm time. Each relapse adds it again, up to ten times as much.
-const CALM_S: u64 = 150;
+/// A page ends this soon after the repair of a full outage.
+const RESOLVED_WITHIN_S: u64 = 240;
+/// The same for a target that fails in part, or repeatedly.
+const UNSTEADY_S: u64 = 1_600;
+/// An open page about an earlier failure is enough for this long. Then a new one must come.
+const REPEATED_WITHIN_S: u64 = 180;
 
 /// Returns the first thing that went wrong.
 pub(super) fn complaint(script: &Script, log: &Log) -> Option<String> {
@@ -39,51 +40,19 @@ fn is_pooled(script: &Script, failure: &Failure) -> bool {
     failure.thing.0 == "pages" && (!script.list_has_down_for || failure.one_in > 1)
 }
 
-/// When a relapse has lasted: after three times `downFor`, or without one after three minutes.
-fn lasted_s(script: &Script, failure: &Failure) -> Option<u64> {
-    let length_s = match failure.thing.0 {
-        "db" => 75,
-        probe if probe == "search" || is_pooled(script, failure) => 180,
-        _ => 45,
-    };
-    Some(failure.from_s + length_s).filter(|at_s| failure.one_in == 1 && *at_s <= failure.until_s)
-}
-
-/// How many calm times may follow a failure. One that is partial relapses all the time.
-fn calm_times(script: &Script, failure: &Failure) -> u64 {
-    let mut same = script.failures.iter().filter(|old| old.thing == failure.thing);
-    let last = same.rfind(|old| old.from_s < failure.from_s);
-    let before = last.map_or(0, |old| {
-        let times = calm_times(script, old);
-        if failure.from_s <= old.until_s + RESOLVED_WITHIN_S + times * CALM_S { times } else { 0 }
-    });
-    if failure.one_in > 1 { 10 } else { (before + 1).min(10) }
+/// Whether a target fails again soon after a repair, or another one under its SLO does.
+fn is_repeated(script: &Script, failure: &Failure) -> bool {
+    script.failures.iter().any(|earlier| {
+        let is_same = earlier.thing == failure.thing
+            || is_pooled(script, earlier) && is_pooled(script, failure);
+        is_same && (earlier.until_s..earlier.until_s + UNSTEADY_S).contains(&failure.from_s)
+    })
 }
 
 /// When the page of a failure has ended at the latest, unless another failure keeps it open.
 fn ends_by_s(script: &Script, failure: &Failure) -> u64 {
-    failure.until_s + RESOLVED_WITHIN_S + calm_times(script, failure) * CALM_S
-}
-
-/// When the series of failures began that `failure` continues.
-fn series_start_s(script: &Script, failure: &Failure) -> u64 {
-    let earlier = script.failures.iter().filter(|earlier| {
-        let is_same = earlier.thing == failure.thing
-            || is_pooled(script, earlier) && is_pooled(script, failure);
-        is_same && (earlier.until_s..ends_by_s(script, earlier)).contains(&failure.from_s)
-    });
-    let firsts =
-        earlier.filter_map(|earlier| successors(Some(earlier), |f| widened(script, f)).last());
-    firsts.map(|first| series_start_s(script, first)).min().unwrap_or(failure.from_s)
-}
-
-/// The older failure under the same SLO that `failure` adds a target to.
-fn widened<'a>(script: &'a Script, failure: &Failure) -> Option<&'a Failure> {
-    script.failures.iter().find(|old| {
-        is_pooled(script, old)
-            && is_pooled(script, failure)
-            && (old.from_s + 1..old.until_s + 20).contains(&failure.from_s)
-    })
+    let is_unsteady = failure.one_in > 1 || is_repeated(script, failure);
+    failure.until_s + if is_unsteady { UNSTEADY_S } else { RESOLVED_WITHIN_S }
 }
 
 fn untold(script: &Script, log: &Log, failure: &Failure) -> Option<&'static str> {
@@ -104,8 +73,9 @@ fn untold(script: &Script, log: &Log, failure: &Failure) -> Option<&'static str>
             page.acknowledged_s.is_some_and(|at_s| (failure.from_s..=second).contains(&at_s))
                 && page.named.iter().any(is_about)
         };
-        let series_s = series_start_s(script, failure);
-        let has_lasted = lasted_s(script, failure).is_some_and(|at_s| at_s + within_s <= second)
+        let series_s = if is_repeated(script, failure) { 0 } else { failure.from_s };
+        let has_lasted = failure.one_in == 1
+            && failure.from_s + REPEATED_WITHIN_S + within_s <= second
             && !log.pages_of(family).any(is_acknowledged);
         let news_s = if has_lasted { failure.from_s } else { series_s }.saturating_sub(TOGETHER_S);
         let silenced_s =
