@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use probity_api as wire;
 use probity_core::account::AccountView;
 use probity_core::alerting::outage::{self, Outage};
-use probity_core::checks::details;
+use probity_core::checks::{details, prober_state};
 use probity_core::verdict::{self, Explanation, Finding, Unit};
 use probity_core::{State, account, assign, discovery, pair_key, placement, push};
 use probity_proto::lower;
@@ -276,7 +276,7 @@ pub(crate) fn vote(v: &VoterRecord) -> wire::Voter {
     let outcomes = |o: &OutcomeRun| wire::Outcomes { count: o.count, reason: o.reason().into() };
     wire::Voter {
         prober: v.prober.clone(),
-        voice: verdict(v.voice()),
+        voice: verdict(prober_state::status(v)),
         last_reason: Some(v.last_reason().into()),
         last_at: time(v.last_at_us),
         last_duration_seconds: Some(seconds_u(v.last_duration_us)),

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use probity_api::Metadata;
 use probity_coordinator_node::{Live, Node, ProposeError};
+use probity_core::checks::prober_state;
 use probity_core::{State, alerting, checks, maintenance, pair_prefix};
 use probity_pages::{PROBES_PER_PAGE, ProbeList, ProbeRow, ProbeState, contains_words};
 use probity_proto::v1::*;
@@ -99,7 +100,10 @@ fn row(state: &State, found: Found) -> ProbeRow {
     let kind = check.spec.as_ref().and_then(|spec| spec.kind.as_ref());
     let (kind, target) = kind.map(lower::describe).unwrap_or_default();
     let prefix = pair_prefix(&check.check);
-    let voter = state.voters.prefix(&prefix).min_by_key(|voter| voter.voice != check.verdict);
+    let voter = state
+        .voters
+        .prefix(&prefix)
+        .min_by_key(|voter| prober_state::status(voter) != check.verdict());
     let voter = voter.map(vote);
     let outage = outage_of(state, check).map(evidence::outage);
     ProbeRow { since: time(check.verdict_since_us), outage, kind, target, voter, ..row }

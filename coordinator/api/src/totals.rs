@@ -7,6 +7,7 @@ use probity_api::{Answer, Problem, Status};
 use probity_coordinator_node::{Live, ProposeError};
 use probity_core::account::AccountView;
 use probity_core::alerting;
+use probity_core::checks::prober_state;
 use probity_core::verdict::{self, Finding};
 use probity_core::{State, assign, maintenance, pair_key};
 use probity_proto::v1::*;
@@ -51,7 +52,7 @@ pub(crate) async fn doubted_checks(
     node: &impl StateReader,
 ) -> Result<BTreeSet<String>, ProposeError> {
     let see = |all: &mut BTreeSet<String>, _: &State, _: &Live<'_>, voter: &VoterRecord| {
-        if voter.voice() == Verdict::Down {
+        if prober_state::of(voter).is_down() {
             all.insert(voter.check.clone());
         }
     };

@@ -62,3 +62,86 @@ impl Streaks {
         Some((vote, position))
     }
 }
+
+/// What one prober currently observes. Code outside the evaluator reads this instead of streaks.
+///
+/// "Failing" and "passing" describe the latest run that was not missed. "Down" and "up" follow
+/// only after `downAfter` or `recoverAfter` such runs, so a prober can be both up and failing.
+#[derive(Debug, Clone, Copy)]
+pub struct ProberState {
+    vote: Verdict,
+    streaks: Streaks,
+}
+
+impl ProberState {
+    /// The state of a prober with this stored vote and these streaks.
+    pub fn new(vote: Verdict, streaks: Streaks) -> ProberState {
+        ProberState { vote, streaks }
+    }
+
+    /// Whether the prober has confirmed that the target works.
+    pub fn is_up(self) -> bool {
+        self.vote == Verdict::Up
+    }
+
+    /// Whether the prober has confirmed a failure, and no recovery yet.
+    pub fn is_down(self) -> bool {
+        self.vote == Verdict::Down
+    }
+
+    /// Whether the prober is either up or down.
+    pub fn is_decided(self) -> bool {
+        self.vote != Verdict::Unknown
+    }
+
+    /// Whether the latest run that tested the target is bad.
+    pub fn is_failing(self) -> bool {
+        self.has_failed(1)
+    }
+
+    /// Whether the latest run that tested the target is good.
+    pub fn is_passing(self) -> bool {
+        self.has_passed(1)
+    }
+
+    /// Whether the prober is either failing or passing.
+    pub fn has_result(self) -> bool {
+        self.is_failing() || self.is_passing()
+    }
+
+    /// Whether the latest run is missed.
+    pub fn is_missing_runs(self) -> bool {
+        self.has_missed(1)
+    }
+
+    /// Whether the prober has been failing for at least this many runs.
+    pub fn has_failed(self, runs: u32) -> bool {
+        self.streaks.bad >= runs
+    }
+
+    /// Whether the prober has been passing for at least this many runs.
+    pub fn has_passed(self, runs: u32) -> bool {
+        self.streaks.good >= runs
+    }
+
+    /// Whether at least this many of the latest runs are all missed.
+    pub fn has_missed(self, runs: u32) -> bool {
+        self.streaks.missed >= runs
+    }
+
+    /// The number of bad runs in the current failure.
+    pub fn runs_in_failure(self) -> u32 {
+        self.streaks.bad
+    }
+
+    /// The number of good runs since the latest failure.
+    pub fn runs_since_failure(self) -> u32 {
+        self.streaks.good
+    }
+
+    /// When the current failure began, if its runs were `gap_us` apart.
+    pub fn estimate_start_us(self, latest_bad_us: i64, gap_us: i64) -> i64 {
+        let earlier = i64::from(self.streaks.bad.saturating_sub(1));
+        latest_bad_us.saturating_sub(earlier.saturating_mul(gap_us))
+    }
+}

@@ -9,6 +9,7 @@ use probity_coordinator_node::Live;
 use probity_core::admission::Change;
 use probity_core::alerting::reach::{self, Answers, ReceiverReach, RuleReach};
 use probity_core::bounds::UNUSABLE_RECEIVERS_MAX;
+use probity_core::checks::prober_state;
 use probity_core::{
     Record, State, assign, checks, discovery, pair_prefix, placement, resource_key, slo,
 };
@@ -102,7 +103,10 @@ impl Page {
 
 fn down_target(state: &State, check: &CheckRecord) -> DownTarget {
     let kind = check.spec.as_ref().and_then(|spec| spec.kind.as_ref());
-    let bad = state.voters.prefix(&pair_prefix(&check.check)).find(|vote| vote.bad_streak > 0);
+    let bad = state
+        .voters
+        .prefix(&pair_prefix(&check.check))
+        .find(|vote| prober_state::of(vote).is_failing());
     DownTarget {
         target: shorten(&kind.map(|k| lower::describe(k).1).unwrap_or_default(), TEXT_CHARS_MAX),
         reason: bad.map(|vote| vote.last_reason().label().to_string()).unwrap_or_default(),

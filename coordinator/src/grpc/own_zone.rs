@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use probity_coordinator_api as api;
 use probity_coordinator_node::{Live, Node};
-use probity_core::checks::details;
 use probity_core::checks::zones::view::{self, Condition, ZoneView};
+use probity_core::checks::{details, prober_state};
 use probity_core::{State, resource_key};
 use probity_proto::v1::{CheckRecord, Reason};
 use probity_proto::{ResourceKind, zone};
@@ -41,7 +41,7 @@ pub(super) async fn describe(node: &Node, prober: String) -> Result<DescribeZone
 }
 
 fn count(reply: &mut DescribeZoneReply, state: &State, check: &CheckRecord, view: &ZoneView<'_>) {
-    let newest = view.newest.filter(|voter| voter.good_streak + voter.bad_streak > 0);
+    let newest = view.newest.filter(|voter| prober_state::of(voter).has_result());
     let outcome = match view.condition {
         Condition::NeverWorked(reason) | Condition::CannotRun(reason) => Some(reason),
         Condition::Up => Some(Reason::Good),

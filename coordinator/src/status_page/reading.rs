@@ -12,6 +12,7 @@ use probity_core::alerting::failure::HasFailure;
 use probity_core::alerting::incidents::{self, Incident};
 use probity_core::alerting::outage::{self, Status};
 use probity_core::alerting::{AlertSource, HasSource, dependents};
+use probity_core::checks::prober_state;
 use probity_core::verdict::{self, Finding};
 use probity_core::{State, checks, maintenance, news, pair_prefix, resource_key};
 use probity_pages::public::{
@@ -130,10 +131,13 @@ fn troubled_since_us(state: &State, (namespace, name): (&str, &str), target: &st
         if i >= TARGETS_IN_DETAIL {
             return down;
         }
-        let failing = state.voters.prefix(&pair_prefix(&check.check)).filter(|v| v.bad_streak > 0);
+        let failing = state
+            .voters
+            .prefix(&pair_prefix(&check.check))
+            .filter(|v| prober_state::of(v).is_failing());
         let first_bad = |voter: &VoterRecord| {
-            let earlier = i64::from(voter.bad_streak - 1);
-            voter.last_bad_at_us.saturating_sub(earlier.saturating_mul(check.interval_us as i64))
+            prober_state::of(voter)
+                .estimate_start_us(voter.last_bad_at_us, check.interval_us as i64)
         };
         failing.map(first_bad).chain(down).min()
     };

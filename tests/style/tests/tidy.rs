@@ -183,6 +183,30 @@ fn sources_follow_the_style() {
 }
 
 #[test]
+fn only_the_evaluator_and_its_adapter_use_streaks_and_votes() {
+    const PRIVATE: [&str; 5] =
+        ["good_streak", "bad_streak", "missed_streak", ".voice", "set_voice"];
+    const ADAPTER: &str = "coordinator/core/src/checks/";
+    let sources = texts();
+    let mut found = Vec::new();
+
+    for name in ["core/", "replica/", "node/", "api/", ""] {
+        for file in product_code::read(&sources, &format!("coordinator/{name}src/")) {
+            if file.name.starts_with(ADAPTER) || file.name.contains("/last_release/") {
+                continue;
+            }
+            for (number, line) in (1..).zip(file.code.lines()) {
+                if PRIVATE.iter().any(|field| line.contains(field)) {
+                    found.push(format!("{}:{number}", file.name));
+                }
+            }
+        }
+    }
+
+    assert!(found.is_empty(), "use `checks::prober_state::of(voter)` instead: {found:#?}");
+}
+
+#[test]
 fn natural_circles_still_exist() {
     let needless = imports::circles(&texts(), &natural_circles()).needlessly_allowed;
     assert!(

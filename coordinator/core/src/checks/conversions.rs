@@ -2,7 +2,7 @@
 
 use probity_evaluator as evaluator;
 use probity_proto::reason::Class;
-use probity_proto::v1::{Verdict, ZoneVote};
+use probity_proto::v1::{Verdict, VoterRecord, ZoneVote};
 
 pub(super) fn load_verdict(verdict: Verdict) -> evaluator::Verdict {
     match verdict {
@@ -41,5 +41,13 @@ pub(super) fn load_outcome(class: Class) -> evaluator::Outcome {
         Class::Good => evaluator::Outcome::Good,
         Class::Bad => evaluator::Outcome::Bad,
         Class::Missed => evaluator::Outcome::Missed,
+    }
+}
+
+pub(super) fn load_streaks(voter: &VoterRecord) -> evaluator::Streaks {
+    evaluator::Streaks {
+        good: voter.good_streak,
+        bad: voter.bad_streak,
+        missed: voter.missed_streak,
     }
 }

@@ -14,6 +14,7 @@ pub(crate) mod job_schedule;
 pub mod looks;
 pub(crate) mod older_documents;
 pub mod pace;
+pub mod prober_state;
 pub(crate) mod recency;
 pub(crate) mod results;
 pub mod verdict;

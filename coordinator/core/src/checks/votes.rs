@@ -6,12 +6,12 @@
 
 use std::ops::Range;
 
-use probity_evaluator::{MISSED_RUNS_MAX, Streaks, VoteRule};
+use probity_evaluator::{MISSED_RUNS_MAX, VoteRule};
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
 use super::assign::{self, SlotSpan};
-use super::conversions::{load_outcome, store_verdict};
+use super::conversions::{load_outcome, load_streaks, store_verdict};
 use super::zones::record;
 use super::{failures, recency, results, verdict, witnesses};
 use crate::state::State;
@@ -113,8 +113,7 @@ fn count_streak(
 ) -> (Verdict, u32) {
     let count = u32::try_from(span.count).unwrap_or(u32::MAX);
     let rule = VoteRule { down_after: rule.down_after, recover_after: rule.recover_after };
-    let mut streaks =
-        Streaks { good: voter.good_streak, bad: voter.bad_streak, missed: voter.missed_streak };
+    let mut streaks = load_streaks(voter);
     let vote = streaks.add(rule, load_outcome(span.reason.class()), count);
     voter.good_streak = streaks.good;
     voter.bad_streak = streaks.bad;

@@ -14,7 +14,7 @@ use probity_proto::repeats::{ALL_GOOD_AFTER, FOLLOW_UP_RUNS_MAX, LOOK_PAUSE_US, 
 use probity_proto::times::SECOND_US;
 use probity_proto::v1::*;
 
-use crate::checks::looks;
+use crate::checks::{looks, prober_state};
 use crate::pair_key;
 use crate::ranking::mix;
 use crate::state::State;
@@ -45,7 +45,7 @@ pub(super) fn look(
     let spec = state.checks.get(&a.check)?.spec.as_ref()?;
     let voter = state.voters.get(&pair_key(&a.check, &a.prober))?;
     let (last_us, last) = looks::repeats(a, voter).next_back().unwrap_or_default();
-    let follows_up = last.fails_partly() && voter.good_streak < FOLLOW_UP_RUNS_MAX;
+    let follows_up = last.fails_partly() && !prober_state::of(voter).has_passed(FOLLOW_UP_RUNS_MAX);
     let pause_us = if follows_up { FOLLOW_UP_US } else { LOOK_PAUSE_US };
     let is_wanted = follows_up || run.reason() != Reason::Good;
     if spec.second_look() == LookMode::None || !is_wanted || run.started_at_us - last_us < pause_us

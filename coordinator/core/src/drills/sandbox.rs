@@ -12,7 +12,7 @@ use probity_proto::{drill_mode, zone};
 use super::records;
 use crate::alerting::conditions::{probe_alerts, slo_alerts};
 use crate::checks::zones::record;
-use crate::checks::{assign, pace};
+use crate::checks::{assign, pace, prober_state};
 use crate::fleet::{extra_runs, rows};
 use crate::slo::{layout, ledger, policy};
 use crate::state::{CurrentCommand, State};
@@ -71,9 +71,8 @@ impl Sandbox {
             };
             state.index.add(&assignment);
             state.assignments.put(assignment);
-            let (check, voice) = (check.check.clone(), Verdict::Up as i32);
             state.put_prober(only_zone(real, &prober));
-            state.voters.put(VoterRecord { check, prober, voice, ..VoterRecord::default() });
+            state.voters.put(prober_state::assume_up(check.check.clone(), prober));
         }
         state.checks.put(check);
         probe_alerts::follow_check(&mut state, &drill.check);

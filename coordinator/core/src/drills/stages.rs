@@ -25,7 +25,7 @@ use super::records::{self, doubt};
 use super::sandbox::Sandbox;
 use super::{chance, forecast, notices};
 use crate::alerting::forecast::forwarding;
-use crate::checks::pace;
+use crate::checks::{pace, prober_state};
 use crate::pair_prefix;
 use crate::state::State;
 
@@ -131,7 +131,7 @@ impl Turn<'_> {
             assignments::withdraw(self.state, &mut copy);
             // Such a copy never contacts the target, so only a real run shows that it works.
             if self.run.spec.as_ref().is_some_and(drill_mode::changes_target)
-                && !self.voters().any(|voter| voter.good_streak > 0)
+                && !self.voters().any(|voter| prober_state::of(voter).is_passing())
             {
                 let until_us = copy.deadline_us + self.interval_us().min(WAIT_US_MAX) as i64;
                 let is_late = self.state.now() >= until_us;
@@ -194,7 +194,7 @@ impl Turn<'_> {
             Sample::Awaited | Sample::Again => return None,
             Sample::Decided(outcome) => Some(outcome),
             // Real runs are rare, so the newest one counts whatever its age.
-            Sample::Taken if self.voters().any(|voter| voter.bad_streak > 0) => {
+            Sample::Taken if self.voters().any(|voter| prober_state::of(voter).is_failing()) => {
                 Some(Outcome::Unknown(doubt(Cause::OriginalFails, "")))
             }
             Sample::Taken => {

@@ -5,7 +5,7 @@ use probity_proto::v1::*;
 
 use crate::checks::results;
 use crate::checks::zones::record;
-use crate::checks::{assign, verdict};
+use crate::checks::{assign, prober_state, verdict};
 use crate::pair_key;
 use crate::state::{State, hosts};
 
@@ -68,7 +68,10 @@ pub(super) fn compare_votes(state: &State, prober: &str) -> Compared {
     // In each outage, some prober has its vote before the others.
     let may_be_first = state.probers.get(prober).is_some_and(|prober| !prober.lonely);
     let has_just_failed = |other: &AssignmentRecord| {
-        state.voters.get(&pair_key(&other.check, &other.prober)).is_some_and(|v| v.bad_streak > 0)
+        state
+            .voters
+            .get(&pair_key(&other.check, &other.prober))
+            .is_some_and(|v| prober_state::of(v).is_failing())
     };
     let zone = record::zone_of(state, prober);
     let is_peer = |other: &AssignmentRecord| record::zone_of(state, &other.prober) == zone;
@@ -76,8 +79,10 @@ pub(super) fn compare_votes(state: &State, prober: &str) -> Compared {
     let others_min = if hosts::has_zones(state) { 1 } else { OTHERS_MIN };
     let mut found = Compared::default();
     for a in assign::of_prober(state, prober).filter(|a| a.until_us == 0) {
-        let Some(vote) =
-            state.voters.get(&pair_key(&a.check, prober)).filter(|v| v.voice() != Verdict::Unknown)
+        let Some(vote) = state
+            .voters
+            .get(&pair_key(&a.check, prober))
+            .filter(|v| prober_state::of(v).is_decided())
         else {
             continue;
         };
@@ -97,8 +102,8 @@ pub(super) fn compare_votes(state: &State, prober: &str) -> Compared {
         if 2 * up <= others.len() {
             continue;
         }
-        found.down_alone += usize::from(vote.voice() == Verdict::Down);
-        if vote.bad_streak > 0 {
+        found.down_alone += usize::from(prober_state::of(vote).is_down());
+        if prober_state::of(vote).is_failing() {
             found.failing_since.push(results::first_bad_us(a, vote));
             found.interval_us = found.interval_us.max(a.interval_us as i64);
         }

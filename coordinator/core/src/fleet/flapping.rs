@@ -11,8 +11,8 @@ use probity_proto::v1::{AssignmentRecord, ProberRecord};
 
 use crate::alerting::built_in::{self, BuiltInAlert};
 use crate::checks::assign::SlotSpan;
-use crate::checks::verdict;
 use crate::checks::zones::record;
+use crate::checks::{prober_state, verdict};
 use crate::pair_key;
 use crate::state::presence::silent_alert_at;
 use crate::state::{Rule, State};
@@ -57,8 +57,8 @@ pub(super) fn is_spared(state: &State, span: &SlotSpan<'_>) -> bool {
     };
     let cut_us = prober.cut_from_us..prober.cut_until_us;
     let voter = |a: &AssignmentRecord| state.voters.get(&pair_key(&a.check, &a.prober));
-    let failed_before =
-        voter(a).is_some_and(|v| v.bad_streak > 0 && v.failing_since_us < cut_us.start);
+    let failed_before = voter(a)
+        .is_some_and(|v| prober_state::of(v).is_failing() && v.failing_since_us < cut_us.start);
     if failed_before || !cut_us.contains(&span.first_us()) || !cut_us.contains(&span.last_us()) {
         return false;
     }
@@ -66,7 +66,8 @@ pub(super) fn is_spared(state: &State, span: &SlotSpan<'_>) -> bool {
     let others = verdict::counting(state, &a.check);
     let mut others = others.filter(|b| record::zone_of(state, &b.prober) != own_zone).peekable();
     let passed = |other: &AssignmentRecord| {
-        voter(other).is_some_and(|v| v.good_streak > 0 && v.last_bad_at_us < cut_us.start)
+        voter(other)
+            .is_some_and(|v| prober_state::of(v).is_passing() && v.last_bad_at_us < cut_us.start)
     };
     let is_cut_too = |other: &ProberRecord| {
         probity_proto::zone::of(other) != own_zone

@@ -11,7 +11,7 @@ use probity_proto::v1::*;
 use super::comparison::{ALONE_MIN, OTHERS_MIN, compare_votes, is_spared};
 use super::last_release::sickness;
 use super::prober_health;
-use crate::checks::assign;
+use crate::checks::{assign, prober_state};
 use crate::pair_key;
 use crate::state::{Rule, State, events, hosts};
 
@@ -34,7 +34,7 @@ pub(crate) fn compare_suspects(state: &mut State, turned: &BTreeSet<String>) {
             state
                 .voters
                 .get(&pair_key(check, &a.prober))
-                .is_some_and(|v| v.voice() == Verdict::Down)
+                .is_some_and(|v| prober_state::of(v).is_down())
         });
         down.map(|a| a.prober.clone()).collect::<Vec<_>>()
     };
@@ -79,7 +79,7 @@ fn update(state: &mut State, mut prober: ProberRecord, since_us: i64, reason: St
     prober_health::update_ticket(state, &name);
     let spared = assign::of_prober(state, &name).filter(|a| a.until_us == 0 && is_spared(state, a));
     let voters = spared.filter_map(|a| state.voters.get(&pair_key(&a.check, &name)));
-    let failing = voters.filter(|voter| voter.bad_streak > 0);
+    let failing = voters.filter(|voter| prober_state::of(voter).is_failing());
     for (check, failed_us) in Vec::from_iter(failing.map(|v| (v.check.clone(), v.failing_since_us)))
     {
         prober_health::recount_since_onset(state, &check, &name, since_us.max(failed_us));

@@ -9,6 +9,7 @@ use super::{
     clocks, conditions, external, extra_runs, judge, readings, roles, sightings, turns, undo,
 };
 use crate::alerting::alerts::named::named;
+use crate::checks::prober_state;
 use crate::slo::fault_periods::{REJOIN_US_MAX, may_fail};
 use crate::state::facts::Moment;
 use crate::state::{Rule, State};
@@ -151,7 +152,9 @@ fn earlier_outage(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Opt
         let is_real = check.verdict() == Verdict::Down
             && state.game_days.iter().all(|earlier| earlier.ended_at_us < check.failing_since_us);
         !is_real
-            && voters.any(|voter| voter.last_bad_at_us != 0 && voter.good_streak < RECOVERY_RUNS)
+            && voters.any(|voter| {
+                voter.last_bad_at_us != 0 && !prober_state::of(voter).has_passed(RECOVERY_RUNS)
+            })
     };
     let probe = day.accounts.iter().map(|account| &account.probe).find(|probe| {
         may_fail(state, plan, probe)

@@ -23,9 +23,9 @@ use crate::alerting::alerts::catalog::BuiltInAlert;
 use crate::alerting::alerts::labels::Labels;
 use crate::alerting::alerts::{decisions, episodes, observations, regional};
 use crate::alerting::recipients::routes;
-use crate::checks::assign;
 use crate::checks::zones::record;
 use crate::checks::zones::view::{self, Condition, ZoneView};
+use crate::checks::{assign, prober_state};
 use crate::ranking;
 use crate::state::{Rule, State};
 use crate::table::Record;
@@ -113,12 +113,14 @@ fn is_far(check: &CheckRecord, zone: &str) -> bool {
 fn reason(state: &State, check: &CheckRecord, view: &ZoneView<'_>) -> Option<Reason> {
     let voter = view.newest?;
     let a = assign::of_check(state, &check.check).find(|a| a.prober == voter.prober)?;
+    let prober = prober_state::of(voter);
+    let is_settled = prober.has_missed(RUNS_MIN) || prober.has_passed(RUNS_MIN);
     let is_overdue = state.follows(Rule::ZoneTicketStays)
-        && voter.missed_streak > 0
+        && prober.is_missing_runs()
         && state.now() - a.from_us >= WAIT_MAX_US;
     if record::find(check, view.zone)?.is_told
         || state.now() - a.from_us < GATHER_US
-        || voter.missed_streak.max(voter.good_streak) < RUNS_MIN && !is_overdue
+        || !is_settled && !is_overdue
     {
         return None;
     }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use probity_proto::v1::*;
 
 use crate::checks::zones::record;
-use crate::checks::{looks, verdict};
+use crate::checks::{looks, prober_state, verdict};
 use crate::pair_key;
 use crate::state::State;
 
@@ -21,13 +21,14 @@ pub(crate) fn of_check(state: &State, check: &str) -> (Vec<ProberLook>, Vec<Stri
     let mut zones_work: BTreeMap<&str, bool> = BTreeMap::new();
     for a in verdict::deciding(state, check) {
         let Some(voter) = state.voters.get(&pair_key(check, &a.prober)) else { continue };
-        let fails = voter.bad_streak > 0 || looks::sees_share(a, voter);
+        let fails = prober_state::of(voter).is_failing() || looks::sees_share(a, voter);
         if fails && found.len() < LOOKS_MAX {
             found.extend(looks::present(a, voter).cloned());
         }
         // The probers notice a failure one after the other.
         let since_us = state.checks.get(check).map_or(0, |check| check.failing_since_us);
-        let works = voter.good_streak > 1 && since_us != 0 && voter.last_at_us > since_us;
+        let works =
+            prober_state::of(voter).has_passed(2) && since_us != 0 && voter.last_at_us > since_us;
         if let Some(zone) = Some(record::zone_of(state, &a.prober)).filter(|zone| !zone.is_empty())
         {
             *zones_work.entry(zone).or_insert(true) &= works && !fails;

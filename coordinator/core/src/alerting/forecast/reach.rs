@@ -20,7 +20,7 @@ use crate::alerting::alerts::definitions;
 use crate::alerting::alerts::regional;
 use crate::alerting::forecast::matchable;
 use crate::alerting::recipients::{routes, who};
-use crate::checks::{self, assign};
+use crate::checks::{self, assign, prober_state};
 use crate::notes::Note;
 use crate::state::hosts;
 use crate::state::resource_change::{After, Change};
@@ -240,7 +240,7 @@ fn blind_probe(state: &State, probe: &Resource) -> Option<Obstacle> {
         .take(CHECKS)
         .flat_map(|check| assign::of_check(state, &check.check).filter(|a| a.until_us == 0))
         .map(|a| state.voters.get(&pair_key(&a.check, &a.prober)))
-        .map(|vote| vote.filter(|vote| vote.missed_streak >= MISSED_RUNS));
+        .map(|vote| vote.filter(|vote| prober_state::of(vote).has_missed(MISSED_RUNS)));
     let first = votes.next()??;
     votes.all(|vote| vote.is_some()).then(|| Obstacle {
         reason: format!("each run of the probe is missed ({})", first.last_reason().label()),

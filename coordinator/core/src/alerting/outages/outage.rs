@@ -17,7 +17,7 @@ use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::{AlertSource, HasSource};
 use crate::checks::results;
 use crate::checks::zones::evaluation::Evaluation;
-use crate::checks::{self, verdict};
+use crate::checks::{self, prober_state, verdict};
 use crate::slo::{self, bad_runs};
 use crate::state::State;
 use crate::table::pair_prefix;
@@ -131,7 +131,10 @@ pub fn of_check(state: &State, check: &str) -> Option<Outage> {
     let (start_us, end_us) = (runs.first_us, runs.last_us.max(runs.first_us));
     let record = state.checks.get(check)?;
     let timeout_us = record.spec.as_ref().map_or(0, CheckSpec::longest_us);
-    let good = state.voters.prefix(&pair_prefix(check)).filter(|voter| voter.good_streak > 0);
+    let good = state
+        .voters
+        .prefix(&pair_prefix(check))
+        .filter(|voter| prober_state::of(voter).is_passing());
     let newest_good_us = good.map(|voter| voter.last_at_us).max().unwrap_or(0);
     // The verdict stays while the reports wait for an overloaded coordinator.
     let is_stale = checks::push_spec(record).is_none()
@@ -159,7 +162,7 @@ pub(crate) fn of_down_check(state: &State, check: &str, known_us: Option<i64>) -
     let record = state.checks.get(check).filter(|c| c.verdict() == Verdict::Down)?;
     let interval_us = results::check_round_us(state, record) as i64;
     let streak = |voter: &VoterRecord| match voter.failing_since_us {
-        0 => voter.last_bad_at_us - i64::from(voter.bad_streak.saturating_sub(1)) * interval_us,
+        0 => prober_state::of(voter).estimate_start_us(voter.last_bad_at_us, interval_us),
         since_us => since_us,
     };
     let quorum_us = Evaluation::of(state, check).down_since_us(|_, voter| streak(voter));
@@ -170,9 +173,9 @@ pub(crate) fn of_down_check(state: &State, check: &str, known_us: Option<i64>) -
     let is_trusted = |v: &&VoterRecord| verdict::is_witness(state, &v.prober);
     for voter in state.voters.prefix(&pair_prefix(check)).filter(is_trusted) {
         runs.last_us = runs.last_us.max(voter.last_bad_at_us);
-        if voter.bad_streak > 0 && streak(voter) > first_us - interval_us {
+        if prober_state::of(voter).is_failing() && streak(voter) > first_us - interval_us {
             runs.first_us = runs.first_us.min(streak(voter));
-            runs.bad += u64::from(voter.bad_streak);
+            runs.bad += u64::from(prober_state::of(voter).runs_in_failure());
         }
         // The verdict is still "down" after the first good run.
         let ended = voter.failures.iter().filter(|ended| ended.first_us > first_us - interval_us);
@@ -218,8 +221,9 @@ pub(crate) fn reconstruct(state: &State, episode: &EpisodeRecord) -> Option<BadR
     let last_bad_us = voters().map(|voter| voter.last_bad_at_us).max();
     if let Some(last_us) = last_bad_us.filter(|at| *at >= first_us && !counts_slow) {
         runs.last_us = last_us;
-        for voter in voters().filter(|v| v.good_streak > 0 && v.last_at_us > last_us) {
-            runs.good_after += u64::from(voter.good_streak);
+        for voter in voters().filter(|v| prober_state::of(v).is_passing() && v.last_at_us > last_us)
+        {
+            runs.good_after += u64::from(prober_state::of(voter).runs_since_failure());
             runs.newest_good_us = runs.newest_good_us.max(voter.last_at_us);
             runs.first_good_us = runs.newest_good_us.min(last_us + runs.interval_us as i64);
         }

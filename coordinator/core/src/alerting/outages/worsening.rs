@@ -10,9 +10,9 @@ use super::{ending, relapses, results, subjects};
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::alerts::{definitions, regional};
 use crate::checks::results::check_round_us;
-use crate::checks::verdict;
 use crate::checks::zones::evaluation::{CountedZone, Evaluation};
 use crate::checks::zones::record;
+use crate::checks::{prober_state, verdict};
 use crate::slo::bad_runs;
 use crate::state::{Rule, State};
 use crate::table::{Key, Record, pair_prefix};
@@ -128,7 +128,7 @@ pub(super) fn full_failure(state: &State, outage: &OutageRecord) -> Option<BadRu
     let check = subjects::check(state, subject).filter(|c| c.verdict() == Verdict::Down)?;
     let down = verdict::probers_down(state, &check.check).map(|(_, voter)| voter);
     let newest = down.max_by_key(|voter| voter.failing_since_us)?;
-    if newest.bad_streak < FULL_RUNS {
+    if !prober_state::of(newest).has_failed(FULL_RUNS) {
         return None;
     }
     results::recent(state, subject, newest.failing_since_us).filter(|r| !bad_runs::is_partial(r))

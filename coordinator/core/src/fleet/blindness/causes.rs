@@ -9,7 +9,7 @@ use probity_proto::zone;
 use crate::checks::details;
 use crate::checks::recency::{self, RECENT_MIN_US};
 use crate::checks::zones::record;
-use crate::checks::{self, assign, verdict};
+use crate::checks::{self, assign, prober_state, verdict};
 use crate::fleet::placement;
 use crate::state::State;
 use crate::{maintenance, pair_key, pair_prefix};
@@ -84,7 +84,7 @@ fn cause_of_age(state: &State, check: &CheckRecord) -> Option<(BlindCause, Reaso
     let open = || verdict::counting(state, &check.check);
     let trusted = open().filter(|a| verdict::is_trusted(state, &a.prober));
     let mut voters = trusted.filter_map(|a| state.voters.get(&pair_key(&a.check, &a.prober)));
-    if let Some(voter) = voters.find(|voter| voter.missed_streak > 0) {
+    if let Some(voter) = voters.find(|voter| prober_state::of(voter).is_missing_runs()) {
         return Some((BlindCause::Missed, voter.last_reason()));
     }
     if checks::push_spec(check).is_some() {

@@ -12,7 +12,7 @@ use probity_proto::v1::*;
 
 use crate::checks::assign::SlotSpan;
 use crate::checks::zones::record;
-use crate::checks::{looks, votes};
+use crate::checks::{looks, prober_state, votes};
 use crate::state::{Rule, State};
 use crate::{pair_key, pair_prefix, ranking};
 
@@ -46,7 +46,7 @@ fn find_cause(state: &State, span: &SlotSpan<'_>, row: &ReportRow) -> Option<Str
         return None;
     }
     let latest = voters_of_zone(state, a).into_iter().max_by_key(|voter| voter.last_at_us)?;
-    if latest.good_streak == 0
+    if !prober_state::of(latest).is_passing()
         || span.first_us() - latest.last_at_us >= LIMIT_US
         || looks::sees_share(a, latest)
     {

@@ -8,7 +8,7 @@ use probity_proto::v1::*;
 use super::{backoff, same_host};
 use crate::alerting::conditions::probe_alerts;
 use crate::alerting::outages::{results, subjects};
-use crate::checks::{assign, endpoint, looks, pace, verdict};
+use crate::checks::{assign, endpoint, looks, pace, prober_state, verdict};
 use crate::pair_key;
 use crate::state::{State, desired_changes};
 
@@ -144,10 +144,13 @@ impl<'a> Situation<'a> {
         {
             return Some(ExtraNeed::Doubt);
         }
-        match voter.voice() {
-            Verdict::Unknown => self.need.or(Some(ExtraNeed::Vote)),
-            Verdict::Down => Some(ExtraNeed::Outage),
-            Verdict::Up => self.need,
+        let seen = prober_state::of(voter);
+        if seen.is_down() {
+            Some(ExtraNeed::Outage)
+        } else if seen.is_up() {
+            self.need
+        } else {
+            self.need.or(Some(ExtraNeed::Vote))
         }
     }
 
@@ -174,8 +177,10 @@ impl<'a> Situation<'a> {
 
 /// Whether a prober's newest result, or the look at it, differs from its vote.
 fn is_in_doubt(a: &AssignmentRecord, voter: &VoterRecord) -> bool {
-    match voter.voice() {
-        Verdict::Down => voter.good_streak > 0,
-        Verdict::Up | Verdict::Unknown => voter.bad_streak > 0 || looks::sees_share(a, voter),
+    let seen = prober_state::of(voter);
+    if seen.is_down() {
+        seen.is_passing()
+    } else {
+        seen.is_failing() || looks::sees_share(a, voter)
     }
 }

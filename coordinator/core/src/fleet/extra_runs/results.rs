@@ -10,7 +10,7 @@ use crate::alerting::outages;
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::details;
 use crate::checks::zones::{learning, record};
-use crate::checks::{looks, recency, verdict};
+use crate::checks::{looks, prober_state, recency, verdict};
 use crate::fleet::last_release::unanswered;
 use crate::fleet::{blindness, comparison, flapping, standings};
 use crate::state::{Rule, State};
@@ -77,7 +77,7 @@ fn is_news(state: &State, a: &AssignmentRecord, run: &RunDetail, at_us: i64) -> 
     let may_be_limit = run.http_status == TOO_MANY_REQUESTS || is_new && drops_503;
     let is_too_soon = |voter: &VoterRecord| {
         (run.http_status == TOO_MANY_REQUESTS || drops_503)
-            && voter.good_streak > 0
+            && prober_state::of(voter).is_passing()
             && at_us - voter.last_at_us < LIMIT_US
             && !looks::sees_share(a, voter)
     };
@@ -93,6 +93,7 @@ fn is_news(state: &State, a: &AssignmentRecord, run: &RunDetail, at_us: i64) -> 
 fn has_just_worked(state: &State, a: &AssignmentRecord) -> bool {
     let zone = record::zone_of(state, &a.prober);
     let voters = || state.voters.prefix(&pair_prefix(&a.check));
-    voters().any(|voter| voter.good_streak > 0 && record::zone_of(state, &voter.prober) == zone)
-        && voters().all(|voter| voter.bad_streak == 0)
+    voters().any(|voter| {
+        prober_state::of(voter).is_passing() && record::zone_of(state, &voter.prober) == zone
+    }) && voters().all(|voter| !prober_state::of(voter).is_failing())
 }

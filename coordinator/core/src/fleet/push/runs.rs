@@ -10,8 +10,8 @@ use probity_proto::slots::Schedule;
 use probity_proto::v1::*;
 
 use crate::checks::assign::{self, JOB};
-use crate::checks::details;
 use crate::checks::verdict;
+use crate::checks::{details, prober_state};
 use crate::fleet::rows;
 use crate::state::State;
 use crate::{history, pair_key};
@@ -98,7 +98,7 @@ pub(super) fn count(
 pub(super) fn count_missed(state: &mut State, check: &str, reason: Reason) {
     count(state, check, reason, 0, "");
     if let Some(voter) = state.voters.get_mut(&pair_key(check, JOB)) {
-        voter.voice = Verdict::Unknown as i32;
+        prober_state::withdraw_vote(voter);
     }
     verdict::update(state, check, state.now(), 0);
 }

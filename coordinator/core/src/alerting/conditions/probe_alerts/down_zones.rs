@@ -16,6 +16,7 @@ use probity_proto::v1::*;
 use super::evidence::{CONFIRM_US, Evidence};
 use super::pending;
 use super::returning::{self, Awaited};
+use crate::checks::prober_state;
 use crate::checks::zones::evaluation::{CountedZone, Evaluation, Pattern};
 use crate::slo::ledger::NEVER;
 use crate::state::State;
@@ -43,9 +44,9 @@ pub(super) fn evaluate(
     }
     let now = state.now();
     let is_after_recovery = |a: &AssignmentRecord| {
-        evaluation
-            .voter(a)
-            .is_some_and(|v| v.bad_streak > 0 && v.last_bad_at_us > record.verdict_since_us)
+        evaluation.voter(a).is_some_and(|v| {
+            prober_state::of(v).is_failing() && v.last_bad_at_us > record.verdict_since_us
+        })
     };
     let present = failing(&evaluation).filter(|counted| counted.agrees(is_after_recovery));
     let Some(counted) = present.min_by_key(|counted| counted.zone.failing_since_us) else {
@@ -112,7 +113,7 @@ pub(crate) fn runs(state: &State, check: &str, for_us: u64) -> Option<BadRuns> {
     Some(BadRuns {
         first_us: voters.iter().map(|voter| voter.failing_since_us).min()?,
         last_us: voters.iter().map(|voter| voter.last_bad_at_us).max()?,
-        bad: voters.iter().map(|voter| u64::from(voter.bad_streak)).sum(),
+        bad: voters.iter().map(|voter| u64::from(prober_state::of(voter).runs_in_failure())).sum(),
         interval_us,
         ..BadRuns::default()
     })

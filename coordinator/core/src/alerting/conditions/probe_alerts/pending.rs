@@ -11,7 +11,7 @@ use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
 use crate::checks::zones::evaluation::{Evaluation, Pattern};
-use crate::checks::{job_schedule, looks, pace, verdict};
+use crate::checks::{job_schedule, looks, pace, prober_state, verdict};
 use crate::pair_key;
 use crate::state::State;
 
@@ -68,7 +68,7 @@ pub(super) fn confirms(
     let mut repeats =
         looks::repeats(a, voter).filter(|(at_us, _)| *at_us >= voter.failing_since_us);
     let failure = Failure {
-        runs: voter.bad_streak,
+        runs: prober_state::of(voter).runs_in_failure(),
         first_us: Some(voter.failing_since_us).filter(|at_us| *at_us != 0),
         latest_us: voter.last_bad_at_us,
         duration_us: voter.last_duration_us,
@@ -86,9 +86,9 @@ pub(super) fn confirms(
 pub(super) fn is_up_by_old_votes(state: &State, check: &str, since_us: i64) -> bool {
     let deciding = verdict::deciding(state, check);
     let voters = deciding.filter_map(|a| state.voters.get(&pair_key(check, &a.prober)));
-    let mut up = voters.filter(|voter| voter.voice() == Verdict::Up);
-    verdict::probers_down(state, check).any(|(_, voter)| voter.bad_streak > 0)
-        && up.all(|voter| voter.last_at_us < since_us || voter.bad_streak > 0)
+    let mut up = voters.filter(|voter| prober_state::of(voter).is_up());
+    verdict::probers_down(state, check).any(|(_, voter)| prober_state::of(voter).is_failing())
+        && up.all(|voter| voter.last_at_us < since_us || prober_state::of(voter).is_failing())
 }
 
 /// Returns when the check last began to fail again after a recovery, by the times of its runs.

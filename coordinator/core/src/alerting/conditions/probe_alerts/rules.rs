@@ -25,7 +25,7 @@ use crate::alerting::conditions::{evidence as found, firing, past_outages};
 use crate::alerting::{AlertSource, HasSource};
 use crate::checks::assign::SlotSpan;
 use crate::checks::zones::record;
-use crate::checks::{self, looks, pace};
+use crate::checks::{self, looks, pace, prober_state};
 use crate::slo::ledger::{self, NEVER};
 use crate::state::{State, events, resource_key};
 use crate::table::{Key, pair_key, pair_prefix};
@@ -215,8 +215,9 @@ pub(super) fn has_alert(state: &State, check: &str) -> bool {
 /// have had no bad run for long, which is quicker to find out.
 pub(super) fn has_down_alert(state: &State, a: &AssignmentRecord) -> bool {
     let voter = state.voters.get(&pair_key(&a.check, &a.prober));
-    voter.is_none_or(|voter| voter.recent.len() != 1 || voter.good_streak < GOOD_FOR_LONG)
-        && down_alerts(state, &a.check).next().is_some()
+    voter.is_none_or(|voter| {
+        voter.recent.len() != 1 || !prober_state::of(voter).has_passed(GOOD_FOR_LONG)
+    }) && down_alerts(state, &a.check).next().is_some()
 }
 
 /// The `downFor` alerts of a check that are pending or firing.

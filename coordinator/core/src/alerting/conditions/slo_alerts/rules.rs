@@ -27,7 +27,7 @@ use crate::alerting::AlertSource;
 use crate::alerting::alerts::definitions;
 use crate::alerting::alerts::episodes::{self, Found};
 use crate::alerting::conditions::{evidence, firing, past_outages};
-use crate::checks::{self, assign};
+use crate::checks::{self, assign, prober_state};
 use crate::slo::buckets::{self};
 use crate::slo::{self, burn, counts_runs, find, impossible, ledger, partial, policy};
 use crate::state::{State, events};
@@ -207,7 +207,8 @@ fn missing_ppm(state: &State, namespace: &str, probe: &str) -> u32 {
                 assign::schedule(a).due(a.next_n) + timeout + 2 * a.interval_us as i64 + OVERDUE_US
                     < now;
             let voter = state.voters.get(&crate::pair_key(&check, &a.prober));
-            missing += u64::from(overdue || voter.is_some_and(|v| v.missed_streak > 0));
+            missing +=
+                u64::from(overdue || voter.is_some_and(|v| prober_state::of(v).is_missing_runs()));
         }
     }
     (missing * 1_000_000).checked_div(pairs).map_or(1_000_000, |ppm| ppm as u32)
