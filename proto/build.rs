@@ -26,6 +26,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".probity.v1.VoterRecord.extra_results")
         .boxed(".probity.v1.CheckRecord.late_runs")
         .boxed(".probity.v1.CheckRecord.zones")
+        .boxed(".probity.v1.CheckRecord.closed")
+        .boxed(".probity.v1.RetiredCheckRecord.closed")
         .boxed(".probity.v1.Resource.written")
         .boxed(".probity.v1.DrillAssignment.journey")
         // Each probe and each check takes the room of the largest kind of probe.

@@ -64,8 +64,8 @@ pub(super) fn note_end(
     // No prober has older runs left to report.
     voter.failures.retain(|streak| first_good_us - streak.last_us < assign::SPOOL_AGE_US);
     let ended = BadRuns { first_good_us, ..streak(voter, a, rule)? };
-    // A ninth item would double the list's memory.
     voter.failures.drain(..voter.failures.len().saturating_sub(STREAKS_KEPT - 1));
+    voter.failures.reserve_exact(1);
     voter.failures.push(ended);
     Some(ended.first_us..first_good_us)
 }

@@ -158,6 +158,7 @@ pub fn placement_of(
         needs.push(probity_proto::runner::WARNINGS.to_owned());
     }
     needs.extend(crate::offers::need(check.kind.as_ref(), namespace));
+    needs.shrink_to_fit();
     Ok(Placement { needs, ..placement })
 }
 

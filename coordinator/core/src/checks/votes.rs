@@ -238,4 +238,8 @@ fn keep_outcome(voter: &mut VoterRecord, span: &SlotSpan<'_>) {
         whole += 1;
     }
     voter.recent.drain(..whole);
+    // A healthy check needs only one entry.
+    if voter.recent.len() == 1 {
+        voter.recent.shrink_to_fit();
+    }
 }
