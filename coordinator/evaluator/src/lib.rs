@@ -10,6 +10,7 @@ mod check;
 mod explain;
 mod prober;
 pub mod recurrence;
+pub mod series;
 mod threshold;
 mod verdict;
 mod zone;

@@ -7,3 +7,4 @@ mod alerts;
 mod histories;
 mod model;
 mod properties;
+mod series;

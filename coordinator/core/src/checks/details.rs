@@ -12,6 +12,9 @@ use crate::state::State;
 
 /// How many run details are kept per check and prober.
 pub(crate) const KEPT: usize = 4;
+/// How many are kept after [`STEADY_RUNS`] good runs, whose durations the series has.
+const STEADY_KEPT: usize = 2;
+const STEADY_RUNS: u32 = 10;
 /// Positions in this list are stored and hashed, so it must not change.
 const PHASES: [&str; 7] = ["resolve", "connect", "tls", "request", "first_byte", "transfer", "rtt"];
 
@@ -73,6 +76,7 @@ pub(crate) fn keep(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
     voter.details.reserve_exact(row.details.len());
     voter.details.extend(row.details.iter().map(pack));
     drop_old(voter);
+    voter.details.shrink_to(voter.details.len() + 1);
     if let Some(newest) = row.details.last() {
         voter.last_duration_us = newest.duration_us;
     }
@@ -92,7 +96,8 @@ struct DetailOutline {
 /// newest bad run, and the newest run with a traceroute. People ask for these after the target has
 /// recovered.
 fn drop_old(voter: &mut VoterRecord) {
-    let surplus = voter.details.len().saturating_sub(KEPT);
+    let is_steady = !voter.series.is_empty() && voter.good_streak >= STEADY_RUNS;
+    let surplus = voter.details.len().saturating_sub(if is_steady { STEADY_KEPT } else { KEPT });
     // Most checks never failed, so their details need not be decoded.
     let candidates = if voter.last_bad_at_us == 0 { &[][..] } else { &voter.details };
     let outline = |bytes: &[u8]| DetailOutline::decode(bytes).unwrap_or_default();
@@ -101,7 +106,8 @@ fn drop_old(voter: &mut VoterRecord) {
         runs.iter().rposition(|run| run.reason().class() == Class::Bad),
         runs.iter().rposition(|run| !run.path.is_empty()),
     ];
-    let oldest = (0..).filter(|place| !spared.contains(&Some(*place))).take(surplus);
+    let latest = voter.details.len().saturating_sub(1);
+    let oldest = (0..latest).filter(|place| !spared.contains(&Some(*place))).take(surplus);
     for (dropped, place) in oldest.enumerate() {
         voter.details.remove(place - dropped);
     }
@@ -125,6 +131,12 @@ mod tests {
         drop_old(&mut voter);
 
         assert_eq!(of(&voter).map(|run| run.n).collect::<Vec<_>>(), [1, 2, 7, 8]);
+
+        voter.series = vec![0];
+        voter.good_streak = STEADY_RUNS;
+        drop_old(&mut voter);
+
+        assert_eq!(of(&voter).map(|run| run.n).collect::<Vec<_>>(), [1, 2, 8]);
     }
 
     fn run_with(phases: &[&str], trace_id: &str) -> RunDetail {

@@ -17,6 +17,7 @@ pub mod pace;
 pub mod prober_state;
 pub(crate) mod recency;
 pub(crate) mod results;
+mod series;
 pub mod verdict;
 pub mod votes;
 pub(crate) mod witnesses;

@@ -22,11 +22,13 @@ mod tally;
 mod tier;
 mod uptime;
 
-pub(crate) use cell::code_of;
-pub use cell::{Cell, Counts, PHASES, duration_us};
+pub use cell::{Cell, Counts, PHASES};
 pub(crate) use count::{on_slots, recount_as_missed};
 pub use read::{Piece, Selection};
 pub(crate) use sweep::advance;
 pub use sweep::{hash_segment, take_sealed};
 pub use tier::Tier;
 pub use uptime::{DownSpan, TimeCell, Times, on_extra_run};
+
+pub(crate) use crate::state::durations::code_of;
+pub use crate::state::durations::duration_us;

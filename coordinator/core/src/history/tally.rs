@@ -4,8 +4,9 @@
 
 use probity_proto::v1::{LatencySketch, RunDetail};
 
-use super::cell::{CODE_MAX, Cell, Counts, code_of};
+use super::cell::{Cell, Counts};
 use super::coding::{put_number, take_number};
+use crate::state::durations::{CODE_MAX, code_of};
 
 /// Limit for each value that one report adds to a sum, so that the sums cannot overflow.
 const ADDED_MAX: u64 = u32::MAX as u64;

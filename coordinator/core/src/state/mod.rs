@@ -4,6 +4,7 @@ pub mod audit;
 mod audit_shares;
 pub(crate) mod desired_changes;
 pub(crate) mod desired_log;
+pub(crate) mod durations;
 pub mod events;
 pub(crate) mod facts;
 pub(crate) mod guarded;
