@@ -6,7 +6,7 @@ use probity_api as wire;
 use probity_core::account::AccountView;
 use probity_core::alerting::outage::{self, Outage};
 use probity_core::checks::{details, prober_state};
-use probity_core::verdict::{self, Explanation, Finding, Unit};
+use probity_core::verdict::{self, Finding};
 use probity_core::{State, account, assign, discovery, pair_key, placement, push};
 use probity_proto::lower;
 use probity_proto::v1::*;
@@ -202,7 +202,7 @@ fn discovered(state: &State, r: &Resource) -> wire::Discovery {
     }
 }
 
-pub(crate) fn check(state: &State, c: &CheckRecord) -> wire::Check {
+pub(crate) fn check(state: &State, c: &CheckRecord, evaluation: wire::Evaluation) -> wire::Check {
     let mut probers: Vec<&str> = assign::of_check(state, &c.check)
         .filter(|a| a.until_us == 0)
         .map(|a| a.prober.as_str())
@@ -247,7 +247,7 @@ pub(crate) fn check(state: &State, c: &CheckRecord) -> wire::Check {
         since: time(c.verdict_since_us),
         outage: outage_of(state, c).map(evidence::outage),
         generation: c.generation,
-        evaluation: Some(evaluation(verdict::explain(state, &c.check))),
+        evaluation: Some(evaluation),
         nobody: probers.is_empty().then(|| why_nobody(state, c)),
         probers: probers.into_iter().map(voter).collect(),
         findings: verdict::findings(state, &c.check)
@@ -255,14 +255,6 @@ pub(crate) fn check(state: &State, c: &CheckRecord) -> wire::Check {
             .map(|f| finding(state, c, f))
             .collect(),
     }
-}
-
-fn evaluation(Explanation { unit, counted, failing, needed }: Explanation) -> wire::Evaluation {
-    let unit = match unit {
-        Unit::Zones => wire::EvaluationUnit::Zones,
-        Unit::Probers => wire::EvaluationUnit::Probers,
-    };
-    wire::Evaluation { unit, counted, failing, needed }
 }
 
 /// The outage of a check that is down. The verdict is tested first, which saves a look-up for each

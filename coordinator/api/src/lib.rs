@@ -13,6 +13,7 @@ mod convert;
 mod diff;
 mod drills;
 mod error;
+mod evaluation;
 mod evidence;
 mod exploration;
 #[cfg(any(test, feature = "fixed-state"))]

@@ -20,7 +20,7 @@ use crate::incremental::{IncrementalRead, StateReader, TimeSlice, run};
 use crate::item::{Item, named};
 use crate::page::{Content, Page, length};
 use crate::request::Query;
-use crate::{alerts, items};
+use crate::{alerts, evaluation, items};
 
 const PROBE: &str = ResourceKind::Probe.name();
 
@@ -106,7 +106,6 @@ pub(crate) async fn probes(
     let only = one.as_ref().map(|(namespace, name)| resource_key(PROBE, namespace, name));
     let mut pass = Probes {
         only,
-        with_checks: query.checks,
         page: Page::new(query.size, query.form),
         query: query.clone(),
         after: Key::from(key::prefix(&[PROBE])),
@@ -153,7 +152,6 @@ fn has_alerts(probe: &Resource) -> bool {
 struct Probes {
     query: Arc<Query>,
     only: Option<Key>,
-    with_checks: bool,
     page: Page,
     /// The key of the probe that is being read, or that was read last.
     after: Key,
@@ -246,7 +244,7 @@ impl IncrementalRead for Probes {
                     self.begin(state, resource, spec)
                 }
             };
-            if !current.look(state, now_us, self.with_checks, turn) {
+            if !current.look(state, now_us, &self.query, turn) {
                 self.current = Some(current);
                 return false;
             }
@@ -266,7 +264,7 @@ impl IncrementalRead for Probes {
     fn digest(&mut self) -> bool {
         for done in std::mem::take(&mut self.ready) {
             let place = done.resource.key().to_string();
-            self.page.push(place, Item::Probe(done.part(self.with_checks)));
+            self.page.push(place, Item::Probe(done.part(self.query.checks)));
         }
         if let Some(current) = &mut self.current {
             current.measure();
@@ -281,7 +279,7 @@ impl IncrementalRead for Probes {
 impl Current {
     /// Continues to collect this probe's checks from the state. Returns `true` when the probe is
     /// ready to be listed. Returns `false` if `turn` runs out of time first.
-    fn look(&mut self, state: &State, now_us: i64, with_checks: bool, turn: &TimeSlice) -> bool {
+    fn look(&mut self, state: &State, now_us: i64, query: &Query, turn: &TimeSlice) -> bool {
         let of_probe = [self.resource.namespace.as_str(), &self.resource.name];
         let (whole, prefix) = (key::joined(&of_probe), key::prefix(&of_probe));
         // A probe without targets has one check, which has the probe's name.
@@ -300,8 +298,9 @@ impl Current {
             if !self.goes_on {
                 self.probe.add(state, check, now_us);
             }
-            if with_checks && self.cut.is_none() {
-                self.checks.push(checks::check(state, check));
+            if query.checks && self.cut.is_none() {
+                let evaluate = if query.runs { evaluation::with_runs } else { evaluation::summary };
+                self.checks.push(checks::check(state, check, evaluate(state, check)));
             }
             self.after = check.check.clone();
             if !turn.has_time() {

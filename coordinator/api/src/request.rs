@@ -31,6 +31,8 @@ pub(crate) struct Query {
     pub(crate) after: Option<u64>,
     /// For probes: whether to include each check with the results of its probers.
     pub(crate) checks: bool,
+    /// For probes: whether each check includes its latest runs and failing periods.
+    pub(crate) runs: bool,
     /// Narrows the list of probers to the one with this name. Only `/api/v1/probers/NAME` sets this
     /// field, and other lists ignore it.
     pub name: Option<String>,
@@ -202,6 +204,7 @@ fn parse_query(
         subject: None,
         after: None,
         checks: true,
+        runs: false,
         name: None,
         size: whole,
         form,
@@ -240,6 +243,8 @@ const WORDS: Parameter =
     parameter("q", "string", "Only probes that have all these words in their name or labels.");
 const CHECKS: Parameter =
     parameter("checks", "boolean", "`false` leaves out the `checks` of each probe.");
+const RUNS: Parameter =
+    parameter("runs", "boolean", "`true` adds the latest runs and failing periods to each check.");
 const PAGED: Parameter =
     parameter("paged", "boolean", "For probes: pages of about 1 MiB, without naming a `limit`.");
 const CONTINUE: Parameter =
@@ -278,7 +283,7 @@ const OF_ZONES: [Setter<TableQuery>; 3] = [
     }),
 ];
 
-const OF_LISTS: [Setter<Query>; 9] = [
+const OF_LISTS: [Setter<Query>; 10] = [
     (NAMESPACE, |query, value| set(&mut query.namespace, Some(value))),
     (
         parameter("selector", "string", "Only resources or probers with these labels: `a=1,b=2`."),
@@ -292,6 +297,7 @@ const OF_LISTS: [Setter<Query>; 9] = [
         },
     ),
     (CHECKS, |query, value| set(&mut query.checks, value != "false")),
+    (RUNS, |query, value| set(&mut query.runs, value != "false")),
     (
         parameter(
             "for",
@@ -357,7 +363,7 @@ pub fn parameters(route: Route) -> Vec<Parameter> {
         Route::ComplianceOfOne => vec![MONTH.0],
         Route::Overview => vec![WORDS],
         Route::Zones => OF_ZONES.map(|(parameter, _)| parameter).into(),
-        Route::One(Kind::PROBES) => vec![CHECKS, PAGED, CONTINUE],
+        Route::One(Kind::PROBES) => vec![CHECKS, RUNS, PAGED, CONTINUE],
         Route::Status | Route::Report(_) | Route::One(_) => Vec::new(),
     };
     own.into_iter().chain([STALE]).collect()

@@ -27,6 +27,18 @@ fn everybody() -> Scope {
 }
 
 #[test]
+fn runs_are_listed_only_on_request() {
+    let still = FixedState::of(fleet(3, 1, 1).state);
+    for (query, is_listed) in [("", false), ("?runs=false", false), ("?runs=true", true)] {
+        let path = format!("/api/v1/probes/default/probe-000{query}");
+        let probe = still.read(&path, &everybody()).expect("a probe");
+        let evaluation = &probe["status"]["checks"][0]["evaluation"];
+        assert_eq!(evaluation["zones"][0]["runs"].is_array(), is_listed, "{evaluation}");
+        assert_eq!(evaluation["failingPeriods"].is_array(), is_listed, "{evaluation}");
+    }
+}
+
+#[test]
 fn what_is_put_together_is_the_whole() {
     let mut fleet = fleet(5, 300, 100);
     // Remove targets and a probe. Their runs that were due are still counted.

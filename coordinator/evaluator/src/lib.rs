@@ -4,6 +4,7 @@
 //! zones give the verdict (`threshold`, `check`). `alert` and `recurrence` decide when `downFor`
 //! is met. The crate has no dependencies and sees neither names nor other checks, so no guess about
 //! a cause can change its result (rule R20). The core stores the state, and supplies the inputs.
+//! `series` packs the latest runs, and `timeline` combines them with the failing periods.
 
 pub mod alert;
 mod check;
@@ -12,6 +13,7 @@ mod prober;
 pub mod recurrence;
 pub mod series;
 mod threshold;
+pub mod timeline;
 mod verdict;
 mod zone;
 

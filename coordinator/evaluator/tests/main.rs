@@ -8,3 +8,4 @@ mod histories;
 mod model;
 mod properties;
 mod series;
+mod timelines;

@@ -33,6 +33,7 @@ mod slo_reports;
 mod slo_sensitivity;
 mod slos;
 mod time;
+mod timelines;
 mod uptime;
 mod words;
 mod zones;
@@ -59,6 +60,7 @@ pub use scenarios::*;
 pub use slo_reports::*;
 pub use slo_sensitivity::*;
 pub use slos::*;
+pub use timelines::*;
 pub use uptime::*;
 pub use zones::*;
 

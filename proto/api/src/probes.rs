@@ -12,6 +12,7 @@ use crate::objects::{Document, Object};
 use crate::runs::{Outcome, Outcomes, Run};
 use crate::slos::RunningMaintenance;
 use crate::time::{OptionalTime, Time};
+use crate::timelines::{FailingPeriod, ZoneTimeline};
 use crate::words::words;
 
 /// The status of a probe: a summary of all its checks.
@@ -253,6 +254,7 @@ pub struct Check {
 
 /// The numbers behind a verdict, such as "1 of 3 zones fails, and 2 are needed".
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct Evaluation {
     /// What the numbers count.
     pub unit: EvaluationUnit,
@@ -262,6 +264,12 @@ pub struct Evaluation {
     pub failing: usize,
     /// How many must fail for the verdict `down`.
     pub needed: usize,
+    /// With `runs=true`: the latest periods in which the check was down, oldest first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failing_periods: Option<Vec<FailingPeriod>>,
+    /// With `runs=true`: the latest runs and failures of each zone, sorted by name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zones: Option<Vec<ZoneTimeline>>,
 }
 
 words! {

@@ -18,6 +18,7 @@ pub mod prober_state;
 pub(crate) mod recency;
 pub(crate) mod results;
 mod series;
+pub mod timeline;
 pub mod verdict;
 pub mod votes;
 pub(crate) mod witnesses;

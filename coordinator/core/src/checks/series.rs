@@ -8,7 +8,7 @@ use probity_proto::v1::*;
 
 use super::assign::{self, SlotSpan};
 use super::conversions::load_outcome;
-use super::results;
+use super::{looks, results};
 use crate::state::durations;
 
 /// Adds the runs of `span`. Call this before the vote counts them.
@@ -21,6 +21,24 @@ pub(super) fn keep(voter: &mut VoterRecord, span: &SlotSpan<'_>, row: Option<&Re
     for run in runs_of(*span, row) {
         series::push(&mut voter.series, run);
     }
+}
+
+/// A prober's latest runs, oldest first. The repeats of a second look follow their run.
+pub(super) fn read(a: &AssignmentRecord, voter: &VoterRecord) -> Vec<Run> {
+    let mut runs: Vec<Run> = series::runs(&voter.series).collect();
+    runs.reverse();
+    if runs.is_empty() {
+        runs = from_outcomes(a, voter);
+    }
+    for (at_us, repeats) in looks::repeats(a, voter).filter(|(_, r)| r.fails() || r.works()) {
+        let Some(position) = runs.iter().position(|run| run.at_us == at_us) else { continue };
+        let outcome = if repeats.fails() { Outcome::Bad } else { Outcome::Good };
+        runs.insert(
+            position + 1,
+            Run { at_us, outcome, duration_us: None, origin: Origin::Repeats },
+        );
+    }
+    runs
 }
 
 fn from_outcomes(a: &AssignmentRecord, voter: &VoterRecord) -> Vec<Run> {

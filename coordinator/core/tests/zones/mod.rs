@@ -6,4 +6,5 @@ mod losses;
 mod placement;
 mod places;
 mod spreading;
+mod timelines;
 mod upgrade;
