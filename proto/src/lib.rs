@@ -17,6 +17,7 @@ pub mod check;
 pub mod commands;
 pub mod docs;
 pub mod drill_mode;
+pub mod endpoint;
 pub mod expectations;
 pub mod finding;
 pub mod footprint;

@@ -1,7 +1,6 @@
 //! Reads the host and the port in the target of a check. The core looks up no names.
 
-use std::net::IpAddr;
-
+pub(crate) use probity_proto::endpoint::{host_and_port, ip};
 use probity_proto::host_scope::HostScope;
 use probity_proto::lower;
 use probity_proto::v1::CheckRecord;
@@ -10,23 +9,6 @@ use probity_proto::v1::CheckRecord;
 pub(crate) fn target_of(check: &CheckRecord) -> String {
     let kind = check.spec.as_ref().and_then(|spec| spec.kind.as_ref());
     kind.map(|kind| lower::describe(kind).1).unwrap_or_default()
-}
-
-/// Splits an address or a URL.
-pub(crate) fn host_and_port(target: &str) -> (&str, Option<&str>) {
-    let (scheme, rest) = target.trim().split_once("://").unwrap_or(("", target.trim()));
-    let authority = rest.split(['/', '?']).next().unwrap_or_default();
-    match (authority.rsplit_once(':'), scheme) {
-        (Some((host, port)), _) if !port.ends_with(']') => (host, Some(port)),
-        (_, "http") => (authority, Some("80")),
-        (_, "https") => (authority, Some("443")),
-        _ => (authority, None),
-    }
-}
-
-/// The address of a host that is not a name.
-pub(crate) fn ip(host: &str) -> Option<IpAddr> {
-    host.trim_matches(['[', ']']).parse().ok()
 }
 
 /// Whether a host means another machine to each prober.

@@ -2,7 +2,7 @@
 
 use probity_proto::v1::CheckRecord;
 
-use crate::addresses::{host_and_port, ip, target_of};
+use crate::addresses::{host_and_port, target_of};
 use crate::state::{Rule, State};
 
 /// The server that a check contacts first.
@@ -23,13 +23,7 @@ pub(crate) fn endpoint(state: &State, check: &CheckRecord) -> Option<Endpoint> {
     if !state.follows(Rule::TypedSettings) {
         return Some(Endpoint::new(host_and_port(&target_of(check))));
     }
-    let kind = check.spec.as_ref()?.kind.as_ref()?.kind.as_ref()?;
-    let address = Some(kind.description().endpoint()).filter(|address| !address.is_empty())?;
-    Some(Endpoint::new(if ip(address).is_some() {
-        (address, None)
-    } else {
-        host_and_port(address)
-    }))
+    probity_proto::endpoint::of_check(check.spec.as_ref()?).map(Endpoint::new)
 }
 
 /// The key by which a prober limits the extra runs of a check: its host, or else its own name.
