@@ -150,7 +150,7 @@ async fn drive(
         started.map_err(|e| Error::Host(std::io::Error::other(e)))??;
     let mut inbox = Inbox { events, fault_events, checks };
     let mut driver = Driver {
-        runs: Runs::new(context.clone(), health.clone(), &config).map_err(Error::Host)?,
+        runs: Runs::new(context.clone(), health.clone(), &config, &session).map_err(Error::Host)?,
         trials: Trials::new(&config, &context, workers),
         config,
         session,

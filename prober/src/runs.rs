@@ -175,10 +175,12 @@ impl Runs {
         context: Arc<ProbeContext>,
         health: Health,
         config: &ProberConfig,
+        session: &Session,
     ) -> io::Result<Runs> {
         let trouble = Arc::new(Notify::new());
+        let limiter = session.limiter.clone();
         let shared = Shared {
-            looks: Looks::new(context.clone(), health.clone(), trouble.clone()),
+            looks: Looks::new(context.clone(), health.clone(), trouble.clone(), limiter),
             context,
             network: config.self_check.per_run.then(|| HostNetwork::new(config.self_check.timeout)),
             health,

@@ -179,12 +179,12 @@ fn open_outage_is_examined_ever_more_slowly_and_ends_soon_after_the_repair() {
 }
 
 #[test]
-fn rate_limit_postpones_the_alert_by_five_minutes_at_most() {
+fn rate_limit_postpones_the_alert_by_two_minutes_at_most() {
     let mut fleet = Fleet::failing(1, web(|_| {}), limited);
 
     let seconds = fleet.run_until(limited, fires);
 
-    assert!((300..=305).contains(&seconds), "{seconds} s");
+    assert!((120..=125).contains(&seconds), "{seconds} s");
 }
 
 fn status<const STATUS: u16>(_: &SlotStart) -> RunDone {
@@ -248,7 +248,7 @@ fn status_503_fires_as_soon_as_502_or_at_most_two_minutes_later_after_a_good_run
 fn new_check_that_gets_only_rate_limits_fires() {
     let mut fleet = Fleet::new(1, web(|spec| spec.interval_us *= 48));
 
-    assert!(fleet.run_until(limited, fires) <= 305);
+    assert!(fleet.run_until(limited, fires) <= 125);
 }
 
 #[test]

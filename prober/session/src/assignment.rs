@@ -4,12 +4,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use probity_proto::endpoint::rate_limit_key;
 use probity_proto::reason::Class;
 use probity_proto::slots::{self, FIRST_EXTRA_N, FIRST_GAME_DAY_N, GAME_DAY_RUNS_MAX, Schedule};
 use probity_proto::v1::*;
 use prost::Message;
 
 use crate::deadlines::Deadline;
+use crate::limiter::Limiter;
 use crate::row::{self, OpenRow};
 use crate::run::{RunDone, SlotStart};
 
@@ -247,6 +249,18 @@ impl Assignment {
         self.game_day_runs.push(n);
         let packed = self.packed.clone();
         Some(SlotStart { assignment: self.id, n, due_us, is_copy: false, packed })
+    }
+
+    /// Passes on the pause that the latest response has requested, or 0. The responses to a drill's
+    /// copy are simulated, so they pause nothing.
+    pub(crate) fn inform_limiter(&self, limiter: &mut Limiter, pause_us: u64) {
+        if pause_us == 0 || self.is_copy {
+            limiter.end_pause(self.id);
+        } else if let Ok(own) = AssignmentSpec::decode(&*self.packed)
+            && let Some(spec) = &own.spec
+        {
+            limiter.request_pause(rate_limit_key(&own.check, spec), self.id, pause_us);
+        }
     }
 
     /// Converts the times of what waits to a clock that has stepped.

@@ -17,6 +17,7 @@ impl Session {
         }
         self.spool.shift_times(step_us);
         self.trust.shift_time(step_us);
+        self.limiter.lock().shift_times(step_us);
         self.extra_runs.shift_times(step_us);
         self.game_day_runs.shift_times(step_us);
         let mut changed = Vec::new();

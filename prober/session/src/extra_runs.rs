@@ -1,29 +1,20 @@
 //! The queue of the extra runs that the coordinators have ordered.
 //!
-//! Each host has a limit, and so has the prober. Within these, the most urgent need goes first. An
-//! order that cannot be served lapses before the next planned run, and is counted.
+//! Within the limits of `limiter.rs`, the most urgent need goes first. An order that cannot be
+//! served lapses before the next planned run, and is counted.
 //!
-//! The standing orders of game days have a second queue with wider limits, so that they change no
-//! run that an alert waits for.
+//! An assignment can also have a standing order of a game day, so those have a second queue.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::slots::Schedule;
-use probity_proto::times::{MINUTE_US, SECOND_US};
+use probity_proto::times::SECOND_US;
 use probity_proto::v1::{ExtraNeed, ExtraOrder};
 
-use crate::rate_limit::Limit;
+use crate::limiter::{Limiter, Traffic};
 
-/// A host gets 10 extra runs at once, and then 2 a second.
-const OF_HOST: Limit = Limit { burst: 10, request_us: SECOND_US / 2 };
-/// A prober makes 20 extra runs at once, and then 20 a second.
-const OF_PROBER: Limit = Limit { burst: 20, request_us: SECOND_US / 20 };
-/// Game days get 100 runs a second, for a host and for the prober.
-const OF_GAME_DAYS: Limit = Limit { burst: 100, request_us: SECOND_US / 100 };
 /// How often runs that wait for a limit are examined.
 const RETRY_US: i64 = SECOND_US / 10;
-/// A target that asks for a pause postpones an extra run by at most this time.
-const PAUSE_MAX_US: u64 = 5 * MINUTE_US as u64;
 
 #[derive(Debug)]
 struct Entry {
@@ -40,11 +31,6 @@ pub struct ExtraRuns {
     waiting: BTreeSet<(i64, u64)>,
     /// The runs that wait for a limit, by need and host, and then by their start.
     due: BTreeMap<(i32, String), BTreeSet<(i64, u64)>>,
-    /// Until when the target of an assignment has asked for a pause.
-    pauses: BTreeMap<u64, i64>,
-    /// The hosts whose buckets are not full.
-    hosts: BTreeMap<String, i64>,
-    prober: i64,
     retry_at_us: i64,
     started: u64,
     lapsed: u64,
@@ -65,7 +51,7 @@ impl ExtraRuns {
             self.entries.insert(id, Entry { order, start_us: None });
             return;
         }
-        let start_us = order.due_us.max(self.pauses.get(&id).copied().unwrap_or(0));
+        let start_us = order.due_us;
         self.waiting.insert((start_us, id));
         self.entries.insert(id, Entry { order, start_us: Some(start_us) });
     }
@@ -81,17 +67,17 @@ impl ExtraRuns {
     }
 
     /// Like [`ExtraRuns::start`], for standing orders. Returns each run with the time of its beat.
-    pub fn start_standing(&mut self, now_us: i64) -> Vec<(u64, i64)> {
+    pub fn start_standing(&mut self, limiter: &mut Limiter, now_us: i64) -> Vec<(u64, i64)> {
         let mut started = Vec::new();
-        for id in self.start(now_us) {
+        for id in self.start(limiter, now_us) {
             let Some(Entry { order, .. }) = self.take(id).filter(|e| e.order.every_us != 0) else {
                 continue;
             };
-            if self.pauses.get(&id).is_none_or(|until_us| *until_us <= now_us) {
+            if limiter.is_paused(Traffic::GameDay, &order.host, id) {
+                self.started -= 1;
+            } else {
                 let late_us = now_us.abs_diff(order.due_us) % order.every_us;
                 started.push((id, now_us.saturating_sub_unsigned(late_us)));
-            } else {
-                self.started -= 1;
             }
             self.repeat(id, order, now_us + 1);
         }
@@ -101,7 +87,6 @@ impl ExtraRuns {
     /// Forgets an assignment.
     pub fn remove(&mut self, id: u64) {
         self.take(id);
-        self.pauses.remove(&id);
     }
 
     fn take(&mut self, id: u64) -> Option<Entry> {
@@ -115,25 +100,14 @@ impl ExtraRuns {
         Some(entry)
     }
 
-    /// Notes the pause that the target has asked for in its newest answer, or 0.
-    pub fn note_pause(&mut self, id: u64, pause_us: u64, now_us: i64) {
-        if pause_us == 0 {
-            self.pauses.remove(&id);
-        } else {
-            self.pauses.insert(id, now_us.saturating_add_unsigned(pause_us.min(PAUSE_MAX_US)));
-        }
-    }
-
-    /// Converts the limits to a clock that has stepped.
+    /// Converts the time of the next retry to a clock that has stepped.
     pub fn shift_times(&mut self, step_us: i64) {
-        let own = [&mut self.prober, &mut self.retry_at_us];
-        for at_us in self.hosts.values_mut().chain(self.pauses.values_mut()).chain(own) {
-            *at_us = at_us.saturating_add(step_us);
-        }
+        self.retry_at_us = self.retry_at_us.saturating_add(step_us);
     }
 
-    /// Returns the assignments that make an extra run now.
-    pub fn start(&mut self, now_us: i64) -> Vec<u64> {
+    /// Sets the limiter's time, and returns the assignments that make an extra run now.
+    pub fn start(&mut self, limiter: &mut Limiter, now_us: i64) -> Vec<u64> {
+        limiter.set_time(now_us);
         let mut started = Vec::new();
         if self.next_wakeup().is_none_or(|at_us| at_us > now_us) {
             return started;
@@ -146,18 +120,21 @@ impl ExtraRuns {
             }
         }
         self.retry_at_us = now_us + RETRY_US;
-        self.hosts.retain(|_, full_at_us| *full_at_us > now_us);
         let mut emptied = Vec::new();
         for (key, line) in &mut self.due {
             let is_game_day = key.0 == ExtraNeed::GameDay as i32;
-            let host_limit = if is_game_day { OF_GAME_DAYS } else { OF_HOST };
-            let prober_limit = if is_game_day { OF_GAME_DAYS } else { OF_PROBER };
-            if !prober_limit.has_requests(self.prober, now_us) {
+            let traffic = if is_game_day { Traffic::GameDay } else { Traffic::ExtraRun };
+            let host = key.1.as_str();
+            if limiter.is_exhausted(traffic) {
                 break;
             }
-            let of_host = self.hosts.entry(key.1.clone()).or_default();
-            while prober_limit.has_requests(self.prober, now_us)
-                && host_limit.has_requests(*of_host, now_us)
+            // A standing order skips its beat instead of waiting.
+            if !is_game_day
+                && line.first().is_some_and(|(_, id)| limiter.is_paused(traffic, host, *id))
+            {
+                continue;
+            }
+            while limiter.has_requests(traffic, host)
                 && let Some((_, id)) = line.pop_first()
                 && let Some(entry) = self.entries.get_mut(&id)
             {
@@ -166,8 +143,7 @@ impl ExtraRuns {
                     self.lapsed += 1;
                     continue;
                 }
-                prober_limit.pay(&mut self.prober, 1, now_us);
-                host_limit.pay(of_host, 1, now_us);
+                limiter.pay(traffic, host, 1);
                 self.started += 1;
                 started.push(id);
             }

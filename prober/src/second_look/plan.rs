@@ -60,10 +60,15 @@ pub(super) fn is_silent(reason: Reason) -> bool {
     matches!(reason, ConnectTimeout | ConnectUnreachable | IcmpNoReply | IcmpUnreachable)
 }
 
+/// Whether the target has rejected a run. The look then names the cause without a request.
+pub(super) fn is_rejected(run: &RunResult) -> bool {
+    run.reason.class() == Class::Bad && run.trail.asks_to_stop() || run.reason == Reason::AuthError
+}
+
 /// Plans the look at a run. A slow look measures a share of failures, whatever the run was.
 pub(super) fn of(spec: &CheckSpec, kind: &Kind, run: &RunResult, pace: Pace) -> Plan {
     let is_bad = run.reason.class() == Class::Bad;
-    if is_bad && run.trail.asks_to_stop() || run.reason == Reason::AuthError {
+    if is_rejected(run) {
         return Plan::default();
     }
     let may_repeat = spec.second_look() == LookMode::Full || kind.is_safe_to_repeat();

@@ -7,10 +7,11 @@ use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use probity_proto::lower;
+use probity_proto::endpoint::rate_limit_key;
 use probity_proto::reason::Class;
 use probity_proto::v1::{CheckSpec, Reason, SecondLook};
-use probity_session::looks::{Address, Budget, Pace, Watch};
+use probity_session::SharedLimiter;
+use probity_session::looks::{Address, Pace, Watch};
 use tokio::sync::Notify;
 
 use super::plan;
@@ -31,7 +32,6 @@ struct Known {
 #[derive(Debug, Default)]
 struct State {
     by_assignment: HashMap<u64, Known>,
-    budget: Budget,
     /// The looks that the driver has not collected yet, with their assignments.
     ended: Vec<(u64, SecondLook)>,
 }
@@ -43,6 +43,7 @@ pub(crate) struct Looks {
     health: Health,
     /// Wakes the driver.
     trouble: Arc<Notify>,
+    limiter: SharedLimiter,
     since: Instant,
     state: Mutex<State>,
 }
@@ -52,9 +53,10 @@ impl Looks {
         context: Arc<ProbeContext>,
         health: Health,
         trouble: Arc<Notify>,
+        limiter: SharedLimiter,
     ) -> Arc<Looks> {
         let (since, state) = (Instant::now(), Mutex::default());
-        Arc::new(Looks { context, health, trouble, since, state })
+        Arc::new(Looks { context, health, trouble, limiter, since, state })
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -75,10 +77,7 @@ impl Looks {
         let (Some(kind), Some(assignment)) = (plan::kind_of(spec), info.assignment) else {
             return false;
         };
-        let host = || match (&spec.kind, run.trail.host.as_str()) {
-            (Some(kind), "") => lower::describe(kind).1,
-            (_, host) => host.to_owned(),
-        };
+        let host = || rate_limit_key(info.check, spec).to_owned();
         let Some((pace, past, host)) = self.begin(assignment, run, host) else { return false };
         let plan = plan::of(spec, kind, run, pace);
         let (looks, spec, check) = (self.clone(), spec.clone(), info.check.to_owned());
@@ -103,8 +102,7 @@ impl Looks {
         host: impl FnOnce() -> String,
     ) -> Option<(Pace, Past, String)> {
         let mut state = self.state();
-        let State { by_assignment, budget, .. } = &mut *state;
-        let known = by_assignment.entry(assignment).or_default();
+        let known = state.by_assignment.entry(assignment).or_default();
         if run.reason == Reason::Good {
             known.usual = Some(Usual::of(run, known.usual));
             if known.watch.is_none() && !run.trail.fell_back {
@@ -122,7 +120,9 @@ impl Looks {
             return None;
         };
         let host = host();
-        if is_memory_scarce() || !budget.begin(&host, now_us) {
+        let mut limiter = self.limiter.lock();
+        let is_paused = !plan::is_rejected(run) && limiter.pauses_look(&host, assignment);
+        if is_memory_scarce() || is_paused || !limiter.begin_look(&host) {
             self.health.count_look(LookOutcome::Skipped, 0);
             return None;
         }
@@ -145,7 +145,7 @@ impl Looks {
     }
 }
 
-/// Ends a look when it is dropped, so that a panic does not keep its place in the budget.
+/// Ends a look when it is dropped, so that a panic does not keep its place in the limiter.
 struct Ending {
     looks: Arc<Looks>,
     assignment: u64,
@@ -157,20 +157,28 @@ impl Ending {
     fn set(&mut self, look: SecondLook, cost: Cost) {
         self.result = Some((look, cost));
     }
+
+    fn inform_limiter(&self, cost: Cost) {
+        let mut limiter = self.looks.limiter.lock();
+        limiter.end_look(&self.host, cost.requests);
+        if cost.pause_us > 0 {
+            limiter.request_pause(&self.host, self.assignment, cost.pause_us);
+        }
+        if cost.has_hit_limit {
+            limiter.suspect_limit(&self.host);
+        }
+    }
 }
 
 impl Drop for Ending {
     fn drop(&mut self) {
         let (look, cost) = self.result.take().unzip();
-        let Cost { requests, has_hit_limit } = cost.unwrap_or_default();
+        let cost = cost.unwrap_or_default();
         let has_finding = look.as_ref().is_some_and(|look| look.finding.is_some());
         let outcome = if has_finding { LookOutcome::Finding } else { LookOutcome::Nothing };
-        self.looks.health.count_look(outcome, requests);
+        self.looks.health.count_look(outcome, cost.requests);
+        self.inform_limiter(cost);
         let mut state = self.looks.state();
-        state.budget.end(&self.host, requests, self.looks.now_us());
-        if has_hit_limit {
-            state.budget.spare(&self.host, self.looks.now_us());
-        }
         let known = state.by_assignment.get_mut(&self.assignment);
         if let Some(watch) = known.and_then(|known| known.watch.as_mut()) {
             watch.end(look.as_ref().and_then(|look| look.repeats).unwrap_or_default());

@@ -63,6 +63,8 @@ pub(super) struct Cost {
     pub(super) requests: u32,
     /// Whether the requests seem to have hit a rate limit.
     pub(super) has_hit_limit: bool,
+    /// The pause that the target has requested, or 0.
+    pub(super) pause_us: u64,
 }
 
 /// Returns the look without its slot.
@@ -82,6 +84,7 @@ pub(super) async fn take(
         began: Instant::now(),
         is_stopped: false.into(),
         requests: 0.into(),
+        pause_us: 0.into(),
     };
     let (sampling, evidence) = gather(&tries, subject, plan).await;
     let repeats = sampling.repeats();
@@ -105,7 +108,8 @@ pub(super) async fn take(
         let place = Place { check, span: tries.span, parent, start_us: ended_at_us, duration };
         spans::export(&context.otel, &place, &look, &evidence.tries);
     }
-    (look, Cost { requests: tries.requests.into_inner(), has_hit_limit })
+    let pause_us = tries.pause_us.into_inner();
+    (look, Cost { requests: tries.requests.into_inner(), has_hit_limit, pause_us })
 }
 
 async fn gather(tries: &Tries<'_>, subject: &Subject<'_>, plan: &Plan) -> (Sampling, Evidence) {

@@ -1,7 +1,7 @@
 //! Makes the requests of a look: the run again, and the run at each address of its name.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -39,6 +39,8 @@ pub(super) struct Tries<'a> {
     /// Set once the server has asked for no further requests.
     pub(super) is_stopped: AtomicBool,
     pub(super) requests: AtomicU32,
+    /// The longest pause that a response has requested, or 0.
+    pub(super) pause_us: AtomicU64,
 }
 
 impl Tries<'_> {
@@ -62,6 +64,7 @@ impl Tries<'_> {
                 break;
             }
             if result.trail.asks_to_stop() || result.reason == Reason::AuthError {
+                self.pause_us.fetch_max(result.trail.pause_us(), Ordering::Relaxed);
                 self.is_stopped.store(true, Ordering::Relaxed);
                 result.reason = Reason::Overloaded;
             }

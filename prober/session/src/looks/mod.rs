@@ -3,10 +3,8 @@
 //! The prober makes the requests. These rules are pure, so that the benchmark `weather` runs them
 //! too.
 
-mod budget;
 mod sampling;
 mod watch;
 
-pub use budget::Budget;
 pub use sampling::{Pace, Sampling};
 pub use watch::{Address, Watch};

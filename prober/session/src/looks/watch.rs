@@ -74,7 +74,7 @@ impl Watch {
         is_due.then_some(Pace::Quick)
     }
 
-    /// Notes that the look begins. A look that the budget refuses is due again with the next run.
+    /// Notes that the look begins. A look that the limiter rejects is due again with the next run.
     pub fn begin(&mut self, reason: Reason, now_us: i64) {
         self.stage = Stage::Looking;
         self.last = Some((now_us, reason));

@@ -8,7 +8,8 @@ fn order(need: ExtraNeed, host: u64) -> Option<ExtraOrder> {
 }
 
 fn start_for(queue: &mut ExtraRuns, seconds: i64) -> Vec<u64> {
-    (0..10 * seconds).flat_map(|tenth| queue.start(tenth * SECOND / 10)).collect()
+    let mut limiter = Limiter::default();
+    (0..10 * seconds).flat_map(|tenth| queue.start(&mut limiter, tenth * SECOND / 10)).collect()
 }
 
 #[test]
@@ -28,19 +29,19 @@ fn pending_alert_goes_first_and_a_busy_host_delays_no_other() {
     queue.set(100, order(ExtraNeed::Pending, 0), 0);
     queue.set(101, order(ExtraNeed::Vote, 1), 0);
 
-    assert_eq!(queue.start(0), [100, 0, 1, 2, 3, 4, 5, 6, 7, 8, 101]);
+    assert_eq!(queue.start(&mut Limiter::default(), 0), [100, 0, 1, 2, 3, 4, 5, 6, 7, 8, 101]);
 }
 
 #[test]
 fn order_is_served_once_or_counted_as_lapsed() {
     let mut queue = ExtraRuns::default();
     queue.set(1, order(ExtraNeed::Doubt, 0), 0);
-    assert_eq!(queue.start(0), [1]);
+    assert_eq!(queue.start(&mut Limiter::default(), 0), [1]);
 
     queue.set(1, order(ExtraNeed::Pending, 0), 0);
     queue.set(2, order(ExtraNeed::Pending, 0), 0);
 
-    assert_eq!(queue.start(1_000 * SECOND), [0; 0]);
+    assert_eq!(queue.start(&mut Limiter::default(), 1_000 * SECOND), [0; 0]);
     assert_eq!((queue.totals(), queue.next_wakeup()), ((1, 1), None));
 }
 
@@ -91,5 +92,20 @@ fn order_is_written_only_with_a_later_revision() {
 
         let mut restarted = open_session_on(file.path(), SECOND);
         assert_eq!((restarted.revision(), restarted.due(SECOND).len()), (revision, runs));
+    }
+}
+
+#[test]
+fn pause_postpones_extra_runs_but_no_scheduled_run() {
+    let mut session = open_session(0);
+    let extra_order = order(ExtraNeed::Pending, 0);
+    let rare = AssignmentSpec { extra_order, ..assignment_spec(1, 2_000) };
+    session.on_desired(desired(vec![rare, assignment_spec(2, 119)]), 0);
+
+    session.limiter.lock().request_pause("0", 2, u64::MAX);
+
+    for (at_s, expected) in [(119, vec![2]), (120, vec![2, 1])] {
+        let started = Vec::from_iter(session.due(at_s * SECOND).iter().map(|run| run.assignment));
+        assert_eq!(started, expected, "at {at_s} s");
     }
 }

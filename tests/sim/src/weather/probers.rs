@@ -146,7 +146,10 @@ impl<'a> Probers<'a> {
     }
 
     fn start_extra_runs(&mut self, at_us: i64) {
-        let started = self.roster.iter_mut().flat_map(|p| p.extra_runs.start(EPOCH_US + at_us));
+        let started = self
+            .roster
+            .iter_mut()
+            .flat_map(|p| p.extra_runs.start(&mut p.limiter, EPOCH_US + at_us));
         for id in started.collect::<Vec<_>>() {
             let Some(lane) = self.lanes.get(&id) else { continue };
             let run =
@@ -210,9 +213,10 @@ impl<'a> Probers<'a> {
         if reason.class() == Class::Bad {
             lane.failure = reason;
         }
-        let budget = &mut self.roster[lane.prober].budget;
+        let limiter = &mut self.roster[lane.prober].limiter;
         let pace = lane.watch.on_run(reason, Address::First, at_us)?;
-        if !budget.begin(NAMES[lane.site], at_us) {
+        limiter.set_time(EPOCH_US + at_us);
+        if !limiter.begin_look(NAMES[lane.site]) {
             return None;
         }
         lane.watch.begin(reason, at_us);
@@ -234,7 +238,9 @@ impl<'a> Probers<'a> {
     fn end_look(&mut self) -> Option<(i64, u64)> {
         let ((at_us, id), (look, requests)) = self.looks.pop_first()?;
         let lane = self.lanes.get_mut(&id)?;
-        self.roster[lane.prober].budget.end(NAMES[lane.site], requests, at_us);
+        let limiter = &mut self.roster[lane.prober].limiter;
+        limiter.set_time(EPOCH_US + at_us);
+        limiter.end_look(NAMES[lane.site], requests);
         let repeats = look.repeats.unwrap_or_default();
         lane.watch.end(repeats);
         if !self.weather.shuts_out(lane.site, self.roster[lane.prober].host) {

@@ -5,8 +5,7 @@ use probity_proto::slots::EXTRA_RUNS;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_proto::zone;
-use probity_session::ExtraRuns;
-use probity_session::looks::Budget;
+use probity_session::{ExtraRuns, Limiter};
 
 use super::fleet::{Fleet, ZONES};
 use super::zone_events::Link;
@@ -23,7 +22,7 @@ pub(super) struct Prober {
     pub(super) hello: ProberHello,
     pub(super) host: usize,
     pub(super) connection: Connection,
-    pub(super) budget: Budget,
+    pub(super) limiter: Limiter,
     pub(super) extra_runs: ExtraRuns,
     /// The number of its last row.
     pub(super) sequence: u64,
@@ -41,7 +40,7 @@ impl Prober {
             hello,
             host,
             connection: Connection::Open,
-            budget: Budget::default(),
+            limiter: Limiter::default(),
             extra_runs: ExtraRuns::default(),
             sequence: 0,
         }
