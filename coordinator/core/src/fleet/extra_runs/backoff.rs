@@ -6,6 +6,9 @@
 //!
 //! The core decides this, and not each prober, because the probers of a zone often share one
 //! address. A server then counts their requests together.
+//!
+//! The backoff does not span zones. At a limit that all zones share, one zone succeeds and the next
+//! gets 503. A regional outage gives the same results, and its page must not wait.
 
 use probity_proto::times::SECOND_US;
 use probity_proto::v1::*;
