@@ -41,6 +41,8 @@ struct Truth {
     percent: i64,
     /// Whether a request waits for the end of the outage, instead of failing at once.
     hangs: bool,
+    /// Why a request fails at once.
+    reason: Reason,
     interval_us: i64,
     pace_us: Option<u64>,
     /// Whether each extra run fails.
@@ -61,6 +63,7 @@ impl Truth {
             seed,
             outage: start_us..start_us + draw((seed, "length"), lengths_us),
             percent: 100,
+            reason: Reason::ConnectRefused,
             hangs: draw((seed, "hangs"), 0..2) == 0,
             interval_us: 30 * S,
             pace_us: None,
@@ -79,7 +82,7 @@ impl Truth {
             _ if self.is_fragile && !start.is_planned() => (Reason::ConnectRefused, 0),
             (false, _) if at_us >= 0 => (Reason::Good, self.latency_us),
             (false, _) => (Reason::Good, 20_000),
-            (true, false) => (Reason::ConnectRefused, 0),
+            (true, false) => (self.reason, 0),
             (true, true) if self.outage.end - at_us < TIMEOUT_US => {
                 (Reason::Good, self.outage.end - at_us)
             }
@@ -166,7 +169,7 @@ impl Lab {
                 let is_spared = self.truth.failing_zones.is_some_and(|zones| index >= zones);
                 let mut run = self.truth.answer(&start, if is_spared { None } else { injected_us });
                 moves::fail_as_standby(&start, injected_us, &mut run);
-                if self.limit.as_mut().is_some_and(|limit| !limit.accepts(now)) {
+                if self.limit.as_mut().is_some_and(|accepts| !accepts(now)) {
                     run.reason = Reason::StatusMismatch;
                     run.http_status = 503;
                 }

@@ -209,7 +209,8 @@ fn advance_one(state: &mut State, day: &mut GameDayRecord) {
     }
     if day.phase() != GameDayPhase::Ended {
         down_time::note_overruns(state, day, &plan);
-        rate_limits::advance(state, day, &plan);
+        let deadline_us = judge::deadline_us(state, day, &plan);
+        rate_limits::advance(state, day, &plan, deadline_us);
         extra_runs::update_orders(state, day);
     }
     if let Some(reason) = reason_to_abort(state, day, &plan) {

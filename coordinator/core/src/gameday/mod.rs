@@ -34,6 +34,7 @@ mod judge;
 pub mod lanes;
 mod late;
 pub mod launch;
+mod lockouts;
 mod metrics;
 mod moves;
 mod names;

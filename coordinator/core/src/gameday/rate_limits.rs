@@ -1,9 +1,10 @@
 //! Tests whether the extra runs of a game day cause the failures that they measure.
 //!
-//! A rate limit rejects a part of the requests, with any status. If such failures outlast the undo
-//! or threaten an unexpected page, the extra runs pause and then resume. A target that works after
-//! the pause and then fails again has a rate limit, and the game day is inconclusive. Otherwise its
-//! failures count. Scheduled runs and alerts go on meanwhile (rule R20).
+//! A rate limit rejects a part of the requests, or all of them for a while (`lockouts`), with any
+//! status. If such failures outlast the undo or threaten an unexpected page, the extra runs pause
+//! and then resume. A target that works after the pause and then fails again has a rate limit, and
+//! the game day is inconclusive. Otherwise its failures count: a real outage can end during the
+//! pause too. Scheduled runs and alerts go on meanwhile (rule R20).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -12,8 +13,9 @@ use probity_proto::check::CheckName;
 use probity_proto::times::SECOND_US;
 use probity_proto::v1::*;
 
+use super::clocks::{self, Clock};
 use super::timeline::{Event, note};
-use super::{clocks, extra_runs, step_runs, streaks, traces, undo};
+use super::{extra_runs, lockouts, step_runs, streaks, traces, undo};
 use crate::alerting::forecast::unnotified::lacks_alerts;
 use crate::checks::zones::excuses;
 use crate::checks::zones::record::zone_of;
@@ -23,6 +25,8 @@ use crate::state::{Rule, State};
 use crate::{checks, pair_prefix};
 
 const PAUSE_US: i64 = 30 * SECOND_US;
+/// Most fixed windows last a minute at most.
+const LOCKOUT_PAUSE_US: i64 = 60 * SECOND_US;
 /// The failures get this long to return after the pause.
 const RETURN_US: i64 = 60 * SECOND_US;
 /// One prober must see this many separate failures within `PAUSE_US` for a test.
@@ -48,14 +52,27 @@ pub(super) fn is_testing(day: &GameDayRecord) -> bool {
     allowances(day).any(|(_, a)| matches!(a.limit_test(), LimitTest::Paused | LimitTest::Resumed))
 }
 
-/// Whether failures keep recurring, so that a test may yet begin.
-pub(super) fn is_suspected(state: &State, day: &GameDayRecord) -> bool {
+/// Whether failures go on, so that a test may yet begin.
+pub(super) fn is_suspected(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> bool {
+    let Some(clock) = clocks::of_step(state, plan, "").pop() else { return false };
+    let recurs = |probe: &str| {
+        count_failures(state, day, probe, state.now() - PAUSE_US) >= FAILURES_MIN
+            && count_failures(state, day, probe, state.now() - RECENT_US) > 0
+    };
+    let is_locked_out = |probe: &str| {
+        let found = lockouts::find(state, day, plan, probe, &clock);
+        lockouts::exceed_limits(state, day, plan, probe, &found)
+    };
     state.follows(Rule::SpareTargets)
         && allowances(day).any(|(probe, allowance)| {
-            allowance.limit_test() == LimitTest::None
-                && count_failures(state, day, probe, state.now() - PAUSE_US) >= FAILURES_MIN
-                && count_failures(state, day, probe, state.now() - RECENT_US) > 0
+            allowance.limit_test() == LimitTest::None && (recurs(probe) || is_locked_out(probe))
         })
+}
+
+/// Says why the game day cannot pass: the test of a lockout has given it more time to recover.
+pub(super) fn doubt_about_pass(day: &GameDayRecord) -> Option<String> {
+    let (probe, _) = allowances(day).find(|(_, a)| a.tests_lockout)?;
+    Some(format!("{probe} kept failing until its extra runs paused for a suspected rate limit"))
 }
 
 /// Says why no failure of the game day proves anything, or returns `None`.
@@ -67,18 +84,27 @@ pub(super) fn doubt(day: &GameDayRecord) -> Option<String> {
     ))
 }
 
-/// Begins, continues or ends the test of each probe.
-pub(super) fn advance(state: &mut State, day: &mut GameDayRecord, plan: &GameDayPlan) {
+/// Begins, continues or ends the test of each probe. Without a test, the game day would end at
+/// `deadline_us`.
+pub(super) fn advance(
+    state: &mut State,
+    day: &mut GameDayRecord,
+    plan: &GameDayPlan,
+    deadline_us: Option<i64>,
+) {
     if day.abort_asked || !state.follows(Rule::SpareTargets) {
         return;
     }
     let now = state.now();
-    let changes = allowances(day)
-        .filter_map(|(probe, old)| Some((probe.clone(), next(state, day, plan, probe, old)?)));
-    for (probe, (test, text)) in Vec::from_iter(changes) {
+    let changes = allowances(day).filter_map(|(probe, old)| {
+        Some((probe.clone(), next(state, day, plan, probe, old, deadline_us)?))
+    });
+    for (probe, change) in Vec::from_iter(changes) {
+        let (test, text) = change.describe();
         if let Some(own) = extra_runs::of_mut(day).and_then(|extra| extra.probes.get_mut(&probe)) {
             own.set_limit_test(test);
             own.limit_test_at_us = now;
+            own.tests_lockout |= change == Change::PauseForLockout;
         }
         note(day, now, Event::ExtraRuns, Moment::exact(now), format!("{probe}: {text}"));
         traces::traces_changed(state, &plan.namespace, &[probe].into());
@@ -88,35 +114,64 @@ pub(super) fn advance(state: &mut State, day: &mut GameDayRecord, plan: &GameDay
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Change {
+    Pause,
+    PauseForLockout,
+    Resume,
+    Clear,
+    Confirm,
+}
+
+impl Change {
+    /// The new stage of the test, and the text for the timeline.
+    fn describe(self) -> (LimitTest, &'static str) {
+        match self {
+            Change::Pause => {
+                (LimitTest::Paused, "paused for 30 s, to test whether they cause its failures")
+            }
+            Change::PauseForLockout => {
+                (LimitTest::Paused, "paused for 60 s, to test whether they cause its outage")
+            }
+            Change::Resume => (LimitTest::Resumed, "resumed"),
+            Change::Clear => (LimitTest::Cleared, "they are not the cause of its failures"),
+            Change::Confirm => {
+                (LimitTest::Confirmed, "stopped, because the failures returned with them")
+            }
+        }
+    }
+}
+
 fn next(
     state: &State,
     day: &GameDayRecord,
     plan: &GameDayPlan,
     probe: &str,
     allowance: &ExtraAllowance,
-) -> Option<(LimitTest, &'static str)> {
+    deadline_us: Option<i64>,
+) -> Option<Change> {
     let since_us = allowance.limit_test_at_us;
+    let pause_us = if allowance.tests_lockout { LOCKOUT_PAUSE_US } else { PAUSE_US };
     match allowance.limit_test() {
-        LimitTest::None if needs_test(state, day, plan, probe) => {
-            Some((LimitTest::Paused, "paused for 30 s, to test whether they cause its failures"))
+        LimitTest::None if needs_test(state, day, plan, probe) => Some(Change::Pause),
+        LimitTest::None if needs_lockout_test(state, day, plan, probe, deadline_us) => {
+            Some(Change::PauseForLockout)
         }
-        LimitTest::Paused if state.now() >= since_us + PAUSE_US => {
-            Some((LimitTest::Resumed, "resumed"))
-        }
+        LimitTest::Paused if state.now() >= since_us + pause_us => Some(Change::Resume),
         LimitTest::Resumed => {
             let first_us = failures(day, probe, since_us).map(|bad| bad.from_us).min();
-            let earlier_us = since_us - 2 * PAUSE_US;
+            let earlier_us = since_us - pause_us - PAUSE_US;
             let began_us = failures(day, probe, earlier_us).map(|bad| bad.from_us).min();
             let began_us = began_us.map_or(earlier_us, |at_us| at_us.max(earlier_us));
-            let before = Counts::of(day, probe, began_us..since_us - PAUSE_US);
+            let before = Counts::of(day, probe, began_us..since_us - pause_us);
             let is_chance = first_us.is_some_and(|at_us| {
                 before.may_explain(Counts::of(day, probe, since_us..at_us).good)
             });
             let has_returned = Counts::of(day, probe, since_us..state.now()).bad >= RETURNS_MIN;
             if has_returned && is_chance || state.now() >= since_us + RETURN_US {
-                Some((LimitTest::Cleared, "they are not the cause of its failures"))
+                Some(Change::Clear)
             } else if has_returned {
-                Some((LimitTest::Confirmed, "stopped, because the failures returned with them"))
+                Some(Change::Confirm)
             } else {
                 None
             }
@@ -129,28 +184,65 @@ fn needs_test(state: &State, day: &GameDayRecord, plan: &GameDayPlan, probe: &st
     let recent_us = state.now() - PAUSE_US;
     let recurs_since = |since_us: i64| count_failures(state, day, probe, since_us) >= FAILURES_MIN;
     let Some(clock) = clocks::of_step(state, plan, "").pop() else { return false };
-    let expected = || streaks::expected(plan).filter(|e| e.probe == probe);
-    let extra = step_runs::extra_of_probe(day, probe, clock.entries.clone());
-    let bad: u64 = extra.clone().map(|runs| runs.bad).sum();
-    let all: u64 = extra.map(|runs| runs.bad + runs.good).sum();
-    let max_ppm = expected().filter_map(|e| e.errors_max_ppm).min();
-    if !recurs_since(recent_us)
-        || max_ppm.is_some_and(|ppm| bad * 1_000_000 <= all * u64::from(ppm))
-    {
+    let expected = streaks::expected(plan).filter(|e| e.probe == probe);
+    if !recurs_since(recent_us) || is_within_max_errors(day, plan, probe, &clock) {
         return false;
     }
     let mut overruns = day.evidence.iter().flat_map(|evidence| &evidence.overruns);
-    let checks = checks::records_of_probe(state, &plan.namespace, probe);
-    let mut voters = checks.flat_map(|check| state.voters.prefix(&pair_prefix(&check.check)));
     let recent = Counts::of(day, probe, recent_us..state.now());
-    let would_page = voters.any(|voter| voter.last_bad_at_us >= clock.ordered_us)
+    let would_page = may_alert(state, plan, probe, &clock)
         && recent.bad >= THREATENING_RUNS
         && recent.bad_percent() >= THREATENING_PERCENT
-        && !lacks_alerts(state, &plan.namespace, probe)
         && (!fault_periods::may_fail(state, plan, probe) || overruns.any(|one| one.probe == probe));
-    let recovery_us = expected().map(|e| e.recovers_within_us).max().unwrap_or(0) as i64;
+    let recovery_us = expected.map(|e| e.recovers_within_us).max().unwrap_or(0) as i64;
     let undone_us = clocks::relief_us(state, &plan.steps[clock.entries]);
     would_page || undone_us.is_some_and(|at_us| recurs_since(recent_us.max(at_us + recovery_us)))
+}
+
+fn needs_lockout_test(
+    state: &State,
+    day: &GameDayRecord,
+    plan: &GameDayPlan,
+    probe: &str,
+    deadline_us: Option<i64>,
+) -> bool {
+    let Some(clock) = clocks::of_step(state, plan, "").pop() else { return false };
+    let found = lockouts::find(state, day, plan, probe, &clock);
+    // The former holder of a role fails the role's probe for good.
+    if found.is_empty() || streaks::expected(plan).all(|e| e.probe != probe) {
+        return false;
+    }
+    let undone_us = clocks::relief_us(state, &plan.steps[clock.entries.clone()]);
+    let outlasts_undo = undone_us.is_some_and(|at_us| found.iter().any(|one| one.outlasts(at_us)));
+    if outlasts_undo && deadline_us.is_some_and(|at_us| state.now() >= at_us) {
+        return true;
+    }
+    let recurs = found.iter().any(|one| one.is_recurrence);
+    (outlasts_undo || recurs || may_alert(state, plan, probe, &clock))
+        && !is_within_max_errors(day, plan, probe, &clock)
+        && lockouts::exceed_limits(state, day, plan, probe, &found)
+}
+
+fn is_within_max_errors(
+    day: &GameDayRecord,
+    plan: &GameDayPlan,
+    probe: &str,
+    clock: &Clock<'_>,
+) -> bool {
+    let extra = step_runs::extra_of_probe(day, probe, clock.entries.clone());
+    let bad: u64 = extra.clone().map(|runs| runs.bad).sum();
+    let all: u64 = extra.map(|runs| runs.bad + runs.good).sum();
+    let expected = streaks::expected(plan).filter(|e| e.probe == probe);
+    let max_ppm = expected.filter_map(|e| e.errors_max_ppm).min();
+    max_ppm.is_some_and(|ppm| bad * 1_000_000 <= all * u64::from(ppm))
+}
+
+/// Whether the probe has alerts, and a run that counts for them has failed in this step.
+fn may_alert(state: &State, plan: &GameDayPlan, probe: &str, clock: &Clock<'_>) -> bool {
+    let checks = checks::records_of_probe(state, &plan.namespace, probe);
+    let mut voters = checks.flat_map(|check| state.voters.prefix(&pair_prefix(&check.check)));
+    voters.any(|voter| voter.last_bad_at_us >= clock.ordered_us)
+        && !lacks_alerts(state, &plan.namespace, probe)
 }
 
 /// The runs of a probe in some time, on the targets that have failed.

@@ -125,6 +125,9 @@ pub(crate) fn result(
     if day.measured.is_empty() && day.evidence.is_some() {
         return (GameDayResult::Inconclusive, NOTHING_MEASURED.to_owned());
     }
+    if let Some(doubt) = super::rate_limits::doubt_about_pass(day) {
+        return (GameDayResult::Inconclusive, doubt);
+    }
     (GameDayResult::Passed, String::new())
 }
 

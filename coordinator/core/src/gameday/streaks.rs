@@ -53,6 +53,7 @@ pub(super) fn of_span(span: &SlotSpan<'_>, step_us: u64) -> Option<RunStreak> {
         from_us: span.first_us(),
         until_us: span.first_us().saturating_add_unsigned(span.count.saturating_mul(step_us)),
         is_bad: span.reason.class() == Class::Bad,
+        is_rejected: span.reason == Reason::StatusMismatch,
         step_us,
         ..RunStreak::default()
     })
@@ -107,6 +108,7 @@ pub(super) fn add(state: &mut State, key: &str, probe: &str, new: RunStreak) {
         Some(known) => {
             known.until_us = known.until_us.max(new.until_us);
             known.late_us = known.late_us.max(new.late_us);
+            known.is_rejected = new.is_rejected;
         }
         None if is_full => evidence.streaks_dropped.push(probe.to_owned()),
         None => evidence.streaks.push(new),

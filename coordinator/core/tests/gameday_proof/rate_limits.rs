@@ -1,22 +1,52 @@
 //! A game day whose own extra runs exhaust a rate limit.
 
+use std::collections::BTreeMap;
+
 use super::*;
 
-/// A token bucket, as in nginx's `limit_req`.
-pub(super) struct Limit {
-    request_us: i64,
-    burst: i64,
-    full_at_us: i64,
-}
+/// Returns whether the target accepts a request at this time.
+pub(super) type Limit = Box<dyn FnMut(i64) -> bool>;
 
-impl Limit {
-    pub(super) fn accepts(&mut self, now_us: i64) -> bool {
-        let has_room = self.full_at_us - now_us <= self.burst * self.request_us;
+/// As in nginx's `limit_req`.
+fn token_bucket(request_us: i64, burst: i64) -> Limit {
+    let mut full_at_us: i64 = 0;
+    Box::new(move |now_us: i64| {
+        let has_room = full_at_us - now_us <= burst * request_us;
         if has_room {
-            self.full_at_us = self.full_at_us.max(now_us) + self.request_us;
+            full_at_us = full_at_us.max(now_us) + request_us;
         }
         has_room
-    }
+    })
+}
+
+/// The first window begins with the first request.
+fn fixed_window(length_us: i64, requests_max: u64) -> Limit {
+    let mut first_us = None;
+    let mut counts: BTreeMap<i64, u64> = BTreeMap::new();
+    Box::new(move |now_us: i64| {
+        let window = (now_us - *first_us.get_or_insert(now_us)) / length_us;
+        let count = counts.entry(window).or_default();
+        *count += 1;
+        *count <= requests_max
+    })
+}
+
+/// Rejects all requests for `length_us` after too many in one minute.
+fn ban(length_us: i64, requests_max: u64) -> Limit {
+    let mut accepted_us: Vec<i64> = Vec::new();
+    let mut until_us = 0;
+    Box::new(move |now_us: i64| {
+        if now_us < until_us {
+            return false;
+        }
+        accepted_us.retain(|at_us| now_us - at_us < 60 * S);
+        accepted_us.push(now_us);
+        if accepted_us.len() as u64 >= requests_max {
+            accepted_us.clear();
+            until_us = now_us + length_us;
+        }
+        true
+    })
 }
 
 fn with_alert(truth: &Truth) -> Lab {
@@ -37,8 +67,7 @@ fn rate_limit_is_inconclusive_and_fires_no_alert() {
         let per_minute = probers * [30, 20, 6][seed as usize / 3 % 3];
         let expected = if seed < 9 { up() } else { short_outage() };
         let mut lab = with_alert(&Truth::new(seed, 0..1));
-        lab.limit =
-            Some(Limit { request_us: 61 * S / per_minute, burst: 10 * probers, full_at_us: 0 });
+        lab.limit = Some(token_bucket(61 * S / per_minute, 10 * probers));
 
         let day = lab.run(expected);
         (0..120).for_each(|_| lab.pass(S));
@@ -70,4 +99,76 @@ fn random_errors_are_not_blamed_on_a_rate_limit() {
 
         assert_eq!(day.result(), Failed, "{truth:?} {}", day.result_reason);
     }
+}
+
+#[test]
+fn fixed_window_or_ban_is_inconclusive_and_fires_no_alert() {
+    for seed in 0..3 {
+        let probers = 1 + seed;
+        for (name, limit, expected) in [
+            ("30 s", fixed_window(30 * S, 15 * probers), up()),
+            ("60 s", fixed_window(60 * S, 20 * probers), up()),
+            ("60 s, failover", fixed_window(60 * S, 20 * probers), short_outage()),
+            ("ban", ban(45 * S, 20 * probers), up()),
+        ] {
+            let mut lab = with_alert(&Truth::new(seed, 0..1));
+            lab.limit = Some(limit);
+
+            let day = lab.run(expected);
+            (0..120).for_each(|_| lab.pass(S));
+
+            let case = format!("{name}, seed {seed}: {}", day.result_reason);
+            assert_eq!(day.result(), Inconclusive, "{case}");
+            assert!(day.result_reason.contains("as with a rate limit"), "{case}");
+            assert!(lab.stage.world.state.episodes.is_empty(), "{case}");
+        }
+    }
+}
+
+#[test]
+fn outage_fails_and_alerts_whether_or_not_it_ends_during_the_test() {
+    for end_us in [FAULT_US + 50 * S, 1_000 * S] {
+        for (seed, expected) in [(0, up()), (1, short_outage()), (2, recovers())] {
+            let truth = Truth {
+                outage: 0..end_us,
+                hangs: false,
+                reason: Reason::StatusMismatch,
+                ..Truth::new(seed, 0..1)
+            };
+            let mut lab = with_alert(&truth);
+
+            let day = lab.run(expected);
+
+            assert_eq!(day.result(), Failed, "{truth:?} {}", day.result_reason);
+            assert!(!lab.stage.world.state.episodes.is_empty(), "{truth:?}");
+        }
+    }
+}
+
+#[test]
+fn slow_recovery_within_its_limit_passes_without_a_pause() {
+    let patient = VerdictExpectation { recovers_within_us: 90 * S as u64, ..recovers() };
+    for (end_us, expected) in [(25 * S, short_outage()), (FAULT_US + 50 * S, patient)] {
+        let truth = Truth {
+            outage: 0..end_us,
+            hangs: false,
+            reason: Reason::StatusMismatch,
+            ..Truth::new(0, 0..1)
+        };
+
+        let day = with_alert(&truth).run(expected);
+
+        assert_eq!(day.result(), Passed, "{truth:?} {}", day.result_reason);
+        assert!(day.timeline.iter().all(|entry| entry.what != "extra_runs"), "{:?}", day.timeline);
+    }
+}
+
+#[test]
+fn refused_connections_are_measured_without_a_pause() {
+    let truth = Truth { outage: 0..FAULT_US, hangs: false, ..Truth::new(0, 0..1) };
+
+    let day = with_alert(&truth).run(short_outage());
+
+    let down_us = day.evidence.expect("evidence").outages[0].down_us;
+    assert!(down_us.abs_diff(FAULT_US as u64) <= 2 * S as u64, "{down_us}");
 }

@@ -69,12 +69,13 @@ pub(super) fn patience_us(state: &State, day: &GameDayRecord, plan: &GameDayPlan
     lags.max().unwrap_or(0).min(plan.max_duration_us as i64).max(PATIENCE_MIN_US)
 }
 
-/// Whether the steps so far are judged, or have had all their time.
-pub(super) fn is_settled(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> bool {
-    let Some(last) = clocks::of_step(state, plan, "").pop() else { return true };
-    if super::explore::is_open(day, plan, last.entries.start) || rate_limits::is_testing(day) {
-        return false;
-    }
+/// How long after its undo a step waits for its expectations.
+fn wait_us(
+    state: &State,
+    day: &GameDayRecord,
+    plan: &GameDayPlan,
+    last: &clocks::Clock<'_>,
+) -> i64 {
     let limit_us = |e: &Expectation| match &e.expect {
         Some(Expect::Alert(e)) => e.fires_within_us.max(e.resolves_within_us),
         // The outage can begin after the undo, and its runs take time to arrive.
@@ -90,7 +91,25 @@ pub(super) fn is_settled(state: &State, day: &GameDayRecord, plan: &GameDayPlan)
         Some(Expect::Budget(_)) | None => 0,
     };
     let own = plan.expect.iter().filter(|e| clocks::select(plan, &last.entries, &e.step).is_some());
-    let longest_us = own.map(|e| limit_us(e) as i64).fold(patience_us(state, day, plan), i64::max);
+    own.map(|e| limit_us(e) as i64).fold(patience_us(state, day, plan), i64::max)
+}
+
+/// When a game day that has finished its steps stops waiting for a recovery.
+pub(super) fn deadline_us(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Option<i64> {
+    if day.phase() != GameDayPhase::Settling {
+        return None;
+    }
+    let last = clocks::of_step(state, plan, "").pop()?;
+    Some(last.undone.at_us.saturating_add(wait_us(state, day, plan, &last)))
+}
+
+/// Whether the steps so far are judged, or have had all their time.
+pub(super) fn is_settled(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> bool {
+    let Some(last) = clocks::of_step(state, plan, "").pop() else { return true };
+    if super::explore::is_open(day, plan, last.entries.start) || rate_limits::is_testing(day) {
+        return false;
+    }
+    let longest_us = wait_us(state, day, plan, &last);
     let is_reported = |account: &ProbeAccount| {
         readings::is_reported(state, &plan.namespace, &account.probe, last.undone.at_us)
     };
@@ -102,7 +121,7 @@ pub(super) fn is_settled(state: &State, day: &GameDayRecord, plan: &GameDayPlan)
             && streaks::probes(plan).into_iter().all(has_streaks)
             && metrics::all(state, plan).iter().all(|metric| metric.is_read(last.undone.at_us))
             && external::is_read_after(state, plan, last.undone.at_us + MARGIN_US)
-            && !rate_limits::is_suspected(state, day)
+            && !rate_limits::is_suspected(state, day, plan)
             && !lines(state, day, plan).iter().any(|l| l.is_open)
 }
 
