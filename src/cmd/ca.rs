@@ -383,14 +383,12 @@ pub(super) async fn enrol_with(
     name: &str,
     files: &TlsFiles,
 ) -> Result<EnrolReply, Fail> {
-    enrol(servers, token, name, files).await.map_err(|e| {
-        let code = if matches!(e, enrol::EnrolError::Unreachable(_)) {
-            exit::UNREACHABLE
-        } else {
-            exit::NO
-        };
-        Fail::of(code, &e)
-    })
+    enrol(servers, token, name, files).await.map_err(|e| enrolment_failure(&e))
+}
+
+fn enrolment_failure(error: &enrol::EnrolError) -> Fail {
+    let is_unreachable = matches!(error, enrol::EnrolError::Unreachable(_));
+    Fail::of(if is_unreachable { exit::UNREACHABLE } else { exit::NO }, error)
 }
 
 pub(super) async fn enrol_here(settings: &Settings, args: CaEnrolArgs) -> Outcome {
@@ -402,7 +400,11 @@ pub(super) async fn enrol_here(settings: &Settings, args: CaEnrolArgs) -> Outcom
         )));
     }
     let token = read_join_token(&args.token_file)?;
-    let reply = enrol_with(&settings.server, &token, &probity_os::host_name(), &files).await?;
+    let reply = match enrol(&settings.server, &token, &probity_os::host_name(), &files).await {
+        Ok(reply) => reply,
+        Err(enrol::EnrolError::Address(error)) => return Err(Fail::of(exit::MISUSE, &error)),
+        Err(error) => return Err(enrolment_failure(&error)),
+    };
     let who = enrol::described(&reply);
     print_out!("enrolled {who}: {}", args.dir.display());
     if files.path("issuer.csr").exists() {

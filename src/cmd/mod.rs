@@ -118,6 +118,9 @@ pub(crate) async fn run(cli: Cli, commit: Option<&str>) -> Outcome {
         }
         Command::Ca(CaCommand::Issue(args)) => return ca_issue::issue(args),
         Command::Ca(CaCommand::Sign(args)) => return ca::sign(args),
+        Command::Ca(CaCommand::Enrol(args)) => {
+            return ca::enrol_here(&Settings::resolve(&global)?, args).await;
+        }
         Command::Context(command) => return context::run(command, &global),
         Command::Blackbox(args) => return blackbox::run(args).await,
         Command::Proxy(args) => return proxy::run(args).await,
@@ -201,7 +204,6 @@ async fn run_on_cluster(
         Command::Invite(args) => invite::run(api, settings, args, format).await,
         Command::Cluster(command) => cluster::run(api, settings, command, format).await,
         Command::Ca(CaCommand::Token(args)) => ca::token(api, settings, args, format).await,
-        Command::Ca(CaCommand::Enrol(args)) => ca::enrol_here(settings, args).await,
         Command::Ca(CaCommand::Revoke(args)) => ca_revoke::revoke(api, args).await,
         Command::Up(_)
         | Command::Add(_)
@@ -215,7 +217,7 @@ async fn run_on_cluster(
         | Command::Fault(_)
         | Command::Injector(_)
         | Command::Runner(_)
-        | Command::Ca(CaCommand::Init(_) | CaCommand::Sign(_))
+        | Command::Ca(CaCommand::Init(_) | CaCommand::Sign(_) | CaCommand::Enrol(_))
         | Command::Ca(CaCommand::InitSecret { .. } | CaCommand::Issue(_))
         | Command::Context(_)
         | Command::Blackbox(_)

@@ -3,6 +3,7 @@
 mod backups;
 mod clusters;
 mod containers;
+mod credentials;
 mod files;
 mod first_hour;
 mod full_disk;
