@@ -1,5 +1,5 @@
-//! Renews the certificate of a user when about two thirds of its lifetime are over. This happens
-//! after a command that has reached a coordinator.
+//! Renews the certificate of a user when it is due. This happens after a command that has reached
+//! a coordinator.
 //!
 //! A command never fails because of the renewal. A renewal can fail because the files are
 //! read-only, or because the issuer's certificate is about to expire. The user is then warned, but
@@ -66,7 +66,7 @@ pub(crate) async fn renew_if_due(settings: &Settings, reached: Option<&str>) {
     // Users with a token do not have a certificate.
     let Ok(own) = files.own() else { return };
     let now_s = jiff::Timestamp::now().as_second();
-    if !enrol::renewal_is_due(&own, now_s) || own.grants.iter().any(|g| g.role.is_part()) {
+    if !probity_rpc::renewal::is_due(&files, &own) || own.grants.iter().any(|g| g.role.is_part()) {
         return;
     }
     match renew(settings, &files, reached).await {
@@ -78,7 +78,7 @@ pub(crate) async fn renew_if_due(settings: &Settings, reached: Option<&str>) {
         Ok(None) => {}
         Err(why)
             if own.not_after_s - now_s
-                < (own.not_after_s - own.not_before_s) / WARN_BELOW_FRACTION =>
+                < (own.not_after_s - own.issued_s()) / WARN_BELOW_FRACTION =>
         {
             print_err!(
                 "warning: the certificate of {} expires at {} and could not be renewed: {why} (to \

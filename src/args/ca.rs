@@ -121,7 +121,7 @@ pub(crate) struct CaTokenArgs {
     /// How long the token is valid [default: 1h to enrol, otherwise 90d]
     #[arg(long, value_name = "DURATION")]
     pub(crate) valid: Option<String>,
-    /// How long the certificate is valid; it is renewed automatically [default: 30d]
+    /// How long the certificate is valid; it is renewed automatically [default: 365d]
     #[arg(long, value_name = "DURATION", conflicts_with_all = ["read", "annotate"])]
     pub(crate) lifetime: Option<String>,
 }
@@ -142,7 +142,7 @@ pub(crate) struct CaIssueArgs {
     #[arg(long, value_name = "DIR")]
     pub(crate) out: PathBuf,
     /// How long the certificate is valid; it is renewed automatically
-    #[arg(long, default_value = "30d", value_name = "DURATION")]
+    #[arg(long, default_value = "365d", value_name = "DURATION")]
     pub(crate) lifetime: String,
     /// Overwrite the certificate and the keys in the directory of --out
     #[arg(long)]

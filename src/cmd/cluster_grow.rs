@@ -157,7 +157,7 @@ impl Growth {
             grants: vec![Role::Coordinator.as_str().to_owned()],
             hosts: vec![host.name.clone()],
             valid_us,
-            lifetime_us: super::authority::YEAR.as_micros() as u64,
+            lifetime_us: probity_rpc::pki::LIFETIME.as_micros() as u64,
             id: tokens::coordinator_id(&created.request.id),
             hash: created.request.hash.clone(),
         };

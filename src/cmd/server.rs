@@ -195,7 +195,7 @@ pub(super) fn keep_renewed(
     tokio::spawn(async move {
         tokio::select! {
             () = stop.cancelled() => {}
-            () = probity_rpc::enrol::keep_renewed(addresses, files, at_once, log_result) => {}
+            () = probity_rpc::renewal::keep_renewed(addresses, files, at_once, log_result) => {}
         }
     });
 }

@@ -180,3 +180,15 @@ fn revoked_probers_leave_without_a_ticket() {
         assert_eq!(has_ticket(&world, "vps"), is_missed, "{kind}");
     }
 }
+
+#[test]
+fn single_host_keeps_its_name_for_a_year() {
+    let mut world = with_pool(0);
+    enrol(&mut world, "t-1", "vps", 1);
+
+    for (id, is_kept) in [("t-2", true), ("t-3", false)] {
+        world.time_us += 200 * 24 * HOUR;
+        world.apply(invitation(id, Invitation::default()));
+        assert_eq!(invited::is_bound(&world.state, "vps", "t-1"), is_kept, "{id}");
+    }
+}

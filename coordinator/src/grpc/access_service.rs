@@ -10,10 +10,12 @@
 //! before the certificate is signed. To cover this case, the coordinator dates each certificate no
 //! later than its record.
 
+mod lifetimes;
 mod revoked_tokens;
 
 use std::time::Duration;
 
+use lifetimes::would_not_last_longer;
 use probity_coordinator_node::ProposeError;
 use probity_core::{access, invitations};
 use probity_proto::names;
@@ -22,10 +24,8 @@ use probity_proto::v1::*;
 use probity_rpc::access::{Credential, Grant, READ, Role};
 use probity_rpc::client::describe;
 use probity_rpc::enrol::{SERVICE_ACCOUNT_PREFIX, secret_hash};
-use probity_rpc::pki::{
-    Authority, Checked, LIFETIME, LIFETIME_MAX, LIFETIME_MIN, Subject, new_serial,
-};
-use probity_rpc::tls::{Certified, TlsFiles};
+use probity_rpc::pki::{Authority, Checked, LIFETIME_MAX, LIFETIME_MIN, Subject, new_serial};
+use probity_rpc::tls::TlsFiles;
 use probity_rpc::v1::access_server::Access;
 use probity_rpc::v1::*;
 use probity_server::listen::Link;
@@ -267,14 +267,6 @@ fn commit_and_revocation_s(applied: &Applied) -> (i64, i64) {
     )
 }
 
-/// Whether renewing the client's certificate `own` would gain almost no time, because the issuer's
-/// certificate expires soon. The caller refuses such a renewal. Otherwise the new certificate would
-/// also be about to expire, and the client would renew again and again.
-fn would_not_last_longer(own: &Certified, issuer_not_after_s: i64, now_s: i64) -> bool {
-    issuer_not_after_s < now_s.saturating_add(own.lifetime_s)
-        && issuer_not_after_s - own.not_after_s < own.lifetime_s / 10
-}
-
 /// Normalises a serial number: `5F:0C` and `5F0C`, as openssl prints them, become `5f0c`. Leading
 /// zeros are dropped.
 fn serial_of(text: &str) -> Option<String> {
@@ -359,11 +351,7 @@ impl Access for AccessService {
         let applied = self.use_token(command).await.map_err(refused_as_stranger)?;
         let (valid_from_s, after_s) = commit_and_revocation_s(&applied);
         let token = applied.token.unwrap_or_default();
-        let lifetime = if token.lifetime_us == 0 {
-            LIFETIME
-        } else {
-            Duration::from_micros(token.lifetime_us)
-        };
+        let lifetime = lifetimes::of_token(&token);
         let grants = token.grants.iter().filter_map(|g| Grant::parse(g).ok()).collect();
         let terms = token.invitation.clone();
         let id = token.id;
@@ -420,8 +408,9 @@ impl Access for AccessService {
             .propose(admitted.command("", Op::RecordIssue(op)))
             .await
             .map_err(refused_as_stranger)?;
-        let (valid_from_s, after_s) = commit_and_revocation_s(&applied);
-        let lifetime = Duration::from_secs(u64::try_from(own.lifetime_s).unwrap_or(0));
+        let (committed_s, after_s) = commit_and_revocation_s(&applied);
+        let lifetime = lifetimes::of_renewal(&self.operator, &own).await?;
+        let valid_from_s = lifetimes::renewed_from_s(&own, lifetime, &authority, committed_s);
         let subject = Subject {
             name: own.name.clone(),
             grants: own.grants.clone(),

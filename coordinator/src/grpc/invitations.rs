@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use probity_core::invitations::{LIFETIME_US, POOL_MAX};
+use probity_core::invitations::{POOL_LIFETIME_US, POOL_MAX};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{CreateToken, Invitation, TokenRecord, TokenUse};
 use probity_proto::{names, zone};
@@ -70,7 +70,7 @@ impl OperatorService {
             r#use: TokenUse::Enrol.into(),
             name: zone,
             grants: vec![Role::Prober.as_str().to_owned()],
-            lifetime_us: LIFETIME_US as u64,
+            lifetime_us: if terms.pool > 0 { POOL_LIFETIME_US as u64 } else { 0 },
             invitation: Some(terms),
             ..TokenRecord::default()
         });

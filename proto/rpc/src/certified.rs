@@ -1,12 +1,21 @@
 //! Reads the name, the roles and the validity of a peer from its certificate. The TLS handshake
 //! has verified the chain before.
 
+use std::time::Duration;
+
 use probity_proto::v1::CertifiedInvitation;
 use rustls::pki_types::CertificateDer;
 use x509_parser::extensions::GeneralName;
 
 use crate::access::Grant;
 use crate::{certified_invitation, issued_by_probity};
+
+/// The default lifetime of certificates.
+pub const LIFETIME: Duration = Duration::from_secs(365 * 86_400);
+/// The default lifetime up to release 0.5.0, which a renewal replaces with [`LIFETIME`]. If a user
+/// chooses this lifetime, the certificate gets one second less. All releases keep that difference
+/// when they forward or renew it.
+pub const FORMER_LIFETIME: Duration = Duration::from_secs(30 * 86_400);
 
 /// The prefix of a URI that Probity puts into a certificate to record the intended lifetime in
 /// seconds. The URI is added only if the actual validity period has a different length, for example
@@ -130,14 +139,44 @@ impl Certified {
         )
     }
 
+    /// The intended lifetime.
+    pub fn lifetime(&self) -> Duration {
+        Duration::from_secs(u64::try_from(self.lifetime_s).unwrap_or(0))
+    }
+
+    /// When the certificate was issued. The validity of a renewed one begins earlier.
+    pub fn issued_s(&self) -> i64 {
+        self.not_before_s.max(self.not_after_s.saturating_sub(self.lifetime_s))
+    }
+
     /// The time to renew the certificate, after 58 to 67 % of its lifetime. The last digits of the
     /// serial number choose the exact time, so that certificates that were created together are
     /// renewed at different times.
     pub fn renew_at_s(&self) -> i64 {
-        let life = self.not_after_s - self.not_before_s;
+        let life = self.not_after_s - self.issued_s();
+        self.not_after_s - life / 3 - self.jitter_s(life / 12)
+    }
+
+    /// The earlier time to renew a certificate with a default lifetime. That is after 27 to 30
+    /// days, so a host that is switched off has eleven months left. The former default waits for a
+    /// day, because a coordinator of 0.5.0 issues it again.
+    pub(crate) fn renew_early_at_s(&self) -> Option<i64> {
+        const DAY_S: i64 = 86_400;
+        let is_cut_short = self.not_after_s - self.issued_s() < self.lifetime_s;
+        if is_cut_short {
+            None
+        } else if self.lifetime() == LIFETIME {
+            Some(self.issued_s() + 30 * DAY_S - self.jitter_s(3 * DAY_S))
+        } else if self.lifetime() == FORMER_LIFETIME {
+            Some(self.issued_s() + DAY_S)
+        } else {
+            None
+        }
+    }
+
+    fn jitter_s(&self, max_s: i64) -> i64 {
         let digits = self.serial.get(self.serial.len().saturating_sub(2)..).unwrap_or_default();
-        let early = i64::from(u8::from_str_radix(digits, 16).unwrap_or(0));
-        self.not_after_s - life / 3 - life / 12 * early / 256
+        max_s * i64::from(u8::from_str_radix(digits, 16).unwrap_or(0)) / 256
     }
 }
 

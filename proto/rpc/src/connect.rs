@@ -190,6 +190,12 @@ fn explain(address: &str, error: &rustls::Error, authority: &str) -> String {
         InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }) => {
             format!("{address}: its certificate has expired; check the clock of this host too")
         }
+        InvalidCertificate(
+            CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. },
+        ) => format!(
+            "{address}: its certificate is not valid yet; synchronise the clock of this host with \
+             that of the server"
+        ),
         InvalidCertificate(CertificateError::ApplicationVerificationFailure) => {
             format!("{address}: the certificate behind this web address is not a coordinator's")
         }

@@ -14,7 +14,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use tonic::Code;
 
 use crate::access::{Grant, Role};
-use crate::client::{AddressError, cause, channel_with, describe};
+use crate::client::{AddressError, cause, channel_with};
 use crate::connect::Trust;
 use crate::pki::{self, PkiError};
 use crate::refusal::Refusal;
@@ -34,9 +34,6 @@ pub const READ_PREFIX: &str = "probity-read-";
 pub const ANNOTATE_PREFIX: &str = "probity-annotate-";
 /// The prefix of a token that gives all rights of its roles.
 pub const LOGIN_PREFIX: &str = "probity-login-";
-/// How often this host checks the age of its certificate. The interval matters only for very
-/// short-lived certificates, as in tests and at very strict sites.
-const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// How many times a host tries to send one request for a certificate. The host asks the
 /// coordinators in turn. There are enough attempts to wait out a leader election.
 const ATTEMPTS_MAX: usize = 10;
@@ -44,10 +41,6 @@ const ATTEMPTS_MAX: usize = 10;
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause between two attempts.
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(500);
-/// How long to wait when the current TLS files cannot be used.
-const RETRY_EVERY: Duration = Duration::from_secs(60);
-/// The longest wait after a failed renewal.
-const RENEW_RETRY_MAX: Duration = Duration::from_secs(900);
 
 /// The token with which a new host joins a cluster. An operator copies it to the host. The token
 /// contains a secret that the host presents to the cluster. It also contains a fingerprint, so that
@@ -326,55 +319,6 @@ pub async fn renew(addresses: &[String], files: &TlsFiles) -> Result<Certified, 
     };
     install(files, &reply)?;
     Ok(files.own()?)
-}
-
-/// Whether the certificate should be renewed at `now_s`.
-pub fn renewal_is_due(own: &Certified, now_s: i64) -> bool {
-    now_s >= own.renew_at_s()
-}
-
-/// Renews the certificate in `files` each time [`renewal_is_due`] is true, and never returns.
-/// With `at_once`, the first renewal does not wait for its time. `report` receives each result, for
-/// the log.
-pub async fn keep_renewed(
-    addresses: impl Fn() -> Vec<String> + Send,
-    files: TlsFiles,
-    mut at_once: bool,
-    report: impl Fn(Result<&Certified, &str>) + Send,
-) {
-    loop {
-        let now_s = jiff::Timestamp::now().as_second();
-        match files.own() {
-            Ok(own) if at_once || renewal_is_due(&own, now_s) => {
-                let addresses = addresses();
-                match renew(&addresses, &files).await {
-                    Ok(own) => {
-                        at_once = false;
-                        report(Ok(&own));
-                    }
-                    Err(e) => {
-                        report(Err(&describe(&e)));
-                        // Retries become more frequent towards the expiry. Even if no coordinator
-                        // can issue certificates for a while, the fleet retries in time without
-                        // flooding the cluster.
-                        let left = u64::try_from(own.not_after_s - now_s).unwrap_or(0);
-                        tokio::time::sleep(
-                            RENEW_RETRY_MAX.min(Duration::from_secs((left / 20).max(1))),
-                        )
-                        .await;
-                    }
-                }
-            }
-            Ok(own) => {
-                let wait = u64::try_from(own.renew_at_s() - now_s).unwrap_or(0).max(1);
-                tokio::time::sleep(CHECK_EVERY.min(Duration::from_secs(wait))).await;
-            }
-            Err(e) => {
-                report(Err(&describe(&e)));
-                tokio::time::sleep(RETRY_EVERY).await;
-            }
-        }
-    }
 }
 
 /// Describes the issued certificate in one line for an operator: its name, its roles and when it

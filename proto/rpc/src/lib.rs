@@ -18,6 +18,7 @@ pub mod oauth;
 pub mod pki;
 pub mod redact;
 pub mod refusal;
+pub mod renewal;
 pub mod secrets;
 mod status;
 pub mod tls;

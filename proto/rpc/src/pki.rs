@@ -26,12 +26,11 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 
 use crate::access::{Grant, Role};
+pub use crate::certified::{FORMER_LIFETIME, LIFETIME};
 use crate::certified::{LIFETIME_PREFIX, hex};
 use crate::certified_invitation;
 use crate::issued_by_probity::{ISSUER_NAME_PREFIX, ROOT_NAME_PREFIX};
 
-/// The default lifetime of certificates.
-pub const LIFETIME: Duration = Duration::from_secs(30 * 86_400);
 /// The shortest lifetime of a certificate that leaves time to renew it.
 pub const LIFETIME_MIN: Duration = Duration::from_secs(10);
 /// Limit for the lifetime of certificates. Without a renewal, access ends after this time.
@@ -184,6 +183,7 @@ pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
     certificate_pem: String,
     root: bool,
+    not_before_s: i64,
     not_after_s: i64,
     /// Whether the name constraints allow [`PROBER_HOST`]. Release 4742b6e did not add that name
     /// to `--domain`. Peers reject a whole certificate if one of its names is not allowed.
@@ -238,6 +238,7 @@ impl Authority {
             issuer,
             certificate_pem: certificate_pem.to_owned(),
             root,
+            not_before_s: parsed.validity().not_before.timestamp(),
             not_after_s,
             permits_prober_host: permits_prober_host(&parsed),
         })
@@ -266,9 +267,13 @@ impl Authority {
             }
         }
         let mut params = CertificateParams::new(hosts)?;
+        let mut lifetime = subject.lifetime;
+        if lifetime == FORMER_LIFETIME {
+            lifetime -= Duration::from_secs(1);
+        }
         let not_after_s = validity(
             &mut params,
-            subject.lifetime,
+            lifetime,
             subject.after_s,
             subject.valid_from_s,
             self.not_after_s,
@@ -280,7 +285,7 @@ impl Authority {
             params.distinguished_name.push(DnType::OrganizationalUnitName, server.role.as_str());
         }
         let mut values: Vec<String> = subject.grants.iter().map(Grant::in_certificate).collect();
-        let lifetime_s = subject.lifetime.min(LIFETIME_MAX).as_secs();
+        let lifetime_s = lifetime.min(LIFETIME_MAX).as_secs();
         if (params.not_after - params.not_before).whole_seconds().unsigned_abs() != lifetime_s {
             // The validity differs from the intended lifetime, for example because the issuer
             // expires earlier. Record the intended lifetime, so that the renewal can use it.
@@ -341,7 +346,8 @@ impl Authority {
                 excluded_subtrees: Vec::new(),
             });
         }
-        let not_after_s = validity(&mut params, lifetime, 0, i64::MAX, self.not_after_s);
+        // The validity begins with the root's, in case this host's clock is ahead.
+        let not_after_s = validity(&mut params, lifetime, 0, self.not_before_s, self.not_after_s);
         let serial = new_serial();
         let certificate = self.sign(request, params, &serial)?;
         Ok(Issued { chain_pem: certificate.pem(), serial, not_after_s })

@@ -54,7 +54,11 @@ pub enum TlsError {
         what: &'static str,
     },
     /// The certificate has expired.
-    #[error("the certificate of {name:?} in {} has expired at {at} ({advice})", path.display())]
+    #[error(
+        "the certificate of {name:?} in {} has expired at {at}, if the clock of this host is \
+         right ({advice})",
+        path.display()
+    )]
     Expired {
         /// The path of the file.
         path: PathBuf,

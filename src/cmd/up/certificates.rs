@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use probity_coordinator::config::UpConfig;
 use probity_rpc::access::Role;
-use probity_rpc::enrol;
 use probity_rpc::tls::TlsFiles;
+use probity_rpc::{enrol, renewal};
 use rustls::pki_types::DnsName;
 
 use crate::cmd::authority::Root;
@@ -92,7 +92,7 @@ impl Certificates {
     fn is_due(&self, part: &Part) -> bool {
         let files = self.files(part);
         let (Ok(own), Ok(_)) = (files.own(), files.client()) else { return true };
-        enrol::renewal_is_due(&own, jiff::Timestamp::now().as_second())
+        renewal::is_due(&files, &own)
             || self.has_root_key() && part.hosts.iter().any(|host| !own.hosts.contains(host))
     }
 

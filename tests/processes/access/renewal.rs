@@ -91,7 +91,7 @@ fn certificates_are_renewed_although_the_leader_dies() {
         for n in (0..4).filter(|n| *n != leader) {
             let now = renewed(n);
             assert!(
-                now.not_before_s < before[n].not_after_s,
+                now.issued_s() < before[n].not_after_s,
                 "the old certificate must still be valid"
             );
         }

@@ -6,17 +6,19 @@
 //! `state/invited.rs` reads the terms for a prober that has joined.
 
 use probity_proto::names::{self, NAME_BYTES_MAX};
-use probity_proto::times::HOUR_US;
+use probity_proto::times::DAY_US;
 use probity_proto::v1::*;
 
 use super::tokens::{self, InvalidToken};
 use crate::refusal::refused;
-use crate::state::{State, audit};
+use crate::state::{Rule, State, audit, invited};
 
 /// The `kind` of a revocation that ends an invitation together with its probers.
 pub const WITH_PROBERS: &str = "invitation";
 /// The lifetime of an invited prober's certificate.
-pub const LIFETIME_US: i64 = 30 * 24 * HOUR_US;
+pub(super) const LIFETIME_US: i64 = 365 * DAY_US;
+/// The same in a pool, whose hosts come and go, and can use their invitation again.
+pub const POOL_LIFETIME_US: i64 = 30 * DAY_US;
 /// The largest pool. Each hello of one of its probers counts them.
 pub const POOL_MAX: u32 = 1_000;
 /// Limit for the invited probers whose certificates may be valid, including those that have left.
@@ -68,7 +70,7 @@ pub(super) fn check_use(
         return refuse(&format!("has admitted {PER_INVITATION_MAX} probers within a month"));
     }
     if kept().count() >= INVITED_KEPT {
-        let message = format!("the limit of {INVITED_KEPT} invited probers in a month is reached");
+        let message = format!("the limit of {INVITED_KEPT} invited probers is reached");
         return Err(refused(RefusalCode::Invalid, message));
     }
     Ok(InvitedProberRecord {
@@ -128,7 +130,10 @@ fn is_name_revoked(state: &State, prober: &InvitedProberRecord) -> bool {
 
 /// Whether a prober is gone, and its last certificate too. A day allows for wrong clocks.
 fn has_expired(state: &State, prober: &InvitedProberRecord) -> bool {
-    state.calendar().date_us(state.now()) > prober.certified_us + LIFETIME_US + 24 * HOUR_US
+    let lasts_a_year = state.follows(Rule::YearCertificates)
+        && invited::terms(state, &prober.name).is_some_and(|terms| terms.pool == 0);
+    let lifetime_us = if lasts_a_year { LIFETIME_US } else { POOL_LIFETIME_US };
+    state.calendar().date_us(state.now()) > prober.certified_us + lifetime_us + DAY_US
         && !state.probers.holds(&prober.name)
 }
 

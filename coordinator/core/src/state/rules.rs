@@ -55,6 +55,8 @@ rules! {
     RecoveryWithoutVerdict = 6;
     /// Revoking one token of a `cluster grow` line also revokes the other.
     RevokesPairedToken = 6;
+    /// The invitation of a single host binds its name for a year.
+    YearCertificates = 6;
     /// An absent zone does not count towards half of the zones.
     AbsentZones = 6;
     /// Only a failed self-check withdraws the votes of a prober. `fleet/last_release/` has the

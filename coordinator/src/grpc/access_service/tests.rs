@@ -1,5 +1,7 @@
 //! Tests the checks of requests for tokens, renewals and revocations.
 
+use probity_rpc::tls::Certified;
+
 use super::*;
 
 #[test]
@@ -102,5 +104,19 @@ fn token_requests_are_checked() {
     ] {
         let said = bad.expect_err(why);
         assert!(said.contains(why), "{why:?} is not in {said:?}");
+    }
+}
+
+#[test]
+fn only_pools_and_chosen_lifetimes_differ_from_a_year() {
+    for (pool, stored_days, days) in
+        [(None, 0, 365), (None, 30, 30), (Some(0), 30, 365), (Some(5), 30, 30)]
+    {
+        let token = TokenRecord {
+            invitation: pool.map(|pool| Invitation { pool, ..Invitation::default() }),
+            lifetime_us: stored_days * 86_400_000_000,
+            ..TokenRecord::default()
+        };
+        assert_eq!(lifetimes::of_token(&token).as_secs() / 86_400, days, "{token:?}");
     }
 }

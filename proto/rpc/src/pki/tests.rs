@@ -275,3 +275,25 @@ fn error_says_why_files_are_not_usable() {
         "{other}"
     );
 }
+
+#[test]
+fn only_default_lifetimes_are_renewed_early() {
+    let (_, root, _) = authorities(&[]);
+    let issue = |lifetime: Duration| {
+        let key = Checked::read(&request("e1").expect("a key").csr_pem).expect("a request");
+        let asked = Subject { lifetime, valid_from_s: 1_000, ..subject("e1", &["prober"], &[]) };
+        certified(&root.issue(key, &asked, "4000").expect("issued").chain_pem)
+    };
+    let of_last_release = Certified { lifetime_s: 30 * 86_400, ..issue(FORMER_LIFETIME) };
+
+    for (own, days) in [
+        (issue(LIFETIME), Some(30)),
+        (of_last_release, Some(1)),
+        (issue(FORMER_LIFETIME), None),
+        (issue(LIFETIME / 2), None),
+    ] {
+        let found = own.renew_early_at_s().map(|at_s| (at_s - own.issued_s()) / 86_400);
+        assert_eq!(found, days, "{own:?}");
+        assert!(own.renew_at_s() > jiff::Timestamp::now().as_second(), "{own:?}");
+    }
+}
