@@ -86,9 +86,8 @@ pub(super) fn init(args: CaInitArgs) -> Outcome {
     write(&args.dir.join("ca.key"), &ca_key, 0o600)?;
     for part in &parts {
         let dir = args.dir.join(&part.name);
-        for (file, text, mode) in
-            make(&root, part, lifetime, &args.domain).map_err(|e| cannot(&part.name, &e))?
-        {
+        let files = make(&root, part, lifetime, lifetime.saturating_mul(5), &args.domain);
+        for (file, text, mode) in files.map_err(|e| cannot(&part.name, &e))? {
             write(&dir.join(file), &text, mode)?;
         }
         write(&dir.join("ca.crt"), &ca_pem, 0o644)?;
@@ -101,26 +100,29 @@ pub(super) fn init(args: CaInitArgs) -> Outcome {
     Ok(ExitCode::SUCCESS)
 }
 
+/// The name, content and Unix permissions of each file.
 type Files = Vec<(&'static str, String, u32)>;
 
 /// Creates the key files and certificate files for one participant, such as a prober or a person.
-/// Returns the name, content and Unix permissions of each file. The caller adds ca.crt.
+/// The caller adds ca.crt.
 pub(super) fn make(
-    root: &Authority,
-    part: &Part,
-    lifetime: Duration,
-    domains: &[String],
-) -> Result<Files, PkiError> {
-    make_with_issuer(root, part, lifetime, lifetime.saturating_mul(5), domains)
-}
-
-/// Like [`make`], with a chosen lifetime for a coordinator's issuing certificate.
-pub(super) fn make_with_issuer(
     root: &Authority,
     part: &Part,
     lifetime: Duration,
     issuer_lifetime: Duration,
     domains: &[String],
+) -> Result<Files, PkiError> {
+    let mut files = make_certificate(root, part, lifetime, 0)?;
+    files.extend(make_issuer(root, part, issuer_lifetime, domains)?);
+    Ok(files)
+}
+
+/// Creates tls.key and tls.crt. The validity begins after `after_s`.
+pub(super) fn make_certificate(
+    root: &Authority,
+    part: &Part,
+    lifetime: Duration,
+    after_s: i64,
 ) -> Result<Files, PkiError> {
     let keys = request(&part.name)?;
     let subject = Subject {
@@ -128,25 +130,32 @@ pub(super) fn make_with_issuer(
         grants: part.grants.clone(),
         hosts: part.hosts.clone(),
         lifetime,
-        after_s: 0,
+        after_s,
         valid_from_s: i64::MAX,
         invitation: None,
     };
     let issued = root.issue(Checked::read(&keys.csr_pem)?, &subject, &new_serial())?;
-    let mut files = vec![("tls.crt", issued.chain_pem, 0o644), ("tls.key", keys.key_pem, 0o600)];
-    if part.is_coordinator() {
-        let keys = request(&part.name)?;
-        let issuer =
-            root.intermediate(Checked::read(&keys.csr_pem)?, &part.name, domains, issuer_lifetime)?;
-        // issuer.csr is kept so that the root key can sign the same key again when issuer.crt
-        // expires.
-        files.extend([
-            ("issuer.crt", issuer.chain_pem, 0o644),
-            ("issuer.csr", keys.csr_pem, 0o644),
-            ("issuer.key", keys.key_pem, 0o600),
-        ]);
+    Ok(vec![("tls.key", keys.key_pem, 0o600), ("tls.crt", issued.chain_pem, 0o644)])
+}
+
+/// Creates the files with which a coordinator issues certificates. Other participants get none.
+pub(super) fn make_issuer(
+    root: &Authority,
+    part: &Part,
+    lifetime: Duration,
+    domains: &[String],
+) -> Result<Files, PkiError> {
+    if !part.is_coordinator() {
+        return Ok(Vec::new());
     }
-    Ok(files)
+    let keys = request(&part.name)?;
+    let issuer = root.intermediate(Checked::read(&keys.csr_pem)?, &part.name, domains, lifetime)?;
+    // issuer.csr is kept so that the root key can sign the same key again when issuer.crt expires.
+    Ok(vec![
+        ("issuer.key", keys.key_pem, 0o600),
+        ("issuer.csr", keys.csr_pem, 0o644),
+        ("issuer.crt", issuer.chain_pem, 0o644),
+    ])
 }
 
 fn days(days: u32) -> Duration {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use probity_proto::names::{self, Name};
 use probity_rpc::pki::{Authority, LIFETIME_MAX, LIFETIME_MIN};
 
-use super::ca::{cannot, client, coordinator, duration_us, make_with_issuer, write};
+use super::ca::{cannot, client, coordinator, duration_us, make, write};
 use crate::args::CaIssueArgs;
 use crate::output::print_out;
 use crate::{Fail, Outcome};
@@ -45,8 +45,8 @@ pub(super) fn issue(args: CaIssueArgs) -> Outcome {
     let root = Authority::load(&ca_pem, &read("ca.key")?)
         .map_err(|e| cannot("cannot use the authority", &e))?;
     // Nothing renews an issuing certificate, so it lasts as long as the root.
-    let files = make_with_issuer(&root, &part, lifetime, LIFETIME_MAX, &[])
-        .map_err(|e| cannot(&part.name, &e))?;
+    let files =
+        make(&root, &part, lifetime, LIFETIME_MAX, &[]).map_err(|e| cannot(&part.name, &e))?;
     for (file, text, mode) in files {
         write(&args.out.join(file), &text, mode)?;
     }

@@ -97,7 +97,7 @@ async fn run_system(mut args: UpArgs, job: Option<Job>) -> Outcome {
     if needs_files || resources.is_default && !args.set.is_empty() {
         apply::check_shape_with(&resources.read().files?, &resources.parameters)?;
     }
-    prepare_certificates(&config, &name)?;
+    let certificates = Certificates::prepare(&config, &ZONES.map(|zone| format!("{name}-{zone}")))?;
     let own_runner = super::own_runner::start(args.runner.as_deref()).await?;
     let own_socket = own_runner.as_ref().map(|runner| runner.socket().to_owned());
     let runner_socket = own_socket.or_else(|| args.runner_socket.clone());
@@ -114,7 +114,7 @@ async fn run_system(mut args: UpArgs, job: Option<Job>) -> Outcome {
     }
     let coordinator = coordinator.map_err(|e| Fail::of(exit::NO, &e))?;
     resources.connect(&coordinator.node);
-    taken_names::keep_listed(coordinator.node.clone(), &args, config.data_dir.clone());
+    start_upkeep(&coordinator.node, &args, &config, certificates);
     let system = System {
         args,
         added,
@@ -146,11 +146,12 @@ async fn run_system(mut args: UpArgs, job: Option<Job>) -> Outcome {
     outcome
 }
 
-fn prepare_certificates(config: &UpConfig, name: &str) -> Result<(), Fail> {
-    if let Some(own) = Certificates::prepare(config, &ZONES.map(|zone| format!("{name}-{zone}")))? {
-        tokio::spawn(own.keep_renewed());
+/// Starts the tasks that need the running coordinator.
+fn start_upkeep(node: &Node, args: &UpArgs, config: &UpConfig, own: Option<Certificates>) {
+    taken_names::keep_listed(node.clone(), args, config.data_dir.clone());
+    if let Some(own) = own {
+        tokio::spawn(own.keep_renewed(node.clone()));
     }
-    Ok(())
 }
 
 /// The error of an `up` that has left its cluster. systemd does not restart after its exit code.

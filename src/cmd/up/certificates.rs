@@ -3,15 +3,20 @@
 //!
 //! With the root key at hand, `up` issues whatever is missing or old, also after a year without a
 //! start. If the owner has taken the key away, the coordinator renews the existing certificates.
+//! Under a wrong clock, `up` issues certificates for the wrong date, so that it keeps monitoring.
+//! It replaces them seconds after the correction.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use probity_coordinator::Node;
 use probity_coordinator::config::UpConfig;
+use probity_core::access;
 use probity_rpc::access::Role;
-use probity_rpc::tls::TlsFiles;
+use probity_rpc::tls::{Certified, TlsError, TlsFiles, format_time};
 use probity_rpc::{enrol, renewal};
+use probity_server::beat;
 use rustls::pki_types::DnsName;
 
 use crate::cmd::authority::Root;
@@ -21,7 +26,8 @@ use crate::{Fail, exit};
 
 /// The certificate for the commands of the host's owner.
 pub(super) const ADMIN: &str = "admin";
-const CHECK_EVERY: Duration = Duration::from_secs(3_600);
+/// The pause after a failed renewal.
+const RETRY_AFTER: Duration = Duration::from_secs(30);
 
 pub(super) struct Certificates {
     dir: PathBuf,
@@ -56,7 +62,7 @@ impl Certificates {
             let files = own.files(part);
             enrol::complete_renewal(&files).map_err(|e| Fail::of(exit::NO, &e))?;
             if own.has_root_key() && own.is_due(part) {
-                Root::load(&own.dir)?.issue(part, &files.dir)?;
+                Root::load(&own.dir)?.renew(part, &files)?;
             }
             own.check(part)?;
         }
@@ -67,7 +73,7 @@ impl Certificates {
     fn check(&self, part: &Part) -> Result<(), Fail> {
         let remedy = format!("put ca.key back into {} for one start", self.dir.display());
         let own = self.files(part).own().map_err(|error| {
-            if self.has_root_key() {
+            if self.has_root_key() || matches!(error, TlsError::NotYet { .. }) {
                 return Fail::of(exit::NO, &error);
             }
             Fail::no(format!("{} has no valid certificate: {remedy}", part.name))
@@ -96,21 +102,63 @@ impl Certificates {
             || self.has_root_key() && part.hosts.iter().any(|host| !own.hosts.contains(host))
     }
 
-    pub(super) async fn keep_renewed(self) {
+    pub(super) async fn keep_renewed(self, node: Node) {
         loop {
-            tokio::time::sleep(CHECK_EVERY).await;
-            for part in self.parts.iter().filter(|part| self.is_due(part)) {
-                if let Err(Fail { message: error, .. }) = self.renew(part).await {
+            beat::wait(renewal::CHECK_EVERY).await;
+            let mut has_failed = false;
+            for part in &self.parts {
+                if let Err(Fail { message: error, .. }) = self.maintain(part, &node).await {
                     tracing::warn!(name = part.name, error, "could not renew a certificate");
+                    has_failed = true;
                 }
             }
+            if has_failed {
+                tokio::time::sleep(RETRY_AFTER).await;
+            }
         }
+    }
+
+    async fn maintain(&self, part: &Part, node: &Node) -> Result<(), Fail> {
+        if self.is_due(part) {
+            self.renew(part).await?;
+        }
+        if [ADMIN, UpConfig::FILES].contains(&part.name.as_str()) {
+            self.replace_if_revoked(part, node).await?;
+        }
+        Ok(())
+    }
+
+    /// A revocation locks out the copies of a certificate, but not the host with the root key.
+    async fn replace_if_revoked(&self, part: &Part, node: &Node) -> Result<(), Fail> {
+        let files = self.files(part);
+        let Ok(Certified { name, not_before_s, serial, issuer_serials, .. }) = files.own() else {
+            return Ok(());
+        };
+        let revoked = node.query(move |state, _| {
+            if !access::is_revoked(state, &name, not_before_s, &serial, &issuer_serials) {
+                return None;
+            }
+            Some(access::name_revoked_us(state, &name) / 1_000_000)
+        });
+        let Ok(Some(until_s)) = revoked.await else { return Ok(()) };
+        // A revocation covers its whole second.
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        if until_s >= jiff::Timestamp::now().as_second() {
+            return Err(Fail::no(format!(
+                "the name is revoked until {}: check the clock, or use another name with `probity \
+                 ca issue --client NAME=admin`",
+                format_time(until_s)
+            )));
+        }
+        Root::load(&self.dir)?.issue_after(part, &files.dir, until_s)?;
+        tracing::warn!(name = part.name, "replaced a revoked certificate on this host");
+        Ok(())
     }
 
     async fn renew(&self, part: &Part) -> Result<(), Fail> {
         let files = self.files(part);
         if self.has_root_key() {
-            return Root::load(&self.dir)?.issue(part, &files.dir);
+            return Root::load(&self.dir)?.renew(part, &files);
         }
         let renewed = enrol::renew(std::slice::from_ref(&self.server), &files).await;
         renewed.map(drop).map_err(|e| Fail::of(exit::NO, &e))

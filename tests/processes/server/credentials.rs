@@ -1,7 +1,22 @@
 //! Certificates and tokens over months, and under a clock that is briefly wrong.
 
+use probity_rpc::tls::TlsFiles;
+use probity_test_support::{WallClock, skip_without};
+
 use super::up::{Up, succeed};
-use crate::harness::{Client, wait_for};
+use crate::harness::{Client, CommandOutput, Server, wait_for};
+
+const DAY_S: i64 = 86_400;
+
+fn start_with(up: &Up, clock: &WallClock) -> Server {
+    let mut command = up.command(&["--login"]);
+    command.envs(clock.environment());
+    up.spawn(command)
+}
+
+fn run_with(client: &Client, clock: &WallClock, args: &[&str]) -> CommandOutput {
+    client.command(args).envs(clock.environment()).output().expect("it runs").into()
+}
 
 /// Enrols a viewer as on a laptop: by the web address, and without `--tls-dir`.
 fn enrol(up: &Up, name: &str, flags: &[&str]) -> Client {
@@ -25,4 +40,46 @@ fn user_enrols_with_only_a_token() {
     let anna = enrol(&up, "anna", &[]);
 
     wait_for_access(&anna);
+}
+
+#[test]
+fn revoking_admin_locks_out_only_the_copies() {
+    let up = Up::new();
+    let _server = up.start(&["--login"]);
+    std::fs::create_dir(up.path("copy")).expect("a directory");
+    for name in ["ca.crt", "tls.crt", "tls.key"] {
+        let original = up.path("data/tls/admin").join(name);
+        std::fs::copy(original, up.path("copy").join(name)).expect("a copy");
+    }
+    let copy = Client { tls_dir: Some(up.path("copy")), ..up.admin() };
+
+    succeed(&up.admin(), &["ca", "revoke", "admin"]);
+
+    wait_for("the revocation", || copy.run(&["status"]).err.contains("revoked").then_some(()));
+    wait_for_access(&up.admin());
+}
+
+#[test]
+fn certificates_that_were_renewed_under_a_wrong_clock_work_after_its_correction() {
+    if skip_without("cc") {
+        return;
+    }
+    let up = Up::new();
+    let clock = WallClock::new(&up.path("clock"));
+    let _server = start_with(&up, &clock);
+    let anna = enrol(&up, "anna", &[]);
+    let member = TlsFiles::new(up.path("data/tls/local-1"));
+    let issuer = || std::fs::read_to_string(member.path("issuer.crt")).expect("a file");
+    let first_issuer = issuer();
+
+    clock.set_ahead(200 * DAY_S);
+    wait_for("a certificate for the wrong date", || member.own().err());
+    let read = || run_with(&anna, &clock, &["get", "probes"]);
+    wait_for("a renewal", || read().err.contains("was renewed").then_some(()));
+    clock.set_ahead(0);
+
+    wait_for_access(&anna);
+    wait_for_access(&up.admin());
+    assert_eq!(issuer(), first_issuer);
+    assert_eq!(member.ends_s("issuer.crt"), member.ends_s("ca.crt"));
 }

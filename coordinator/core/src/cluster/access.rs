@@ -320,8 +320,24 @@ pub fn revoked_until_us(revocation: &RevocationRecord) -> i64 {
 /// Returns the last date at which all certificates with this name were revoked, or 0 if that never
 /// happened. A revocation covers every certificate issued up to and including the second of the
 /// revocation.
-pub(crate) fn name_revoked_us(state: &State, name: &str) -> i64 {
+pub fn name_revoked_us(state: &State, name: &str) -> i64 {
     state.revocations.get(&format!("name/{name}")).map_or(0, revoked_until_us)
+}
+
+/// Whether a certificate is revoked by its name, its serial number, or that of an issuer.
+pub fn is_revoked(
+    state: &State,
+    name: &str,
+    not_before_s: i64,
+    serial: &str,
+    issuers: &[String],
+) -> bool {
+    let by_name = state
+        .revocations
+        .get(&format!("name/{name}"))
+        .is_some_and(|r| not_before_s <= revoked_until_us(r) / 1_000_000);
+    let by_serial = |serial: &str| state.revocations.get(&format!("serial/{serial}")).is_some();
+    by_name || by_serial(serial) || issuers.iter().any(|issuer| by_serial(issuer))
 }
 
 /// Records the renewal of a certificate. Refuses the renewal if the client's current certificate is
@@ -332,12 +348,7 @@ pub(crate) fn record_issue(
     command: &Command,
     op: &RecordIssue,
 ) -> Result<(), Refused> {
-    let by_name = state
-        .revocations
-        .get(&format!("name/{}", op.name))
-        .is_some_and(|r| op.shown_not_before_s <= revoked_until_us(r) / 1_000_000);
-    let by_serial = |serial: &String| state.revocations.get(&format!("serial/{serial}")).is_some();
-    if by_name || by_serial(&op.shown_serial) || op.shown_issuers.iter().any(by_serial) {
+    if is_revoked(state, &op.name, op.shown_not_before_s, &op.shown_serial, &op.shown_issuers) {
         return Err(refused(
             RefusalCode::Invalid,
             format!("the certificate of {:?} ({}) was revoked", op.name, op.shown_serial),
