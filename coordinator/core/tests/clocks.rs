@@ -110,6 +110,38 @@ fn start_in_1970_leaves_no_trace_once_it_is_corrected() {
     assert_eq!(periods::report(&world.state, "default", "web"), before);
 }
 
+fn create_token(world: &mut World, id: &str, valid_us: i64) {
+    let token = Some(TokenRecord {
+        id: id.to_owned(),
+        hash: vec![7; 32],
+        name: "anna".to_owned(),
+        ..TokenRecord::default()
+    });
+    world.apply(Op::CreateToken(CreateToken { token, valid_us: valid_us as u64 }));
+}
+
+#[test]
+fn corrected_step_costs_no_token_and_revives_none() {
+    let mut world = World::new();
+    create_token(&mut world, "t-valid", 90 * DAY);
+    create_token(&mut world, "t-expired", S);
+    world.pass(2 * S);
+    world.apply(Op::Tick(Tick {}));
+
+    step_forward(&mut world, YEAR);
+    create_token(&mut world, "t-meanwhile", DAY);
+    set_ahead(&mut world, YEAR);
+
+    for (id, days, is_valid) in
+        [("t-valid", 90, true), ("t-expired", 0, false), ("t-meanwhile", 1, true)]
+    {
+        let token = world.state.tokens.get(id).expect(id);
+        let validity = probity_core::tokens::check_validity(token, world.time_us);
+        assert_eq!(validity.is_ok(), is_valid, "{id}");
+        assert_eq!((world.state.calendar().date_us(token.expires_at_us) - START) / DAY, days);
+    }
+}
+
 fn maintain(world: &mut World, spec: MaintenanceSpec) {
     let spec = MaintenanceSpec { names: vec!["web".to_owned()], ..spec };
     world.put(vec![resource("Maintenance", "work", Spec::Maintenance(spec))]);

@@ -452,9 +452,9 @@ impl Access for AccessService {
             .propose(admitted.command(&asked.request_id, op))
             .await
             .map_err(Status::from)?;
-        Ok(Response::new(CreateTokenReply {
-            expires_at_us: applied.token.unwrap_or_default().expires_at_us,
-        }))
+        let expires_at_us = applied.token.unwrap_or_default().expires_at_us;
+        let expires_at_us = probity_coordinator_node::dates::date_us(expires_at_us);
+        Ok(Response::new(CreateTokenReply { expires_at_us }))
     }
 
     async fn revoke(

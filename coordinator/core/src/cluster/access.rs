@@ -11,7 +11,7 @@ use probity_proto::v1::*;
 use super::invitations;
 use super::tokens::{self, InvalidToken};
 use crate::refusal::refused;
-use crate::state::{State, audit};
+use crate::state::{Rule, State, audit, log_gap};
 
 /// Maximum number of stored tokens, of all kinds together. The limit is high because each new host
 /// needs its own token to join.
@@ -129,7 +129,8 @@ pub fn use_word(token_use: TokenUse) -> &'static str {
 /// use is later than its expiry, the time counts from that use instead. An invitation stays as long
 /// as its probers.
 fn drop_old_tokens(state: &mut State) {
-    let now = state.now();
+    let doubts_gaps = state.follows(Rule::TokensKeepDates);
+    let now = if doubts_gaps { log_gap::aged_until_us(state) } else { state.now() };
     invitations::drop_expired(state);
     let in_use: BTreeSet<&String> = state.invited.iter().map(|prober| &prober.token).collect();
     let old = |t: &&TokenRecord| {

@@ -9,7 +9,7 @@
 use probity_proto::times::{MINUTE_US, duration};
 use probity_proto::v1::*;
 
-use super::{access, silent_members};
+use super::{access, silent_members, tokens};
 use crate::fleet::push;
 use crate::gameday::launch;
 use crate::slo::clock_steps;
@@ -35,6 +35,9 @@ pub(crate) fn set(state: &mut State, op: &SetClock) -> Option<Vec<ClockEra>> {
     let before = state.meta().clock_eras.clone();
     let corrected = store_difference(state.meta_mut(), ahead_us, back_us);
     clock_steps::follow(state, back_us, corrected);
+    if let Some(gap) = corrected {
+        tokens::restore_expiry(state, gap, back_us);
+    }
     push::on_dates_moved(state);
     launch::on_dates_moved(state);
     // The leader plans windows and periods when this number changes.

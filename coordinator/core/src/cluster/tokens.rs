@@ -4,7 +4,7 @@
 //! A `cluster grow` line is one secret with two records: an invitation for the host's prober, and a
 //! token for its coordinator. The two are called paired, and are revoked together.
 
-use probity_proto::v1::TokenRecord;
+use probity_proto::v1::{LogGap, TokenRecord};
 
 use crate::state::{Rule, State};
 
@@ -60,6 +60,20 @@ pub(super) fn revoke(state: &mut State, id: &str) {
         if let Some(token) = state.tokens.get_mut(&id) {
             token.revoked_at_us = now;
         }
+    }
+    state.meta_mut().access_revision += 1;
+}
+
+/// Gives back the time that a wrong clock has skipped, so that each token keeps its expiry date.
+/// Any other step back leaves the tokens alone, and so cannot revive an expired one.
+pub(super) fn restore_expiry(state: &mut State, gap: LogGap, back_us: i64) {
+    if !state.follows(Rule::TokensKeepDates) {
+        return;
+    }
+    let was_valid = |t: &&TokenRecord| (t.created_at_us..t.expires_at_us).contains(&gap.from_us);
+    for mut token in Vec::from_iter(state.tokens.iter().filter(was_valid).cloned()) {
+        token.expires_at_us = token.expires_at_us.saturating_add(back_us);
+        state.tokens.put(token);
     }
     state.meta_mut().access_revision += 1;
 }

@@ -57,6 +57,8 @@ rules! {
     RevokesPairedToken = 6;
     /// The invitation of a single host binds its name for a year.
     YearCertificates = 6;
+    /// A clock that jumps ahead and is corrected neither expires nor deletes a token.
+    TokensKeepDates = 6;
     /// An absent zone does not count towards half of the zones.
     AbsentZones = 6;
     /// Only a failed self-check withdraws the votes of a prober. `fleet/last_release/` has the
