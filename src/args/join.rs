@@ -20,6 +20,10 @@ pub(crate) struct InviteArgs {
     /// Let hosts come and go with one invitation, up to this many at a time
     #[arg(long, value_name = "COUNT")]
     pub(crate) pool: Option<NonZeroU32>,
+    /// Name of the prober. The host replaces a disconnected prober of this name, for example after
+    /// its certificate has expired [default: the host chooses]
+    #[arg(long, conflicts_with = "pool")]
+    pub(crate) name: Option<String>,
     /// How long hosts can join: at most 7d, or 400d for a pool
     #[arg(long, value_name = "DURATION", default_value = "1h")]
     pub(crate) valid: String,
@@ -40,9 +44,9 @@ pub(crate) struct JoinArgs {
     /// Web address of the server, or HOST:PORT of its gRPC port
     pub(crate) url: String,
     /// Token of the invitation. Other users of this host can see an argument, so give a pool's
-    /// token in the variable
+    /// token in the variable. A host that has joined needs none
     #[arg(env = "PROBITY_JOIN_TOKEN", hide_env_values = true)]
-    pub(crate) token: String,
+    pub(crate) token: Option<String>,
     /// Name of the prober [default: the host's name]
     #[arg(long, conflicts_with = "coordinator")]
     pub(crate) name: Option<String>,
@@ -61,6 +65,6 @@ pub(crate) struct JoinArgs {
     #[arg(long)]
     pub(crate) allow_loopback: bool,
     /// Also run a coordinator at this address; needs a token of `probity cluster grow`
-    #[arg(long, value_name = "HOST[:PORT]")]
+    #[arg(long, value_name = "HOST[:PORT]", requires = "token")]
     pub(crate) coordinator: Option<String>,
 }

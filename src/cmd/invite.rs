@@ -71,7 +71,8 @@ pub(super) async fn run(
     }
     let pool = args.pool.map_or(0, NonZeroU32::get);
     let kubernetes_secrets = args.kubernetes_secrets;
-    let terms = Invitation { labels, pool, kubernetes_secrets, ..Invitation::default() };
+    let name = args.name.unwrap_or_default();
+    let terms = Invitation { labels, pool, kubernetes_secrets, name, ..Invitation::default() };
     let valid_us = duration_us("--valid", &args.valid)?;
     let created = create(api, terms, valid_us, args.url.unwrap_or_default()).await?;
     let Created { request: InviteRequest { id, .. }, reply, token } = &created;

@@ -192,3 +192,35 @@ fn single_host_keeps_its_name_for_a_year() {
         assert_eq!(invited::is_bound(&world.state, "vps", "t-1"), is_kept, "{id}");
     }
 }
+
+#[test]
+fn invitation_for_a_name_replaces_only_a_disconnected_prober() {
+    let mut world = with_pool(0);
+    join(&mut world, "vps", 1);
+    world.apply(invitation("t-2", Invitation { name: "vps".to_owned(), ..Default::default() }));
+    let said = enrol(&mut world, "t-2", "host", 2);
+    assert!(said.contains("is connected"), "{said}");
+    world.leave(&["vps"]);
+
+    assert_eq!(enrol(&mut world, "t-2", "host", 2), "vps");
+
+    assert!(invited::is_bound(&world.state, "vps", "t-2"));
+}
+
+#[test]
+fn revoked_invitation_outlasts_the_certificate_of_a_replaced_prober() {
+    let mut world = with_pool(0);
+    enrol(&mut world, "t-1", "vps", 1);
+    world.apply(revocation("t-1", invitations::WITH_PROBERS));
+    world.apply(invitation("t-2", Invitation { name: "vps".to_owned(), ..Default::default() }));
+    enrol(&mut world, "t-2", "host", 2);
+
+    for (id, is_kept) in [("t-3", true), ("t-4", false)] {
+        for days in [200, 2] {
+            world.time_us += days * 24 * HOUR;
+            world.apply(Op::Tick(Tick {}));
+        }
+        world.apply(invitation(id, Invitation::default()));
+        assert_eq!(world.state.tokens.get("t-1").is_some(), is_kept, "{id}");
+    }
+}

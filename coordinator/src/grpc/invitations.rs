@@ -34,6 +34,8 @@ fn check_terms(terms: &Invitation, valid: Duration) -> Result<String, Status> {
     let valid_max = if terms.pool > 0 { BEARER_VALID_MAX } else { ENROL_VALID_MAX };
     let problem = if names::check_party(&zone).is_err() {
         format!("invalid zone {zone:?}: expected up to 63 letters, digits, -, . and _")
+    } else if !terms.name.is_empty() && names::check_party(&terms.name).is_err() {
+        format!("invalid name {:?}: expected up to 63 letters, digits, -, . and _", terms.name)
     } else if terms.pool > POOL_MAX {
         format!("a pool of {} is too large: expected at most {POOL_MAX}", terms.pool)
     } else if terms.encoded_len() > TERMS_BYTES_MAX {

@@ -118,6 +118,9 @@ fn advice_after_expiry(own: &Certified, dir: &Path) -> String {
         issue(format!("--coordinator {name}={}", own.hosts.join(",")))
     } else if has(Role::Admin) {
         issue(format!("--client {name}=admin"))
+    } else if let Some(terms) = own.invitation.as_ref().and_then(|known| known.terms.as_ref()) {
+        let zone = terms.labels.get(probity_proto::zone::LABEL).map_or("ZONE", String::as_str);
+        format!("join again with the line from `probity invite --zone {zone} --name {name}`")
     } else if has(Role::Prober) {
         format!("start with --token-file, and a new token from `probity ca token --prober {name}`")
     } else {

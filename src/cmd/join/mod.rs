@@ -16,13 +16,14 @@ use probity_proto::commands::ALLOWED_MAX;
 use probity_rpc::access::Role;
 use probity_rpc::client::{Operator, cause};
 use probity_rpc::enrol::JoinToken;
-use probity_rpc::v1::{DescribeHostRequest, EnrolReply};
+use probity_rpc::tls::{TlsError, TlsFiles};
+use probity_rpc::v1::{DescribeHostRequest, DescribeZoneRequest, EnrolReply};
 
 use super::ca::{enrol_with, write};
 use super::member_host::Host;
 use super::server;
 use crate::args::{JoinArgs, ProberArgs, ServerArgs};
-use crate::output::print_out;
+use crate::output::{print_err, print_out};
 use crate::{Fail, Outcome, exit};
 use home::{Home, TOKEN_ID};
 
@@ -32,19 +33,24 @@ pub(super) async fn run(args: JoinArgs) -> Outcome {
     if args.allow_command.len() > ALLOWED_MAX {
         return Err(Fail::misuse(format!("give --allow-command at most {ALLOWED_MAX} times")));
     }
-    let token = JoinToken::parse(&args.token).map_err(Fail::misuse)?;
+    let token = args.token.as_deref().map(JoinToken::parse).transpose().map_err(Fail::misuse)?;
     let member = args.coordinator.as_deref().map(|text| Host::parse(text, 0)).transpose()?;
     let roles: &[Role] =
         if member.is_some() { &[Role::Coordinator, Role::Prober] } else { &[Role::Prober] };
     let _ = rustls::crypto::ring::default_provider().install_default();
     let home = Home::choose(args.data_dir.as_deref())?;
-    for role in roles {
-        home.check_is_free(*role, &token)?;
+    let mut enrolled = None;
+    if let Some(token) = &token {
+        for role in roles {
+            home.check_is_free(*role, token)?;
+        }
+        if let Some(host) = &member {
+            prepare_coordinator(&home, &args, token, host).await?;
+        }
+        enrolled = enrol(&home, Role::Prober, &args, token).await?;
+    } else {
+        check_has_joined(&home)?;
     }
-    if let Some(host) = &member {
-        prepare_coordinator(&home, &args, &token, host).await?;
-    }
-    let enrolled = enrol(&home, Role::Prober, &args, &token).await?;
     let config = configuration::write_prober(&home, &args, enrolled)?;
     if home == Home::Package {
         let started = Instant::now();
@@ -107,9 +113,51 @@ async fn enrol(
     }
     let host = probity_os::host_name();
     let name = args.name.as_deref().or(host.split('.').next()).unwrap_or_default();
-    let reply = enrol_with(std::slice::from_ref(&args.url), token, name, &files).await?;
+    let reply = match enrol_with(std::slice::from_ref(&args.url), token, name, &files).await {
+        Ok(reply) => reply,
+        Err(fail) if fail.code == exit::NO && role == Role::Prober => {
+            return keep_certificate(args, &files, fail).await.map(|()| None);
+        }
+        Err(fail) => return Err(fail),
+    };
     write(&files.path(TOKEN_ID), id, 0o644)?;
     Ok(Some(reply))
+}
+
+fn check_has_joined(home: &Home) -> Result<(), Fail> {
+    let files = home.tls(Role::Prober);
+    if !files.path(TOKEN_ID).exists() {
+        return Err(Fail::misuse(format!(
+            "a token is required, because {} has no certificate of an earlier join: use the line \
+             from `probity invite`",
+            files.dir.display()
+        )));
+    }
+    match files.after_renewal().own() {
+        // The prober waits for its clock.
+        Ok(_) | Err(TlsError::NotYet { .. }) => Ok(()),
+        Err(error) => Err(Fail::of(exit::NO, &error)),
+    }
+}
+
+/// Lets a host continue after a rejected token, if the server still accepts its certificate.
+async fn keep_certificate(args: &JoinArgs, files: &TlsFiles, rejection: Fail) -> Result<(), Fail> {
+    let name = match files.own() {
+        Ok(own) if args.name.as_ref().is_none_or(|name| *name == own.name) => own.name,
+        Err(expired @ TlsError::Expired { .. }) => {
+            return Err(Fail::no(format!("{expired}; {}", rejection.message)));
+        }
+        Ok(_) | Err(_) => return Err(rejection),
+    };
+    let mut server = Operator::new(vec![args.url.clone()], Some(files.clone()), PATIENCE);
+    if server.read(async |mut c| c.describe_zone(DescribeZoneRequest {}).await).await.is_err() {
+        return Err(rejection);
+    }
+    print_err!(
+        "note: the token was not used: this host has already joined as {name}, and keeps its zone \
+         and labels (to change them: `probity invite --zone ZONE --name {name}`)"
+    );
+    Ok(())
 }
 
 async fn prepare_coordinator(

@@ -127,6 +127,29 @@ fn revoked_name_can_join_again_at_once() {
 }
 
 #[test]
+fn joined_host_changes_its_address_with_a_new_line_or_without_a_token() {
+    let up = Up::new();
+    let _server = up.start(&["--login"]);
+    let admin = up.admin();
+    let invite = |url: &str| {
+        let made = admin.json(&["invite", "--zone", "sin", "--url", url]).expect("made");
+        format!("{} --name vps", made["command"].as_str().expect("a command"))
+    };
+    let web = format!("http://127.0.0.1:{}/", up.http);
+    let without_token = format!("probity join {}", admin.server);
+    assert_refused(pasted(&up, &without_token, "vps"), "a token is required");
+
+    for line in [invite(&admin.server), invite(&web), without_token] {
+        let mut vps = start(&up, &line, "vps");
+
+        vps.wait_for_line("vps has joined the zone sin.");
+        assert_eq!(vps.stop(), 0);
+        let get = ["get", "prober", "vps"];
+        admin.wait_json("its end", &get, |prober| prober["status"]["alive"] == false);
+    }
+}
+
+#[test]
 fn invite_without_a_certificate_names_the_flag() {
     let up = Up::new();
     let _server = up.start(&["--login"]);

@@ -136,6 +136,7 @@ fn drop_old_tokens(state: &mut State) {
     let old = |t: &&TokenRecord| {
         now.saturating_sub(t.expires_at_us.max(t.used_at_us)) > TOKEN_KEPT_US
             && !in_use.contains(&t.id)
+            && !invitations::locks_out(state, t)
     };
     let gone: Vec<String> = state.tokens.iter().filter(old).map(|t| t.id.clone()).collect();
     for id in gone {

@@ -11,12 +11,12 @@ use probity_proto::v1::*;
 
 use super::tokens::{self, InvalidToken};
 use crate::refusal::refused;
-use crate::state::{Rule, State, audit, invited};
+use crate::state::{Rule, State, audit, invited, log_gap};
 
 /// The `kind` of a revocation that ends an invitation together with its probers.
 pub const WITH_PROBERS: &str = "invitation";
 /// The lifetime of an invited prober's certificate.
-pub(super) const LIFETIME_US: i64 = 365 * DAY_US;
+const LIFETIME_US: i64 = 365 * DAY_US;
 /// The same in a pool, whose hosts come and go, and can use their invitation again.
 pub const POOL_LIFETIME_US: i64 = 30 * DAY_US;
 /// The largest pool. Each hello of one of its probers counts them.
@@ -58,7 +58,10 @@ pub(super) fn check_use(
         return Ok(first_try.clone());
     }
     if terms.pool == 0 && token.used_at_us != 0 {
-        return refuse("works once, and was used already");
+        return refuse(
+            "works once, and was used already; a host that loses its files, such as a container \
+             without a volume, needs an invitation with --pool",
+        );
     }
     if let Err(why) = validity {
         return refuse(&why.to_string());
@@ -92,10 +95,13 @@ fn choose_name(state: &State, terms: &Invitation, op: &UseToken) -> Result<Strin
         name.truncate(NAME_BYTES_MAX - "-000000".len());
         name = format!("{name}-{}", suffix.concat());
     }
-    let remedy = if is_of_prober(state, &name) {
+    let is_reclaimed = !is_proposed && state.follows(Rule::InvitationReclaimsName);
+    let remedy = if is_reclaimed && state.probers.get(&name).is_some_and(|known| known.alive) {
+        "that prober is connected, so stop it first".to_owned()
+    } else if !is_reclaimed && is_of_prober(state, &name) {
         format!(
-            "choose another with --name; if this host replaces that prober, first run `probity ca \
-             revoke {name}` and `probity delete prober {name}` on the server"
+            "choose another with --name; if this host replaces that prober, use the line from \
+             `probity invite --zone ZONE --name {name}`"
         )
     } else if is_proposed && is_of_other_party(state, &name) {
         "choose another with --name".to_owned()
@@ -160,6 +166,17 @@ pub(super) fn drop_expired(state: &mut State) {
     for name in Vec::from_iter(expired.map(|prober| prober.name.clone())) {
         state.invited.remove(&name);
     }
+}
+
+/// Whether a certificate that was revoked with this invitation may still be valid. The token must
+/// stay until then, even if another invitation has reclaimed the prober's name.
+pub(super) fn locks_out(state: &State, token: &TokenRecord) -> bool {
+    let calendar = state.calendar();
+    let age_us =
+        calendar.date_us(log_gap::aged_until_us(state)) - calendar.date_us(token.revoked_at_us);
+    state.follows(Rule::InvitationReclaimsName)
+        && token.invitation.as_ref().is_some_and(|terms| terms.probers_revoked)
+        && age_us <= LIFETIME_US + DAY_US
 }
 
 /// Frees a name of its invitation when an ordinary token takes it over. The terms stay while the

@@ -59,6 +59,8 @@ rules! {
     YearCertificates = 6;
     /// A clock that jumps ahead and is corrected neither expires nor deletes a token.
     TokensKeepDates = 6;
+    /// An invitation for a name admits a host in place of the disconnected prober of that name.
+    InvitationReclaimsName = 6;
     /// An absent zone does not count towards half of the zones.
     AbsentZones = 6;
     /// Only a failed self-check withdraws the votes of a prober. `fleet/last_release/` has the
