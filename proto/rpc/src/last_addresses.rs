@@ -26,29 +26,47 @@ fn known() -> MutexGuard<'static, BTreeMap<String, Vec<SocketAddr>>> {
 
 /// Opens a TCP connection to `host:port`, at its last known address if DNS fails.
 pub async fn connect(address: &str) -> io::Result<TcpStream> {
-    let stream = connect_to_any(resolve(address).await?).await?;
+    connect_to_any(resolve(address).await?).await
+}
+
+pub(crate) async fn connect_to(address: SocketAddr) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     Ok(stream)
 }
 
-/// One name can lead to all members, so a dead host must not use up the time of the others.
 async fn connect_to_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
+    let first = race(addresses, HEAD_START, connect_to).await;
+    first.map_err(|mut errors| errors.pop().unwrap_or_else(no_address))
+}
+
+pub(crate) fn no_address() -> io::Error {
+    io::Error::other("the name has no address")
+}
+
+/// Returns the first success, or all errors. One name can lead to all members, so a dead host must
+/// not use up the time of the others: the next attempt begins after a failure or `head_start`.
+pub(crate) async fn race<T, E, F: Future<Output = Result<T, E>>>(
+    addresses: Vec<SocketAddr>,
+    head_start: Duration,
+    mut attempt: impl FnMut(SocketAddr) -> F,
+) -> Result<T, Vec<E>> {
     let mut waiting = addresses.into_iter();
     let mut attempts = FuturesUnordered::new();
-    let mut last_error = io::Error::other("the name has no address");
+    let mut errors = Vec::new();
     loop {
-        attempts.extend(waiting.next().map(TcpStream::connect));
-        match tokio::time::timeout(HEAD_START, attempts.next()).await {
-            Ok(Some(Ok(stream))) => return Ok(stream),
-            Ok(Some(Err(error))) => last_error = error,
-            Ok(None) => return Err(last_error),
+        attempts.extend(waiting.next().map(&mut attempt));
+        match tokio::time::timeout(head_start, attempts.next()).await {
+            Ok(Some(Ok(first))) => return Ok(first),
+            Ok(Some(Err(error))) => errors.push(error),
+            Ok(None) => return Err(errors),
             Err(_) => {}
         }
     }
 }
 
 /// Looks up `host:port`. If that fails or is slow, returns its last result.
-async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
+pub(crate) async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
     let last = known().get(address).cloned();
     let Some(last) = last else { return look_up(address.to_owned()).await };
     // A slow lookup goes on, so that the next connection has its result.
