@@ -116,6 +116,8 @@ pub struct Guard {
     except: &'static [&'static str],
     /// Selects further requests that may write, by method and path.
     is_exempt: fn(&Method, &str) -> bool,
+    /// Selects the requests that pass without any check, by method and path.
+    is_public: fn(&Method, &str) -> bool,
 }
 
 impl Guard {
@@ -123,7 +125,14 @@ impl Guard {
     /// ignored.
     pub fn new(names: impl IntoIterator<Item = String>, read_only: bool) -> Guard {
         let names = names.into_iter().map(|name| host_of(&name)).collect();
-        Guard { names, read_only, writable: &[], except: &[], is_exempt: |_, _| false }
+        Guard {
+            names,
+            read_only,
+            writable: &[],
+            except: &[],
+            is_exempt: |_, _| false,
+            is_public: |_, _| false,
+        }
     }
 
     /// Lets a read-only server accept POST requests to `paths`. The requests must have the content
@@ -173,6 +182,12 @@ impl Guard {
         Guard { is_exempt, ..self }
     }
 
+    /// Accepts the requests that `is_public` selects with any `Host` header, or with none. Their
+    /// handlers must be safe to call for any web page.
+    pub fn with_public(self, is_public: fn(&Method, &str) -> bool) -> Guard {
+        Guard { is_public, ..self }
+    }
+
     /// Wraps `router`, so that the guard checks each request before it reaches a route.
     pub fn protect(self, router: Router) -> Router {
         router.layer(middleware::from_fn_with_state(self, guard))
@@ -186,14 +201,15 @@ async fn guard(State(guard): State<Guard>, request: Request, next: Next) -> Resp
         .and_then(|h| h.to_str().ok())
         .unwrap_or_default()
         .to_owned();
-    let mut response = if !is_own_host(&host, &guard.names) {
+    let is_public = (guard.is_public)(request.method(), request.uri().path());
+    let mut response = if !is_public && !is_own_host(&host, &guard.names) {
         let hint = "add it to httpNames in this server's configuration";
         error(
             StatusCode::MISDIRECTED_REQUEST,
             "bad_request",
             format!("host {host:?} is not served here ({hint})"),
         )
-    } else if let Some(refusal) = guard.refuse_write(&request) {
+    } else if !is_public && let Some(refusal) = guard.refuse_write(&request) {
         refusal
     } else {
         next.run(request).await

@@ -53,10 +53,10 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{Extension, Request, State};
-use axum::http::{StatusCode, Uri, header};
+use axum::http::{Method, StatusCode, Uri, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
+use axum::routing::{get, options};
 use errors::error;
 use probity_api::ErrorCode;
 use probity_coordinator_api as api;
@@ -124,8 +124,9 @@ pub(crate) fn router(
         .layer(middleware::from_fn_with_state(shared.clone(), admit))
         // `/healthz` and `/readyz` need no credential. They reveal only that a coordinator is here,
         // and whether it is ready.
-        .route("/healthz", get(readiness::health))
-        .route("/readyz", get(readiness::answer))
+        .route("/healthz", get(readiness::health).options(readiness::health))
+        .route("/readyz", get(readiness::answer).options(readiness::answer))
+        .route("/", options(readiness::answer))
         .route(probity_rpc::tunnel::PATH, get(tunnel::open))
         .merge(assets::router())
         .layer(RequestBodyLimitLayer::new(BODY_BYTES_MAX))
@@ -141,7 +142,18 @@ pub(crate) fn router(
         .with_state(shared);
     let guard =
         Guard::new(names, true).with_writable(&WRITABLE).except(&[webhooks::PATH, push::PATH]);
-    sub_path.serve(guard.except_if(resources::handles).protect(routes))
+    sub_path.serve(guard.except_if(resources::handles).with_public(is_public).protect(routes))
+}
+
+/// Whether a request may have any `Host` header. Load balancers send none, or the name of their
+/// pool, and HAProxy's default check is `OPTIONS /`. The tunnel rejects web pages itself.
+fn is_public(method: &Method, path: &str) -> bool {
+    match path {
+        "/healthz" | "/readyz" => [Method::GET, Method::HEAD, Method::OPTIONS].contains(method),
+        "/" => *method == Method::OPTIONS,
+        probity_rpc::tunnel::PATH => *method == Method::GET,
+        _ => false,
+    }
 }
 
 /// Admits requests with a valid credential.

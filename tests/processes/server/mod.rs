@@ -12,6 +12,7 @@ mod login;
 mod one_command;
 mod own_network;
 mod panics;
+mod proxies;
 mod revocation;
 mod second_try;
 mod status;

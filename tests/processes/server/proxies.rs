@@ -1,0 +1,35 @@
+//! What `up` does with the requests of load balancers and reverse proxies.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+use super::up::Up;
+
+/// Sends a request with exactly these headers, and returns the status of the response.
+pub(super) fn status_of(up: &Up, request: &str, headers: &str) -> u16 {
+    let mut stream = TcpStream::connect(("127.0.0.1", up.http)).expect("it listens");
+    stream.write_all(format!("{request} HTTP/1.0\r\n{headers}\r\n").as_bytes()).expect("sent");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).expect("a response");
+    response.split(' ').nth(1).and_then(|status| status.parse().ok()).expect(&response)
+}
+
+#[test]
+fn only_health_checks_and_the_tunnel_accept_any_host() {
+    let up = Up::new();
+    let _server = up.start(&["--login"]);
+
+    for headers in ["", "Host: backend\r\n"] {
+        for (request, status) in [
+            ("OPTIONS /", 200),
+            ("OPTIONS /readyz", 200),
+            ("GET /readyz", 200),
+            ("GET /healthz", 200),
+            ("GET /api/tunnel", 426),
+            ("GET /", 421),
+            ("GET /api/v1/status", 421),
+        ] {
+            assert_eq!(status_of(&up, request, headers), status, "{request} {headers}");
+        }
+    }
+}
