@@ -67,6 +67,14 @@ impl Link {
         Link { address, tunnelled_from: None, certified, usage: None }
     }
 
+    /// The client's address for the audit log. A tunnel adds the address that it was opened from.
+    pub fn origin(&self) -> String {
+        match self.tunnelled_from {
+            Some(client) => format!("{} (tunnel from {})", self.address, client.to_canonical()),
+            None => self.address.to_string(),
+        }
+    }
+
     /// Returns a token that closes the client's connection when cancelled. Returns `None` if the
     /// client is not connected to this server, because another coordinator forwarded its request.
     pub fn close_token(&self) -> Option<CancellationToken> {

@@ -81,7 +81,8 @@ fn describe_client(link: &Link, authorization: Option<&str>) -> OnBehalfOf {
         invitation: c.invitation.clone(),
     });
     let authorization = authorization.unwrap_or_default().to_owned();
-    OnBehalfOf { origin: link.address.to_string(), certificate, authorization }
+    let tunnelled_from = link.tunnelled_from.map(|ip| ip.to_string()).unwrap_or_default();
+    OnBehalfOf { origin: link.address.to_string(), certificate, authorization, tunnelled_from }
 }
 
 /// Decodes the header in which another coordinator describes the client of a forwarded request. The
@@ -110,7 +111,9 @@ pub(crate) fn read(header: &[u8]) -> Result<Sender, String> {
         })
     });
     let authorization = (!said.authorization.is_empty()).then_some(said.authorization);
-    Ok(Sender { link: Link::forwarded(address, certified), authorization })
+    let mut link = Link::forwarded(address, certified);
+    link.tunnelled_from = said.tunnelled_from.parse().ok();
+    Ok(Sender { link, authorization })
 }
 
 /// A channel, and the modification times and sizes of the TLS files that it was made with.
@@ -344,12 +347,14 @@ mod tests {
         };
         for certified in [None, Some(Arc::new(certified))] {
             let address = "192.0.2.7:4711".parse().expect("an address");
-            let link = Link::forwarded(address, certified);
+            let mut link = Link::forwarded(address, certified);
+            link.tunnelled_from = Some([192, 0, 2, 9].into());
             for engine in [&STANDARD, &STANDARD_NO_PAD] {
                 let client = describe_client(&link, Some("Bearer x")).encode_to_vec();
                 let back = read(engine.encode(client).as_bytes()).expect("it is one");
                 assert_eq!(back.authorization.as_deref(), Some("Bearer x"));
                 let back = back.link;
+                assert_eq!(back.origin(), "192.0.2.7:4711 (tunnel from 192.0.2.9)");
                 assert_eq!((back.address, &back.certified), (link.address, &link.certified));
             }
         }

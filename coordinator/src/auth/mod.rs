@@ -141,7 +141,7 @@ impl Authorizer {
         link: &Link,
         authorization: Option<&str>,
     ) -> Result<Option<Caller>, String> {
-        let origin = link.address.to_string();
+        let origin = link.origin();
         if self.open {
             link.on_admitted(|| Owner::Anybody);
             return Ok(Some(Caller::local(origin)));
@@ -252,7 +252,7 @@ impl Authorizer {
                     name: String::new(),
                     grants: Vec::new(),
                     credential: Credential::Absent,
-                    origin: link.address.to_string(),
+                    origin: link.origin(),
                 };
                 return Ok(Admitted { caller, rule, forwarded: false, browser_edit: None });
             }

@@ -48,6 +48,7 @@ pub(crate) fn forwarded_seeds() -> Vec<Vec<u8>> {
         origin: "192.0.2.7:4711".to_owned(),
         certificate: Some(certificate),
         authorization: "Bearer pbt1.a.b".to_owned(),
+        tunnelled_from: String::new(),
     };
     let unknown = OnBehalfOf { origin: "[::1]:1".to_owned(), ..OnBehalfOf::default() };
     vec![
